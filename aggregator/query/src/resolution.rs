@@ -166,7 +166,7 @@ impl<'a> ResolutionSource<'a> {
             let refusal = Err(Overrun::Samples(self.samples_max).into());
             return if has_rollups { decline(Fallback::LoadingSampleLimit) } else { refusal };
         }
-        if has_rollups && !stream.is_retained() {
+        if has_rollups && stream.is_retained() == Some(false) {
             return decline(Fallback::LoadingRetention);
         }
         let mut trial = budget.clone();
@@ -177,10 +177,10 @@ impl<'a> ResolutionSource<'a> {
             }
             reduced => reduced?,
         };
-        if !is_raw && !stream.is_retained() {
-            if has_rollups {
-                return decline(Fallback::LoadingRetention);
-            }
+        if has_rollups && stream.is_retained() == Some(false) {
+            return decline(Fallback::LoadingRetention);
+        }
+        if !has_rollups && !is_raw && stream.is_retained() != Some(true) {
             self.annotate_cut(need);
         }
         *budget = trial;

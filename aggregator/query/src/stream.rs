@@ -68,7 +68,7 @@ impl Stream<'_> {
     }
 
     /// See [`ReadPlan::is_retained`].
-    pub(crate) fn is_retained(&self) -> bool {
+    pub(crate) fn is_retained(&self) -> Option<bool> {
         self.plan.is_retained()
     }
 

@@ -130,6 +130,9 @@ async fn time(
 /// The fallback that the aggregator has counted since it started, if any.
 fn fallback(client: &mut Asked) -> anyhow::Result<Option<String>> {
     let page = String::from_utf8(client.ask("/metrics")?)?;
+    if !page.contains("quorate_query_fallbacks_total{") {
+        println!("  this aggregator does not count fallbacks");
+    }
     let mut counters = page.lines().filter(|line| line.starts_with("quorate_query_fallbacks_total{"));
     Ok(counters.find(|line| !line.ends_with(" 0")).map(|line| format!("not streamed: {line}")))
 }

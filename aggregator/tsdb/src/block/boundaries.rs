@@ -13,6 +13,7 @@ mod infer;
 use crate::Resolution;
 use crate::block::meta::Contents;
 use crate::block::store::BlockStore;
+use crate::rollup::{BlockSet, rolled_into};
 use quorate_common::model::series::SeriesClass;
 use quorate_common::model::time::WallTime;
 use quorate_common::tls::sha256;
@@ -39,6 +40,7 @@ type Oldest = Option<(WallTime, u64)>;
 pub(crate) struct BoundaryState {
     current: Boundaries,
     saved: Option<Vec<u8>>,
+    has_warned: bool,
 }
 
 impl Default for Boundaries {
@@ -91,10 +93,17 @@ impl BlockStore {
         let is_stale = |tier: &usize| saved(*tier).is_none_or(|(_, then)| then != oldest[*tier]);
         let mut current: [WallTime; TIERS] =
             std::array::from_fn(|tier| saved(tier).map_or(NEVER, |(boundary, _)| boundary));
-        let end = |tier: usize| oldest[tier].map(|(end, _)| end);
+        // A late block that awaits its rollup may be older than deleted ones.
+        let all = BlockSet::new(self.all());
+        let settled = |wanted: usize| {
+            let own = all.volumes.iter().filter(move |block| tier(block.contents) == Some(wanted));
+            own.filter(|block| rolled_into(block.contents).is_some_and(|period| !all.is_fresh(block, period)))
+        };
+        let start = |tier: usize| settled(tier).map(|block| block.contents.start()).min();
+        let end = |tier: usize| settled(tier).map(|block| block.contents.end()).min();
         for (tiers, finer) in [(0..MINUTES, None), (MINUTES..TIERS, Some(Resolution::Minute))] {
             let may_lack =
-                |tier: &usize| !self.start_of(*tier).is_some_and(|start| infer::is_first(self, finer, start));
+                |tier: &usize| !start(*tier).is_some_and(|start| infer::is_first(self, finer, start));
             let stale: Vec<usize> = tiers.filter(is_stale).filter(may_lack).collect();
             // A tier is deleted in the order of its blocks' ends, so it is complete after its oldest block.
             let doubtful = stale.iter().map(|tier| end(*tier).unwrap_or(WallTime(i64::MAX))).max();
@@ -102,10 +111,11 @@ impl BlockStore {
                 continue;
             };
             for tier in stale {
-                current[tier] = infer::boundary(lacking, end(tier)).max(current[tier]);
+                current[tier] = end(tier).map_or(lacking, |end| end.min(lacking)).max(current[tier]);
             }
         }
-        *self.boundary_state() = BoundaryState { current: Boundaries(current), saved: content };
+        *self.boundary_state() =
+            BoundaryState { current: Boundaries(current), saved: content, has_warned: false };
     }
 
     /// Writes the file if it is outdated. The next call retries a failure.
@@ -119,8 +129,9 @@ impl BlockStore {
         let path = self.directory.join(NAME);
         match self.disk.write_atomic(&path, &content) {
             Ok(()) => self.boundary_state().saved = Some(content),
+            Err(_) if std::mem::replace(&mut self.boundary_state().has_warned, true) => {}
             Err(error) => {
-                tracing::debug!(file = %path.display(), %error, "failed to save deletion boundaries")
+                tracing::warn!(file = %path.display(), %error, "failed to save deletion boundaries")
             }
         }
     }
@@ -131,11 +142,6 @@ impl BlockStore {
             let own = blocks.iter().filter(|block| tier(block.contents) == Some(wanted));
             own.map(|block| (block.contents.end(), block.order)).min()
         })
-    }
-
-    fn start_of(&self, wanted: usize) -> Option<WallTime> {
-        let own = self.all().into_iter().filter(|block| tier(block.contents) == Some(wanted));
-        own.map(|block| block.contents.start()).min()
     }
 
     fn boundary_state(&self) -> MutexGuard<'_, BoundaryState> {

@@ -37,7 +37,7 @@ pub struct Tally {
     pub bytes: u64,
 }
 
-/// What retention has deleted since startup.
+/// What retention has deleted since startup, and up to when it has ever deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Deletions {
     /// Deleted by age.

@@ -9,15 +9,16 @@ mod read;
 
 pub use read::ReadBuffers;
 
-use crate::SeriesId;
+use crate::block::boundaries::Boundaries;
 use crate::block::chunk_index::Entry;
 use crate::block::meta::{BlockMeta, Contents};
 use crate::block::store::BlockStore;
 use crate::db::Db;
 use crate::read::projection::Projection;
+use crate::{Resolution, SeriesId};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::time::WallTime;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 /// A read is cut into about this many batches, within these sizes. Each decodes its node's unsealed frames again.
 const BATCHES: u64 = 16;
@@ -34,6 +35,8 @@ pub struct ReadPlan<'a> {
     generation: u64,
     /// From the start of the first range to the end of the last.
     span: Option<Range>,
+    /// The last result of `is_retained`, and the boundaries for which it holds.
+    retention: Mutex<Option<(Boundaries, Option<bool>)>>,
     owners: Vec<OwnerPlan>,
     /// An owner, and the positions of some of its series.
     batches: Vec<(usize, Vec<usize>)>,
@@ -81,7 +84,7 @@ impl<'a> ReadPlan<'a> {
             |(at, owner): (usize, &OwnerPlan)| owner.batches(target).into_iter().map(move |it| (at, it));
         let batches = owners.iter().enumerate().filter(|_| samples <= max).flat_map(own).collect();
         let span = ranges.first().zip(ranges.last()).map(|(first, last)| (first.0, last.1));
-        ReadPlan { db, generation, span, owners, batches, samples }
+        ReadPlan { db, generation, span, retention: Mutex::default(), owners, batches, samples }
     }
 
     /// An estimate of the samples in the ranges. Chunks of release 0.1.0 count as one sample.
@@ -94,29 +97,50 @@ impl<'a> ReadPlan<'a> {
         self.owners.iter().flat_map(|owner| &owner.series).filter(|series| series.samples > 0).count()
     }
 
-    /// Whether retention has deleted no sample that the read would return. Ask again after reading: a block may have been
-    /// deleted meanwhile.
-    pub fn is_retained(&self) -> bool {
-        let (Some(engine), Some((from, to))) = (&self.db.engine, self.span) else { return true };
+    /// Whether retention has deleted no sample that the read would return; `None` if it may have, and no rollup is left
+    /// to tell. Ask again after reading: a block may have been deleted meanwhile.
+    pub fn is_retained(&self) -> Option<bool> {
+        let (Some(engine), Some(span)) = (&self.db.engine, self.span) else { return Some(true) };
         let boundaries = engine.blocks.boundaries();
+        let mut last = self.retention.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        last.take_if(|(then, _)| *then != boundaries);
+        last.get_or_insert_with(|| (boundaries, self.check_retention(&engine.blocks, boundaries, span))).1
+    }
+
+    fn check_retention(
+        &self,
+        blocks: &BlockStore,
+        boundaries: Boundaries,
+        (from, to): Range,
+    ) -> Option<bool> {
         if from >= boundaries.samples() {
-            return true;
+            return Some(true);
         }
         let mut chunks = self.owners.iter().flat_map(|owner| &owner.chunks);
         if chunks.any(|(block, _)| from < boundaries.of(block.contents)) {
-            return false;
+            return Some(false);
         }
-        // The class of a series without chunks is unknown. It has lost samples if a rollup has it.
+        // The class of a series without chunks is unknown. It has lost samples if it has buckets in the range.
         let unknown = self.owners.iter().map(|owner| (owner.node, owner.without_chunks()));
-        let unknown: Vec<_> = unknown.filter(|(_, ids)| !ids.is_empty()).collect();
+        let unknown: Vec<_> = unknown.filter(|(_, series)| !series.ids().is_empty()).collect();
         let last = to.min(WallTime(boundaries.samples().0 - 1));
-        let has_any = |block: &Arc<BlockMeta>| {
+        let has_buckets = |block: &Arc<BlockMeta>| {
             let Contents::Rolled(period) = block.contents else { return false };
-            let range = (period.resolution.floor(from), last);
-            let Ok(index) = engine.blocks.entries(block) else { return true };
-            unknown.iter().any(|(node, ids)| index.with(*node, ids, range).next().is_some())
+            let until =
+                if period.resolution == Resolution::Hour { last.min(boundaries.minutes()) } else { last };
+            let range = (period.resolution.floor(from), until);
+            from <= until
+                && unknown.iter().any(|(node, series)| {
+                    let mut lists = vec![Vec::new(); series.ids().len()];
+                    blocks.read_rolled(std::iter::once(&**block), *node, series, range, &mut lists);
+                    lists.iter().any(|list| !list.is_empty())
+                })
         };
-        unknown.is_empty() || !engine.blocks.of(from, last, |contents| !contents.is_raw()).iter().any(has_any)
+        let rollups = blocks.of(from, last, |contents| !contents.is_raw());
+        if rollups.iter().any(has_buckets) {
+            return Some(false);
+        }
+        (unknown.is_empty() || rollups.iter().any(|block| block.contents.end() > last)).then_some(true)
     }
 
     /// The number of batches.
@@ -188,11 +212,9 @@ impl OwnerPlan {
         samples
     }
 
-    /// The series for which no chunk was found, sorted.
-    fn without_chunks(&self) -> Vec<SeriesId> {
-        let mut ids: Vec<_> = self.series.iter().filter(|it| it.columns.is_empty()).map(|it| it.id).collect();
-        ids.sort_unstable();
-        ids
+    /// The series for which no chunk was found.
+    fn without_chunks(&self) -> Projection {
+        self.series.iter().filter(|it| it.columns.is_empty()).map(|it| it.id).collect()
     }
 
     /// Divides the series so that few chunks belong to two batches.

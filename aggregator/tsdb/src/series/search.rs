@@ -32,7 +32,7 @@ pub struct Search<'a> {
 }
 
 /// Lets a search visit only one of the series that have the same metric, the same label names, and the same values for
-/// some labels.
+/// some labels. [`Select::search_present`] compares the metric only on request.
 #[derive(Clone, Copy, Debug)]
 pub struct Distinct<'a> {
     /// The labels whose values matter.

@@ -4,7 +4,7 @@
 use crate::block::chunk_index::Entry;
 use crate::block::meta::{BlockMeta, Contents};
 use crate::block::store::BlockStore;
-use crate::rollup::period::Period;
+use crate::rollup::chunk::buckets;
 use crate::{Resolution, SeriesId};
 use hashlink::DefaultHashBuilder;
 use quorate_common::model::node::NodeId;
@@ -46,12 +46,6 @@ pub(super) fn is_first(blocks: &BlockStore, finer: Option<Resolution>, start: Wa
     })
 }
 
-/// A tier's boundary, given the result of [`lacking`] and the end of the tier's oldest block.
-pub(super) fn boundary(lacking: WallTime, oldest: Option<WallTime>) -> WallTime {
-    // The index has one start for several series, so a partial loss in the next period may have been missed.
-    oldest.map_or(lacking, |oldest| oldest.min(Period::of(Resolution::Minute, lacking).end()))
-}
-
 impl FirstRows {
     /// Reads the indexes of a period's blocks of one resolution.
     fn of(blocks: &BlockStore, finer: Option<Resolution>, period: Contents) -> io::Result<FirstRows> {
@@ -68,17 +62,31 @@ impl FirstRows {
         Ok(firsts)
     }
 
-    /// Whether every series of a rollup has rows, and each of its chunks has some in its first bucket.
+    /// Whether every series of a rollup has rows in its first bucket.
     fn covers(&self, blocks: &BlockStore, rollup: &BlockMeta) -> io::Result<bool> {
-        let bucket_ns = resolution(rollup.contents).map_or(0, Resolution::length_ns);
-        Ok(blocks.index(rollup)?.1.iter().all(|entry| {
+        let Some(own) = resolution(rollup.contents) else { return Ok(true) };
+        for entry in blocks.index(rollup)?.1 {
             let first = |id: &SeriesId| {
                 self.0.get(&(entry.node, place(*id).0)).map_or(ABSENT, |page| page[place(*id).1])
             };
-            let mut firsts = entry.series.iter().map(first);
-            firsts.clone().all(|first| first != ABSENT)
-                && firsts.any(|first| first.0 < entry.first.0.saturating_add(bucket_ns))
-        }))
+            if entry.series.iter().any(|id| first(id) == ABSENT) {
+                return Ok(false);
+            }
+            // The index has one start for all series of a chunk, so only its buckets tell when the later ones began.
+            let late: Vec<_> = entry.series.iter().filter(|id| own.floor(first(id)) > entry.first).collect();
+            if late.is_empty() {
+                continue;
+            }
+            let (wanted, mut lists) = (late.iter().map(|id| **id).collect(), vec![Vec::new(); late.len()]);
+            let chunk = blocks.chunk(rollup, &entry)?.ok_or(io::ErrorKind::InvalidData)?;
+            buckets(&chunk, &wanted, (entry.first, entry.last), &mut lists).map_err(io::Error::other)?;
+            let mut begins =
+                late.into_iter().zip(&lists).filter_map(|(id, list)| Some((id, list.first()?.at)));
+            if begins.any(|(id, at)| at < own.floor(first(id))) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 }
 

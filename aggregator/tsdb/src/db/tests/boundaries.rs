@@ -62,7 +62,7 @@ fn restored(world: &World) -> World {
 fn is_retained(world: &World, from: i64, to: i64) -> [bool; 3] {
     WRITERS.map(|(_, writer, _)| {
         let plan = world.store.plan(&[(writer, vec![SeriesId(0)])], &[(at(from), at(to))], u64::MAX);
-        plan.unwrap().is_retained()
+        plan.unwrap().is_retained() == Some(true)
     })
 }
 
@@ -134,4 +134,51 @@ fn corrupt_or_future_boundaries_are_ignored() {
     blocks.advance_boundary(Contents::Raw(Span::of(Window::Medium, at(999)), SeriesClass::Other));
     blocks.save_boundaries();
     assert_eq!(world.restart().store.deleted_until(), NEVER);
+}
+
+fn put(world: &World, (class, writer, _): (SeriesClass, NodeId, i64), n: u32, hours: std::ops::Range<i64>) {
+    let id = world.store.intern(writer, &spec(n));
+    let sample = |hour| UnframedSample { id, sample: Sample { at: at(hour), value: 1.0 } };
+    world.store.put(writer, class, &hours.map(sample).collect::<Vec<_>>());
+    assert!(world.commit());
+}
+
+fn settle(world: &World, turns: std::ops::Range<i64>) {
+    turns.for_each(|turn| assert!(world.keep_up(START_S + HOURS * HOUR_S + turn * 310)));
+}
+
+#[test]
+fn series_that_ended_before_the_range_has_lost_nothing() {
+    let world = world();
+    put(&world, WRITERS[0], 2, 0..1);
+    settle(&world, 10..15);
+    let world = retaining(world, 28);
+    let plan =
+        world.store.plan(&[(WRITERS[0].1, vec![SeriesId(0), SeriesId(1)])], &[(at(2), at(HOURS))], u64::MAX);
+    assert_eq!(plan.unwrap().is_retained(), Some(true));
+}
+
+#[test]
+fn range_without_samples_or_rollups_may_be_deleted() {
+    let mut world = world();
+    world.config.size_max = Size::from_bytes(1);
+    let world = world.restart();
+    settle(&world, 10..11);
+    let plan = world.store.plan(&[(WRITERS[0].1, vec![SeriesId(0)])], &[(at(0), at(5))], u64::MAX);
+    assert_eq!(plan.unwrap().is_retained(), None);
+}
+
+#[test]
+fn inference_is_not_misled_by_mixed_chunks_or_late_blocks() {
+    let world = World::new(1);
+    put(&world, WRITERS[0], 1, 0..HOURS);
+    // Unframed samples of one window share a class, unless a restart lies between them.
+    let world = world.restart();
+    put(&world, (SeriesClass::Process, WRITERS[0].1, 0), 2, 0..HOURS);
+    settle(&world, 1..10);
+    let world = upgraded(retaining(world, 33));
+    assert!(world.store.deleted_until() >= at(3), "one rollup chunk has both series");
+    put(&world, WRITERS[1], 1, 0..1);
+    (0..2).for_each(|turn| assert!(world.keep_up(START_S + HOURS * HOUR_S + 2_900 + turn * 40)));
+    assert!(upgraded(world).store.deleted_until() >= at(3), "the late block is older than the deleted ones");
 }

@@ -11,6 +11,7 @@ use std::ops::Range;
 
 /// A search with more possible combinations of values visits every row.
 const COMBINATIONS_MAX: usize = 1 << 22;
+const COMBINATIONS_PER_ROW_MAX: usize = 1 << 10;
 
 /// All rows, by shape.
 #[derive(Debug)]
@@ -180,7 +181,7 @@ impl Shape {
         let is_key = |column: &&Column| column.spread > 0 && names.contains(&column.name);
         let keys: Vec<Column> = self.columns.iter().filter(is_key).copied().collect();
         let count = keys.iter().try_fold(1_usize, |count, column| count.checked_mul(column.values()))?;
-        (count <= COMBINATIONS_MAX).then_some((keys, count))
+        (count <= COMBINATIONS_MAX.min(self.rows.len() * COMBINATIONS_PER_ROW_MAX)).then_some((keys, count))
     }
 }
 
