@@ -246,7 +246,8 @@ impl Sender {
         }
         let is_live = self.standing.borrow().peer.is_some();
         for tick in self.spool.after(self.kept) {
-            if !spool_worker.push(self.spool.unpack(tick).into_owned(), is_live) {
+            // A stalled disk must not make every round unpack the same tick.
+            if spool_worker.is_full() || !spool_worker.push(self.spool.unpack(tick).into_owned(), is_live) {
                 return;
             }
             self.kept = tick.seq;

@@ -348,8 +348,9 @@ mod tests {
 
     #[test]
     fn packed_series_are_registered_before_and_after_their_acknowledgement() {
-        let added: Vec<_> = (1..=3_000).map(|slot| series(0, slot)).collect();
-        let changes = crate::encode::Changes { registered: added.clone(), ..Default::default() };
+        let added: Vec<_> = (1..=3_000).map(|slot| series(slot % 3, slot)).collect();
+        let groups = [1, 2].map(|number| crate::testing::group(number, 1000)).into();
+        let changes = crate::encode::Changes { groups, registered: added.clone(), retired: Vec::new() };
         let mut spool = spool(1);
         spool.push(crate::encode::Tick { changes: changes.into(), ..tick(2) });
         spool.push(tick(3));
@@ -363,7 +364,13 @@ mod tests {
                 AgentMessage::Register(register) => &register.groups[..],
                 _ => &[],
             });
-            assert!(registered.flat_map(|group| &group.series).eq(expected.iter().map(|one| &one.spec)));
+            let mut found: Vec<_> = registered
+                .flat_map(|group| group.series.iter().map(move |spec| (group.group, spec)))
+                .collect();
+            let mut wanted: Vec<_> = expected.iter().map(|one| (one.group, &one.spec)).collect();
+            found.sort_by_key(|(group, _)| *group);
+            wanted.sort_by_key(|(group, _)| *group);
+            assert!(found == wanted, "after {durable} durable ticks");
             assert_eq!(decode(&messages).last(), Some(&(3, 3)));
         }
         assert!(spool.base().series == expected);

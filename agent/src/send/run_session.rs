@@ -133,7 +133,7 @@ impl Sender {
     }
 
     async fn send_due(&mut self, session: &mut Session, stream: &mut Stream) -> Result<(), Ended> {
-        // In parts, so that the labels of all series are never in memory together.
+        // The initial registration is unpacked in parts. A tick is unpacked whole.
         while let Some(messages) = session.register_part(&self.spool) {
             for message in messages {
                 stream.send(message).await?;

@@ -78,6 +78,11 @@ impl SpoolWorker {
         self.send(Command::Tick { tick, is_live })
     }
 
+    /// Whether the queue would refuse a command.
+    pub(crate) fn is_full(&self) -> bool {
+        self.inbox.capacity() == 0 && !self.inbox.is_closed()
+    }
+
     /// Sets the series registered before the next tick; `false` if the queue is full.
     pub fn rebase(&self, base: Catalogue) -> bool {
         self.rebase_packed(base.into())

@@ -1,7 +1,8 @@
 //! Keeps a connection's read buffer small.
 //!
 //! hyper doubles the buffer whenever a read fills it, and an idle connection keeps that size. Its own limit also bounds
-//! the response headers, so it cannot be lowered.
+//! the response headers, so it cannot be lowered. This applies to every client, also on the aggregator, and costs one
+//! read for each 32 KiB of a body instead of each 128 KiB.
 
 use quorate_common::net::Stream;
 use std::io;

@@ -164,8 +164,10 @@ impl ScrapeLoop {
         let is_timestamped = honors && body.has_timestamps() || !self.timestamped.is_empty();
         let lines = is_timestamped.then(|| body.samples(&self.cache, honors));
         if is_timestamped {
-            // The timeline compares series in every scrape.
+            // Unpacks the list for good, because the timeline compares series in every scrape.
             self.cache.series = self.cache.series.list().into();
+        } else if self.may_pack && is_changed && body.kept > INLINE_SERIES_MAX {
+            tokio::task::block_in_place(|| self.cache.pack(is_changed));
         } else if self.may_pack {
             self.cache.pack(is_changed);
         }
