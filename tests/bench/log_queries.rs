@@ -25,14 +25,14 @@ use first::Timing;
 use host::{Install, Product};
 use load::Cost;
 use queries::QUERIES;
-use quorate_tests::Programs;
 use quorate_tests::measure::server::Place;
+use quorate_tests::{Programs, victoria};
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use workload::Workload;
 
 const MINUTES: i64 = 120;
-const PEER: &str = "VictoriaLogs, defaults, the same pushes with JSON split into fields, same run";
+const PEER_SETUP: &str = "defaults, the same pushes with JSON split into fields, same run";
 
 /// Settings of `--part log-queries`.
 #[derive(Debug, clap::Args)]
@@ -76,7 +76,9 @@ pub async fn measure(programs: &Programs, flags: &Flags, restarts: u32) -> anyho
     }
     let workload = Workload::until_now(MINUTES, flags.log_lines);
     let outcomes = run(&installs, &workload, restarts).await?;
-    let mut figures = compare(&outcomes[0], outcomes.get(1));
+    let about = |program| format!("VictoriaLogs {}, {PEER_SETUP}", victoria::version_of(Some(program)));
+    let about: &'static str = flags.vlogs.as_deref().map(about).unwrap_or_default().leak();
+    let mut figures = compare(&outcomes[0], outcomes.get(1), about);
     if !flags.log_skip_pages {
         figures.extend(paging::measure(programs, &installs[0].data(), &workload).await?);
     }
@@ -100,6 +102,7 @@ async fn run(installs: &[Install<'_>], workload: &Workload, restarts: u32) -> an
     }
     let mut outcomes: Vec<_> = costs.into_iter().map(|cost| Outcome { cost, timings: Vec::new() }).collect();
     for (query, expected) in QUERIES.iter().zip(&expected) {
+        ensure!(expected.size() > 0, "no line matches the query {}: raise --log-lines", query.name);
         let mut row = format!("  {:<14} {:>5} results", query.name, expected.size());
         for (install, outcome) in installs.iter().zip(&mut outcomes) {
             let timing = first::time(install, workload, query, expected, restarts).await?;
@@ -120,18 +123,18 @@ fn write_paths(product: Product, workload: &Workload, file: &Path) -> anyhow::Re
     Ok(std::fs::write(file, text)?)
 }
 
-fn compare(own: &Outcome, peer: Option<&Outcome>) -> Vec<Figure> {
+fn compare(own: &Outcome, peer: Option<&Outcome>, about: &'static str) -> Vec<Figure> {
     let time = |(index, query): (usize, &queries::Query)| {
         Figure::new(query.figure, own.timings[index].ms, "ms")
-            .peer(PEER, peer.map(|peer| peer.timings[index].ms))
+            .peer(about, peer.map(|peer| peer.timings[index].ms))
     };
     let mut figures: Vec<_> = QUERIES.iter().enumerate().map(time).collect();
     let peak_mib = |outcome: &Outcome| max(outcome.timings.iter().map(|timing| timing.peak_mib));
     figures.extend([
-        Figure::new("logs.query_peak_mib", peak_mib(own), "MiB").peer(PEER, peer.map(peak_mib)),
-        Figure::new("logs.push_cpu_s", own.cost.cpu_s, "s").peer(PEER, peer.map(|peer| peer.cost.cpu_s)),
+        Figure::new("logs.query_peak_mib", peak_mib(own), "MiB").peer(about, peer.map(peak_mib)),
+        Figure::new("logs.push_cpu_s", own.cost.cpu_s, "s").peer(about, peer.map(|peer| peer.cost.cpu_s)),
         Figure::new("logs.push_disk_mib", own.cost.disk_mib, "MiB")
-            .peer(PEER, peer.map(|peer| peer.cost.disk_mib)),
+            .peer(about, peer.map(|peer| peer.cost.disk_mib)),
     ]);
     if let Some(peer) = peer {
         let times = || ratios(own, peer, |timing| timing.ms);

@@ -15,8 +15,8 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-const PEER: &str =
-    "vmagent on the same 40 targets of 1,000 series every 5 s, uncompressed, writing to VictoriaMetrics";
+const PEER_SETUP: &str =
+    "on the same 40 targets of 1,000 series every 5 s, uncompressed, writing to VictoriaMetrics";
 const TARGETS: usize = 40;
 const SERIES: usize = 1_000;
 const INTERVAL_S: u64 = 5;
@@ -27,9 +27,9 @@ const WINDOW_S: u64 = 60;
 #[derive(Debug, clap::Args)]
 #[group(id = "scrape")]
 pub struct Flags {
-    /// The vmagent program.
-    #[arg(long, env = "VMAGENT", default_value = "vmagent")]
-    vmagent: PathBuf,
+    /// The vmagent program. By default, Debian's.
+    #[arg(long, env = "VMAGENT")]
+    vmagent: Option<PathBuf>,
 }
 
 pub async fn measure(programs: &Programs, flags: &Flags) -> anyhow::Result<Vec<Figure>> {
@@ -54,7 +54,9 @@ pub async fn measure(programs: &Programs, flags: &Flags) -> anyhow::Result<Vec<F
     cluster.enrol("few", MemberRole::Observer, "").await;
     let many = start_agent(&cluster, &programs.agent, "many", "[scrape]\nconfig_file = 'many.yml'\n");
     let few = start_agent(&cluster, &programs.agent, "few", &typical);
-    let (vmagent, _store, theirs) = start_peer(dir, &flags.vmagent).await;
+    let program = flags.vmagent.as_deref();
+    let about: &'static str = format!("vmagent {} {PEER_SETUP}", victoria::version_of(program)).leak();
+    let (vmagent, _store, theirs) = start_peer(dir, program.unwrap_or(Path::new("vmagent"))).await;
     let ours = PrometheusApi::of(&cluster).await;
     tokio::time::sleep(WARM_UP).await;
 
@@ -65,41 +67,49 @@ pub async fn measure(programs: &Programs, flags: &Flags) -> anyhow::Result<Vec<F
     let [own, peer, typical] = [0, 1, 2].map(|at| (after[at] - before[at]).as_secs_f64() * 1e3 / seconds);
     let typical_mib = usage::resident_mib(few.pid)?;
 
-    verify(&ours, "node='many'").await?;
-    verify(&theirs, "job='app'").await?;
+    verify(&ours, "node='many'", WINDOW_S).await?;
+    verify(&theirs, "job='app'", WINDOW_S).await?;
     ours.until("sum(probe_success{node='few'}) + sum(up{node='few',job='app'})", &[23.0]).await;
     // It would halve the other agent's share of the executable.
     few.stop().await;
     let figures = [
         Figure::new("scrape.cpu_ratio_vmagent", own / peer, "ratio").goal(0.5),
-        Figure::new("scrape.cpu_ms_per_s", own, "ms/s").peer(PEER, peer),
+        Figure::new("scrape.cpu_ms_per_s", own, "ms/s").peer(about, peer),
         Figure::new("agent.services_cpu_percent", typical / 10.0, "% of a core").goal(1.0),
         Figure::new("agent.services_rss_mib", typical_mib, "MiB").goal(25.0),
     ];
-    let memory = memory(cluster, &many, &vmagent).await?;
+    let memory = memory(cluster, ours, &many, &vmagent, about).await?;
     Ok(with_command("--part scrape", figures.into_iter().chain(memory)))
 }
 
 /// The memory of both agents, and that of Quorate's after it has registered all series again.
-async fn memory(cluster: Cluster, agent: &Process, vmagent: &Process) -> anyhow::Result<[Figure; 4]> {
+async fn memory(
+    cluster: Cluster,
+    mut api: PrometheusApi,
+    agent: &Process,
+    vmagent: &Process,
+    about: &'static str,
+) -> anyhow::Result<[Figure; 4]> {
     let (own, peer) = (usage::pss_mib(agent.pid)?, usage::pss_mib(vmagent.pid)?);
-    let _cluster = cluster.restart_aggregator().await;
+    let cluster = cluster.restart_aggregator().await;
+    api.address.clone_from(&cluster.ports.http);
     tokio::time::sleep(WARM_UP).await;
-    ensure!(agent.log().matches("session is live").count() > 1, "the agent did not reconnect");
+    verify(&api, "node='many'", WARM_UP.as_secs()).await?;
+    let reconnected = usage::pss_mib(agent.pid)?;
     let peaks = (usage::peak_mib(agent.pid)?, usage::peak_mib(vmagent.pid)?);
     Ok([
-        Figure::new("scrape.memory_ratio_vmagent", own / peer, "ratio").goal(1.0),
-        Figure::new("scrape.pss_mib", own, "MiB").peer(PEER, peer),
-        Figure::new("scrape.reconnected_pss_mib", usage::pss_mib(agent.pid)?, "MiB"),
-        Figure::new("scrape.peak_rss_mib", peaks.0, "MiB").peer(PEER, peaks.1),
+        Figure::new("scrape.memory_ratio_vmagent", own.max(reconnected) / peer, "ratio").goal(1.0),
+        Figure::new("scrape.pss_mib", own, "MiB").peer(about, peer),
+        Figure::new("scrape.reconnected_pss_mib", reconnected, "MiB"),
+        Figure::new("scrape.peak_rss_mib", peaks.0, "MiB").peer(about, peaks.1),
     ])
 }
 
 /// Checks that every series has the samples of the window, apart from those still on their way.
-async fn verify(api: &PrometheusApi, matcher: &str) -> anyhow::Result<()> {
-    let (least, mut complete) = (WINDOW_S / INTERVAL_S - 2, 0.0);
+async fn verify(api: &PrometheusApi, matcher: &str, window_s: u64) -> anyhow::Result<()> {
+    let (least, mut complete) = (window_s / INTERVAL_S - 2, 0.0);
     for name in ["app_seconds_bucket", "app_seconds_sum", "app_seconds_count", "app_pool_bytes"] {
-        let query = format!("count(count_over_time({name}{{{matcher}}}[{WINDOW_S}s]) >= {least})");
+        let query = format!("count(count_over_time({name}{{{matcher}}}[{window_s}s]) >= {least})");
         complete += api.query(&query).await.first().map_or(0.0, |(_, count)| *count);
     }
     ensure!(complete == (TARGETS * SERIES) as f64, "only {complete} series of {matcher} have their samples");

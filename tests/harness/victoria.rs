@@ -8,7 +8,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
 use tempfile::TempDir;
@@ -29,22 +29,26 @@ pub fn program() -> PathBuf {
 
 /// The program's name and version, such as `VictoriaMetrics 1.150.0`.
 pub fn version() -> &'static str {
-    static VERSION: LazyLock<String> = LazyLock::new(|| {
-        let number = |command: &mut Command| {
-            let output = command.output().ok()?;
-            let text = String::from_utf8([output.stdout, output.stderr].concat()).ok()?;
-            let mut numbers = text.split(|letter: char| letter != '.' && !letter.is_ascii_digit());
-            numbers.find(|number| number.split('.').count() == 3).map(str::to_owned)
-        };
-        let version = match configured() {
-            Some(program) => number(Command::new(program).arg("-version")),
-            // Debian's build prints no version.
-            None => number(Command::new("dpkg-query").args(["--show", "victoria-metrics"]))
-                .map(|number| number + " (Debian)"),
-        };
-        format!("VictoriaMetrics {}", version.as_deref().unwrap_or("of an unknown version"))
-    });
+    static VERSION: LazyLock<String> =
+        LazyLock::new(|| format!("VictoriaMetrics {}", version_of(configured().as_deref())));
     &VERSION
+}
+
+/// The version of a program of the VictoriaMetrics family, or without one that of Debian's package.
+pub fn version_of(program: Option<&Path>) -> String {
+    let number = |command: &mut Command| {
+        let output = command.output().ok()?;
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).ok()?;
+        let mut numbers = text.split(|letter: char| letter != '.' && !letter.is_ascii_digit());
+        numbers.find(|number| number.split('.').count() == 3).map(str::to_owned)
+    };
+    let version = match program {
+        Some(program) => number(Command::new(program).arg("-version")),
+        // Debian's build prints no version.
+        None => number(Command::new("dpkg-query").args(["--show", "victoria-metrics"]))
+            .map(|number| number + " (Debian)"),
+    };
+    version.unwrap_or_else(|| "of an unknown version".to_owned())
 }
 
 /// A server with its own data directory. It is killed when dropped.

@@ -16,6 +16,7 @@ use quorate_tests::sink::{Sink, Turn, always};
 use quorate_tests::wait::WAIT_MAX;
 use quorate_tests::{Programs, http, usage};
 use rustix::process::Signal;
+use std::cell::Cell;
 use std::path::Path;
 use std::time::Duration;
 
@@ -24,6 +25,7 @@ const SURVIVORS: [&str; 3] = ["survivor-1", "survivor-2", "survivor-3"];
 /// Matches a regular expression against every line, so that no index or column can answer it.
 const SCAN: &str = r#"sum by (word) (count_over_time({app=~".+"} | regexp `(?P<word>[a-z]+)\W*$` [1m]))"#;
 const PATIENCE: Duration = Duration::from_secs(300);
+const RETRY_AFTER: Duration = Duration::from_millis(100);
 
 /// Measures an aggregator with a copy of the log directory `logs`.
 pub async fn measure(programs: &Programs, logs: &Path, workload: &Workload) -> anyhow::Result<Vec<Figure>> {
@@ -39,12 +41,14 @@ pub async fn measure(programs: &Programs, logs: &Path, workload: &Workload) -> a
     let scan = Query { logql: SCAN, ..*metrics().next().context("no metric query")? };
     let paths = metrics().chain([&scan, &scan]).map(|query| query.path(Product::Quorate, workload));
     let (begin, cpu) = (now(), usage::cpu(cluster.aggregator.pid)?);
+    let completed = Cell::new(0);
     let spans = tokio::select! {
         spans = kill_in_turn(&sink, &agents[..VICTIMS.len()]) => spans?,
-        failed = try_join_all(paths.map(|path| repeat(&api, path))) => return failed.map(|_| Vec::new()),
+        failed = try_join_all(paths.map(|path| repeat(&api, path, &completed))) => return failed.map(|_| Vec::new()),
     };
     let cores = (usage::cpu(cluster.aggregator.pid)? - cpu).div_duration_f64(now().since(begin));
-    println!("kill to page, while queries used {cores:.1} cores: {spans:.2?}");
+    println!("kill to page, while {} queries used {cores:.1} cores: {spans:.2?}", completed.get());
+    ensure!(completed.get() > 0, "no log query completed while the agents were killed");
 
     let record = cluster.recorder.record();
     ensure!(record.ended.is_none() && record.missed == 0, "the record of liveness changes is incomplete");
@@ -73,17 +77,18 @@ async fn start(programs: &Programs, sink: &Sink, logs: &Path) -> anyhow::Result<
     Ok(cluster.revive_aggregator().await)
 }
 
-/// Repeats a query until it fails. A full queue is no failure.
-async fn repeat(api: &PrometheusApi, path: String) -> anyhow::Result<()> {
+/// Repeats a query until it fails, and counts its results. A full queue is no failure.
+async fn repeat(api: &PrometheusApi, path: String, completed: &Cell<u32>) -> anyhow::Result<()> {
     let PrometheusApi { address, token } = api;
     let head = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\nAuthorization: Bearer {token}");
     loop {
         let response = http::ask_within(PATIENCE, address, &head, "").await;
-        ensure!(
-            matches!(response.status, 200 | 429),
-            "{path} returned {}: {}",
-            response.status,
-            response.body
-        );
+        if response.status == 429 {
+            tokio::time::sleep(RETRY_AFTER).await;
+            continue;
+        }
+        let has_points = response.status == 200 && response.body.contains("\"values\"");
+        ensure!(has_points, "{path} returned {}: {}", response.status, response.body);
+        completed.set(completed.get() + 1);
     }
 }
