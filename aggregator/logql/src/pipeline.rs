@@ -10,6 +10,7 @@ pub(crate) mod pattern;
 mod prefilter;
 mod projection;
 mod record;
+mod words;
 
 pub(crate) use record::{ERROR, ERROR_DETAILS, EntryLabels, Record, Scratch, append_sanitized, is_sanitized};
 

@@ -118,8 +118,9 @@ impl RangeAggregation {
         // Which thread found a series first must not decide the order of the result, or a tie in `topk`.
         all.sort_by(|left, right| left.labels.cmp(&right.labels));
         if self.operation == Operation::Absent {
-            let series = all.pop().unwrap_or_default();
-            all.push(Series { labels: self.absent_labels(), ..series });
+            let mut series = all.pop().unwrap_or_default();
+            series.labels = self.absent_labels();
+            all.push(series);
         }
         let evaluated = all.into_iter().map(move |mut series| {
             self.finish(&mut series, first, &last);
@@ -229,7 +230,7 @@ impl RangeAggregation {
 
     /// Turns what a scan collected into the values of its windows, which begin at step `first`.
     fn finish(&self, series: &mut Series, first: usize, windows: &Windows) {
-        let (slices, mut kept) = (std::mem::take(&mut series.slices), std::mem::take(&mut series.kept));
+        let (slices, mut kept) = (series.take_slices(), std::mem::take(&mut series.kept));
         let mut cache = SliceCache::new(*windows);
         let values = match self.operation {
             Operation::Quantile(quantile) => {

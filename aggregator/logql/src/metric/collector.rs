@@ -4,6 +4,7 @@ use super::aggregation::RangeAggregation;
 use super::fold::{Partial, Position};
 use super::windows::{Slice, SliceCache, Windows};
 use crate::pipeline::{HELPER_BYTES, Record, Scratch, helper_budget};
+use hashlink::DefaultHashBuilder;
 use quorate_common::model::label::Labels;
 use quorate_logs::{
     Direction, Entry, Flow, Group, Helper, Hints, Level, LogSource, Metadata, Projection, ScanStats, Visitor,
@@ -18,7 +19,9 @@ const SLICE_BYTES: usize = 96;
 #[derive(Default)]
 pub(super) struct Series {
     pub labels: LabelSet,
-    pub slices: BTreeMap<Slice, Partial>,
+    slices: BTreeMap<Slice, Partial>,
+    /// The slice of the latest entry, which the next one is probably in too. It is not in `slices`.
+    latest: Option<(Slice, Partial)>,
     /// Every value, for the functions that cannot summarize unsorted entries.
     pub kept: Vec<(Position, f64)>,
     /// The results of the steps that earlier scans covered.
@@ -42,7 +45,7 @@ struct Table<'a, 'b> {
     /// The windows of the current scan.
     slices: SliceCache,
     series: Vec<Series>,
-    by_key: HashMap<String, usize>,
+    by_key: HashMap<String, usize, DefaultHashBuilder>,
     key: String,
     /// The latest stream, and the series of its entries that have no labels of their own, by level.
     stream: Labels,
@@ -89,7 +92,7 @@ impl<'a, 'b> Collector<'a, 'b> {
     /// Collects the entries of some windows. The caller has emptied the series of the previous scan.
     pub(super) fn scan(&mut self, logs: &dyn LogSource, windows: Windows) -> Result<ScanStats, Error> {
         (self.table.slices, self.table.held) = (SliceCache::new(windows), 0);
-        let (aggregation, mut helped) = (self.table.aggregation, Ok((HashMap::new(), Vec::new())));
+        let (aggregation, mut helped) = (self.table.aggregation, Ok((HashMap::default(), Vec::new())));
         let mut helper = |scan: &mut dyn FnMut(&mut dyn Visitor)| {
             let budget = &mut helper_budget();
             let mut collector =
@@ -136,6 +139,13 @@ impl<'a, 'b> Collector<'a, 'b> {
     }
 }
 
+impl Series {
+    pub(super) fn take_slices(&mut self) -> BTreeMap<Slice, Partial> {
+        self.slices.extend(self.latest.take());
+        std::mem::take(&mut self.slices)
+    }
+}
+
 impl Table<'_, '_> {
     /// Adds entries for which the pipeline gave the same record.
     fn add(
@@ -165,16 +175,20 @@ impl Table<'_, '_> {
     }
 
     fn add_partial(&mut self, index: usize, slice: Slice, partial: Partial) -> Result<(), Overrun> {
-        if let Some(known) = self.series[index].slices.get_mut(&slice) {
+        let series = &mut self.series[index];
+        if let Some((_, known)) = series.latest.as_mut().filter(|(own, _)| *own == slice) {
             *known = known.merge(partial);
             return Ok(());
         }
-        self.series[index].slices.insert(slice, partial);
-        self.hold(1)
+        series.slices.extend(series.latest.take());
+        let known = series.slices.remove(&slice);
+        series.latest = Some((slice, known.map_or(partial, |known| known.merge(partial))));
+        self.hold(known.is_none().into())
     }
 
     /// Adds a series that a helper collected.
-    fn merge(&mut self, key: String, Series { slices, kept, .. }: Series) -> Result<(), Error> {
+    fn merge(&mut self, key: String, mut series: Series) -> Result<(), Error> {
+        let (slices, kept) = (series.take_slices(), series.kept);
         self.key = key;
         let index = self.find_or_add()?;
         self.hold(kept.len())?;

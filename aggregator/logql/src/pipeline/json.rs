@@ -2,6 +2,7 @@
 //! found before an error.
 
 use super::record::{EntryLabels, append_sanitized, is_sanitized};
+use super::words;
 use std::borrow::Cow;
 
 pub(super) const ERROR_KIND: &str = "JSONParserErr";
@@ -216,23 +217,12 @@ pub(crate) fn string_length(text: &str) -> Option<usize> {
     }
 }
 
-/// Most strings are short, so the first bytes are tested as words, which costs less than a call of `memchr`.
 #[inline(always)]
 fn find_quote_or_escape(bytes: &[u8]) -> Option<usize> {
-    const ONES: u64 = u64::from_le_bytes([1; 8]);
-    let mut at = 0;
-    for word in bytes.as_chunks::<8>().0.iter().take(5) {
-        // The lowest set bit is in the first byte that equals the mark.
-        let equals = |mark: u8| {
-            let difference = u64::from_le_bytes(*word) ^ (ONES * u64::from(mark));
-            difference.wrapping_sub(ONES) & !difference & (ONES << 7)
-        };
-        match equals(b'"') | equals(b'\\') {
-            0 => at += 8,
-            marks => return Some(at + marks.trailing_zeros() as usize / 8),
-        }
+    match words::find(bytes, 5, |word| words::equal(word, b'"') | words::equal(word, b'\\')) {
+        Ok(at) => Some(at),
+        Err(searched) => Some(searched + memchr::memchr2(b'"', b'\\', &bytes[searched..])?),
     }
-    Some(at + memchr::memchr2(b'"', b'\\', &bytes[at..])?)
 }
 
 fn nested_length(text: &str) -> Option<usize> {

@@ -2,6 +2,7 @@
 
 use super::json::{string_length, unescape};
 use super::record::{EntryLabels, append_sanitized};
+use super::words::{self, below, equal};
 use std::borrow::Cow;
 
 #[derive(Clone, Debug, Default)]
@@ -93,9 +94,14 @@ fn next_pair<'a>(rest: &mut &'a str) -> Option<Result<(&'a str, Cow<'a, str>), &
     })
 }
 
+#[inline(always)]
 fn take_word<'a>(rest: &mut &'a str) -> &'a str {
-    let end = rest.bytes().position(|byte| byte <= b' ' || byte == b'=' || byte == b'"');
-    let (word, after) = rest.split_at(end.unwrap_or(rest.len()));
+    let marks = |word| below(word, b'!') | equal(word, b'=') | equal(word, b'"');
+    let end = words::find(rest.as_bytes(), usize::MAX, marks).unwrap_or_else(|searched| {
+        let is_in_word = |byte: &&u8| **byte > b' ' && !matches!(byte, b'=' | b'"');
+        searched + rest.as_bytes()[searched..].iter().take_while(is_in_word).count()
+    });
+    let (word, after) = rest.split_at(end);
     *rest = after;
     word
 }

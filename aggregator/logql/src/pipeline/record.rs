@@ -153,7 +153,7 @@ impl EntryLabels<'_> {
             return Some(self.level.name());
         }
         let in_metadata = || self.metadata().find(|(own, _)| own == name).map(|(_, value)| value);
-        self.stream.get(name).or_else(in_metadata)
+        self.stream.get(name).or_else(|| if self.metadata.0.is_empty() { None } else { in_metadata() })
     }
 
     /// The structured metadata without the level. A name that the stream has too gets a suffix.
