@@ -136,7 +136,7 @@ fn corrupt_or_future_boundaries_are_ignored() {
     assert_eq!(world.restart().store.deleted_until(), NEVER);
 }
 
-fn put(world: &World, (class, writer, _): (SeriesClass, NodeId, i64), n: u32, hours: std::ops::Range<i64>) {
+fn put(world: &World, class: SeriesClass, writer: NodeId, n: u32, hours: std::ops::Range<i64>) {
     let id = world.store.intern(writer, &spec(n));
     let sample = |hour| UnframedSample { id, sample: Sample { at: at(hour), value: 1.0 } };
     world.store.put(writer, class, &hours.map(sample).collect::<Vec<_>>());
@@ -150,7 +150,7 @@ fn settle(world: &World, turns: std::ops::Range<i64>) {
 #[test]
 fn series_that_ended_before_the_range_has_lost_nothing() {
     let world = world();
-    put(&world, WRITERS[0], 2, 0..1);
+    put(&world, WRITERS[0].0, WRITERS[0].1, 2, 0..1);
     settle(&world, 10..15);
     let world = retaining(world, 28);
     let plan =
@@ -171,14 +171,14 @@ fn range_without_samples_or_rollups_may_be_deleted() {
 #[test]
 fn inference_is_not_misled_by_mixed_chunks_or_late_blocks() {
     let world = World::new(1);
-    put(&world, WRITERS[0], 1, 0..HOURS);
+    put(&world, WRITERS[0].0, WRITERS[0].1, 1, 0..HOURS);
     // Unframed samples of one window share a class, unless a restart lies between them.
     let world = world.restart();
-    put(&world, (SeriesClass::Process, WRITERS[0].1, 0), 2, 0..HOURS);
+    put(&world, SeriesClass::Process, WRITERS[0].1, 2, 0..HOURS);
     settle(&world, 1..10);
     let world = upgraded(retaining(world, 33));
     assert!(world.store.deleted_until() >= at(3), "one rollup chunk has both series");
-    put(&world, WRITERS[1], 1, 0..1);
+    put(&world, WRITERS[1].0, WRITERS[1].1, 1, 0..1);
     (0..2).for_each(|turn| assert!(world.keep_up(START_S + HOURS * HOUR_S + 2_900 + turn * 40)));
     assert!(upgraded(world).store.deleted_until() >= at(3), "the late block is older than the deleted ones");
 }
