@@ -17,6 +17,7 @@ use tempfile::TempDir;
 pub type Labels = BTreeMap<String, String>;
 
 /// The path of the program that `VM` names, if it is set.
+#[allow(clippy::disallowed_methods, reason = "the benchmarks take their peers from the environment")]
 pub fn configured() -> Option<PathBuf> {
     // An empty value is an error here, and counts as unset.
     std::path::absolute(std::env::var_os("VM")?).ok()
