@@ -143,6 +143,8 @@ impl Bench<'_> {
             let ratio = Figure::new(name, median(own) / median(peer), "ratio");
             figures.push(ratio.goal(0.1).peer("zstd -dc | grep", 1.0));
         }
+        // It begins like one of the files, so the next agent would read it as that file's rotated copy.
+        std::fs::remove_file(dir.join("all.zst"))?;
         Ok(figures)
     }
 
