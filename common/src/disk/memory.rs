@@ -62,6 +62,12 @@ impl MemoryDisk {
         self.state().faults.clear();
     }
 
+    /// Blocks every call until the result is dropped.
+    #[must_use]
+    pub fn hang(&self) -> impl Sized {
+        self.state()
+    }
+
     /// Limits the bytes of all files together; `None` for no limit.
     pub fn limit(&self, bytes_max: Option<u64>) {
         self.state().bytes_max = bytes_max;

@@ -29,16 +29,16 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use message::{Content, ReadError, Written};
 use protocol::Protocol;
-use quorate_common::clock::Clock;
+use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::error::chain;
 use quorate_identity::auth_cache::Principal;
 use quorate_ingest::samples::{Intake, Outcome, Refusal, WriteSettings};
 use quorate_limits::{Current, Reason, Refusals};
 use quorate_tsdb::owner::Writer;
 use quorate_tsdb::{CommitId, Commits};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::timeout;
 
 /// The remote-write endpoints.
@@ -48,7 +48,7 @@ pub const PATHS: [&str; 2] = ["/api/v1/write", "/prometheus/api/v1/write"];
 const ROOM_KIB: u32 = 64 * 1024;
 /// Maximum number of requests decoded concurrently. Each takes a thread and up to a few hundred megabytes.
 const TURNS: usize = 2;
-/// Timeout for each of the three waits: memory, permit and commit, which may get two. Senders time out after 30 seconds.
+/// Timeout for each of the three waits: memory, permit and commit. Senders time out after 30 seconds.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// The `Retry-After` value, in seconds.
 const AGAIN_S: &str = "5";
@@ -64,6 +64,7 @@ pub struct Writes {
     refusals: Refusals,
     room: Arc<Semaphore>,
     turns: Arc<Semaphore>,
+    commit_timeout: Duration,
 }
 
 impl Writes {
@@ -74,7 +75,8 @@ impl Writes {
         (limits, refusals): (Current, Refusals),
     ) -> Writes {
         let room = Arc::new(Semaphore::new(ROOM_KIB as usize));
-        Writes { intake, commits, clock, limits, refusals, room, turns: Arc::new(Semaphore::new(TURNS)) }
+        let turns = Arc::new(Semaphore::new(TURNS));
+        Writes { intake, commits, clock, limits, refusals, room, turns, commit_timeout: PATIENCE }
     }
 
     /// Builds the router. It relies on the HTTP server for authorization.
@@ -141,7 +143,8 @@ impl Writes {
         // Read this before appending: any commit that fails from here on may contain this request's samples.
         let failed = self.commits.borrow().failed;
         // Not awaited, because waking this task in between would cost about as much as the decoding.
-        let (decoded, mut decoding) = oneshot::channel();
+        let decoded_at = Arc::new(OnceLock::new());
+        let decoded = decoded_at.clone();
         let work = move || {
             let (outcome, written, error) = message::read(
                 protocol,
@@ -156,26 +159,28 @@ impl Writes {
             );
             intake.log_refused(&writer, &outcome, terms.now);
             drop((body, room, turn));
-            decoded.send(()).ok();
+            decoded.get_or_init(|| SystemClock.now().boot);
             ((outcome.kept > 0).then(|| intake.commit_now()), (outcome, written, error))
         };
-        let (mut task, mut is_decoded) = (tokio::task::spawn_blocking(work), false);
+        let mut task = tokio::task::spawn_blocking(work);
+        // Decoding has no timeout, because a retry must not run beside it.
+        let waited = || decoded_at.get().map(|at| SystemClock.now().boot.since(*at)).unwrap_or_default();
+        let left = || self.commit_timeout.saturating_sub(waited());
         let (ticket, result) = loop {
-            match timeout(PATIENCE, &mut task).await {
+            match timeout(left(), &mut task).await {
                 Ok(done) => break done.map_err(|error| format!("a request failed: {error}"))?,
-                // The commit has had one whole period at least.
-                Err(_) if is_decoded => return Ok(None),
-                Err(_) => is_decoded = decoding.try_recv().is_ok(),
+                Err(_) if left().is_zero() => return Ok(None),
+                Err(_) => {}
             }
         };
         let Some(ticket) = ticket else { return Ok(Some(result)) };
-        Ok(self.is_durable(ticket, failed).await.then_some(result))
+        Ok(self.is_durable(ticket, failed, left()).await.then_some(result))
     }
 
     /// Waits for a commit. Returns false if any commit failed meanwhile, because it may have been this one.
-    async fn is_durable(&self, ticket: CommitId, failed: u64) -> bool {
+    async fn is_durable(&self, ticket: CommitId, failed: u64, patience: Duration) -> bool {
         let mut commits = self.commits.clone();
-        let decided = timeout(PATIENCE, commits.wait_for(|commits| commits.has(ticket))).await;
+        let decided = timeout(patience, commits.wait_for(|commits| commits.has(ticket))).await;
         decided.is_ok_and(|decided| decided.is_ok_and(|commits| commits.failed == failed))
     }
 

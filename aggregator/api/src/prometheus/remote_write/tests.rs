@@ -107,11 +107,16 @@ impl World {
     }
 
     fn of(store: Db) -> World {
+        World::with_commit_timeout(store, PATIENCE)
+    }
+
+    fn with_commit_timeout(store: Db, commit_timeout: Duration) -> World {
         let (store, clock): (_, Arc<dyn Clock>) = (Arc::new(store), Arc::new(Still));
         let http = HttpLimits { series_per_token_max: 1_000, ..HttpLimits::default() };
         let limits = Limits { http, ..Limits::default() }.fixed();
         let intake = (Arc::new(Intake::new(store.clone())), store.commits());
         let writes = Writes::new(intake, clock.clone(), (limits, Refusals::new(clock)));
+        let writes = Writes { commit_timeout, ..writes };
         let room = writes.room.clone();
         let caller = Principal { role: Role::Operator, name: "token:a".into(), node: None };
         // The HTTP server applies its own body limit.
@@ -378,6 +383,18 @@ async fn acknowledged_samples_survive_a_power_cut_without_the_commit_thread() {
     let ids: Vec<_> = store.find(writer, &|_| true).into_iter().map(|(id, _)| id).collect();
     let samples = store.samples(writer, &ids, WallTime(0), WallTime(i64::MAX));
     assert_eq!(samples.iter().map(Vec::len).collect::<Vec<_>>(), [1, 1, 1]);
+}
+
+#[tokio::test]
+async fn a_hung_disk_fails_the_committing_request_and_those_behind_it() {
+    let disk = MemoryDisk::default();
+    let world = World::with_commit_timeout(open(&disk, 1), Duration::from_millis(50));
+    let _hung = disk.hang();
+    // More than there are permits.
+    for name in ["a", "b", "c"] {
+        let body = packed(&First { series: vec![series(&[("__name__", name)], &[1.0])] });
+        world.check(ONE, body, (503, 0, "failed to write samples to disk")).await;
+    }
 }
 
 #[tokio::test]
