@@ -7,6 +7,7 @@ mod api;
 mod cli;
 mod credentials;
 mod history;
+mod logs;
 mod release;
 mod state;
 mod upgrade;

@@ -60,6 +60,7 @@ pub use range::SampleExtent;
 pub use reduction::{ReducedSeries, Reducer, Reduction};
 pub use select_hints::Need;
 pub use source::{Run, Sample, Selection, SharedSeries, Source, SourceError, SourceSeries};
+pub use statistic::Sum as CompensatedSum;
 pub use string::unescape;
 pub use syntax::{QUERY_BYTES_MAX, SyntaxError, parse_expr};
 pub use threshold_expr::{Plain, SeriesReduction};

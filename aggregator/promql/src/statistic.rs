@@ -2,14 +2,24 @@
 
 /// A compensated sum.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Sum {
+pub struct Sum {
     /// The rounded sum.
-    pub value: f64,
+    pub(crate) value: f64,
     /// The accumulated rounding error.
-    pub rest: f64,
+    pub(crate) rest: f64,
 }
 
 impl Sum {
+    /// The sum of one number.
+    pub fn of(value: f64) -> Sum {
+        Sum { value, rest: 0.0 }
+    }
+
+    /// Adds another sum. The order of the numbers then matters only at extreme magnitudes.
+    pub fn merge(self, other: Sum) -> Sum {
+        Sum { value: self.value, rest: self.rest + other.rest }.plus(other.value)
+    }
+
     /// Adds a number. Uses two-sum, which needs no comparison of magnitudes.
     pub(crate) fn plus(self, number: f64) -> Sum {
         let value = self.value + number;
@@ -21,7 +31,7 @@ impl Sum {
     }
 
     /// The sum.
-    pub(crate) fn total(self) -> f64 {
+    pub fn total(self) -> f64 {
         if self.value.is_infinite() { self.value } else { self.value + self.rest }
     }
 }

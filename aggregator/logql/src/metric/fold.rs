@@ -3,6 +3,7 @@
 use super::aggregation::Operation;
 use super::counter::Counter;
 use super::windows::Slice;
+use quorate_promql::CompensatedSum;
 use std::ops::Range;
 
 /// An entry's time and order.
@@ -11,14 +12,14 @@ pub(crate) type Position = (i64, u64);
 /// The summary of one or more values.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Partial {
-    Sum(Total),
+    Sum(CompensatedSum),
     Min(f64),
     Max(f64),
     First(Position, f64),
     Last(Position, f64),
     Mean {
         count: f64,
-        sum: Total,
+        sum: CompensatedSum,
     },
     /// `squares` is the sum of squared differences from the mean.
     Variance {
@@ -29,27 +30,11 @@ pub(crate) enum Partial {
     Counter(Counter),
 }
 
-/// A sum and its rounding error. With that, the order of the values matters only at extreme magnitudes.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Total(f64, f64);
-
-impl Total {
-    fn add(self, other: Total) -> Total {
-        let sum = self.0 + other.0;
-        let added = sum - self.0;
-        Total(sum, self.1 + other.1 + ((self.0 - (sum - added)) + (other.0 - added)))
-    }
-
-    fn value(self) -> f64 {
-        if self.0.is_finite() { self.0 + self.1 } else { self.0 }
-    }
-}
-
 impl Partial {
     /// The summary of entries with the same value, of which there is at least one.
     pub(crate) fn of_all(operation: Operation, positions: &[Position], value: f64) -> Option<Partial> {
         if matches!(operation, Operation::Count | Operation::Rate) && value == 1.0 {
-            return Some(Partial::Sum(Total(positions.len() as f64, 0.0)));
+            return Some(Partial::Sum(CompensatedSum::of(positions.len() as f64)));
         }
         positions.iter().map(|position| Partial::of(operation, *position, value)).reduce(Partial::merge)
     }
@@ -60,27 +45,27 @@ impl Partial {
             Operation::Max => Partial::Max(value),
             Operation::First => Partial::First(position, value),
             Operation::Last => Partial::Last(position, value),
-            Operation::Avg => Partial::Mean { count: 1.0, sum: Total(value, 0.0) },
+            Operation::Avg => Partial::Mean { count: 1.0, sum: CompensatedSum::of(value) },
             Operation::Stdvar | Operation::Stddev => Partial::Variance {
                 count: 1.0,
                 mean: value,
                 squares: if value.is_finite() { 0.0 } else { f64::NAN },
             },
             Operation::RateCounter => Partial::Counter(Counter::of(position.0, value)),
-            _ => Partial::Sum(Total(value, 0.0)),
+            _ => Partial::Sum(CompensatedSum::of(value)),
         }
     }
 
     pub(crate) fn merge(self, later: Partial) -> Partial {
         use Partial::{Counter, First, Last, Max, Mean, Min, Sum, Variance};
         match (self, later) {
-            (Sum(one), Sum(other)) => Sum(one.add(other)),
+            (Sum(one), Sum(other)) => Sum(one.merge(other)),
             (Min(one), Min(other)) => Min(one.min(other)),
             (Max(one), Max(other)) => Max(one.max(other)),
             (First(one, _), First(other, _)) if other < one => later,
             (Last(one, _), Last(other, _)) if other > one => later,
             (Mean { count, sum }, Mean { count: more, sum: added }) => {
-                Mean { count: count + more, sum: sum.add(added) }
+                Mean { count: count + more, sum: sum.merge(added) }
             }
             (Variance { count, mean, squares }, Variance { count: more, mean: other, squares: added }) => {
                 let (total, distance) = (count + more, other - mean);
@@ -94,10 +79,10 @@ impl Partial {
 
     pub(crate) fn value(self, window_ns: Range<i128>) -> f64 {
         match self {
-            Partial::Sum(sum) => sum.value(),
+            Partial::Sum(sum) => sum.total(),
             Partial::Min(value) | Partial::Max(value) => value,
             Partial::First(_, value) | Partial::Last(_, value) => value,
-            Partial::Mean { count, sum } => sum.value() / count,
+            Partial::Mean { count, sum } => sum.total() / count,
             Partial::Variance { count, squares, .. } => squares / count,
             Partial::Counter(counter) => counter.increase_in(window_ns),
         }

@@ -11,11 +11,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 struct Pruning {
     all: MemorySource,
     omitted: AtomicUsize,
+    helped_scans: AtomicUsize,
 }
 
 impl Pruning {
     fn new(all: &MemorySource) -> Pruning {
-        Pruning { all: all.clone(), omitted: AtomicUsize::new(0) }
+        Pruning { all: all.clone(), omitted: AtomicUsize::new(0), helped_scans: AtomicUsize::new(0) }
     }
 
     fn scan_some(&self, scan: &Scan<'_>, visitor: &mut dyn Visitor, is_own: fn(u64) -> bool) -> ScanStats {
@@ -53,6 +54,7 @@ impl LogSource for Pruning {
         visitor: &mut dyn Visitor,
         helper: Helper<'_>,
     ) -> io::Result<ScanStats> {
+        self.helped_scans.fetch_add(1, Ordering::Relaxed);
         let mut stats = ScanStats::default();
         helper(&mut |other| stats = self.scan_some(scan, other, |number| number % 2 == 1));
         stats.add(self.scan_some(scan, visitor, |number| number % 2 == 0));
@@ -308,4 +310,33 @@ fn lines_that_a_helper_found_end_the_scan() {
         .select(&source, &Page { limit: 1, ..everything() }, &mut budget())
         .unwrap();
     assert_eq!((found.lines.len(), found.stats.chunks), (1, 2));
+}
+
+#[test]
+fn a_quantile_holds_only_the_values_of_one_scan() {
+    let source = stream(&["n=1"; 4_000]);
+    let evaluate = |range: &str| {
+        let text = format!("quantile_over_time(0.5, {{}} | logfmt | unwrap n [{range}])");
+        let budget = &mut Budget::new(Limits { bytes_max: 100_000, ..Limits::default() }, &|| None);
+        evaluate(&text, &source, Options::range(Grid::range(20_000, 4_000_000, 20_000).unwrap()), budget)
+    };
+    assert_eq!(evaluate("20s").unwrap()[0].1, [Some(1.0); 200]);
+    let error = evaluate("4000s").unwrap_err().to_string();
+    assert!(error.contains("100000 bytes of memory"), "{error}");
+}
+
+#[test]
+fn only_a_query_that_asks_for_a_helper_gets_one() {
+    let source = Pruning::new(&stream(&["n=1"; 3]));
+    let helped_scans = |query: &crate::MetricQuery| {
+        query
+            .evaluate(&source, Options::range(Grid::range(3_000, 3_000, 1_000).unwrap()), &mut budget())
+            .unwrap();
+        source.helped_scans.load(Ordering::Relaxed)
+    };
+    let Ok(Query::Metric(query)) = Query::parse("count_over_time({}[5s])") else {
+        panic!("not a metric query")
+    };
+    assert_eq!(helped_scans(&query), 0, "a rule must not wait for a thread of low priority");
+    assert_eq!(helped_scans(&query.with_helper()), 1);
 }

@@ -107,8 +107,7 @@ impl ChunkReader {
         if !needles.matches(&self.text) {
             return Ok(());
         }
-        let stored = block.read_columns(index, chunk.columns)?;
-        let columns = verified(&stored).and_then(|encoded| Columns::read(encoded, &mut self.decompressor));
+        let columns = self.read_columns(block, index, chunk)?;
         let parts = columns.zip(str::from_utf8(&self.text).ok());
         parts
             .and_then(|(columns, text)| columns.entries(text, &chunk.runs, visit))
@@ -134,6 +133,16 @@ impl ChunkReader {
 
     /// Everything about a chunk's entries except their text; `None` if it is damaged.
     pub(crate) fn columns(&mut self, block: &BlockFile, index: &Index<'_>, chunk: &Chunk) -> Option<Columns> {
-        Columns::read(verified(&block.read_columns(index, chunk.columns).ok()?)?, &mut self.decompressor)
+        self.read_columns(block, index, chunk).ok()?
+    }
+
+    fn read_columns(
+        &mut self,
+        block: &BlockFile,
+        index: &Index<'_>,
+        chunk: &Chunk,
+    ) -> io::Result<Option<Columns>> {
+        let stored = block.read_columns(index, chunk.columns)?;
+        Ok(verified(&stored).and_then(|encoded| Columns::read(encoded, &mut self.decompressor)))
     }
 }
