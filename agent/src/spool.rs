@@ -57,6 +57,8 @@ pub struct Spool {
     ticks: VecDeque<Tick>,
     /// The new series that [`Spool::pack`] took out of ticks, by sequence number.
     packed: BTreeMap<u64, PackedCatalogue>,
+    /// The newest tick that [`Spool::pack`] has looked at.
+    packed_until: u64,
     /// Sequence number of the newest tick, acknowledged or not.
     newest: u64,
     /// Samples collected up to the newest tick.
@@ -70,9 +72,20 @@ pub struct Spool {
 impl Spool {
     /// An empty spool.
     pub fn new(config: Config) -> Spool {
-        let (base, unpacked_base, ticks, packed, newest, collected, overflowed, pinned_until) =
+        let (base, unpacked_base, ticks, packed, packed_until, newest, collected, overflowed, pinned_until) =
             Default::default();
-        Spool { config, base, unpacked_base, ticks, packed, newest, collected, overflowed, pinned_until }
+        Spool {
+            config,
+            base,
+            unpacked_base,
+            ticks,
+            packed,
+            packed_until,
+            newest,
+            collected,
+            overflowed,
+            pinned_until,
+        }
     }
 
     /// Appends a tick, evicting the oldest if the queue is full.
@@ -132,7 +145,9 @@ impl Spool {
     /// Packs large registrations, which would otherwise hold their labels until they are acknowledged. From then on,
     /// ticks must be read through [`Spool::unpack`].
     pub(crate) fn pack(&mut self) {
-        for tick in self.ticks.iter_mut().filter(|tick| tick.changes.registered.len() >= PACKED_SERIES_MIN) {
+        let seen = std::mem::replace(&mut self.packed_until, self.newest);
+        let new = self.ticks.iter_mut().rev().take_while(|tick| tick.seq > seen);
+        for tick in new.filter(|tick| tick.changes.registered.len() >= PACKED_SERIES_MIN) {
             self.packed.insert(tick.seq, PackedCatalogue::of_series(&tick.changes.registered));
             tick.changes = Arc::new(tick.changes.without_registered());
         }
