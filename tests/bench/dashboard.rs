@@ -6,6 +6,7 @@ use crate::report::{Figure, with_command};
 use anyhow::{Context, ensure};
 use quorate_proto::v1;
 use quorate_tests::measure::server::Server;
+use quorate_tests::servers::is_installed;
 use quorate_tests::swarm::mix::Mix;
 use quorate_tests::swarm::{Callers, Plan, Profile, Swarm, enrol};
 use quorate_tests::usage;
@@ -62,11 +63,14 @@ pub async fn top(aggregator: &Path, core: Option<usize>) -> anyhow::Result<Vec<F
         println!("top, {view}: {:.2} % CPU, {:.1} MiB", used.0, used.1);
         (percent, mib) = (percent.max(used.0), mib.max(used.1));
     }
-    let btop = in_terminal(&["btop", "--utf-force"], "proc").await.context("failed to run btop")?;
+    let mut btop = None;
+    if is_installed("btop") {
+        btop = Some(in_terminal(&["btop", "--utf-force"], "proc").await.context("failed to run btop")?);
+    }
     swarm.stop().await;
     let peer = "btop with its defaults, which shows one host every 2 s";
-    let cpu = Figure::new("top.cpu_percent", percent, "%").goal(1.0).peer(peer, btop.0);
-    let memory = Figure::new("top.rss_mib", mib, "MiB").goal(25.0).peer(peer, btop.1);
+    let cpu = Figure::new("top.cpu_percent", percent, "%").goal(1.0).peer(peer, btop.map(|used| used.0));
+    let memory = Figure::new("top.rss_mib", mib, "MiB").goal(25.0).peer(peer, btop.map(|used| used.1));
     Ok(with_command("--part top", [cpu, memory]))
 }
 

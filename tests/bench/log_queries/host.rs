@@ -55,12 +55,7 @@ impl Install<'_> {
 
     async fn start_own(&self) -> anyhow::Result<Host> {
         let server = Server::start_in(Place::Kept(self.directory.clone()), self.program, None, &[]).await?;
-        let token = self.directory.join("token");
-        if !token.try_exists()? {
-            std::fs::write(&token, server.token("bench").await?)?;
-        }
-        let (pid, address, token) =
-            (server.process_id(), server.http.parse()?, std::fs::read_to_string(token)?);
+        let (pid, address, token) = (server.process_id(), server.http.parse()?, server.kept_token().await?);
         Ok(Host { product: self.product, pid, address, token, child: Child::Own(Box::new(server)) })
     }
 

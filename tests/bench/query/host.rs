@@ -43,13 +43,9 @@ impl Host {
     /// Starts the aggregator.
     pub async fn own(program: &Path, kept: Option<&Path>) -> anyhow::Result<Host> {
         let place = Place::below(kept, "quorate")?;
-        let (mark, token) = (place.path().join("written"), place.path().join("token"));
-        let data = place.path().join("state");
+        let (mark, data) = (place.path().join("written"), place.path().join("state"));
         let server = Server::start_in(place, program, None, &LIMITS).await?;
-        if !token.try_exists()? {
-            std::fs::write(&token, server.token("bench").await?)?;
-        }
-        let (address, token) = (server.http.parse()?, std::fs::read_to_string(&token)?);
+        let (address, token) = (server.http.parse()?, server.kept_token().await?);
         Ok(Host { about: "Quorate", address, token, data, mark, process: Process::Own(Box::new(server)) })
     }
 

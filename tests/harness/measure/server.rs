@@ -109,6 +109,15 @@ impl Server {
         Ok(Server { dir, program, core, child, pid, grpc, http, admin })
     }
 
+    /// An HTTP token that is created once, and kept beside the state for later starts.
+    pub async fn kept_token(&self) -> anyhow::Result<String> {
+        let path = self.dir.path().join("token");
+        if !path.try_exists()? {
+            std::fs::write(&path, self.token("bench").await?)?;
+        }
+        Ok(std::fs::read_to_string(path)?)
+    }
+
     /// Kills and restarts it with the same state. Returns once it listens.
     pub async fn kill_and_restart(self) -> anyhow::Result<Server> {
         let Server { dir, program, core, mut child, grpc, .. } = self;
