@@ -2,8 +2,10 @@
 //!
 //! ```text
 //!   defaults ← conf.d/10-a.toml ← conf.d/20-b.toml ← aliases ← QUORATE_SECTION__KEY
-//!              (later sources win; tables merge, everything else is replaced)
+//!   defaults ← agent.toml + agent.d/*.toml ← aliases ← QUORATE_SECTION__KEY
 //! ```
+//!
+//! Later sources win, and drop-in files add up; see `merge`.
 //!
 //! This is the only file that reads the environment; everything else is handed an [`Environment`].
 //! A configuration type must deny unknown fields and use defaults for absent ones
@@ -12,6 +14,8 @@
 
 mod document;
 mod extended;
+mod file;
+mod merge;
 mod problem;
 mod rename;
 
@@ -20,14 +24,12 @@ pub use problem::{ConfigError, Problem, nearest};
 pub use rename::documented_key;
 
 use crate::quantity::Period;
-use crate::text;
 use extended::{NoKeys, Rejection};
+use file::{ParsedFile, expand, read};
+use merge::{Layer, merge};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs::File;
-use std::io::Read;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 
@@ -38,8 +40,6 @@ pub const FILE_BYTES_MAX: u64 = 1 << 20;
 pub const BRACES_MAX: usize = 4_000;
 /// Maximum number of sections above a key in a variable's name. Nested tables are processed recursively.
 const DEPTH_MAX: usize = 32;
-/// Stack size for the parser. Only the pages that it uses are committed.
-const STACK_BYTES: usize = 64 << 20;
 
 /// A snapshot of the process environment, or a substitute in tests.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -185,29 +185,54 @@ impl<R: DeserializeOwned, A: DeserializeOwned> Extended<R, A> {
         all_or_nothing(Self::survey(program, path, environment))
     }
 
+    /// Like [`Extended::load`], with the files in the [`drop_in_directory`].
+    pub fn load_with_drop_ins(
+        program: &str,
+        path: Option<&Path>,
+        environment: &Environment,
+    ) -> Result<Loaded<Self>, ConfigError> {
+        let directory = path.and_then(drop_in_directory).filter(|directory| directory.is_dir());
+        all_or_nothing(Self::read_all(program, path, directory.as_deref(), environment))
+    }
+
     /// Like [`survey`], with the added keys.
     pub fn survey(
         program: &str,
         path: Option<&Path>,
         environment: &Environment,
     ) -> (Option<Loaded<Self>>, Vec<Problem>) {
+        Self::read_all(program, path, None, environment)
+    }
+
+    fn read_all(
+        program: &str,
+        path: Option<&Path>,
+        drop_ins: Option<&Path>,
+        environment: &Environment,
+    ) -> (Option<Loaded<Self>>, Vec<Problem>) {
         let (mut problems, mut files, mut merged) = (Vec::new(), Vec::new(), Table::new());
-        for file in path.map(|path| expand(path, &mut problems)).unwrap_or_default() {
-            if let Some(text) = read(&file, &mut problems) {
-                match parse::<R, A>(&file, &text) {
-                    Ok((found, table)) => {
-                        problems.extend(found);
-                        merge_file(&mut merged, rename::to_field_names(table, ""));
-                    }
-                    Err(error) => problems.push(Problem::unreadable(&file, &error)),
-                }
+        let mut list = |path: Option<&Path>| path.map(|path| expand(path, &mut problems)).unwrap_or_default();
+        let (main, mut drop_ins) = (list(path), list(drop_ins));
+        // Editors leave hidden files, some of which are dangling links.
+        drop_ins
+            .retain(|file| file.file_name().is_some_and(|name| !name.as_encoded_bytes().starts_with(b".")));
+        let mut earlier = Vec::new();
+        let main = main.into_iter().map(|file| (file, Layer::File));
+        for (file, layer) in main.chain(drop_ins.into_iter().map(|file| (file, Layer::DropIn))) {
+            files.push(file.clone());
+            let Some(parsed) = ParsedFile::read::<R, A>(file, &mut problems) else { continue };
+            if layer == Layer::DropIn {
+                problems.extend(earlier.iter().flat_map(|other| parsed.conflicts_with(other)));
             }
-            files.push(file);
+            merge(&mut merged, parsed.table.clone(), layer);
+            earlier.push(parsed);
         }
         let mut variables = Vec::new();
         for (name, key, text) in overrides(program, environment) {
             match typed::<R, A>(&key, &text) {
-                Ok(value) => merge(&mut merged, rename::to_field_names(nest(&key, value), "")),
+                Ok(value) => {
+                    merge(&mut merged, rename::to_field_names(nest(&key, value), ""), Layer::Variable)
+                }
                 Err(error) => problems.push(Problem::in_variable(&name, &key.join("."), &error.message)),
             }
             variables.push((name, key.join(".")));
@@ -224,85 +249,15 @@ impl<R: DeserializeOwned, A: DeserializeOwned> Extended<R, A> {
     }
 }
 
+/// Where the drop-in files of a configuration file are: `agent.d` for `agent.toml`. A directory has none.
+pub fn drop_in_directory(path: &Path) -> Option<PathBuf> {
+    (path.extension()? == "toml" && !path.is_dir()).then(|| path.with_extension("d"))
+}
+
 fn all_or_nothing<T>(surveyed: (Option<Loaded<T>>, Vec<Problem>)) -> Result<Loaded<T>, ConfigError> {
     match surveyed {
         (Some(loaded), problems) if problems.is_empty() => Ok(loaded),
         (_, problems) => Err(ConfigError { problems }),
-    }
-}
-
-/// The file itself, or the configuration files of a directory.
-fn expand(path: &Path, problems: &mut Vec<Problem>) -> Vec<PathBuf> {
-    if !path.is_dir() {
-        return vec![path.to_owned()];
-    }
-    let listed = std::fs::read_dir(path).and_then(|entries| {
-        entries.map(|entry| entry.map(|entry| entry.path())).collect::<Result<Vec<_>, _>>()
-    });
-    let mut files = listed.unwrap_or_else(|error| {
-        problems.push(Problem::unreadable(path, &error));
-        Vec::new()
-    });
-    files.retain(|file| file.extension().is_some_and(|extension| extension == "toml"));
-    files.sort();
-    files
-}
-
-fn read(file: &Path, problems: &mut Vec<Problem>) -> Option<String> {
-    let mut bytes = Vec::new();
-    let limited = File::open(file).and_then(|opened| {
-        // Check the open file, so that it cannot be swapped before it is read.
-        let mode = opened.metadata()?.permissions().mode() & 0o7777;
-        Ok((mode, opened.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?))
-    });
-    match limited {
-        // Write access to the file gives control over the program.
-        Ok((mode, _)) if mode & 0o022 != 0 => problems.push(Problem::exposed(file, mode)),
-        Ok((_, length)) if length as u64 > FILE_BYTES_MAX => problems.push(Problem::large(file)),
-        Ok(_) if text::is_utf16(&bytes) => problems.push(Problem::unreadable(file, &text::utf16_error())),
-        Ok(_) => match std::io::read_to_string(text::strip_bom(&bytes)) {
-            Ok(text) => return Some(text),
-            Err(error) => problems.push(Problem::unreadable(file, &error)),
-        },
-        Err(error) => problems.push(Problem::unreadable(file, &error)),
-    }
-    None
-}
-
-/// Returns a file's problems and its valid remainder.
-///
-/// On malformed input the parser loses track of its depth and uses 5 KiB of stack per brace, so it runs with a stack
-/// large enough for the brace limit.
-fn parse<R: DeserializeOwned, A: DeserializeOwned>(
-    file: &Path,
-    text: &str,
-) -> std::io::Result<(Vec<Problem>, Table)> {
-    if text.matches('{').count() > BRACES_MAX {
-        return Ok((vec![Problem::nested(file)], Table::new()));
-    }
-    let run = || document::check::<R, A>(file, text);
-    let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
-    let parsed = std::thread::scope(|scope| thread.spawn_scoped(scope, run).map(|thread| thread.join()))?;
-    parsed.map_err(|_| std::io::Error::other("the parser thread panicked"))
-}
-
-/// As [`merge`], but `[[check]]` sections add up, so that each service can have its own file.
-fn merge_file(into: &mut Table, mut from: Table) {
-    if let (Some(Value::Array(old)), Some(Value::Array(new))) = (into.get_mut("check"), from.get_mut("check"))
-    {
-        old.append(new);
-        from.remove("check");
-    }
-    merge(into, from);
-}
-
-/// Tables merge key by key; everything else, lists too, is replaced.
-fn merge(into: &mut Table, from: Table) {
-    for (key, value) in from {
-        match (into.get_mut(&key), value) {
-            (Some(Value::Table(old)), Value::Table(new)) => merge(old, new),
-            (_, value) => drop(into.insert(key, value)),
-        }
     }
 }
 

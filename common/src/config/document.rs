@@ -4,6 +4,7 @@
 //! nothing more can be removed. The remainder can then be validated further.
 
 use super::extended::Extended;
+use super::merge::identity;
 use super::problem::{Problem, phrase};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -53,15 +54,20 @@ pub(super) fn place(file: &Path, text: &str, key: &str) -> Option<String> {
                 (table, rest) = (inner, below);
                 continue;
             }
-            DeValue::Array(items) => items.iter().find(|item| is_named(item, below)).unwrap_or(value),
+            DeValue::Array(items) if !below.is_empty() => {
+                let identity = identity(&key[..key.len() - below.len() - 1]);
+                let entry = items.iter().find(|item| is_named(item, identity.unwrap_or("name"), below));
+                // If the list adds up, another file may have the entry.
+                entry.or(identity.is_none().then_some(value))?
+            }
             _ => value,
         };
         return Some(Problem::at(file, text, found.span().start, String::new()).place);
     }
 }
 
-fn is_named(item: &Spanned<DeValue<'_>>, name: &str) -> bool {
-    item.get_ref().get("name").and_then(|own| own.get_ref().as_str()) == Some(name)
+fn is_named(item: &Spanned<DeValue<'_>>, key: &str, name: &str) -> bool {
+    item.get_ref().get(key).and_then(|own| own.get_ref().as_str()) == Some(name)
 }
 
 /// Removes the innermost entry that covers `span`, and records its key path, innermost first.

@@ -253,7 +253,7 @@ fn aliases_are_unique_per_program() {
 fn checks_of_several_files_add_up() {
     let mut merged = Table::new();
     for text in ["other = [1]\n[[check]]\nname = 'a'", "other = [2]\n[[check]]\nname = 'b'"] {
-        merge_file(&mut merged, text.parse().unwrap());
+        merge(&mut merged, text.parse().unwrap(), Layer::File);
     }
     assert_eq!(merged, "other = [2]\ncheck = [{name = 'a'}, {name = 'b'}]".parse::<Table>().unwrap());
 }
