@@ -6,7 +6,7 @@
 use crate::auth::{Auth, redact_url};
 use crate::connection::Connection;
 use crate::cookie::CookieJar;
-use crate::dialer::Dialer;
+use crate::dialer::{Dialer, connect_unix};
 use crate::error::{FetchError, reason};
 use crate::response::Response;
 use crate::route::{Connector, Route};
@@ -24,6 +24,7 @@ use quorate_common::model::time::BootTime;
 use quorate_common::net::{Pending, Stream};
 use std::borrow::Cow;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -74,6 +75,7 @@ pub struct HttpClient {
     options: HttpOptions,
     settings: Option<Arc<HttpSettings>>,
     has_cookies: bool,
+    socket: Option<PathBuf>,
     /// With a URL of its origin.
     idle: Option<(Url, Connection)>,
     /// The TLS files before the connection was opened.
@@ -127,6 +129,7 @@ impl HttpClient {
             options,
             settings: None,
             has_cookies: false,
+            socket: None,
             idle: None,
             stamps: Stamps::new(),
             stamps_checked: None,
@@ -143,6 +146,12 @@ impl HttpClient {
     #[must_use]
     pub fn with_cookies(self) -> HttpClient {
         HttpClient { has_cookies: true, ..self }
+    }
+
+    /// Connects to a Unix socket instead of the URL's host.
+    #[must_use]
+    pub fn with_socket(self, path: PathBuf) -> HttpClient {
+        HttpClient { socket: Some(path), ..self }
     }
 
     /// Sends a request and waits for the headers of the final response, whatever its status.
@@ -225,7 +234,12 @@ impl HttpClient {
             tls.server_name.take_if(|_| request.url.host() != hop.url.host());
         }
         let mut connector = TracedConnector { dialer: &self.dialer, tls, trace, direct: None };
-        let mut connection = route.connect(&mut connector).await?;
+        let mut connection = match &self.socket {
+            Some(path) => {
+                Connection::new(connect_unix(path).await?).await.map_err(|it| FetchError::http(&it))?
+            }
+            None => route.connect(&mut connector).await?,
+        };
         let response = connection.send(message).await.map_err(|error| FetchError::http(&error))?;
         Ok((connection, response))
     }

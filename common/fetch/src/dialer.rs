@@ -5,14 +5,16 @@ use crate::error::{FetchError, reason};
 use crate::trace::{Phase, Trace};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::BootTime;
+use quorate_common::net::Stream;
 use quorate_common::net::dial::{self, DialError};
 use quorate_common::net::resolve::Resolver;
 use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::path::Path;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::Semaphore;
 use url::Url;
 
@@ -42,6 +44,15 @@ pub struct Dialer(Option<Arc<AllowList>>);
 /// The host of a URL, without the brackets of an IPv6 address.
 pub fn host_of(url: &Url) -> &str {
     url.host_str().unwrap_or_default().trim_start_matches('[').trim_end_matches(']')
+}
+
+/// Connects to a Unix socket.
+///
+/// # Errors
+/// It is missing, closed or not accessible.
+pub async fn connect_unix(path: &Path) -> Result<Box<dyn Stream>, FetchError> {
+    let stream = UnixStream::connect(path).await;
+    Ok(Box::new(stream.map_err(|error| FetchError::io(&format!("connect to {}", path.display()), &error))?))
 }
 
 impl Dialer {

@@ -19,6 +19,7 @@ mod dialer;
 mod error;
 #[doc(hidden)]
 pub mod fuzzing;
+mod json_api;
 mod network;
 mod proxy;
 mod response;
@@ -38,8 +39,9 @@ pub use auth::{Auth, Credential, SecretText, redact_url};
 pub use client::{HttpClient, HttpOptions, Request};
 pub use config::{Authorization, BasicAuth, Header, HttpConfig};
 pub use connection::Connection;
-pub use dialer::{Dialer, host_of};
+pub use dialer::{Dialer, connect_unix, host_of};
 pub use error::{FetchError, reason};
+pub use json_api::JsonApi;
 pub use network::{InvalidNetwork, Network, blocked_address};
 pub use response::{Response, retry_after};
 pub use route::{Connector, Route};

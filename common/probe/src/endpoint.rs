@@ -2,7 +2,8 @@
 
 use crate::check::Check;
 use percent_encoding::percent_decode_str;
-use quorate_fetch::{Auth, Credential, Url, host_of, redact_url};
+use quorate_common::net::Stream;
+use quorate_fetch::{Auth, Credential, Dialer, FetchError, TlsOptions, Trace, Url, host_of, redact_url};
 
 /// The schemes, for error messages.
 pub(crate) const SCHEMES: &str = "http, https, tcp, tls, icmp, dns, grpc, grpcs, postgres, redis, rediss, smtp, smtps, imap, imaps, pop3, \
@@ -75,6 +76,21 @@ impl Endpoint {
         let port =
             port.ok_or_else(|| format!("the port is missing, as in {}://db.example.com:1234", url.scheme()))?;
         Ok(Endpoint { url, host, port })
+    }
+
+    /// Connects, with TLS if there are options for it.
+    pub(crate) async fn connect(
+        &self,
+        dialer: &Dialer,
+        tls: Option<&TlsOptions>,
+        alpn: Option<&'static str>,
+        trace: &mut Trace,
+    ) -> Result<Box<dyn Stream>, FetchError> {
+        let stream = dialer.connect(&self.host, self.port, trace).await?;
+        Ok(match tls {
+            Some(tls) => Box::new(tls.handshake(stream, &self.host, alpn, trace).await?),
+            None => Box::new(stream),
+        })
     }
 
     /// The decoded path, without its leading slash.

@@ -9,6 +9,7 @@
 
 mod added;
 mod check;
+pub mod client;
 pub mod dbus;
 mod definition;
 mod endpoint;
@@ -16,6 +17,7 @@ mod environment;
 #[doc(hidden)]
 pub mod fuzzing;
 mod job;
+mod listener;
 mod options;
 mod probe;
 mod protocol;
@@ -30,6 +32,7 @@ pub use check::{Check, Require, Severity};
 pub use definition::{Assignment, CheckDefinition};
 pub use environment::{checks_from_environment, parse_service_endpoints};
 pub use job::{AssignedCheck, Job};
+pub use listener::ListeningService;
 pub use options::{DnsOptions, HttpOptions, JsonCondition, StatusRange, TcpOptions};
 pub use probe::{HostPaths, run_once};
 pub use protocol::process::ProcessOptions;

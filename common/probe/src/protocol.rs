@@ -115,11 +115,7 @@ impl Run<'_> {
         tls: Option<&TlsOptions>,
         alpn: Option<&'static str>,
     ) -> Result<Box<dyn Stream>, Failure> {
-        let stream = self.dialer.connect(&endpoint.host, endpoint.port, &mut self.trace).await?;
-        Ok(match tls {
-            Some(tls) => Box::new(tls.handshake(stream, &endpoint.host, alpn, &mut self.trace).await?),
-            None => Box::new(stream),
-        })
+        endpoint.connect(self.dialer, tls, alpn, &mut self.trace).await
     }
 }
 

@@ -1,25 +1,21 @@
 //! Checks a name server's answer. The query goes over UDP, and again over TCP if the answer is truncated.
 
+pub(crate) mod exchange;
+
 use super::{Failure, Run, excerpt};
 use crate::check::Check;
 use crate::endpoint::{Endpoint, decode};
 use crate::report::reason;
+use exchange::{RESEND_AFTER, exchange};
 use quorate_common::rng::{Rng, SystemRng};
-use quorate_fetch::{Phase, Url, host_of};
+use quorate_fetch::{Url, host_of};
 use simple_dns::rdata::RData;
 use simple_dns::{CLASS, Name, Packet, PacketFlag, Question, RCODE, TYPE};
-use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::UdpSocket;
 
-const PORT: u16 = 53;
-const HEADER_BYTES: usize = 12;
-/// Queries do not announce EDNS, so answers have at most 512 bytes. Some servers send more anyway.
-const DATAGRAM_BYTES_MAX: usize = 4096;
-const RESEND_AFTER: Duration = Duration::from_secs(1);
-const RESOLV_CONF: &str = "/etc/resolv.conf";
+pub(crate) const PORT: u16 = 53;
+pub(crate) const RESOLV_CONF: &str = "/etc/resolv.conf";
 const TYPES: [(&str, TYPE); 10] = [
     ("A", TYPE::A),
     ("AAAA", TYPE::AAAA),
@@ -78,7 +74,9 @@ impl DnsProbe {
         while let Some(server) = servers.next() {
             // The last server gets the rest of the check's timeout.
             let patience = if servers.peek().is_some() { RESEND_AFTER } else { Duration::MAX };
-            match tokio::time::timeout(patience, self.ask(server, run)).await {
+            match tokio::time::timeout(patience, exchange(&self.query, server, self.is_tcp, &mut run.trace))
+                .await
+            {
                 Ok(Ok(answer)) => return self.record(&answer, run),
                 Ok(Err(failure)) if servers.peek().is_none() => return Err(failure),
                 Ok(Err(_)) | Err(_) => {}
@@ -146,52 +144,6 @@ impl DnsProbe {
         }
         refusal.filter(|_| allowed.is_empty()).map_or(Ok(allowed), Err)
     }
-
-    async fn ask(&self, server: SocketAddr, run: &mut Run<'_>) -> Result<Vec<u8>, Failure> {
-        let failed = |error: io::Error| Failure::io(&format!("query {server}"), &error);
-        run.trace.address = Some(server);
-        run.trace.enter(Phase::Processing);
-        if !self.is_tcp {
-            let answer = self.ask_udp(server).await.map_err(failed)?;
-            let is_truncated = answer[2] & 0x02 != 0;
-            if !is_truncated {
-                return Ok(answer);
-            }
-        }
-        // `server` has passed the allow list, possibly by its name.
-        let unrestricted = quorate_fetch::Dialer::default();
-        let mut stream =
-            unrestricted.connect(&server.ip().to_string(), server.port(), &mut run.trace).await?;
-        let length = u16::try_from(self.query.len()).unwrap_or(u16::MAX).to_be_bytes();
-        stream.write_all(&[&length[..], &self.query].concat()).await.map_err(failed)?;
-        let mut answer = vec![0; stream.read_u16().await.map_err(failed)?.into()];
-        stream.read_exact(&mut answer).await.map_err(failed)?;
-        let foreign = || Failure::new(reason::PROTOCOL, "the reply is not an answer to the DNS query");
-        self.is_answer(&answer).then_some(answer).ok_or_else(foreign)
-    }
-
-    async fn ask_udp(&self, server: SocketAddr) -> io::Result<Vec<u8>> {
-        let any: IpAddr =
-            if server.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-        let socket = UdpSocket::bind((any, 0)).await?;
-        socket.connect(server).await?;
-        let (mut resend, mut answer) = (tokio::time::interval(RESEND_AFTER), vec![0; DATAGRAM_BYTES_MAX]);
-        loop {
-            tokio::select! {
-                _ = resend.tick() => drop(socket.send(&self.query).await?),
-                length = socket.recv(&mut answer) => {
-                    let received = &answer[..length?];
-                    if self.is_answer(received) {
-                        return Ok(received.to_vec());
-                    }
-                }
-            }
-        }
-    }
-
-    fn is_answer(&self, bytes: &[u8]) -> bool {
-        bytes.len() >= HEADER_BYTES && bytes[..2] == self.query[..2] && bytes[2] & 0x80 != 0
-    }
 }
 
 pub(crate) fn parse(answer: &[u8]) -> Result<Packet<'_>, Failure> {
@@ -213,7 +165,7 @@ fn record_type(url: &Url, check: &Check) -> Result<(&'static str, TYPE), String>
     })
 }
 
-fn name_servers(resolv_conf: &str) -> Vec<IpAddr> {
+pub(crate) fn name_servers(resolv_conf: &str) -> Vec<IpAddr> {
     let server = |line: &str| line.trim().strip_prefix("nameserver")?.split_whitespace().next()?.parse().ok();
     resolv_conf.lines().filter_map(server).collect()
 }

@@ -11,7 +11,7 @@ use crate::report::reason;
 use bytes::BytesMut;
 use postgres_protocol::message::frontend;
 use quorate_common::net::Stream;
-use quorate_fetch::{Credential, POSTGRESQL_ALPN, TlsOptions};
+use quorate_fetch::{Credential, Dialer, POSTGRESQL_ALPN, TlsOptions, Trace};
 use session::Session;
 use std::io;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -68,16 +68,11 @@ impl PostgresProbe {
     }
 
     pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
-        let password = self.password.as_ref().map(Credential::read).transpose()?;
-        let mut session = Session::new(self.username.as_deref(), password, &self.endpoint.path())?;
-        let mut stream = self.connect(run).await?;
-        let failed = |error: io::Error| Failure::io("query the server", &error);
+        let mut session = self.session()?;
+        let mut stream = self.connect(run.dialer, &mut run.trace).await?;
         let (mut input, mut outcome) = (BytesMut::with_capacity(1024), Ok(false));
         while outcome == Ok(false) {
-            stream.write_all_buf(&mut session.output).await.and(stream.flush().await).map_err(failed)?;
-            if stream.read_buf(&mut input).await.map_err(failed)? == 0 {
-                return Err(failed(io::ErrorKind::UnexpectedEof.into()));
-            }
+            transfer(&mut stream, &mut session.output, &mut input).await?;
             outcome = session.receive(&mut input);
         }
         // The server logs a session that ends without its goodbye, or without TLS' `close_notify`.
@@ -86,9 +81,18 @@ impl PostgresProbe {
         outcome.map(drop)
     }
 
-    async fn connect(&self, run: &mut Run<'_>) -> Result<Box<dyn Stream>, Failure> {
+    pub(crate) fn session(&self) -> Result<Session, Failure> {
+        let password = self.password.as_ref().map(Credential::read).transpose()?;
+        Session::new(self.username.as_deref(), password, &self.endpoint.path())
+    }
+
+    pub(crate) async fn connect(
+        &self,
+        dialer: &Dialer,
+        trace: &mut Trace,
+    ) -> Result<Box<dyn Stream>, Failure> {
         let Endpoint { host, port, .. } = &self.endpoint;
-        let mut stream = run.dialer.connect(host, *port, &mut run.trace).await?;
+        let mut stream = dialer.connect(host, *port, trace).await?;
         let Some(tls) = &self.tls else { return Ok(Box::new(stream)) };
         if !self.request_tls(&mut stream).await? {
             return Ok(Box::new(stream));
@@ -101,7 +105,7 @@ impl PostgresProbe {
             }
             Ok(stream)
         };
-        Ok(Box::new(tls.handshake_after(prepare, stream, host, Some(POSTGRESQL_ALPN), &mut run.trace).await?))
+        Ok(Box::new(tls.handshake_after(prepare, stream, host, Some(POSTGRESQL_ALPN), trace).await?))
     }
 
     /// Returns whether the server agrees to TLS.
@@ -119,5 +123,19 @@ impl PostgresProbe {
             }
             _ => Err(session::not_postgres()),
         }
+    }
+}
+
+/// Sends `output`, and appends the next bytes that arrive to `input`.
+pub(crate) async fn transfer(
+    stream: &mut Box<dyn Stream>,
+    output: &mut BytesMut,
+    input: &mut BytesMut,
+) -> Result<(), Failure> {
+    let failed = |error: io::Error| Failure::io("query the server", &error);
+    stream.write_all_buf(output).await.and(stream.flush().await).map_err(failed)?;
+    match stream.read_buf(input).await.map_err(failed)? {
+        0 => Err(failed(io::ErrorKind::UnexpectedEof.into())),
+        _ => Ok(()),
     }
 }

@@ -4,7 +4,8 @@ use super::{Failure, Run, excerpt};
 use crate::check::Check;
 use crate::endpoint::Endpoint;
 use crate::report::reason;
-use quorate_fetch::{Credential, TlsOptions};
+use quorate_common::net::Stream;
+use quorate_fetch::{Credential, Dialer, SecretText, TlsOptions, Trace};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
 const LINE_BYTES_MAX: usize = 4096;
@@ -14,6 +15,11 @@ pub(crate) struct RedisProbe {
     tls: Option<TlsOptions>,
     username: Option<String>,
     password: Option<Credential>,
+}
+
+pub(crate) struct Connection {
+    pub stream: BufReader<Box<dyn Stream>>,
+    password: SecretText,
 }
 
 impl RedisProbe {
@@ -28,27 +34,45 @@ impl RedisProbe {
     }
 
     pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
-        let password = self.password.as_ref().map(Credential::read).transpose()?;
-        let password = password.as_ref().map_or("", |password| password.expose());
-        let login = match &self.username {
-            Some(username) => Some((command(&["AUTH", username, password]), "+OK")),
-            None => self.password.as_ref().map(|_| (command(&["AUTH", password]), "+OK")),
-        };
-        let stream = run.connect(&self.endpoint, self.tls.as_ref(), None).await?;
-        let mut stream = BufReader::with_capacity(LINE_BYTES_MAX, stream);
-        for (request, expected) in login.into_iter().chain([(command(&["PING"]), "+PONG")]) {
-            // A server that is full sends its error and closes, so a reply may exist even if the write fails.
-            let sent = stream.write_all(request.as_bytes()).await.and(stream.flush().await);
-            let mut line = Vec::new();
-            let read = (&mut stream).take(LINE_BYTES_MAX as u64).read_until(b'\n', &mut line).await;
-            if line.is_empty() {
-                let error = read.and(sent).err().unwrap_or_else(|| std::io::ErrorKind::UnexpectedEof.into());
-                return Err(Failure::io("read the reply", &error));
-            }
-            verify_reply(&line, expected, password)?;
-        }
-        stream.shutdown().await.ok();
+        let mut connection = self.connect(run.dialer, &mut run.trace).await?;
+        let line = connection.ask(&["PING"]).await?;
+        connection.verify(&line, "+PONG")?;
+        connection.stream.shutdown().await.ok();
         Ok(())
+    }
+
+    /// Connects and logs in.
+    pub(crate) async fn connect(&self, dialer: &Dialer, trace: &mut Trace) -> Result<Connection, Failure> {
+        let password = self.password.as_ref().map(Credential::read).transpose()?.unwrap_or_default();
+        let stream = self.endpoint.connect(dialer, self.tls.as_ref(), None, trace).await?;
+        let stream = BufReader::with_capacity(LINE_BYTES_MAX, stream);
+        let mut connection = Connection { stream, password: password.clone() };
+        if self.username.is_some() || self.password.is_some() {
+            let words = [Some("AUTH"), self.username.as_deref(), Some(password.expose())];
+            let line = connection.ask(&words.into_iter().flatten().collect::<Vec<_>>()).await?;
+            connection.verify(&line, "+OK")?;
+        }
+        Ok(connection)
+    }
+}
+
+impl Connection {
+    /// Sends a command, and returns the first line of its reply.
+    pub(crate) async fn ask(&mut self, words: &[&str]) -> Result<Vec<u8>, Failure> {
+        let stream = &mut self.stream;
+        // A server that is full sends its error and closes, so a reply may exist even if the write fails.
+        let sent = stream.write_all(command(words).as_bytes()).await.and(stream.flush().await);
+        let mut line = Vec::new();
+        let read = stream.take(LINE_BYTES_MAX as u64).read_until(b'\n', &mut line).await;
+        if line.is_empty() {
+            let error = read.and(sent).err().unwrap_or_else(|| std::io::ErrorKind::UnexpectedEof.into());
+            return Err(Failure::io("read the reply", &error));
+        }
+        Ok(line)
+    }
+
+    pub(crate) fn verify(&self, line: &[u8], expected: &str) -> Result<(), Failure> {
+        verify_reply(line, expected, self.password.expose())
     }
 }
 

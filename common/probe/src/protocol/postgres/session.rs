@@ -57,22 +57,22 @@ impl Session {
 
     /// Takes the complete messages from `input`, and returns whether the check has passed.
     pub(crate) fn receive(&mut self, input: &mut BytesMut) -> Result<bool, Failure> {
-        while let Some([_, length @ ..]) = input.first_chunk::<5>() {
-            if u32::from_be_bytes(*length) > MESSAGE_BYTES_MAX {
-                return Err(not_postgres());
-            }
-            let has_passed = match Message::parse(input).map_err(|_| not_postgres())? {
-                None => break,
-                Some(Message::ErrorResponse(error)) => self.evaluate_error(&error).map(|()| true)?,
-                Some(message) => self
-                    .answer(message)
-                    .map_err(|error| Failure::new(reason::AUTH, format!("failed to log in: {error}")))?,
-            };
-            if has_passed {
+        while let Some(message) = next_message(input)? {
+            if self.handle(message)? {
                 return Ok(true);
             }
         }
         Ok(false)
+    }
+
+    /// Returns whether the check has passed. Before the server is ready, that means that it wants a password.
+    pub(crate) fn handle(&mut self, message: Message) -> Result<bool, Failure> {
+        match message {
+            Message::ErrorResponse(error) => self.evaluate_error(&error).map(|()| true),
+            message => self
+                .answer(message)
+                .map_err(|error| Failure::new(reason::AUTH, format!("failed to log in: {error}"))),
+        }
     }
 
     fn answer(&mut self, message: Message) -> io::Result<bool> {
@@ -123,7 +123,7 @@ impl Session {
     }
 
     /// Without credentials, a server that only rejects the login is up.
-    fn evaluate_error(&self, error: &ErrorResponseBody) -> Result<(), Failure> {
+    pub(crate) fn evaluate_error(&self, error: &ErrorResponseBody) -> Result<(), Failure> {
         let field = |kind: u8| {
             let found = error.fields().find(|field| Ok(field.type_() == kind)).ok().flatten();
             found.map(|field| String::from_utf8_lossy(field.value_bytes()).into_owned()).unwrap_or_default()
@@ -143,7 +143,15 @@ impl Session {
     }
 }
 
-pub(super) fn not_postgres() -> Failure {
+/// Takes the next message from `input`, if it is complete.
+pub(crate) fn next_message(input: &mut BytesMut) -> Result<Option<Message>, Failure> {
+    match input.first_chunk::<5>() {
+        Some([_, length @ ..]) if u32::from_be_bytes(*length) > MESSAGE_BYTES_MAX => Err(not_postgres()),
+        _ => Message::parse(input).map_err(|_| not_postgres()),
+    }
+}
+
+pub(crate) fn not_postgres() -> Failure {
     Failure::new(reason::PROTOCOL, "the reply is not from a PostgreSQL server")
 }
 

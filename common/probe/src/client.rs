@@ -1,0 +1,11 @@
+//! Clients for discovery and for the built-in collectors. They share the checks' protocol code and errors.
+//!
+//! Only a DNS lookup has a deadline of its own.
+
+mod dns;
+mod postgres;
+mod redis;
+
+pub use dns::{DnsRecord, DnsType, look_up};
+pub use postgres::{PostgresClient, Rows};
+pub use redis::RedisClient;
