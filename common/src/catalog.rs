@@ -359,6 +359,12 @@ catalog! {
     CONTAINER_WRITES = Counter "container_fs_writes_total" FLOAT "operations" Other "Writes of a cgroup to a device.";
     CONTAINER_THREADS = Gauge "container_threads" FLOAT "threads" Other "Threads in a cgroup.";
     CONTAINER_THREADS_MAX = Gauge "container_threads_max" FLOAT "threads" Other "Thread limit of a cgroup; 0 without a limit.";
+    CONTAINER_RECEIVE_BYTES = Counter "container_network_receive_bytes_total" FLOAT "bytes" Other "Bytes that a container received; needs `containers.socket`.";
+    CONTAINER_TRANSMIT_BYTES = Counter "container_network_transmit_bytes_total" FLOAT "bytes" Other "Bytes that a container sent; needs `containers.socket`.";
+    CONTAINER_INFO = Gauge "quorate_container_info" COUNT "" Other "A container's `state` and `health`, as its runtime reports them.";
+    CONTAINER_RESTARTS = Counter "quorate_container_restarts_total" COUNT "restarts" Other "Restarts of a container by its restart policy.";
+    CONTAINER_OOM_KILL_AGE = Gauge "quorate_container_oom_kill_age_seconds" FLOAT "seconds" Other "Time since the OOM killer ended a process of a container; absent after an hour.";
+    CONTAINER_RUNTIME_UP = Gauge "quorate_container_runtime_up" COUNT "" Other "Whether an agent can query the runtime at `containers.socket`.";
     CONTAINER_LAST_SEEN = Gauge "container_last_seen" FLOAT "seconds" Other "When a cgroup was last read, in seconds since the Unix epoch.";
     CGROUPS_OMITTED = Gauge "quorate_agent_cgroups_omitted" FLOAT "cgroups" Other "Selected cgroups that lack some or all series because of a limit.";
 
@@ -451,6 +457,8 @@ catalog! {
     COMPONENT_REQUIRED = Gauge "quorate_component_required" COUNT "" Other "Set to 1 for each component in `required_components`; in history only.";
     QUORUM_CHECK_CONFIGURED = Gauge "quorate_quorum_check_configured" COUNT "" System "Is 1 for each cluster that has a quorum check in the configuration.";
     SCRAPE_JOB_ERRORS = Gauge "quorate_scrape_job_errors" COUNT "errors" Other "Configuration errors that keep a scrape job or some of its targets from being scraped.";
+    DISCOVERY_FAILURES = Gauge "quorate_scrape_discovery_failures" COUNT "sources" Other "Discovery sources of a scrape job that are failing, and whose last targets are still scraped.";
+    COLLECTOR_FAILURE = Gauge "quorate_scrape_failure_info" COUNT "" Other "Why PostgreSQL, Redis or nginx cannot be queried, as the label `reason`; absent while it can.";
     OPERATIONS = Counter "quorate_operations_total" COUNT "operations" Other "Sum of the counts in the throughput reports of an operation.";
     OPERATION_RATE = Gauge "quorate_operation_rate" FLOAT "per second" Other "The rate in the latest throughput report of an operation.";
     OPERATION_LATENCY = Gauge "quorate_operation_latency_seconds" FLOAT "seconds" Other "The latest reported latency of an operation, by percentile.";

@@ -17,7 +17,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("common/logs", &["common", "regexp"]),
     ("common/probe", &["common", "fetch", "regexp"]),
     ("common/regexp", &[]),
-    ("common/scrape", &["common", "document", "fetch", "regexp"]),
+    ("common/scrape", &["common", "document", "fetch", "probe", "regexp"]),
     (
         "agent",
         &["common", "proto", "fetch", "probe", "regexp", "scrape", "receiver", "logs", "tail", "timex"],

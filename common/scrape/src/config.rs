@@ -11,11 +11,13 @@ pub(crate) mod node;
 pub use job_table::JobTable;
 
 use crate::discovery::matching_files;
+use crate::target_set::{TargetSet, static_errors};
 use fields::Fields;
 use job::{Defaults, Job};
 use node::{Invalid, Node};
 use quorate_common::config::{ConfigError, Loaded, Problem};
 use quorate_common::program::print;
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -53,6 +55,8 @@ pub struct Jobs {
     /// The name and problem of each invalid job.
     pub(crate) invalid: Vec<(String, Problem)>,
     notes: Vec<Problem>,
+    /// The file of each valid job.
+    files: BTreeMap<String, String>,
     /// Warnings about the files that the configuration names, other than target files.
     pub(crate) missing_files: Vec<String>,
 }
@@ -70,20 +74,26 @@ impl Config {
     /// # Errors
     /// A Prometheus configuration file is unreadable, or invalid outside its jobs.
     pub fn resolved<T>(&self, loaded: &Loaded<T>) -> Result<Config, ConfigError> {
-        let dir = loaded.files.first().and_then(|file| file.parent()).unwrap_or(Path::new(""));
+        // A relative path starts at the file that contains it. One in a variable starts at the first file.
+        let dir_of = |place: Option<&str>| {
+            let file = place.and_then(file_of).map(Path::new).or(loaded.files.first().map(PathBuf::as_path));
+            file.and_then(Path::parent).unwrap_or(Path::new("")).to_owned()
+        };
         let (mut jobs, mut defaults) = (Jobs::default(), Defaults::default());
         if !self.config_file.as_os_str().is_empty() {
+            let dir = dir_of(loaded.place("scrape.config_file").as_deref());
             let read = jobs.read_main_file(&dir.join(&self.config_file));
             defaults = read.map_err(|problem| ConfigError { problems: vec![problem] })?;
         }
-        if !self.scrape_configs.is_empty() {
-            let place = loaded.place("scrape.scrape_configs").unwrap_or_else(|| "[scrape]".to_owned());
-            for JobTable(node) in &self.scrape_configs {
-                let first = jobs.invalid.len();
-                jobs.add(std::slice::from_ref(node), &place, dir, &defaults);
-                if let Some((name, problem)) = jobs.invalid.get_mut(first) {
-                    problem.place = toml_place(&place, name).unwrap_or_else(|| place.clone());
-                }
+        for JobTable(node) in &self.scrape_configs {
+            let (name, first) = (name_of(node), jobs.invalid.len());
+            let place = loaded.place(&format!("scrape.scrape_configs.{name}"));
+            let place = place
+                .or_else(|| loaded.place("scrape.scrape_configs"))
+                .unwrap_or_else(|| "[scrape]".to_owned());
+            jobs.add(std::slice::from_ref(node), &place, &dir_of(Some(&place)), &defaults);
+            if let Some((name, problem)) = jobs.invalid.get_mut(first) {
+                problem.place = toml_place(&place, name).unwrap_or(place);
             }
         }
         jobs.missing_files.extend(jobs.valid.iter().flat_map(|job| missing_files(job)));
@@ -117,6 +127,24 @@ impl Jobs {
         self.notes.iter().map(|note| format!("{}: {}", note.place, note.message))
     }
 
+    /// Whether a job has this name.
+    pub fn has(&self, name: &str) -> bool {
+        self.files.contains_key(name) || self.invalid.iter().any(|(invalid, _)| invalid == name)
+    }
+
+    /// The URL of each target in `static_configs` or a file, with the name of its job's built-in collector. Blocks.
+    pub fn listed_targets(&self) -> Vec<(url::Url, Option<&'static str>)> {
+        let of_job = |job: &Arc<Job>| {
+            let mut files = crate::discovery::TargetFiles::default();
+            files.refresh(&job.files);
+            let groups = job.static_groups.iter().cloned().chain(files.groups().cloned().map(Arc::new));
+            let (set, collector) =
+                (TargetSet::uncached(job, groups), job.collector.as_ref().map(|it| it.name()));
+            set.active.into_values().map(move |target| (target.url.clone(), collector))
+        };
+        self.valid.iter().flat_map(of_job).collect()
+    }
+
     /// Prints the result of `check-config`. An invalid job is a warning, because a failed check also blocks a reload.
     pub fn print_check(&self) {
         let names: Vec<&str> = self.valid.iter().map(|job| job.name.as_str()).collect();
@@ -126,9 +154,7 @@ impl Jobs {
         self.notes().for_each(|note| print(&format!("note: {note}")));
         let of_files = self.valid.iter().flat_map(|job| crate::discovery::file_warnings(&job.files));
         let of_files = of_files.chain(self.missing_files.iter().cloned());
-        for warning in
-            self.warnings().chain(self.valid.iter().flat_map(crate::pool::static_errors)).chain(of_files)
-        {
+        for warning in self.warnings().chain(self.valid.iter().flat_map(static_errors)).chain(of_files) {
             writeln!(std::io::stderr(), "warning: {warning}").ok();
         }
     }
@@ -189,13 +215,18 @@ impl Jobs {
 
     fn add(&mut self, nodes: &[Node], file: &str, dir: &Path, defaults: &Defaults) {
         for node in nodes {
-            let name = Fields::of(node, "").and_then(|mut job| job.required("job_name")).unwrap_or("");
-            let job = match self.valid.iter().any(|job| job.name == name) {
-                true => Err(node.invalid("an earlier job has the same `job_name`")),
-                false => Job::read(node, dir, defaults),
+            let name = name_of(node);
+            let job = match self.files.get(name) {
+                Some(first) => {
+                    Err(node.invalid(format!("an earlier job has the same `job_name`, in {first}")))
+                }
+                None => Job::read(node, dir, defaults),
             };
             match job {
-                Ok(job) => self.valid.push(Arc::new(job)),
+                Ok(job) => {
+                    self.files.insert(job.name.clone(), file.to_owned());
+                    self.valid.push(Arc::new(job));
+                }
                 Err(error) => {
                     let message = format!("skipping scrape job `{}`: {}", name.escape_debug(), error.message);
                     self.invalid
@@ -214,9 +245,18 @@ fn missing_files(job: &Job) -> impl Iterator<Item = String> {
     })
 }
 
-/// The line of a job's name. Merging TOML files loses positions, except that of the list: `file:line:column`.
-fn toml_place(list: &str, name: &str) -> Option<String> {
-    let file = list.rsplitn(3, ':').nth(2)?;
+fn name_of(job: &Node) -> &str {
+    Fields::of(job, "").and_then(|mut job| job.required("job_name")).unwrap_or("")
+}
+
+/// The file in `file:line:column`.
+fn file_of(place: &str) -> Option<&str> {
+    place.rsplitn(3, ':').nth(2)
+}
+
+/// The line of a job's name. Merging TOML files loses positions, except that of the job.
+fn toml_place(job: &str, name: &str) -> Option<String> {
+    let file = file_of(job)?;
     let has_name = |line: &str| line.contains("job_name") && line.split(['"', '\'']).any(|part| part == name);
     let at = std::fs::read_to_string(file).ok()?.lines().position(has_name)?;
     Some(format!("{file}:{}", at + 1))

@@ -1,80 +1,39 @@
-//! Finds target groups: in `static_configs`, and in the files of `file_sd_configs`.
+//! Finds a job's targets. Every mechanism produces target groups with Prometheus' `__meta_*` labels.
+//!
+//! ```text
+//!   DNS, HTTP, Docker, Consul ─ poll ──┐
+//!   Kubernetes ─ list, watch ──────────┼─► target groups ─► the job's pool
+//!   files, static_configs ─────────────┘
+//! ```
+//!
+//! A source that fails keeps its last targets.
 
-use crate::config::fields::{Fields, list, text};
-use crate::config::node::{self, Invalid, Node};
+mod consul;
+mod discoverer;
+mod dns;
+mod docker;
+mod file;
+mod http;
+mod kubernetes;
+mod meta;
+mod poll;
+mod source;
+
+pub(crate) use discoverer::Discoverer;
+pub use file::parse_target_file;
+pub(crate) use file::{FileDiscovery, TargetFiles, file_warnings, matching_files};
+pub(crate) use meta::sanitized;
+pub(crate) use source::Source;
+
+use crate::config::fields::{Fields, text};
+use crate::config::node::{Invalid, Node};
 use crate::relabel::LabelMap;
-use std::collections::BTreeMap;
-use std::path::{Component, Path, PathBuf};
-use std::time::{Duration, SystemTime};
 
 /// Addresses that share labels.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct TargetGroup {
     pub addresses: Vec<String>,
     pub labels: LabelMap,
-}
-
-/// One entry of `file_sd_configs`.
-#[derive(Clone, Debug)]
-pub(crate) struct FileDiscovery {
-    dir: PathBuf,
-    patterns: Vec<String>,
-    pub refresh_interval: Duration,
-}
-
-/// The target files of one job, each with its last valid content.
-#[derive(Debug, Default)]
-pub(crate) struct TargetFiles(BTreeMap<PathBuf, TargetFile>);
-
-#[derive(Debug, Default)]
-struct TargetFile {
-    /// Modification time and size when it was last read without an error.
-    version: Option<(SystemTime, u64)>,
-    groups: Vec<TargetGroup>,
-    error: Option<String>,
-}
-
-/// Parses the text of a target file, and returns its addresses.
-///
-/// # Errors
-/// The text is invalid.
-pub fn parse_target_file(text: &str) -> Result<Vec<String>, String> {
-    let groups = groups(text).map_err(|error| error.message)?;
-    Ok(groups.into_iter().flat_map(|group| group.addresses).collect())
-}
-
-/// The files that match a pattern, in name order. A relative pattern starts at `dir`.
-pub(crate) fn matching_files(dir: &Path, pattern: &str) -> Result<Vec<PathBuf>, String> {
-    let whole = Path::new(&glob::Pattern::escape(&dir.to_string_lossy())).join(pattern);
-    let paths = glob::glob(&whole.to_string_lossy());
-    let paths = paths.map_err(|error| format!("invalid file pattern {pattern:?}: {}", error.msg))?;
-    paths.collect::<Result<_, _>>().map_err(|error| error.to_string())
-}
-
-/// The error for a pattern without files. Only wildcards in an existing directory may match nothing.
-fn missing(dir: &Path, pattern: &str) -> Option<String> {
-    let is_literal = |part: &Component<'_>| !part.as_os_str().to_string_lossy().contains(['*', '?', '[']);
-    let fixed = dir.join(Path::new(pattern).components().take_while(is_literal).collect::<PathBuf>());
-    let error = fixed.metadata().err()?;
-    Some(format!("{}: failed to read targets: {error}; create it, or correct `files`", fixed.display()))
-}
-
-/// What `check-config` reports of a job's target files. Blocks.
-pub(crate) fn file_warnings(sources: &[FileDiscovery]) -> Vec<String> {
-    let mut files = TargetFiles::default();
-    files.refresh(sources);
-    let mut warnings: Vec<String> = files.errors().map(String::from).collect();
-    for FileDiscovery { dir, patterns, .. } in sources {
-        let is_unmatched = |pattern: &&String| {
-            matching_files(dir, pattern).is_ok_and(|paths| paths.is_empty())
-                && missing(dir, pattern).is_none()
-        };
-        let unmatched = patterns.iter().filter(is_unmatched);
-        warnings.extend(
-            unmatched.map(|pattern| format!("{}: no target file matches", dir.join(pattern).display())),
-        );
-    }
-    warnings
 }
 
 impl TargetGroup {
@@ -85,149 +44,5 @@ impl TargetGroup {
         let mut labels: LabelMap = fields.pairs("labels")?.iter().map(label).collect::<Result<_, _>>()?;
         labels.retain(|_, value| !value.is_empty());
         fields.finish().map(|()| TargetGroup { addresses, labels })
-    }
-}
-
-impl FileDiscovery {
-    pub(crate) fn read(node: &Node, dir: &Path) -> Result<FileDiscovery, Invalid> {
-        let mut fields = Fields::of(node, "an entry of `file_sd_configs`")?;
-        let patterns: Vec<String> = fields.texts("files")?.into_iter().map(String::from).collect();
-        let refresh_interval = fields.duration("refresh_interval")?.unwrap_or(Duration::MAX);
-        fields.finish()?;
-        let is_valid = |pattern: &String| {
-            [".json", ".yml", ".yaml"].iter().any(|end| pattern.to_lowercase().ends_with(end))
-                && glob::Pattern::new(pattern).is_ok()
-        };
-        if patterns.is_empty() || !patterns.iter().all(is_valid) {
-            return Err(node.invalid("`files` must list paths or patterns that end in .json, .yml or .yaml"));
-        }
-        Ok(FileDiscovery { dir: dir.to_owned(), patterns, refresh_interval })
-    }
-}
-
-impl TargetFiles {
-    /// Reads the files that changed, and returns whether the targets or errors did. Blocks.
-    pub(crate) fn refresh(&mut self, sources: &[FileDiscovery]) -> bool {
-        let (mut old, mut is_changed) = (std::mem::take(&mut self.0), false);
-        let mut is_complete = true;
-        for (dir, pattern) in
-            sources.iter().flat_map(|source| source.patterns.iter().map(|p| (&source.dir, p)))
-        {
-            let (paths, error) = match matching_files(dir, pattern) {
-                Ok(paths) if paths.is_empty() => (paths, missing(dir, pattern)),
-                Ok(paths) => (paths, None),
-                Err(error) => {
-                    is_complete = false;
-                    (Vec::new(), Some(error))
-                }
-            };
-            if error.is_some() && !self.0.contains_key(&dir.join(pattern)) {
-                is_changed |= old.remove(&dir.join(pattern)).is_none_or(|file| file.error != error);
-                self.0.insert(dir.join(pattern), TargetFile { error, ..TargetFile::default() });
-            }
-            for path in paths {
-                let file =
-                    self.0.entry(path.clone()).or_insert_with(|| old.remove(&path).unwrap_or_default());
-                is_changed |= file.refresh(&path);
-            }
-        }
-        // An unreadable directory does not show that its files are gone.
-        if !is_complete {
-            self.0.append(&mut old);
-        }
-        is_changed || !old.is_empty()
-    }
-
-    pub(crate) fn groups(&self) -> impl Iterator<Item = &TargetGroup> {
-        self.0.values().flat_map(|file| &file.groups)
-    }
-
-    pub(crate) fn errors(&self) -> impl Iterator<Item = &str> {
-        self.0.values().filter_map(|file| file.error.as_deref())
-    }
-}
-
-impl TargetFile {
-    fn refresh(&mut self, path: &Path) -> bool {
-        let version = std::fs::metadata(path).and_then(|file| Ok((file.modified()?, file.len()))).ok();
-        if version.is_some() && version == self.version {
-            return false;
-        }
-        let name = path.display().to_string();
-        let read = node::read_text(path).and_then(|text| match text.trim() {
-            // A writer that does not rename has just truncated it.
-            "" if name.to_lowercase().ends_with(".json") => {
-                Err(node::in_file("the file is empty: write `[]` for no targets".to_owned()))
-            }
-            _ => groups(&text),
-        });
-        match read {
-            Ok(mut groups) => {
-                for group in &mut groups {
-                    group.labels.insert("__meta_filepath".to_owned(), name.clone());
-                }
-                *self = TargetFile { version, groups, error: None };
-                true
-            }
-            Err(error) => {
-                let error = format!("{}: {}", node::place(&error, &name), error.message);
-                self.version = None;
-                self.error.replace(error.clone()) != Some(error)
-            }
-        }
-    }
-}
-
-fn groups(text: &str) -> Result<Vec<TargetGroup>, Invalid> {
-    let root = node::from_yaml(text)?;
-    let groups = list(&root, "").map_err(|_| root.invalid("expected a list of target groups"))?;
-    groups.iter().map(TargetGroup::read).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn follows_files_and_keeps_the_targets_of_a_broken_one() {
-        let dir = tempfile::Builder::new().prefix("sd[1]").tempdir().unwrap();
-        let source = node::from_yaml("files: ['*.json', '*.yml', 'a.json']").unwrap();
-        let (sources, mut files) =
-            ([FileDiscovery::read(&source, dir.path()).unwrap()], TargetFiles::default());
-        let mut check = |name: &str, text: Option<&str>, expect: (&str, usize)| {
-            match text {
-                Some(text) => std::fs::write(dir.path().join(name), text).unwrap(),
-                None => std::fs::remove_file(dir.path().join(name)).unwrap(),
-            }
-            assert!(files.refresh(&sources), "{text:?}");
-            assert!(!files.refresh(&sources), "{text:?}");
-            let addresses: Vec<_> = files.groups().flat_map(|group| group.addresses.clone()).collect();
-            assert_eq!((addresses.join(" ").as_str(), files.errors().count()), expect, "{text:?}");
-        };
-        check(
-            "a.json",
-            Some("\u{feff}[\r\n\t{\"targets\": [\"a:1\"], \"labels\": {\"k\":\"v\"}}\r\n]"),
-            ("a:1", 0),
-        );
-        check("b.yml", Some("- targets:\n  - b:1\n"), ("a:1 b:1", 0));
-        check("a.json", Some("[{\"targets\": [\"a:"), ("a:1 b:1", 1));
-        check("a.json", Some(""), ("a:1 b:1", 1));
-        check("a.json", Some("[{\"targets\": [\"a:2\"]}]"), ("a:2 b:1", 0));
-        check("b.yml", Some("# none\n"), ("a:2", 0));
-        check("a.json", None, ("", 1));
-        check("a.json", Some("[]"), ("", 0));
-    }
-
-    #[test]
-    fn names_missing_files_and_directories() {
-        let dir = tempfile::tempdir().unwrap();
-        let source = node::from_yaml("files: ['a.json', 'gone/*.yml', '*.yml']").unwrap();
-        let warnings = file_warnings(&[FileDiscovery::read(&source, dir.path()).unwrap()]);
-        let expect =
-            ["a.json: failed to read targets", "gone: failed to read", "*.yml: no target file matches"];
-        assert_eq!(warnings.len(), 3, "{warnings:?}");
-        for (warning, expect) in warnings.iter().zip(expect) {
-            assert!(warning.starts_with(&format!("{}/{expect}", dir.path().display())), "{warning}");
-        }
     }
 }

@@ -1,4 +1,4 @@
-//! Scrapes Prometheus, OpenMetrics and JSON endpoints, on an agent or on the aggregator.
+//! Scrapes Prometheus, OpenMetrics and JSON endpoints, PostgreSQL, Redis and nginx, on an agent or on the aggregator.
 //!
 //! ```text
 //!   config ─► scraper ─► pool (one per job) ─► scrape loop (one per target) ─► exposition ─► appender
@@ -6,6 +6,7 @@
 //! ```
 
 mod client;
+mod collector;
 mod config;
 mod discovery;
 mod error;
@@ -21,6 +22,7 @@ pub mod report;
 mod scrape_loop;
 mod scraper;
 mod target;
+mod target_set;
 pub mod textfile;
 mod timestamps;
 

@@ -1,16 +1,17 @@
-//! The targets of one job: follows its configuration and its target files, and runs a scrape loop for each target.
+//! The targets of one job: follows its configuration and its sources of targets, and runs a scrape loop for each target.
 //!
 //! A loop is identified by its target's labels, so a change of other settings leaves no gap and no stale marker.
 
 use crate::config::job::Job;
-use crate::discovery::{TargetFiles, TargetGroup};
+use crate::discovery::{Discoverer, TargetFiles, TargetGroup};
 use crate::exposition::{FAMILIES_MAX, Families};
 use crate::problems::{self, Errors};
-use crate::relabel::LabelMap;
 use crate::report::{DroppedTargets, MetadataReport, TargetReport};
 use crate::scrape_loop::ScrapeLoop;
 use crate::scraper::{Destination, Sinks, propagate_panic};
-use crate::target::{Target, discovered_labels, shown_labels};
+use crate::target::Target;
+use crate::target_set::{LISTED_MAX, RelabelCache, TargetKey, TargetSet};
+use quorate_common::catalog::{DISCOVERY_FAILURES, SCRAPE_JOB_ERRORS};
 use quorate_common::records::Records;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -21,14 +22,9 @@ use tokio::task::JoinSet;
 /// Bounds on how often target files are checked. Prometheus watches them, so users expect changes to apply at once.
 const POLL_MIN: Duration = Duration::from_secs(1);
 const POLL_MAX: Duration = Duration::from_secs(5);
-/// The most dropped targets, and the most problems, that are listed for a job.
-const LISTED_MAX: usize = 100;
 /// New targets start this far apart, up to the whole interval.
 const SPACING: Duration = Duration::from_millis(50);
 const FAMILIES_PER_RECORD: usize = 32;
-
-/// A target's labels, and a number to distinguish targets that have the same.
-type TargetKey = (Vec<(String, String)>, usize);
 
 /// The task of one job.
 pub(crate) struct Pool {
@@ -43,7 +39,9 @@ pub(crate) struct Pool {
     loops: JoinSet<()>,
     started: u64,
     /// The groups and errors of the target files.
-    files: (Vec<TargetGroup>, Vec<String>),
+    files: (Vec<Arc<TargetGroup>>, Vec<String>),
+    discoverer: Discoverer,
+    cache: RelabelCache,
     logged: BTreeSet<String>,
 }
 
@@ -52,14 +50,6 @@ pub(crate) struct PoolMetadata {
     prefix: String,
     reported: Records,
     families: Mutex<Families>,
-}
-
-/// The outcome of relabelling all addresses of a job.
-#[derive(Default)]
-struct TargetSet {
-    active: BTreeMap<TargetKey, Target>,
-    dropped: DroppedTargets,
-    problems: Vec<TargetReport>,
 }
 
 impl Pool {
@@ -72,8 +62,22 @@ impl Pool {
         let (prefix, reported) = (format!("{id}/"), destination.reported.clone());
         let metadata =
             Arc::new(PoolMetadata { prefix: prefix.clone(), reported, families: Mutex::default() });
-        let (targets, loops, files, logged) = Default::default();
-        Pool { id, errors, prefix, destination, sinks, metadata, targets, loops, started: 0, files, logged }
+        let (targets, loops, files, discoverer, cache, logged) = Default::default();
+        Pool {
+            id,
+            errors,
+            prefix,
+            destination,
+            sinks,
+            metadata,
+            targets,
+            loops,
+            started: 0,
+            files,
+            discoverer,
+            cache,
+            logged,
+        }
     }
 
     /// Runs until `jobs` is closed.
@@ -86,11 +90,13 @@ impl Pool {
             tokio::select! {
                 changed = jobs.changed() => if changed.is_err() { break },
                 _ = files.changed() => self.files = files.borrow_and_update().clone(),
+                () = self.discoverer.changed() => {}
                 () = &mut polling => break,
                 () = propagate_panic(&mut self.loops) => {}
             }
         }
         self.targets.clear();
+        self.discoverer.set(&[]);
         self.errors.send_modify(|errors| drop(errors.remove(&Some(self.id))));
         self.loops.join_all().await;
         let reported = &self.destination.reported;
@@ -100,19 +106,23 @@ impl Pool {
     }
 
     fn sync(&mut self, job: &Arc<Job>) {
-        let mut set = TargetSet::new(job, job.static_groups.iter().chain(&self.files.0));
+        self.discoverer.set(&job.sources);
+        let groups = job.static_groups.iter().chain(&self.files.0).cloned().chain(self.discoverer.groups());
+        let mut set = TargetSet::new(job, groups, &mut self.cache);
         set.problems.extend(self.files.1.iter().map(|error| TargetReport::invalid(&job.name, error.clone())));
         self.targets.retain(|key, _| set.active.contains_key(key));
-        let count = set.active.len() as u32;
-        for ((key, target), position) in std::mem::take(&mut set.active).into_iter().zip(0..) {
-            let offset = (target.interval / count).min(SPACING) * position;
-            match (self.targets.get(&key), Arc::new(target)) {
-                (Some(running), target) if *running.borrow() == target => {}
-                (Some(running), target) => drop(running.send_replace(target)),
-                (None, target) => self.start(key, target, offset),
+        let (count, mut position) = (set.active.len() as u32, 0);
+        for (key, target) in std::mem::take(&mut set.active) {
+            if let Some(running) = self.targets.get(&key) {
+                // New discovered labels must not interrupt or postpone a scrape.
+                running
+                    .send_if_modified(|old| !std::mem::replace(old, target.clone()).is_scraped_like(&target));
+            } else {
+                self.start(key, target.clone(), (target.interval / count).min(SPACING) * position);
+                position += 1;
             }
         }
-        self.publish(set);
+        self.publish(&job.name, set);
     }
 
     fn start(&mut self, key: TargetKey, target: Arc<Target>, offset: Duration) {
@@ -125,8 +135,12 @@ impl Pool {
         self.targets.insert(key, sender);
     }
 
-    fn publish(&mut self, mut set: TargetSet) {
+    fn publish(&mut self, job: &str, mut set: TargetSet) {
         set.problems.truncate(LISTED_MAX);
+        let failures: Vec<_> =
+            self.discoverer.errors().into_iter().map(|it| TargetReport::invalid(job, it)).collect();
+        let mut names = problems::jobs_of(&SCRAPE_JOB_ERRORS, set.problems.iter());
+        names.extend(problems::jobs_of(&DISCOVERY_FAILURES, failures.iter()));
         let logged = std::mem::take(&mut self.logged);
         for TargetReport { pool, error, discovered_labels, .. } in &set.problems {
             if self.logged.insert(error.clone()) && !logged.contains(error) {
@@ -134,7 +148,12 @@ impl Pool {
                 tracing::error!(class = "failure", job = pool, address, error, "invalid scrape target");
             }
         }
-        let names = problems::jobs_of(set.problems.iter());
+        for TargetReport { error, .. } in &failures {
+            if self.logged.insert(error.clone()) && !logged.contains(error) {
+                tracing::warn!(job, error, "discovery failed, keeping its last targets");
+            }
+        }
+        set.problems.extend(failures);
         self.errors.send_modify(|errors| drop(errors.insert(Some(self.id), names)));
         let ids: Vec<String> = (0..set.problems.len()).map(|at| at.to_string()).collect();
         let reported = &self.destination.reported;
@@ -142,56 +161,6 @@ impl Pool {
             .replace(&format!("{}invalid/", self.prefix), ids.iter().map(String::as_str).zip(&set.problems));
         reported.replace(&self.prefix, (set.dropped.count > 0).then_some(("", &set.dropped)));
     }
-}
-
-impl TargetSet {
-    fn new<'a>(job: &Arc<Job>, groups: impl Iterator<Item = &'a TargetGroup>) -> TargetSet {
-        let mut set = TargetSet::default();
-        set.dropped.pool.clone_from(&job.name);
-        for group in groups {
-            group
-                .addresses
-                .iter()
-                .for_each(|address| set.add(job, &discovered_labels(job, address, &group.labels)));
-        }
-        if let Some(limit) = job.settings.target_limit.filter(|limit| set.active.len() > *limit) {
-            let error =
-                format!("target_limit exceeded (number of targets: {}, limit: {limit})", set.active.len());
-            set.active.values_mut().for_each(|target| target.refusal = Some(error.clone()));
-        }
-        set
-    }
-
-    fn add(&mut self, job: &Arc<Job>, discovered: &LabelMap) {
-        match Target::new(job, discovered) {
-            Ok(Some(target)) => {
-                let mut key = (target.labels.clone(), 0);
-                while self.active.get(&key).is_some_and(|other| other.url != target.url) {
-                    key.1 += 1;
-                }
-                self.active.entry(key).or_insert(target);
-            }
-            Ok(None) => {
-                self.dropped.count += 1;
-                if self.dropped.count
-                    <= job.settings.keep_dropped_targets.unwrap_or(LISTED_MAX).min(LISTED_MAX)
-                {
-                    self.dropped.discovered_labels.push(shown_labels(discovered));
-                }
-            }
-            Err(error) => {
-                let discovered_labels = shown_labels(discovered);
-                self.problems
-                    .push(TargetReport { discovered_labels, ..TargetReport::invalid(&job.name, error) });
-            }
-        }
-    }
-}
-
-/// The errors of a job's static targets, for `check-config`.
-pub(crate) fn static_errors(job: &Arc<Job>) -> impl Iterator<Item = String> {
-    let problems = TargetSet::new(job, job.static_groups.iter()).problems.into_iter().take(LISTED_MAX);
-    problems.map(|report| format!("job `{}`: {}", report.pool.escape_debug(), report.error))
 }
 
 impl PoolMetadata {
@@ -219,7 +188,7 @@ impl PoolMetadata {
 /// Publishes the content of the job's target files. A hung disk blocks only this future.
 async fn poll_files(
     mut jobs: watch::Receiver<Arc<Job>>,
-    found: &watch::Sender<(Vec<TargetGroup>, Vec<String>)>,
+    found: &watch::Sender<(Vec<Arc<TargetGroup>>, Vec<String>)>,
 ) {
     let mut files = TargetFiles::default();
     loop {
@@ -236,7 +205,7 @@ async fn poll_files(
         };
         if is_changed {
             found.send_replace((
-                files.groups().cloned().collect(),
+                files.groups().cloned().map(Arc::new).collect(),
                 files.errors().map(String::from).collect(),
             ));
         }

@@ -1,9 +1,9 @@
-//! Exports the number of configuration errors of each job. A job or target that is skipped has no `up` to alert on.
+//! Exports the number of configuration errors and failing sources of each job. A job or target that is skipped has no `up` to alert on.
 
 use crate::report::TargetReport;
 use crate::scraper::Destination;
 use quorate_common::appender::{SeriesList, series};
-use quorate_common::catalog::SCRAPE_JOB_ERRORS;
+use quorate_common::catalog::MetricDef;
 use quorate_common::model::label::Labels;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -11,12 +11,14 @@ use std::time::Duration;
 
 const EVERY: Duration = Duration::from_secs(15);
 
-/// The errors of invalid jobs (`None`) and of each pool's targets, by job name.
-pub(crate) type Errors = BTreeMap<Option<u64>, Vec<String>>;
+/// The metric that counts an error, and the name of its job.
+type Error = (&'static str, String);
+/// The errors of invalid jobs (`None`) and of each pool.
+pub(crate) type Errors = BTreeMap<Option<u64>, Vec<Error>>;
 
 /// Records the jobs that have errors, for one pool or for the invalid jobs.
-pub(crate) fn jobs_of<'a>(reports: impl Iterator<Item = &'a TargetReport>) -> Vec<String> {
-    reports.map(|report| report.pool.clone()).collect()
+pub(crate) fn jobs_of<'a>(metric: &MetricDef, reports: impl Iterator<Item = &'a TargetReport>) -> Vec<Error> {
+    reports.map(|report| (metric.name, report.pool.clone())).collect()
 }
 
 /// Writes the series whenever the errors change, and regularly while there are any.
@@ -26,14 +28,14 @@ pub(crate) async fn export(
 ) -> Infallible {
     let (mut appender, mut was_empty) = (destination.appender(EVERY), true);
     loop {
-        let mut counts: BTreeMap<String, f64> = BTreeMap::new();
-        for job in errors.borrow_and_update().values().flatten() {
-            *counts.entry(job.chars().take(256).collect()).or_default() += 1.0;
+        let mut counts: BTreeMap<Error, f64> = BTreeMap::new();
+        for (metric, job) in errors.borrow_and_update().values().flatten() {
+            *counts.entry((metric, job.chars().take(256).collect())).or_default() += 1.0;
         }
         if !(was_empty && counts.is_empty()) {
             let labels = |job: &String| Labels::new([("scrape_job", job.as_str())]).unwrap_or_default();
             let list: SeriesList =
-                counts.keys().map(|job| series(SCRAPE_JOB_ERRORS.name.into(), labels(job))).collect();
+                counts.keys().map(|(metric, job)| series((*metric).into(), labels(job))).collect();
             appender.append(&list, &counts.values().copied().collect::<Vec<_>>()).ok();
         }
         was_empty = counts.is_empty();

@@ -1,8 +1,9 @@
 //! Scrapes one target at its interval, and stores its samples together with `up` and the other report series.
 
 use crate::client;
+use crate::collector::{Collected, Collector};
 use crate::error::ScrapeError;
-use crate::exposition::{Body, Labeller, Parser, SampleLimit, SeriesCache};
+use crate::exposition::{Body, Format, Labeller, Parser, SampleLimit, SeriesCache};
 use crate::pool::PoolMetadata;
 use crate::protobuf::Converter;
 use crate::report::TargetReport;
@@ -11,7 +12,7 @@ use crate::target::Target;
 use crate::timestamps::{LineSample, TimestampedSeries};
 use quorate_common::appender::{AppendError, SeriesList, series};
 use quorate_common::model::label::Labels;
-use quorate_fetch::{HttpClient, Trace};
+use quorate_fetch::{FetchError, HttpClient, Trace};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -40,6 +41,7 @@ pub(crate) struct ScrapeLoop {
     appender: SourceAppender,
     timestamped: TimestampedSeries,
     client: HttpClient,
+    collector: Option<Box<Collector>>,
     report_series: SeriesList,
     cache: SeriesCache,
     /// Whether `appender` accepts a packed cache.
@@ -58,6 +60,8 @@ struct Scraped {
     /// Samples before and after relabelling, and new series.
     counts: [usize; 3],
     warning: Option<String>,
+    /// Why a built-in collector reports its server as down.
+    failure: Option<FetchError>,
 }
 
 impl ScrapeLoop {
@@ -80,6 +84,7 @@ impl ScrapeLoop {
         let timestamped = TimestampedSeries::new(&destination, sinks.timestamped, target.interval);
         ScrapeLoop {
             id,
+            collector: Collector::of(&target),
             target,
             destination,
             metadata,
@@ -96,9 +101,10 @@ impl ScrapeLoop {
 
     /// Scrapes after `offset` and then at the interval, until `updates` is closed.
     pub(crate) async fn run(mut self, mut updates: watch::Receiver<Arc<Target>>, offset: Duration) {
+        let latest = updates.clone();
         loop {
             tokio::select! {
-                () = self.repeat(offset) => {}
+                () = self.repeat(offset, &latest) => {}
                 changed = updates.changed() => if changed.is_err() { break },
             }
             self.target = updates.borrow_and_update().clone();
@@ -106,19 +112,21 @@ impl ScrapeLoop {
             self.report = TargetReport { is_up, error, ..self.target.report() };
             (self.cache, self.client) =
                 (SeriesCache::new(self.report_series.clone()), client::client(&self.target));
+            self.collector = Collector::of(&self.target);
         }
         self.miss_timestamped();
         self.destination.reported.remove::<TargetReport>(&self.id);
     }
 
-    async fn repeat(&mut self, offset: Duration) {
+    async fn repeat(&mut self, offset: Duration, latest: &watch::Receiver<Arc<Target>>) {
         tokio::time::sleep(offset).await;
         let mut ticks = tokio::time::interval(self.target.interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             ticks.tick().await;
             let start = self.destination.clock.now();
-            let scraped = self.scrape().await;
+            let mut scraped = self.scrape().await;
+            let failure = scraped.as_mut().ok().and_then(|scraped| scraped.failure.take());
             let duration_s = self.destination.clock.now().boot.since(start.boot).as_secs_f64();
             let outcome = scraped.and_then(|scraped| self.store(scraped, duration_s));
             if outcome.is_err() {
@@ -127,7 +135,12 @@ impl ScrapeLoop {
                 self.miss_timestamped();
             }
             (self.report.scraped_at_ns, self.report.duration_s) = (Some(start.wall.0), duration_s);
-            self.publish(outcome);
+            if self.report.discovered_labels != latest.borrow().discovered {
+                self.report.discovered_labels = latest.borrow().discovered.clone();
+            }
+            self.publish(
+                outcome.and_then(|warning| failure.map_or(Ok(warning), |failure| Err(failure.into()))),
+            );
         }
     }
 
@@ -144,9 +157,17 @@ impl ScrapeLoop {
             rules: &job.metric_relabel,
             limits: job.settings.limits,
         };
-        let mut trace = Trace::default();
-        let read = tokio::time::timeout(target.timeout, self.read(labeller, &mut trace)).await;
-        let (mut body, warning) = read.map_err(|_| trace.timed_out(target.timeout))??;
+        let (mut body, warning, failure) = if let Some(collector) = &mut self.collector {
+            let Collected { text, warning, failure } = collector.collect(target.timeout).await;
+            let mut parser = Parser::new(&self.cache, labeller, Format::Prometheus, self.sample_limit());
+            parser.feed(text.as_bytes())?;
+            (parser.finish()?, warning, failure)
+        } else {
+            let mut trace = Trace::default();
+            let read = tokio::time::timeout(target.timeout, self.read(labeller, &mut trace)).await;
+            let (body, warning) = read.map_err(|_| trace.timed_out(target.timeout))??;
+            (body, warning, None)
+        };
         let is_changed = body.is_changed();
         let (values, added) = match is_changed && body.kept > INLINE_SERIES_MAX {
             true => tokio::task::block_in_place(|| body.apply(&mut self.cache, &labeller))?,
@@ -171,7 +192,7 @@ impl ScrapeLoop {
         } else if self.may_pack {
             self.cache.pack(is_changed);
         }
-        Ok(Scraped { values, lines, counts: [body.scraped(), body.kept, added], warning })
+        Ok(Scraped { values, lines, counts: [body.scraped(), body.kept, added], warning, failure })
     }
 
     /// Returns the body, and a warning if JSON values or buckets were left out.

@@ -11,6 +11,7 @@ use crate::problems::{self, Errors};
 use crate::report::TargetReport;
 use crate::timestamps::TimestampedSink;
 use quorate_common::appender::{AppendError, Appendable, SeriesList};
+use quorate_common::catalog::SCRAPE_JOB_ERRORS;
 use quorate_common::clock::Clock;
 use quorate_common::records::Records;
 use quorate_common::shutdown::Shutdown;
@@ -114,7 +115,7 @@ impl Scraper {
         self.destination
             .reported
             .replace("invalid/", invalid.iter().map(|(id, report)| (id.as_str(), report)));
-        let names = problems::jobs_of(invalid.iter().map(|(_, report)| report));
+        let names = problems::jobs_of(&SCRAPE_JOB_ERRORS, invalid.iter().map(|(_, report)| report));
         self.errors.send_modify(|errors| drop(errors.insert(None, names)));
         // A job that became invalid keeps its previous settings.
         let names =

@@ -1,5 +1,6 @@
 //! Derives a target's URL and labels from its discovered labels, as Prometheus does.
 
+use crate::collector;
 use crate::config::fields::duration;
 use crate::config::job::{Job, RESERVED_JOB, check_timing};
 use crate::relabel::{self, LabelMap};
@@ -18,10 +19,12 @@ const TIMEOUT: &str = "__scrape_timeout__";
 const PARAM: &str = "__param_";
 /// Parts of the names of URL parameters whose values are not shown.
 const SECRET_WORDS: [&str; 7] = ["token", "secret", "pass", "key", "auth", "sig", "credential"];
+/// An annotation in Kubernetes may hold a whole manifest.
+const SHOWN_BYTES_MAX: usize = 512;
 const HIDDEN: &str = "xxxxx";
 
 /// One endpoint to scrape.
-#[derive(Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub(crate) struct Target {
     pub job: Arc<Job>,
     pub url: Url,
@@ -31,7 +34,8 @@ pub(crate) struct Target {
     pub timeout: Duration,
     /// Set if every scrape must fail.
     pub refusal: Option<String>,
-    discovered: LabelMap,
+    /// As the API shows them.
+    pub discovered: LabelMap,
 }
 
 /// The labels of an address before relabelling.
@@ -58,6 +62,9 @@ pub(crate) fn shown_labels(labels: &LabelMap) -> LabelMap {
     let shown = |name: &str, value: &str| match name.strip_prefix(PARAM) {
         Some(param) => shown_param(param, value),
         None if name == ADDRESS => value.rsplit('@').next().unwrap_or_default().to_owned(),
+        None if value.len() > SHOWN_BYTES_MAX => {
+            format!("{}...", &value[..value.floor_char_boundary(SHOWN_BYTES_MAX)])
+        }
         None => value.to_owned(),
     };
     labels.iter().map(|(name, value)| (name.clone(), shown(name, value))).collect()
@@ -79,7 +86,8 @@ impl Target {
         let (interval, timeout) = (time(INTERVAL)?, time(TIMEOUT)?);
         check_timing(interval, timeout)?;
         let address = labels.remove(ADDRESS).unwrap_or_default();
-        labels.entry("instance".to_owned()).or_insert(address);
+        let on_this_host = job.collector.as_ref().and_then(|_| collector::local_instance(&url));
+        labels.entry("instance".to_owned()).or_insert(on_this_host.unwrap_or(address));
         if labels.get("job").is_some_and(|job| job == RESERVED_JOB) {
             return Err(format!(
                 "the job `{RESERVED_JOB}` is reserved for host metrics: use another `job` label"
@@ -99,6 +107,13 @@ impl Target {
             refusal: None,
             discovered: shown_labels(discovered),
         }))
+    }
+
+    /// Whether a target with the same labels differs at most in its discovered labels.
+    pub(crate) fn is_scraped_like(&self, other: &Target) -> bool {
+        (Arc::ptr_eq(&self.job, &other.job) || self.job == other.job)
+            && (&self.url, self.interval, self.timeout) == (&other.url, other.interval, other.timeout)
+            && self.refusal == other.refusal
     }
 
     /// Its state before the first scrape.
@@ -139,11 +154,16 @@ fn url(job: &Job, labels: &LabelMap) -> Result<Url, String> {
             "a target must be `host:port`: set `scheme`, `metrics_path` and `basic_auth` in the job".into()
         );
     }
+    let parse = |scheme| {
+        Url::parse(&format!("{scheme}://{address}")).map_err(|error| format!("invalid address: {error}"))
+    };
+    if let Some(scheme) = job.collector.as_ref().and_then(collector::Config::scheme) {
+        return parse(scheme);
+    }
     if !["http", "https"].contains(&scheme) {
         return Err(format!("`{SCHEME}` must be `http` or `https`"));
     }
-    let mut url =
-        Url::parse(&format!("{scheme}://{address}")).map_err(|error| format!("invalid address: {error}"))?;
+    let mut url = parse(scheme)?;
     url.set_path(&get(PATH).replace('%', "%25"));
     let mut params = job.params.clone();
     for (name, value) in labels.iter().filter_map(|(name, value)| Some((name.strip_prefix(PARAM)?, value))) {

@@ -45,6 +45,7 @@ pub const PROGRAMS: &[Program] = &[
             defaults.extend([
                 ("logs".to_owned(), table(&logs).into()),
                 ("receiver".to_owned(), table(&receiver).into()),
+                ("containers".to_owned(), table(&quorate_agent::containers::Config::default()).into()),
             ]);
             defaults
         },
@@ -61,6 +62,7 @@ pub const PROGRAMS: &[Program] = &[
             ("spool::Config", "agent/src/spool.rs"),
             ("recorder::Config", "agent/src/recorder/config.rs"),
             ("evidence::Config", "agent/src/evidence.rs"),
+            ("crate::containers::Config", "agent/src/containers.rs"),
             ("crate::check::RemoteConfig", "agent/src/check.rs"),
             ("quorate_receiver::Config", "agent/receiver/src/config.rs"),
             ("quorate_tail::Config", "agent/tail/src/config.rs"),

@@ -3,7 +3,8 @@
 use super::fields::{Fields, list, text};
 use super::node::Invalid;
 use quorate_fetch::{
-    Authorization, BasicAuth, Header, HttpConfig, HttpSettings, SecretText, TlsOptions, TlsVersion,
+    Authorization, BasicAuth, Header, HttpConfig, HttpSettings, JsonApi, SecretText, TlsOptions, TlsVersion,
+    Url,
 };
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,10 +25,18 @@ pub(crate) struct ClientConfig {
     pub compression: Option<bool>,
     /// The files with credentials and certificates.
     pub files: Vec<PathBuf>,
+    /// Whether it sets credentials, headers or a proxy.
+    pub has_request_options: bool,
 }
 
 impl ClientConfig {
     pub(crate) fn read(fields: &mut Fields, dir: &Path) -> Result<ClientConfig, Invalid> {
+        let client = ClientConfig::read_for_api(fields, dir)?;
+        Ok(ClientConfig { compression: fields.flag("enable_compression")?, ..client })
+    }
+
+    /// Reads the options that a discovery source has too.
+    pub(crate) fn read_for_api(fields: &mut Fields, dir: &Path) -> Result<ClientConfig, Invalid> {
         // Prometheus only offers HTTP/2, so every target also speaks HTTP/1.1.
         fields.flag("enable_http2")?;
         let mut http = HttpConfig::default();
@@ -50,10 +59,16 @@ impl ClientConfig {
         Ok(ClientConfig {
             settings: Arc::new(settings),
             files: files(&http),
+            has_request_options: http.keys().keys().any(|key| key != "tls_config"),
             tls: http.tls_config,
             follow_redirects: fields.flag("follow_redirects")?.unwrap_or(true),
-            compression: fields.flag("enable_compression")?,
+            compression: None,
         })
+    }
+
+    /// A client of a discovery source's API.
+    pub(crate) fn api(&self, url: Url) -> JsonApi {
+        JsonApi::new(url, self.settings.clone(), self.tls.clone(), self.follow_redirects)
     }
 }
 

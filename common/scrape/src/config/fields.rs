@@ -5,6 +5,7 @@ use quorate_common::config::nearest;
 use quorate_common::quantity::Period;
 use std::collections::HashSet;
 use std::time::Duration;
+use url::Url;
 
 /// The keys of a table.
 pub(crate) struct Fields<'a> {
@@ -79,6 +80,16 @@ impl<'a> Fields<'a> {
         Ok(count.filter(|count| *count > 0))
     }
 
+    /// A TCP port. Zero counts as absent.
+    pub(crate) fn port(&mut self, key: &'static str) -> Result<Option<u16>, Invalid> {
+        Ok(self.parsed(key, "a port from 1 to 65535", |text| text.parse().ok())?.filter(|port| *port > 0))
+    }
+
+    pub(crate) fn url(&mut self, key: &'static str) -> Result<Option<Url>, Invalid> {
+        let parse = |text| Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+        if self.nonempty(key)?.is_none() { Ok(None) } else { self.parsed(key, "an http or https URL", parse) }
+    }
+
     /// A duration. As in Prometheus, zero counts as absent.
     pub(crate) fn duration(&mut self, key: &'static str) -> Result<Option<Duration>, Invalid> {
         let duration = self.parsed(key, "a duration such as 15s or 1m30s", duration)?;
@@ -131,7 +142,9 @@ impl<'a> Fields<'a> {
 
     fn unsupported(&self, key: &str, node: &Node) -> Invalid {
         let advice = match nearest(key, &self.known) {
-            _ if key.ends_with("_sd_configs") => ": use `static_configs` or `file_sd_configs`".to_owned(),
+            _ if key.ends_with("_sd_configs") => {
+                ": use Consul, DNS, Docker, file, HTTP or Kubernetes discovery".to_owned()
+            }
             Some(near) => format!(", did you mean `{near}`?"),
             None => String::new(),
         };

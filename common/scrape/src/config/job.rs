@@ -4,12 +4,14 @@ use super::client::ClientConfig;
 use super::fields::{Fields, list, text};
 use super::job_table::JobTable;
 use super::node::{Invalid, Node};
-use crate::discovery::{FileDiscovery, TargetGroup};
+use crate::collector;
+use crate::discovery::{FileDiscovery, Source, TargetGroup};
 use crate::json::JsonMetric;
 use crate::protobuf;
 use crate::relabel::Rule;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The job of host series.
@@ -71,8 +73,11 @@ pub(crate) struct Job {
     pub params: BTreeMap<String, Vec<String>>,
     pub honor_labels: bool,
     pub client: ClientConfig,
-    pub static_groups: Vec<TargetGroup>,
+    pub static_groups: Vec<Arc<TargetGroup>>,
     pub files: Vec<FileDiscovery>,
+    pub sources: Vec<Arc<Source>>,
+    /// Set if the targets are servers that a built-in collector queries.
+    pub collector: Option<collector::Config>,
     pub relabel: Vec<Rule>,
     pub metric_relabel: Vec<Rule>,
     /// Not empty if the targets return JSON.
@@ -172,15 +177,20 @@ impl Job {
         let scheme = fields.parsed("scheme", "`http` or `https`", |text| {
             ["http", "https"].contains(&text).then_some(text)
         })?;
+        let mut client = ClientConfig::read(&mut fields, dir)?;
+        let collector = collector::Config::read(&mut fields, dir, &mut client)?;
+        let default_path = collector.as_ref().map_or("/metrics", collector::Config::default_path);
         let job = Job {
             name,
             settings: defaults.overridden(&mut fields)?,
             scheme: scheme.unwrap_or("http").to_owned(),
-            metrics_path: fields.nonempty("metrics_path")?.unwrap_or("/metrics").to_owned(),
+            metrics_path: fields.nonempty("metrics_path")?.unwrap_or(default_path).to_owned(),
             params: fields.pairs("params")?.iter().map(param).collect::<Result<_, _>>()?,
             honor_labels: fields.flag("honor_labels")?.unwrap_or(false),
-            client: ClientConfig::read(&mut fields, dir)?,
-            static_groups: each(&mut fields, "static_configs", TargetGroup::read)?,
+            client,
+            collector,
+            static_groups: each(&mut fields, "static_configs", |node| TargetGroup::read(node).map(Arc::new))?,
+            sources: Source::read_all(&mut fields, dir)?,
             files: each(&mut fields, "file_sd_configs", |node| FileDiscovery::read(node, dir))?,
             relabel: each(&mut fields, "relabel_configs", Rule::read)?,
             metric_relabel: each(&mut fields, "metric_relabel_configs", Rule::read)?,

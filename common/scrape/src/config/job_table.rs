@@ -7,7 +7,8 @@ use serde::ser::{Serialize, Serializer};
 use std::fmt;
 
 /// Keys whose values may hold credentials.
-const SECRET_KEYS: [&str; 5] = ["proxy_url", "password", "credentials", "bearer_token", "client_secret"];
+const SECRET_KEYS: [&str; 7] =
+    ["proxy_url", "url", "password", "credentials", "bearer_token", "token", "client_secret"];
 const SECRET_TABLES: [&str; 6] =
     ["proxy_connect_header", "http_headers", "params", "labels", "tls_config", "oauth2"];
 

@@ -20,7 +20,7 @@ scrape_configs:
       - targets: ['a:1']
         labels: {version: 1.10, canary: no, rack: 007, 8: x}
   - job_name: pods
-    kubernetes_sd_configs: [{role: pod}]
+    ec2_sd_configs: [{region: eu-west-1}]
   - <<: *base
     job_name: slow
     scrape_interval: 2m
@@ -52,8 +52,8 @@ fn reads_a_whole_prometheus_file() {
         assert_eq!(
             jobs.warnings().chain(jobs.notes()).map(short).collect::<Vec<_>>(),
             [
-                "prometheus.yml:17: skipping scrape job `pods`: `kubernetes_sd_configs` is not supported: use \
-                 `static_configs` or `file_sd_configs`",
+                "prometheus.yml:17: skipping scrape job `pods`: `ec2_sd_configs` is not supported: use \
+                 Consul, DNS, Docker, file, HTTP or Kubernetes discovery",
                 "prometheus.yml: ignoring `evaluation_interval`: only scrape settings are read",
                 "prometheus.yml: ignoring `rule_files`, `alerting`: only scrape settings are read",
             ]
@@ -78,6 +78,19 @@ fn an_invalid_job_is_named_and_costs_only_itself() {
         ("job_name: j, http_headers: {Authorization: {values: [hunter2]}}", "cannot be set"),
         ("job_name: j, tls_config: {cert_file: c}", "`key_file`"),
         ("job_name: j, file_sd_configs: [{files: [t.txt]}]", "`files` must list"),
+        ("job_name: j, dns_sd_configs: [{names: [a], type: A}]", "`port` is missing"),
+        ("job_name: j, http_sd_configs: [{url: 'file:///t'}]", "`url` must be an http or https URL"),
+        ("job_name: j, docker_sd_configs: [{host: /run/docker.sock}]", "`host` must be a URL such as"),
+        ("job_name: j, consul_sd_configs: [{service: [a]}]", "did you mean `services`?"),
+        ("job_name: j, kubernetes_sd_configs: [{role: ingress}]", "`role` must be node, pod"),
+        ("job_name: j, kubernetes_sd_configs: [{role: pod, bearer_token: t}]", "need `api_server`"),
+        (
+            "job_name: j, kubernetes_sd_configs: [{role: node, selectors: [{role: pod}]}]",
+            "reads no `pod` objects",
+        ),
+        ("job_name: j, redis: {}, nginx: {}", "set only one of"),
+        ("job_name: j, redis: {}, basic_auth: {username: u}", "does not use HTTP"),
+        ("job_name: j, postgresql: {username: u, sslmode: maybe}", "`sslmode` must be"),
     ] {
         let jobs = Jobs::parse(&format!("scrape_configs:\n- job_name: good\n- {{{job}}}")).unwrap();
         let warning = jobs.warnings().collect::<String>();

@@ -1,0 +1,120 @@
+//! A job's `postgresql`, `redis` or `nginx` table.
+
+use crate::config::client::ClientConfig;
+use crate::config::fields::Fields;
+use crate::config::node::Invalid;
+use quorate_fetch::Url;
+use quorate_probe::Check;
+use quorate_probe::client::PostgresClient;
+use std::path::{Path, PathBuf};
+
+const NAMES: [&str; 3] = ["postgresql", "redis", "nginx"];
+/// The keys of a job that only an HTTP request has, besides those of its client.
+const HTTP_KEYS: [&str; 3] = ["scheme", "metrics_path", "params"];
+const POSTGRESQL_PORT: u16 = 5432;
+
+/// A built-in collector with its options. Credentials and TLS options are held as a check has them.
+pub(crate) enum Config {
+    Postgres(Box<PostgresOptions>),
+    Redis { login: Box<Check>, is_tls: bool },
+    Nginx,
+}
+
+pub(crate) struct PostgresOptions {
+    login: Check,
+    database: String,
+    sslmode: Option<String>,
+    socket_directory: Option<PathBuf>,
+}
+
+impl Config {
+    /// Reads a job's collector, if it has one, and adds the files that it needs to `client`.
+    pub(crate) fn read(
+        job: &mut Fields,
+        dir: &Path,
+        client: &mut ClientConfig,
+    ) -> Result<Option<Config>, Invalid> {
+        let tables: Vec<_> = NAMES.into_iter().filter_map(|name| Some((name, job.written(name)?))).collect();
+        let Some(&(name, node)) = tables.first() else { return Ok(None) };
+        if tables.len() > 1 || !job.list("json_metrics")?.is_empty() {
+            return Err(node.invalid("set only one of `postgresql`, `redis`, `nginx` and `json_metrics`"));
+        }
+        let mut fields = Fields::of(node, &format!("`{name}`"))?;
+        if name == "nginx" {
+            return fields.finish().map(|()| Some(Config::Nginx));
+        }
+        if client.has_request_options || HTTP_KEYS.into_iter().any(|key| job.get(key).is_some()) {
+            let fix = "remove the job's HTTP options, and put `username` and `password_file` in this table";
+            return Err(node.invalid(format!("`{name}` does not use HTTP: {fix}")));
+        }
+        let login = login(&mut fields, dir, client)?;
+        let config = match name {
+            "redis" => {
+                let is_tls = fields.flag("tls")?.unwrap_or(client.tls != Default::default());
+                Config::Redis { login: Box::new(login), is_tls }
+            }
+            _ => Config::Postgres(Box::new(PostgresOptions::read(&mut fields, dir, login)?)),
+        };
+        fields.finish().map(|()| Some(config))
+    }
+
+    pub(crate) fn name(&self) -> &'static str {
+        match self {
+            Config::Postgres(_) => "postgresql",
+            Config::Redis { .. } => "redis",
+            Config::Nginx => "nginx",
+        }
+    }
+
+    /// The scheme of its targets' URLs, unless they are HTTP.
+    pub(crate) fn scheme(&self) -> Option<&'static str> {
+        match self {
+            Config::Redis { is_tls: true, .. } => Some("rediss"),
+            Config::Nginx => None,
+            _ => Some(self.name()),
+        }
+    }
+
+    pub(crate) fn default_path(&self) -> &'static str {
+        if matches!(self, Config::Nginx) { "/stub_status" } else { "/metrics" }
+    }
+}
+
+impl PostgresOptions {
+    fn read(fields: &mut Fields, dir: &Path, login: Check) -> Result<PostgresOptions, Invalid> {
+        fields.required("username")?;
+        let options = PostgresOptions {
+            login,
+            database: fields.text("database")?.unwrap_or_default().to_owned(),
+            sslmode: fields.nonempty("sslmode")?.map(String::from),
+            socket_directory: fields.nonempty("socket_directory")?.map(|path| dir.join(path)),
+        };
+        let example = Url::parse("postgresql://localhost").map_err(|error| error.to_string());
+        example.and_then(|url| options.client(&url)).map_err(|message| fields.node.invalid(message))?;
+        Ok(options)
+    }
+
+    pub(super) fn client(&self, target: &Url) -> Result<PostgresClient, String> {
+        let mut url = target.clone();
+        url.path_segments_mut().iter_mut().for_each(|segments| _ = segments.push(&self.database));
+        self.sslmode.iter().for_each(|mode| _ = url.query_pairs_mut().append_pair("sslmode", mode));
+        let file = format!(".s.PGSQL.{}", url.port().unwrap_or(POSTGRESQL_PORT));
+        let socket = self.socket_directory.as_ref().map(|directory| directory.join(file));
+        PostgresClient::new(&Check { url: Some(url.into()), ..self.login.clone() }, socket)
+    }
+}
+
+fn login(fields: &mut Fields, dir: &Path, client: &mut ClientConfig) -> Result<Check, Invalid> {
+    let login = Check {
+        username: fields.nonempty("username")?.map(String::from),
+        password: fields.nonempty("password")?.map(Into::into),
+        password_file: fields.nonempty("password_file")?.map(|file| dir.join(file)),
+        tls: client.tls.clone(),
+        ..Check::default()
+    };
+    if login.password.is_some() && login.password_file.is_some() {
+        return Err(fields.node.invalid("set only one of `password` and `password_file`"));
+    }
+    client.files.extend(login.password_file.clone());
+    Ok(login)
+}

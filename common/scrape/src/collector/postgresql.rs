@@ -1,0 +1,158 @@
+//! PostgreSQL's statistics views, under the names of postgres_exporter.
+//!
+//! A query that the server refuses or that is slow costs only its own series.
+
+use super::Collected;
+use quorate_common::clock::{Clock, SystemClock};
+use quorate_fetch::{FetchError, Trace};
+use quorate_probe::client::{PostgresClient, Rows};
+use std::time::Duration;
+
+/// Each numeric column is a metric, named `prefix`, column and `suffix`.
+struct Query {
+    prefix: &'static str,
+    suffix: &'static str,
+    labels: &'static [&'static str],
+    /// Whether the result would be wrong for a role without `pg_monitor`, which sees only its own sessions.
+    needs_grant: bool,
+    sql: &'static str,
+}
+
+const PLAIN: Query = Query { prefix: "", suffix: "", labels: &[], needs_grant: false, sql: "" };
+const QUERIES: &[Query] = &[
+    Query {
+        prefix: "pg_stat_database_",
+        labels: &["datid", "datname"],
+        sql: "SELECT * FROM pg_stat_database",
+        ..PLAIN
+    },
+    Query { prefix: "pg_stat_bgwriter_", suffix: "_total", sql: "SELECT * FROM pg_stat_bgwriter", ..PLAIN },
+    Query {
+        prefix: "pg_stat_archiver_",
+        sql: "SELECT archived_count, failed_count FROM pg_stat_archiver",
+        ..PLAIN
+    },
+    Query {
+        prefix: "pg_stat_activity_",
+        labels: &["datname", "state"],
+        needs_grant: true,
+        sql: "SELECT d.datname, state, count(pid), coalesce(max(extract(epoch FROM now() - xact_start)), 0) AS max_tx_duration \
+              FROM pg_database d CROSS JOIN unnest(ARRAY['active', 'idle', 'idle in transaction', \
+              'idle in transaction (aborted)', 'fastpath function call', 'disabled']) AS states (state) \
+              LEFT JOIN pg_stat_activity USING (datname, state) GROUP BY 1, 2 ORDER BY 1, 2",
+        ..PLAIN
+    },
+    Query {
+        prefix: "pg_locks_",
+        labels: &["datname", "mode"],
+        sql: "SELECT datname, kind || 'lock' AS mode, count(l.mode) FROM pg_database d CROSS JOIN unnest(ARRAY['accessshare', \
+              'rowshare', 'rowexclusive', 'shareupdateexclusive', 'share', 'sharerowexclusive', 'exclusive', \
+              'accessexclusive', 'siread']) AS kinds (kind) \
+              LEFT JOIN pg_locks l ON l.database = d.oid AND lower(l.mode) = kind || 'lock' GROUP BY 1, 2 ORDER BY 1, 2",
+        ..PLAIN
+    },
+    // A standby that has replayed all that it received is not behind, however long ago the last transaction was.
+    Query {
+        prefix: "pg_replication_",
+        sql: "SELECT pg_is_in_recovery()::int AS is_replica, CASE WHEN NOT pg_is_in_recovery() \
+              OR pg_last_wal_receive_lsn() <= pg_last_wal_replay_lsn() THEN 0 \
+              ELSE greatest(0, extract(epoch FROM now() - pg_last_xact_replay_timestamp())) END AS lag_seconds",
+        ..PLAIN
+    },
+    Query {
+        prefix: "pg_stat_replication_",
+        labels: &["application_name", "client_addr", "state"],
+        needs_grant: true,
+        sql: "SELECT application_name, client_addr, state, max(pg_wal_lsn_diff(pg_current_wal_lsn(), replay_lsn)) \
+              AS pg_wal_lsn_diff FROM pg_stat_replication WHERE NOT pg_is_in_recovery() GROUP BY 1, 2, 3",
+        ..PLAIN
+    },
+    Query {
+        prefix: "pg_replication_slots_",
+        labels: &["slot_name", "database"],
+        sql: "SELECT slot_name, database, active::int, CASE WHEN NOT pg_is_in_recovery() \
+              THEN pg_wal_lsn_diff(pg_current_wal_lsn(), restart_lsn) END AS pg_wal_lsn_diff FROM pg_replication_slots",
+        ..PLAIN
+    },
+    Query {
+        prefix: "pg_database_",
+        labels: &["datname"],
+        sql: "SELECT datname, pg_database_size(oid) AS size_bytes FROM pg_database \
+              WHERE has_database_privilege(oid, 'connect') OR pg_has_role('pg_read_all_stats', 'usage')",
+        ..PLAIN
+    },
+];
+const IS_GRANTED: &str = "SELECT pg_has_role('pg_read_all_stats', 'usage')";
+/// `reset_val`, because `setting` would show the collector's own `statement_timeout`.
+const SETTINGS: &str =
+    "SELECT name, reset_val, unit FROM pg_settings WHERE vartype IN ('bool', 'integer', 'real')";
+/// The units of settings, each with its base unit and factor.
+const UNITS: [(&str, &str, f64); 9] = [
+    ("us", "_seconds", 1e-6),
+    ("ms", "_seconds", 1e-3),
+    ("s", "_seconds", 1.0),
+    ("min", "_seconds", 60.0),
+    ("h", "_seconds", 3600.0),
+    ("B", "_bytes", 1.0),
+    ("kB", "_bytes", 1024.0),
+    ("MB", "_bytes", 1_048_576.0),
+    ("GB", "_bytes", 1_073_741_824.0),
+];
+
+pub(super) async fn collect(
+    client: &mut PostgresClient,
+    timeout: Duration,
+    trace: &mut Trace,
+    out: &mut Collected,
+) -> Result<(), FetchError> {
+    // Even if all queries are slow, the server has ended them before the scrape times out.
+    let (mut left, mut warning) = (timeout * 3 / 4, None);
+    let mut ask = async |what: &str, sql: &str| {
+        let (limit_ms, start) = ((left / 2).as_millis().max(1), SystemClock.now().boot);
+        let result = client.query(&format!("SET LOCAL statement_timeout = {limit_ms}; {sql}"), trace).await?;
+        left = left.saturating_sub(SystemClock.now().boot.since(start));
+        let result =
+            result.map_err(|error| _ = warning.get_or_insert(format!("{what}* is missing: {error}")));
+        Ok::<_, FetchError>(result.unwrap_or_default())
+    };
+    let is_granted = ask("pg_stat_activity_", IS_GRANTED).await?.rows.concat() == ["t"];
+    convert_settings(&ask("pg_settings_", SETTINGS).await?, out);
+    for query in QUERIES.iter().filter(|query| is_granted || !query.needs_grant) {
+        convert(query, &ask(query.prefix, query.sql).await?, out);
+    }
+    let ungranted = "sessions and replicas are missing: grant `pg_monitor` to the role in `username`";
+    out.warning = warning.or((!is_granted).then(|| ungranted.to_owned()));
+    Ok(())
+}
+
+fn convert(query: &Query, result: &Rows, out: &mut Collected) {
+    for row in &result.rows {
+        let cells = result.columns.iter().zip(row).map(|(column, text)| (column.as_str(), text.as_str()));
+        let (labels, values): (Vec<_>, Vec<_>) = cells.partition(|(column, _)| query.labels.contains(column));
+        for (column, value) in values.into_iter().filter_map(|(column, text)| Some((column, number(text)?))) {
+            out.add(&format!("{}{column}{}", query.prefix, query.suffix), &labels, value);
+        }
+    }
+}
+
+fn convert_settings(result: &Rows, out: &mut Collected) {
+    for row in &result.rows {
+        let [name, text, unit] = &row[..] else { continue };
+        let Some(value) = number(text) else { continue };
+        // As in `8kB`.
+        let (count, unit) = unit.split_at(unit.find(|c: char| !c.is_ascii_digit()).unwrap_or(0));
+        let (_, suffix, factor) =
+            UNITS.into_iter().find(|(known, ..)| *known == unit).unwrap_or(("", "", 1.0));
+        // -1 turns a setting off, in any unit.
+        let value = if value == -1.0 { value } else { value * count.parse().unwrap_or(1.0) * factor };
+        out.add(&format!("pg_settings_{name}{suffix}"), &[], value);
+    }
+}
+
+fn number(text: &str) -> Option<f64> {
+    match text {
+        "on" => Some(1.0),
+        "off" => Some(0.0),
+        _ => text.parse().ok().filter(|number: &f64| number.is_finite()),
+    }
+}

@@ -1,0 +1,118 @@
+//! Redis' `INFO`, under the names of redis_exporter.
+
+use super::Collected;
+use std::collections::HashMap;
+
+/// The fields that are metrics, each with its name after `redis_` if that differs.
+const FIELDS: &[(&str, &str)] = &[
+    ("aof_enabled", ""),
+    ("aof_last_bgrewrite_status", ""),
+    ("aof_last_write_status", ""),
+    ("aof_rewrite_in_progress", ""),
+    ("blocked_clients", ""),
+    ("cluster_enabled", ""),
+    ("connected_clients", ""),
+    ("connected_slaves", ""),
+    ("evicted_keys", "evicted_keys_total"),
+    ("expired_keys", "expired_keys_total"),
+    ("keyspace_hits", "keyspace_hits_total"),
+    ("keyspace_misses", "keyspace_misses_total"),
+    ("loading", "loading_dump_file"),
+    ("master_repl_offset", ""),
+    ("maxclients", "config_maxclients"),
+    ("maxmemory", "memory_max_bytes"),
+    ("maxmemory", "config_maxmemory"),
+    ("mem_fragmentation_bytes", ""),
+    ("mem_fragmentation_ratio", ""),
+    ("pubsub_channels", ""),
+    ("pubsub_patterns", ""),
+    ("rdb_bgsave_in_progress", ""),
+    ("rdb_changes_since_last_save", ""),
+    ("rdb_last_bgsave_status", ""),
+    ("rdb_last_bgsave_time_sec", "rdb_last_bgsave_duration_sec"),
+    ("rdb_last_save_time", "rdb_last_save_timestamp_seconds"),
+    ("rejected_connections", "rejected_connections_total"),
+    ("repl_backlog_size", "replication_backlog_bytes"),
+    ("sync_full", "replica_resyncs_full"),
+    ("total_commands_processed", "commands_processed_total"),
+    ("total_connections_received", "connections_received_total"),
+    ("total_error_replies", ""),
+    ("total_net_input_bytes", "net_input_bytes_total"),
+    ("total_net_output_bytes", "net_output_bytes_total"),
+    ("uptime_in_seconds", ""),
+    ("used_cpu_sys", "cpu_sys_seconds_total"),
+    ("used_cpu_user", "cpu_user_seconds_total"),
+    ("used_memory", "memory_used_bytes"),
+    ("used_memory_dataset", "memory_used_dataset_bytes"),
+    ("used_memory_peak", "memory_used_peak_bytes"),
+    ("used_memory_rss", "memory_used_rss_bytes"),
+];
+/// The same for a replica. These have its master as labels.
+const REPLICA_FIELDS: &[(&str, &str)] = &[
+    ("master_last_io_seconds_ago", ""),
+    ("master_link_status", "master_link_up"),
+    ("master_sync_in_progress", ""),
+    ("slave_repl_offset", ""),
+];
+/// The members of a field such as `db0:keys=1,expires=0`, each with its metric and how many make one unit.
+type Members = &'static [(&'static str, &'static str, f64)];
+const COMMAND: Members = &[
+    ("calls", "commands_total", 1.0),
+    ("usec", "commands_duration_seconds_total", 1e6),
+    ("failed_calls", "commands_failed_calls_total", 1.0),
+    ("rejected_calls", "commands_rejected_calls_total", 1.0),
+];
+const DATABASE: Members = &[("keys", "db_keys", 1.0), ("expires", "db_keys_expiring", 1.0)];
+const REPLICA: Members =
+    &[("lag", "connected_slave_lag_seconds", 1.0), ("offset", "connected_slave_offset_bytes", 1.0)];
+const ERROR: Members = &[("count", "errors_total", 1.0)];
+const INSTANCE_LABELS: [&str; 5] = ["maxmemory_policy", "redis_mode", "redis_version", "role", "tcp_port"];
+
+pub(super) fn convert(info: &str, out: &mut Collected) {
+    let pairs = || info.lines().filter_map(|line| line.split_once(':'));
+    let fields: HashMap<&str, &str> = pairs().collect();
+    let label = |name: &'static str| (name, fields.get(name).copied().unwrap_or_default());
+    let master = [label("master_host"), label("master_port")];
+    for (table, labels) in [(FIELDS, &[][..]), (REPLICA_FIELDS, &master)] {
+        for (field, name) in table {
+            if let Some(value) = fields.get(field).and_then(|text| number(text)) {
+                out.add(&format!("redis_{}", if name.is_empty() { field } else { name }), labels, value);
+            }
+        }
+    }
+    out.add("redis_instance_info", &INSTANCE_LABELS.map(label), 1.0);
+    // An empty database is not listed, and a sum over none would have no value.
+    let empty = (!fields.contains_key("db0")).then_some(("db0", "keys=0,expires=0"));
+    for (field, text) in pairs().filter(|(_, text)| text.contains('=')).chain(empty) {
+        convert_members(field, text, out);
+    }
+}
+
+fn convert_members(field: &str, text: &str, out: &mut Collected) {
+    let member = |name: &str| text.split(',').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='));
+    let is_numbered =
+        |prefix| field.strip_prefix(prefix).is_some_and(|rest: &str| rest.parse::<u32>().is_ok());
+    let (members, labels) = match field.split_once('_') {
+        Some(("cmdstat", command)) => (COMMAND, vec![("cmd", command)]),
+        Some(("errorstat", error)) => (ERROR, vec![("err", error)]),
+        _ if is_numbered("db") => (DATABASE, vec![("db", field)]),
+        _ if is_numbered("slave") => {
+            let names = [("slave_ip", "ip"), ("slave_port", "port"), ("slave_state", "state")];
+            (REPLICA, names.map(|(label, name)| (label, member(name).unwrap_or_default())).into())
+        }
+        _ => return,
+    };
+    for (name, metric, per_unit) in members {
+        if let Some(value) = member(name).and_then(number) {
+            out.add(&format!("redis_{metric}"), &labels, value / per_unit);
+        }
+    }
+}
+
+fn number(text: &str) -> Option<f64> {
+    match text {
+        "ok" | "up" => Some(1.0),
+        "err" | "down" => Some(0.0),
+        _ => text.parse().ok().filter(|number: &f64| number.is_finite()),
+    }
+}

@@ -1,0 +1,161 @@
+//! `consul_sd_configs`: one target for each instance of the selected services in Consul's catalog.
+
+use super::TargetGroup;
+use super::meta::{Meta, address, items, text};
+use super::poll::{self, Parts, Poller};
+use crate::config::client::ClientConfig;
+use crate::config::fields::{self, Fields};
+use crate::config::node::Invalid;
+use http::{HeaderName, HeaderValue};
+use quorate_common::config::Environment;
+use quorate_fetch::{FetchError, JsonApi, Url, reason};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+const TOKEN_HEADER: HeaderName = HeaderName::from_static("x-consul-token");
+
+type Query = Vec<(&'static str, String)>;
+
+pub(super) struct Config {
+    url: Url,
+    client: ClientConfig,
+    token: Option<HeaderValue>,
+    services: Vec<String>,
+    tags: Vec<String>,
+    tag_separator: String,
+    /// The parameters of all requests.
+    query: Query,
+    filter: String,
+    health_filter: String,
+    pub refresh_interval: Duration,
+}
+
+struct Catalog<'a>(&'a Config, JsonApi);
+
+impl Config {
+    pub(super) fn read(fields: &mut Fields, dir: &Path) -> Result<Config, Invalid> {
+        let mut query = Query::new();
+        for (key, parameter) in [("datacenter", "dc"), ("namespace", "ns"), ("partition", "partition")] {
+            query.extend(fields.nonempty(key)?.map(|value| (parameter, value.to_owned())));
+        }
+        query.extend(fields.flag("allow_stale")?.unwrap_or(true).then(|| ("stale", "true".to_owned())));
+        for (name, node) in fields.pairs("node_meta")? {
+            query.push(("node-meta", format!("{name}:{}", fields::text(&node, &name)?)));
+        }
+        let mut list = |key| Ok(fields.texts(key)?.into_iter().map(String::from).collect());
+        let (services, tags): (Result<_, Invalid>, _) = (list("services"), list("tags"));
+        Ok(Config {
+            url: url(fields)?,
+            client: ClientConfig::read_for_api(fields, dir)?,
+            token: token(fields)?,
+            services: services?,
+            tags: tags?,
+            tag_separator: fields.text("tag_separator")?.unwrap_or(",").to_owned(),
+            query,
+            filter: fields.text("filter")?.unwrap_or_default().to_owned(),
+            health_filter: fields.text("health_filter")?.unwrap_or_default().to_owned(),
+            refresh_interval: poll::refresh_interval(fields, 30)?,
+        })
+    }
+
+    pub(super) fn poller(&self) -> impl Poller {
+        let api = self.client.api(self.url.clone());
+        Catalog(self, self.token.iter().fold(api, |api, token| api.with_header(TOKEN_HEADER, token.clone())))
+    }
+
+    fn query<'a>(&'a self, filter: &'a str) -> Vec<(&'a str, &'a str)> {
+        self.query.iter().map(|(name, value)| (*name, value.as_str())).chain([("filter", filter)]).collect()
+    }
+
+    fn group(&self, name: &str, instance: &Value) -> TargetGroup {
+        let (node, service, mut meta) =
+            (&instance["Node"], &instance["Service"], Meta::new("__meta_consul_"));
+        let (tags, separator) = (items(&service["Tags"]).map(text).collect::<Vec<_>>(), &self.tag_separator);
+        meta.set("service", name);
+        meta.set("tags", format!("{separator}{}{separator}", tags.join(separator)));
+        meta.set("health", health(&instance["Checks"]));
+        meta.copy(node, &[("address", "Address"), ("node", "Node"), ("dc", "Datacenter")]);
+        meta.copy_all("metadata_", &node["Meta"]);
+        meta.copy_all("tagged_address_", &node["TaggedAddresses"]);
+        meta.copy(service, &[("service_address", "Address"), ("service_port", "Port"), ("service_id", "ID")]);
+        meta.copy(service, &[("namespace", "Namespace"), ("partition", "Partition")]);
+        meta.copy_all("service_metadata_", &service["Meta"]);
+        let host = [service, node].map(|it| text(&it["Address"])).into_iter().find(|host| !host.is_empty());
+        meta.at(address(&host.unwrap_or_default(), &text(&service["Port"])))
+    }
+}
+
+impl Catalog<'_> {
+    async fn service_names(&mut self) -> Result<Vec<String>, FetchError> {
+        let Config { services, tags, filter, .. } = self.0;
+        if !services.is_empty() && filter.is_empty() {
+            return Ok(services.clone());
+        }
+        let all: BTreeMap<String, Value> =
+            self.1.get(&["v1", "catalog", "services"], &self.0.query(filter)).await?;
+        let has_tags = |own: &Value| tags.iter().all(|tag| items(own).any(|own| own == tag));
+        let selected = all
+            .into_iter()
+            .filter(|(name, own)| (services.is_empty() || services.contains(name)) && has_tags(own));
+        Ok(selected.map(|(name, _)| name).collect())
+    }
+}
+
+impl Poller for Catalog<'_> {
+    async fn poll(&mut self) -> Result<Parts, FetchError> {
+        let (config, mut parts) = (self.0, Parts::new());
+        let mut query = config.query(&config.health_filter);
+        query.extend(config.tags.iter().map(|tag| ("tag", tag.as_str())));
+        for name in self.service_names().await? {
+            let instances = match self.1.get::<Value>(&["v1", "health", "service", &name], &query).await {
+                // Each further service would take as long.
+                Err(error) if error.reason == reason::TIMEOUT => return Err(error),
+                instances => instances,
+            };
+            let groups =
+                instances.map(|all| items(&all).map(|instance| config.group(&name, instance)).collect());
+            parts.push((name, groups));
+        }
+        Ok(parts)
+    }
+}
+
+fn url(fields: &mut Fields) -> Result<Url, Invalid> {
+    let (scheme, server) =
+        (fields.nonempty("scheme")?, fields.nonempty("server")?.unwrap_or("localhost:8500"));
+    let text = if server.contains("://") {
+        server.to_owned()
+    } else {
+        format!("{}://{server}", scheme.unwrap_or("http"))
+    };
+    let url = Url::parse(&text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+    let mut url =
+        url.ok_or_else(|| fields.node.invalid("`server` must be `host:port`, and `scheme` http or https"))?;
+    fields.nonempty("path_prefix")?.into_iter().for_each(|prefix| url.set_path(prefix));
+    url.set_username(fields.text("username")?.unwrap_or_default()).ok();
+    url.set_password(fields.nonempty("password")?).ok();
+    Ok(url)
+}
+
+fn token(fields: &mut Fields) -> Result<Option<HeaderValue>, Invalid> {
+    let environment = Environment::capture();
+    let Some(token) = fields.nonempty("token")?.or(environment.get("CONSUL_HTTP_TOKEN")) else {
+        return Ok(None);
+    };
+    let mut value =
+        HeaderValue::from_str(token).map_err(|_| fields.node.invalid("`token` has a control character"))?;
+    value.set_sensitive(true);
+    Ok(Some(value))
+}
+
+/// The worst status of an instance's checks.
+fn health(checks: &Value) -> &'static str {
+    let is_maintenance = |id: String| id == "_node_maintenance" || id.starts_with("_service_maintenance:");
+    if items(checks).any(|check| is_maintenance(text(&check["CheckID"]))) {
+        return "maintenance";
+    }
+    let is_reported = |status: &&str| items(checks).any(|check| check["Status"] == **status);
+    ["critical", "warning"].into_iter().find(is_reported).unwrap_or("passing")
+}

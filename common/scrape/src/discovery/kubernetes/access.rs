@@ -1,0 +1,127 @@
+//! How to reach the API server: at `api_server`, as a kubeconfig file says, or as the pod's service account.
+
+use crate::config::client::ClientConfig;
+use crate::config::fields::Fields;
+use crate::config::node::{self, Invalid, Node};
+use crate::discovery::meta::address;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use quorate_common::config::Environment;
+use quorate_fetch::{FetchError, HttpConfig, JsonApi, Url, reason};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+
+pub(super) enum Access {
+    Server(Box<(Url, ClientConfig)>),
+    Kubeconfig(PathBuf),
+    InCluster,
+}
+
+impl Access {
+    pub(super) fn read(fields: &mut Fields, dir: &Path) -> Result<Access, Invalid> {
+        let (server, kubeconfig) = (fields.url("api_server")?, fields.nonempty("kubeconfig_file")?);
+        let client = ClientConfig::read_for_api(fields, dir)?;
+        match (server, kubeconfig) {
+            (Some(_), Some(_)) => {
+                Err(fields.node.invalid("set only one of `api_server` and `kubeconfig_file`"))
+            }
+            (Some(url), None) => Ok(Access::Server(Box::new((url, client)))),
+            (None, _) if client.has_request_options || client.tls != Default::default() => {
+                Err(fields.node.invalid("credentials, `tls_config` and proxy options need `api_server`"))
+            }
+            (None, Some(file)) => Ok(Access::Kubeconfig(dir.join(file))),
+            (None, None) => Ok(Access::InCluster),
+        }
+    }
+
+    pub(super) fn own_namespace(&self) -> Result<String, String> {
+        if !matches!(self, Access::InCluster) {
+            return Err(
+                "`own_namespace` cannot be combined with `api_server` or `kubeconfig_file`".to_owned()
+            );
+        }
+        let text = node::read_text(&Path::new(SERVICE_ACCOUNT).join("namespace"));
+        text.map(|text| text.trim().to_owned())
+            .map_err(|error| format!("`own_namespace` needs a pod: {}", error.message))
+    }
+
+    /// A client with the current kubeconfig. Token and certificate files are read again when they are used.
+    pub(super) fn api(&self) -> Result<JsonApi, FetchError> {
+        let found = match self {
+            Access::Server(server) => return Ok(server.1.api(server.0.clone())),
+            Access::Kubeconfig(file) => kubeconfig(file).map_err(|error| {
+                format!("{}: {}", node::place(&error, &file.display().to_string()), error.message)
+            }),
+            Access::InCluster => in_cluster(&Environment::capture()),
+        };
+        let invalid = |message: String| FetchError::new(reason::CONFIG, message);
+        let (url, http) = found.map_err(invalid)?;
+        let settings = http.settings().map_err(|(key, problem)| invalid(format!("`{key}` {problem}")))?;
+        Ok(JsonApi::new(url, Arc::new(settings), http.tls_config, true))
+    }
+}
+
+fn in_cluster(environment: &Environment) -> Result<(Url, HttpConfig), String> {
+    let server = environment.get("KUBERNETES_SERVICE_HOST").zip(environment.get("KUBERNETES_SERVICE_PORT"));
+    let url = server.and_then(|(host, port)| Url::parse(&format!("https://{}", address(host, port))).ok());
+    let url = url.ok_or("this program does not run in a pod: set `api_server` or `kubeconfig_file`")?;
+    let (mut http, account) = (HttpConfig::default(), Path::new(SERVICE_ACCOUNT));
+    (http.bearer_token_file, http.tls_config.ca_file) = (account.join("token"), Some(account.join("ca.crt")));
+    Ok((url, http))
+}
+
+/// The server and the credentials of a kubeconfig's current context.
+fn kubeconfig(file: &Path) -> Result<(Url, HttpConfig), Invalid> {
+    let root = node::from_yaml(&node::read_text(file)?)?;
+    let mut context =
+        entry(&root, ("contexts", "context"), Fields::of(&root, "the file")?.required("current-context")?)?;
+    let mut cluster = entry(&root, ("clusters", "cluster"), context.required("cluster")?)?;
+    let (mut http, dir) = (HttpConfig::default(), file.parent().unwrap_or(Path::new("")));
+    let path = |fields: &mut Fields, key| fields.nonempty(key).map(|file| file.map(|file| dir.join(file)));
+    http.proxy_url = cluster.text("proxy-url")?.unwrap_or_default().into();
+    let tls = &mut http.tls_config;
+    tls.ca = decoded(&mut cluster, "certificate-authority-data")?;
+    tls.ca_file = path(&mut cluster, "certificate-authority")?;
+    tls.server_name = cluster.nonempty("tls-server-name")?.map(String::from);
+    tls.insecure_skip_verify = cluster.flag("insecure-skip-tls-verify")?.unwrap_or(false);
+    if let Some(name) = context.nonempty("user")? {
+        let mut user = entry(&root, ("users", "user"), name)?;
+        (tls.cert, tls.cert_file) =
+            (decoded(&mut user, "client-certificate-data")?, path(&mut user, "client-certificate")?);
+        (tls.key, tls.key_file) =
+            (decoded(&mut user, "client-key-data")?.map(Into::into), path(&mut user, "client-key")?);
+        let token_file = path(&mut user, "tokenFile")?;
+        http.bearer_token = user.nonempty("token")?.filter(|_| token_file.is_none()).map(Into::into);
+        http.bearer_token_file = token_file.unwrap_or_default();
+        user.get("extensions");
+        // Such as `exec`, which would run a program.
+        user.finish().map_err(|error| Invalid {
+            message: format!("{}; give the user a token or a client certificate", error.message),
+            ..error
+        })?;
+    }
+    Ok((cluster.url("server")?.ok_or_else(|| cluster.node.invalid("`server` is missing"))?, http))
+}
+
+/// The settings of the entry with a name, in one of a kubeconfig's lists.
+fn entry<'a>(
+    root: &'a Node,
+    (list, key): (&'static str, &'static str),
+    name: &str,
+) -> Result<Fields<'a>, Invalid> {
+    for node in Fields::of(root, "the file")?.list(list)? {
+        let mut entry = Fields::of(node, &format!("an entry of `{list}`"))?;
+        if entry.text("name")? == Some(name) {
+            return entry.table(key)?.ok_or_else(|| node.invalid(format!("`{key}` is missing")));
+        }
+    }
+    Err(root.invalid(format!("`{list}` has no entry named {name:?}")))
+}
+
+fn decoded(fields: &mut Fields, key: &'static str) -> Result<Option<String>, Invalid> {
+    let pem =
+        fields.parsed(key, "PEM in base64", |text| String::from_utf8(STANDARD.decode(text).ok()?).ok())?;
+    Ok(pem.filter(|pem| !pem.is_empty()))
+}

@@ -1,0 +1,56 @@
+//! Joins the objects of a role with the services, pods, nodes and namespaces that they refer to.
+
+use super::object::{Endpoint, Key, Kind, Object};
+use super::watch::Store;
+use crate::discovery::TargetGroup;
+use crate::relabel::LabelMap;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Only the role `pod` has it.
+const CONTAINER_ID: &str = "__meta_kubernetes_pod_container_id";
+
+pub(super) fn groups(role: Kind, store: &Store) -> Vec<Arc<TargetGroup>> {
+    store.all(role).flatten().flat_map(|(key, object)| of_object(role, key, object, store)).collect()
+}
+
+fn of_object(role: Kind, key: &Key, object: &Object, store: &Store) -> Vec<Arc<TargetGroup>> {
+    let service = store.get(Kind::Service, &object.service);
+    // A dual-stack service has each pod in two slices.
+    if role == Kind::EndpointSlice
+        && service.is_some_and(|it| !it.family.is_empty() && it.family != object.family)
+    {
+        return Vec::new();
+    }
+    let namespace = store.get(Kind::Namespace, &Key::global(&key.namespace));
+    let group = |endpoint: &Endpoint, more: &[Option<&LabelMap>]| {
+        let shared = [service, namespace, Some(object)].into_iter().flatten().map(|it| &it.labels);
+        let all = shared.chain(more.iter().flatten().copied()).chain([&endpoint.labels]).flatten();
+        let kept = all.filter(|(name, _)| role == Kind::Pod || *name != CONTAINER_ID);
+        let labels = kept.map(|(name, value)| (name.clone(), value.clone())).collect();
+        Arc::new(TargetGroup { addresses: vec![endpoint.address()], labels })
+    };
+    let (mut groups, mut ports_of_pods) = (Vec::new(), BTreeMap::<&Key, (&Object, Vec<&str>)>::new());
+    for endpoint in object.endpoints.iter().filter(|endpoint| !endpoint.host.is_empty()) {
+        let node = store.get(Kind::Node, &Key::global(&endpoint.node));
+        // A selector for nodes also selects their pods.
+        if role == Kind::Pod && node.is_none() && store.all(Kind::Node).next().is_some() {
+            continue;
+        }
+        let pod = endpoint.pod.as_ref().and_then(|key| Some((key, store.get(Kind::Pod, key)?)));
+        let mut more = [node.map(|node| &node.labels), None, None];
+        if let Some((key, pod)) = pod {
+            let container = pod.endpoints.iter().rfind(|it| !it.port.is_empty() && it.port == endpoint.port);
+            (more[1], more[2]) = (Some(&pod.labels), container.map(|container| &container.labels));
+            ports_of_pods.entry(key).or_insert((pod, Vec::new())).1.push(&endpoint.port);
+        }
+        groups.push(group(endpoint, &more));
+    }
+    // The ports of those pods that the service does not expose are targets too.
+    for (pod, exposed) in ports_of_pods.into_values() {
+        let is_further =
+            |it: &&Endpoint| !it.host.is_empty() && !it.port.is_empty() && !exposed.contains(&&*it.port);
+        groups.extend(pod.endpoints.iter().filter(is_further).map(|it| group(it, &[Some(&pod.labels)])));
+    }
+    groups
+}

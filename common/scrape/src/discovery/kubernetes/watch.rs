@@ -1,0 +1,214 @@
+//! Keeps a copy of one kind of object.
+//!
+//! ```text
+//!   list, page by page ─► replace the copy ─► watch ─ the server ends it ─► watch from the last version
+//!     ▲                                        │
+//!     └──── the version has expired, or anything failed; the copy stays
+//! ```
+
+use super::access::Access;
+use super::object::{Key, Kind, Object};
+use crate::discovery::meta::text;
+use quorate_common::rng::{Rng, SystemRng};
+use quorate_fetch::{FetchError, JsonApi, reason};
+use serde::Deserialize;
+use serde_json::Value;
+use serde_json::value::RawValue;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+const PAGE_OBJECTS: &str = "500";
+/// The server ends each watch after this, so a dead connection is noticed by the deadline.
+const WATCH_SECONDS: &str = "60";
+const WATCH_DEADLINE: Duration = Duration::from_secs(75);
+/// The least time between two watches or lists, and the most after failures.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(15);
+
+type Objects = BTreeMap<Key, Object>;
+
+/// The objects of one kind, in one namespace or in all.
+#[derive(Clone)]
+pub(super) struct Resource {
+    pub kind: Kind,
+    namespace: String,
+    /// By label, and by field.
+    pub selectors: Option<[String; 2]>,
+}
+
+/// The copies of all resources of a source.
+pub(super) struct Store(pub Vec<Cache>);
+
+pub(super) struct Cache {
+    pub kind: Kind,
+    /// `None` until the first list is complete.
+    pub objects: Option<Objects>,
+    pub error: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Page {
+    metadata: Value,
+    /// Decoded one at a time, because a decoded page is many times its size.
+    items: Option<Vec<Box<RawValue>>>,
+}
+
+struct Watcher {
+    resource: Resource,
+    store: watch::Sender<Store>,
+    at: usize,
+    /// The longest pause after the next failure.
+    pause: Duration,
+}
+
+impl Resource {
+    pub(super) fn new(kind: Kind, namespace: String) -> Resource {
+        Resource { kind, namespace, selectors: None }
+    }
+
+    fn path(&self) -> Vec<&str> {
+        let group: &[&str] = if self.kind == Kind::EndpointSlice {
+            &["apis", "discovery.k8s.io", "v1"]
+        } else {
+            &["api", "v1"]
+        };
+        let scope: &[&str] = if self.namespace.is_empty() { &[] } else { &["namespaces", &self.namespace] };
+        [group, scope, &[self.kind.plural()]].concat()
+    }
+
+    fn query<'a>(&'a self, more: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
+        let selectors = ["labelSelector", "fieldSelector"].into_iter().zip(self.selectors.iter().flatten());
+        selectors.map(|(name, text)| (name, text.as_str())).chain(more.iter().copied()).collect()
+    }
+}
+
+impl Store {
+    pub(super) fn new(resources: &[Resource]) -> Store {
+        Store(
+            resources
+                .iter()
+                .map(|resource| Cache { kind: resource.kind, objects: None, error: None })
+                .collect(),
+        )
+    }
+
+    /// Whether everything has been listed. Until then, targets would lack labels.
+    pub(super) fn is_complete(&self) -> bool {
+        self.0.iter().all(|cache| cache.objects.is_some())
+    }
+
+    pub(super) fn error(&self) -> Option<String> {
+        self.0.iter().find_map(|cache| cache.error.clone())
+    }
+
+    pub(super) fn all(&self, kind: Kind) -> impl Iterator<Item = &Objects> {
+        self.0.iter().filter(move |cache| cache.kind == kind).flat_map(|cache| &cache.objects)
+    }
+
+    pub(super) fn get(&self, kind: Kind, key: &Key) -> Option<&Object> {
+        self.all(kind).find_map(|objects| objects.get(key))
+    }
+}
+
+/// Keeps entry `at` of the store current, until it is cancelled.
+pub(super) async fn run(resource: Resource, access: Arc<Access>, store: watch::Sender<Store>, at: usize) {
+    let mut watcher = Watcher { resource, store, at, pause: PAUSE_MIN };
+    loop {
+        if let Err(error) = watcher.follow(&access).await {
+            watcher.set_error(Some(format!("failed to read {}: {error}", watcher.resource.kind.plural())));
+            watcher.pause = PAUSE_MAX.min(2 * watcher.pause);
+        }
+        // Every agent loses the server at the same time.
+        let pause = SystemRng.jitter(PAUSE_MIN / 2, watcher.pause);
+        sleep(pause).await;
+    }
+}
+
+impl Watcher {
+    /// Lists and watches, until the version has expired.
+    async fn follow(&mut self, access: &Access) -> Result<(), FetchError> {
+        let mut api = access.api()?;
+        let mut version = self.list(&mut api).await?;
+        loop {
+            let mut pause = std::pin::pin!(sleep(PAUSE_MIN));
+            let from = version.clone();
+            let options =
+                [("watch", "true"), ("allowWatchBookmarks", "true"), ("timeoutSeconds", WATCH_SECONDS)];
+            let mut query = self.resource.query(&options);
+            query.push(("resourceVersion", &from));
+            let outcome = {
+                let path = self.resource.path();
+                let watched =
+                    api.stream(&path, &query, WATCH_DEADLINE, |event| self.apply(&event, &mut version));
+                let mut watched = std::pin::pin!(watched);
+                // A watch that lasts shows that it is permitted, which a list does not.
+                tokio::select! {
+                    outcome = &mut watched => outcome,
+                    () = &mut pause => {
+                        self.set_error(None);
+                        watched.await
+                    }
+                }
+            };
+            match outcome {
+                Err(error) if error.reason == JsonApi::GONE => return Ok(()),
+                outcome => outcome?,
+            }
+            self.set_error(None);
+            self.pause = PAUSE_MIN;
+            pause.await;
+        }
+    }
+
+    /// Replaces the copy, and returns its version.
+    async fn list(&self, api: &mut JsonApi) -> Result<String, FetchError> {
+        let (mut objects, mut token) = (Objects::new(), String::new());
+        loop {
+            let query = self.resource.query(&[("limit", PAGE_OBJECTS), ("continue", &token)]);
+            let page: Page = api.get(&self.resource.path(), &query).await?;
+            for item in page.items.iter().flatten().filter_map(|item| serde_json::from_str(item.get()).ok()) {
+                objects.insert(Key::of(&item), Object::read(self.resource.kind, &item));
+                tokio::task::coop::consume_budget().await;
+            }
+            token = text(&page.metadata["continue"]);
+            if token.is_empty() {
+                self.store.send_modify(|store| store.0[self.at].objects = Some(objects));
+                return Ok(text(&page.metadata["resourceVersion"]));
+            }
+        }
+    }
+
+    fn apply(&self, event: &Value, version: &mut String) -> Result<(), FetchError> {
+        let item = &event["object"];
+        let object = match event["type"].as_str() {
+            Some("ADDED" | "MODIFIED") => Some(Some(Object::read(self.resource.kind, item))),
+            Some("DELETED") => Some(None),
+            Some("BOOKMARK") => None,
+            _ => {
+                let reason = if item["code"] == 410 { JsonApi::GONE } else { reason::PROTOCOL };
+                return Err(FetchError::new(reason, format!("the watch failed: {}", text(&item["message"]))));
+            }
+        };
+        *version = text(&item["metadata"]["resourceVersion"]);
+        let Some(object) = object else { return Ok(()) };
+        self.store.send_if_modified(|store| {
+            let (objects, key) = (store.0[self.at].objects.get_or_insert_default(), Key::of(item));
+            // Most events change nothing that a target has.
+            let is_changed = objects.get(&key) != object.as_ref();
+            match object {
+                Some(object) => objects.insert(key, object),
+                None => objects.remove(&key),
+            };
+            is_changed
+        });
+        Ok(())
+    }
+
+    fn set_error(&self, error: Option<String>) {
+        self.store
+            .send_if_modified(|store| std::mem::replace(&mut store.0[self.at].error, error.clone()) != error);
+    }
+}
