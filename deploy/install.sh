@@ -85,7 +85,8 @@ stage_service() {
 install_config() {
   config=${name#quorate-}.toml
   mkdir -p "$destdir/etc/quorate"
-  [ "$name" = quorate-agent ] || mkdir -p "$destdir/etc/quorate/rules.d"
+  if [ "$name" = quorate-agent ]; then directory=agent.d; else directory=rules.d; fi
+  mkdir -p "$destdir/etc/quorate/$directory"
   [ -e "$destdir/etc/quorate/$config" ] ||
     sed "s|/usr/share/|$prefix/share/|" "$here/etc/$config" > "$destdir/etc/quorate/$config"
 }

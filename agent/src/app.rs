@@ -2,6 +2,9 @@
 
 mod address;
 mod checks;
+mod configuration;
+mod containers;
+mod discover;
 mod logs;
 mod receiver;
 mod reload;
@@ -11,7 +14,7 @@ mod sources;
 
 use crate::backfill::Backfiller;
 use crate::cli::{Cli, Command, Common, OnceFormat, Run};
-use crate::config::{Config, FullConfig, own_checks};
+use crate::config::{Config, FullConfig};
 use crate::encode::TickBuilder;
 use crate::identity::{self, Identity};
 use crate::renew::Renewer;
@@ -20,6 +23,7 @@ use crate::send::{SendStatus, Sender};
 use crate::session::AgentInfo;
 use crate::spool::{Log, Spool, SpoolWorker};
 use crate::{doctor, enrol, epoch, once, recorder, sample};
+use configuration::{apply, check, configure};
 use quorate_common::backoff::Backoff;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::config::Environment;
@@ -54,6 +58,7 @@ pub(crate) fn main(mut cli: Cli) -> Result<(), Failure> {
         Some(Command::Run(run)) => start(&run),
         Some(Command::Doctor { json, common }) => examine(&common, json),
         Some(Command::CheckConfig { common }) => check(&common),
+        Some(Command::Discover { write, common }) => discover::command(&common, write),
         Some(Command::SetAddress(flags)) => address::set(&flags),
         Some(Command::Enroll { args, no_start, common }) => enroll(&args, no_start, &common),
     }
@@ -71,7 +76,10 @@ fn locate_config(cli: &mut Cli) {
         Some(Command::Run(run)) => &mut run.common,
         Some(Command::SetAddress(flags)) => &mut flags.common,
         Some(
-            Command::Enroll { common, .. } | Command::Doctor { common, .. } | Command::CheckConfig { common },
+            Command::Enroll { common, .. }
+            | Command::Doctor { common, .. }
+            | Command::CheckConfig { common }
+            | Command::Discover { common, .. },
         ) => common,
     };
     common.config = match common.config.take() {
@@ -118,59 +126,11 @@ fn start(run: &Run) -> Result<(), Failure> {
     })
 }
 
-/// Loads the configuration from files, environment and flags.
-fn configure(common: &Common) -> Result<FullConfig, Failure> {
-    let loaded = FullConfig::load("agent", common.config.as_deref(), &Environment::capture());
-    let loaded = loaded.map_err(|error| Failure::configuration(&error))?;
-    let scrape = loaded.value.scrape.resolved(&loaded).map_err(|error| Failure::configuration(&error))?;
-    let mut config = loaded.value;
-    config.released.scrape = scrape;
-    apply(common, &mut config.released);
-    config.sample.check().map_err(|error| Failure::configuration(&error))?;
-    config.sample.check_patterns().map_err(|error| Failure::configuration(&error))?;
-    config.path.check().map_err(|error| Failure::configuration(&error))?;
-    receiver::validate(&config)?;
-    logs::validate(&config)?;
-    config.recorder.check().map_err(|error| Failure::configuration(&error))?;
-    crate::check::complete(&mut config.released.check, &Environment::capture())
-        .and_then(|()| checks::validate(&config))
-        .map_err(|error| Failure::configuration(&error))?;
-    Ok(config)
-}
-
-/// Applies flags, which override files and environment.
-fn apply(common: &Common, config: &mut Config) {
-    if let Some(dir) = &common.dir {
-        config.state_dir.clone_from(dir);
-    }
-    common.path.apply(&mut config.path);
-    config.log.level = common.log_level.unwrap_or(config.log.level);
-    config.log.format = common.log_format.unwrap_or(config.log.format);
-}
-
-/// Runs `check-config`.
-fn check(common: &Common) -> Result<(), Failure> {
-    let config = configure(common)?;
-    // The service's own file is read as its user, who may not have root's access to it.
-    let is_installed = common.config.is_some() && common.config == Service::AGENT.default_config();
-    let owner = Service::AGENT.account(&config.state_dir).filter(|_| is_installed);
-    let loaded = account::run_as(owner.as_ref(), || {
-        FullConfig::load("agent", common.config.as_deref(), &Environment::capture())
-            .and_then(|loaded| loaded.value.scrape.resolved(&loaded).map(|_| loaded))
-            .and_then(|loaded| crate::check::verify_files(&own_checks(&loaded.value)).map(|()| loaded))
-            .map_err(|error| Failure::configuration(&error))
-    })?;
-    Service::AGENT.describe_config(&loaded.files).iter().for_each(|line| print(line));
-    config.scrape.jobs().print_check();
-    logs::print_check(&config, owner.as_ref())?;
-    Ok(())
-}
-
 /// Runs `doctor` as the agent's user, even if the configuration is invalid.
 fn examine(common: &Common, json: bool) -> Result<(), Failure> {
     let environment = Environment::capture();
     let read = || {
-        let loaded = FullConfig::load("agent", common.config.as_deref(), &environment);
+        let loaded = FullConfig::load_with_drop_ins("agent", common.config.as_deref(), &environment);
         let files = loaded.as_ref().ok().map(|loaded| Service::AGENT.describe_config(&loaded.files));
         let added_error = loaded.as_ref().ok().and_then(|loaded| logs::validate(&loaded.value).err());
         let config = loaded.and_then(|it| checks::validate(&it.value).map(|()| it.value.released));
@@ -300,7 +260,7 @@ fn build(
     });
     shutdown
         .spawn("selection", reload::follow_selection(sampling.clone(), current.clone(), shutdown.clone()));
-    let samples = sampling.inbox();
+    let (samples, containers) = (sampling.inbox(), sampling.containers.clone());
     let answerer = RequestHandler::new(
         renewer.identity.shown(),
         sampling,
@@ -308,7 +268,7 @@ fn build(
         shutdown.clone(),
     );
     let sources = sources::Sources::new(current, samples, &answerer, clock.clone());
-    sources.start(shutdown);
+    sources.start(containers, shutdown);
     logs::start(&sources, shown.clone(), renewer.identity.shown(), shutdown);
     let sender = Sender {
         me,

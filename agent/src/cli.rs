@@ -43,6 +43,15 @@ pub(crate) enum Command {
         #[command(flatten)]
         common: Common,
     },
+    /// Lists the services on this host, and what is monitored of each.
+    Discover {
+        /// Saves a drop-in file with the missing check, metrics and logs of each known service.
+        #[arg(long)]
+        write: bool,
+        /// Flags shared by all commands.
+        #[command(flatten)]
+        common: Common,
+    },
     /// Points this node at its aggregator's new address.
     SetAddress(SetAddress),
     /// Validates the configuration and lists its files.
@@ -89,7 +98,8 @@ pub(crate) struct SetAddress {
 /// Flags shared by all commands.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Common {
-    /// Configuration file, or a directory of `*.toml` files [default: /etc/quorate/agent.toml, if it exists].
+    /// Configuration file, whose drop-ins are in NAME.d, or a directory of `*.toml` files [default:
+    /// /etc/quorate/agent.toml, if it exists].
     #[arg(long, value_name = "PATH")]
     pub config: Option<PathBuf>,
     /// State directory, which holds the certificate, key and epoch.

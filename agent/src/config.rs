@@ -47,6 +47,8 @@ pub(crate) struct AddedConfig {
     pub receiver: quorate_receiver::AddedConfig,
     pub check: Vec<quorate_probe::AddedCheck>,
     pub logs: quorate_tail::AddedConfig,
+    /// The socket of the container runtime; see `docs/containers.md`.
+    pub containers: crate::containers::Config,
 }
 
 /// All keys of `agent.toml`.

@@ -15,6 +15,8 @@ pub mod check;
 mod cli;
 mod compat;
 pub mod config;
+pub mod containers;
+mod discover;
 pub mod doctor;
 pub mod encode;
 pub mod enrol;

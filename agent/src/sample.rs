@@ -15,6 +15,7 @@ mod application;
 mod budget;
 mod collect;
 mod config;
+mod container_names;
 mod error;
 #[cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "partly used only by the Linux collectors"))]
 mod filter;
@@ -108,10 +109,12 @@ pub(crate) use application::{GROUP_SERIES_MAX, Inbox};
 pub use budget::{BudgetConfig, Share};
 pub use collect::{Collection, Due, Setup};
 pub use config::{CgroupConfig, Config, ConfigError, ProcessConfig, SystemdConfig};
+pub(crate) use container_names::ContainerNames;
 pub use error::{CommandError, SampleError, StartError};
 #[cfg(target_os = "linux")]
 pub use filesystem::is_remote;
 pub use filter::{DiskstatsConfig, FilesystemConfig, NetworkConfig};
+pub(crate) use host::hostname;
 pub use host::{host_facts, host_facts_at};
 pub use paths::{HostPathError, HostPaths};
 pub use rate::RateError;
@@ -168,12 +171,16 @@ pub fn collectors(config: &Config, root: &Path) -> Vec<Box<dyn Sampler>> {
 
 /// All enabled collectors, reading the host's files at `root`.
 pub(crate) fn collectors_at(config: &Config, root: &HostPaths) -> Vec<Box<dyn Sampler>> {
-    reloadable_collectors(&watch::channel(config.clone()).1, root)
+    reloadable_collectors(&watch::channel(config.clone()).1, root, &ContainerNames::default())
 }
 
 /// As [`collectors_at`]. The selection of devices, cgroups and units follows `current`.
 #[cfg(target_os = "linux")]
-fn reloadable_collectors(current: &watch::Receiver<Config>, root: &HostPaths) -> Vec<Box<dyn Sampler>> {
+fn reloadable_collectors(
+    current: &watch::Receiver<Config>,
+    root: &HostPaths,
+    containers: &ContainerNames,
+) -> Vec<Box<dyn Sampler>> {
     let config = current.borrow().clone();
     let every = |ms: u32| ms.max(config.interval_ms);
     let tick = config.interval_ms;
@@ -202,7 +209,7 @@ fn reloadable_collectors(current: &watch::Receiver<Config>, root: &HostPaths) ->
         Box::new(uptime::Uname::new(root, every(30_000))),
         Box::new(os::Os::new(root, every(60_000))),
         Box::new(dmi::Dmi::new(root, every(60_000))),
-        Box::new(cgroup::Cgroups::new(root, every(15_000), current.clone())),
+        Box::new(cgroup::Cgroups::new(root, every(15_000), current.clone()).named(containers)),
         Box::new(systemd::Systemd::new(root, every(15_000), patience, current.clone())),
     ];
     let all = all.into_iter().chain(subsystem::all(root, tick));
@@ -211,6 +218,10 @@ fn reloadable_collectors(current: &watch::Receiver<Config>, root: &HostPaths) ->
 
 /// The collectors of a system that is not Linux, through sysinfo.
 #[cfg(not(target_os = "linux"))]
-fn reloadable_collectors(current: &watch::Receiver<Config>, _root: &HostPaths) -> Vec<Box<dyn Sampler>> {
+fn reloadable_collectors(
+    current: &watch::Receiver<Config>,
+    _root: &HostPaths,
+    _containers: &ContainerNames,
+) -> Vec<Box<dyn Sampler>> {
     host::portable(&current.borrow())
 }

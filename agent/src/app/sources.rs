@@ -2,7 +2,7 @@
 
 use crate::config::FullConfig;
 use crate::requests::RequestHandler;
-use crate::sample::Inbox;
+use crate::sample::{ContainerNames, Inbox};
 use quorate_common::clock::Clock;
 use quorate_common::records::{AssignedLimits, Records};
 use quorate_common::shutdown::Shutdown;
@@ -39,11 +39,13 @@ impl Sources {
     }
 
     /// Spawns a task for each kind of source.
-    pub(super) fn start(&self, shutdown: &Shutdown) {
+    pub(super) fn start(&self, containers: ContainerNames, shutdown: &Shutdown) {
         shutdown.spawn("receiver", super::receiver::run(self.clone(), shutdown.clone()));
         shutdown.spawn("limits", self.clone().follow_limits(shutdown.clone()));
         shutdown.spawn("checks", super::checks::run(self.clone(), shutdown.clone()));
         shutdown.spawn("restarts", super::restarts::run(self.clone(), shutdown.clone()));
+        shutdown.spawn("containers", super::containers::run(self.clone(), containers, shutdown.clone()));
+        shutdown.spawn("services", super::discover::report(self.clone(), shutdown.clone()));
         super::scrape::start(self, shutdown);
     }
 

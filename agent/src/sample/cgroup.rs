@@ -12,7 +12,7 @@ use super::error::SampleError;
 use super::reader::File;
 use super::selection::Selector;
 use super::transient::{Object, TransientSeries};
-use super::{Config, GROUP_SERIES_MAX, HostPaths, Sampler, Sink};
+use super::{Config, ContainerNames, GROUP_SERIES_MAX, HostPaths, Sampler, Sink};
 use container::Runtimes;
 use quorate_common::catalog::{self, MetricDef};
 use quorate_common::model::label::Labels;
@@ -38,6 +38,7 @@ pub(super) struct Cgroups {
     interval_ms: u32,
     selector: Selector<Option<Labels>>,
     series: TransientSeries,
+    names: ContainerNames,
     diskstats: File,
     buffer: Vec<u8>,
 }
@@ -50,9 +51,15 @@ impl Cgroups {
             interval_ms,
             selector: Selector::new(config, Config::cgroups),
             series: TransientSeries::default(),
+            names: ContainerNames::default(),
             diskstats: File::new(root, "proc/diskstats"),
             buffer: Vec::new(),
         }
+    }
+
+    /// Prefers these names of containers to those in the runtime's files.
+    pub(crate) fn named(self, names: &ContainerNames) -> Cgroups {
+        Cgroups { names: names.clone(), ..self }
     }
 
     /// Device paths by `major:minor`. Loop devices are left out, because each snap package adds one.
@@ -90,6 +97,9 @@ impl Sampler for Cgroups {
         let runtimes = Runtimes::new(&self.root);
         let listed = ids.iter().map(|id| (id.as_str(), tree::is_default(id)));
         let mut omitted = self.selector.update(now.boot, listed, |id| runtimes.labels(id));
+        for (id, labels) in &mut self.selector.admitted {
+            labels.iter_mut().for_each(|labels| container::rename(labels, id, &self.names));
+        }
         let mut io_room = (GROUP_SERIES_MAX - 1).saturating_sub(self.selector.admitted.len() * BASE_SERIES);
         for id in &ids {
             let Some(Some(labels)) = self.selector.admitted.get(id) else { continue };

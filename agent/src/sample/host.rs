@@ -13,7 +13,7 @@ pub fn host_facts() -> HostFacts {
 }
 
 /// The host's name; empty if it cannot be read.
-pub(super) fn hostname(root: &HostPaths) -> String {
+pub(crate) fn hostname(root: &HostPaths) -> String {
     root.hostname().or_else(|| System::host_name().ok()).unwrap_or_default()
 }
 

@@ -12,7 +12,7 @@ use super::quota::{DEFAULT_QUOTA, HostQuota};
 use super::round::{Round, Tap};
 use super::round_log::RoundLog;
 use super::ticker::Ticker;
-use super::{Config, RateError, reloadable_collectors};
+use super::{Config, ContainerNames, RateError, reloadable_collectors};
 use quorate_common::clock::Clock;
 use quorate_common::model::process::ProcessRow;
 use quorate_common::model::session::Rate;
@@ -51,6 +51,8 @@ pub struct Sampling {
     pulse: Pulse,
     inbox: Inbox,
     quota: HostQuota,
+    /// Takes the names for the cgroup collector.
+    pub(crate) containers: ContainerNames,
     config: tokio::sync::watch::Sender<Config>,
 }
 
@@ -152,8 +154,9 @@ pub fn start_at(
 ) -> Result<Sampling, StartError> {
     config.check()?;
     let (reloads, current) = tokio::sync::watch::channel(config.clone());
+    let containers = ContainerNames::default();
     let setup = Setup {
-        collectors: reloadable_collectors(&current, root),
+        collectors: reloadable_collectors(&current, root, &containers),
         interval_ms: config.interval_ms,
         deadline_ms: config.deadline_ms,
         clock: Arc::clone(&clock),
@@ -163,7 +166,7 @@ pub fn start_at(
     let mut schedule = Schedule::new(collection, config.interval_ms, clock, outlet.into());
     let fastest_ms = config.intervals_ms.values().copied().fold(config.interval_ms, u32::min);
     schedule.log = RoundLog::new(super::host::hostname(root), fastest_ms);
-    run(schedule, reloads, shutdown)
+    Ok(Sampling { containers, ..run(schedule, reloads, shutdown)? })
 }
 
 fn run(
@@ -182,7 +185,7 @@ fn run(
     };
     drop(std::thread::Builder::new().name("sample".into()).spawn(thread).map_err(StartError::Thread)?);
     shutdown.spawn("sample", watch(commands.clone(), end, shutdown.clone()));
-    Ok(Sampling { commands, pulse, inbox, quota, config })
+    Ok(Sampling { commands, pulse, inbox, quota, containers: ContainerNames::default(), config })
 }
 
 /// Stops the thread on shutdown, and the program if the thread exits.

@@ -1,9 +1,9 @@
-//! Finds a container's name and image in the files of its runtime. The runtime's socket is not used, because access to
-//! it amounts to root.
+//! Finds a container's name and image in the files of its runtime. Its socket is used only if it is configured, because
+//! access to it amounts to root.
 
 use super::tree::container_id;
-use crate::sample::HostPaths;
 use crate::sample::reader::names;
+use crate::sample::{ContainerNames, HostPaths};
 use quorate_common::model::label::Labels;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -43,6 +43,17 @@ struct PodmanContainer {
     names: Vec<String>,
     /// JSON, as a string.
     metadata: String,
+}
+
+/// Applies the name that the runtime's socket gives, which may become known after the cgroup. Pods keep their labels.
+pub(super) fn rename(labels: &mut Labels, path: &str, names: &ContainerNames) {
+    let known = container_id(path).and_then(|id| names.get(id));
+    if let Some((name, image)) =
+        known.filter(|(name, _)| labels.get("pod").is_none() && labels.get("name") != Some(name))
+        && let Ok(renamed) = Labels::new([("id", path), ("name", &name), ("image", &image)])
+    {
+        *labels = renamed;
+    }
 }
 
 impl<'a> Runtimes<'a> {

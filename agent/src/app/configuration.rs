@@ -1,0 +1,58 @@
+//! Loads and validates the configuration, also for `check-config`.
+
+use super::{checks, logs, receiver};
+use crate::cli::Common;
+use crate::config::{Config, FullConfig, own_checks};
+use quorate_common::account;
+use quorate_common::config::Environment;
+use quorate_common::program::{Failure, print};
+use quorate_common::service::Service;
+
+/// Loads the configuration from files, environment and flags.
+pub(super) fn configure(common: &Common) -> Result<FullConfig, Failure> {
+    let loaded = FullConfig::load_with_drop_ins("agent", common.config.as_deref(), &Environment::capture());
+    let loaded = loaded.map_err(|error| Failure::configuration(&error))?;
+    let scrape = loaded.value.scrape.resolved(&loaded).map_err(|error| Failure::configuration(&error))?;
+    let mut config = loaded.value;
+    config.released.scrape = scrape;
+    apply(common, &mut config.released);
+    config.sample.check().map_err(|error| Failure::configuration(&error))?;
+    config.sample.check_patterns().map_err(|error| Failure::configuration(&error))?;
+    config.path.check().map_err(|error| Failure::configuration(&error))?;
+    config.added.containers.check().map_err(Failure::Configuration)?;
+    receiver::validate(&config)?;
+    logs::validate(&config)?;
+    config.recorder.check().map_err(|error| Failure::configuration(&error))?;
+    crate::check::complete(&mut config.released.check, &Environment::capture())
+        .and_then(|()| checks::validate(&config))
+        .map_err(|error| Failure::configuration(&error))?;
+    Ok(config)
+}
+
+/// Applies flags, which override files and environment.
+pub(super) fn apply(common: &Common, config: &mut Config) {
+    if let Some(dir) = &common.dir {
+        config.state_dir.clone_from(dir);
+    }
+    common.path.apply(&mut config.path);
+    config.log.level = common.log_level.unwrap_or(config.log.level);
+    config.log.format = common.log_format.unwrap_or(config.log.format);
+}
+
+/// Runs `check-config`.
+pub(super) fn check(common: &Common) -> Result<(), Failure> {
+    let config = configure(common)?;
+    // The service's own file is read as its user, who may not have root's access to it.
+    let is_installed = common.config.is_some() && common.config == Service::AGENT.default_config();
+    let owner = Service::AGENT.account(&config.state_dir).filter(|_| is_installed);
+    let loaded = account::run_as(owner.as_ref(), || {
+        FullConfig::load_with_drop_ins("agent", common.config.as_deref(), &Environment::capture())
+            .and_then(|loaded| loaded.value.scrape.resolved(&loaded).map(|_| loaded))
+            .and_then(|loaded| crate::check::verify_files(&own_checks(&loaded.value)).map(|()| loaded))
+            .map_err(|error| Failure::configuration(&error))
+    })?;
+    Service::AGENT.describe_config(&loaded.files).iter().for_each(|line| print(line));
+    config.scrape.jobs().print_check();
+    logs::print_check(&config, owner.as_ref())?;
+    Ok(())
+}

@@ -1,0 +1,155 @@
+//! The `discover` command, and the task that reports the same list to the aggregator.
+
+use super::configure;
+use super::sources::Sources;
+use crate::cli::Common;
+use crate::config::FullConfig;
+use crate::discover::{Coverage, Recipe, Service, Socket, listening, log_grant, services};
+use quorate_common::config::drop_in_directory;
+use quorate_common::program::{Failure, print};
+use quorate_common::shutdown::Shutdown;
+use quorate_common::terminal::text::{clean, quoted};
+use quorate_common::{account, atomic_file, service};
+use quorate_probe::ListeningService;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+const REPORT_INTERVAL: Duration = Duration::from_secs(60);
+const DEFAULT_CONFIG: &str = "/etc/quorate/agent.toml";
+const RUNTIME_SOCKETS: [&str; 2] = ["run/docker.sock", "run/podman/podman.sock"];
+
+/// Runs `discover`.
+pub(super) fn command(common: &Common, write: bool) -> Result<(), Failure> {
+    let mut config = configure(common)?;
+    let main = common.config.clone().unwrap_or_else(|| DEFAULT_CONFIG.into());
+    let main = std::path::absolute(&main).unwrap_or(main);
+    let directory = drop_in_directory(&main).or_else(|| main.is_dir().then(|| main.clone()));
+    let directory = directory
+        .ok_or_else(|| Failure::Failed("`--config` must be a `.toml` file or a directory".to_owned()))?;
+    let sockets = listening(&config.path);
+    let (found, mut grants, mut names) = (services(&sockets, &config.path), Vec::new(), Vec::new());
+    for service in &found {
+        let Some(recipe) = Recipe::of(service, &Coverage::of(&config), &sockets, &directory) else {
+            continue;
+        };
+        if write {
+            config = save(&recipe, &directory, &Common { config: Some(main.clone()), ..common.clone() })?;
+        }
+        names.push(recipe.name);
+        grants.extend(recipe.grants);
+    }
+    let coverage = Coverage::of(&config);
+    print_table(&found.iter().map(|service| coverage.describe(service)).collect::<Vec<_>>());
+    let of_logs = log_grants(&found, &coverage, &config);
+    let verb = if of_logs.is_empty() { "reload" } else { "restart" };
+    match (write, &names[..]) {
+        (_, []) => {}
+        (true, _) => {
+            print(&format!("\nWrote drop-in files for {} to {}.", names.join(", "), quoted(&directory)))
+        }
+        (false, _) => {
+            print(&format!("\nTo monitor {}: sudo quorate-agent discover --write", names.join(", ")))
+        }
+    }
+    grants.extend(of_logs);
+    if !grants.is_empty() || write && !names.is_empty() {
+        print(if write || names.is_empty() { "\nNow run as root:\n" } else { "\nThen run as root:\n" });
+        grants.push(format!("systemctl {verb} quorate-agent"));
+        grants.iter().for_each(|line| print(&format!("  {}", clean(line))));
+    }
+    let socket = RUNTIME_SOCKETS
+        .iter()
+        .map(|path| config.path.join(path))
+        .find(|path| path.try_exists().unwrap_or(false));
+    if let Some(socket) = socket.filter(|_| config.added.containers.socket.as_os_str().is_empty()) {
+        print(&format!(
+            "\nFor containers' health and restarts, set `containers.socket` to {}; see docs/containers.md.",
+            quoted(&socket)
+        ));
+    }
+    Ok(())
+}
+
+/// Reports the services until shutdown.
+pub(super) async fn report(Sources { mut config, reported, .. }: Sources, shutdown: Shutdown) {
+    let mut known = (Vec::<Socket>::new(), Vec::<Service>::new());
+    loop {
+        let current = config.borrow_and_update().clone();
+        let scan = move || {
+            let sockets = listening(&current.path);
+            // Reading all processes costs far more than reading the sockets.
+            if sockets != known.0 {
+                known = (sockets.clone(), services(&sockets, &current.path));
+            }
+            let coverage = Coverage::of(&current);
+            (known.1.iter().map(|service| coverage.describe(service)).collect::<Vec<_>>(), known)
+        };
+        let scanned = tokio::select! {
+            scanned = tokio::task::spawn_blocking(scan) => scanned,
+            () = shutdown.asked() => return,
+        };
+        let rows;
+        (rows, known) = scanned.unwrap_or_default();
+        let ids: Vec<String> = (0..rows.len()).map(|at| format!("{at:03}")).collect();
+        reported.replace("", ids.iter().map(String::as_str).zip(&rows));
+        tokio::select! {
+            Ok(()) = config.changed() => {}
+            () = tokio::time::sleep(REPORT_INTERVAL) => {}
+            () = shutdown.asked() => return,
+        }
+    }
+}
+
+/// Writes a drop-in file, and returns the configuration with it. A file that would make it invalid is removed again.
+fn save(recipe: &Recipe, directory: &Path, common: &Common) -> Result<FullConfig, Failure> {
+    let file = directory.join(format!("{}.toml", recipe.name));
+    let failed = |error: &dyn std::error::Error| {
+        let advice = if account::is_root() { "" } else { "; run this command as root" };
+        Failure::Failed(format!(
+            "failed to write {}: {}{advice}",
+            quoted(&file),
+            quorate_common::error::chain(error)
+        ))
+    };
+    // Whatever the umask, the agent's user must be able to read it.
+    if !directory.try_exists().unwrap_or(false) {
+        let readable = std::fs::Permissions::from_mode(0o755);
+        std::fs::create_dir_all(directory)
+            .and_then(|()| std::fs::set_permissions(directory, readable))
+            .map_err(|it| failed(&it))?;
+    }
+    // Drop-in files are read only beside their main file.
+    let main: Option<&PathBuf> = common.config.as_ref().filter(|main| !main.try_exists().unwrap_or(false));
+    main.map_or(Ok(()), |main| atomic_file::create(main, b"", 0o644)).map_err(|error| failed(&error))?;
+    atomic_file::create(&file, recipe.text().as_bytes(), 0o644).map_err(|error| failed(&error))?;
+    configure(common).inspect_err(|_| _ = std::fs::remove_file(&file))
+}
+
+fn log_grants(found: &[Service], coverage: &Coverage<'_>, config: &FullConfig) -> Vec<String> {
+    let user = service::Service::AGENT.account(&config.state_dir);
+    let can_read = |path: &Path| {
+        let open = || Ok(rustix::fs::access(path, rustix::fs::Access::READ_OK).is_ok());
+        account::run_as(user.as_ref(), open).unwrap_or(false)
+    };
+    let mut grants: Vec<String> =
+        found.iter().filter_map(|service| log_grant(service, coverage, can_read)).collect();
+    grants.sort();
+    grants.dedup();
+    grants
+}
+
+fn print_table(services: &[ListeningService]) {
+    if services.is_empty() {
+        return print("Nothing listens on a TCP port of this host.");
+    }
+    let mark = |is_monitored: Option<bool>| is_monitored.map_or("-", |it| if it { "yes" } else { "no" });
+    let line = |[name, check, metrics, logs, addresses]: [&str; 5]| {
+        print(&format!("{name:<16} {check:<6} {metrics:<8} {logs:<5} {addresses}"));
+    };
+    line(["SERVICE", "CHECK", "METRICS", "LOGS", "ADDRESSES"]);
+    for ListeningService { program, addresses, check, metrics, logs, .. } in services {
+        let name = clean(if program.is_empty() { "unknown" } else { program });
+        line([&name, mark(Some(*check)), mark(Some(*metrics)), mark(*logs), &addresses.join(" ")]);
+    }
+}
