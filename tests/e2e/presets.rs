@@ -15,7 +15,8 @@ async fn client(cluster: &Cluster, args: &[&str]) -> Value {
     serde_json::from_str(&ended.stdout).unwrap()
 }
 
-const DEFAULT_PRESETS: [&str; 7] = ["checks", "cluster", "host", "quorate", "scrape", "postgresql", "redis"];
+const DEFAULT_PRESETS: [&str; 8] =
+    ["checks", "cluster", "host", "quorate", "scrape", "postgresql", "redis", "nginx"];
 
 async fn values(cluster: &Cluster, field: &str) -> BTreeSet<String> {
     let rules = client(cluster, &["rules"]).await["rules"].take();

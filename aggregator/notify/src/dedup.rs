@@ -80,6 +80,11 @@ const OVERLAPS: &[Overlap] = &[
         applies: |_, target| !target.is_called,
         ..overlap("Chat Service Down", &[SERVICE_DOWN], &["service"])
     },
+    // Only in this direction: a collector also fails for a wrong password, which must not hide a later outage.
+    Overlap {
+        applies: |_, target| !target.is_called && !target.alert.labels.get("node").is_empty(),
+        ..overlap(SERVICE_DOWN, &["PostgreSQLDown", "RedisDown", "NginxDown"], &["service", "node"])
+    },
     overlap("High CPU Usage", &["CpuUsageHigh"], &["node"]),
     overlap(
         "Chat Service Down",

@@ -19,7 +19,8 @@ pub struct Config {
     pub interval: Period,
     /// Presets of built-in rules to enable: `cluster`, `host`, `quorate`, `checks`, `host-extra`, `service`, `http`,
     /// `postgresql`, `redis`, `chat`, `scrape`, or `all`. `default` stands for the first four, or for all if the state
-    /// directory was created by version 0.1.0. It also enables `TargetDown`, `PostgreSQLDown` and `RedisDown`.
+    /// directory was created by version 0.1.0. It also enables `TargetDown`, `PostgreSQLDown`, `RedisDown` and
+    /// `NginxDown`.
     pub presets: Vec<String>,
     /// Names of built-in rules to enable in addition to the presets.
     pub enabled: Vec<String>,

@@ -12,8 +12,12 @@ use quorate_common::config::Problem;
 use quorate_promql::{Query, Selection};
 
 /// Metrics that are 0 during an outage, with the built-in rule that reports it.
-const OUTAGES: [(&str, &str); 3] =
-    [(catalog::NODE_UP.name, "NodeDown"), ("pg_up", "PostgreSQLDown"), ("redis_up", "RedisDown")];
+const OUTAGES: [(&str, &str); 4] = [
+    (catalog::NODE_UP.name, "NodeDown"),
+    ("pg_up", "PostgreSQLDown"),
+    ("redis_up", "RedisDown"),
+    ("nginx_up", "NginxDown"),
+];
 /// Other metrics, with the built-in rule that alerts on them.
 const MEASURES: [(&str, &str); 10] = [
     (catalog::MEMORY_MEM_AVAILABLE.name, "HighMemoryUsage"),

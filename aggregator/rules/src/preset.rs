@@ -13,7 +13,7 @@ pub(crate) const DEFAULT: &str = "default";
 const ALL: &str = "all";
 /// The presets whose rules need only the agent and the aggregator.
 const CORE: [&str; 4] = ["cluster", "host", "quorate", "checks"];
-const PRESETS: [&str; 11] = [
+const PRESETS: [&str; 12] = [
     "cluster",
     "host",
     "quorate",
@@ -23,18 +23,20 @@ const PRESETS: [&str; 11] = [
     "http",
     "postgresql",
     "redis",
+    "nginx",
     "chat",
     "scrape",
 ];
 
 /// Rules that `default` enables whatever their preset. They cost nothing until their target is scraped, and scraping it
 /// is a request to be paged.
-const TARGET_RULES: [&str; 3] = ["TargetDown", "PostgreSQLDown", "RedisDown"];
+const TARGET_RULES: [&str; 4] = ["TargetDown", "PostgreSQLDown", "RedisDown", "NginxDown"];
 
 /// Rules whose preset is not their group.
-const EXCEPTIONS: [(&str, &[&str]); 7] = [
+const EXCEPTIONS: [(&str, &[&str]); 8] = [
     ("cluster", &["ComponentUnhealthy", "ComponentDegraded"]),
     ("host-extra", &["High CPU Usage", "High Python Memory Usage"]),
+    ("nginx", &["NginxDown"]),
     ("http", &["ErrorRateElevated", "HighErrorRate", "HighResponseTime"]),
     ("postgresql", &["PostgreSQLDown"]),
     ("redis", &["RedisDown", "LowCacheHitRate"]),

@@ -39,6 +39,11 @@ fn shipped_rules_report_export_lag_and_drops() {
 }
 
 #[test]
+fn shipped_rules_report_containers_and_failing_discovery() {
+    check(include_str!("testdata/containers.yml"), &[]);
+}
+
+#[test]
 fn an_idle_node_is_not_busy_in_its_first_minute() {
     let text = r#"
 evaluation_interval: 5s

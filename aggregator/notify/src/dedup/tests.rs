@@ -175,6 +175,21 @@ fn node_down_suppresses_only_the_unreachable_services_of_its_node() {
 }
 
 #[test]
+fn a_failed_check_suppresses_only_the_collector_of_its_service_and_node() {
+    let labels = |node| [("service", "redis"), ("node", node)];
+    let check = |(check_s, collector_s), node| {
+        notified(
+            "",
+            "none",
+            &[firing(SERVICE_DOWN, check_s, &labels("a")), firing("RedisDown", collector_s, &labels(node))],
+        )
+    };
+    assert_eq!(check((0, 60), "a"), [SERVICE_DOWN]);
+    assert_eq!(check((0, 60), "b"), ["RedisDown", SERVICE_DOWN]);
+    assert_eq!(check((60, 0), "a"), ["RedisDown", SERVICE_DOWN]);
+}
+
+#[test]
 fn a_service_is_notified_once_it_could_be_checked_after_its_node_returned() {
     let mut pager = Dispatcher::new(Default::default(), Arc::new(terms("")), WallTime(0));
     let node = firing("NodeDown", 0, &[("node", "a")]);
