@@ -4,4 +4,5 @@ pub mod alert;
 pub mod alert_view;
 pub(crate) mod component;
 pub mod evidence;
+pub(crate) mod listener;
 pub(crate) mod service;

@@ -8,6 +8,7 @@ use super::extract::{Path, Query, limit};
 use super::host_stats::HostStats;
 use super::hostname::{hostname_of, resolve};
 use crate::dto::component::{ComponentState, observation_record, observations, reported};
+use crate::dto::listener::{Listener, listeners};
 use crate::http::envelope::{Failure, Success};
 use axum::extract::State;
 use quorate_common::model::cluster::NodeVerdict;
@@ -130,6 +131,8 @@ pub(crate) struct NodeDetail {
     /// The latest health checks, resource usage, debug traces and performance analyses that they reported.
     #[schema(value_type = Vec<Object>)]
     reports: Vec<serde_json::Value>,
+    /// The services that listen on it; none if its agent is too old to list them.
+    listeners: Vec<Listener>,
 }
 
 /// Lists nodes, sorted by name.
@@ -168,6 +171,7 @@ pub(crate) async fn get(
         reports: (observations(rest.agents.records(), &node.member).iter())
             .map(|observation| observation_record(observation, &node.member))
             .collect(),
+        listeners: listeners(rest.agents.records(), &node.member),
     };
     Ok(Success::of(rest.read(detail).await?))
 }

@@ -14,6 +14,7 @@ import { NodeCharts } from "./charts";
 import { Checks } from "./checks";
 import { Components } from "./components";
 import { Containers } from "./containers";
+import { Listeners } from "./listeners";
 import { MaintenanceAction, MaintenanceNotice } from "./maintenance";
 import { useNode, type Node } from "./node";
 import { Processes } from "./processes";
@@ -23,6 +24,7 @@ const TABS = [
   { id: "", text: "Charts", View: NodeCharts },
   { id: "logs", text: "Logs", View: NodeLogs },
   { id: "processes", text: "Processes", View: Processes },
+  { id: "services", text: "Services", View: Listeners },
   { id: "containers", text: "Containers", View: Containers },
   { id: "units", text: "systemd units", View: Units },
   { id: "checks", text: "Checks", View: Checks },

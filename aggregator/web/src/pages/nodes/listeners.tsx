@@ -1,0 +1,55 @@
+// The services that listen on a node, and what its agent monitors of each.
+import type { JSX } from "preact";
+import { Empty, Notice } from "../../components/feedback";
+import { Status } from "../../components/status";
+import type { Column } from "../../components/table";
+import { LastKnown, Listing, textColumn } from "./listing";
+import type { Node } from "./node";
+
+type Row = Node["listeners"][number];
+
+const COLUMNS: Column<Row>[] = [
+  textColumn("Service", nameOf, "wrap"),
+  textColumn("Addresses", ({ addresses }) => addresses.join(", "), "wrap"),
+  coverageColumn("Check", "check"),
+  coverageColumn("Metrics", "metrics"),
+  coverageColumn("Logs", "logs"),
+];
+
+export function Listeners({ node }: { node: Node }): JSX.Element {
+  const missing = [...new Set(node.listeners.filter((row) => row.built_in).map(nameOf))];
+  return (
+    <Listing
+      title="Services"
+      example="name or address"
+      rows={{ data: node.listeners }}
+      columns={COLUMNS}
+      keyOf={(row) => `${row.program} ${row.addresses.join()}`}
+      labelsOf={(row) => ({ name: nameOf(row), address: row.addresses.join(" ") })}
+      notice={
+        <>
+          <LastKnown node={node} />
+          {missing.length > 0 && (
+            <Notice tone="info">
+              To monitor {missing.join(", ")}, run <code>sudo quorate-agent discover --write</code> on the node.
+            </Notice>
+          )}
+        </>
+      }
+    >
+      <Empty title="No services">Nothing listens on a TCP port, or the agent is too old to list it.</Empty>
+    </Listing>
+  );
+}
+
+function nameOf({ program }: Row): string {
+  return program || "unknown";
+}
+
+function coverageColumn(title: string, field: "check" | "metrics" | "logs"): Column<Row> {
+  const cell = (row: Row): JSX.Element | string => {
+    if (row[field]) return <Status value="yes" tone="good" />;
+    return row[field] === false ? "no" : "–";
+  };
+  return { title, cell, sortBy: (row) => Number(row[field] ?? -1) };
+}
