@@ -69,7 +69,7 @@ def test_ansible_changes_nothing_the_second_time(network, aggregator, download, 
     # The same package by URL, and no token.
     assert recap(play(node, tmp_path, **settings | {"package": download[0]})) == (0, 0)
 
-    assert recap(play(node, tmp_path, **settings | {"config": "garbage = ="})) == (0, 1)
+    assert recap(play(node, tmp_path, **settings | {"config": "garbage = ="})) == (1, 1)
     assert node.path("/etc/quorate/agent.toml").read_text() == settings["config"]
     assert node.unit("quorate-agent", "MainPID") == process
     assert recap(play(node, tmp_path, **settings | {"config": "[spool]\nticks_max = 98\n"})) == (2, 0)
@@ -79,6 +79,27 @@ def test_ansible_changes_nothing_the_second_time(network, aggregator, download, 
     assert recap(play(node, tmp_path, token=token, **settings))[1] == 0
     now = node.output("date +%s")
     wait_for("the node to join again", lambda: evaluate(aggregator, f"timestamp(node_load1) > {now} + 1"))
+
+
+def test_ansible_adds_a_drop_in_and_reloads(network, aggregator, tmp_path):
+    node = network.host("db-3").boot()
+    node.run(f"apt-get install -y ./quorate-agent_*.deb && quorate-agent enroll --token {join_token(aggregator)}")
+    process = node.unit("quorate-agent", "MainPID")
+    web, db = (f'[[check]]\nname = "{name}"\nurl = "process:systemd"\n' for name in ("web", "db"))
+    assert recap(play(node, tmp_path, drop_in_web=web, drop_in_db=db)) == (2, 0)
+    wait_for("both checks", lambda: len(evaluate(aggregator, "probe_success")) == 2)
+    assert recap(play(node, tmp_path, drop_in_web=web)) == (0, 0)
+
+    output = play(node, tmp_path, drop_in_web=db, drop_in_new=web)
+    assert recap(output)[1] == 1
+    assert "agent.d/web.toml:1:1: [[check]] `db` is also defined at /etc/quorate/agent.d/db.toml:1:1" in output
+    assert {it.name: it.read_text() for it in node.path("/etc/quorate/agent.d").iterdir()} == {
+        "web.toml": web,
+        "db.toml": db,
+    }
+    assert recap(play(node, tmp_path, drop_in_db="")) == (2, 0)
+    wait_for("one check", lambda: len(evaluate(aggregator, "probe_success")) == 1)
+    assert node.unit("quorate-agent", "MainPID") == process
 
 
 def test_ansible_reports_why_enrolment_failed(network, aggregator, download, tmp_path):

@@ -4,3 +4,9 @@
     name: quorate-agent
     state: restarted
   when: quorate_agent_service.status.ActiveState | default('') == 'active'
+
+- name: Reload quorate-agent
+  ansible.builtin.systemd:
+    name: quorate-agent
+    state: reloaded
+  when: quorate_agent_service.status.ActiveState | default('') == 'active'

@@ -1,9 +1,3 @@
-- name: Check that a package is given
-  ansible.builtin.assert:
-    that: quorate_agent_package | length > 0
-    fail_msg: Set quorate_agent_package to the path or URL of the agent's .deb or .rpm.
-    quiet: true
-
 # The package stays here, so that the next run finds nothing to change.
 - name: Create the package directory
   ansible.builtin.file:

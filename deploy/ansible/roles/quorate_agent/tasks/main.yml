@@ -1,5 +1,6 @@
 - name: Install the package
   ansible.builtin.import_tasks: install.yml
+  when: quorate_agent_package | length > 0
   vars:
     quorate_agent_is_url: "{{ quorate_agent_package is match('https?://') }}"
     quorate_agent_file: "/var/cache/quorate-packages/quorate-agent.{{ 'deb' if ansible_facts.pkg_mgr == 'apt' else 'rpm' }}"
@@ -8,16 +9,14 @@
   # In check mode, a new host has no program to run.
   when: not (ansible_check_mode and quorate_agent_fetch_directory is changed)
   block:
-    - name: Write the configuration
-      ansible.builtin.copy:
-        content: "{{ quorate_agent_config }}"
-        dest: /etc/quorate/agent.toml
-        owner: root
-        group: root
-        mode: "0644"
-        validate: quorate-agent check-config --config %s
-      when: quorate_agent_config | length > 0
-      notify: Restart quorate-agent
+    - name: Check that the agent is installed
+      ansible.builtin.command: sh -c 'command -v quorate-agent || ! echo "Set quorate_agent_package to the path or URL of its .deb or .rpm."'
+      changed_when: false
+
+    - name: Configure the agent
+      ansible.builtin.import_tasks: configure.yml
+      vars:
+        quorate_agent_drop_ins: "{{ query('ansible.builtin.varnames', '^quorate_agent_drop_in_.') }}"
 
     - name: Look for the node's key
       ansible.builtin.stat:
