@@ -10,7 +10,9 @@ mod alert;
 mod check;
 mod churn;
 mod codec;
+mod collectors;
 mod dashboard;
+mod discovery;
 mod export;
 mod failover;
 mod full;
@@ -255,6 +257,12 @@ async fn features(
     }
     if is_asked(Part::Scrape) {
         figures.extend(scrape::measure(programs, &flags.scrape).await.context("scrape benchmark failed")?);
+    }
+    if is_asked(Part::Collectors) {
+        figures.extend(collectors::measure(programs).await.context("collector benchmark failed")?);
+    }
+    if is_asked(Part::Discovery) {
+        figures.extend(discovery::measure(programs).await.context("discovery benchmark failed")?);
     }
     if is_asked(Part::Ha) {
         let _cores = store::Cores::all()?;

@@ -9,6 +9,10 @@ pub enum Part {
     Agent,
     /// Scraping, compared with vmagent, and an agent with checks and targets.
     Scrape,
+    /// The built-in collectors for PostgreSQL, Redis and nginx, compared with their exporters.
+    Collectors,
+    /// A change among 5,000 pods in Kubernetes, compared with Prometheus.
+    Discovery,
     /// Wire bytes of the agent's session.
     Wire,
     /// The committed host recording, sent by the agent's own code.

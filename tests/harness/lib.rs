@@ -18,6 +18,7 @@
 pub mod built_in;
 pub mod chaos;
 pub mod cluster;
+pub mod collected;
 pub mod connection;
 pub mod credentials;
 pub mod crossing;
@@ -28,6 +29,7 @@ pub mod detect;
 pub mod exporter;
 pub mod figure;
 pub mod http;
+pub mod kubernetes;
 pub mod launch;
 pub mod loki;
 pub mod measure;

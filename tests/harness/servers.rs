@@ -6,7 +6,7 @@ use crate::scraping::{free_address, until_listening};
 use crate::wait::eventually;
 use std::ffi::OsStr;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// A running server, killed on drop.
 #[derive(Debug)]
@@ -20,6 +20,13 @@ pub struct Server {
 /// Whether a program that knows `--version` is on the path.
 pub fn is_installed(program: &str) -> bool {
     std::process::Command::new(program).arg("--version").output().is_ok()
+}
+
+/// A program from conda-forge, which `make test` installs if micromamba is on the path.
+pub fn conda_program(name: &str) -> Option<PathBuf> {
+    let target = quorate_common::config::environment_path("CARGO_TARGET_DIR");
+    let target = target.unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("../target"));
+    target.join("servers/bin").join(name).canonicalize().ok()
 }
 
 impl Server {
@@ -41,6 +48,21 @@ impl Server {
         Server::start(dir, "redis", command).await
     }
 
+    /// Starts an nginx that serves `dir`, with these further locations. It has no workers, so a kill ends it.
+    pub async fn nginx(dir: &Path, locations: &str) -> Server {
+        let command = |port: u16| {
+            let paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+                .map(|kind| format!("{kind}_temp_path nginx-tmp;"));
+            let server = format!("server {{ listen 127.0.0.1:{port}; root .; {locations} }}");
+            let http = format!("access_log off; default_type application/json; {} {server}", paths.concat());
+            let config =
+                format!("daemon off; master_process off; pid nginx.pid; events {{}} http {{ {http} }}");
+            std::fs::write(dir.join("nginx.conf"), config).unwrap();
+            format!("/usr/sbin/nginx -e stderr -c nginx.conf -p {}", dir.display())
+        };
+        Server::start(dir, "nginx", command).await
+    }
+
     /// Starts an Alertmanager without peers, with `config` as `alertmanager.yml` in `dir`.
     pub async fn alertmanager(dir: &Path, config: &str) -> Server {
         std::fs::write(dir.join("alertmanager.yml"), config).unwrap();
@@ -56,10 +78,15 @@ impl Server {
 
     /// Starts a Prometheus with `config` as `prometheus.yml` in `dir`, and waits until it is ready.
     pub async fn prometheus(dir: &Path, config: &str, flags: &str) -> Server {
+        Server::prometheus_from("prometheus", dir, config, flags).await
+    }
+
+    /// The same with another program, which is the start of a shell command.
+    pub async fn prometheus_from(program: &str, dir: &Path, config: &str, flags: &str) -> Server {
         std::fs::write(dir.join("prometheus.yml"), config).unwrap();
         let paths =
             format!("--config.file={0}/prometheus.yml --storage.tsdb.path={0}/prometheus", dir.display());
-        let command = |port| format!("prometheus --web.listen-address=127.0.0.1:{port} {paths} {flags}");
+        let command = |port| format!("{program} --web.listen-address=127.0.0.1:{port} {paths} {flags}");
         let server = Server::start(dir, "prometheus", command).await;
         eventually("Prometheus to be ready", async || {
             let answer = get(&server.address.to_string(), "/-/ready", "").await;

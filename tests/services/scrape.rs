@@ -27,7 +27,7 @@ fn job(name: &str, exporter: &Exporter, more: &str) -> String {
     format!("- {{job_name: {name}, metrics_path: /{name}, {targets}, {more}}}\n")
 }
 
-async fn until_target(api: &PrometheusApi, pool: &str, health: &str, error: &str) -> Value {
+pub(super) async fn until_target(api: &PrometheusApi, pool: &str, health: &str, error: &str) -> Value {
     eventually(pool, async || {
         let all = api.get(&format!("targets?scrapePool={pool}")).await["activeTargets"].take();
         let is_wanted =
@@ -67,7 +67,7 @@ async fn bad_targets_fail_alone_with_a_reason() {
         ("million", "scrape_interval: 1m, scrape_timeout: 1m"),
         ("html", ""),
         ("json", mapping),
-        ("pods", "kubernetes_sd_configs: [{role: pod}]"),
+        ("pods", "ec2_sd_configs: [{region: eu-west-1}]"),
         ("dropped", "relabel_configs: [{action: drop}]"),
     ];
     let jobs: String = jobs.iter().map(|(name, more)| job(name, &exporter, more)).collect();
@@ -84,7 +84,7 @@ async fn bad_targets_fail_alone_with_a_reason() {
         ("endless", "larger than 64MiB: raise body_size_limit"),
         ("million", "more than 100000 samples; drop series, or raise limits.agent.application_series_max"),
         ("html", "line 1: expected a metric name"),
-        ("pods", "prometheus.yml:10: skipping scrape job `pods`: `kubernetes_sd_configs` is not supported"),
+        ("pods", "prometheus.yml:10: skipping scrape job `pods`: `ec2_sd_configs` is not supported"),
     ] {
         until_target(&api, pool, "down", error).await;
     }

@@ -40,10 +40,12 @@ impl Node {
         let disabled: Vec<&str> =
             collectors.iter().map(|one| one.name()).filter(|name| *name != "cpu").collect();
         let config = format!(
-            "path.procfs = {procfs:?}\nsample = {{ interval_ms = {sampling_s}000, disabled = {disabled:?} }}\n\
-             [[logs.file]]\nname = '{LOG_JOB}'\npaths = [{log:?}]\n"
+            "path.procfs = {procfs:?}\nsample = {{ interval_ms = {sampling_s}000, disabled = {disabled:?} }}\n"
         );
         std::fs::write(dir.join("agent.toml"), config).unwrap();
+        std::fs::create_dir_all(dir.join("agent.d")).unwrap();
+        let source = format!("[[logs.file]]\nname = '{LOG_JOB}'\npaths = [{log:?}]\n");
+        std::fs::write(dir.join("agent.d/app.toml"), source).unwrap();
         let is_busy = Arc::<AtomicBool>::default();
         tokio::spawn(count_cpu_time(File::create(procfs.join("stat")).unwrap(), is_busy.clone()));
         let log = File::options().append(true).create(true).open(log).unwrap();

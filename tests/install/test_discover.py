@@ -1,0 +1,65 @@
+"""`quorate-agent discover` sets up Debian's PostgreSQL, Redis and nginx for the shipped unit."""
+
+import json
+import re
+
+from cluster import evaluate, join_token
+from containers import REPOSITORY, wait_for
+
+UNITS = {"postgresql": "postgresql@15-main", "redis": "redis-server", "nginx": "nginx"}
+RULES = {"PostgreSQLDown", "RedisDown", "NginxDown"}
+RECEIVER = """
+[notify.receiver.file.log]
+path = "/var/log/quorate/alerts.log"
+"""
+
+
+def queries(dashboard, instance):
+    text = (REPOSITORY / f"deploy/grafana/dashboards/quorate-{dashboard}.json").read_text()
+    for name, value in {"$instance": instance, "$datname": ".*", "$__rate_interval": "5m"}.items():
+        text = text.replace(name, value)
+    return [target["expr"] for panel in json.loads(text)["panels"] for target in panel.get("targets", [])]
+
+
+def test_discover_fills_the_dashboards_collects_logs_and_outages_page(network, aggregator):
+    with aggregator.path("/etc/quorate/aggregator.toml").open("a") as config:
+        config.write(RECEIVER)
+    aggregator.run("systemctl reload quorate-aggregator")
+    node = network.host("db-3").boot()
+    node.run("systemctl start " + " ".join(UNITS.values()))
+    node.run(f"apt-get install -y ./quorate-agent_*.deb && quorate-agent enroll --token {join_token(aggregator)}")
+    listed = node.output("quorate-agent discover")
+    assert all(re.search(rf"^{name} +no +no +no ", listed, re.MULTILINE) for name in UNITS), listed
+    assert not any(node.path("/etc/quorate/agent.d").iterdir())
+
+    written = node.output("umask 077 && quorate-agent discover --write")
+    print(written)
+    node.run("set -e\n" + written.split("Now run as root:")[1])
+    again = node.output("quorate-agent discover --write")
+    assert all(re.search(rf"^{name} +yes +yes +yes ", again, re.MULTILINE) for name in UNITS), again
+    assert "as root" not in again
+
+    wait_for("the collectors", lambda: len(evaluate(aggregator, '{__name__=~"(pg|redis|nginx)_up"} == 1')) == 3)
+    node.run("curl -sf 127.0.0.1 && redis-cli set a 1 && redis-cli get a")
+    for name, port in {"postgresql": 5432, "redis": 6379, "nginx": 8971}.items():
+        for query in queries(name, f"db-3:{port}"):
+            wait_for(query, lambda query=query: evaluate(aggregator, query))
+        wait_for(f"the logs of {name}", lambda name=name: aggregator.output(f"quorate logs '{{job=\"{name}\"}}' 2>&-"))
+    assert "grant" not in aggregator.output("quorate targets")
+
+    def paged():
+        pages = aggregator.path("/var/log/quorate/alerts.log")
+        lines = pages.read_text().splitlines() if pages.exists() else []
+        alerts = [alert["labels"] for line in lines for alert in json.loads(line)["alerts"]]
+        return {(it["alertname"], it["service"]) for it in alerts if "service" in it}
+
+    def firing():
+        return len(evaluate(aggregator, f'ALERTS{{alertname=~"{"|".join(RULES)}",alertstate="firing"}}'))
+
+    assert not paged()
+    node.run("systemctl stop " + " ".join(UNITS.values()))
+    expected = {("ServiceDown", name) for name in UNITS}
+    wait_for("the pages", lambda: paged() >= expected, seconds=120)
+    wait_for("the collectors' alerts", lambda: firing() == 3, seconds=120)
+    wait_for("their suppression", lambda: "ServiceDown" in aggregator.output("quorate explain RedisDown"))
+    assert paged() == expected
