@@ -206,12 +206,16 @@ async fn start_agent(plan: &Plan, conn: &Connection, name: &str, index: usize) -
     Program::once(&format!("{name} enroll"), &plan.agent, &enroll, &plan.log(&format!("{name}-enroll")))
         .await?;
     let config = plan.dir.join(format!("{name}.toml"));
-    let mut text = plan.service.agent_config(index == 0) + &plan.logs.agent_config(index);
+    let mut text = plan.service.agent_config() + &plan.logs.agent_config(index);
     if index == 0 {
         text += &format!(
             "\n[logs.syslog]\nenabled = true\nlisten = [\"{}\"]\n",
             syslog_address(plan.service.address)
         );
+        let drop_ins = config.with_extension("d");
+        std::fs::create_dir_all(&drop_ins)
+            .and_then(|()| std::fs::write(drop_ins.join("shop.toml"), plan.service.drop_in()))
+            .with_context(|| format!("failed to write in `{}`", drop_ins.display()))?;
     }
     std::fs::write(&config, text).with_context(|| format!("failed to write `{}`", config.display()))?;
     let mut run = words(&["run", "--dir"], &dir, &["--stop-on-stdin-eof", "--config"]);

@@ -239,7 +239,14 @@ impl Ready {
             ("See the notifications", format!("cat {}", quoted(&self.config.with_file_name("pages.log")))),
             ("Let a labelled, ephemeral node join for 10 s", join),
             ("Query by its label", format!(r#"{program} query promql 'node_load1{{env="prod"}}' --last 2m"#)),
-            ("List the scrape targets", format!("{program} targets")),
+            (
+                "List the scrape targets; n1 finds the service through HTTP discovery",
+                format!("{program} targets"),
+            ),
+            (
+                "List the services on this host, and what n1 monitors of each",
+                format!("{agent} discover --config {}", quoted(&self.config.with_file_name("n1.toml"))),
+            ),
         ]
     }
 

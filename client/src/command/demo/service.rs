@@ -28,6 +28,7 @@ pub(crate) struct Service {
 
 #[derive(Debug, Default)]
 struct State {
+    address: String,
     is_broken: bool,
     requests: BTreeMap<u16, u64>,
     buckets: [u64; BUCKETS.len()],
@@ -39,7 +40,8 @@ impl Service {
     pub(crate) async fn start() -> anyhow::Result<Service> {
         let listener =
             TcpListener::bind("127.0.0.1:0").await.context("failed to start the sample service")?;
-        let (address, state) = (listener.local_addr()?, Arc::<Mutex<State>>::default());
+        let address = listener.local_addr()?;
+        let state = Arc::new(Mutex::new(State { address: address.to_string(), ..State::default() }));
         let task = tokio::spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
@@ -59,14 +61,18 @@ impl Service {
         )
     }
 
-    /// An agent's configuration: it may check the service, and with `scrapes` it also scrapes it.
-    pub(crate) fn agent_config(&self, scrapes: bool) -> String {
-        let address = self.address;
-        let scrape = format!(
-            "\n[[scrape.scrape_configs]]\njob_name = \"{NAME}\"\nscrape_interval = \"2s\"\n\
-             static_configs = [{{ targets = [\"{address}\"] }}]\n"
-        );
-        format!("[remote_checks]\nallow = [\"{address}\"]\n{}", if scrapes { &scrape } else { "" })
+    /// An agent's configuration: it may check the service.
+    pub(crate) fn agent_config(&self) -> String {
+        format!("[remote_checks]\nallow = [\"{}\"]\n", self.address)
+    }
+
+    /// An agent's drop-in file: a job that discovers the service and scrapes it.
+    pub(crate) fn drop_in(&self) -> String {
+        format!(
+            "[[scrape.scrape_configs]]\njob_name = \"{NAME}\"\nscrape_interval = \"2s\"\n\
+             http_sd_configs = [{{ url = \"http://{}/targets\" }}]\n",
+            self.address
+        )
     }
 }
 
@@ -102,6 +108,7 @@ impl State {
             }
             "/health" if self.is_broken => (503, "broken\n".to_owned()),
             "/health" => (200, "ok\n".to_owned()),
+            "/targets" => (200, format!("[{{\"targets\": [\"{}\"]}}]\n", self.address)),
             "/metrics" => (200, self.metrics()),
             _ => (404, "try /health, /metrics, /break or /repair\n".to_owned()),
         }
