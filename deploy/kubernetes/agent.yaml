@@ -42,7 +42,9 @@ spec:
       tolerations: [{operator: Exists}]
       hostPID: true
       hostNetwork: true
-      dnsPolicy: ClusterFirstWithHostNet
+      # The node's resolver, so that an outage of the cluster's DNS does not cut off the agents. An aggregator that is a
+      # service in this cluster needs ClusterFirstWithHostNet.
+      dnsPolicy: Default
       securityContext:
         seccompProfile: {type: RuntimeDefault}
       # The kubelet creates the state directory for root.

@@ -38,8 +38,9 @@ impl Kubernetes {
         };
         let etcd = Server::start(dir, "etcd", etcd).await;
         std::fs::write(dir.join("tokens.csv"), format!("{TOKEN},admin,1,system:masters\n")).unwrap();
-        std::fs::write(dir.join("accounts.key"), rcgen::KeyPair::generate().unwrap().serialize_pem())
-            .unwrap();
+        let key = rcgen::KeyPair::generate().unwrap();
+        std::fs::write(dir.join("accounts.key"), key.serialize_pem()).unwrap();
+        std::fs::write(dir.join("accounts.pub"), key.public_key_pem()).unwrap();
         let tls = TlsOptions { insecure_skip_verify: true, ..TlsOptions::default() };
         let client = HttpClient::new(
             Dialer::default(),
@@ -78,7 +79,7 @@ impl Kubernetes {
         let flags = format!(
             "--etcd-servers=http://{etcd} --bind-address=127.0.0.1 --secure-port={port} --cert-dir={dir}/certificates \
              --advertise-address=127.0.0.1 --endpoint-reconciler-type=none --token-auth-file={dir}/tokens.csv \
-             --service-account-key-file={dir}/accounts.key --service-account-signing-key-file={dir}/accounts.key \
+             --service-account-key-file={dir}/accounts.pub --service-account-signing-key-file={dir}/accounts.key \
              --service-account-issuer=test --authorization-mode=RBAC --disable-admission-plugins=ServiceAccount \
              --service-cluster-ip-range=198.51.100.0/24"
         );

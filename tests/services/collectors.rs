@@ -13,7 +13,9 @@ use quorate_tests::wait::{eventually, require};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Series that Debian's exporters are too old to have, or to which they give further labels.
-const NOT_COMPARED: &str = "pg_replication_(is_replica|lag_seconds)|redis_instance_info";
+/// Its driver sets `extra_float_digits` for its own session.
+const NOT_COMPARED: &str =
+    "pg_replication_(is_replica|lag_seconds)|pg_settings_extra_float_digits|redis_instance_info";
 
 /// The value of each series of some jobs, by its name and own labels.
 async fn values(api: &PrometheusApi, jobs: &str) -> BTreeMap<String, f64> {

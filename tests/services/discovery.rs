@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::path::Path;
 
-/// Labels that are newer than the Prometheus of some of these tests, which is 2.34. Unit tests cover them.
+/// Labels that are newer than the Prometheus of some of these tests, which is 2.34, so they are not compared.
 const NEWER: &str = "consul_(partition|namespace)|docker_container_image(_id)?|dns_mx_record_target|kubernetes_(\
     pod_container_(id|image)|node_provider_id|node_condition_.+|service_port_number|service_loadbalancer_ip|\
     endpoints_annotation.+|endpointslice_(label|annotation).+|\
@@ -46,6 +46,7 @@ impl Pair {
         let exporter = Exporter::start(|_, _| Reply::Body("answer 42\n".into())).await;
         let rules = format!(
             "[{{action: labelmap, regex: '__meta_(.+)'}}, {{action: labeldrop, regex: '{NEWER}'}}, \
+             {{source_labels: [job], regex: endpoint.+, target_label: kubernetes_pod_container_init, replacement: ''}}, \
              {{source_labels: [__address__], target_label: address}}, \
              {{target_label: __address__, replacement: '{}'}}]",
             exporter.address

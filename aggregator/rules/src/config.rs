@@ -18,8 +18,8 @@ pub struct Config {
     /// Evaluation interval for rules that do not set their own.
     pub interval: Period,
     /// Presets of built-in rules to enable: `cluster`, `host`, `quorate`, `checks`, `host-extra`, `service`, `http`,
-    /// `postgresql`, `redis`, `chat`, `scrape`, or `all`. `default` stands for the first four, or for all if the state
-    /// directory was created by version 0.1.0. It also enables `TargetDown`, `PostgreSQLDown`, `RedisDown` and
+    /// `postgresql`, `redis`, `nginx`, `chat`, `scrape`, or `all`. `default` stands for the first four, or for all if the
+    /// state directory was created by version 0.1.0. It also enables `TargetDown`, `PostgreSQLDown`, `RedisDown` and
     /// `NginxDown`.
     pub presets: Vec<String>,
     /// Names of built-in rules to enable in addition to the presets.

@@ -156,7 +156,7 @@ mod tests {
         let check = |names: &[&str], default, expect: &[&str]| {
             let found = presets(&active(&config(names, &[], &[]), default));
             let targets: &[&str] =
-                if names.contains(&"default") { &["scrape", "postgresql", "redis"] } else { &[] };
+                if names.contains(&"default") { &["scrape", "postgresql", "redis", "nginx"] } else { &[] };
             let expect = [expect, targets].concat();
             assert_eq!(found, expect.iter().copied().collect(), "{names:?}");
         };
@@ -201,7 +201,7 @@ mod tests {
         let problems = load(&config(&["hosts"], &["RedisDwon", "redis"], &[])).unwrap_err().problems;
         let expect = [
             "rules.presets: unknown preset `hosts`, expected one of default, all, cluster, host, quorate, checks, \
-             host-extra, service, http, postgresql, redis, chat, scrape",
+             host-extra, service, http, postgresql, redis, nginx, chat, scrape",
             "rules.enabled: unknown built-in rule `RedisDwon`, did you mean `RedisDown`?",
             "rules.enabled: unknown built-in rule `redis`: it is a preset, add it to `rules.presets`",
         ];

@@ -18,14 +18,16 @@ use quorate_common::catalog::COLLECTOR_FAILURE;
 use quorate_fetch::{FetchError, HttpClient, Request, Trace, Url, host_of, reason};
 use quorate_probe::client::{PostgresClient, RedisClient};
 use std::fmt::Write;
-use std::net::IpAddr;
 use std::time::Duration;
+
+const CONNECTION_AGE_MAX: Duration = Duration::from_secs(300);
 
 /// The collector of one target.
 pub(crate) struct Collector {
     /// The metric that says whether the server answers.
     up: &'static str,
     client: Result<Client, String>,
+    runs: u32,
 }
 
 enum Client {
@@ -58,11 +60,17 @@ impl Collector {
                 ("nginx_up", Ok(Client::Nginx(client::client(target), request)))
             }
         };
-        Some(Box::new(Collector { up, client }))
+        Some(Box::new(Collector { up, client, runs: 0 }))
+    }
+
+    /// Whether to replace it with a new connection, so that a login that no longer works is noticed soon.
+    pub(crate) fn is_due(&self, interval: Duration) -> bool {
+        interval.saturating_mul(self.runs) >= CONNECTION_AGE_MAX
     }
 
     pub(crate) async fn collect(&mut self, timeout: Duration) -> Collected {
         let (mut out, mut trace) = (Collected::default(), Trace::default());
+        self.runs += 1;
         out.add(self.up, &[], 1.0);
         let query = async {
             match &mut self.client {
@@ -99,8 +107,8 @@ impl Collected {
 
 /// The `instance` of a server on loopback. Its address would be the same on every host, and dashboards would mix them.
 pub(crate) fn local_instance(url: &Url) -> Option<String> {
-    let host = host_of(url);
-    let is_loopback = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-    let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
+    // Other loopback addresses may have servers of their own on the same port.
+    let is_loopback = matches!(host_of(url), "localhost" | "127.0.0.1" | "::1");
+    let port = url.port_or_known_default().map(|port| format!(":{port}")).unwrap_or_default();
     is_loopback.then(|| format!("{}{port}", rustix::system::uname().nodename().to_string_lossy()))
 }

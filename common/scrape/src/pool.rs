@@ -150,7 +150,7 @@ impl Pool {
         }
         for TargetReport { error, .. } in &failures {
             if self.logged.insert(error.clone()) && !logged.contains(error) {
-                tracing::warn!(job, error, "discovery failed, keeping its last targets");
+                tracing::warn!(job, error, "discovery failed");
             }
         }
         set.problems.extend(failures);

@@ -1,4 +1,5 @@
-//! Exports the number of configuration errors and failing sources of each job. A job or target that is skipped has no `up` to alert on.
+//! Exports the number of configuration errors and failing sources of each job. A job or target that is skipped has no
+//! `up` to alert on.
 
 use crate::report::TargetReport;
 use crate::scraper::Destination;
@@ -21,7 +22,7 @@ pub(crate) fn jobs_of<'a>(metric: &MetricDef, reports: impl Iterator<Item = &'a 
     reports.map(|report| (metric.name, report.pool.clone())).collect()
 }
 
-/// Writes the series whenever the errors change, and regularly while there are any.
+/// Writes the series at the first error, and then at a fixed interval: after two close samples, alerts would be stale.
 pub(crate) async fn export(
     destination: Destination,
     mut errors: tokio::sync::watch::Receiver<Errors>,
@@ -40,7 +41,7 @@ pub(crate) async fn export(
         }
         was_empty = counts.is_empty();
         tokio::select! {
-            Ok(()) = errors.changed() => {}
+            Ok(()) = errors.changed(), if was_empty => {}
             () = tokio::time::sleep(EVERY) => {}
         }
     }

@@ -157,8 +157,18 @@ impl ScrapeLoop {
             rules: &job.metric_relabel,
             limits: job.settings.limits,
         };
+        if self.collector.as_ref().is_some_and(|collector| collector.is_due(target.interval)) {
+            self.collector = Collector::of(&target);
+        }
         let (mut body, warning, failure) = if let Some(collector) = &mut self.collector {
             let Collected { text, warning, failure } = collector.collect(target.timeout).await;
+            // That says nothing about the server.
+            let failure = match failure {
+                Some(failure) if failure.reason == quorate_fetch::reason::LOCAL_RESOURCES => {
+                    return Err(failure.into());
+                }
+                failure => failure,
+            };
             let mut parser = Parser::new(&self.cache, labeller, Format::Prometheus, self.sample_limit());
             parser.feed(text.as_bytes())?;
             (parser.finish()?, warning, failure)

@@ -21,6 +21,7 @@ const PARAM: &str = "__param_";
 const SECRET_WORDS: [&str; 7] = ["token", "secret", "pass", "key", "auth", "sig", "credential"];
 /// An annotation in Kubernetes may hold a whole manifest.
 const SHOWN_BYTES_MAX: usize = 512;
+const SHOWN_TOTAL_BYTES_MAX: usize = 4_096;
 const HIDDEN: &str = "xxxxx";
 
 /// One endpoint to scrape.
@@ -67,7 +68,15 @@ pub(crate) fn shown_labels(labels: &LabelMap) -> LabelMap {
         }
         None => value.to_owned(),
     };
-    labels.iter().map(|(name, value)| (name.clone(), shown(name, value))).collect()
+    let mut all: Vec<_> = labels.iter().map(|(name, value)| (name.clone(), shown(name, value))).collect();
+    // An agent sends them after every scrape, so their size is bounded. Annotations are left out first.
+    all.sort_by_key(|(name, _)| (name.starts_with("__meta_"), name.contains("_annotation")));
+    let mut bytes = 0;
+    all.retain(|(name, value)| {
+        bytes += name.len() + value.len();
+        bytes <= SHOWN_TOTAL_BYTES_MAX || !name.starts_with("__meta_")
+    });
+    all.into_iter().collect()
 }
 
 fn period(duration: Duration) -> Period {

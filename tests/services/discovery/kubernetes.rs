@@ -98,12 +98,14 @@ async fn kubernetes_discovery_matches_prometheus_and_a_restart_drops_no_target()
         .until(&format!("min_over_time((count(answer) or vector(0))[{range_s}s:1s])"), &[count as f64])
         .await;
 
-    server
-        .request("PATCH", &format!("{DEFAULT}/pods/web"), json!({"metadata": {"labels": {"new": "1"}}}))
-        .await;
+    let label = json!({"metadata": {"labels": {"new": "1"}}});
+    server.request("PATCH", &format!("{DEFAULT}/services/web"), &label).await;
     server.request("DELETE", &format!("{DEFAULT}/pods/other?gracePeriodSeconds=0"), "").await;
-    pair.ours.until("count(answer{kubernetes_pod_label_new='1'})", &[8.0]).await;
+    pair.ours.until("count(answer{kubernetes_service_label_new='1'})", &[6.0]).await;
     pair.until_same(count - 2).await;
+    // This Prometheus does not yet apply a pod's change to its endpoints.
+    server.request("PATCH", &format!("{DEFAULT}/pods/web"), &label).await;
+    pair.ours.until("count(answer{kubernetes_pod_label_new='1'})", &[8.0]).await;
 }
 
 #[tokio::test]
@@ -198,5 +200,5 @@ async fn an_expired_page_or_watch_lists_again_and_is_no_failure() {
     let (agent, api) = (start_agent(&cluster, "", &config, &[]), PrometheusApi::of(&cluster).await);
     api.until("answer{pod='d'} and on () count(answer) == 1", &[42.0]).await;
     assert!(api.query("last_over_time(up{pod='partial'}[5m])").await.is_empty());
-    assert!(!agent.log().contains("the watch failed"), "{}", agent.log());
+    assert!(!agent.log().contains("discovery failed"), "{}", agent.log());
 }

@@ -26,6 +26,12 @@ const QUERIES: &[Query] = &[
         sql: "SELECT * FROM pg_stat_database",
         ..PLAIN
     },
+    Query {
+        prefix: "pg_stat_database_",
+        labels: &["datid", "datname"],
+        sql: "SELECT datid, datname, floor(extract(epoch FROM stats_reset)) AS stats_reset FROM pg_stat_database",
+        ..PLAIN
+    },
     Query { prefix: "pg_stat_bgwriter_", suffix: "_total", sql: "SELECT * FROM pg_stat_bgwriter", ..PLAIN },
     Query {
         prefix: "pg_stat_archiver_",
@@ -83,9 +89,9 @@ const QUERIES: &[Query] = &[
     },
 ];
 const IS_GRANTED: &str = "SELECT pg_has_role('pg_read_all_stats', 'usage')";
-/// `reset_val`, because `setting` would show the collector's own `statement_timeout`.
-const SETTINGS: &str =
-    "SELECT name, reset_val, unit FROM pg_settings WHERE vartype IN ('bool', 'integer', 'real')";
+/// `setting` would show the collector's own `statement_timeout`.
+const SETTINGS: &str = "SELECT name, CASE name WHEN 'statement_timeout' THEN reset_val ELSE setting END, unit \
+    FROM pg_settings WHERE vartype IN ('bool', 'integer', 'real')";
 /// The units of settings, each with its base unit and factor.
 const UNITS: [(&str, &str, f64); 9] = [
     ("us", "_seconds", 1e-6),

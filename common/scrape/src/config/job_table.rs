@@ -9,6 +9,7 @@ use std::fmt;
 /// Keys whose values may hold credentials.
 const SECRET_KEYS: [&str; 7] =
     ["proxy_url", "url", "password", "credentials", "bearer_token", "token", "client_secret"];
+const URL_KEYS: [&str; 3] = ["api_server", "host", "server"];
 const SECRET_TABLES: [&str; 6] =
     ["proxy_connect_header", "http_headers", "params", "labels", "tls_config", "oauth2"];
 
@@ -45,7 +46,14 @@ impl Serialize for JobTable {
         let entry = |(key, value): &(Node, Node)| {
             let is_secret = matches!(&key.value, Value::Scalar(key)
                 if SECRET_KEYS.contains(&&**key) || SECRET_TABLES.contains(&&**key));
-            (JobTable(key.clone()), JobTable(if is_secret { scalar("<secret>") } else { value.clone() }))
+            let shown = match (&key.value, &value.value) {
+                _ if is_secret => scalar("<secret>"),
+                (Value::Scalar(key), Value::Scalar(url)) if URL_KEYS.contains(&&**key) => {
+                    scalar(&quorate_fetch::redact_url(url))
+                }
+                _ => value.clone(),
+            };
+            (JobTable(key.clone()), JobTable(shown))
         };
         match &self.0.value {
             Value::Nothing => serializer.serialize_unit(),

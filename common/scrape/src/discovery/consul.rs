@@ -32,7 +32,12 @@ pub(super) struct Config {
     pub refresh_interval: Duration,
 }
 
-struct Catalog<'a>(&'a Config, JsonApi);
+struct Catalog<'a> {
+    config: &'a Config,
+    api: JsonApi,
+    /// The services that have timed out, oldest first. They are asked last, so that they delay no other.
+    slow: Vec<String>,
+}
 
 impl Config {
     pub(super) fn read(fields: &mut Fields, dir: &Path) -> Result<Config, Invalid> {
@@ -62,7 +67,8 @@ impl Config {
 
     pub(super) fn poller(&self) -> impl Poller {
         let api = self.client.api(self.url.clone());
-        Catalog(self, self.token.iter().fold(api, |api, token| api.with_header(TOKEN_HEADER, token.clone())))
+        let api = self.token.iter().fold(api, |api, token| api.with_header(TOKEN_HEADER, token.clone()));
+        Catalog { config: self, api, slow: Vec::new() }
     }
 
     fn query<'a>(&'a self, filter: &'a str) -> Vec<(&'a str, &'a str)> {
@@ -89,12 +95,12 @@ impl Config {
 
 impl Catalog<'_> {
     async fn service_names(&mut self) -> Result<Vec<String>, FetchError> {
-        let Config { services, tags, filter, .. } = self.0;
+        let Config { services, tags, filter, .. } = self.config;
         if !services.is_empty() && filter.is_empty() {
             return Ok(services.clone());
         }
         let all: BTreeMap<String, Value> =
-            self.1.get(&["v1", "catalog", "services"], &self.0.query(filter)).await?;
+            self.api.get(&["v1", "catalog", "services"], &self.config.query(filter)).await?;
         let has_tags = |own: &Value| tags.iter().all(|tag| items(own).any(|own| own == tag));
         let selected = all
             .into_iter()
@@ -105,15 +111,23 @@ impl Catalog<'_> {
 
 impl Poller for Catalog<'_> {
     async fn poll(&mut self) -> Result<Parts, FetchError> {
-        let (config, mut parts) = (self.0, Parts::new());
+        let (config, mut parts) = (self.config, Parts::new());
         let mut query = config.query(&config.health_filter);
         query.extend(config.tags.iter().map(|tag| ("tag", tag.as_str())));
-        for name in self.service_names().await? {
-            let instances = match self.1.get::<Value>(&["v1", "health", "service", &name], &query).await {
-                // Each further service would take as long.
-                Err(error) if error.reason == reason::TIMEOUT => return Err(error),
-                instances => instances,
-            };
+        let (mut names, mut timeout) = (self.service_names().await?, None::<String>);
+        self.slow.retain(|name| names.contains(name));
+        names.sort_by_cached_key(|name| self.slow.iter().position(|slow| slow == name));
+        for name in names {
+            // If Consul hangs, each further service would take as long.
+            if let Some(message) = &timeout {
+                parts.push((name, Err(FetchError::new(reason::TIMEOUT, message))));
+                continue;
+            }
+            let instances = self.api.get::<Value>(&["v1", "health", "service", &name], &query).await;
+            timeout =
+                instances.as_ref().err().filter(|it| it.reason == reason::TIMEOUT).map(ToString::to_string);
+            self.slow.retain(|slow| *slow != name);
+            self.slow.extend(timeout.is_some().then(|| name.clone()));
             let groups =
                 instances.map(|all| items(&all).map(|instance| config.group(&name, instance)).collect());
             parts.push((name, groups));
@@ -134,8 +148,10 @@ fn url(fields: &mut Fields) -> Result<Url, Invalid> {
     let mut url =
         url.ok_or_else(|| fields.node.invalid("`server` must be `host:port`, and `scheme` http or https"))?;
     fields.nonempty("path_prefix")?.into_iter().for_each(|prefix| url.set_path(prefix));
-    url.set_username(fields.text("username")?.unwrap_or_default()).ok();
-    url.set_password(fields.nonempty("password")?).ok();
+    // `Url` escapes everything else.
+    let escaped = |text: &str| text.replace('%', "%25");
+    fields.nonempty("username")?.into_iter().for_each(|name| _ = url.set_username(&escaped(name)));
+    fields.nonempty("password")?.into_iter().for_each(|text| _ = url.set_password(Some(&escaped(text))));
     Ok(url)
 }
 
@@ -158,4 +174,21 @@ fn health(checks: &Value) -> &'static str {
     }
     let is_reported = |status: &&str| items(checks).any(|check| check["Status"] == **status);
     ["critical", "warning"].into_iter().find(is_reported).unwrap_or("passing")
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::Jobs;
+    use crate::discovery::source::Mechanism;
+
+    #[test]
+    fn keeps_a_password_and_labels_a_namespace() {
+        let job = "scrape_configs: [{job_name: j, consul_sd_configs: [{username: u, password: a%41b}]}]";
+        let jobs = Jobs::parse(job).unwrap();
+        let Mechanism::Consul(config) = &jobs.valid[0].sources[0].mechanism else { panic!() };
+        assert_eq!(config.url.password(), Some("a%2541b"));
+        let labels =
+            config.group("s", &serde_json::json!({"Service": {"Namespace": "n", "Partition": "p"}})).labels;
+        assert_eq!([&labels["__meta_consul_namespace"], &labels["__meta_consul_partition"]], ["n", "p"]);
+    }
 }

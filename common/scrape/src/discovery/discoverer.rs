@@ -2,9 +2,14 @@
 
 use super::{Source, TargetGroup};
 use crate::scraper::propagate_panic;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 use tokio::task::{AbortHandle, JoinSet};
+
+/// The groups of each part of a source, such as a DNS name or a namespace; `None` for a part that has failed.
+pub(super) type Update = Vec<(String, Option<Vec<Arc<TargetGroup>>>)>;
+type Groups = BTreeMap<String, Vec<Arc<TargetGroup>>>;
 
 /// The running sources of one job.
 #[derive(Default)]
@@ -22,7 +27,7 @@ pub(super) struct Publisher {
 
 #[derive(Default)]
 struct Found {
-    groups: Vec<Arc<TargetGroup>>,
+    groups: Groups,
     error: Option<String>,
 }
 
@@ -65,16 +70,20 @@ impl Discoverer {
     }
 
     pub(crate) fn groups(&self) -> Vec<Arc<TargetGroup>> {
-        self.running.iter().flat_map(|running| lock(&running.found).groups.clone()).collect()
+        self.running.iter().flat_map(|running| lock(&running.found).all()).collect()
     }
 
     /// One for each source that is failing.
     pub(crate) fn errors(&self) -> Vec<String> {
-        let error = |it: &Running| Some(format!("{}: {}", it.source.name, lock(&it.found).error.as_ref()?));
+        let error = |Running { source, found, .. }: &Running| {
+            let found = lock(found);
+            let effect = if found.groups.is_empty() { "; it has no targets yet" } else { "" };
+            Some(format!("{}: {}{effect}", source.name, found.error.as_ref()?))
+        };
         self.running.iter().filter_map(error).collect()
     }
 
-    fn start(&mut self, source: Arc<Source>, groups: Vec<Arc<TargetGroup>>) -> Running {
+    fn start(&mut self, source: Arc<Source>, groups: Groups) -> Running {
         let found = Arc::new(Mutex::new(Found { groups, error: None }));
         let publisher = Publisher { found: found.clone(), changed: self.changed.clone() };
         Running { task: self.tasks.spawn(source.clone().run(publisher)), source, found }
@@ -82,17 +91,61 @@ impl Discoverer {
 }
 
 impl Publisher {
-    /// Replaces the source's error, and its groups unless they are unknown.
-    pub(super) fn publish(&self, groups: Option<Vec<Arc<TargetGroup>>>, error: Option<String>) {
-        let mut found = lock(&self.found);
-        let groups = groups.filter(|groups| *groups != found.groups);
-        if groups.is_some() || error != found.error {
-            *found = Found { groups: groups.unwrap_or_else(|| std::mem::take(&mut found.groups)), error };
+    /// Replaces the source's groups and error. With `None`, the whole source has failed.
+    pub(super) fn publish(&self, update: Option<Update>, error: Option<String>) {
+        if lock(&self.found).apply(update, error) {
             self.changed.notify_one();
         }
     }
 }
 
+impl Found {
+    /// Returns whether anything has changed.
+    fn apply(&mut self, update: Option<Update>, error: Option<String>) -> bool {
+        let is_new_error = std::mem::replace(&mut self.error, error) != self.error;
+        // Until a part has succeeded, the targets from before a reload stay, whichever parts they are from.
+        let has_result =
+            |parts: &Update| parts.is_empty() || parts.iter().any(|(_, groups)| groups.is_some());
+        let Some(parts) = update.filter(has_result) else { return is_new_error };
+        let groups: Groups = parts
+            .into_iter()
+            .filter_map(|(name, groups)| {
+                groups.or_else(|| self.groups.get(&name).cloned()).map(|it| (name, it))
+            })
+            .collect();
+        std::mem::replace(&mut self.groups, groups) != self.groups || is_new_error
+    }
+
+    fn all(&self) -> Vec<Arc<TargetGroup>> {
+        self.groups.values().flatten().cloned().collect()
+    }
+}
+
 fn lock(found: &Mutex<Found>) -> MutexGuard<'_, Found> {
     found.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_success_removes_targets() {
+        let part = |name: &str, address: Option<&str>| {
+            let group =
+                |address: &str| TargetGroup { addresses: vec![address.into()], labels: BTreeMap::new() };
+            (name.to_owned(), address.map(|address| vec![Arc::new(group(address))]))
+        };
+        let mut found = Found::default();
+        let mut check = |update, addresses: &[&str], is_changed| {
+            assert_eq!(found.apply(update, None), is_changed);
+            assert_eq!(found.all().iter().map(|it| &it.addresses[0]).collect::<Vec<_>>(), addresses);
+        };
+        check(Some(vec![part("a", Some("1")), part("b", Some("2"))]), &["1", "2"], true);
+        check(None, &["1", "2"], false);
+        check(Some(vec![part("c", None)]), &["1", "2"], false);
+        check(Some(vec![part("a", None), part("b", Some("3")), part("c", None)]), &["1", "3"], true);
+        check(Some(vec![part("b", Some("3"))]), &["3"], true);
+        check(Some(vec![]), &[], true);
+    }
 }

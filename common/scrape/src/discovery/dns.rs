@@ -5,9 +5,12 @@ use super::meta::{Meta, address};
 use super::poll::{self, Parts, Poller};
 use crate::config::fields::Fields;
 use crate::config::node::Invalid;
+use futures_util::future::join_all;
 use quorate_fetch::FetchError;
 use quorate_probe::client::{DnsRecord, DnsType, look_up};
 use std::time::Duration;
+
+const CONCURRENT_NAMES: usize = 32;
 
 pub(super) struct Config {
     names: Vec<String>,
@@ -55,13 +58,17 @@ impl Config {
 impl Poller for &Config {
     async fn poll(&mut self) -> Result<Parts, FetchError> {
         let mut parts = Parts::new();
-        for name in &self.names {
-            let groups = look_up(name, self.record_type).await.map(|mut records| {
-                // Servers rotate their answers.
-                records.sort_by(|one, other| (&one.host, one.port).cmp(&(&other.host, other.port)));
-                records.into_iter().map(|record| self.group(name, record)).collect()
-            });
-            parts.push((name.clone(), groups));
+        // Together, because a silent server takes seconds for each name.
+        for names in self.names.chunks(CONCURRENT_NAMES) {
+            let answers = join_all(names.iter().map(|name| look_up(name, self.record_type))).await;
+            for (name, answer) in names.iter().zip(answers) {
+                let groups = answer.map(|mut records| {
+                    // Servers rotate their answers.
+                    records.sort_by(|one, other| (&one.host, one.port).cmp(&(&other.host, other.port)));
+                    records.into_iter().map(|record| self.group(name, record)).collect()
+                });
+                parts.push((name.clone(), groups));
+            }
         }
         Ok(parts)
     }

@@ -79,7 +79,7 @@ pub(super) async fn run(config: &Config, publisher: Publisher) {
         }
         let (groups, error) = {
             let store = stores.borrow_and_update();
-            (store.is_complete().then(|| targets::groups(config.role, &store)), store.error())
+            (store.is_settled().then(|| targets::groups(config.role, &store)), store.error())
         };
         publisher.publish(groups, error);
         tokio::time::sleep(PAUSE).await;

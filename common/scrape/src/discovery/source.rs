@@ -22,11 +22,11 @@ const MECHANISMS: [(&str, Read); 5] = [
 pub(crate) struct Source {
     /// Its place in the job, such as `dns_sd_configs[0]`.
     pub name: String,
-    mechanism: Mechanism,
+    pub(super) mechanism: Mechanism,
     written: (JobTable, PathBuf),
 }
 
-enum Mechanism {
+pub(super) enum Mechanism {
     Consul(consul::Config),
     Dns(dns::Config),
     Docker(docker::Config),

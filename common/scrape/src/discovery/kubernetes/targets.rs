@@ -1,8 +1,9 @@
 //! Joins the objects of a role with the services, pods, nodes and namespaces that they refer to.
 
 use super::object::{Endpoint, Key, Kind, Object};
-use super::watch::Store;
+use super::watch::{Cache, Store};
 use crate::discovery::TargetGroup;
+use crate::discovery::discoverer::Update;
 use crate::relabel::LabelMap;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,8 +11,15 @@ use std::sync::Arc;
 /// Only the role `pod` has it.
 const CONTAINER_ID: &str = "__meta_kubernetes_pod_container_id";
 
-pub(super) fn groups(role: Kind, store: &Store) -> Vec<Arc<TargetGroup>> {
-    store.all(role).flatten().flat_map(|(key, object)| of_object(role, key, object, store)).collect()
+/// The groups of each namespace that is selected. One that cannot be read does not affect the others.
+pub(super) fn groups(role: Kind, store: &Store) -> Update {
+    let part = |cache: &Cache| {
+        let objects = cache.objects.as_ref().filter(|_| store.is_complete(&cache.namespace));
+        let groups =
+            objects.map(|all| all.iter().flat_map(|(key, it)| of_object(role, key, it, store)).collect());
+        (cache.namespace.clone(), groups)
+    };
+    store.0.iter().filter(|cache| cache.kind == role).map(part).collect()
 }
 
 fn of_object(role: Kind, key: &Key, object: &Object, store: &Store) -> Vec<Arc<TargetGroup>> {

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 fn store(all: &[(Kind, Value)]) -> Store {
     let cache = |(kind, item): &(Kind, Value)| Cache {
         kind: *kind,
+        namespace: String::new(),
         objects: Some([(Key::of(item), Object::read(*kind, item))].into()),
         error: None,
     };
@@ -20,7 +21,7 @@ fn rows(role: Kind, store: &Store, names: &str) -> Vec<String> {
         let value = |name| group.labels.get(&format!("__meta_kubernetes_{name}")).map_or("-", String::as_str);
         format!("{} {}", group.addresses[0], names.split(' ').map(value).collect::<Vec<_>>().join(" "))
     };
-    groups(role, store).iter().map(row).collect()
+    groups(role, store).iter().flat_map(|(_, groups)| groups.iter().flatten()).map(row).collect()
 }
 
 fn pod() -> (Kind, Value) {
@@ -36,7 +37,19 @@ fn pods_get_the_labels_of_their_node_and_namespace() {
     let names = "pod_container_id pod_container_image node_name node_label_a_b namespace_label_a_b";
     let all = store(&[pod(), named(Kind::Node, "n"), named(Kind::Namespace, "ns")]);
     assert_eq!(rows(Kind::Pod, &all, names), ["[fd00::1]:80 x://1 i n n ns"]);
-    assert!(groups(Kind::Pod, &store(&[pod(), named(Kind::Node, "other")])).is_empty());
+    assert!(rows(Kind::Pod, &store(&[pod(), named(Kind::Node, "other")]), names).is_empty());
+}
+
+#[test]
+fn a_forbidden_namespace_does_not_affect_the_others() {
+    let mut all = store(&[pod()]);
+    all.0[0].namespace = "ns".into();
+    all.0.push(Cache { kind: Kind::Pod, namespace: "closed".into(), objects: None, error: None });
+    assert!(!all.is_settled());
+    all.0[1].error = Some("forbidden".into());
+    assert!(all.is_settled());
+    let counts: Vec<_> = groups(Kind::Pod, &all).into_iter().map(|(_, it)| it.map(|it| it.len())).collect();
+    assert_eq!(counts, [Some(1), None]);
 }
 
 #[test]

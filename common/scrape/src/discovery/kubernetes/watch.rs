@@ -1,9 +1,9 @@
 //! Keeps a copy of one kind of object.
 //!
 //! ```text
-//!   list, page by page ─► replace the copy ─► watch ─ the server ends it ─► watch from the last version
+//!   list, page by page ─► replace the copy ─► watch ─ it ends or breaks ─► watch from the last version
 //!     ▲                                        │
-//!     └──── the version has expired, or anything failed; the copy stays
+//!     └──── the version has expired or is refused; the copy stays
 //! ```
 
 use super::access::Access;
@@ -15,6 +15,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -27,6 +28,8 @@ const WATCH_DEADLINE: Duration = Duration::from_secs(75);
 /// The least time between two watches or lists, and the most after failures.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(15);
+/// The pause after two failures in a row. From then on, expiry is reported like any failure.
+const PAUSE_EXPIRED: Duration = Duration::from_secs(4);
 
 type Objects = BTreeMap<Key, Object>;
 
@@ -44,6 +47,8 @@ pub(super) struct Store(pub Vec<Cache>);
 
 pub(super) struct Cache {
     pub kind: Kind,
+    /// Empty for all.
+    pub namespace: String,
     /// `None` until the first list is complete.
     pub objects: Option<Objects>,
     pub error: Option<String>,
@@ -90,14 +95,24 @@ impl Store {
         Store(
             resources
                 .iter()
-                .map(|resource| Cache { kind: resource.kind, objects: None, error: None })
+                .map(|resource| Cache {
+                    kind: resource.kind,
+                    namespace: resource.namespace.clone(),
+                    objects: None,
+                    error: None,
+                })
                 .collect(),
         )
     }
 
-    /// Whether everything has been listed. Until then, targets would lack labels.
-    pub(super) fn is_complete(&self) -> bool {
-        self.0.iter().all(|cache| cache.objects.is_some())
+    /// Whether every first list has ended, in success or failure.
+    pub(super) fn is_settled(&self) -> bool {
+        self.0.iter().all(|cache| cache.objects.is_some() || cache.error.is_some())
+    }
+
+    /// Whether everything that a namespace needs has been listed. Until then, its targets would lack labels.
+    pub(super) fn is_complete(&self, namespace: &str) -> bool {
+        self.0.iter().all(|it| it.objects.is_some() || !it.namespace.is_empty() && it.namespace != namespace)
     }
 
     pub(super) fn error(&self) -> Option<String> {
@@ -116,11 +131,18 @@ impl Store {
 /// Keeps entry `at` of the store current, until it is cancelled.
 pub(super) async fn run(resource: Resource, access: Arc<Access>, store: watch::Sender<Store>, at: usize) {
     let mut watcher = Watcher { resource, store, at, pause: PAUSE_MIN };
+    let mut version = String::new();
     loop {
-        if let Err(error) = watcher.follow(&access).await {
-            watcher.set_error(Some(format!("failed to read {}: {error}", watcher.resource.kind.plural())));
-            watcher.pause = PAUSE_MAX.min(2 * watcher.pause);
+        let Err(error) = watcher.follow(&access, &mut version).await;
+        // After a lost connection, a list from every agent at once would load the server.
+        if [JsonApi::GONE, reason::PROTOCOL].contains(&error.reason) {
+            version.clear();
         }
+        // Versions and page tokens expire in normal operation, but a URL that does not exist is `GONE` too.
+        if error.reason != JsonApi::GONE || watcher.pause >= PAUSE_EXPIRED {
+            watcher.set_error(Some(format!("failed to read {}: {error}", watcher.resource.kind.plural())));
+        }
+        watcher.pause = PAUSE_MAX.min(2 * watcher.pause);
         // Every agent loses the server at the same time.
         let pause = SystemRng.jitter(PAUSE_MIN / 2, watcher.pause);
         sleep(pause).await;
@@ -128,37 +150,38 @@ pub(super) async fn run(resource: Resource, access: Arc<Access>, store: watch::S
 }
 
 impl Watcher {
-    /// Lists and watches, until the version has expired.
-    async fn follow(&mut self, access: &Access) -> Result<(), FetchError> {
+    /// Watches from `version` until an error. If that is empty, it lists first.
+    async fn follow(&mut self, access: &Access, version: &mut String) -> Result<Infallible, FetchError> {
         let mut api = access.api()?;
-        let mut version = self.list(&mut api).await?;
+        if version.is_empty() {
+            *version = self.list(&mut api).await?;
+        }
         loop {
             let mut pause = std::pin::pin!(sleep(PAUSE_MIN));
-            let from = version.clone();
+            let (from, mut has_lasted) = (version.clone(), false);
             let options =
                 [("watch", "true"), ("allowWatchBookmarks", "true"), ("timeoutSeconds", WATCH_SECONDS)];
             let mut query = self.resource.query(&options);
             query.push(("resourceVersion", &from));
             let outcome = {
                 let path = self.resource.path();
-                let watched =
-                    api.stream(&path, &query, WATCH_DEADLINE, |event| self.apply(&event, &mut version));
+                let watched = api.stream(&path, &query, WATCH_DEADLINE, |event| self.apply(&event, version));
                 let mut watched = std::pin::pin!(watched);
                 // A watch that lasts shows that it is permitted, which a list does not.
                 tokio::select! {
                     outcome = &mut watched => outcome,
                     () = &mut pause => {
                         self.set_error(None);
+                        has_lasted = true;
                         watched.await
                     }
                 }
             };
-            match outcome {
-                Err(error) if error.reason == JsonApi::GONE => return Ok(()),
-                outcome => outcome?,
+            if has_lasted || outcome.is_ok() {
+                self.pause = PAUSE_MIN;
             }
+            outcome?;
             self.set_error(None);
-            self.pause = PAUSE_MIN;
             pause.await;
         }
     }
@@ -167,7 +190,15 @@ impl Watcher {
     async fn list(&self, api: &mut JsonApi) -> Result<String, FetchError> {
         let (mut objects, mut token) = (Objects::new(), String::new());
         loop {
-            let query = self.resource.query(&[("limit", PAGE_OBJECTS), ("continue", &token)]);
+            // The server's cache has an index for one node's pods, which etcd lacks. It does not page.
+            let is_of_node =
+                self.resource.selectors.as_ref().is_some_and(|it| it[1].contains("spec.nodeName="));
+            let from = if is_of_node && token.is_empty() { "0" } else { "" };
+            let query = self.resource.query(&[
+                ("limit", PAGE_OBJECTS),
+                ("continue", &token),
+                ("resourceVersion", from),
+            ]);
             let page: Page = api.get(&self.resource.path(), &query).await?;
             for item in page.items.iter().flatten().filter_map(|item| serde_json::from_str(item.get()).ok()) {
                 objects.insert(Key::of(&item), Object::read(self.resource.kind, &item));
