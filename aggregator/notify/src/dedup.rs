@@ -24,6 +24,9 @@ const CAUSE_LABEL: &str = "cause";
 const RECHECK_ANNOTATION: &str = "recheck_seconds";
 /// Bounds that annotation, which any rule can set.
 const RECHECK_SECONDS_MAX: u64 = 3_600;
+const COLLECTOR_DOWN: &[&str] = &["PostgreSQLDown", "RedisDown", "NginxDown"];
+/// How long those can take to notice a recovery: a scrape and an evaluation, each up to a minute apart.
+const COLLECTOR_RECHECK_SECONDS: u64 = 120;
 const SERVICE: &[&str] = &["service", "instance"];
 
 /// An alert, and the receivers that have its notification or will get it.
@@ -83,7 +86,7 @@ const OVERLAPS: &[Overlap] = &[
     // Only in this direction: a collector also fails for a wrong password, which must not hide a later outage.
     Overlap {
         applies: |_, target| !target.is_called && !target.alert.labels.get("node").is_empty(),
-        ..overlap(SERVICE_DOWN, &["PostgreSQLDown", "RedisDown", "NginxDown"], &["service", "node"])
+        ..overlap(SERVICE_DOWN, COLLECTOR_DOWN, &["service", "node"])
     },
     overlap("High CPU Usage", &["CpuUsageHigh"], &["node"]),
     overlap(
@@ -165,13 +168,21 @@ pub(super) fn mute_duplicates(
 
 /// Delays the first notification for a service whose node is down or in maintenance, until its check has had time to
 /// run after that ends. Otherwise the node's return would page for every service that has not been checked again yet.
+/// Likewise, a collector's alert may outlast the `ServiceDown` that suppressed it.
 pub(super) fn await_recheck(incidents: &mut Incidents, now: WallTime) {
     let Incidents { cases, muted, .. } = incidents;
     for (key, reason) in muted.iter() {
-        let is_of_node = matches!(reason, MuteReason::Inhibited(_) | MuteReason::Maintenance(_));
-        let case = cases.get(key).filter(|case| is_of_node && !case.is_called && is_unreachable(case));
-        let Some(case) = case else { continue };
-        let Ok(seconds) = annotation(&case.alert, RECHECK_ANNOTATION).parse::<u64>() else { continue };
+        let Some(case) = cases.get(key).filter(|case| !case.is_called) else { continue };
+        let seconds = match reason {
+            MuteReason::Inhibited(_) if COLLECTOR_DOWN.contains(&case.alert.labels.get("alertname")) => {
+                Some(COLLECTOR_RECHECK_SECONDS)
+            }
+            MuteReason::Inhibited(_) | MuteReason::Maintenance(_) if is_unreachable(case) => {
+                annotation(&case.alert, RECHECK_ANNOTATION).parse::<u64>().ok()
+            }
+            _ => None,
+        };
+        let Some(seconds) = seconds else { continue };
         let recheck = Duration::from_secs(seconds.min(RECHECK_SECONDS_MAX));
         // The slack keeps the case from being written on every flush.
         if case.due < later(now, recheck)

@@ -174,47 +174,54 @@ fn node_down_suppresses_only_the_unreachable_services_of_its_node() {
     check("none", &[("node", "b"), ("cause", "unreachable")], &["NodeDown", SERVICE_DOWN]);
 }
 
-#[test]
-fn a_failed_check_suppresses_only_the_collector_of_its_service_and_node() {
-    let labels = |node| [("service", "redis"), ("node", node)];
-    let check = |(check_s, collector_s), node| {
-        notified(
-            "",
-            "none",
-            &[firing(SERVICE_DOWN, check_s, &labels("a")), firing("RedisDown", collector_s, &labels(node))],
-        )
-    };
-    assert_eq!(check((0, 60), "a"), [SERVICE_DOWN]);
-    assert_eq!(check((0, 60), "b"), ["RedisDown", SERVICE_DOWN]);
-    assert_eq!(check((60, 0), "a"), ["RedisDown", SERVICE_DOWN]);
-}
-
-#[test]
-fn a_service_is_notified_once_it_could_be_checked_after_its_node_returned() {
+/// The seconds in which a name is notified as firing. Each alert fires from its `since` until the given second.
+fn paged_at(name: &str, alerts: &[(Alert, i64)]) -> Vec<i64> {
     let mut pager = Dispatcher::new(Default::default(), Arc::new(terms("")), WallTime(0));
-    let node = firing("NodeDown", 0, &[("node", "a")]);
-    let service = [("node", "a"), ("cause", "unreachable"), ("@recheck_seconds", "40")];
-    let back = Alert { state: quorate_common::model::alert::AlertState::Resolved, ..node.clone() };
-    let changes = [
-        (0, Change::Fired, node),
-        (20, Change::Fired, firing(SERVICE_DOWN, 20, &service)),
-        (300, Change::Resolved, back),
-    ];
-    let mut sent = Vec::new();
-    for second in 0..400 {
+    let (mut sent, mut seq) = (Vec::new(), 0);
+    for second in 0..600 {
         let now = WallTime(second * SECOND);
-        for ((_, change, alert), seq) in changes.iter().zip(1..).filter(|((at, ..), _)| *at == second) {
-            pager.process(&[Transition { seq, at: now, change: *change, alert: Arc::new(alert.clone()) }]);
+        for (alert, end) in alerts.iter().filter(|(alert, end)| alert.since == now || *end == second) {
+            let (change, alert) = match *end == second {
+                true => (Change::Resolved, Alert { state: AlertState::Resolved, ..alert.clone() }),
+                false => (Change::Fired, alert.clone()),
+            };
+            seq += 1;
+            pager.process(&[Transition { seq, at: now, change, alert: Arc::new(alert) }]);
         }
         pager.advance(&MuteInputs::default(), now);
         pager.take();
         pager.settle(true);
         for (number, page) in pager.send(now) {
-            sent.extend((page.alerts[0].labels.get("alertname") == SERVICE_DOWN).then_some(second));
+            let mut firing = page.alerts.iter().filter(|alert| alert.state != AlertState::Resolved);
+            sent.extend(firing.any(|alert| alert.labels.get("alertname") == name).then_some(second));
             pager.answer(number, Ok(Receipt::default()), now);
         }
     }
     sent.dedup();
+    sent
+}
+
+#[test]
+fn a_failed_check_suppresses_only_the_collector_of_its_service_and_node() {
+    let alert = |name, node, (from, to)| (firing(name, from, &[("service", "redis"), ("node", node)]), to);
+    let first = |name, check, node, collector| {
+        paged_at(name, &[alert(SERVICE_DOWN, "a", check), alert("RedisDown", node, collector)])
+            .first()
+            .copied()
+    };
+    assert_eq!(first("RedisDown", (0, 999), "a", (60, 999)), None);
+    assert!(first("RedisDown", (0, 999), "b", (60, 999)).is_some());
+    assert!(first(SERVICE_DOWN, (60, 999), "a", (0, 999)).is_some());
+    // The check notices the recovery first.
+    assert_eq!(first("RedisDown", (0, 200), "a", (60, 300)), None);
+    assert!(matches!(first("RedisDown", (0, 200), "a", (60, 999)), Some(319..=350)));
+}
+
+#[test]
+fn a_service_is_notified_once_it_could_be_checked_after_its_node_returned() {
+    let service = [("node", "a"), ("cause", "unreachable"), ("@recheck_seconds", "40")];
+    let alerts = [(firing("NodeDown", 0, &[("node", "a")]), 300), (firing(SERVICE_DOWN, 20, &service), 999)];
+    let sent = paged_at(SERVICE_DOWN, &alerts);
     assert!(matches!(sent[..], [339..=350]), "{sent:?}");
 }
 
