@@ -1,5 +1,6 @@
 //! Containers' names, health, restarts, OOM kills and network traffic, from the socket of Docker or Podman.
 
+mod host_kills;
 mod runtime;
 mod series;
 

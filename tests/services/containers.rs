@@ -18,8 +18,8 @@ impl Podman {
     async fn start(dir: &Path) -> Option<Podman> {
         let (socket, at) = (dir.join("podman.sock"), dir.display());
         let script = format!(
-            "mkdir -p {at}/image/bin && cp /bin/busybox {at}/image/bin && tar -C {at}/image -cf {at}/image.tar . && \
-             exec unshare --net --mount podman --root {at}/root --runroot {at}/run --tmpdir {at}/tmp --network-config-dir {at}/net \
+            "cd {at} && mkdir -p {at}/image/bin && cp /bin/busybox {at}/image/bin && tar -C {at}/image -cf {at}/image.tar . && \
+             exec unshare --net --mount sh -c 'ip link set lo up && exec podman \"$@\"' sh --root {at}/root --runroot {at}/run --tmpdir {at}/tmp --network-config-dir {at}/net \
              --storage-driver vfs --runtime runc --cgroup-manager cgroupfs --events-backend file system service -t 0 unix://{}",
             socket.display()
         );
@@ -71,9 +71,6 @@ async fn containers_have_names_traffic_targets_and_alerts() {
     );
     assert!(podman.run("-d --name=quiet", "exec busybox sleep 600"));
     assert!(podman.run("-d --name=crash --network=none --restart=on-failure:100", "busybox sleep 3; exit 1"));
-    // The limit must be reached after Podman has begun to watch it.
-    let fill = "busybox sleep 2; exec busybox dd if=/dev/zero of=/dev/null bs=64M";
-    assert!(podman.run("-d --name=fat --network=none --memory=16m --memory-swap=16m", fill));
     assert!(!podman.command(&["healthcheck", "run", "web"]));
 
     let source = format!(
@@ -92,6 +89,8 @@ async fn containers_have_names_traffic_targets_and_alerts() {
         format!("count(ALERTS{{alertname='{name}',name='{container}',node='n1'}})")
     };
     api.until(&alert("ContainerUnhealthy", "web"), &[1.0]).await;
+    let fill = "exec busybox dd if=/dev/zero of=/dev/null bs=64M";
+    assert!(podman.run("-d --name=fat --network=none --memory=16m --memory-swap=16m", fill));
     api.until(&alert("ContainerOomKilled", "fat"), &[1.0]).await;
     api.until(&alert("ContainerRestarting", "crash"), &[1.0]).await;
     api.until("count(ALERTS{alertname=~'Container.+'})", &[3.0]).await;
