@@ -10,7 +10,7 @@ mod recipe;
 mod sockets;
 
 pub(crate) use coverage::Coverage;
-pub(crate) use recipe::{Recipe, log_grant};
+pub(crate) use recipe::{Recipe, log_grant, redis_needs_password};
 pub(crate) use sockets::{Socket, listening};
 
 use crate::sample::HostPaths;
@@ -23,7 +23,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 const CLUSTER_BUS_OFFSET: u16 = 10_000;
 const ADDRESSES_MAX: usize = 32;
 
-/// A program with its listening sockets. Each port of a database or of an unknown program is a service of its own.
+/// A program with its listening sockets. Each port of a database or of an unknown process is a service of its own.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Service {
     /// The name of its process; empty if that is unknown.
@@ -31,6 +31,7 @@ pub(crate) struct Service {
     program: Option<&'static Program>,
     /// At least one, sorted by port.
     addresses: Vec<SocketAddr>,
+    is_socket_activated: bool,
 }
 
 /// The services behind some sockets, known programs first. Blocks.
@@ -50,6 +51,7 @@ fn group(sockets: &[Socket], processes: &[Process]) -> Vec<Service> {
             process: process.to_owned(),
             program,
             addresses: Vec::new(),
+            is_socket_activated: program::is_held_by_systemd(socket, processes),
         });
         if service.addresses.len() < ADDRESSES_MAX && !service.addresses.contains(&socket.address) {
             service.addresses.push(socket.address);

@@ -66,6 +66,11 @@ impl Service {
         if is_root() && !is_roots { Account::owner_of(dir) } else { None }
     }
 
+    /// The user that the service runs as with `dir`, also before it is set up; `None` for root.
+    pub fn user(self, dir: &Path) -> Option<Account> {
+        Account::owner_of(dir).or_else(|| Account::named(&self.name()).filter(|_| dir == self.default_dir()))
+    }
+
     /// Runs `work` as the owner of `dir`. An unused default directory is first given to the service user.
     pub fn with_state<T: Send>(
         self,

@@ -80,6 +80,7 @@ fn shipped_configs_equal_defaults() {
     struct AddedToAgent {
         receiver: quorate_receiver::AddedConfig,
         logs: quorate_tail::AddedConfig,
+        containers: quorate_agent::containers::Config,
     }
     fn check<T, A>(name: &str)
     where

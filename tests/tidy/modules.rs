@@ -33,6 +33,8 @@ const AGENT: &[Layer] = &[
     ("send", &["identity", "skew", "encode", "spool", "session", "requests"]),
     ("backfill", &["spool", "session", "send"]),
     ("logs", &["sample", "send"]),
+    ("containers", &["sample"]),
+    ("discover", &["config", "sample"]),
     ("once", &["sample"]),
     ("doctor", &["check", "config", "enrol", "sample"]),
 ];

@@ -4,7 +4,9 @@ use super::configure;
 use super::sources::Sources;
 use crate::cli::Common;
 use crate::config::FullConfig;
-use crate::discover::{Coverage, Recipe, Service, Socket, listening, log_grant, services};
+use crate::discover::{
+    Coverage, Recipe, Service, Socket, listening, log_grant, redis_needs_password, services,
+};
 use quorate_common::config::drop_in_directory;
 use quorate_common::program::{Failure, print};
 use quorate_common::shutdown::Shutdown;
@@ -12,16 +14,21 @@ use quorate_common::terminal::text::{clean, quoted};
 use quorate_common::{account, atomic_file, service};
 use quorate_probe::ListeningService;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 const DEFAULT_CONFIG: &str = "/etc/quorate/agent.toml";
-const RUNTIME_SOCKETS: [&str; 2] = ["run/docker.sock", "run/podman/podman.sock"];
+/// The second is where the manual moves Podman's socket.
+const RUNTIME_SOCKETS: [&str; 3] = ["run/docker.sock", "run/podman.sock", "run/podman/podman.sock"];
 
 /// Runs `discover`.
 pub(super) fn command(common: &Common, write: bool) -> Result<(), Failure> {
     let mut config = configure(common)?;
+    if write && common.config.is_none() && config.state_dir != service::Service::AGENT.default_dir() {
+        let advice = "this is not the service's state directory: name its configuration file with `--config`";
+        return Err(Failure::Failed(advice.to_owned()));
+    }
     let main = common.config.clone().unwrap_or_else(|| DEFAULT_CONFIG.into());
     let main = std::path::absolute(&main).unwrap_or(main);
     let directory = drop_in_directory(&main).or_else(|| main.is_dir().then(|| main.clone()));
@@ -29,15 +36,20 @@ pub(super) fn command(common: &Common, write: bool) -> Result<(), Failure> {
         .ok_or_else(|| Failure::Failed("`--config` must be a `.toml` file or a directory".to_owned()))?;
     let sockets = listening(&config.path);
     let (found, mut grants, mut names) = (services(&sockets, &config.path), Vec::new(), Vec::new());
+    // Without its password, a check would page for a healthy server.
+    let mut conditions = String::new();
     for service in &found {
-        let Some(recipe) = Recipe::of(service, &Coverage::of(&config), &sockets, &directory) else {
+        let Some(recipe) =
+            Recipe::of(service, &Coverage::of(&config), &sockets, &directory, redis_needs_password)
+        else {
             continue;
         };
         if write {
             config = save(&recipe, &directory, &Common { config: Some(main.clone()), ..common.clone() })?;
         }
+        conditions.extend(recipe.password_file.map(|file| format!("test -s {} && ", quoted(&file))));
         names.push(recipe.name);
-        grants.extend(recipe.grants);
+        grants.extend(recipe.grants.into_iter().filter(|_| write));
     }
     let coverage = Coverage::of(&config);
     print_table(&found.iter().map(|service| coverage.describe(service)).collect::<Vec<_>>());
@@ -53,20 +65,20 @@ pub(super) fn command(common: &Common, write: bool) -> Result<(), Failure> {
         }
     }
     grants.extend(of_logs);
-    if !grants.is_empty() || write && !names.is_empty() {
-        print(if write || names.is_empty() { "\nNow run as root:\n" } else { "\nThen run as root:\n" });
-        grants.push(format!("systemctl {verb} quorate-agent"));
+    let has_commands = if names.is_empty() { !grants.is_empty() } else { write };
+    if has_commands {
+        print("\nNow run as root:\n");
+        grants.push(format!("{conditions}systemctl {verb} quorate-agent"));
         grants.iter().for_each(|line| print(&format!("  {}", clean(line))));
     }
-    let socket = RUNTIME_SOCKETS
-        .iter()
-        .map(|path| config.path.join(path))
-        .find(|path| path.try_exists().unwrap_or(false));
-    if let Some(socket) = socket.filter(|_| config.added.containers.socket.as_os_str().is_empty()) {
-        print(&format!(
-            "\nFor containers' health and restarts, set `containers.socket` to {}; see docs/containers.md.",
-            quoted(&socket)
-        ));
+    if !account::is_root() {
+        print("\nOnly root can name every program, and check that the agent may read the logs.");
+    }
+    let has_runtime = RUNTIME_SOCKETS.iter().any(|path| config.path.join(path).try_exists().unwrap_or(false));
+    if has_runtime && config.added.containers.socket.as_os_str().is_empty() {
+        print(
+            "\nFor containers' health and restarts, give the agent the runtime's socket: see docs/containers.md.",
+        );
     }
     Ok(())
 }
@@ -112,22 +124,30 @@ fn save(recipe: &Recipe, directory: &Path, common: &Common) -> Result<FullConfig
             quorate_common::error::chain(error)
         ))
     };
-    // Whatever the umask, the agent's user must be able to read it.
+    // Whatever the umask, the agent's user must be able to read them.
+    let set_mode = |path: &Path, mode| {
+        std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).map_err(|it| failed(&it))
+    };
+    let create = |path: &Path, text: &str| {
+        atomic_file::create(path, text.as_bytes(), atomic_file::PUBLIC).map_err(|it| failed(&it))?;
+        set_mode(path, atomic_file::PUBLIC)
+    };
     if !directory.try_exists().unwrap_or(false) {
-        let readable = std::fs::Permissions::from_mode(0o755);
-        std::fs::create_dir_all(directory)
-            .and_then(|()| std::fs::set_permissions(directory, readable))
-            .map_err(|it| failed(&it))?;
+        std::fs::create_dir_all(directory).map_err(|it| failed(&it))?;
+        set_mode(directory, 0o755)?;
     }
     // Drop-in files are read only beside their main file.
-    let main: Option<&PathBuf> = common.config.as_ref().filter(|main| !main.try_exists().unwrap_or(false));
-    main.map_or(Ok(()), |main| atomic_file::create(main, b"", 0o644)).map_err(|error| failed(&error))?;
-    atomic_file::create(&file, recipe.text().as_bytes(), 0o644).map_err(|error| failed(&error))?;
+    let main = common.config.as_deref().filter(|main| !main.try_exists().unwrap_or(false));
+    main.map_or(Ok(()), |main| create(main, ""))?;
+    create(&file, &recipe.text())?;
     configure(common).inspect_err(|_| _ = std::fs::remove_file(&file))
 }
 
 fn log_grants(found: &[Service], coverage: &Coverage<'_>, config: &FullConfig) -> Vec<String> {
-    let user = service::Service::AGENT.account(&config.state_dir);
+    if !account::is_root() {
+        return Vec::new();
+    }
+    let user = service::Service::AGENT.user(&config.state_dir);
     let can_read = |path: &Path| {
         let open = || Ok(rustix::fs::access(path, rustix::fs::Access::READ_OK).is_ok());
         account::run_as(user.as_ref(), open).unwrap_or(false)
@@ -136,7 +156,7 @@ fn log_grants(found: &[Service], coverage: &Coverage<'_>, config: &FullConfig) -
         found.iter().filter_map(|service| log_grant(service, coverage, can_read)).collect();
     grants.sort();
     grants.dedup();
-    grants
+    grants.iter().flat_map(|grant| grant.lines()).map(String::from).collect()
 }
 
 fn print_table(services: &[ListeningService]) {

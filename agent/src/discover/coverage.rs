@@ -34,7 +34,9 @@ impl Coverage<'_> {
         row.check = self.checked.iter().any(|url| self.leads_to(url, service) || names(url, service));
         row.metrics =
             self.scraped.iter().any(|(url, collector)| self.is_scraped_at(url, *collector, service));
-        row.logs = service.log_directory(&self.config.path).map(|directory| self.collects(&directory));
+        row.logs = service
+            .log_directory(&self.config.path)
+            .map(|directory| self.collects(&directory) || self.has_source_for(service));
         let has_collector = service.kind().is_some_and(|kind| kind != Kind::Other);
         row.built_in = service.program.is_some()
             && (!row.check || row.logs == Some(false) || has_collector && !row.metrics);
@@ -66,6 +68,12 @@ impl Coverage<'_> {
             |ip: IpAddr| ip.is_loopback() || service.addresses.iter().any(|address| address.ip() == ip);
         let host = host_of(url);
         host == "localhost" || host.eq_ignore_ascii_case(&self.hostname) || host.parse().is_ok_and(is_own)
+    }
+
+    /// Whether a log source has the name that `discover` gives it. Its paths may have been edited.
+    fn has_source_for(&self, service: &Service) -> bool {
+        let names = [service.name().to_owned(), format!("{}-{}", service.name(), service.port())];
+        self.config.logs.file.iter().any(|source| names.contains(&source.name))
     }
 
     /// Whether a log source reads files in a directory, or in all directories below one of its parents.

@@ -93,6 +93,11 @@ fn read(directory: &Path) -> Option<Process> {
     })
 }
 
+/// Whether systemd listens on the socket, to start its program on demand.
+pub(super) fn is_held_by_systemd(socket: &Socket, processes: &[Process]) -> bool {
+    processes.iter().any(|process| process.name == "systemd" && process.sockets.contains(&socket.inode))
+}
+
 /// The name of the process that listens on a socket. Without root, it follows from the socket's user or port.
 pub(super) fn owner<'a>(socket: &Socket, processes: &'a [Process]) -> Option<&'a str> {
     // With socket activation, systemd holds it too.

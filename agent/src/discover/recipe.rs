@@ -4,14 +4,17 @@ use super::program::{Kind, Program};
 use super::{Coverage, Service, Socket};
 use quorate_common::terminal::text::quoted;
 use std::fmt::Write;
+use std::io::Read;
+use std::net::{SocketAddr, TcpStream};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// nginx's status page gets the first free port from here.
 const STATUS_PORT: u16 = 8971;
 const SERVICE_USER: &str = "quorate-agent";
-const READ_ALL: &str = "install -D -m 644 /usr/share/quorate-agent/systemd/read-logs.conf \
-    /etc/systemd/system/quorate-agent.service.d/read-logs.conf && systemctl daemon-reload";
+const READ_LOGS: &str = "/etc/systemd/system/quorate-agent.service.d/read-logs.conf";
+const REDIS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What is missing for one service.
 pub(crate) struct Recipe {
@@ -19,6 +22,8 @@ pub(crate) struct Recipe {
     pub name: String,
     /// Shell commands for root, and comments on them.
     pub grants: Vec<String>,
+    /// A file that the operator must fill.
+    pub password_file: Option<PathBuf>,
     sections: String,
 }
 
@@ -29,24 +34,24 @@ impl Recipe {
         coverage: &Coverage<'_>,
         sockets: &[Socket],
         directory: &Path,
+        needs_password: impl Fn(SocketAddr) -> bool,
     ) -> Option<Recipe> {
         let (row, program) = (coverage.describe(service), service.program?);
         let name = free_name(service, program, coverage, directory).filter(|_| row.built_in)?;
         let password_file = directory.join(format!("{name}.password"));
-        let mut recipe = Recipe { name, grants: Vec::new(), sections: String::new() };
+        let mut recipe = Recipe { name, grants: Vec::new(), password_file: None, sections: String::new() };
         let (address, user) = (service.local_address(), agent_user(coverage));
         let mut login = String::new();
-        if program.kind == Kind::Redis
-            && !(row.check && row.metrics)
-            && redis_has_password(coverage, address.port())
-        {
-            login = recipe.add_password(&password_file, &user, "Redis' `requirepass`");
+        if program.kind == Kind::Redis && !(row.check && row.metrics) && needs_password(address) {
+            login = recipe.add_password(&password_file, &user, "Redis' password");
         }
         if !row.check {
             let url = match program.kind {
                 Kind::Postgres => format!("postgres://{address}"),
                 Kind::Redis => format!("redis://{address}"),
                 Kind::Nginx => format!("tcp://{address}"),
+                // Its process may not run until the first connection.
+                Kind::Other if service.is_socket_activated => format!("tcp://{address}"),
                 // Many servers log a connection that does not speak their protocol.
                 Kind::Other => format!("process:{}", service.process),
             };
@@ -89,8 +94,9 @@ impl Recipe {
     /// Returns the key that names the file.
     fn add_password(&mut self, file: &Path, user: &str, what: &str) -> String {
         let (path, user) = (quoted(file), quoted(Path::new(user)));
-        self.grants.push(format!("install -m 400 -o {user} /dev/null {path}"));
-        self.grants.push(format!("# Write {what} into {path}."));
+        self.grants.push(format!("test -e {path} || install -m 400 -o {user} /dev/null {path}"));
+        self.grants.push(format!("# Write {what} into {path}. Do this before you reload the agent."));
+        self.password_file = Some(file.to_owned());
         format!("password_file = {:?}\n", file.to_string_lossy())
     }
 
@@ -151,15 +157,20 @@ pub(crate) fn log_grant(
     let files = std::fs::read_dir(&directory).into_iter().flatten().flatten().map(|entry| entry.path());
     let logs = files.filter(|path| path.extension().is_some_and(|extension| extension == "log"));
     let closed: Vec<PathBuf> = logs.chain([directory.clone()]).filter(|path| !can_read(path)).collect();
-    let has_capability =
-        Path::new("/etc/systemd/system/quorate-agent.service.d/read-logs.conf").try_exists().unwrap_or(false);
+    let has_capability = Path::new(READ_LOGS).try_exists().unwrap_or(false);
     let group = closed.first().filter(|_| !has_capability)?.metadata().ok()?.gid();
     // The service's own group may write its data, so only the one that exists for reading logs is joined.
     let is_for_group =
         |path: &PathBuf| path.metadata().is_ok_and(|it| it.gid() == group && it.mode() & 0o040 != 0);
     match name_of("/etc/group", group).filter(|name| name == "adm" && closed.iter().all(is_for_group)) {
         Some(name) => Some(format!("usermod -aG {name} {}", quoted(Path::new(&agent_user(coverage))))),
-        None => Some(READ_ALL.to_owned()),
+        None => {
+            let files = ["/usr/local", "/usr"]
+                .map(|prefix| format!("{prefix}/share/quorate-agent/systemd/read-logs.conf"));
+            let file = &files[usize::from(!Path::new(&files[0]).try_exists().unwrap_or(false))];
+            let warning = "# This lets the agent read every file on the host.";
+            Some(format!("{warning}\ninstall -D -m 644 {file} {READ_LOGS} && systemctl daemon-reload"))
+        }
     }
 }
 
@@ -196,17 +207,32 @@ fn name_of(file: &str, id: u32) -> Option<String> {
     text.lines().find(|line| line.split(':').nth(2) == Some(&id))?.split(':').next().map(String::from)
 }
 
-/// Whether the configuration of the Redis on a port, where packages put it, sets a password.
-fn redis_has_password(coverage: &Coverage<'_>, port: u16) -> bool {
-    let directories = ["etc/redis", "etc/valkey"].map(|directory| coverage.config.path.join(directory));
-    let files = directories.iter().flat_map(std::fs::read_dir).flatten().flatten().map(|entry| entry.path());
-    let mut texts = files
-        .filter(|path| path.extension().is_some_and(|it| it == "conf"))
-        .flat_map(std::fs::read_to_string);
-    texts.any(|text| {
-        let value =
-            |key: &str| text.lines().rev().find_map(|line| line.trim().strip_prefix(key)).map(str::trim);
-        value("port ").unwrap_or("6379") == port.to_string()
-            && value("requirepass ").is_some_and(|it| it != "\"\"")
-    })
+/// Asks the server, because a password can be set in many places. Blocks.
+pub(crate) fn redis_needs_password(address: SocketAddr) -> bool {
+    let ask = || {
+        let (mut stream, mut reply) = (TcpStream::connect_timeout(&address, REDIS_TIMEOUT)?, [0; 5]);
+        stream.set_read_timeout(Some(REDIS_TIMEOUT))?;
+        std::io::Write::write_all(&mut stream, b"PING\r\n")?;
+        stream.read_exact(&mut reply).map(|()| &reply == b"-NOAU")
+    };
+    ask().unwrap_or(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn asks_redis_whether_it_needs_a_password() {
+        for (reply, expected) in [("-NOAUTH Authentication required.\r\n", true), ("+PONG\r\n", false)] {
+            let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+            let address = listener.local_addr().unwrap();
+            std::thread::spawn(move || {
+                let mut stream = listener.accept().unwrap().0;
+                stream.read_exact(&mut [0; 6]).unwrap();
+                std::io::Write::write_all(&mut stream, reply.as_bytes()).unwrap();
+            });
+            assert_eq!(redis_needs_password(address), expected);
+        }
+    }
 }

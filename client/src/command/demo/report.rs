@@ -430,8 +430,8 @@ mod tests {
         assert_eq!(lines[46], "cat '/tmp/my demo/pages.log'");
         assert!(lines[49].ends_with("&& timeout 10 /a run --dir '/tmp/my demo/web-1'"), "{text}");
         assert!(lines[55].ends_with(" targets"), "{text}");
-        assert_eq!(lines[61], "/b import alertmanager '/tmp/my demo/alertmanager.yml'");
-        assert!(lines[64].contains(r"-w '\n%{time_total} s\n' -H 'Authorization: Bearer qrt_1' "), "{text}");
-        assert!(lines[70].starts_with("logger -n 127.0.0.2 -P 4 "), "{text}");
+        assert_eq!(lines[64], "/b import alertmanager '/tmp/my demo/alertmanager.yml'");
+        assert!(lines[67].contains(r"-w '\n%{time_total} s\n' -H 'Authorization: Bearer qrt_1' "), "{text}");
+        assert!(lines[73].starts_with("logger -n 127.0.0.2 -P 4 "), "{text}");
     }
 }

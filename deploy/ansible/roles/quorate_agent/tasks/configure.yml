@@ -11,7 +11,7 @@
         mode: "0755"
 
     - name: Keep the previous files
-      ansible.builtin.shell: rm -rf .previous && mkdir -m 700 .previous && cp -a agent.toml agent.d .previous
+      ansible.builtin.shell: rm -rf .previous && mkdir -m 700 .previous && cp -a $(ls -d agent.toml agent.d) .previous
       args: {chdir: /etc/quorate}
       changed_when: false
       register: quorate_agent_previous
@@ -54,7 +54,7 @@
 
   rescue:
     - name: Restore the previous files
-      ansible.builtin.shell: rm -rf agent.d && mv .previous/* .
+      ansible.builtin.shell: rm -rf agent.toml agent.d && mv .previous/* .
       args: {chdir: /etc/quorate}
       when: quorate_agent_previous.rc | default(1) == 0
       changed_when: false
