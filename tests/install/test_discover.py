@@ -61,5 +61,6 @@ def test_discover_fills_the_dashboards_collects_logs_and_outages_page(network, a
     expected = {("ServiceDown", name) for name in UNITS}
     wait_for("the pages", lambda: paged() >= expected, seconds=120)
     wait_for("the collectors' alerts", lambda: firing() == 3, seconds=120)
-    wait_for("their suppression", lambda: "ServiceDown" in aggregator.output("quorate explain RedisDown"))
+    for rule in RULES:
+        wait_for(rule, lambda rule=rule: "ServiceDown" in aggregator.output(f"quorate explain {rule}"))
     assert paged() == expected

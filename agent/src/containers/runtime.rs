@@ -34,7 +34,8 @@ struct Known {
     container: Option<Container>,
     /// The status text, if it had ended. It is inspected again only when that changes.
     ended_as: Option<String>,
-    has_failed: bool,
+    /// The time of its last inspection, if that failed.
+    failed_s: Option<i64>,
 }
 
 /// The result of one poll.
@@ -85,14 +86,15 @@ impl Runtime {
             .update(&std::fs::read_to_string(paths.join("proc/vmstat")).unwrap_or_default(), now_s);
         let mut listed: Vec<Value> = self.api.get(&["containers", "json"], &[("all", "true")]).await?;
         let (mut found, mut before, mut timeouts) = (Found::default(), std::mem::take(&mut self.known), 0);
-        // Those that hang come last, so that they delay no other.
-        listed.sort_by_cached_key(|it| {
-            (before.get(&text(&it["Id"])).is_some_and(|it| it.has_failed), has_ended(it))
-        });
+        listed.sort_by_key(has_ended);
         if listed.get(CONTAINERS_MAX).is_some_and(|first_omitted| !has_ended(first_omitted)) {
             found.warning = Some(format!("only {CONTAINERS_MAX} of the running containers are read"));
         }
-        for summary in listed.iter().take(CONTAINERS_MAX) {
+        listed.truncate(CONTAINERS_MAX);
+        // Those that hang come last, and in turn, so that they delay no other.
+        listed.sort_by_cached_key(|it| before.get(&text(&it["Id"])).and_then(|it| it.failed_s));
+        let mut answers = 0;
+        for summary in &listed {
             let (id, status) = (text(&summary["Id"]), text(&summary["Status"]));
             let mut known = before.remove(&id).unwrap_or_default();
             if known.ended_as.as_ref() != Some(&status) && timeouts < TIMEOUTS_MAX {
@@ -100,7 +102,8 @@ impl Runtime {
                     Ok(details) => {
                         let (container, ended_as) =
                             (Container::read(&details, paths), has_ended(summary).then_some(status));
-                        known = Known { container: Some(container), ended_as, has_failed: false };
+                        known = Known { container: Some(container), ended_as, failed_s: None };
+                        answers += 1;
                     }
                     // Removed since it was listed.
                     Err(error) if error.reason == JsonApi::GONE => continue,
@@ -108,7 +111,7 @@ impl Runtime {
                     Err(error) => {
                         timeouts += usize::from(error.reason == reason::TIMEOUT);
                         found.warning = Some(format!("container {id:.12}: {error}"));
-                        known.has_failed = true;
+                        known.failed_s = Some(now_s);
                     }
                 }
             }
@@ -117,6 +120,9 @@ impl Runtime {
             }
             found.containers.extend(known.container.clone());
             self.known.insert(id, known);
+        }
+        if timeouts > 0 && answers == 0 {
+            return Err(FetchError::new(reason::TIMEOUT, "the runtime lists containers, but describes none"));
         }
         if let Err(error) = self.read_kills(now_s, &mut found.kills).await {
             found.warning = Some(format!("OOM events: {error}"));

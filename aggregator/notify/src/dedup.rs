@@ -174,9 +174,7 @@ pub(super) fn await_recheck(incidents: &mut Incidents, now: WallTime) {
     for (key, reason) in muted.iter() {
         let Some(case) = cases.get(key).filter(|case| !case.is_called) else { continue };
         let seconds = match reason {
-            MuteReason::Inhibited(_) if COLLECTOR_DOWN.contains(&case.alert.labels.get("alertname")) => {
-                Some(COLLECTOR_RECHECK_SECONDS)
-            }
+            MuteReason::Inhibited(_) if is_collector_down(case) => Some(COLLECTOR_RECHECK_SECONDS),
             MuteReason::Inhibited(_) | MuteReason::Maintenance(_) if is_unreachable(case) => {
                 annotation(&case.alert, RECHECK_ANNOTATION).parse::<u64>().ok()
             }
@@ -191,6 +189,10 @@ pub(super) fn await_recheck(incidents: &mut Incidents, now: WallTime) {
             case.due = later(now, recheck + recheck / 4);
         }
     }
+}
+
+pub(crate) fn is_collector_down(case: &RoutedAlert) -> bool {
+    COLLECTOR_DOWN.contains(&case.alert.labels.get("alertname"))
 }
 
 pub(crate) fn is_unreachable(case: &RoutedAlert) -> bool {

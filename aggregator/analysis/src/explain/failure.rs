@@ -147,7 +147,7 @@ fn reason(Hold { cause, by, until, .. }: &Hold) -> Reason {
         HoldCause::GroupWait => by_route("group_wait"),
         HoldCause::GroupInterval => by_route("group_interval"),
         HoldCause::Recheck => {
-            wait(Stage::Route, format!("{held}, for another check after its node's return"))
+            wait(Stage::Route, format!("{held}, for another check after the outage that suppressed it"))
         }
         HoldCause::ConditionEnded => wait(Stage::Alert, "held until its condition holds again".to_owned()),
         HoldCause::FlapRecovery => {

@@ -186,7 +186,8 @@ fn release(route: &Route, key: &str, case: &RoutedAlert, last: Option<WallTime>)
     }
     let routed_ms = key.split('/').nth(1).and_then(|ms| ms.parse::<i64>().ok()).unwrap_or_default();
     let waited_ms = u128::try_from(case.due.as_millis().saturating_sub(routed_ms)).unwrap_or_default();
-    let is_recheck = dedup::is_unreachable(case) && waited_ms > route.wait(&case.alert).as_millis();
+    let is_recheck = (dedup::is_unreachable(case) || dedup::is_collector_down(case))
+        && waited_ms > route.wait(&case.alert).as_millis();
     (case.due, if is_recheck { HoldCause::Recheck } else { HoldCause::GroupWait })
 }
 

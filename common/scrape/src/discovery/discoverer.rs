@@ -103,9 +103,11 @@ impl Found {
     /// Returns whether anything has changed.
     fn apply(&mut self, update: Option<Update>, error: Option<String>) -> bool {
         let is_new_error = std::mem::replace(&mut self.error, error) != self.error;
-        // Until a part has succeeded, the targets from before a reload stay, whichever parts they are from.
-        let has_result =
-            |parts: &Update| parts.is_empty() || parts.iter().any(|(_, groups)| groups.is_some());
+        // If a reload has replaced all parts, the old targets stay until a new part has succeeded.
+        let has_result = |parts: &Update| {
+            parts.is_empty()
+                || parts.iter().any(|(name, groups)| groups.is_some() || self.groups.contains_key(name))
+        };
         let Some(parts) = update.filter(has_result) else { return is_new_error };
         let groups: Groups = parts
             .into_iter()
@@ -145,7 +147,7 @@ mod tests {
         check(None, &["1", "2"], false);
         check(Some(vec![part("c", None)]), &["1", "2"], false);
         check(Some(vec![part("a", None), part("b", Some("3")), part("c", None)]), &["1", "3"], true);
-        check(Some(vec![part("b", Some("3"))]), &["3"], true);
+        check(Some(vec![part("b", None)]), &["3"], true);
         check(Some(vec![]), &[], true);
     }
 }

@@ -135,7 +135,8 @@ pub(super) async fn run(resource: Resource, access: Arc<Access>, store: watch::S
     loop {
         let Err(error) = watcher.follow(&access, &mut version).await;
         // After a lost connection, a list from every agent at once would load the server.
-        if [JsonApi::GONE, reason::PROTOCOL].contains(&error.reason) {
+        // After a long outage, the server may have been restored to an earlier version.
+        if [JsonApi::GONE, reason::PROTOCOL].contains(&error.reason) || watcher.pause >= PAUSE_MAX {
             version.clear();
         }
         // Versions and page tokens expire in normal operation, but a URL that does not exist is `GONE` too.
@@ -153,6 +154,8 @@ impl Watcher {
     /// Watches from `version` until an error. If that is empty, it lists first.
     async fn follow(&mut self, access: &Access, version: &mut String) -> Result<Infallible, FetchError> {
         let mut api = access.api()?;
+        // Until the server has answered, a watch that seems to last may still be connecting.
+        let mut has_answered = version.is_empty();
         if version.is_empty() {
             *version = self.list(&mut api).await?;
         }
@@ -170,7 +173,7 @@ impl Watcher {
                 // A watch that lasts shows that it is permitted, which a list does not.
                 tokio::select! {
                     outcome = &mut watched => outcome,
-                    () = &mut pause => {
+                    () = &mut pause, if has_answered => {
                         self.set_error(None);
                         has_lasted = true;
                         watched.await
@@ -181,6 +184,7 @@ impl Watcher {
                 self.pause = PAUSE_MIN;
             }
             outcome?;
+            has_answered = true;
             self.set_error(None);
             pause.await;
         }
