@@ -19,6 +19,8 @@ pub enum Reply {
     Text(u16, &'static str),
     /// No response.
     Hang,
+    /// No response, and the connection closes.
+    Close,
     /// Status 200, and this text over and over.
     Endless(String),
 }
@@ -75,6 +77,7 @@ async fn serve(stream: TcpStream, reply: &Handler) -> std::io::Result<()> {
             Reply::Body(body) => (200, "text/plain", body.into_bytes()),
             Reply::Typed(kind, body) => (200, kind, body),
             Reply::Status(status) => (status, "text/plain", Vec::new()),
+            Reply::Close => return Ok(()),
             Reply::Hang => return stream.read_line(&mut head).await.map(drop),
             Reply::Endless(text) => {
                 stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;

@@ -6,7 +6,9 @@ use quorate_tests::exporter::{Exporter, Reply};
 use quorate_tests::kubernetes::{Kubernetes, TOKEN};
 use quorate_tests::scraping::PrometheusApi;
 use quorate_tests::servers::conda_program;
+use quorate_tests::wait::until;
 use serde_json::{Value, json};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
 const MANIFEST: &str = include_str!("../../../deploy/kubernetes/agent.yaml");
@@ -201,4 +203,26 @@ async fn an_expired_page_or_watch_lists_again_and_is_no_failure() {
     api.until("answer{pod='d'} and on () count(answer) == 1", &[42.0]).await;
     assert!(api.query("last_over_time(up{pod='partial'}[5m])").await.is_empty());
     assert!(!agent.log().contains("discovery failed"), "{}", agent.log());
+}
+
+#[tokio::test]
+async fn a_server_that_hangs_after_a_broken_watch_stays_failing() {
+    let requests = Arc::new(AtomicUsize::new(0));
+    let counted = requests.clone();
+    let server = Exporter::start(move |_, _| match counted.fetch_add(1, SeqCst) {
+        0 => Reply::Body(json!({"metadata": {"resourceVersion": "1"}, "items": []}).to_string()),
+        1 | 2 => Reply::Close,
+        _ => Reply::Hang,
+    })
+    .await;
+    let cluster = cluster(&[]).await;
+    let config = format!(
+        "[[scrape.scrape_configs]]\njob_name = 'pods'\nkubernetes_sd_configs = [{{ role = 'pod', api_server = 'http://{}' }}]",
+        server.address
+    );
+    let (_agent, api) = (start_agent(&cluster, "", &config, &[]), PrometheusApi::of(&cluster).await);
+    until("a request that hangs", async || requests.load(SeqCst) > 3).await;
+    // Longer than a watch must last to count as working.
+    tokio::time::sleep(std::time::Duration::from_secs(4)).await;
+    until_target(&api, "pods", "down", "failed to read pods").await;
 }
