@@ -50,7 +50,7 @@ def test_discover_fills_the_dashboards_collects_logs_and_outages_page(network, a
     def paged():
         pages = aggregator.path("/var/log/quorate/alerts.log")
         lines = pages.read_text().splitlines() if pages.exists() else []
-        alerts = [alert["labels"] for line in lines for alert in json.loads(line)["alerts"]]
+        alerts = [json.loads(line)["labels"] for line in lines]
         return {(it["alertname"], it["service"]) for it in alerts if "service" in it}
 
     def firing():
