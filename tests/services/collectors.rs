@@ -13,9 +13,9 @@ use quorate_tests::wait::{eventually, require};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Series that Debian's exporters are too old to have, or to which they give further labels.
-/// Its driver sets `extra_float_digits` for its own session.
-const NOT_COMPARED: &str =
-    "pg_replication_(is_replica|lag_seconds)|pg_settings_extra_float_digits|redis_instance_info";
+/// Two depend on an exporter's own connection: a setting of its driver, and Redis' number of clients.
+const NOT_COMPARED: &str = "pg_replication_(is_replica|lag_seconds)|redis_instance_info|\
+    pg_settings_extra_float_digits|redis_connected_clients";
 
 /// The value of each series of some jobs, by its name and own labels.
 async fn values(api: &PrometheusApi, jobs: &str) -> BTreeMap<String, f64> {
@@ -73,6 +73,8 @@ async fn values_equal_those_of_the_exporters_and_fill_the_dashboards() {
         require(shown.collect::<String>(), String::is_empty)
     })
     .await;
+    // The exporter connects for each scrape, so the collector sees that client only if their scrapes coincide.
+    api.until("count(redis_connected_clients{job='redis'} >= 1 <= 2)", &[1.0]).await;
 
     let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
     for (dashboard, address) in ["postgresql", "redis", "nginx"].into_iter().zip(servers.addresses()) {
