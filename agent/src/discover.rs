@@ -1,4 +1,4 @@
-//! Lists the services on this host and what is monitored of each. It reads only files, and connects to nothing.
+//! Lists the services on this host and what is monitored of each. The list comes from files alone.
 //!
 //! ```text
 //!   listening sockets + processes ─► services ─► compared with the configuration ─► a drop-in file and its grants
