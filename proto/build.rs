@@ -32,6 +32,9 @@ const FILES: &[&str] = &[
     "dashboard",
     "notice",
     "login",
+    "event",
+    "cause",
+    "pattern",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -363,6 +363,7 @@ catalog! {
     CONTAINER_TRANSMIT_BYTES = Counter "container_network_transmit_bytes_total" FLOAT "bytes" Other "Bytes that a container sent; needs `containers.socket`.";
     CONTAINER_INFO = Gauge "quorate_container_info" COUNT "" Other "A container's `state` and `health`, as its runtime reports them.";
     CONTAINER_RESTARTS = Counter "quorate_container_restarts_total" COUNT "restarts" Other "Restarts of a container by its restart policy.";
+    CONTAINER_START = Gauge "quorate_container_start_time_seconds" FLOAT "seconds" Other "When a running container started, in seconds since the Unix epoch.";
     CONTAINER_OOM_KILL_AGE = Gauge "quorate_container_oom_kill_age_seconds" FLOAT "seconds" Other "Time since the OOM killer ended a process of a container; absent after an hour.";
     CONTAINER_RUNTIME_UP = Gauge "quorate_container_runtime_up" COUNT "" Other "Whether an agent can query the runtime at `containers.socket`.";
     CONTAINER_LAST_SEEN = Gauge "container_last_seen" FLOAT "seconds" Other "When a cgroup was last read, in seconds since the Unix epoch.";
@@ -372,6 +373,7 @@ catalog! {
     SYSTEMD_UNITS = Gauge "node_systemd_units" FLOAT "units" Other "Number of systemd units in each state, including those without series.";
     SYSTEMD_RUNNING = Gauge "node_systemd_system_running" FLOAT "" Other "Whether systemd has finished booting and no unit has failed.";
     SYSTEMD_RESTARTS = Counter "node_systemd_service_restart_total" FLOAT "restarts" Other "Automatic restarts of a systemd service.";
+    SYSTEMD_UNIT_START = Gauge "node_systemd_unit_start_time_seconds" FLOAT "seconds" Other "When a running systemd service became active, in seconds since the Unix epoch.";
     SYSTEMD_TIMER_TRIGGER = Gauge "node_systemd_timer_last_trigger_seconds" FLOAT "seconds" Other "When a systemd timer last elapsed, in seconds since the Unix epoch; 0 if never.";
     SYSTEMD_UNITS_OMITTED = Gauge "quorate_agent_systemd_units_omitted" FLOAT "units" Other "Selected systemd units that have no series because of a limit.";
 
@@ -401,6 +403,7 @@ catalog! {
     START_TIME = Gauge "quorate_start_time_seconds" MILLI "seconds" Other "When the aggregator started, in seconds since the Unix epoch.";
     RESIDENT_MEMORY = Gauge "quorate_resident_memory_bytes" COUNT "bytes" Other "Resident memory of the aggregator.";
     RELOAD_SUCCESS = Gauge "quorate_config_last_reload_success" COUNT "" Other "Whether the last configuration reload succeeded; absent before the first.";
+    RELOAD_TIME = Gauge "quorate_config_last_reload_success_timestamp_seconds" FLOAT "seconds" Other "When an agent last reloaded its configuration, in seconds since the Unix epoch; absent before the first reload.";
     CERTIFICATE_END = Gauge "quorate_certificate_not_after_seconds" COUNT "seconds" Other "When a certificate of the aggregator expires, in seconds since the Unix epoch.";
     TOKEN_END = Gauge "quorate_token_not_after_seconds" COUNT "seconds" Other "When an API token expires, in seconds since the Unix epoch; only tokens valid for a month or longer.";
     QUEUE_LENGTH = Gauge "quorate_queue_length" COUNT "messages" Other "Messages waiting in an aggregator queue.";

@@ -18,6 +18,16 @@ pub type Exact<'a> = (&'a str, Vec<&'a str>);
 pub trait Select: Send + Sync + 'static {
     /// All series of a node that match.
     fn find(&self, node: NodeId, matches: &dyn Fn(&SeriesSpec) -> bool) -> Vec<(SeriesId, SeriesSpec)>;
+    /// Up to `limit` of a node's series with IDs from `first` on, and the ID to continue with. It lets a reader follow
+    /// new series without searching all of them.
+    fn series_from(&self, node: NodeId, first: SeriesId, limit: u32) -> (Vec<(SeriesId, SeriesSpec)>, SeriesId) {
+        let mut found = self.find(node, &|_| true);
+        found.retain(|(id, _)| *id >= first);
+        found.truncate(limit as usize);
+        let next = found.last().map_or(first, |(id, _)| SeriesId(id.0 + 1));
+        (found, next)
+    }
+
     /// Writers that are not nodes. Their IDs are negative, which the registry never assigns.
     fn writers(&self) -> Vec<NodeId> {
         Vec::new()

@@ -40,6 +40,14 @@ impl Select for Db {
         self.view(node).map_or_else(Vec::new, |view| view.find(None, &[], matches))
     }
 
+    fn series_from(&self, node: NodeId, first: SeriesId, limit: u32) -> (Found, SeriesId) {
+        let Some(history) = self.get(node) else { return (Vec::new(), first) };
+        let history = history.lock().unwrap_or_else(PoisonError::into_inner);
+        let end = history.dictionary.next().0.min(first.0.saturating_add(limit));
+        let found = (first.0..end).map(SeriesId).filter_map(|id| Some((id, history.dictionary.get(id)?)));
+        (found.collect(), SeriesId(end))
+    }
+
     fn writers(&self) -> Vec<NodeId> {
         let nodes = self.nodes.read().unwrap_or_else(PoisonError::into_inner);
         let mut writers: Vec<NodeId> = nodes.keys().copied().filter(|node| node.0 < 0).collect();
