@@ -3,6 +3,7 @@
 export type Unit = "percent" | "bytes" | "bytes/s" | "seconds" | "/s" | "number";
 
 const DURATIONS: Record<string, number> = { ms: 0.001, s: 1, m: 60, h: 3600, d: 86_400, w: 604_800, y: 31_536_000 };
+const collator = new Intl.Collator(undefined, { numeric: true });
 
 /** A value with its unit, to three significant digits. A missing value is a dash, never zero. */
 export function formatValue(value: number | null | undefined, unit: Unit = "number"): string {
@@ -58,6 +59,11 @@ export function formatTime(seconds: number): string {
 /** A count with its noun, such as `1 node` or `1,000 nodes`. */
 export function count(number: number, noun: string): string {
   return `${number.toLocaleString("en")} ${noun}${number === 1 ? "" : "s"}`;
+}
+
+/** Orders names so that `db-2` comes before `db-10`. */
+export function compareNames(a: string, b: string): number {
+  return collator.compare(a, b);
 }
 
 function scaled(value: number, base: number, suffixes: string[]): string {

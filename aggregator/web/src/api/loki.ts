@@ -1,7 +1,7 @@
 // Log queries through the Loki API.
 import type { Interval } from "../time-range";
 import { request } from "./client";
-import { matrixOf, post, stepOf, type Labels, type Matrix, type RangeResult } from "./promql";
+import { matrixOf, post, stepOf, type Labels, type Matrix, type QueryResponse, type RangeResult } from "./promql";
 
 /** One log record. Its text may have several lines. */
 export interface Entry {
@@ -82,15 +82,22 @@ export async function queryLogRange(
 }
 
 /** The values of a stream label, or with a null `name` the names of all stream labels. */
-export async function listLabel(
+export async function queryLabel(
   name: string | null,
   selector: string,
   { from, to }: Interval,
   signal?: AbortSignal,
-): Promise<string[]> {
+): Promise<QueryResponse<string[]>> {
   const path = name === null ? "/loki/api/v1/labels" : "/loki/api/v1/label/{name}/values";
   const query = { query: selector, start: String(toNs(from)), end: String(toNs(to)) };
-  return (await request<{ data?: string[] }>("get", path, { path: { name: name ?? "" }, query, signal })).data ?? [];
+  const options = { path: { name: name ?? "" }, query, signal };
+  const response = await request<Partial<QueryResponse<string[]>>>("get", path, options);
+  return { ...response, data: response.data ?? [] };
+}
+
+/** Like `queryLabel`, without the warnings. */
+export async function listLabel(...args: Parameters<typeof queryLabel>): Promise<string[]> {
+  return (await queryLabel(...args)).data;
 }
 
 export function entriesOf(streams: Stream[]): Entry[] {

@@ -2,12 +2,11 @@
 import "./service-cards.css";
 import type { JSX } from "preact";
 import type { Service } from "../api/state";
-import { formatDuration, formatUptime, formatValue } from "../format";
+import { compareNames, formatDuration, formatUptime, formatValue } from "../format";
 import { href } from "../route";
 import { Status, toneOf } from "./status";
 import { StatusBar, useStatusHistory } from "./status-bar";
 import { rankOf } from "./status-counts";
-import { compareNames } from "./table";
 import { coverageOf } from "./uptime";
 
 const PERIODS = 30;

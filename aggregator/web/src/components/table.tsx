@@ -1,6 +1,7 @@
 // A sortable table that shows long lists a page at a time.
 import type { ComponentChildren, JSX } from "preact";
 import { useState } from "preact/hooks";
+import { compareNames } from "../format";
 
 export interface Column<T> {
   title: string;
@@ -17,13 +18,6 @@ interface Props<T> {
   columns: Column<T>[];
   keyOf: (row: T) => string | number;
   pageSize?: number;
-}
-
-const collator = new Intl.Collator(undefined, { numeric: true });
-
-/** Orders names so that `db-2` comes before `db-10`. */
-export function compareNames(a: string, b: string): number {
-  return collator.compare(a, b);
 }
 
 export function Table<T>({ label, rows, columns, keyOf, pageSize = 100 }: Props<T>): JSX.Element {

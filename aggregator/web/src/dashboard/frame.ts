@@ -1,5 +1,6 @@
 // Query results as columns, and the calculations that reduce a column to one value.
 import type { Labels } from "../api/promql";
+import { compareNames } from "../format";
 import { lookUp } from "./json";
 
 export type Cell = number | string | null;
@@ -112,10 +113,7 @@ export function pickRows(frame: Frame, rows: number[]): Frame {
 /** Null and NaN come last in both directions, so that the top rows have values. */
 export function compareCells(a: Cell = null, b: Cell = null, isDescending = false): number {
   if (isMissing(a) || isMissing(b)) return Number(isMissing(a)) - Number(isMissing(b));
-  const order =
-    typeof a === "number" && typeof b === "number"
-      ? a - b
-      : String(a).localeCompare(String(b), "en", { numeric: true });
+  const order = typeof a === "number" && typeof b === "number" ? a - b : compareNames(String(a), String(b));
   return isDescending ? -order : order;
 }
 

@@ -5,7 +5,7 @@ import { messageOf } from "../api/client";
 import { connection } from "../api/live";
 import { useResource } from "../api/resource";
 import { Loaded, Notice } from "../components/feedback";
-import { useModule } from "../pages/dashboards/use-module";
+import { useModule } from "../use-module";
 import { show, styleFrames } from "./display";
 import { extend, fill, fillJson, referencesIn } from "./interpolate";
 import { get, lookUp, text, unique, type Json } from "./json";

@@ -1,5 +1,6 @@
 // The values that a variable offers.
 import type { Labels } from "../api/promql";
+import { compareNames } from "../format";
 import { get, isObject, number, regexOf, text, type Json } from "./json";
 
 export interface Option {
@@ -59,5 +60,5 @@ const COMPARE: ((a: string, b: string) => number)[] = [
   alphabetical,
   (a, b) => firstNumber(a) - firstNumber(b),
   (a, b) => alphabetical(a.toLowerCase(), b.toLowerCase()),
-  (a, b) => a.localeCompare(b, "en", { numeric: true }),
+  compareNames,
 ];

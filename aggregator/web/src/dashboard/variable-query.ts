@@ -1,6 +1,6 @@
 // Runs the query of a variable.
 import { request } from "../api/client";
-import { toNs } from "../api/loki";
+import { queryLabel } from "../api/loki";
 import { query, type Labels, type QueryResponse } from "../api/promql";
 import type { Interval } from "../time-range";
 import { seriesText } from "./variable-options";
@@ -16,14 +16,14 @@ export async function fetchValues(
   const [, name, argument = ""] =
     /^\s*(label_names|label_values|metrics|query_result)\((.*)\)\s*$/s.exec(definition) ?? [];
   const [, selector = "", label = ""] = /^(?:(.*),)?\s*([^,]*?)\s*$/s.exec(argument) ?? [];
-  const isLoki = source === "loki";
-  if (isLoki && !name?.startsWith("label_")) throw new Error("A Loki variable needs label_names() or label_values().");
+  if (source === "loki") {
+    if (name === "label_names") return queryLabel(null, argument.trim(), { from, to }, signal);
+    if (name === "label_values") return queryLabel(label, selector.trim(), { from, to }, signal);
+    throw new Error("A Loki variable needs label_names() or label_values().");
+  }
   const read = async <T>(path: string, match: string): Promise<QueryResponse<T[]>> => {
-    const fields = isLoki
-      ? { start: String(toNs(from)), end: String(toNs(to)), query: match.trim() }
-      : { start: Math.floor(from), end: Math.ceil(to), "match[]": match.trim() || null };
-    const url = `${isLoki ? "/loki" : ""}/api/v1/${path}`;
-    const response = await request<Partial<QueryResponse<T[]>>>("get", url, { query: fields, signal });
+    const fields = { start: Math.floor(from), end: Math.ceil(to), "match[]": match.trim() || null };
+    const response = await request<Partial<QueryResponse<T[]>>>("get", `/api/v1/${path}`, { query: fields, signal });
     return { ...response, data: response.data ?? [] };
   };
   switch (name) {

@@ -91,7 +91,7 @@ export function axisKeyOf({ field, custom }: Line): string {
   return `${isPercentStack(custom) ? "percentunit" : text(field.config.unit)} ${custom.axisPlacement === "right" ? "right" : "auto"}`;
 }
 
-function isStacked(custom: Json): boolean {
+export function isStacked(custom: Json): boolean {
   return ["normal", "percent"].includes(text(get(custom, "stacking.mode")));
 }
 

@@ -7,7 +7,7 @@ import { translucent } from "../colors";
 import { stepsOf } from "../display";
 import { clamp, get, lookUp, number, text } from "../json";
 import { formatUnit, isBinaryUnit } from "../units";
-import { axisKeyOf, isPercentStack, type Line, type Stacked } from "./lines";
+import { axisKeyOf, isPercentStack, isStacked, type Line, type Stacked } from "./lines";
 
 /** What changes without a new plot. */
 export interface Drawing extends Interval {
@@ -134,8 +134,7 @@ function scaleOf(line: Line): uPlot.Scale {
   const [hardMin, hardMax] = isPercentStack(custom)
     ? [undefined, 1]
     : [number(field.config.min), number(field.config.max)];
-  const startsAtZero =
-    custom.drawStyle === "bars" || ["normal", "percent"].includes(text(get(custom, "stacking.mode")));
+  const startsAtZero = custom.drawStyle === "bars" || isStacked(custom);
   const range = (_: uPlot, least: number | null, most: number | null): uPlot.Range.MinMax => {
     let low = Math.min(least ?? 0, number(custom.axisSoftMin) ?? Infinity, startsAtZero ? 0 : Infinity);
     let high = Math.max(most ?? 0, number(custom.axisSoftMax) ?? -Infinity, startsAtZero ? 0 : -Infinity);

@@ -2,8 +2,8 @@
 import type { JSX } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { Loaded } from "../../components/feedback";
-import { useModule } from "../../pages/dashboards/use-module";
 import { resolve } from "../../time-range";
+import { useModule } from "../../use-module";
 import { extend, fill } from "../interpolate";
 import { get, text, type Json } from "../json";
 import type { LinkContext } from "../links";

@@ -6,6 +6,7 @@ import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import { formatTime } from "../../format";
 import { theme } from "../../theme";
+import { useSize } from "../../use-size";
 import { show } from "../display";
 import { extend } from "../interpolate";
 import { get, object, type Json } from "../json";
@@ -14,7 +15,7 @@ import { dataLinks, type Link } from "../links";
 import { Legend } from "./legend";
 import { axisKeyOf, linesOf, stack, type Line } from "./lines";
 import { plotOptions } from "./plot-options";
-import { useSize, type ViewProps } from "./view";
+import type { ViewProps } from "./view";
 
 interface Cursor {
   index: number;

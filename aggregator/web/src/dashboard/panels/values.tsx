@@ -1,5 +1,6 @@
 // The panels that show one value for each series: stat, gauge and bar gauge.
 import type { ComponentChildren, JSX } from "preact";
+import { useSize } from "../../use-size";
 import { filled, textColor } from "../colors";
 import { shareOf, show, stepsOf, type Shown, type StyledField } from "../display";
 import { reduce, type Cell } from "../frame";
@@ -8,7 +9,7 @@ import { clamp, get, matches, number, object, text, texts } from "../json";
 import { Linked } from "../link-list";
 import { dataLinks, type Link } from "../links";
 import { withPostfix } from "../units";
-import { useSize, type ViewProps } from "./view";
+import type { ViewProps } from "./view";
 
 interface Value extends Shown {
   field: StyledField;

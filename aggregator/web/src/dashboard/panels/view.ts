@@ -1,6 +1,4 @@
 // What every type of panel is given to draw.
-import type { RefObject } from "preact";
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { StyledField } from "../display";
 import type { Json } from "../json";
 import type { LinkContext } from "../links";
@@ -13,18 +11,4 @@ export interface ViewProps {
   /** After transformations and overrides. */
   frames: StyledField[][];
   context: LinkContext;
-}
-
-/** Follows the size of an element, which is 0 by 0 in the first render. */
-export function useSize(): [RefObject<HTMLDivElement | null>, { width: number; height: number }] {
-  const element = useRef<HTMLDivElement>(null);
-  const [size, setSize] = useState({ width: 0, height: 0 });
-  useLayoutEffect(() => {
-    const observer = new ResizeObserver(
-      ([entry]) => entry && setSize({ width: entry.contentRect.width, height: entry.contentRect.height }),
-    );
-    if (element.current) observer.observe(element.current);
-    return () => observer.disconnect();
-  }, []);
-  return [element, size];
 }

@@ -4,7 +4,7 @@ import { useMemo, useState } from "preact/hooks";
 import { Notice } from "../../components/feedback";
 import { Page } from "../../components/layout";
 import { RangePicker } from "../../components/range-picker";
-import { get, objects, text, texts, unique, type Json } from "../../dashboard/json";
+import { clamp, get, objects, text, texts, unique, type Json } from "../../dashboard/json";
 import { Anchor, LinkList } from "../../dashboard/link-list";
 import { linkOf } from "../../dashboard/links";
 import { Menu } from "../../dashboard/menu";
@@ -37,7 +37,7 @@ export function BoardPage({ model, badge, actions, children }: Props): JSX.Eleme
   const seconds = secondsIn(refresh);
   // A range in the past does not change.
   const wanted = refresh === "auto" ? refreshMs(range) : seconds && refreshMs(range) && seconds * 1000;
-  const everyMs = wanted ? Math.min(Math.max(wanted, REFRESH_MS.min), REFRESH_MS.max) : undefined;
+  const everyMs = wanted ? clamp(wanted, REFRESH_MS.min, REFRESH_MS.max) : undefined;
   const inputs = JSON.stringify([
     [...variables.scope],
     variables.list.map(({ error, options }) => [error, options.length]),

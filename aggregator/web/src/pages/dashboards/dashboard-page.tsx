@@ -15,10 +15,10 @@ import { text, type Json } from "../../dashboard/json";
 import { allPanels, emptyModel } from "../../dashboard/model";
 import type { Board } from "../../dashboard/panel-frame";
 import { href, navigate } from "../../route";
+import { useModule } from "../../use-module";
 import { BoardPage } from "./board-page";
 import { deleteDashboard, type DashboardRecord } from "./dashboard-api";
 import { draftOf, isChanged, setDraft } from "./drafts";
-import { useModule } from "./use-module";
 
 export { DashboardList } from "./dashboard-list";
 

@@ -1,8 +1,8 @@
 // The dashboard pages. Their code is loaded when one of them is first shown.
 import type { JSX } from "preact";
 import { Loaded } from "../../components/feedback";
+import { useModule } from "../../use-module";
 import { useDashboard } from "./dashboard-api";
-import { useModule } from "./use-module";
 
 const loadViews = (): Promise<typeof import("./dashboard-page")> => import("./dashboard-page");
 

@@ -3,7 +3,7 @@ import type { JSX } from "preact";
 import { Loaded } from "../../components/feedback";
 import { Page } from "../../components/layout";
 import { RangePicker } from "../../components/range-picker";
-import { useModule } from "../dashboards/use-module";
+import { useModule } from "../../use-module";
 import type { ErrorLine } from "./error-lines";
 import type { LogSource } from "./service-errors";
 

@@ -5,7 +5,7 @@ import { listLabel } from "../../api/loki";
 import { useResource } from "../../api/resource";
 import { can } from "../../api/session";
 import { RangePicker } from "../../components/range-picker";
-import { compareNames } from "../../components/table";
+import { compareNames } from "../../format";
 import { href, setParams, type Params } from "../../route";
 import { resolve, timeRange } from "../../time-range";
 import { printable } from "./log-text";

@@ -4,7 +4,8 @@ import { Empty } from "../../components/feedback";
 import { LabelList } from "../../components/layout";
 import { Age, Status } from "../../components/status";
 import { rankOf } from "../../components/status-counts";
-import { compareNames, type Column } from "../../components/table";
+import { type Column } from "../../components/table";
+import { compareNames } from "../../format";
 import { LastKnown, Listing, textColumn } from "./listing";
 import type { Node } from "./node";
 

@@ -4,7 +4,8 @@ import { rateOf } from "../../api/promql";
 import { useVectors, valuesBy, type Sample } from "../../api/vectors";
 import { Empty } from "../../components/feedback";
 import { Status, toneOf } from "../../components/status";
-import { compareNames, type Column } from "../../components/table";
+import { type Column } from "../../components/table";
+import { compareNames } from "../../format";
 import { LastKnown, Listing, numberColumn, textColumn } from "./listing";
 import { lastKnownAt, matcherOf, type Node } from "./node";
 

@@ -10,8 +10,9 @@ import { FilterInput } from "../../components/form";
 import { Panel } from "../../components/layout";
 import { Age, Meter, Status } from "../../components/status";
 import { rankOf, StatusCounts } from "../../components/status-counts";
-import { compareNames, ShowMore } from "../../components/table";
+import { ShowMore } from "../../components/table";
 import { parseFilter } from "../../filter";
+import { compareNames } from "../../format";
 import { href, param, setParams } from "../../route";
 
 type ShownNode = FleetNode & { condition: Condition };

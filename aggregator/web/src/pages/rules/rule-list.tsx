@@ -9,8 +9,9 @@ import { FilterInput } from "../../components/form";
 import { Page } from "../../components/layout";
 import { Status } from "../../components/status";
 import { rankOf, StatusCounts } from "../../components/status-counts";
-import { compareNames, Table, type Column } from "../../components/table";
+import { Table, type Column } from "../../components/table";
 import { parseFilter } from "../../filter";
+import { compareNames } from "../../format";
 import { href, param } from "../../route";
 import { SEVERITIES, warningsOf, type Rule } from "./rule";
 

@@ -3,7 +3,7 @@ import { ApiError, messageOf, request, type Data } from "../../api/client";
 import type { Labels } from "../../api/promql";
 import type { Service } from "../../api/state";
 import type { Cell } from "../../components/csv";
-import { compareNames } from "../../components/table";
+import { compareNames } from "../../format";
 import type { Interval } from "../../time-range";
 
 const PATH = "/api/v1/services/{name}/outages";

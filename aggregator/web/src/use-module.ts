@@ -1,6 +1,6 @@
 // Code that is loaded when it is first needed.
 import { useEffect, useState } from "preact/hooks";
-import type { Resource } from "../../api/resource";
+import type { Resource } from "./api/resource";
 
 const loaded = new Map<unknown, unknown>();
 
