@@ -107,6 +107,8 @@ pub(crate) enum Command {
     /// List alerts, or show one alert and its history
     #[command(visible_alias = "alert")]
     Alerts(crate::command::alerts::Args),
+    /// Show the probable cause of an alert, with the evidence
+    Why(crate::command::why::Args),
     /// Acknowledge an alert
     Ack(crate::command::ack::Args),
     /// Resolve an alert manually
@@ -129,6 +131,9 @@ pub(crate) enum Command {
     /// Search and follow logs, by text or with LogQL
     #[command(visible_alias = "log")]
     Logs(Box<crate::command::logs::Args>),
+    /// List and record changes, such as deploys, restarts and reboots
+    #[command(visible_aliases = ["event", "changes", "change"])]
+    Events(crate::command::events::Args),
     /// List gaps in sample collection and their causes
     #[command(visible_alias = "gap")]
     Gaps(crate::command::gaps::Args),
@@ -232,6 +237,10 @@ mod tests {
             ("quorate logs -f --until now", ErrorKind::ArgumentConflict),
             ("quorate logs --raw -o json", ErrorKind::ArgumentConflict),
             ("quorate logs --level loud", ErrorKind::InvalidValue),
+            ("quorate logs --patterns -f", ErrorKind::ArgumentConflict),
+            ("quorate events add", ErrorKind::MissingRequiredArgument),
+            ("quorate events -n 5001", ErrorKind::ValueValidation),
+            ("quorate why --at noon", ErrorKind::ValueValidation),
             ("quorate snapshot", ErrorKind::MissingRequiredArgument),
             ("quorate alerts --state burning", ErrorKind::ValueValidation),
             ("quorate alerts show", ErrorKind::MissingRequiredArgument),

@@ -15,6 +15,7 @@ pub(crate) mod dashboards;
 pub(crate) mod demo;
 pub(crate) mod doctor;
 pub(crate) mod enroll;
+pub(crate) mod events;
 pub(crate) mod explain;
 pub(crate) mod gaps;
 pub(crate) mod logs;
@@ -41,6 +42,7 @@ pub(crate) mod users;
 pub(crate) mod version;
 pub(crate) mod watch;
 pub(crate) mod web;
+pub(crate) mod why;
 
 #[cfg(test)]
 pub(crate) mod fake;
@@ -79,10 +81,12 @@ async fn dispatch(cli: Cli, opened: &OnceLock<Connection>, output: &mut Output) 
         }
         Command::Query(args) => query::run(&args, &connect().await?, output).await,
         Command::Logs(args) => logs::run(&args, &async || connect().await, output).await,
+        Command::Events(args) => events::run(args, &connect().await?, output).await,
         Command::Gaps(args) => gaps::run(&args, &connect().await?, output).await,
         Command::Snapshot(args) => snapshot::run(&args, &connect().await?, output).await,
         Command::Ps(args) => processes::run(&args, &connect().await?, output).await,
         Command::Alerts(args) => alerts::run(&args, &connect().await?, output).await,
+        Command::Why(args) => why::run(args, &connect().await?, output).await,
         Command::Ack(args) => ack::run(&args, &connect().await?, output).await,
         Command::Resolve(args) => ack::resolve(&args, &connect().await?, output).await,
         Command::Explain(args) => explain::run(&args, &connect().await?, output).await,

@@ -5,8 +5,10 @@
 
 mod alert;
 mod backup;
+mod cause;
 mod dashboard;
 mod error;
+mod event;
 mod evidence;
 mod gap;
 mod log;
@@ -28,7 +30,9 @@ mod watch;
 
 pub(crate) use alert::AlertFilter;
 pub(crate) use backup::Backup;
+pub(crate) use cause::CauseQuery;
 pub(crate) use error::CallError;
+pub(crate) use event::{EventFilter, NewEvent};
 pub(crate) use gap::GapFilter;
 pub(crate) use log::{LogQuery, LogTail};
 pub(crate) use maintenance::Reservation;

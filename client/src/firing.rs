@@ -6,11 +6,13 @@ use crate::text::Style;
 use crate::view::{Alert, ClusterHealth, Node};
 use quorate_common::model::alert::{AlertState, Severity};
 use quorate_common::model::node::Health;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// The most alerts that are read.
-const ALERTS_MAX: u32 = 10_000;
-const STATES: [AlertState; 2] = [AlertState::Firing, AlertState::Acknowledged];
+pub(crate) const ALERTS_MAX: u32 = 10_000;
+/// The states in which an alert counts as firing.
+pub(crate) const STATES: [AlertState; 2] = [AlertState::Firing, AlertState::Acknowledged];
 
 /// The usual names of an alert that always fires, to prove that notifications work.
 const ALWAYS_FIRING: [&str; 2] = ["Watchdog", "DeadMansSwitch"];
@@ -31,12 +33,25 @@ pub(crate) enum Condition {
     Alerting(Severity),
 }
 
+/// The firing or acknowledged alert that needs attention first. Silenced alerts come last.
+pub(crate) fn most_severe<'a>(
+    alerts: impl IntoIterator<Item = &'a Alert>,
+    is_silenced: impl Fn(&Alert) -> bool,
+) -> Option<&'a Alert> {
+    let problems = alerts.into_iter().filter(|alert| is_problem(alert));
+    problems.min_by_key(|&alert| (is_silenced(alert), Reverse(alert.severity), alert.triage_key()))
+}
+
+fn is_problem(alert: &Alert) -> bool {
+    alert.state.is_some_and(|state| STATES.contains(&state)) && !ALWAYS_FIRING.contains(&&*alert.name)
+}
+
 impl Firing {
     pub(crate) fn of<'a>(alerts: impl IntoIterator<Item = &'a Alert>) -> Firing {
         let mut firing = Firing::default();
-        for alert in alerts.into_iter().filter(|it| it.state.is_some_and(|state| STATES.contains(&state))) {
+        for alert in alerts.into_iter().filter(|alert| is_problem(alert)) {
             let severity = alert.severity.unwrap_or(Severity::Warning);
-            if severity == Severity::Info || ALWAYS_FIRING.contains(&&*alert.name) {
+            if severity == Severity::Info {
                 continue;
             }
             firing.any = firing.any.max(Some(severity));

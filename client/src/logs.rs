@@ -30,6 +30,15 @@ pub(crate) fn level_label(level: Level) -> (Style, &'static str) {
     }
 }
 
+/// The trend of a log pattern, in colour if it deserves attention.
+pub(crate) fn trend(word: &str) -> Text {
+    match word {
+        "new" | "surging" => Text::new().with(Style::Warn, word),
+        "" => Text::plain("-"),
+        _ => Text::plain(word),
+    }
+}
+
 /// A line's text, or a sentence if it declares a gap.
 pub(crate) fn readable(line: &LogLine) -> Cow<'_, str> {
     let Some(gap) = line.gap() else { return Cow::Borrowed(&line.line) };

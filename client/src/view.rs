@@ -6,14 +6,17 @@ mod aggregator;
 mod alert;
 mod audit;
 mod backup;
+mod cause;
 mod cluster;
 mod dashboard;
+mod event;
 mod evidence;
 mod gap;
 mod log;
 mod node;
 mod notice;
 mod page;
+mod pattern;
 mod plan;
 mod promql;
 mod range;
@@ -33,10 +36,12 @@ pub(crate) use aggregator::{
 pub(crate) use alert::{Alert, AlertChange, AlertDetail, AlertList, AlertsChanges, AlertsState, Threshold};
 pub(crate) use audit::{AuditLine, AuditList};
 pub(crate) use backup::{BackupBegin, BackupFile, BackupPart};
+pub(crate) use cause::{CauseCandidate, CauseRanking, ErrorPattern};
 pub(crate) use cluster::{
     Changes, ClusterHealth, FullState, HealthReport, Link, Quorum, Side, Transition, Vote, WatchEvent,
 };
 pub(crate) use dashboard::{Dashboard, DashboardDetail, DashboardList};
+pub(crate) use event::{ChangeEvent, EventList};
 pub(crate) use evidence::{Bottleneck, PerformanceAnalysis, Snapshot};
 pub(crate) use gap::{Gap, GapList};
 pub(crate) use log::{LogGap, LogLine, LogPage, LogStreamList};
@@ -45,6 +50,7 @@ pub(crate) use node::{
 };
 pub(crate) use notice::{Notice, NoticeList};
 pub(crate) use page::{DeadPage, Receiver, ReceiverList, Silence, SilenceList};
+pub(crate) use pattern::LogPatternList;
 pub(crate) use plan::{Explanation, Plan, PlanRow, PlanTotals, PlannedAlert, Reason};
 pub(crate) use promql::{PromqlRange, PromqlResult, PromqlSeries};
 pub(crate) use range::{RangeResult, RangeSeries};

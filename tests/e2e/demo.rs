@@ -68,7 +68,7 @@ async fn demo_starts_serves_tools_and_cleans_up() {
         quorate_tests::http::get(address, "/api/v1/query?query=count(node_load1%7Bjob=%22node%22%7D)", token)
             .await;
     assert_eq!(answer.json()["data"]["result"][0]["value"][1], "3", "{answer:?}");
-    for query in ["sum(probe_success)==3", "quorate_service_up==1", "http_requests_total"] {
+    for query in ["sum(probe_success)==3", "quorate_service_up==1", "http_requests_total", "shop_build_info"] {
         let path = format!("/api/v1/query?query={query}");
         let found = async || {
             quorate_tests::http::get(address, &path, token).await.json()["data"]["result"].get(0).cloned()
@@ -116,6 +116,7 @@ async fn search_logs(dir: &Path, config: &Path) {
     );
     chat(r#"| json | event_type="performance_metric" | value > 1.0"#).await;
     chat(r#"| json | event_type="database_query" | duration > 0.5"#).await;
+    search(r#"{service="shop"}"#, &|text| text.contains("GET /health succeeded")).await;
     let errors = chat(r#"|= "error" | json | level="error""#).await;
     let trace_id = &errors.split_once(r#""trace_id":""#).unwrap().1[..32];
     let nodes = |text: &str| [" n1 ", " n2 ", " n3 "].iter().filter(|node| text.contains(**node)).count();

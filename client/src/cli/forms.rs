@@ -16,6 +16,8 @@ const FORMS: &[(&[&str], &[&str], &str)] = &[
     (&["alerts"], &["ack", "acknowledge"], "ack"),
     (&["alerts"], &["resolve"], "resolve"),
     (&["alerts", "rules"], &["explain"], "explain"),
+    (&["alerts"], &["why"], "why"),
+    (&["events"], &["rm"], "events remove"),
     (&["rules"], &["plan"], "plan"),
     (&["gaps"], &["list", "show"], "gaps"),
     (&["audit"], &["list", "show"], "audit"),
@@ -33,6 +35,8 @@ const TIPS: &[(&str, &[&str], &str)] = &[
     ("users", CREATE, "token create --user NAME --role ROLE"),
     ("dashboards", CREATE, "dashboards import FILE"),
     ("dashboards", DELETE, "dashboards remove UID"),
+    ("events", CREATE, "events add TEXT"),
+    ("events", DELETE, "events remove ID"),
     ("notices", CREATE, "notices add TITLE"),
     ("notices", DELETE, "notices remove ID"),
     ("users", DELETE, "users revoke NAME"),
@@ -56,6 +60,8 @@ const TIPS: &[(&str, &[&str], &str)] = &[
 /// Words that are no command, and the right command.
 const NOT_COMMANDS: &[(&[&str], &str)] = &[
     (&["outage", "outages", "uptime"], "quorate services outages NAME"),
+    (&["cause", "causes"], "quorate why ALERT"),
+    (&["pattern", "patterns"], "quorate logs --patterns"),
     (&["host", "hosts"], "quorate nodes"),
     (&["list", "ls", "get", "show"], "quorate NOUN list"),
     (&["restore"], "quorate-aggregator restore FILE"),
@@ -145,7 +151,7 @@ mod tests {
 
     #[test]
     fn every_noun_takes_list_and_show_in_singular_and_plural() {
-        for noun in ["alert", "rule", "service", "silence", "receiver", "target", "token", "user"] {
+        for noun in ["alert", "rule", "service", "silence", "receiver", "target", "token", "user", "event"] {
             for verb in ["", " list", " show x"] {
                 assert_eq!(
                     parse(&format!("{noun}{verb}")).unwrap(),
@@ -164,6 +170,8 @@ mod tests {
             ("node maintenance x on", "nodes maintenance x on"),
             ("alerts -ojson list", "alerts list -o json"),
             ("alert ack 00ff --for 1h", "ack 00ff --for 1h"),
+            ("alerts why 00ff", "why 00ff"),
+            ("changes -o json rm e1", "events remove e1 -o json"),
             ("silences --all", "silence list --all"),
             ("rules get x", "rules show x"),
             ("cluster -o csv show db", "status --cluster db -o csv"),
@@ -197,6 +205,7 @@ mod tests {
             ("silences expire 00ff", "`quorate silence end ID`"),
             ("checks add shop", "`quorate services add NAME URL`"),
             ("outages shop", "`quorate services outages NAME`"),
+            ("events delete e1", "`quorate events remove ID`"),
             ("get nodes", "`quorate NOUN list`"),
             ("nodes db-1", "`quorate nodes show NAME`"),
             ("cluster db", "`quorate cluster` takes list and show"),

@@ -4,8 +4,8 @@ use clap::Command;
 
 const GROUPS: [(&str, &[&str]); 6] = [
     ("Monitor", &["status", "top", "watch", "nodes", "node", "services", "targets"]),
-    ("Respond to alerts", &["alerts", "ack", "resolve", "silence", "explain", "notices"]),
-    ("Investigate", &["query", "logs", "ps", "snapshot", "gaps", "check", "dashboards"]),
+    ("Respond to alerts", &["alerts", "why", "ack", "resolve", "silence", "explain", "notices"]),
+    ("Investigate", &["query", "logs", "events", "ps", "snapshot", "gaps", "check", "dashboards"]),
     ("Set up alerting", &["rules", "plan", "notify"]),
     ("Administer", &["aggregator", "doctor", "token", "users", "audit", "backup"]),
     ("Get started", &["demo", "enroll", "web", "check-config", "completions", "version"]),

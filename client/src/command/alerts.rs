@@ -3,7 +3,8 @@
 pub(crate) mod silenced;
 
 use super::status::field;
-use crate::conn::{AlertFilter, Connection};
+use crate::cli::Format;
+use crate::conn::{AlertFilter, CauseQuery, Connection};
 use crate::mark::Marks;
 use crate::output::Output;
 use crate::quantity::{age, figure, parse_duration, span};
@@ -13,6 +14,9 @@ use crate::view::{Alert, AlertChange, AlertDetail, AlertList, Snapshot, Stamp, T
 use quorate_common::model::alert::{AlertState, Severity};
 use silenced::ActiveSilences;
 use std::time::Duration;
+
+/// How long `show` waits for the probable cause.
+const CAUSE_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
@@ -79,7 +83,13 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
     // Ages use the aggregator's clock, which produced the timestamps.
     let now = conn.health("").await?.timestamp;
     if let Some(Action::Show { id }) = &args.action {
-        output.show(&conn.alert_detail(id).await?, |detail, marks| draw_one(detail, now, marks))?;
+        let detail = conn.alert_detail(id).await?;
+        let cause = if output.format() == Format::Table {
+            probable_cause(&detail.alert.id, conn).await
+        } else {
+            None
+        };
+        output.show(&detail, |detail, marks| draw_one(detail, cause, now, marks))?;
         return Ok(0);
     }
     let args = args.list();
@@ -101,6 +111,15 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
         output.message("older alerts omitted: raise -n or add filters");
     }
     Ok(if args.exit_code { exit_code(&list) } else { 0 })
+}
+
+/// The line that names the cause. The alert is worth showing without it, so a failure gives none.
+async fn probable_cause(id: &str, conn: &Connection) -> Option<Text> {
+    let conn = conn.without_warnings();
+    let ranking =
+        tokio::time::timeout(CAUSE_WAIT_MAX, conn.rank_causes(CauseQuery::of(id))).await.ok()?.ok()?;
+    let line = field("cause").with(Style::Plain, "probably: ").with(Style::Bold, &ranking.cause()?.text);
+    Some(line.with(Style::Dim, format!(" (see `quorate why {id}`)")))
 }
 
 /// An acknowledged alert still counts as firing.
@@ -168,7 +187,7 @@ pub(crate) fn notes(alert: &Alert) -> String {
     by.into_iter().chain(flags).chain(summary).collect::<Vec<_>>().join("; ")
 }
 
-fn draw_one(detail: &AlertDetail, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
+fn draw_one(detail: &AlertDetail, cause: Option<Text>, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
     let alert = &detail.alert;
     let mut lines = vec![
         Text::new().with(Style::Bold, &alert.name).with(Style::Plain, "  ").then(state(alert, marks)),
@@ -178,6 +197,9 @@ fn draw_one(detail: &AlertDetail, now: Option<Stamp>, marks: Marks) -> Vec<Text>
         field("value").with(Style::Plain, value(detail)),
         field("rule").with(Style::Plain, &alert.rule),
     ];
+    if let Some(cause) = cause {
+        lines.insert(1, cause);
+    }
     let notes = notes(alert);
     if !notes.is_empty() {
         lines.push(field("why").with(Style::Plain, notes));
@@ -238,7 +260,7 @@ fn change(change: &AlertChange) -> Text {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::{Cli, Command, Format};
+    use crate::cli::{Cli, Command};
     use crate::command::fake::Fake;
     use crate::output::tests::captured;
     use clap::Parser;
@@ -312,6 +334,17 @@ DiskFull  ▲ acknowledged
     burner (7) uses 199 % CPU: stop, limit or move it
 ";
         assert_eq!(results.text(), expect);
+    }
+
+    #[tokio::test]
+    async fn shows_probable_cause_if_aggregator_has_one() {
+        let cause = "  cause     probably: shop was deployed 3 s before (see `quorate why 00ff`)";
+        for (is_old, second_line) in [(false, cause), (true, "  severity  ✖ critical")] {
+            let conn = Fake { is_old, ..Fake::default() }.serve().await;
+            let (mut output, results, messages) = captured(Format::Table);
+            run(&args("quorate alerts show 00ff"), &conn, &mut output).await.unwrap();
+            assert_eq!((results.text().lines().nth(1), &*messages.text()), (Some(second_line), ""));
+        }
     }
 
     #[tokio::test]

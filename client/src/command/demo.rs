@@ -1,5 +1,6 @@
 //! `quorate demo`: runs an aggregator and several agents on loopback, with real data from this host and a sample
-//! service that they check and scrape. Each also collects the logs of a simulated chat application.
+//! service that they check and scrape. Each also collects the logs of a simulated chat application. Unless the output is
+//! JSON, the service then gets a bad deploy, and the demo prints its probable cause.
 //!
 //! ```text
 //!   directory → aggregator → tokens → agents → healthy and read back ──→ ready
@@ -11,6 +12,7 @@
 //! Nothing is left behind. The child processes are stopped in order, and the directory with the throwaway CA is
 //! removed. If the demo is killed, the children exit when their standard input closes.
 
+mod bad_deploy;
 mod directory;
 mod launch;
 mod log_files;
@@ -68,7 +70,7 @@ pub(crate) async fn run(args: &Args, output: &mut Output) -> anyhow::Result<u8> 
         aggregator: program(args.aggregator_program.as_deref(), "quorate-aggregator"),
         agent: program(args.agent_program.as_deref(), "quorate-agent"),
         dir: directory.path().to_owned(),
-        service: service::Service::start().await?,
+        service: service::Service::start(directory.path()).await?,
         logs: log_files::LogFiles::start(directory.path(), args.agents as usize)?,
     };
     let started = tokio::select! {
@@ -80,7 +82,7 @@ pub(crate) async fn run(args: &Args, output: &mut Output) -> anyhow::Result<u8> 
         Err(error) => Err(error),
     };
     let stopped = programs.stop().await;
-    // The log writer must not create files while the directory is being removed.
+    // The log writers must not create files while the directory is being removed.
     drop(plan);
     let removed = directory.remove();
     let (done, life) = outcome?;
@@ -100,7 +102,15 @@ async fn stay(
     let ready = running.ready(programs);
     let tour = ready.tour_file();
     std::fs::write(&tour, ready.tour()).with_context(|| format!("failed to write {}", tour.display()))?;
-    report::show(&ready, is_json(args, output), output, report::Ready::draw)?;
+    let json = is_json(args, output);
+    report::show(&ready, json, output, report::Ready::draw)?;
+    let deploy = async {
+        // A script expects two lines, and a service that works until the script breaks it.
+        if !json {
+            bad_deploy::run(&running.conn, &running.service_handle, bad_deploy::TIMING, output).await;
+        }
+        std::future::pending::<()>().await;
+    };
     let over = async {
         match args.span {
             Some(span) => tokio::time::sleep(span).await,
@@ -110,6 +120,7 @@ async fn stay(
     let life = tokio::select! {
         () = shutdown.asked() => Ok(()),
         () = over => Ok(()),
+        () = deploy => Ok(()),
         died = programs.died() => Err(died),
     };
     Ok((running.done().await, life))

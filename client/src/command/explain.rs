@@ -35,12 +35,7 @@ pub(crate) struct Args {
 
 /// Fetches and shows the explanation.
 pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
-    let at = match args.at {
-        Some(Moment::At(stamp)) => Some(stamp),
-        // Relative times use the aggregator's clock.
-        Some(moment) => conn.health("").await?.timestamp.map(|now| moment.stamp(now)),
-        None => None,
-    };
+    let at = super::range::absolute_time(args.at, conn).await?;
     let is_alert = args.what.len() == ID_DIGITS && args.what.bytes().all(|byte| byte.is_ascii_hexdigit());
     let (alert, rule) =
         if is_alert { (args.what.clone(), String::new()) } else { (String::new(), args.what.clone()) };

@@ -2,15 +2,19 @@
 
 mod admin;
 mod alert;
+mod cause;
 mod cluster;
 mod diagnostic;
+mod event;
 mod log;
 mod notify;
 mod promql;
 mod query;
 mod silence;
+mod uptime;
 mod user;
 
+pub(crate) use cause::ranking;
 pub(crate) use cluster::health;
 pub(crate) use log::log_line;
 
@@ -20,13 +24,17 @@ use quorate_common::atomic_file;
 use quorate_common::tls::{self, Credential, certificates_from_pem};
 use quorate_proto::v1::admin_service_server::AdminServiceServer;
 use quorate_proto::v1::alert_service_server::AlertServiceServer;
+use quorate_proto::v1::cause_service_server::CauseServiceServer;
 use quorate_proto::v1::cluster_service_server::ClusterServiceServer;
 use quorate_proto::v1::diagnostic_service_server::DiagnosticServiceServer;
+use quorate_proto::v1::event_service_server::EventServiceServer;
+use quorate_proto::v1::log_pattern_service_server::LogPatternServiceServer;
 use quorate_proto::v1::log_service_server::LogServiceServer;
 use quorate_proto::v1::notify_service_server::NotifyServiceServer;
 use quorate_proto::v1::query_service_server::QueryServiceServer;
 use quorate_proto::v1::rule_service_server::RuleServiceServer;
 use quorate_proto::v1::silence_service_server::SilenceServiceServer;
+use quorate_proto::v1::uptime_service_server::UptimeServiceServer;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
@@ -49,6 +57,8 @@ pub(crate) struct Fake {
     pub page: usize,
     /// Whether watching is forbidden.
     pub refuse_watch: bool,
+    /// Whether it is too old to have outages, events, causes and log patterns.
+    pub is_old: bool,
     /// A node has samples only once this directory has a file with its name.
     pub samples_of: Option<PathBuf>,
     /// Number of backup parts to send before the stream ends.
@@ -62,7 +72,15 @@ pub(crate) struct Fake {
 impl Default for Fake {
     fn default() -> Fake {
         let (backup_parts, backup_unread, calls) = (usize::MAX, Vec::new(), Arc::default());
-        Fake { page: 1000, refuse_watch: false, samples_of: None, backup_parts, backup_unread, calls }
+        Fake {
+            page: 1000,
+            refuse_watch: false,
+            is_old: false,
+            samples_of: None,
+            backup_parts,
+            backup_unread,
+            calls,
+        }
     }
 }
 
@@ -93,6 +111,10 @@ impl Fake {
             .add_service(SilenceServiceServer::new(self.clone()))
             .add_service(NotifyServiceServer::new(self.clone()))
             .add_service(LogServiceServer::new(self.clone()))
+            .add_service(LogPatternServiceServer::new(self.clone()))
+            .add_service(EventServiceServer::new(self.clone()))
+            .add_service(CauseServiceServer::new(self.clone()))
+            .add_service(UptimeServiceServer::new(self.clone()))
             .serve_with_incoming(TcpListenerStream::new(listener));
         drop(tokio::spawn(server));
         address
@@ -101,6 +123,10 @@ impl Fake {
     /// The recorded requests, in order.
     pub(crate) fn calls(&self) -> Vec<String> {
         self.calls.lock().unwrap().clone()
+    }
+
+    fn refuse_if_old(&self) -> Result<(), Status> {
+        if self.is_old { Err(Status::unimplemented("")) } else { Ok(()) }
     }
 
     fn note(&self, call: String) {
@@ -162,6 +188,11 @@ fn server_config(dir: &Path) -> rustls::ServerConfig {
 
 fn at(seconds_ago: i64) -> Option<Timestamp> {
     Some(Timestamp { seconds: NOW - seconds_ago, nanos: 0 })
+}
+
+/// The seconds from now to a time.
+fn offset(time: Option<Timestamp>) -> Option<i64> {
+    time.map(|time| time.seconds - NOW)
 }
 
 fn invalid(field: &str, problem: &str) -> Status {

@@ -1,9 +1,10 @@
-//! `quorate logs`: searches and follows logs, evaluates LogQL metric queries, and lists streams and gaps.
+//! `quorate logs`: searches and follows logs, evaluates LogQL metric queries, and lists patterns, streams and gaps.
 
 mod args;
 mod empty;
 mod follow;
 mod lists;
+mod patterns;
 mod printer;
 #[cfg(test)]
 mod tests;
@@ -42,6 +43,8 @@ pub(crate) async fn run(
         lists::streams(args, query, &conn, output).await
     } else if args.gaps {
         lists::gaps(args, query, &conn, output).await
+    } else if args.patterns {
+        patterns::run(args, query, &conn, output).await
     } else if args.follow {
         follow::run(args, query, conn, connect, output).await
     } else if args.search().kind() == Kind::Metric {
@@ -138,7 +141,7 @@ fn describe(range: &Range<Stamp>) -> String {
 fn explain(args: &Args, error: anyhow::Error) -> anyhow::Error {
     let (search, Some(call)) = (args.search(), error.downcast_ref::<CallError>()) else { return error };
     let advice = if call.is_unimplemented() {
-        "upgrade the aggregator to use logs".to_owned()
+        format!("upgrade the aggregator to use {}", if args.patterns { "log patterns" } else { "logs" })
     } else if !call.is_invalid_argument() || search.kind() == Kind::Text {
         return error;
     } else if search.logql() == search.input {

@@ -74,6 +74,18 @@ pub(super) async fn aggregator_time(conn: &Connection) -> Result<Stamp, CallErro
     now.ok_or(CallError::Answer { action: "read the time", problem: "has no timestamp" })
 }
 
+/// Resolves a time argument. Only a relative one needs the aggregator's clock.
+pub(super) async fn absolute_time(
+    moment: Option<Moment>,
+    conn: &Connection,
+) -> Result<Option<Stamp>, CallError> {
+    Ok(match moment {
+        Some(Moment::At(stamp)) => Some(stamp),
+        Some(moment) => Some(moment.stamp(aggregator_time(conn).await?)),
+        None => None,
+    })
+}
+
 pub(super) fn draw(answer: &RangeResult, marks: Marks) -> Vec<Text> {
     let mut lines = Vec::new();
     if answer.series.is_empty() {

@@ -165,7 +165,7 @@ fn curves(snapshot: &Snapshot, marks: Marks) -> Vec<Text> {
         let full = if vital.as_str().ends_with("_percent") { 100.0 } else { most };
         table.row([
             Text::plain(vital.as_str().replace('_', " ")),
-            line(values, full, marks.unicode).into(),
+            sparkline(values, full, marks.unicode).into(),
             figure(least).into(),
             figure(most).into(),
             figure(last).into(),
@@ -174,8 +174,8 @@ fn curves(snapshot: &Snapshot, marks: Marks) -> Vec<Text> {
     if is_any { table.lines(marks) } else { Vec::new() }
 }
 
-/// A sparkline; each character shows the maximum of a few seconds.
-fn line(values: &[Option<f64>], full: f64, unicode: bool) -> String {
+/// A sparkline; each character shows the maximum of a few values.
+pub(super) fn sparkline(values: &[Option<f64>], full: f64, unicode: bool) -> String {
     let levels: Vec<char> = if unicode { "▁▂▃▄▅▆▇█" } else { "_.-=+*%#" }.chars().collect();
     let shown = |some: &[Option<f64>]| {
         let highest = some.iter().filter_map(|value| *value).reduce(f64::max)?;

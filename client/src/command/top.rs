@@ -8,6 +8,7 @@
 //!
 //! Only `event_loop`, `client`, `feed` and `terminal` do I/O. The state takes time as an argument, and drawing only reads it.
 
+mod cause;
 mod client;
 mod draw;
 mod event_loop;

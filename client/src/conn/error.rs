@@ -48,14 +48,19 @@ impl CallError {
         self.has_code(Code::Unimplemented)
     }
 
+    /// Gives the fix if the aggregator is too old for the call, to which it responds without a message.
+    pub(super) fn advise_upgrade(mut self, feature: &str) -> CallError {
+        if self.is_unimplemented()
+            && let CallError::Refused { message, .. } = &mut self
+        {
+            *message = format!("upgrade the aggregator to use {feature}");
+        }
+        self
+    }
+
     /// Whether the aggregator rejected the request as invalid.
     pub(crate) fn is_invalid_argument(&self) -> bool {
         self.has_code(Code::InvalidArgument)
-    }
-
-    /// Whether the subject of the request does not exist.
-    pub(crate) fn is_not_found(&self) -> bool {
-        self.has_code(Code::NotFound)
     }
 
     fn has_code(&self, wanted: Code) -> bool {

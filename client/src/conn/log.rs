@@ -1,8 +1,9 @@
-//! Log queries, live tails and stream lists.
+//! Log queries, live tails, stream lists and patterns.
 
 use super::{CallError, Connection, MESSAGE_BYTES_MAX, all};
 use crate::view::{self, LogPage, Number, Stamp, stamp};
 use quorate_proto::convert::timestamp;
+use quorate_proto::v1::log_pattern_service_client::LogPatternServiceClient;
 use quorate_proto::v1::{self, log_service_client::LogServiceClient};
 use std::ops::Range;
 use std::time::Duration;
@@ -107,6 +108,21 @@ impl Connection {
         let request =
             self.request(v1::ListLogStreamsRequest { selector: selector.to_owned(), start, end, limit });
         Ok(self.call("list log streams", self.log().list_log_streams(request)).await?.into())
+    }
+
+    /// Groups the lines of a log query in a range.
+    pub(crate) async fn log_patterns(
+        &self,
+        query: &str,
+        range: Range<Stamp>,
+        limit: u32,
+    ) -> Result<view::LogPatternList, CallError> {
+        let mut request = v1::ListLogPatternsRequest::default();
+        [request.start, request.end] = [range.start, range.end].map(|at| Some(timestamp(at.0)));
+        (request.query, request.limit) = (query.to_owned(), limit);
+        let mut client =
+            LogPatternServiceClient::new(self.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
+        Ok(self.call("list log patterns", client.list_log_patterns(self.request(request))).await?.into())
     }
 
     fn log(&self) -> LogServiceClient<Channel> {

@@ -97,6 +97,22 @@ impl Alert {
         (state, Reverse((self.resolved, self.severity, self.changed())))
     }
 
+    /// The alert as it was at a time; `None` if it had not started.
+    pub(crate) fn as_of(mut self, at: Stamp) -> Option<Alert> {
+        self.since.or(self.fired).filter(|since| *since <= at)?;
+        self.fired.take_if(|fired| *fired > at);
+        self.resolved.take_if(|resolved| *resolved > at);
+        self.ack.take_if(|ack| ack.timestamp > Some(at) || ack.until.is_some_and(|until| until <= at));
+        self.state = Some(match (self.resolved, &self.ack, self.fired) {
+            (Some(_), ..) => AlertState::Resolved,
+            (_, Some(_), _) => AlertState::Acknowledged,
+            (.., Some(_)) => AlertState::Firing,
+            _ => AlertState::Pending,
+        });
+        (self.stale, self.flapping) = (false, false);
+        Some(self)
+    }
+
     /// The `summary` annotation, or else the `description`.
     pub(crate) fn summary(&self) -> &str {
         let texts = ["summary", "description"].into_iter().filter_map(|name| self.annotations.get(name));

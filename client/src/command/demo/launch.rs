@@ -3,7 +3,7 @@
 use super::log_files::{LogFiles, syslog_address};
 use super::process::{Program, Programs};
 use super::report::{AgentProcess, Done, Enrol, GrpcEndpoint, Http, NodeStatus, Process, Ready};
-use super::service::Service;
+use super::service::{Service, ServiceHandle};
 use crate::config::{Partial, Target};
 use crate::conn::{Connection, NewToken, NodeSettings, Subject};
 use crate::view::{ClusterHealth, WatchEvent};
@@ -65,7 +65,10 @@ impl Plan {
 /// A demo that is up.
 #[derive(Debug)]
 pub(crate) struct Running {
-    conn: Connection,
+    /// The connection of the admin.
+    pub conn: Connection,
+    /// Controls the sample service.
+    pub service_handle: ServiceHandle,
     target: Target,
     enrol: String,
     http: Http,
@@ -109,7 +112,21 @@ pub(crate) async fn start(plan: &Plan, programs: &mut Programs) -> anyhow::Resul
     let web = conn.web_link().await?.url;
     let (agent, nodes, service) = (plan.agent.clone(), plan.nodes(), plan.service.address);
     let (aggregator, enrol) = (plan.aggregator.clone(), listening.enrol);
-    Ok(Running { conn, target, enrol, http, web, config, agent, aggregator, service, health, nodes })
+    let service_handle = plan.service.handle.clone();
+    Ok(Running {
+        conn,
+        service_handle,
+        target,
+        enrol,
+        http,
+        web,
+        config,
+        agent,
+        aggregator,
+        service,
+        health,
+        nodes,
+    })
 }
 
 async fn start_aggregator(plan: &Plan, programs: &mut Programs) -> anyhow::Result<Listening> {
@@ -215,6 +232,7 @@ async fn start_agent(plan: &Plan, conn: &Connection, name: &str, index: usize) -
     let config = plan.dir.join(format!("{name}.toml"));
     let mut text = plan.service.agent_config() + &plan.logs.agent_config(index);
     if index == 0 {
+        text += &plan.service.log_config();
         text += &format!(
             "\n[logs.syslog]\nenabled = true\nlisten = [\"{}\"]\n",
             syslog_address(plan.service.address)

@@ -56,15 +56,17 @@ impl LogFiles {
     /// The configuration with which an agent collects the files of the node with this index.
     pub(crate) fn agent_config(&self, node: usize) -> String {
         let source = |source: Source| {
-            let (name, path) =
-                (source.name(), toml::Value::from(path(&self.dir, node, source).display().to_string()));
             let multiline = if source == Source::Worker { "multiline_start = '^\\d{4}-'\n" } else { "" };
-            format!(
-                "\n[[logs.file]]\nname = \"{name}\"\npaths = [{path}]\nlabels = {{ service = \"{name}\" }}\n{multiline}"
-            )
+            source_config(source.name(), &path(&self.dir, node, source)) + multiline
         };
         Source::ALL.map(source).concat()
     }
+}
+
+/// The configuration with which an agent collects the file of a service.
+pub(crate) fn source_config(name: &str, path: &Path) -> String {
+    let path = toml::Value::from(path.display().to_string());
+    format!("\n[[logs.file]]\nname = \"{name}\"\npaths = [{path}]\nlabels = {{ service = \"{name}\" }}\n")
 }
 
 /// Where the first agent receives syslog. The sample service holds that port on another address, so no other demo has it.
@@ -80,7 +82,8 @@ fn write(dir: &Path, traffic: &mut Traffic, at: WallTime) -> io::Result<()> {
     traffic.request(at).into_iter().try_for_each(|it| append(&path(dir, it.node, it.source), it.text))
 }
 
-fn append(path: &Path, text: String) -> io::Result<()> {
+/// Appends a line, after rotating a file that is full.
+pub(crate) fn append(path: &Path, text: String) -> io::Result<()> {
     if fs::metadata(path).is_ok_and(|file| file.len() > FILE_BYTES_MAX) {
         fs::rename(path, path.with_extension("log.1"))?;
     }

@@ -4,7 +4,7 @@ use super::prometheus_files::ALERTMANAGER_FILE;
 use crate::command::status::votes;
 use crate::mark::Marks;
 use crate::output::Output;
-use crate::quantity::count;
+use crate::quantity::{count, span};
 use crate::text::{Style, Text, quoted};
 use crate::view::ClusterHealth;
 use quorate_common::model::cluster::QuorumStatus;
@@ -153,6 +153,7 @@ impl Ready {
         let alias = format!("alias quorate={}", quoted(Path::new(&self.program())));
         let mut lines = vec![heading, quorum, Text::new(), dim("In another terminal:"), Text::plain(alias)];
         lines.extend(HINTS.map(|(command, what)| Text::plain(format!("  {command:<18}")).then(dim(what))));
+        let deploy = span(super::bad_deploy::TIMING.normal);
         lines.extend([
             Text::new(),
             dim("Take the tour of outages, logs, queries and the APIs:"),
@@ -161,6 +162,9 @@ impl Ready {
             dim("Open the web dashboard (single-use link, valid for one minute):"),
             Text::plain(self.web.clone()),
             Text::new(),
+            Text::plain(format!(
+                "In {deploy}, a bad deploy breaks the sample service. Its cause appears here."
+            )),
             Text::plain("Ctrl-C stops everything."),
         ]);
         lines
@@ -180,7 +184,8 @@ impl Ready {
             .chain(self.history_commands())
             .chain([self.syslog_command(), self.log_fields_command()])
             .chain(self.operator_commands())
-            .chain(self.sharing_commands());
+            .chain(self.sharing_commands())
+            .chain(self.cause_commands());
         steps.map(|(what, command)| format!("{what}:\n{command}\n")).collect::<Vec<_>>().join("\n")
     }
 
@@ -283,6 +288,19 @@ impl Ready {
                 format!("{program} notices add 'Slow checkout'; echo {url}/public/"),
             ),
             ("Report the uptime of all services", format!("{program} services report --last 1h")),
+        ]
+    }
+
+    /// Commands that find the cause of the bad deploy.
+    fn cause_commands(&self) -> [(&'static str, String); 3] {
+        let (program, name) = (self.program(), super::service::NAME);
+        [
+            ("Ask for the cause of the sample service's latest alert", format!("{program} why {name}")),
+            (
+                "Record a change, and list the recent ones",
+                format!("{program} events add --service {name} 'enabled coupons'; {program} events"),
+            ),
+            ("Group similar log lines, with new ones first", format!("{program} logs --patterns --since 2m")),
         ]
     }
 
@@ -416,8 +434,9 @@ mod tests {
         assert!(text.contains("  quorate targets ") && text.contains("  quorate --help "), "{text}");
         assert_eq!(lines[14], "cat '/tmp/my demo/tour.txt'");
         assert_eq!(lines[17], "http://127.0.0.1:3/#link=qrl_1");
-        assert_eq!(lines[19], "Ctrl-C stops everything.");
-        assert_eq!(lines[20], "stopped: ✔ healthy, quorum ✔ available, 1 node, 1234 samples stored");
+        assert!(lines[19].starts_with("In 40 s, a bad deploy "), "{text}");
+        assert_eq!(lines[20], "Ctrl-C stops everything.");
+        assert_eq!(lines[21], "stopped: ✔ healthy, quorum ✔ available, 1 node, 1234 samples stored");
 
         let agents = (1..=100).map(|pid| AgentProcess { node: format!("n{pid}"), pid }).collect();
         let (mut output, results, _) = captured(Format::Table);
@@ -453,6 +472,7 @@ mod tests {
         assert!(lines[55].ends_with(" targets"), "{text}");
         assert_eq!(lines[64], "/b import alertmanager '/tmp/my demo/alertmanager.yml'");
         assert!(lines[67].contains(r"-w '\n%{time_total} s\n' -H 'Authorization: Bearer qrt_1' "), "{text}");
+        assert!(text.contains(" why shop\n"), "{text}");
         assert!(lines[73].starts_with("logger -n 127.0.0.2 -P 4 "), "{text}");
     }
 }

@@ -1,18 +1,26 @@
-//! The demo's sample service: a small HTTP server to check and scrape, which can be broken on request.
+//! The demo's sample service: a small HTTP server with metrics and a log, which can be deployed and broken.
 
+use super::log_files::{append, source_config};
 use anyhow::Context;
 use quorate_common::clock::{Clock, SystemClock};
+use serde_json::json;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 
-/// The name of the service and of its scrape job.
+/// The name of the service, its scrape job and its log source.
 pub(crate) const NAME: &str = "shop";
+/// The version that works.
+pub(crate) const VERSION: &str = "2.3.1";
+/// The version of the bad deploy.
+pub(crate) const BAD_VERSION: &str = "2.4.0";
+const MISSING_COLUMN: &str = "column orders.discount_code does not exist";
 const REQUEST_BYTES_MAX: u64 = 16 * 1024;
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(5);
 /// The upper bounds of the latency histogram, in seconds.
@@ -23,25 +31,46 @@ const BUCKETS: [f64; 6] = [0.0001, 0.001, 0.01, 0.1, 1.0, f64::INFINITY];
 pub(crate) struct Service {
     /// Its loopback address.
     pub address: SocketAddr,
+    /// Controls it.
+    pub handle: ServiceHandle,
     task: AbortHandle,
+}
+
+/// Changes the running service.
+#[derive(Clone, Debug)]
+pub(crate) struct ServiceHandle(Arc<Mutex<State>>);
+
+/// Why the health check fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fault {
+    /// The user requested `/break`.
+    Requested,
+    /// The bad version needs a database migration that has not run.
+    MissingColumn,
 }
 
 #[derive(Debug, Default)]
 struct State {
     address: String,
-    is_broken: bool,
+    log: PathBuf,
+    version: &'static str,
+    fault: Option<Fault>,
     requests: BTreeMap<u16, u64>,
     buckets: [u64; BUCKETS.len()],
     seconds: f64,
 }
 
 impl Service {
-    /// Listens on a free port.
-    pub(crate) async fn start() -> anyhow::Result<Service> {
+    /// Listens on a free port, and logs to a file in `dir`.
+    pub(crate) async fn start(dir: &Path) -> anyhow::Result<Service> {
         let listener =
             TcpListener::bind("127.0.0.1:0").await.context("failed to start the sample service")?;
         let address = listener.local_addr()?;
-        let state = Arc::new(Mutex::new(State { address: address.to_string(), ..State::default() }));
+        let log = dir.join(format!("{NAME}.log"));
+        let state = State { address: address.to_string(), log, version: VERSION, ..State::default() };
+        state.write_log("info", "service started");
+        let handle = ServiceHandle(Arc::new(Mutex::new(state)));
+        let state = handle.clone();
         let task = tokio::spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
@@ -49,7 +78,7 @@ impl Service {
                 connections.spawn(tokio::time::timeout(REQUEST_TIME_MAX, serve(stream, state.clone())));
             }
         });
-        Ok(Service { address, task: task.abort_handle() })
+        Ok(Service { address, handle, task: task.abort_handle() })
     }
 
     /// The aggregator's configuration: every agent checks the service, and a majority decides.
@@ -66,6 +95,11 @@ impl Service {
         format!("[remote_checks]\nallow = [\"{}\"]\n", self.address)
     }
 
+    /// An agent's configuration: it collects the service's log.
+    pub(crate) fn log_config(&self) -> String {
+        source_config(NAME, &self.handle.lock().log)
+    }
+
     /// An agent's drop-in file: a job that discovers the service and scrapes it.
     pub(crate) fn drop_in(&self) -> String {
         format!(
@@ -76,6 +110,24 @@ impl Service {
     }
 }
 
+impl ServiceHandle {
+    /// Switches to a version, which shows in the metrics and the log.
+    pub(crate) fn set_version(&self, version: &'static str) {
+        let mut state = self.lock();
+        state.version = version;
+        state.write_log("info", "service started");
+    }
+
+    /// Makes the health check fail, or pass again.
+    pub(crate) fn set_fault(&self, fault: Option<Fault>) {
+        self.lock().fault = fault;
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 impl Drop for Service {
     fn drop(&mut self) {
         self.task.abort();
@@ -83,18 +135,19 @@ impl Drop for Service {
 }
 
 /// Answers one request and closes the connection.
-async fn serve(mut stream: TcpStream, state: Arc<Mutex<State>>) -> std::io::Result<()> {
+async fn serve(mut stream: TcpStream, state: ServiceHandle) -> std::io::Result<()> {
     let begin = SystemClock.now().boot;
     let mut lines = BufReader::new((&mut stream).take(REQUEST_BYTES_MAX)).lines();
     let request = lines.next_line().await?.unwrap_or_default();
     while lines.next_line().await?.is_some_and(|header| !header.is_empty()) {}
     let (status, body) = {
-        let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = state.lock();
         let (status, body) = state.respond(request.split(' ').nth(1).unwrap_or_default());
         state.count(status, SystemClock.now().boot.since(begin).as_secs_f64());
         (status, body)
     };
-    let headers = "Content-Type: text/plain; version=0.0.4\r\nConnection: close";
+    let content_type = if body.starts_with('{') { "application/json" } else { "text/plain; version=0.0.4" };
+    let headers = format!("Content-Type: {content_type}\r\nConnection: close");
     let response = format!("HTTP/1.1 {status} \r\n{headers}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
     stream.write_all(response.as_bytes()).await
 }
@@ -103,15 +156,34 @@ impl State {
     fn respond(&mut self, path: &str) -> (u16, String) {
         match path {
             "/break" | "/repair" => {
-                self.is_broken = path == "/break";
-                (200, format!("{NAME} is {}\n", if self.is_broken { "broken" } else { "repaired" }))
+                self.fault = (path == "/break").then_some(Fault::Requested);
+                (200, format!("{NAME} is {}\n", if self.fault.is_some() { "broken" } else { "repaired" }))
             }
-            "/health" if self.is_broken => (503, "broken\n".to_owned()),
-            "/health" => (200, "ok\n".to_owned()),
+            "/health" => self.health(),
             "/targets" => (200, format!("[{{\"targets\": [\"{}\"]}}]\n", self.address)),
             "/metrics" => (200, self.metrics()),
             _ => (404, "try /health, /metrics, /break or /repair\n".to_owned()),
         }
+    }
+
+    fn health(&self) -> (u16, String) {
+        let (status, cause, body) = match self.fault {
+            None => {
+                self.write_log("info", "GET /health succeeded");
+                return (200, "ok\n".to_owned());
+            }
+            Some(Fault::Requested) => (503, "broken on request", "broken\n".to_owned()),
+            Some(Fault::MissingColumn) => (500, MISSING_COLUMN, json!({"error": MISSING_COLUMN}).to_string()),
+        };
+        self.write_log("error", &format!("GET /health failed: {cause}"));
+        (status, body)
+    }
+
+    fn write_log(&self, level: &str, message: &str) {
+        let time = SystemClock.now().wall.to_string();
+        let line = json!({"timestamp": time, "level": level, "message": message, "version": self.version});
+        // The service works without its log, and the next line tries again.
+        append(&self.log, line.to_string()).ok();
     }
 
     fn count(&mut self, status: u16, seconds: f64) {
@@ -124,7 +196,9 @@ impl State {
 
     fn metrics(&self) -> String {
         const LATENCY: &str = "http_request_duration_seconds";
-        let mut text = "# TYPE http_requests_total counter\n".to_owned();
+        let mut text = format!("# TYPE {NAME}_build_info gauge\n");
+        writeln!(text, "{NAME}_build_info{{version=\"{}\"}} 1", self.version).ok();
+        text += "# TYPE http_requests_total counter\n";
         for (status, count) in &self.requests {
             writeln!(text, "http_requests_total{{status=\"{status}\"}} {count}").ok();
         }
@@ -139,10 +213,11 @@ impl State {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
-    async fn get(service: &Service, path: &str) -> String {
+    /// Returns the whole response.
+    pub(crate) async fn get(service: &Service, path: &str) -> String {
         let mut stream = TcpStream::connect(service.address).await.unwrap();
         stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n").as_bytes()).await.unwrap();
         let mut response = String::new();
@@ -151,8 +226,24 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn bad_version_shows_in_metrics_response_and_log() {
+        let dir = tempfile::tempdir().unwrap();
+        let service = Service::start(dir.path()).await.unwrap();
+        service.handle.set_version(BAD_VERSION);
+        service.handle.set_fault(Some(Fault::MissingColumn));
+        assert!(get(&service, "/metrics").await.contains("\nshop_build_info{version=\"2.4.0\"} 1\n"));
+        let response = get(&service, "/health").await;
+        assert!(response.starts_with("HTTP/1.1 500 \r\nContent-Type: application/json\r\n"), "{response}");
+        assert!(response.ends_with(&format!(r#"{{"error":"{MISSING_COLUMN}"}}"#)), "{response}");
+        let log = std::fs::read_to_string(dir.path().join("shop.log")).unwrap();
+        let last = log.lines().last().unwrap();
+        assert!(last.contains(r#""level":"error""#) && last.contains(MISSING_COLUMN), "{log}");
+    }
+
+    #[tokio::test]
     async fn breaks_on_request_and_counts_requests() {
-        let service = Service::start().await.unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let service = Service::start(dir.path()).await.unwrap();
         for (path, status) in
             [("/health", 200), ("/break", 200), ("/health", 503), ("/repair", 200), ("/health", 200)]
         {

@@ -1,11 +1,13 @@
 //! The fake's logs. A query selects its response by a word that it contains.
 
-use super::{Fake, NOW, at};
+use super::{Fake, NOW, at, offset};
 use quorate_logs::{GAP_JOB, Gap};
+use quorate_proto::v1::log_pattern_service_server::LogPatternService;
 use quorate_proto::v1::log_service_server::LogService;
 use quorate_proto::v1::{
-    ListLogStreamsRequest, ListLogStreamsResponse, LogLine, LogSample, LogSeries, LogStream,
-    QueryLogsRequest, QueryLogsResponse, TailLogsRequest, TailLogsResponse,
+    ListLogPatternsRequest, ListLogPatternsResponse, ListLogStreamsRequest, ListLogStreamsResponse, LogLine,
+    LogPattern, LogSample, LogSeries, LogStream, QueryLogsRequest, QueryLogsResponse, TailLogsRequest,
+    TailLogsResponse,
 };
 use tonic::{Request, Response, Status};
 
@@ -109,5 +111,24 @@ impl LogService for Fake {
     ) -> Result<Response<ListLogStreamsResponse>, Status> {
         let stream = LogStream { labels: [("job".into(), "app".into())].into(), lines: 3, bytes: 2048 };
         Ok(Response::new(ListLogStreamsResponse { streams: vec![stream], omitted: 0 }))
+    }
+}
+
+#[tonic::async_trait]
+impl LogPatternService for Fake {
+    async fn list_log_patterns(
+        &self,
+        request: Request<ListLogPatternsRequest>,
+    ) -> Result<Response<ListLogPatternsResponse>, Status> {
+        self.refuse_if_old()?;
+        let ListLogPatternsRequest { query, start, end, limit, .. } = request.into_inner();
+        self.note(format!("logs patterns {query} {:?}..{:?} limit={limit}", offset(start), offset(end)));
+        let (mut response, mut pattern) = (ListLogPatternsResponse::default(), LogPattern::default());
+        (pattern.pattern, pattern.level) = ("timeout <_> \u{1b}[2J".into(), "error".into());
+        (pattern.count, pattern.trend, pattern.counts) = (8, "new".into(), vec![0, 1, 7]);
+        if !query.contains("nothing") {
+            (response.patterns, response.omitted) = (vec![pattern], 2);
+        }
+        Ok(Response::new(response))
     }
 }

@@ -15,6 +15,7 @@ const EXAMPLES: &str = r#"Examples:
   quorate logs 4bf92f3577b34da6a3ce929d0e0e4736
   quorate logs '{service_name="chat-app"} | json | duration > 0.5' --since 6h
   quorate logs 'sum by (node) (rate({job="nginx"}[5m]))' --level error --since 1h
+  quorate logs --patterns --service shop --level error
   quorate logs --service nginx --since 1d --all --raw > nginx.log
 
 Lines are printed oldest first, with times in UTC. -o json prints one object per line."#;
@@ -47,7 +48,7 @@ pub(crate) struct Args {
     /// Only lines that contain this text, even if it looks like LogQL; can be repeated
     #[arg(short, long, value_name = "TEXT", allow_hyphen_values = true)]
     grep: Vec<String>,
-    /// Start time: an age such as 2h, a local time such as "2026-11-20 19:06", RFC 3339 or Unix seconds [default: 7d before the end; 1h for LogQL]
+    /// Start time: an age such as 2h, a local time such as "2026-11-20 19:06", RFC 3339 or Unix seconds [default: 7d before the end; 1h for LogQL and --patterns]
     #[arg(long, visible_alias = "start", value_name = "TIME", value_parser = parse_since, allow_hyphen_values = true)]
     pub(super) since: Option<Moment>,
     /// End time [default: now]
@@ -65,6 +66,9 @@ pub(crate) struct Args {
     /// Interval between the values of a metric query [default: 1/240 of the range with --since, else one value]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     pub(super) step: Option<Duration>,
+    /// Group similar lines and compare them with the time before, new and surging ones first; -n counts patterns
+    #[arg(long, conflicts_with_all = ["follow", "raw", "step", "streams", "gaps"])]
+    pub(super) patterns: bool,
     /// List the streams and their sizes; QUERY may be a stream selector
     #[arg(long, conflicts_with_all = ["follow", "level", "grep", "raw", "step"])]
     pub(super) streams: bool,
@@ -84,6 +88,8 @@ impl Args {
         let kind = self.search().kind();
         let problem = if self.streams && !self.query.is_empty() && kind != Kind::Logs {
             r#"--streams takes only a stream selector, such as {job="app"}"#
+        } else if kind == Kind::Metric && self.patterns {
+            "--patterns groups lines, but this is a metric query"
         } else if kind == Kind::Metric && (self.follow || self.raw || self.all || self.limit.is_some()) {
             "--follow, --raw, --all and -n apply to lines, but this is a metric query"
         } else if kind != Kind::Metric && self.step.is_some() {
@@ -124,7 +130,12 @@ impl Args {
 
     pub(super) fn range(&self, now: Stamp) -> Result<Range<Stamp>, UsageError> {
         let end = self.until.map_or(now, |until| until.stamp(now));
-        let kind = if self.streams { Kind::Text } else { self.search().kind() };
+        let kind = match (self.streams, self.patterns) {
+            (true, _) => Kind::Text,
+            // Grouping reads every line, as LogQL may.
+            (_, true) => Kind::Logs,
+            _ => self.search().kind(),
+        };
         let start = self.since.map_or(end.before(kind.default_range()), |since| since.stamp(now));
         if start > end || start == end && !self.follow {
             return Err(UsageError(format!("--since ({start}) must be before the end of the range ({end})")));

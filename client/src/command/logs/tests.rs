@@ -92,6 +92,7 @@ async fn explains_limits_empty_results_and_errors() {
         ("{broken --job a", r#"with the flags, the query is {job="a", broken"#),
         ("rate({}[1m]) -f", "this is a metric query"),
         ("text --streams", "only a stream selector"),
+        ("rate({}[1m]) --patterns", "--patterns groups lines"),
         ("--step 1m", "only to a metric query"),
         ("-n 0", "use --all"),
         ("--since 1h --until 2h", "must be before"),
@@ -111,6 +112,21 @@ async fn shows_metrics_streams_and_gaps() {
 "#;
     assert_eq!(logs("--gaps --job app").await.stdout, gaps);
     assert!(logs("--job quorate-log-gaps").await.stdout.contains("gap: 7 lines missing from {job=\"app\"}"));
+}
+
+#[tokio::test]
+async fn groups_lines_into_patterns() {
+    let run = logs("--patterns --service chat -n 1").await;
+    let expect = r"LINES  BEFORE  TREND  LEVEL  OVER TIME  PATTERN
+    8       0  new    ERROR   .#        timeout <_> \u{1b}[2J
+";
+    assert_eq!(run.stdout, expect);
+    assert_eq!(run.calls, [r#"logs patterns {service_name="chat"} Some(-3600)..Some(0) limit=1"#]);
+    assert_eq!(run.stderr, "quorate: 2 more patterns omitted: raise -n or add filters\n");
+    assert!(logs("--patterns --all").await.calls[0].ends_with("limit=1000"));
+    let (empty, csv) = (logs("nothing --patterns -o csv").await, logs("--patterns -o csv").await.stdout);
+    assert_eq!(csv.split_inclusive('\n').next(), Some(&*empty.stdout));
+    assert!(empty.stderr.contains("no lines match"), "{}", empty.stderr);
 }
 
 #[tokio::test]

@@ -24,7 +24,7 @@ pub(crate) struct Args {
     outages: bool,
 }
 
-/// Shows the report. An unknown service is left out with a message, and makes the exit code 1.
+/// Shows the report. A service that is unknown or unreadable is left out with a message, and makes the exit code 1.
 pub(super) async fn run(args: Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     let ((start, end), mut names) = (args.period.resolve(conn).await?, args.names);
     anyhow::ensure!(start < end, "the period must start before its end");
@@ -35,8 +35,9 @@ pub(super) async fn run(args: Args, conn: &Connection, output: &mut Output) -> a
     for name in &names {
         match conn.outages(name, start, end).await {
             Ok(list) => lists.push(list),
-            Err(error) if error.is_not_found() => output.message(&format!("{:#}", anyhow::Error::new(error))),
-            Err(error) => return Err(error.into()),
+            // An older aggregator has no outages of any service.
+            Err(error) if error.is_unimplemented() => return Err(error.into()),
+            Err(error) => output.message(&format!("service `{name}` is left out: {error}")),
         }
     }
     for list in &lists {
@@ -111,4 +112,29 @@ fn draw(lists: &[OutageList], with_outages: bool, marks: Marks) -> Vec<Text> {
     }
     let heading = Text::new().with(Style::Bold, format!("Uptime from {} to {}", first.from, first.to));
     [vec![heading, Text::new()], table.lines(marks)].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::cli::{Cli, Command, Format};
+    use crate::command::fake::Fake;
+    use crate::output::tests::captured;
+    use clap::Parser;
+
+    #[tokio::test]
+    async fn unreadable_service_does_not_cost_the_others() {
+        let line = "quorate services report shop damaged unknown web";
+        let Command::Services(args) = Cli::try_parse_from(line.split(' ')).unwrap().command else { panic!() };
+        let (mut output, results, messages) = captured(Format::Csv);
+        let code =
+            crate::command::services::run(args, &Fake::default().serve().await, &mut output).await.unwrap();
+        let csv = results.text();
+        let names: Vec<&str> = csv.lines().filter_map(|row| row.split(',').next()).collect();
+        assert_eq!((code, names), (1, vec!["service", "shop", "web"]));
+        assert_eq!(
+            messages.text(),
+            "quorate: service `damaged` is left out: failed to list outages: internal error: a block is damaged\n\
+             quorate: service `unknown` is left out: failed to list outages: not found: no such service\n"
+        );
+    }
 }

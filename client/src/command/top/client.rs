@@ -4,7 +4,7 @@ use super::past::RECENT;
 use super::request::{Action, Call, Response};
 use crate::command::watch::{is_passing, pause};
 use crate::config::Targets;
-use crate::conn::{AlertFilter, CallError, Connection, OpenError, PromqlQuery, Resolution};
+use crate::conn::{AlertFilter, CallError, CauseQuery, Connection, OpenError, PromqlQuery, Resolution};
 use crate::view::WatchEvent;
 use quorate_common::model::alert::AlertState;
 use std::hash::{BuildHasher, RandomState};
@@ -76,6 +76,12 @@ pub(crate) async fn perform(conn: &Connection, call: Call) -> Result<Response, C
         Call::Services { with_uptime } => Response::Services(conn.services(with_uptime).await?),
         Call::Service(name) => Response::Service(conn.service(&name, RECENT).await?.into()),
         Call::Alert(id) => Response::Alert(conn.alert_detail(&id).await?.into()),
+        Call::Cause { id, at } => {
+            match conn.rank_causes(CauseQuery { time: at, ..CauseQuery::of(&id) }).await {
+                Err(error) if error.is_unimplemented() => Response::Cause(None),
+                ranking => Response::Cause(Some(Box::new(ranking?))),
+            }
+        }
         Call::Silences => Response::Silences(conn.silences(false).await?),
         Call::Logs(query) => Response::Logs(conn.logs(query).await?),
         Call::Alerts { before, limit } => {

@@ -2,6 +2,7 @@
 
 mod alerts;
 mod canvas;
+mod cause;
 mod dashboard;
 mod footer;
 mod header;

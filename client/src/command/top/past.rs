@@ -1,4 +1,4 @@
-//! Reconstructs a past moment from stored series and the alert history: the queries, and what their results mean.
+//! Reconstructs a past moment from stored series: the queries, and what their results mean.
 
 use super::log::Log;
 use super::metric::{RATE_RANGE, escaped};
@@ -6,11 +6,10 @@ use super::request::Call;
 use super::state::Snapshot;
 use crate::command::services::draw::WORST_FIRST;
 use crate::view::{
-    Alert, ClusterHealth, Node, Process, PromqlResult, PromqlSeries, Quorum, ResponseTime, Service,
-    ServiceDetail, Side, Stamp,
+    ClusterHealth, Node, Process, PromqlResult, PromqlSeries, Quorum, ResponseTime, Service, ServiceDetail,
+    Side, Stamp,
 };
 use quorate_common::catalog;
-use quorate_common::model::alert::AlertState;
 use quorate_common::model::cluster::QuorumStatus;
 use quorate_common::model::node::{Health, Liveness};
 use quorate_common::model::time::WallTime;
@@ -140,22 +139,6 @@ pub(crate) fn service(name: String, result: &PromqlResult) -> ServiceDetail {
         samples.filter_map(|it| Some(ResponseTime { timestamp: it.timestamp?, seconds: it.value.0 }));
     let service = Service { name, ..Service::default() };
     ServiceDetail { service, history: history.collect(), step: STORED_EVERY, ..ServiceDetail::default() }
-}
-
-/// An alert as it was at a time; `None` if it had not started.
-pub(crate) fn alert_at(mut alert: Alert, at: Stamp) -> Option<Alert> {
-    alert.since.or(alert.fired).filter(|since| *since <= at)?;
-    alert.fired.take_if(|fired| *fired > at);
-    alert.resolved.take_if(|resolved| *resolved > at);
-    alert.ack.take_if(|ack| ack.timestamp > Some(at) || ack.until.is_some_and(|until| until <= at));
-    alert.state = Some(match (alert.resolved, &alert.ack, alert.fired) {
-        (Some(_), ..) => AlertState::Resolved,
-        (_, Some(_), _) => AlertState::Acknowledged,
-        (.., Some(_)) => AlertState::Firing,
-        _ => AlertState::Pending,
-    });
-    (alert.stale, alert.flapping) = (false, false);
-    Some(alert)
 }
 
 fn label<'a>(series: &'a PromqlSeries, name: &str) -> &'a str {

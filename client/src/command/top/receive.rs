@@ -18,7 +18,7 @@ const RESOLVED_MAX: usize = 500;
 
 impl State {
     pub(crate) fn connected(&mut self) {
-        self.link.is_open = true;
+        (self.link.is_open, self.link.lacks_causes) = (true, false);
         self.sent.clear();
         self.reload();
     }
@@ -95,6 +95,7 @@ impl State {
             Response::Services(list) => self.set_services(list),
             Response::Service(detail) => self.service = Some(detail),
             Response::Alert(detail) => self.alert = Some(detail),
+            Response::Cause(ranking) => (self.link.lacks_causes, self.ranking) = (ranking.is_none(), ranking),
             Response::Alerts(list) => self.add_alert_history(list),
             Response::Silences(list) => self.silences = ActiveSilences::new(&list.silences),
             Response::Logs(page) => self.lines.prepend(&page),
@@ -221,8 +222,7 @@ impl State {
         };
         // An alert that has been firing for long may be older than the fetched ones.
         let all = self.live.alerts.values().cloned().chain(list.alerts);
-        let then: BTreeMap<_, _> =
-            all.filter_map(|it| past::alert_at(it, at)).map(|it| (it.id.clone(), it)).collect();
+        let then: BTreeMap<_, _> = all.filter_map(|it| it.as_of(at)).map(|it| (it.id.clone(), it)).collect();
         then.values().for_each(|alert| self.past.log.alert(alert));
         (self.past.alerts, self.past.are_alerts_loaded, self.past.has_more_alerts) = (then, true, list.more);
     }

@@ -2,8 +2,8 @@
 
 use crate::conn::LogQuery;
 use crate::view::{
-    Aggregator, Alert, AlertDetail, AlertList, LogPage, ProcessList, PromqlResult, ServiceDetail,
-    ServiceList, SilenceList, Stamp,
+    Aggregator, Alert, AlertDetail, AlertList, CauseRanking, LogPage, ProcessList, PromqlResult,
+    ServiceDetail, ServiceList, SilenceList, Stamp,
 };
 use std::time::Duration;
 
@@ -31,6 +31,8 @@ pub(crate) enum Slot {
     Service,
     /// The selected alert.
     Alert,
+    /// The ranked causes of the alert that the view leads with.
+    Cause,
     AlertHistory,
     Silences,
     /// Nodes, clusters and services from stored series.
@@ -74,6 +76,10 @@ pub(crate) enum Call {
     },
     Service(String),
     Alert(String),
+    Cause {
+        id: String,
+        at: Option<Stamp>,
+    },
     Silences,
     Logs(LogQuery),
     /// The most recent alerts that started before a time.
@@ -104,6 +110,8 @@ pub(crate) enum Response {
     Services(ServiceList),
     Service(Box<ServiceDetail>),
     Alert(Box<AlertDetail>),
+    /// `None` from an older aggregator.
+    Cause(Option<Box<CauseRanking>>),
     Alerts(AlertList),
     Silences(SilenceList),
     Logs(LogPage),

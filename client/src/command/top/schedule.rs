@@ -14,6 +14,7 @@ const PENDING_MAX: usize = 16;
 const SLACK: Duration = Duration::from_millis(50);
 const SLOW: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_secs(5);
+const CAUSE_RETRY: Duration = Duration::from_secs(15);
 /// The dashboard queries this many nodes on each side of the current one, more than its tree can show.
 const TREE_REACH: usize = 60;
 /// The number of alerts fetched as history when live, and to reconstruct a past moment.
@@ -65,6 +66,7 @@ impl State {
             Slot::Metrics(_) | Slot::Processes => self.node.clone()?,
             Slot::Service => self.selected_service()?.name.clone(),
             Slot::Alert => self.selected_alert()?.id.clone(),
+            Slot::Cause => self.cause_alert()?.id.clone(),
             Slot::OlderLogs => format!("{} {:?}", self.lines.feed.query, self.wants_lines_before()?),
             Slot::Columns(_) => self.view.name().to_owned(),
             Slot::AlertHistory | Slot::Past | Slot::Events | Slot::Action => String::new(),
@@ -89,7 +91,7 @@ impl State {
             return vec![Slot::Status];
         }
         // Services are polled in every view, because the log records their transitions.
-        let mut slots = vec![Slot::Status, Slot::Services, Slot::AlertHistory];
+        let mut slots = vec![Slot::Status, Slot::Services, Slot::AlertHistory, Slot::Cause];
         slots.extend(self.at.map(|_| Slot::Past));
         slots.extend(
             self.live.alerts.values().any(|alert| alert.resolved.is_none()).then_some(Slot::Silences),
@@ -113,9 +115,14 @@ impl State {
         if others >= PENDING_MAX && slot != Slot::Status {
             return false;
         }
+        // A ranking is costly, so moving through a list of alerts must not start one for each row.
+        if slot == Slot::Cause && self.sent.get(&slot).is_some_and(|sent| sent.is_pending) {
+            return false;
+        }
         let Some(sent) = self.sent.get(&slot).filter(|sent| sent.scope == *scope) else { return true };
+        let retry = if slot == Slot::Cause { CAUSE_RETRY } else { RETRY };
         let interval =
-            if sent.error.is_some() && slot != Slot::Status { Some(RETRY) } else { self.interval(slot) };
+            if sent.error.is_some() && slot != Slot::Status { Some(retry) } else { self.interval(slot) };
         !sent.is_pending && interval.is_some_and(|interval| self.now.boot.since(sent.at) + SLACK >= interval)
     }
 
@@ -134,6 +141,7 @@ impl State {
             }
             Slot::Columns(_) => Some(for_list(self.live.nodes.len())),
             Slot::Service | Slot::Alert => Some(refresh.max(Duration::from_secs(2))),
+            Slot::Cause => Some(self.cause_interval()),
             Slot::Silences => Some(refresh.max(Duration::from_secs(3))),
             Slot::Uptime => Some(Duration::from_secs(30)),
             Slot::AlertHistory | Slot::Past | Slot::Events | Slot::OlderLogs | Slot::Action => None,
@@ -156,6 +164,7 @@ impl State {
             Slot::Service if is_past => past::service_call(subject, end),
             Slot::Service => Call::Service(subject.to_owned()),
             Slot::Alert => Call::Alert(subject.to_owned()),
+            Slot::Cause => Call::Cause { id: subject.to_owned(), at: self.at },
             Slot::Silences => Call::Silences,
             Slot::AlertHistory => {
                 Call::Alerts { before: end, limit: if is_past { ALERTS_PAST } else { ALERTS_LIVE } }

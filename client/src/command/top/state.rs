@@ -9,7 +9,7 @@ use super::schedule::Sent;
 use crate::command::alerts::silenced::ActiveSilences;
 use crate::time_arg::Moment;
 use crate::view::{
-    Alert, AlertDetail, ClusterHealth, Node, Process, Service, ServiceDetail, Stamp, WatchEvent,
+    Alert, AlertDetail, CauseRanking, ClusterHealth, Node, Process, Service, ServiceDetail, Stamp, WatchEvent,
 };
 use quorate_common::model::node::Liveness;
 use quorate_common::model::time::{BootTime, Now, WallTime};
@@ -161,6 +161,8 @@ pub(crate) struct Link {
     pub other_shards: Vec<String>,
     /// Why the uptime lacks a part of the history.
     pub uptime_warning: Option<String>,
+    /// Whether the aggregator is too old to rank causes.
+    pub lacks_causes: bool,
 }
 
 /// The whole state.
@@ -189,6 +191,7 @@ pub(crate) struct State {
     pub uptimes: BTreeMap<String, Service>,
     pub service: Option<Box<ServiceDetail>>,
     pub alert: Option<Box<AlertDetail>>,
+    pub ranking: Option<Box<CauseRanking>>,
     pub lines: Lines,
     pub silences: ActiveSilences,
     pub sent: BTreeMap<Slot, Sent>,
@@ -225,6 +228,7 @@ impl State {
             uptimes: BTreeMap::new(),
             service: None,
             alert: None,
+            ranking: None,
             lines: Lines::default(),
             silences: ActiveSilences::default(),
             sent: BTreeMap::new(),
@@ -283,11 +287,11 @@ impl State {
         self.link.error.as_deref().or((self.silence() > SILENCE_MAX).then_some("no response"))
     }
 
-    /// Whether the first frame can be drawn: its data has arrived, or is late.
+    /// Whether the first frame can be drawn: its data has arrived, or is late. It does not wait for a ranking.
     pub(crate) fn is_ready(&self) -> bool {
         let has_data = self.shown().is_loaded && self.link.clock_offset.is_some();
         let has_lines = self.lines.is_loaded || self.lines.error.is_some() || self.wanted_feed().is_none();
-        has_data && has_lines && !self.sent.values().any(|sent| sent.is_pending)
+        has_data && has_lines && !self.sent.iter().any(|(slot, sent)| sent.is_pending && *slot != Slot::Cause)
             || self.link.error.is_some()
             || self.now.boot.since(self.started) >= FIRST_FRAME_WAIT
     }
@@ -330,7 +334,7 @@ impl State {
             return;
         }
         (self.at, self.past, self.ui.log_end) = (at, Snapshot::default(), None);
-        (self.processes, self.service, self.alert) = (None, None, None);
+        (self.processes, self.service, self.alert, self.ranking) = (None, None, None, None);
         self.histories.fill(History::default());
         self.columns.clear();
         self.reload();

@@ -1,5 +1,6 @@
 //! Tests of the command-line arguments and, in the submodules, of the state and of drawing.
 
+mod cause;
 mod drawing;
 mod fixture;
 mod logs;

@@ -2,7 +2,7 @@
 
 use super::canvas::Canvas;
 use super::table::{self, Rows, fitted, left, right};
-use super::{Theme, bold, dim, elapsed};
+use super::{Theme, bold, cause, dim, elapsed};
 use crate::command::alerts::{evidence, notes, severity, state as alert_state, value};
 use crate::command::nodes::label_list;
 use crate::command::status::field;
@@ -85,13 +85,14 @@ pub(crate) fn draw_panel(canvas: &mut Canvas, panel: Rect, state: &State) {
     }
 }
 
-/// The selected alert with its annotations, labels, history and evidence.
+/// The selected alert with its causes, annotations, labels, history and evidence.
 pub(crate) fn detail(state: &State, theme: &Theme) -> Vec<Text> {
     let Some(alert) = state.selected_alert() else { return vec![dim("No alert is selected")] };
     let fetched = state.alert.as_deref().filter(|detail| detail.alert.id == alert.id);
     let heading =
         bold(format!("{}  ", alert.name)).then(alert_state(alert, theme.marks)).with(Style::Plain, "  ");
     let mut lines = vec![heading.then(severity(alert, theme.marks)).then(dim(format!("  {}", alert.id)))];
+    lines.extend(cause::details(state, alert));
     let mut add = |name: &str, text: &str| lines.push(field(&format!("{name} ")).with(Style::Plain, text));
     add("summary", alert.summary());
     for (name, text) in &alert.annotations {

@@ -3,7 +3,7 @@
 use super::canvas::Canvas;
 use super::header::{clip, quorum};
 use super::table::first_visible;
-use super::{Theme, alerts, bold, dim, logs, metrics, nodes};
+use super::{Theme, alerts, bold, cause, dim, logs, metrics, nodes};
 use crate::command::services::draw::summary;
 use crate::command::status_votes::side;
 use crate::command::top::metric::{CHANNELS, CONNECTIONS, CPU, MEMORY};
@@ -30,6 +30,7 @@ enum Line<'a> {
 }
 
 pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
+    let area = cause::draw_headline(canvas, area, state);
     let metrics_height = u16::try_from(state.options.metrics.len() + 2).unwrap_or(u16::MAX);
     // The chart may take rows from the logs and alerts, as long as those keep six lines.
     let with_chart =

@@ -2,7 +2,6 @@
 
 use super::fixture::{START, Top, alert, result, series, stored_states};
 use crate::command::top::metric::{History, Trend, Unit};
-use crate::command::top::past::alert_at;
 use crate::command::top::request::{Action, Call, Response, Slot};
 use crate::command::top::state::Input;
 use crate::view::Stamp;
@@ -119,8 +118,7 @@ fn alert_has_the_state_that_it_had_at_the_time() {
     let mut resolved = alert("NodeDown", "");
     (resolved.fired, resolved.resolved) =
         (Some(Stamp::from_secs(START - 60)), Some(Stamp::from_secs(START - 30)));
-    let states =
-        [100, 70, 40, 10].map(|back| alert_at(resolved.clone(), Stamp::from_secs(START - back))?.state);
+    let states = [100, 70, 40, 10].map(|back| resolved.clone().as_of(Stamp::from_secs(START - back))?.state);
     assert_eq!(
         states,
         [None, Some(AlertState::Pending), Some(AlertState::Firing), Some(AlertState::Resolved)]
