@@ -68,7 +68,8 @@ async fn demo_starts_serves_tools_and_cleans_up() {
         quorate_tests::http::get(address, "/api/v1/query?query=count(node_load1%7Bjob=%22node%22%7D)", token)
             .await;
     assert_eq!(answer.json()["data"]["result"][0]["value"][1], "3", "{answer:?}");
-    for query in ["sum(probe_success)==3", "quorate_service_up==1", "http_requests_total", "shop_build_info"] {
+    for query in ["sum(probe_success)==3", "quorate_service_up==1", "http_requests_total", "shop_build_info"]
+    {
         let path = format!("/api/v1/query?query={query}");
         let found = async || {
             quorate_tests::http::get(address, &path, token).await.json()["data"]["result"].get(0).cloned()
