@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!                    ┌─► LogQuery ──── scan ─► pipeline ─► bounded heap ─► Lines
-//!   text ─ syntax ───┤
+//!   text ─ syntax ───┤                                     └► miner ────────► Patterns
 //!                    └─► MetricQuery ─ PromQL evaluator ─► Answer
 //!                                         ▲ one placeholder selector for each range aggregation
 //!                                         └─ scan ─► pipeline ─► partial results by series and time
@@ -14,6 +14,8 @@ mod json_paths;
 mod line_fields;
 mod log_query;
 mod metric;
+mod miner;
+mod patterns;
 mod pipeline;
 mod selector;
 mod syntax;
@@ -25,6 +27,8 @@ pub use json_paths::json_paths;
 pub use line_fields::line_fields;
 pub use log_query::{Line, Lines, LogQuery, Page};
 pub use metric::MetricQuery;
+pub use miner::{PatternMiner, PatternStats};
+pub use patterns::{LogPattern, PatternScan, Patterns, Trend};
 pub use selector::Selector;
 pub use units::parse_duration_ns;
 

@@ -2,6 +2,8 @@
 
 mod logs;
 mod metrics;
+mod miner;
+mod patterns;
 mod properties;
 mod stages;
 mod syntax;

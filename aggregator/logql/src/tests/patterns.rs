@@ -1,0 +1,83 @@
+//! The patterns of a query, and their trends. The range is the hour before second 7,200.
+
+use super::*;
+use crate::{PatternScan, Patterns, Trend};
+
+const NOW: i64 = 7200 * SECOND;
+
+fn add(batch: &mut Batch, job: &str, level: Level, line: &str, seconds: impl IntoIterator<Item = i64>) {
+    let stream = batch.stream(&labels(&[("job", job)]));
+    for second in seconds {
+        batch.push(stream, Entry::new(second * SECOND, level, &line.replace('#', &second.to_string())));
+    }
+}
+
+fn patterns(query: &str, batches: Vec<Batch>, is_enough: &dyn Fn(u64) -> bool) -> Patterns {
+    let scan = PatternScan::with_trends(NOW / 2..NOW, NOW).until(is_enough);
+    log_query(query).patterns(&MemorySource(batches), &scan, &mut budget()).unwrap()
+}
+
+fn trends(query: &str, batch: &Batch) -> Vec<String> {
+    let found = patterns(query, vec![batch.clone()], &|_| false).patterns;
+    found.iter().map(|one| format!("{} {}", one.trend.map_or("-", Trend::as_str), one.pattern)).collect()
+}
+
+#[test]
+fn finds_what_changed_in_old_and_young_streams() {
+    for start in [0, 3000, 6000] {
+        let (batch, every) = (&mut Batch::default(), |from: i64, step| (from..7200).step_by(step));
+        add(batch, "app", Level::Info, "served #", every(start, 1));
+        add(batch, "app", Level::Info, "batch item #", every(start + 290, 300).flat_map(|at| [at; 50]));
+        add(batch, "app", Level::Error, "rare glitch #", every(start + 550, 600));
+        add(batch, "app", Level::Warn, "retry #", every(start + 5, 30).chain(every(7080, 2)));
+        add(batch, "app", Level::Error, "refused #", every(7080, 40));
+        add(batch, "app", Level::Info, "cache warmed", [7000]);
+        add(batch, "deployed", Level::Info, "polled #", every(6600, 60));
+        let mut found = trends("{}", batch);
+        assert_eq!(found[..2], ["new refused <_>", "surging retry <_>"], "{start}");
+        found[2..].sort();
+        let steady =
+            ["steady batch item <_>", "steady polled <_>", "steady rare glitch <_>", "steady served <_>"];
+        assert_eq!((&*found[2], &found[3..]), ("- cache warmed", &steady.map(String::from)[..]), "{start}");
+        assert_eq!(trends(r#"{job="app"} |= "refused""#, batch), ["new refused <_>"]);
+    }
+}
+
+#[test]
+fn compares_an_error_log_with_the_other_streams() {
+    let batch = &mut Batch::default();
+    add(batch, "errors", Level::Error, "refused #", 7180..7200);
+    assert_eq!(trends("{}", batch), ["- refused <_>"]);
+    add(batch, "access", Level::Info, "served #", 6000..7200);
+    assert_eq!(trends("{}", batch), ["new refused <_>", "steady served <_>"]);
+}
+
+#[test]
+fn counts_formatted_lines_across_services() {
+    let mut batch = Batch::default();
+    add(&mut batch, "a", Level::Info, "msg=\"took #\"", [3599, 3600, 3659]);
+    add(&mut batch, "b", Level::Info, "msg=\"took #\" host=b", [7199, 7200]);
+    add(&mut batch, "b", Level::Info, "msg=earlier", [100]);
+    let found = patterns(r#"{} | logfmt | line_format "{{.msg}}""#, vec![batch], &|_| false).patterns;
+    let [one] = &found[..] else { panic!("{found:?}") };
+    assert_eq!(
+        (&*one.pattern, &*one.example, one.count, one.previous_count),
+        ("took <_>", "took 7199", 3, 1)
+    );
+    assert_eq!((one.first_ns, one.last_ns), (3600 * SECOND, 7199 * SECOND));
+    assert_eq!(Vec::from_iter(one.counts.clone()), [(0, 2), (59, 1)]);
+}
+
+#[test]
+fn a_scan_that_is_cut_short_warns_and_calls_nothing_new() {
+    let (mut newer, mut older) = (Batch::default(), Batch::default());
+    add(&mut newer, "app", Level::Error, "refused #", 7000..7200);
+    add(&mut older, "app", Level::Error, "refused #", 0..7000);
+    let found = patterns("{}", vec![newer, older], &|lines| lines > 100);
+    assert_eq!((found.patterns[0].count, found.patterns[0].trend), (200, None));
+    assert!(
+        found.warnings[0].starts_with("too many lines to read: counts and trends"),
+        "{:?}",
+        found.warnings
+    );
+}
