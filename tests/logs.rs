@@ -11,6 +11,7 @@ mod fields;
 mod flood;
 mod limits;
 mod listeners;
+mod patterns;
 mod push;
 mod rotation;
 mod storage;

@@ -210,7 +210,7 @@ async fn rejects_bad_requests(loki: &Loki) {
         ("detected_fields", ("query", rate), 400, "only a log query"),
         ("tail", ("delay_for", "6"), 400, "expected 0 to 5 seconds"),
         ("tail", ("query", CHAT), 400, "needs a WebSocket"),
-        ("patterns", ("query", CHAT), 404, "pattern detection is not supported"),
+        ("patterns", ("query", CHAT), 400, "exceeded maximum resolution"),
         ("rules/namespace", ("query", CHAT), 404, "ruler API is not supported"),
         ("delete", ("query", CHAT), 404, "deleting log lines is not supported"),
     ] {
@@ -221,7 +221,9 @@ async fn rejects_bad_requests(loki: &Loki) {
     let answer = loki.get("format_query", &[("query", "{")]).await;
     assert_eq!((answer.status, &answer.json()["status"]), (400, &json!("invalid-query")));
     let ends = [("start", "-9223372036854775808"), ("end", "9223372036854775807")];
-    for (route, query) in [("query_range", CHAT), ("query_range", rate), ("index/volume_range", CHAT)] {
+    for (route, query) in
+        [("query_range", CHAT), ("query_range", rate), ("index/volume_range", CHAT), ("patterns", CHAT)]
+    {
         loki.json(route, &[ends[0], ends[1], ("query", query)]).await;
     }
 }

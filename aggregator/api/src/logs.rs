@@ -9,10 +9,12 @@
 //! limits and the memory budget are those of metrics queries.
 
 mod pager;
+mod patterns;
 mod stream_set;
 mod tail;
 
 pub(crate) use pager::{Extent, MESSAGE_BYTES, Pager, line_bytes, split};
+pub(crate) use patterns::Counting;
 pub(crate) use stream_set::StreamSet;
 pub(crate) use tail::{TailEnd, TailRequest, TailUpdate};
 

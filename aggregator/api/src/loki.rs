@@ -8,6 +8,7 @@ mod error;
 mod index;
 pub(crate) mod openapi;
 mod params;
+mod patterns;
 mod push;
 mod query;
 mod response;
@@ -45,6 +46,7 @@ pub fn router(logs: Logs) -> Router {
         .route("/loki/api/v1/detected_labels", get(index::cardinalities).post(index::cardinalities))
         .route("/loki/api/v1/detected_fields", get(detected::fields).post(detected::fields))
         .route("/loki/api/v1/detected_field/{name}/values", get(detected::values).post(detected::values))
+        .route("/loki/api/v1/patterns", get(patterns::list).post(patterns::list))
         .route("/loki/api/v1/status/buildinfo", get(build_info))
         .route(TAIL_PATH, get(tail::open))
         .route(PUSH_PATH, post(push::receive).with_state(push::Receiver::new(logs.clone())))
@@ -63,7 +65,6 @@ async fn build_info() -> Json<Value> {
 async fn unsupported(Path(rest): Path<String>) -> LokiError {
     let text = match rest.split('/').next() {
         Some("delete") => "deleting log lines is not supported: they expire with the retention of logs",
-        Some("patterns") => "pattern detection is not supported: use the `pattern` parser in a query",
         Some("rules") => "Loki's ruler API is not supported: use a rule file or /api/v1/alert-rules",
         _ => "this route of Loki's API is not supported",
     };

@@ -1,6 +1,7 @@
 //! `LogService`: LogQL queries, live tail and the list of streams.
 
 mod convert;
+mod pattern;
 
 use super::evaluate::status_of;
 use super::query::within;
@@ -34,7 +35,7 @@ const QUERY_STREAMS_MAX: u32 = 64;
 const PAUSE_MAX: Duration = Duration::from_secs(600);
 const STREAMS_DEFAULT: u32 = 1_000;
 const STREAMS_MAX: u32 = 10_000;
-/// Keeps the list of streams within the default message limit of clients.
+/// Keeps a list of streams or patterns within the default message limit of clients.
 const LIST_BYTES_MAX: usize = 3 << 20;
 
 #[tonic::async_trait]

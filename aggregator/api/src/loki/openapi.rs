@@ -4,7 +4,7 @@
 use serde_json::{Map, Value, json};
 
 /// The path, summary and parameters of the routes that accept GET and POST. `!` marks a required parameter.
-const QUERIES: [(&str, &str, &str); 13] = [
+const QUERIES: [(&str, &str, &str); 14] = [
     ("query", "Evaluates a LogQL metric query at one time", "query! time"),
     (
         "query_range",
@@ -30,6 +30,7 @@ const QUERIES: [(&str, &str, &str); 13] = [
         "Lists the values of a field",
         "query! start end since limit line_limit",
     ),
+    ("patterns", "Groups similar lines and counts them by step", "query! start end since step limit"),
 ];
 
 /// Returns the path entries.
