@@ -82,4 +82,6 @@ async fn drop_ins_add_up_on_a_reload_and_a_conflict_names_both_files() {
     }
     agent.signal(Signal::HUP);
     api.until("quorate_config_last_reload_success{node='n1'} + on () redis_up", &[1.0]).await;
+    let age = "time() - quorate_config_last_reload_success_timestamp_seconds{node='n1'}";
+    api.until(&format!("count({age} < 600)"), &[1.0]).await;
 }

@@ -147,6 +147,7 @@ async fn units_match_node_exporter_and_cgroups_match_the_kernel() {
         "--collector.disable-defaults",
         "--collector.systemd",
         "--collector.systemd.enable-restarts-metrics",
+        "--collector.systemd.enable-start-time-metrics",
         // The upstream default. Debian also excludes targets.
         r"--collector.systemd.unit-exclude=.+\.(automount|device|mount|scope|slice)",
         &format!("--web.listen-address={address}"),
@@ -165,6 +166,11 @@ async fn units_match_node_exporter_and_cgroups_match_the_kernel() {
     assert_eq!(units, expected);
     assert_eq!(units[r#"node_systemd_unit_state{name="broken.service",state="failed",type="simple"}"#], 1.0);
     assert_eq!(units[r#"node_systemd_service_restart_total{name="broken.service"}"#], 2.0);
+    // node_exporter also reports other units, and 0 for inactive ones.
+    let [starts, mut expected] =
+        [&ours, &theirs].map(|text| samples(text, &["node_systemd_unit_start_time"]));
+    expected.retain(|series, _| series.contains("\"web.service") || series.contains("\"dbus.service"));
+    assert_eq!((starts.len(), &starts), (2, &expected));
 
     let used_us = samples(&host.cgroup_file("web", "cpu.stat"), &["usage_usec"])["usage_usec"];
     let series = r#"container_cpu_usage_seconds_total{cpu="total",id="/app.slice/web.service"}"#;

@@ -9,8 +9,8 @@ use crate::cli::Common;
 use crate::config::{Config, FullConfig, own_checks};
 use crate::sample::{Inbox, Sampling};
 use quorate_common::appender::{Appendable, SeriesList, series};
-use quorate_common::catalog::RELOAD_SUCCESS;
-use quorate_common::clock::monotonic_us;
+use quorate_common::catalog::{RELOAD_SUCCESS, RELOAD_TIME};
+use quorate_common::clock::{Clock, SystemClock, monotonic_us};
 use quorate_common::model::label::Labels;
 use quorate_common::program::Failure;
 use quorate_common::service::Service;
@@ -37,28 +37,35 @@ pub(crate) struct Reload {
     pub log_level: LogLevelHandle,
     /// Notifies systemd when a reload starts and ends.
     pub notifier: Notifier,
-    /// Takes the outcome of the last reload.
+    /// Takes the outcome of the last reload, and the time of the last successful one.
     pub samples: Inbox,
 }
 
 impl Reload {
     /// Reloads on each signal until shutdown.
     pub(crate) async fn run(mut self, mut signals: Signal, shutdown: Shutdown) {
-        let list: SeriesList = [series(RELOAD_SUCCESS.name.into(), Labels::default())].into();
-        let (mut appender, mut succeeded) = (None, None);
+        let specs =
+            [RELOAD_SUCCESS.name, RELOAD_TIME.name].map(|name| series(name.into(), Labels::default()));
+        let (without_time, with_time) = (SeriesList::from(&specs[..1]), SeriesList::from(&specs[..]));
+        let (mut appender, mut succeeded, mut reloaded_s) = (None, None, None);
         loop {
             tokio::select! {
                 () = shutdown.asked() => return,
                 Some(()) = signals.recv() => {
                     self.notifier.notify(&[State::Reloading { at_us: monotonic_us() }]);
                     succeeded = Some(self.once());
+                    if succeeded == Some(true) {
+                        reloaded_s = Some(SystemClock.now().wall.as_millis() as f64 / 1e3);
+                    }
                     self.notifier.notify(&[State::Ready]);
                 }
                 () = tokio::time::sleep(REPORT_INTERVAL), if succeeded.is_some() => {}
             }
             let appender = appender.get_or_insert_with(|| self.samples.appender(REPORT_INTERVAL));
+            let list = if reloaded_s.is_some() { &with_time } else { &without_time };
+            let values = [f64::from(u8::from(succeeded == Some(true))), reloaded_s.unwrap_or(0.0)];
             // The series quota has its own message and metric.
-            appender.append(&list, &[f64::from(u8::from(succeeded == Some(true)))]).ok();
+            appender.append(list, &values[..list.len()]).ok();
         }
     }
 

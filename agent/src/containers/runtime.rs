@@ -57,6 +57,8 @@ pub(super) struct Container {
     /// Empty without a health check.
     pub health: String,
     pub restarts: f64,
+    /// 0 if it is not known.
+    pub started_s: f64,
     pub finished_s: i64,
     pub was_oom_killed: bool,
     /// It has a memory limit, and ended by SIGKILL.
@@ -172,6 +174,8 @@ impl Container {
             state: text(&state["Status"]),
             health: text(&state["Health"]["Status"]),
             restarts: details["RestartCount"].as_f64().unwrap_or(0.0),
+            started_s: parse_rfc3339(&text(&state["StartedAt"]))
+                .map_or(0.0, |ns| (ns / 1_000_000) as f64 / 1e3),
             finished_s: parse_rfc3339(&text(&state["FinishedAt"]))
                 .map_or(0, |ns| (ns / 1_000_000_000) as i64),
             was_oom_killed: state["OOMKilled"] == true,

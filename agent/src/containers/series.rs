@@ -38,10 +38,15 @@ impl State {
             }
         };
         set(&catalog::CONTAINER_RUNTIME_UP, &[], &[], f64::from(is_up));
-        for Container { name, image, state, health, restarts, traffic, .. } in self.containers.values() {
+        for Container { name, image, state, health, restarts, started_s, traffic, .. } in
+            self.containers.values()
+        {
             let own = [("name", name.as_str()), ("image", image)];
             set(&catalog::CONTAINER_INFO, &own, &[("state", state), ("health", health)], 1.0);
             set(&catalog::CONTAINER_RESTARTS, &own, &[], *restarts);
+            if state == "running" && *started_s > 0.0 {
+                set(&catalog::CONTAINER_START, &own, &[], *started_s);
+            }
             for (interface, [received, sent]) in traffic.iter().filter(|_| is_up) {
                 set(&catalog::CONTAINER_RECEIVE_BYTES, &own, &[("interface", interface)], *received);
                 set(&catalog::CONTAINER_TRANSMIT_BYTES, &own, &[("interface", interface)], *sent);
@@ -100,6 +105,7 @@ mod tests {
         let container = |name: &str, state: &str| Container {
             name: name.into(),
             state: state.into(),
+            started_s: 8_000.5,
             ..Container::default()
         };
         let containers = vec![
@@ -110,13 +116,14 @@ mod tests {
         let kills = vec![OomKill { name: "removed".into(), image: String::new(), at_s: 9_000 }];
         let state = &mut State::default();
         let found = lines(state, Some(Found { containers, kills, warning: None }), 10_000);
-        let web = ["info web 1", "restarts_total web 0"];
+        let web = ["info web 1", "restarts_total web 0", "start_time_seconds web 8000.5"];
         assert_eq!(
             found,
             [
                 "runtime_up - 1",
                 web[0],
                 web[1],
+                web[2],
                 "oom_kill_age_seconds fat 10",
                 "oom_kill_age_seconds removed 1000"
             ]

@@ -93,6 +93,9 @@ impl Systemd {
             if let Some(restarts) = unit.restarts {
                 series.set(&catalog::SYSTEMD_RESTARTS, restarts as f64);
             }
+            if let Some(us) = unit.start_us {
+                series.set(&catalog::SYSTEMD_UNIT_START, us as f64 / 1e6);
+            }
             if let Some(us) = unit.last_trigger_us {
                 series.set(&catalog::SYSTEMD_TIMER_TRIGGER, us as f64 / 1e6);
             }

@@ -36,6 +36,8 @@ pub(super) struct UnitState {
     pub state: String,
     pub restarts: Option<u64>,
     pub last_trigger_us: Option<u64>,
+    /// When an active service became so. A oneshot service has none, because its runs are not restarts.
+    pub start_us: Option<u64>,
 }
 
 /// The polling thread, which answers each request once and exits when this is dropped.
@@ -107,7 +109,7 @@ fn kind(unit: &Unit) -> &str {
 /// The interfaces and names of the properties to read.
 fn properties(unit: &Unit) -> &'static [(&'static str, &'static str)] {
     match kind(unit) {
-        "service" => &[("Service", "Type"), ("Service", "NRestarts")],
+        "service" => &[("Service", "Type"), ("Service", "NRestarts"), ("Unit", "ActiveEnterTimestamp")],
         "mount" => &[("Mount", "Type")],
         "timer" => &[("Timer", "LastTriggerUSec")],
         _ => &[],
@@ -125,4 +127,7 @@ fn update(known: &mut UnitState, unit: &Unit, values: &[Option<Property>]) {
     known.state.clone_from(&unit.active_state);
     known.restarts = value("NRestarts").and_then(Property::number);
     known.last_trigger_us = value("LastTriggerUSec").and_then(Property::number);
+    let is_running = matches!(&*unit.active_state, "active" | "reloading") && unit_type != "oneshot";
+    known.start_us =
+        value("ActiveEnterTimestamp").and_then(Property::number).filter(|us| is_running && *us > 0);
 }
