@@ -8,7 +8,7 @@ use crate::{after, bounded};
 use quorate_common::model::cluster::{NodeVerdict, Snapshot};
 use quorate_common::model::node::{Liveness, NodeId};
 use quorate_common::model::time::WallTime;
-use quorate_probe::{CheckReport, RestartReport, State, reason};
+use quorate_probe::{CheckReport, ResponseBody, RestartReport, State, reason};
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
@@ -22,9 +22,15 @@ const UNKNOWN_SCHEME: &str = "must start with a scheme";
 const SILENT: [&str; 4] =
     [reason::CONNECTION_REFUSED, reason::UNREACHABLE, reason::TIMEOUT, reason::CONNECTION_CLOSED];
 
-/// The latest reports with their arrival times, by node and ID. The aggregator's own have no node.
+/// The latest reports with their arrival times, and their response bodies.
 #[derive(Debug, Default)]
-pub(crate) struct Reports(HashMap<Option<NodeId>, BTreeMap<String, (CheckReport, WallTime)>>);
+pub(crate) struct Reports {
+    latest: ByLocation<(CheckReport, WallTime)>,
+    bodies: ByLocation<String>,
+}
+
+/// By node and report ID. The aggregator's own have no node.
+type ByLocation<T> = HashMap<Option<NodeId>, BTreeMap<String, T>>;
 
 /// Everything that an evaluation reads.
 #[derive(Clone, Copy)]
@@ -78,6 +84,8 @@ pub(crate) struct Run<'a> {
     pub report: &'a CheckReport,
     pub state: State,
     pub arrived: WallTime,
+    /// Bounded and cleaned; empty if there is none.
+    pub body: &'a str,
 }
 
 /// Why there is no current result.
@@ -105,30 +113,49 @@ impl Reports {
         reports: impl Iterator<Item = (&'a str, &'a CheckReport)>,
         now: WallTime,
     ) {
-        let mut old = self.0.remove(&node).unwrap_or_default();
+        let mut old = self.latest.remove(&node).unwrap_or_default();
         let entry = |(id, report): (&str, &CheckReport)| {
             let known = old.remove_entry(id).filter(|(_, (known, _))| known == report);
             known.unwrap_or_else(|| (id.to_owned(), (report.clone(), now)))
         };
         let new: BTreeMap<_, _> = reports.map(entry).collect();
         if !new.is_empty() {
-            self.0.insert(node, new);
+            self.latest.insert(node, new);
         }
+    }
+
+    /// Replaces the response bodies of all locations.
+    pub(crate) fn set_bodies<'a>(
+        &mut self,
+        bodies: impl Iterator<Item = (Option<NodeId>, &'a str, &'a ResponseBody)>,
+    ) {
+        self.bodies.clear();
+        for (node, id, body) in bodies {
+            let text = bounded(&body.text, ResponseBody::BYTES_MAX);
+            self.bodies.entry(node).or_default().insert(id.to_owned(), text);
+        }
+    }
+
+    /// Adds its response body to a run that failed with an HTTP status.
+    fn with_body<'a>(&'a self, node: Option<NodeId>, id: &str, run: Run<'a>) -> Run<'a> {
+        let body = self.bodies.get(&node).and_then(|all| all.get(id));
+        Run { body: body.filter(|_| run.report.reason == reason::STATUS).map_or("", String::as_str), ..run }
     }
 
     /// The reports of the checks that a node's agent defines, with their IDs.
     pub(crate) fn own(&self, node: NodeId) -> impl Iterator<Item = (&String, &CheckReport)> {
-        let reports = self.0.get(&Some(node)).into_iter().flatten().map(|(id, (report, _))| (id, report));
+        let reports =
+            self.latest.get(&Some(node)).into_iter().flatten().map(|(id, (report, _))| (id, report));
         reports.filter(|(_, report)| is_own(report))
     }
 
     pub(crate) fn get(&self, node: NodeId, id: &str) -> Option<&CheckReport> {
-        self.0.get(&Some(node))?.get(id).map(|(report, _)| report)
+        self.latest.get(&Some(node))?.get(id).map(|(report, _)| report)
     }
 
     /// Drops the reports of the nodes that fail `keep`.
     pub(crate) fn retain(&mut self, keep: impl Fn(NodeId) -> bool) {
-        self.0.retain(|node, _| node.is_none_or(&keep));
+        self.latest.retain(|node, _| node.is_none_or(&keep));
     }
 }
 
@@ -172,9 +199,10 @@ pub(crate) fn collect(sources: Sources<'_>) -> BTreeMap<String, Vec<Group<'_>>> 
         services.entry(central.check().name.clone()).or_default().extend(sources.central_group(central));
     }
     for node in sources.snapshot.nodes.iter().filter(|node| !node.is_departed()) {
-        let reports = sources.reports.0.get(&Some(node.member.id)).into_iter().flat_map(BTreeMap::values);
-        for (settings, arrived) in reports.filter(|(report, _)| is_own(report)) {
+        let reports = sources.reports.latest.get(&Some(node.member.id)).into_iter().flatten();
+        for (id, (settings, arrived)) in reports.filter(|(_, (report, _))| is_own(report)) {
             let run = sources.run(Some(node), settings, (Some(settings), *arrived));
+            let run = run.map(|run| sources.reports.with_body(Some(node.member.id), id, run));
             add_own(&mut services, sources, node, Reading { settings, run });
         }
     }
@@ -230,13 +258,15 @@ impl<'a> Sources<'a> {
     fn central_group(self, central: &'a Central) -> Option<Group<'a>> {
         let (_, settings) = central.endpoints.first()?;
         let location = |node: Option<&'a NodeVerdict>| {
-            let reports = self.reports.0.get(&node.map(|node| node.member.id));
+            let node_id = node.map(|node| node.member.id);
+            let reports = self.reports.latest.get(&node_id);
             let reading = |(id, settings): &'a (String, CheckReport)| {
                 if let Some((report, last)) = self.heartbeats.get(&settings.service) {
                     let run = report.state.map(|state| Run {
                         report,
                         state,
                         arrived: last.unwrap_or(central.since),
+                        body: "",
                     });
                     return Reading {
                         settings,
@@ -249,7 +279,9 @@ impl<'a> Sources<'a> {
                 let found =
                     reports.and_then(|all| all.get(id)).filter(|(it, _)| it.endpoint == settings.endpoint);
                 let latest = found.or_else(refusal).map_or((None, central.since), |(it, at)| (Some(it), *at));
-                Reading { settings, run: self.run(node, settings, latest) }
+                let run =
+                    self.run(node, settings, latest).map(|run| self.reports.with_body(node_id, id, run));
+                Reading { settings, run }
             };
             Location {
                 node,
@@ -304,7 +336,7 @@ impl<'a> Sources<'a> {
             Some(report @ CheckReport { state: None, .. }) => misconfigured(&report.message),
             _ if is_overdue => misconfigured("the check has stopped reporting: see the log at that location"),
             Some(report @ CheckReport { state: Some(state), .. }) => {
-                Ok(Run { report, state: *state, arrived: since })
+                Ok(Run { report, state: *state, arrived: since, body: "" })
             }
             None => Err(gap(GapKind::Pending, "waiting for the first run")),
         }

@@ -81,6 +81,9 @@ pub struct EndpointResult {
     pub checked_at: Option<WallTime>,
     /// When the first certificate of the server's chain expires.
     pub certificate_expiry: Option<WallTime>,
+    /// The start of the response, if an HTTP error status failed the run; otherwise empty. It may hold anything that the
+    /// server wrote, so it belongs in no public output.
+    pub response_body: String,
 }
 
 impl Service {

@@ -91,6 +91,7 @@ impl Reading<'_> {
             response_seconds: response.map(|run| run.report.duration_seconds.clamp(0.0, 86_400.0)),
             checked_at: run.map(|run| run.arrived),
             certificate_expiry: expiry.map(|seconds| WallTime(seconds.saturating_mul(1_000_000_000))),
+            response_body: run.map_or("", |run| run.body).to_owned(),
         }
     }
 

@@ -1,5 +1,6 @@
 //! The task that runs and assigns central checks, evaluates all services every second, and publishes the results.
 
+mod bodies;
 mod inventory;
 mod restarts;
 mod stepper;
@@ -77,6 +78,7 @@ pub struct ServiceTask {
     /// The revision of the definitions in `central`.
     revision: u64,
     reports: Reports,
+    bodies: bodies::BodyRecords,
     restarts: restarts::RestartRecords,
     evaluator: Evaluator,
     /// The open problems that were last queued for the registry.
@@ -146,6 +148,7 @@ impl ServiceTask {
             snapshots,
             views: (own.view(), records.view()),
             announced: records.view(),
+            bodies: bodies::BodyRecords::new(&own, &records),
             restarts: restarts::RestartRecords::new(&records),
             records,
             runner: Runner::new(
@@ -282,6 +285,7 @@ impl ServiceTask {
             self.excuse(&(before..now));
         }
         self.read_reports(now);
+        self.bodies.read(&mut self.reports);
         self.read_announcements();
         self.answer_restart_requests(now);
         let states = lock(&self.shared.heartbeats);

@@ -14,6 +14,7 @@ use quorate_probe::{Check, CheckReport, RunResult, State, reason};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+mod bodies;
 mod intermittent;
 mod requirement;
 mod restarts;

@@ -58,9 +58,8 @@ pub fn redact_url(url: &str) -> String {
     let authority = &rest[..rest.find(['/', '?', '#']).unwrap_or(rest.len())];
     let rest = &rest[authority.rfind('@').map_or(0, |at| at + 1)..];
     let Some((path, query)) = rest.split_once('?') else { return format!("{scheme}{rest}") };
-    let is_secret = |name: &str| SECRET_WORDS.iter().any(|word| name.to_ascii_lowercase().contains(word));
     let redact = |pair: &str| match pair.split_once('=') {
-        Some((name, _)) if is_secret(name) => format!("{name}=xxxxx"),
+        Some((name, _)) if is_secret_name(name) => format!("{name}=xxxxx"),
         _ => pair.to_owned(),
     };
     format!("{scheme}{path}?{}", query.split('&').map(redact).collect::<Vec<_>>().join("&"))
@@ -176,6 +175,10 @@ impl Auth {
         value.set_sensitive(true);
         Ok(Some(value))
     }
+}
+
+pub(crate) fn is_secret_name(name: &str) -> bool {
+    SECRET_WORDS.iter().any(|word| name.to_ascii_lowercase().contains(word))
 }
 
 /// Reads a small file. Anything but a regular file is refused, because opening a FIFO would block the runtime.

@@ -10,6 +10,7 @@ use crate::dialer::{Dialer, connect_unix};
 use crate::error::{FetchError, reason};
 use crate::response::Response;
 use crate::route::{Connector, Route};
+use crate::secrets;
 use crate::settings::HttpSettings;
 use crate::target::Target;
 use crate::tls::{Stamps, TlsOptions};
@@ -34,7 +35,7 @@ const REDIRECTS_MAX: u32 = 10;
 /// How often a client that keeps its connection looks for renewed TLS files.
 pub(crate) const TLS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The request headers that may follow a redirect to another origin.
-const PUBLIC_HEADERS: [HeaderName; 4] =
+pub(crate) const PUBLIC_HEADERS: [HeaderName; 4] =
     [header::ACCEPT, header::ACCEPT_LANGUAGE, header::CONTENT_TYPE, header::USER_AGENT];
 
 /// How a client behaves.
@@ -190,6 +191,11 @@ impl HttpClient {
             hop.url = Cow::Owned(url);
             trace.redirects += 1;
         }
+    }
+
+    /// The credentials and header values that it sends with a request.
+    pub fn secrets(&self, request: &Request) -> Vec<String> {
+        secrets::of_request(request, self.settings.as_deref())
     }
 
     /// Renewed TLS files need a new handshake. While they are unusable, as between the replacement of a certificate

@@ -36,6 +36,19 @@ pub struct Response<'a> {
     trace: &'a mut Trace,
 }
 
+/// The rest of a body as the server sends it: not decompressed, not limited and not traced.
+pub struct RawBody {
+    body: Incoming,
+    connection: Connection,
+}
+
+impl RawBody {
+    /// As [`Connection::read_start`]. If it is cancelled, `bytes` keeps what has arrived.
+    pub async fn read_start(mut self, bytes: &mut Vec<u8>, limit: usize) {
+        self.connection.read_start(self.body, bytes, limit).await;
+    }
+}
+
 impl<'a> Response<'a> {
     pub(crate) fn new(
         response: http::Response<Incoming>,
@@ -94,6 +107,11 @@ impl<'a> Response<'a> {
             body.extend_from_slice(&chunk);
         }
         Ok(body)
+    }
+
+    /// Takes the connection, to read the body after the client and the trace are released. `None` after its end.
+    pub fn into_raw_body(self) -> Option<RawBody> {
+        Some(RawBody { body: self.body, connection: self.connection? })
     }
 
     async fn read(&mut self) -> Result<Option<Bytes>, FetchError> {

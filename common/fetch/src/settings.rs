@@ -223,6 +223,10 @@ impl HttpSettings {
         self.proxies.select(target).map(|proxy| &proxy.url)
     }
 
+    pub(crate) fn proxy_authorization(&self, target: &Target) -> Option<HeaderValue> {
+        self.proxies.select(target)?.auth.value().ok().flatten()
+    }
+
     /// The route to a target.
     ///
     /// # Errors

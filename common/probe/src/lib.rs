@@ -38,7 +38,7 @@ pub use probe::{HostPaths, run_once};
 pub use protocol::process::ProcessOptions;
 pub use protocol::systemd::SystemdOptions;
 pub use quorate_fetch::{AllowList, Dialer, HttpConfig, SecretText, TlsOptions};
-pub use report::{CheckReport, RequiredEndpoint, RunResult, State, reason};
+pub use report::{CheckReport, RequiredEndpoint, ResponseBody, RunResult, State, reason};
 pub use restart::{RestartAttempt, RestartOptions, RestartPermit, RestartReport};
 pub use runner::Runner;
 pub use validate::{CheckError, validate_all};

@@ -3,7 +3,7 @@
 use crate::check::Check;
 use crate::job::Job;
 use crate::protocol::{Failure, Protocol, Run};
-use crate::report::{CheckReport, RunResult, State, reason};
+use crate::report::{CheckReport, ResponseBody, RunResult, State, reason};
 use crate::series::Gauges;
 use crate::validate::CheckError;
 use quorate_common::clock::{Clock, SystemClock};
@@ -58,6 +58,8 @@ pub(crate) struct Probe {
     pub report: CheckReport,
     /// Its gauges; none if it was inconclusive.
     pub gauges: Gauges,
+    /// The start of its response, if an HTTP error status failed it.
+    pub body: Option<ResponseBody>,
 }
 
 impl Probe {
@@ -70,14 +72,15 @@ impl Probe {
             protocol: protocol.map_err(|message| Failure::new(reason::UNSUPPORTED, message)),
             report: CheckReport { assignment: job.assignment.clone(), ..CheckReport::new(&job.check, url) },
             gauges: Gauges::default(),
+            body: None,
             job,
         }
     }
 
     pub(crate) async fn run(&mut self, paths: &HostPaths, clock: &dyn Clock) {
         self.gauges.clear();
-        let mut run =
-            Run { dialer: &self.job.dialer, paths, trace: Trace::default(), gauges: &mut self.gauges };
+        let (dialer, gauges) = (&self.job.dialer, &mut self.gauges);
+        let mut run = Run { dialer, paths, trace: Trace::default(), gauges, error_page: None };
         let (timeout, start) = (self.report.timeout.duration(), SystemClock.now().boot);
         let outcome = match &mut self.protocol {
             Ok(protocol) => {
@@ -89,8 +92,12 @@ impl Probe {
             }
             Err(refusal) => Err(refusal.clone()),
         };
-        let (duration, trace, time_ms) =
-            (SystemClock.now().boot.since(start), run.trace, clock.now().wall.as_millis());
+        let (duration, time_ms) = (SystemClock.now().boot.since(start), clock.now().wall.as_millis());
+        let Run { trace, error_page, .. } = run;
+        self.body = match error_page {
+            Some(page) => Box::pin(page.read()).await,
+            None => None,
+        };
         let outcome = outcome.and_then(|()| verify_expiry(&self.job.check, &trace, time_ms));
         let (verdict, failure) = evaluate(&self.job.check, outcome, duration);
         let report = &mut self.report;

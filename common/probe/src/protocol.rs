@@ -36,6 +36,8 @@ pub(crate) struct Run<'a> {
     pub trace: Trace,
     /// The protocol's own gauges. `probe_success` and the other common ones are added afterwards.
     pub gauges: &'a mut Gauges,
+    /// An HTTP response whose status failed the run.
+    pub error_page: Option<Box<http::error_page::ErrorPage>>,
 }
 
 /// One endpoint's protocol with its options.

@@ -165,6 +165,26 @@ impl RequiredEndpoint {
     }
 }
 
+/// The start of the response with which an HTTP check has failed, under the ID of its report. It is a kind of its own,
+/// because the text of a report reaches alerts and notifications.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct ResponseBody {
+    /// One line, without the check's secrets.
+    pub text: String,
+}
+
+impl Record for ResponseBody {
+    // Records are sent in the order of their kinds, so it precedes its report.
+    const KIND: &'static str = "check_body";
+}
+
+impl ResponseBody {
+    /// The maximum length of `text`.
+    pub const BYTES_MAX: usize = 512;
+}
+
 impl CheckReport {
     /// The report of one of a check's URLs before its first run.
     pub fn new(check: &Check, url: &str) -> CheckReport {

@@ -9,7 +9,7 @@
 
 use crate::job::Job;
 use crate::probe::{HostPaths, Probe};
-use crate::report::{CheckReport, RequiredEndpoint};
+use crate::report::{CheckReport, RequiredEndpoint, ResponseBody};
 use quorate_common::appender::{Appendable, Appender};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::quantity::Period;
@@ -97,7 +97,10 @@ impl Runner {
         self.shared.reports.replace("", required.iter().map(|(id, endpoint)| (id.as_str(), endpoint)));
         // Stop the tasks first, so that none can restore a removed report.
         old.into_values().for_each(|task| drop(task.send_replace(None)));
-        self.report_ids.difference(&report_ids).for_each(|id| self.shared.reports.remove::<CheckReport>(id));
+        for id in self.report_ids.difference(&report_ids) {
+            self.shared.reports.remove::<CheckReport>(id);
+            self.shared.reports.remove::<ResponseBody>(id);
+        }
         self.report_ids = report_ids;
     }
 
@@ -157,10 +160,22 @@ impl Task {
                 // The borrow keeps the runner from replacing the plan until the report is written.
                 let latest = current.borrow();
                 if !latest.has_changed() {
-                    self.shared.reports.set(&id, &probe.report);
+                    self.publish(&id, &probe);
                 }
             }
             delay = until_next_run(SystemClock.now().boot.0 / 1_000_000, interval, seed);
+        }
+    }
+
+    /// A reader that sees a failed run also finds its body.
+    fn publish(&self, id: &str, probe: &Probe) {
+        let reports = &self.shared.reports;
+        if let Some(body) = &probe.body {
+            reports.set(id, body);
+        }
+        reports.set(id, &probe.report);
+        if probe.body.is_none() {
+            reports.remove::<ResponseBody>(id);
         }
     }
 

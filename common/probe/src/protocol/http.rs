@@ -2,6 +2,7 @@
 
 pub(crate) mod charset;
 pub(crate) mod coding;
+pub(crate) mod error_page;
 
 use super::json::JsonMatcher;
 use super::{Failure, Run, compile, excerpt};
@@ -11,6 +12,7 @@ use crate::options::{HttpOptions, StatusRange};
 use crate::report::reason;
 use bytes::Bytes;
 use coding::Coding;
+use error_page::ErrorPage;
 use http::header::{
     CONTENT_LENGTH, CONTENT_TYPE, HOST, HeaderMap, HeaderName, HeaderValue, TRANSFER_ENCODING,
 };
@@ -93,7 +95,7 @@ impl HttpProbe {
     }
 
     pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
-        let Run { trace, gauges, .. } = run;
+        let Run { trace, gauges, error_page, .. } = run;
         for name in ["probe_http_status_code", "probe_http_version", "probe_http_content_length"] {
             gauges.set(name, 0.0);
         }
@@ -104,7 +106,13 @@ impl HttpProbe {
         gauges.set("probe_http_status_code", f64::from(response.status.as_u16()));
         gauges.set("probe_http_version", if response.version == Version::HTTP_10 { 1.0 } else { 1.1 });
         gauges.set("probe_http_content_length", length.map_or(-1.0, |length| length as f64));
-        self.conditions.verify_status(response.status)?;
+        if let Err(failure) = self.conditions.verify_status(response.status) {
+            *error_page = ErrorPage::new(response).map(Box::new);
+            if let Some(page) = error_page {
+                page.secrets = self.client.secrets(&self.request);
+            }
+            return Err(failure);
+        }
         let mut mismatch = |_: &Failure| gauges.set("probe_failed_due_to_regex", 1.0);
         self.conditions.verify_headers(&response.headers).inspect_err(&mut mismatch)?;
         let codings =

@@ -5,6 +5,7 @@
 mod browser;
 mod chain;
 mod definition;
+mod error_page;
 mod http;
 mod mail;
 mod runner;
