@@ -50,6 +50,14 @@ pub enum OidcError {
         /// Which groups were found.
         reason: String,
     },
+    /// The user is who they claim to be, but the provider left out the groups. The user keeps the sessions and the role.
+    #[error("{reason}")]
+    GroupsOmitted {
+        /// As in [`Account::id`].
+        account: [u8; 32],
+        /// What to change at the provider.
+        reason: String,
+    },
 }
 
 /// A user of the provider who may log in.

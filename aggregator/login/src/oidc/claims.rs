@@ -57,12 +57,16 @@ impl Claims {
         let is_unproven = claim == "email" && !is_verified;
         let id =
             sha256(format!("oidc\0{}\0{}", config.issuer, self.text("sub").unwrap_or_default()).as_bytes());
-        let Some(role) = config.role(if is_unproven { &[] } else { &groups }) else {
+        let role = config.role(if is_unproven { &[] } else { &groups });
+        // The groups are unknown, not lost. The role of `*` would demote a user who has a higher one.
+        let has_higher_roles = !config.admin_groups.is_empty() || !config.operator_groups.is_empty();
+        let is_omitted = groups.is_empty() && self.get(&format!("_claim_names.{claim}")).is_some();
+        if is_omitted && (role.is_none() || has_higher_roles) {
+            let reason = format!("{name} has no role: {TOO_MANY_GROUPS}");
+            return Err(OidcError::GroupsOmitted { reason, account: id });
+        }
+        let Some(role) = role else {
             let found = match &groups[..] {
-                // The groups are unknown, not lost, so the user keeps the sessions and the role.
-                [] if self.get(&format!("_claim_names.{claim}")).is_some() => {
-                    return Err(OidcError::Refused(format!("{name} has no role: {TOO_MANY_GROUPS}")));
-                }
                 [] if self.get(claim).is_some() => "the user is in no group".to_owned(),
                 [] => format!(
                     "the provider sent no `{claim}` claim: check its settings, and `login.oidc.scopes`"
@@ -115,6 +119,20 @@ mod tests {
             let found = account.map_or_else(|it| it.to_string(), |it| format!("{} {}", it.name, it.role));
             assert!(found.starts_with(expect), "{found}");
         }
+    }
+
+    #[test]
+    fn omitted_groups_do_not_make_an_admin_a_viewer() {
+        let claims = Claims::deserialize(json!({"sub": "7", "_claim_names": {"groups": "src1"}})).unwrap();
+        let mut config = OidcConfig { viewer_groups: vec!["*".into()], ..OidcConfig::default() };
+        let viewer = claims.account(&config).unwrap();
+        assert_eq!(viewer.role.to_string(), "viewer", "no group could give another role");
+        config.admin_groups = vec!["sre".into()];
+        let refusal = claims.account(&config).unwrap_err();
+        assert!(
+            matches!(refusal, OidcError::GroupsOmitted { account, .. } if account == viewer.id),
+            "{refusal}"
+        );
     }
 
     #[test]

@@ -7,6 +7,7 @@ use crate::http::envelope::{Failure, FailureKind, Success};
 use crate::http::login::NewWebSession;
 use crate::rest::bridge::failure;
 use axum::extract::State;
+use quorate_identity::registry;
 use quorate_login::{OidcError, Provider};
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -38,11 +39,14 @@ pub(super) async fn finish(
     let account = match provider.finish(&callback, &state.redirect_uri(), now).await {
         Ok(account) => account,
         Err(error) => {
-            let mut user = None;
-            if let OidcError::Unmapped { account, .. } = error {
-                let demoted = state.admin.registry.demote_oidc_user(account, now.wall).await;
-                user = demoted.map_err(|error| failure(refused(&error)))?;
-            }
+            let user = match error {
+                OidcError::Unmapped { account, .. } => {
+                    let demoted = state.admin.registry.demote_oidc_user(account, now.wall).await;
+                    demoted.map_err(|error| failure(refused(&error)))?
+                }
+                OidcError::GroupsOmitted { account, .. } => state.user_of(account).await,
+                _ => None,
+            };
             return Err(attempt.refuse(user.as_deref(), refusal(&error)));
         }
     };
@@ -56,6 +60,13 @@ impl WebLogin {
         let missing =
             || Failure::new(FailureKind::NotFound, "no OpenID provider is configured: see `login.oidc`");
         self.settings.0.borrow().1.clone().ok_or_else(missing)
+    }
+
+    /// The name of an account's user. Without the database there is none, and no audit log either.
+    async fn user_of(&self, account: [u8; 32]) -> Option<String> {
+        let users = self.admin.registry.list_users().await.ok()?;
+        let (auth_cache, login) = (self.admin.auth_cache(), registry::WebLogin::Oidc(account));
+        users.into_iter().map(|user| user.name).find(|name| auth_cache.web_login(name) == Some(&login))
     }
 
     fn redirect_uri(&self) -> String {
