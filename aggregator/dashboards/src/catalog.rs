@@ -8,7 +8,7 @@ use quorate_common::error::chain;
 use quorate_common::secret::Secret;
 use quorate_common::shutdown::Shutdown;
 use quorate_identity::registry::{DashboardRow, Registry, RegistryError};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -84,6 +84,8 @@ struct State {
     unread: Option<Config>,
     files: Files,
     stored: ByUid,
+    /// The stored dashboards that this release cannot read, each with its warning. They are read again once they change.
+    invalid: BTreeMap<String, (DashboardRow, String)>,
 }
 
 impl Catalog {
@@ -121,6 +123,7 @@ impl Catalog {
         warnings.extend(
             hidden.map(|uid| format!("a file hides the stored dashboard `{uid}`: delete one of them")),
         );
+        warnings.extend(state.invalid.values().map(|(_, warning)| warning.clone()));
         warnings.extend(state.files.warnings.iter().cloned());
         let by_uid: ByUid =
             [&*BUILT_IN, &state.stored, &state.files.dashboards].into_iter().flat_map(Clone::clone).collect();
@@ -132,9 +135,14 @@ impl Catalog {
     /// One dashboard, and why it may be out of date.
     pub async fn get(&self, uid: &str) -> Result<(Arc<Dashboard>, Option<String>), DashboardError> {
         let warning = self.refresh().await;
-        let missing =
-            || warning.clone().map_or(DashboardError::NotFound(uid.to_owned()), DashboardError::Unavailable);
-        let dashboard = self.state().find(uid).ok_or_else(missing)?;
+        let state = self.state();
+        let missing = || match state.invalid.get(uid) {
+            Some((_, problem)) => DashboardError::Conflict(problem.clone()),
+            None => {
+                warning.clone().map_or(DashboardError::NotFound(uid.to_owned()), DashboardError::Unavailable)
+            }
+        };
+        let dashboard = state.find(uid).ok_or_else(missing)?;
         Ok((dashboard.clone(), warning.filter(|_| dashboard.source == Source::Stored)))
     }
 
@@ -189,7 +197,7 @@ impl Catalog {
             }),
             deleted => {
                 deleted?;
-                self.state().stored.remove(uid);
+                self.state().forget(uid);
                 Ok(())
             }
         }
@@ -226,11 +234,13 @@ impl Catalog {
         let rows = self.0.registry.list_dashboards().await?;
         let uids: BTreeSet<&String> = rows.iter().map(|row| &row.uid).collect();
         self.state().stored.retain(|uid, _| uids.contains(uid));
+        self.state().invalid.retain(|_, (row, _)| rows.contains(row));
         for row in &rows {
             let is_current = |held: &Arc<Dashboard>| {
                 held.version == row.version && held.changed.as_ref().is_some_and(|(at, _)| *at == row.changed)
             };
-            if self.state().stored.get(&row.uid).is_some_and(is_current) {
+            let is_invalid = self.state().invalid.contains_key(&row.uid);
+            if is_invalid || self.state().stored.get(&row.uid).is_some_and(is_current) {
                 continue;
             }
             let Some((row, model)) = self.0.registry.read_dashboard(&row.uid).await? else { continue };
@@ -241,7 +251,13 @@ impl Catalog {
                     self.state().stored.insert(row.uid, Arc::new(dashboard));
                 }
                 Err(error) => {
-                    tracing::error!(class = "failure", uid = row.uid, %error, "a stored dashboard is invalid")
+                    tracing::error!(class = "failure", uid = row.uid, %error, "a stored dashboard is invalid");
+                    let warning = format!(
+                        "the stored dashboard `{}` is invalid, so replace or delete it: {error}",
+                        row.uid
+                    );
+                    self.state().forget(&row.uid);
+                    self.state().invalid.insert(row.uid.clone(), (row, warning));
                 }
             }
         }
@@ -257,6 +273,11 @@ impl State {
     /// A stored dashboard precedes a built-in one, so that an upgrade hides none.
     fn find(&self, uid: &str) -> Option<Arc<Dashboard>> {
         self.files.dashboards.get(uid).or_else(|| self.stored.get(uid)).or_else(|| BUILT_IN.get(uid)).cloned()
+    }
+
+    fn forget(&mut self, uid: &str) {
+        self.stored.remove(uid);
+        self.invalid.remove(uid);
     }
 
     fn check_room(&self, new: &Dashboard) -> Result<(), DashboardError> {

@@ -79,3 +79,23 @@ async fn repeated_import_without_a_uid_makes_no_copy() {
     assert!(imported.starts_with("caf--") && imported == put(Uid::OwnOrTitle).await, "{imported}");
     assert_ne!(put(Uid::OwnOrRandom).await, put(Uid::OwnOrRandom).await);
 }
+
+#[tokio::test]
+async fn invalid_stored_dashboard_is_reported_and_read_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let (registry, catalog) = open(&dir).await;
+    catalog.put("a", model("x", "Stored"), Uid::OwnOrRandom, Expected::Any).await.unwrap();
+    let mut row = DashboardRow::default();
+    (row.uid, row.version, row.changed_by) = ("x".into(), "other".into(), "a".into());
+    // The row stays the same, so the valid model shows whether it is read again.
+    for text in ["[]".to_owned(), String::from_utf8(model("x", "Unread")).unwrap()] {
+        registry.write_dashboard(&row, ("X", &text), |_| Ok::<(), RegistryError>(())).await.unwrap();
+        let (all, warnings) = catalog.list().await;
+        assert_eq!((all.len(), warnings.len()), (BUILT_IN.len(), 1));
+        assert!(warnings[0].starts_with("the stored dashboard `x` is invalid"), "{warnings:?}");
+        assert_eq!(catalog.get("x").await.unwrap_err().to_string(), warnings[0]);
+    }
+    catalog.put("a", model("x", "Repaired"), Uid::OwnOrRandom, Expected::Any).await.unwrap();
+    assert_eq!(catalog.get("x").await.unwrap().0.title, "Repaired");
+    assert!(catalog.list().await.1.is_empty());
+}
