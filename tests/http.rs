@@ -5,6 +5,7 @@ mod alertmanager;
 mod api;
 mod bad_requests;
 mod browser;
+mod changes;
 mod dashboards;
 mod database;
 mod grafana;

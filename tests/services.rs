@@ -1,6 +1,7 @@
 //! Service checks, scraping, components and the quorum of real services, on real processes.
 
 mod applications;
+mod causes;
 mod check_ciphers;
 mod check_icmp;
 mod check_programs;

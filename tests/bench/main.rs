@@ -7,6 +7,7 @@
 #![allow(clippy::print_stdout, reason = "it prints its results")]
 
 mod alert;
+mod causes;
 mod check;
 mod churn;
 mod codec;
@@ -238,7 +239,7 @@ async fn all(flags: &Flags, program: &Path, core: Option<usize>) -> anyhow::Resu
     Ok(figures)
 }
 
-/// The benchmarks of latencies, a steady fleet, checks, scrapes, logs, dashboards and history.
+/// The benchmarks of latencies, a steady fleet, checks, scrapes, logs, dashboards, causes and history.
 async fn features(
     flags: &Flags,
     programs: &Programs,
@@ -285,6 +286,9 @@ async fn features(
     }
     if is_asked(Part::StatusPage) {
         figures.extend(status_page::measure(programs.clone()).await.context("status page benchmark failed")?);
+    }
+    if is_asked(Part::Causes) {
+        figures.extend(causes::measure(programs).await.context("cause benchmark failed")?);
     }
     if is_asked(Part::Top) {
         figures.extend(dashboard::top(&programs.aggregator, core).await.context("top benchmark failed")?);

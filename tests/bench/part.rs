@@ -57,6 +57,8 @@ pub enum Part {
     Web,
     /// Time to page while the public status page gets 1,000 requests a second.
     StatusPage,
+    /// Ranking the causes of alerts: on a heavy node, its effect on the first page, and in a storm.
+    Causes,
     /// `quorate top` with 100 nodes, compared with btop.
     Top,
 }

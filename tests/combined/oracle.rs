@@ -11,6 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const FLAP_WINDOW_S: u32 = 300;
 /// Flap damping may take this much longer to report a new failure of an alert that stayed open.
 const REPEAT_S: u32 = 120;
+/// A page without a probable cause may be followed by one reminder with it, within this time.
+const FOLLOW_UP_S: u32 = 180;
 /// A standby reports a missing leader after this time.
 const NO_LEADER_S: u32 = 15;
 const UPTIME_POINTS_MAX: f64 = 1.0;
@@ -52,6 +54,8 @@ struct Tracker<'a> {
     has_recovered: bool,
     /// The open alert has paged for a second failure, so the next one may wait until the flapping ends.
     was_repeated: bool,
+    /// When a page without a probable cause arrived, until its follow-up does.
+    awaits_cause: Option<u32>,
     /// The last notification of each alert that the receiver takes to be firing.
     open: BTreeMap<&'a str, &'a Notification>,
 }
@@ -239,9 +243,17 @@ impl<'a> Tracker<'a> {
     /// Records a page, and checks that this alert is a reason for it. No failure lasts until its first regular reminder.
     fn page(&mut self, it: &Notification) -> Result<(), Name> {
         let is_repeat = self.open.contains_key(&*it.id);
+        let is_awaited = self.awaits_cause.is_some_and(|paged| it.at <= paged + FOLLOW_UP_S + SLACK_S);
+        if it.kind == "firing" && !it.has_cause {
+            self.awaits_cause = Some(it.at);
+        }
         match &*it.kind {
             _ if !is_repeat => {}
             _ if self.muted_s > SLACK_S => return Err("repeated page while muted"),
+            "reminder" if is_awaited && it.has_cause && !it.is_acknowledged => {
+                self.awaits_cause = None;
+                return Ok(());
+            }
             "reminder" if !self.was_muted || it.is_acknowledged => return Err("needless reminder"),
             "firing" if !self.may_have_recovered => return Err("duplicate page"),
             _ => {}

@@ -1,6 +1,7 @@
 //! The driver for real time: the three programs on loopback, with PostgreSQL for a pair. The operator uses the CLI.
 
 mod aggregators;
+mod changes;
 mod database;
 mod disk;
 mod node;
@@ -12,6 +13,7 @@ use crate::scenario::{
     cluster_of, is_voter,
 };
 use aggregators::Aggregators;
+use changes::Changes;
 use disk::Disk;
 use node::Node;
 use quorate_common::model::time::BootTime;
@@ -73,13 +75,15 @@ struct Deployment {
     heartbeat_token: String,
     /// IDs by matcher.
     silences: BTreeMap<String, String>,
+    changes: Changes,
 }
 
 impl Deployment {
     async fn start(dir: &Path, setup: Setup, receiver: &Sink, programs: Programs) -> Deployment {
         let aggregators = Aggregators::start(dir, setup, receiver, &programs).await;
         let (nodes, services, heartbeat_token, silences) = Default::default();
-        let mut this = Deployment { began: now(), nodes, aggregators, services, heartbeat_token, silences };
+        let (changes, began) = (Changes::start(&aggregators).await, now());
+        let mut this = Deployment { began, nodes, aggregators, services, heartbeat_token, silences, changes };
         for name in NODES {
             this.nodes.insert(name, Node::new(&dir.join(name), setup.sampling_s, &programs.agent));
             let role = if is_voter(name) { "voter" } else { "observer" };
@@ -198,6 +202,7 @@ impl Driver for Deployment {
             Kind::Replace(name) => self.enrol(name, "--replace").await?,
             Kind::Acknowledge(_) => unreachable!("it has its own method"),
         }
+        self.changes.note(kind, is_on);
         Ok(())
     }
 
@@ -211,12 +216,15 @@ impl Driver for Deployment {
             client.list_services(v1::ListServicesRequest::default()).await.unwrap().into_inner().services;
         self.aggregators.cli("dashboards show own").await.unwrap();
         let public = http::get(self.aggregators.http(), "/public/status.json", "").await.json();
-        for (shown, name) in public["services"].as_array().unwrap().iter().zip(SERVICES) {
+        let listed = public["services"].as_array().unwrap();
+        assert_eq!(listed.len(), SERVICES.len(), "{public}");
+        for (shown, name) in listed.iter().zip(SERVICES) {
             let uptime = services.iter().find(|it| it.name == name).and_then(|it| it.uptime_24h).unwrap();
             // The page's figure can be a minute old.
             let lag = shown["uptime_percent"].as_f64().unwrap() - uptime;
             assert!(shown["status"] == "operational" && lag.abs() < 5.0, "{uptime}: {shown}");
         }
+        self.changes.check(&self.aggregators).await;
         let membership = |node: v1::Node| {
             let (is_voter, team) = (node.role() == v1::MemberRole::Voter, node.labels.get("team").cloned());
             (node.name, Membership { cluster: node.cluster, is_voter, team: team.unwrap_or_default() })

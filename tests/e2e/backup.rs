@@ -42,6 +42,7 @@ async fn enrol(cluster: &Cluster, name: &str, token: &str) -> Option<i32> {
 async fn restored_aggregator_resumes_from_backup() {
     let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1", "n2"]).await;
     let early = cluster.token(node("n3")).await.token;
+    let event = cluster.cli("events add --kind deploy before the backup -o json").await;
     let kept = until_some("some history", async || {
         Some(stamps(&cluster, "n1").await).filter(|stamps| stamps.len() >= 5)
     })
@@ -57,6 +58,7 @@ async fn restored_aggregator_resumes_from_backup() {
 
     // Later changes are not in the backup.
     let late = cluster.token(node("n4")).await.token;
+    cluster.cli("events add --kind deploy after the backup").await;
     let last = *kept.last().unwrap();
     let newer = async || {
         Some(stamps(&cluster, "n1").await).filter(|stamps| *stamps.last().unwrap() > last + 3_000_000_000)
@@ -77,6 +79,9 @@ async fn restored_aggregator_resumes_from_backup() {
     assert!(missing.is_empty(), "{missing:?} of {kept:?}");
     assert_eq!(enrol(&cluster, "n3", &early).await, Some(0), "a token of before is good");
     assert_ne!(enrol(&cluster, "n4", &late).await, Some(0), "one of after is not known");
+    let [event, listed] = [event, cluster.cli("events --kind deploy -o json").await]
+        .map(|printed| serde_json::from_str::<serde_json::Value>(&printed).unwrap());
+    assert_eq!(listed["events"], serde_json::json!([event]));
     let audit = cluster.run_client(&["audit", "-o", "csv"]).await.stdout;
     assert!(
         audit.contains("backup,aggregator,with keys") && audit.contains("local,restore,aggregator"),

@@ -8,7 +8,7 @@ use quorate_tests::deployment::{Deployment, nodes_down};
 use quorate_tests::process::Process;
 use quorate_tests::programs;
 use quorate_tests::scraping::PrometheusApi;
-use quorate_tests::wait::{WAIT_MAX, eventually};
+use quorate_tests::wait::{WAIT_MAX, eventually, require};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -139,8 +139,10 @@ impl Outage {
 #[tokio::test]
 async fn leader_is_killed_and_its_disk_deleted() {
     let mut outage = Outage::prepare().await;
-    let request =
-        CreateAlertRequest { name: "Manual".into(), severity: "critical".into(), ..Default::default() };
+    let event = outage.client(&["events", "add", "--service", "billing", "deployed 2.4"]).await;
+    let (name, severity, labels) =
+        ("Manual".into(), "critical".into(), [("service".into(), "billing".into())]);
+    let request = CreateAlertRequest { name, severity, labels: labels.into(), ..Default::default() };
     let created =
         AlertServiceClient::new(outage.deployment.cluster.channel.clone()).create_alert(request).await;
     let id = created.unwrap().into_inner().alert.unwrap().id;
@@ -159,6 +161,10 @@ async fn leader_is_killed_and_its_disk_deleted() {
     assert_eq!((&alert["state"], &alert["ack"]), (&"acknowledged".into(), &acknowledged["ack"]));
     assert_eq!(outage.client(&["silence", "list"]).await["silences"][0]["id"], silence["silences"][0]["id"]);
     assert!(silence["silences"][0]["id"].is_string(), "{silence}");
+    assert_eq!(outage.client(&["events", "--service", "billing"]).await["events"], Value::from(vec![event]));
+    // A ranking goes on without a database that is slow, as on a stalled machine.
+    let names_it = |it: &Value| it["summary"].as_str().unwrap().starts_with("billing: deployed 2.4, ");
+    eventually("the cause", async || require(outage.client(&["why", &id]).await, names_it)).await;
     outage.finish().await;
 }
 

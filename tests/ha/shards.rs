@@ -1,5 +1,6 @@
 //! Sharding, with two leaders, real agents and the CLI.
 
+mod causes;
 mod fleet;
 mod moved_node;
 mod omissions;
@@ -47,6 +48,7 @@ async fn any_leader_serves_the_whole_fleet() {
     agents[0].kill();
     agents[1].kill();
     alerts_are_changed_where_they_live(&fleet).await;
+    causes::an_event_at_one_shard_explains_an_alert_of_the_other(&fleet).await;
 
     for leader in [&fleet.main.ports, &fleet.east.1] {
         let has_both =

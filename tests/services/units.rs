@@ -93,8 +93,12 @@ impl Host {
     }
 
     fn show(&self, unit: &str) -> String {
+        self.systemctl(&["show", unit])
+    }
+
+    fn systemctl(&self, args: &[&str]) -> String {
         let mut command = Command::new("systemctl");
-        command.args(["--user", "show", unit]).env_clear().env("PATH", "/usr/bin:/bin");
+        command.arg("--user").args(args).env_clear().env("PATH", "/usr/bin:/bin");
         command.env("XDG_RUNTIME_DIR", self.root.path().join("run"));
         command.env("DBUS_SESSION_BUS_ADDRESS", bus_address(self.root.path()));
         String::from_utf8(command.output().unwrap().stdout).unwrap()
@@ -215,6 +219,13 @@ async fn series_follow_units_a_reload_and_a_hung_bus() {
     expect("count(probe_success{service=~'web|sleep'} == 1) == 2").await;
     expect("count(probe_success{service=~'broken|missing'} == 0) == 2").await;
 
+    // A ranking polls the node's series for changes, so the old start time is known before the restart.
+    until("a ranking", async || cluster.run_client(&["why", "broken", "--node", "n1"]).await.code == Some(0))
+        .await;
+    host.systemctl(&["restart", "--no-block", "web"]);
+    let restarts = async || cluster.cli("events --kind restart --service web -o csv").await;
+    until("the restart's event", async || restarts().await.contains(",n1,web,web was restarted")).await;
+
     // Without a staleness marker, the series would outlast the test's patience.
     kill_process(host.pid("web"), Signal::TERM).unwrap();
     expect("absent(container_cpu_usage_seconds_total{id='/app.slice/web.service'})").await;
@@ -230,6 +241,11 @@ async fn series_follow_units_a_reload_and_a_hung_bus() {
     expect("count_over_time(node_load1[5s]) >= 3").await;
     kill_process(host.pid("dbus"), Signal::CONT).unwrap();
     expect("node_scrape_collector_success{collector='systemd'} == 1").await;
+    assert_eq!(
+        restarts().await.matches(",restart,").count(),
+        1,
+        "the unit and its cgroup report one restart"
+    );
 }
 
 const RESTARTS: &str = "

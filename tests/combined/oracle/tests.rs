@@ -7,7 +7,16 @@ fn notification(at: u32, alert: &str, node: Name, is_firing: bool) -> Notificati
         [("alertname", alert), ("node", node), ("instance", node), ("cluster", "web"), ("team", "blue")];
     let labels = labels.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     let (id, kind) = (format!("{alert} {node}"), if is_firing { "firing" } else { "resolved" }.into());
-    Notification { at, id, labels, is_firing, is_acknowledged: false, body: at as usize, kind }
+    Notification {
+        at,
+        id,
+        labels,
+        is_firing,
+        is_acknowledged: false,
+        has_cause: false,
+        body: at as usize,
+        kind,
+    }
 }
 
 /// A node dies twice and a service fails for 12 s, and the product does everything right.
@@ -102,6 +111,25 @@ fn notices_repeated_pages() {
     reminders(&[420], &["needless reminder: NodeDown web-1, at 420 s"]);
     reminders(&[480], &["repeated page while muted: NodeDown web-1, at 480 s"]);
     reminders(&[501, 502], &["needless reminder: NodeDown web-1, at 502 s"]);
+}
+
+#[test]
+fn accepts_one_follow_up_of_a_page_without_a_cause() {
+    let follow_up = |at| Notification {
+        kind: "reminder".into(),
+        has_cause: true,
+        ..notification(at, "NodeDown", "web-1", true)
+    };
+    expect(|it| it.notifications.push(follow_up(435)), &[]);
+    let needless = ["needless reminder: NodeDown web-1, at 650 s"];
+    expect(|it| it.notifications.push(follow_up(650)), &needless);
+    let needless = ["needless reminder: NodeDown web-1, at 440 s"];
+    expect(|it| it.notifications.extend([435, 440].map(follow_up)), &needless);
+    let named_at_once = |it: &mut Record| {
+        it.notifications[3].has_cause = true;
+        it.notifications.push(follow_up(440));
+    };
+    expect(named_at_once, &needless);
 }
 
 #[test]

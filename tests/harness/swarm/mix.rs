@@ -90,6 +90,13 @@ impl Layout {
         Layout { kinds, moving }
     }
 
+    /// Like `new`, with only the kinds that change.
+    pub fn without_constants(series: usize) -> Layout {
+        let kinds = Layout::new(2 * series).kinds.into_iter().filter(|kind| *kind != Kind::Constant);
+        let kinds: Vec<Kind> = kinds.take(series).collect();
+        Layout { moving: (0..kinds.len()).collect(), kinds }
+    }
+
     /// Replaces the first series with host metrics.
     #[must_use]
     pub fn with_host_metrics(mut self) -> Layout {

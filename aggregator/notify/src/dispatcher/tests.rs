@@ -1,5 +1,6 @@
 mod delivery;
 mod flapping;
+mod follow_up;
 mod holds;
 mod rig;
 mod rise;
