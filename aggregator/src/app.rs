@@ -16,6 +16,7 @@ mod storage;
 pub(crate) use crate::app::ha::leader::{Fleet, reconnect_time};
 
 use crate::app::alerting::alert;
+use crate::app::alerting::causes;
 use crate::app::alerting::evidence;
 use crate::app::alerting::pages;
 use crate::app::command::run::{open_listeners, start};
@@ -147,6 +148,7 @@ impl Settings {
         let compiled = compiled.map_or_else(|| made(&loaded, &added, dashboard.as_ref()), Ok);
         let (rules, pages) = compiled.map_err(|error| Failure::configuration(&error))?;
         let (rules, Loaded { value: config, files, .. }) = (watch::Sender::new(rules), loaded);
+        tracing::info!(limits = %status::limits(&config.limits), "limits");
         let limits = watch::Sender::new(Arc::new(config.limits));
         let evaluate = watch::Sender::new(shards::own_evaluate(&config));
         let rule_files = watch::Sender::new(config.rules.clone());
@@ -211,7 +213,8 @@ async fn build(
     let (alerts, alerting) = alert::open(&Location::new(postgres, &paths.alerts), sources).await?;
     let evidence = evidence::inputs(&alerts, verdicts.subscribe(), agents.clone(), store, clock.clone());
     let sources = pages::Sources { rules: rules.in_force(), evidence, registry: registry.clone() };
-    let (notify, paging) = pages::open(settings.pages.clone(), leader.as_ref(), &alerts, sources).await?;
+    let (notify, paging) =
+        pages::open(settings.pages.clone(), &settings.added, leader.as_ref(), &alerts, sources).await?;
     let parts = Parts {
         paths,
         registry,
@@ -229,10 +232,10 @@ async fn build(
     let (mut services, health_task) = checks::wire(parts, &bound, &settings, last, shutdown).await?;
     services.lease = leader.as_ref().map(Leader::status);
     notify.removed.connect(services.checks.checks());
+    causes::start(&services, &notify.causes, last.filter(|_| leader.is_none()), shutdown);
     config_series::start(&services, settings.evaluate.subscribe(), shutdown);
     checkpoints.into_iter().for_each(|task| task.start(&services, shutdown));
     export.iter().for_each(|export| export.report(&services, shutdown));
-    tracing::info!(limits = %status::limits(&settings.config.limits), "limits");
     Ok(Aggregator {
         listeners: bound,
         services,
@@ -268,6 +271,19 @@ fn start_upkeep(services: &Services, config: &Config, wall: &Arc<dyn Clock>, shu
         .spawn("certificates", cert_metrics::run(registry.clone(), writer, clock.clone(), shutdown.clone()));
 }
 
+fn state_files(config: &Config, services: &Services, shutdown: &Shutdown) {
+    let files = StateFiles {
+        dir: config.state_dir.clone(),
+        snapshots: services.queries.snapshots.clone(),
+        shown: services.alerts.board.alerts.shown(),
+        clock: services.queries.clock.clone(),
+    };
+    shutdown.spawn(
+        "state files",
+        files.run_with_services(services.checks.checks().subscribe(), shutdown.clone()),
+    );
+}
+
 impl Aggregator {
     async fn run(
         self,
@@ -289,13 +305,7 @@ impl Aggregator {
         self.alerting.begin(self.services.registry.clone(), &shutdown);
         shutdown.spawn("rules", self.services.rules.book.clone().run(shutdown.clone()));
         let (checks, notify) = (self.services.checks.checks().clone(), self.notify);
-        let files = StateFiles {
-            dir: self.settings.config.state_dir.clone(),
-            snapshots: snapshots.clone(),
-            shown: self.alerts.shown(),
-            clock: self.services.queries.clock.clone(),
-        };
-        shutdown.spawn("state files", files.run_with_services(checks.subscribe(), shutdown.clone()));
+        state_files(&self.settings.config, &self.services, &shutdown);
         self.paging.begin(&shutdown);
         start_upkeep(&self.services, &self.settings.config, &self.clock, &shutdown);
         leader.inspect(|leader| log_takeover::start(leader, &self.services, &shutdown));
@@ -306,7 +316,7 @@ impl Aggregator {
         let registry = self.services.registry.clone();
         let scrape = scrape::start(&self.services, &self.settings.config.scrape, &shutdown);
         let public_url = self.listeners.public_url.reloader(&self.services);
-        let web_pages = self.services.web_pages.clone();
+        let (web_pages, causes) = (self.services.web_pages.clone(), self.services.causes.clone());
         let served = self.listeners.serve(self.services, &shutdown);
         let (certificate, advertised) = served.map_err(|error| Failure::failed(&error))?;
         let Settings { config, added, log_level, limits, evaluate, rules, rule_files, shown, .. } =
@@ -325,6 +335,7 @@ impl Aggregator {
             logs: self.history.logs.clone(),
             public_url,
             web_pages,
+            events: causes.causes().events().clone(),
         };
         let (reporter, clock) = (notifier.clone(), self.clock);
         let reload = Reload { loading, config, added, live, shown, registry, certificate, notifier, clock };

@@ -54,6 +54,13 @@ const EDGES: &[(&str, &[&str])] = &[
             "db",
         ],
     ),
+    (
+        "aggregator/causes",
+        &[
+            "common", "tsdb", "promql", "query", "rules", "identity", "alerting", "notify", "logs", "logql",
+            "checks", "analysis",
+        ],
+    ),
     ("aggregator/dashboards", &["common", "identity"]),
     ("aggregator/login", &["common", "fetch"]),
     ("aggregator/status-page", &["common", "checks", "identity", "tsdb"]),
@@ -72,6 +79,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "alerting",
             "notify",
             "analysis",
+            "causes",
             "checks",
             "health",
             "probe",

@@ -7,6 +7,8 @@
 pub(crate) mod alert;
 mod alert_rule;
 pub(crate) mod bridge;
+mod cause;
+mod change;
 pub(crate) mod cluster;
 mod collect;
 mod dashboard;
@@ -24,6 +26,7 @@ mod history;
 pub(crate) mod host_stats;
 pub(crate) mod hostname;
 mod invitation;
+mod log_pattern;
 mod membership;
 mod metric;
 pub(crate) mod node;
@@ -151,6 +154,11 @@ fn page_routes() -> Routes {
         .post("/api/v1/notices", notice::create_notice)
         .patch("/api/v1/notices/{id}", notice::update_notice)
         .delete("/api/v1/notices/{id}", notice::delete_notice)
+        .get("/api/v1/changes", change::list_changes)
+        .post("/api/v1/changes", change::create_change)
+        .delete("/api/v1/changes/{id}", change::delete_change)
+        .get("/api/v1/causes", cause::rank_causes)
+        .get("/api/v1/logs/patterns", log_pattern::list)
 }
 
 fn routes() -> Routes {

@@ -6,10 +6,12 @@
 mod api_token;
 mod attributes;
 mod audit;
+mod cause;
 mod check;
 mod clock;
 mod dashboard;
 mod edit;
+mod event;
 mod expired_node;
 mod gap;
 mod join;
@@ -32,6 +34,7 @@ pub use audit::{AuditFilter, AuditLine, AuditRetention, PASSING, REFUSED};
 pub use check::NewCheck;
 pub use dashboard::DashboardRow;
 pub use edit::NodeEdit;
+pub use event::{Event, EventFilter};
 pub use gap::{GapFilter, GapPart, GapRetention, SavedGaps};
 pub use join::{EXPIRE_AFTER_DEFAULT, JoinError, JoinSpec, JoinTokenRow, Joiner};
 pub use keys::{Claim, KeyUseOutcome, RenewError};
@@ -162,6 +165,9 @@ struct Audit<'a> {
 impl Audit<'_> {
     /// Adds the entry to a transaction and logs it.
     async fn write(self, change: &mut Transaction, now: WallTime) -> Result<(), RegistryError> {
+        if let Some(event) = Event::of_edit(&self, now) {
+            event::insert(&[event]).execute(&mut *change).await?;
+        }
         let Audit { actor, action, subject, detail } = self;
         let sql = "INSERT INTO audit (at_ms, actor, action, subject, detail) VALUES ($1, $2, $3, $4, $5)";
         let insert = db::query(sql).bind(now.as_millis()).bind(actor).bind(action).bind(subject);

@@ -170,8 +170,9 @@ impl Dispatcher {
         let waiting = self.outbox.cases();
         self.context.queued = self.outbox.receivers_by_case();
         let mut holds = Holds::default();
-        let drafts =
+        let mut drafts =
             self.state.plan_with(Policy { terms: &terms, quiet }, &waiting, &self.context, &mut holds, now);
+        drafts.extend(self.state.follow_up(&self.context, now));
         self.trail.mute(&self.state.muted, now);
         self.escalations.note(&drafts, (&self.state, &terms), now);
         for draft in self.readdress(drafts) {

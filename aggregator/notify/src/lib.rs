@@ -22,6 +22,7 @@ pub mod dispatcher;
 pub mod egress;
 pub mod escalation;
 mod eval_health;
+pub mod follow_up;
 pub mod handle;
 pub mod hold;
 pub mod incidents;

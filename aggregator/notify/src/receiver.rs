@@ -6,6 +6,7 @@ pub mod alertmanager;
 mod blocked;
 mod chat;
 pub mod discord;
+pub mod edit;
 mod escape;
 pub mod heartbeat;
 pub mod http_config;
@@ -219,12 +220,23 @@ pub struct Config {
 }
 
 /// The keys that were added to [`Config`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct AddedConfig {
+    /// Whether notifications quote an error line and the start of a failed check's response. These can hold personal
+    /// data or secrets.
+    pub include_excerpts: bool,
+    /// Whether to send one reminder when the probable cause is found after the first notification.
+    pub follow_up: bool,
     /// Templates that replace the default title and text, or a webhook's body.
     pub template: template::Config,
+}
+
+impl Default for AddedConfig {
+    fn default() -> AddedConfig {
+        AddedConfig { include_excerpts: false, follow_up: true, template: template::Config::default() }
+    }
 }
 
 impl Default for Config {

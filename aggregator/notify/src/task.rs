@@ -2,6 +2,7 @@
 //!
 //! Disk and receiver I/O run in separate tasks, so that a slow one delays nothing else.
 
+mod follow_up;
 mod partial;
 mod retire;
 mod status;

@@ -8,6 +8,7 @@
 
 pub(crate) mod diff;
 pub(crate) mod reload;
+mod reload_events;
 pub(crate) mod route_warnings;
 
 use super::alerting::pages;

@@ -19,6 +19,7 @@ use grpc_routes::{OwnServices, api};
 use public_url::PublicUrl;
 use quorate_api::grpc::admin::Admin;
 use quorate_api::grpc::alert::AlertHandler;
+use quorate_api::grpc::cause::CauseHandler;
 use quorate_api::grpc::cert_issuer::Issuer;
 use quorate_api::grpc::check::CheckHandler;
 use quorate_api::grpc::cluster::Clusters;
@@ -122,6 +123,8 @@ pub(crate) struct Services {
     pub maintenance: MaintenanceHandler,
     /// Alerts.
     pub alerts: AlertHandler,
+    /// Change events and the causes of alerts.
+    pub causes: CauseHandler,
     /// Rules.
     pub rules: RuleHandler,
     /// Silences and receivers.

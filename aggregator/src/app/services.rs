@@ -124,6 +124,7 @@ impl Parts {
             clock: wall.clone(),
         };
         let services = Services {
+            causes: super::alerting::causes::handler(&clusters, &board, &checks, listeners.page.clone()),
             web_pages: web_pages(&clusters, &checks, settings, shutdown),
             maintenance: maintenance(&clusters, &checks, settings, &wall, shutdown),
             ingest,

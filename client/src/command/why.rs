@@ -72,7 +72,7 @@ async fn most_severe_id(query: &CauseQuery, conn: &Connection) -> anyhow::Result
     let mut alerts: Vec<Alert> = conn.alerts(&filter).await?.alerts;
     let mut silences = ActiveSilences::default();
     if let Some(time) = query.time {
-        alerts = alerts.into_iter().filter_map(|alert| alert.as_of(time)).collect();
+        alerts = alerts.into_iter().filter_map(|alert| alert.rewound_to(time)).collect();
     } else if let Ok(list) = conn.without_warnings().silences(false).await {
         silences = ActiveSilences::new(&list.silences);
     }

@@ -98,7 +98,7 @@ impl Alert {
     }
 
     /// The alert as it was at a time; `None` if it had not started.
-    pub(crate) fn as_of(mut self, at: Stamp) -> Option<Alert> {
+    pub(crate) fn rewound_to(mut self, at: Stamp) -> Option<Alert> {
         self.since.or(self.fired).filter(|since| *since <= at)?;
         self.fired.take_if(|fired| *fired > at);
         self.resolved.take_if(|resolved| *resolved > at);

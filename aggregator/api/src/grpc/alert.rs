@@ -9,7 +9,7 @@
 pub mod convert;
 #[cfg(test)]
 pub(crate) mod fixture;
-mod id_prefix;
+pub(super) mod id_prefix;
 pub mod pagination;
 pub mod watch;
 
@@ -237,7 +237,7 @@ fn filter(request: v1::ListAlertsRequest) -> Result<Filter, Status> {
     })
 }
 
-fn refused(error: &AlertError) -> Status {
+pub(super) fn refused(error: &AlertError) -> Status {
     match error {
         AlertError::Invalid { field, problem } => status::field(field, format!("field `{field}` {problem}")),
         error => status::of(kind(error), error),

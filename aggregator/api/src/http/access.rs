@@ -105,6 +105,7 @@ const ROWS: &[(&[Method], &str, RequiredAccess)] = &[
     (ASK, "/loki/api/v1/label/*/values", VIEWER),
     (ASK, "/loki/api/v1/series", VIEWER),
     (ASK, "/loki/api/v1/index/*", VIEWER),
+    (ASK, "/loki/api/v1/patterns", VIEWER),
     (ASK, "/loki/api/v1/detected_labels", VIEWER),
     (ASK, "/loki/api/v1/detected_fields", VIEWER),
     (ASK, "/loki/api/v1/detected_field/*/values", VIEWER),

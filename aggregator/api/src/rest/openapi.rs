@@ -4,9 +4,9 @@ use super::cluster::NoParams;
 use super::error_schemas::CommonErrors;
 use super::extract::Query;
 use super::{
-    alert, alert_rule, cluster, collect, dashboard, dashboard_model, diagnostic, explain, fleet, gap, health,
-    heartbeat, invitation, membership, metric, node, notice, outage, plan, process, receiver, reload,
-    service, shard, status, system, token, user,
+    alert, alert_rule, cause, change, cluster, collect, dashboard, dashboard_model, diagnostic, explain,
+    fleet, gap, health, heartbeat, invitation, log_pattern, membership, metric, node, notice, outage, plan,
+    process, receiver, reload, service, shard, status, system, token, user,
 };
 use crate::http::envelope::{Failure, FailureKind};
 use crate::http::openapi as beside;
@@ -91,6 +91,11 @@ use utoipa::openapi::OpenApi as Document;
         notice::create_notice,
         notice::update_notice,
         notice::delete_notice,
+        change::list_changes,
+        change::create_change,
+        change::delete_change,
+        cause::rank_causes,
+        log_pattern::list,
     )
 )]
 struct Rest;

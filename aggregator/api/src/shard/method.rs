@@ -51,6 +51,7 @@ impl Method {
             ("Cluster", "ListNodes") => Method::Nodes,
             ("Cluster", "Watch") => Method::WatchClusters,
             ("Cluster", "GetNode")
+            | ("Cause", "RankCauses")
             | ("Diagnostic", "GetSnapshot")
             | ("Admin", "SetRate")
             | ("Maintenance", "ReserveNode" | "ReleaseNode")
@@ -65,6 +66,7 @@ impl Method {
             ("Log", "QueryLogs") => Method::StreamQuery(LogQl, Notes::Field(3)),
             ("Log", "TailLogs") => Method::StreamQuery(LogQl, Notes::Field(2)),
             ("Log", "ListLogStreams") => Method::Query(LogQl, Notes::Metadata),
+            ("LogPattern", "ListLogPatterns") => Method::Query(LogQl, Notes::Field(3)),
             ("Alert", "ListAlerts") => Method::Alerts,
             ("Alert", "WatchAlerts") => Method::WatchAlerts,
             ("Alert", "GetAlert" | "GetAlertHistory" | "AcknowledgeAlert" | "ResolveAlert") => {
@@ -89,6 +91,7 @@ impl Method {
             | ("Login", "InviteUser" | "RestoreUser")
             | ("Dashboard", "ListDashboards" | "GetDashboard" | "PutDashboard" | "DeleteDashboard")
             | ("Notice", "ListNotices" | "PutNotice" | "DeleteNotice")
+            | ("Event", "ListEvents" | "AddEvent" | "DeleteEvent")
             | ("Rule", "CreateRule" | "UpdateRule" | "DeleteRule")
             | (
                 "Check",

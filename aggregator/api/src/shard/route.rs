@@ -58,6 +58,7 @@ const ROUTES: &[(Route, &[&str])] = &[
         "GET,POST /loki/api/v1/index/stats", "GET,POST /loki/api/v1/index/volume",
         "GET,POST /loki/api/v1/index/volume_range", "GET,POST /loki/api/v1/detected_labels",
         "GET,POST /loki/api/v1/detected_fields", "GET,POST /loki/api/v1/detected_field/{name}/values",
+        "GET,POST /loki/api/v1/patterns", "GET /api/v1/logs/patterns",
     ]),
     (Route::Index(PromQl), &["GET,POST /api/v1/series", "GET,POST /api/v1/labels", "GET /api/v1/label/{name}/values"]),
     (Route::Index(LogQl), &["GET,POST /loki/api/v1/series"]),
@@ -88,7 +89,7 @@ const ROUTES: &[(Route, &[&str])] = &[
         "GET,PATCH /api/v1/alerts/{alert_id}", "POST /api/v1/alerts", "GET /api/v1/nodes/{node}",
         "GET /api/v1/nodes/{node}/snapshot", "GET /api/v1/metrics/latest/{hostname}",
         "GET /api/v1/diagnostics/system-state", "GET /api/v1/diagnostics/performance-analysis",
-        "GET /api/v1/diagnostics/debug-trace",
+        "GET /api/v1/diagnostics/debug-trace", "GET /api/v1/causes",
     ]),
     // The registry.
     (Route::Complete, &[
@@ -98,6 +99,7 @@ const ROUTES: &[(Route, &[&str])] = &[
         "GET /api/v1/users", "DELETE /api/v1/users/{name}", "GET /api/v1/shards",
         "POST /api/v1/users/{name}/invitation", "POST /api/v1/users/{name}/restore", "GET,POST /api/v1/dashboards",
         "GET,PUT,DELETE /api/v1/dashboards/{uid}", "GET,POST /api/v1/notices", "PATCH,DELETE /api/v1/notices/{id}",
+        "GET,POST /api/v1/changes", "DELETE /api/v1/changes/{id}",
     ]),
     // Writes to this shard.
     (Route::Complete, &[

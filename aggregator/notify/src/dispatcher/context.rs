@@ -1,6 +1,7 @@
 //! Follows the state of alerts that changes without a transition.
 
 use super::Dispatcher;
+use crate::follow_up::FollowUps;
 use crate::incidents::MovedNodes;
 use crate::self_alerts;
 use quorate_alerting::engine::AlertSnapshot;
@@ -23,6 +24,11 @@ impl Dispatcher {
     /// Holds back the resolved notifications for nodes that have moved to another shard, until it has seen them.
     pub(crate) fn set_moved_nodes(&mut self, moved: Arc<dyn MovedNodes>) {
         self.context.moved = Some(moved);
+    }
+
+    /// Sets where requests for follow-ups come from.
+    pub(crate) fn set_follow_ups(&mut self, follow_ups: FollowUps) {
+        self.context.follow_ups = follow_ups;
     }
 
     /// Fires and resolves `TemplateFailing`. `failing` has the cause for each receiver.

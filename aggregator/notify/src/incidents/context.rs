@@ -24,6 +24,7 @@ pub(crate) struct AlertContext {
     /// The receivers for which a page about a routed alert is in the outbox, by the alert's key.
     pub queued: HashMap<Arc<str>, HashSet<Arc<str>>>,
     pub relabelled: Relabelled,
+    pub follow_ups: crate::follow_up::FollowUps,
     pub moved: Option<Arc<dyn MovedNodes>>,
 }
 

@@ -176,6 +176,23 @@ impl Turn<'_> {
     }
 }
 
+impl Incidents {
+    /// Follow-ups: reminders for the alerts that still fail, are neither acknowledged nor muted, and that the receiver knows.
+    pub(crate) fn follow_up(&self, context: &AlertContext, now: WallTime) -> Vec<Draft> {
+        let mut pages = Grouped::default();
+        for (receiver, alerts) in &context.follow_ups.take() {
+            for (key, case) in alerts.iter().flat_map(|id| self.of(id)) {
+                let is_wanted =
+                    case.is_open() && !self.muted.contains_key(key) && !context.has_recovered(case);
+                if let Some(delivery) = case.told.get(receiver).filter(|_| is_wanted) {
+                    pages.add(receiver, &delivery.incident, key);
+                }
+            }
+        }
+        pages.drafts(Kind::Reminder, now.as_millis())
+    }
+}
+
 /// When a case may be notified, and what it waits for. `last` is the time of its incident's previous firing page.
 fn release(route: &Route, key: &str, case: &RoutedAlert, last: Option<WallTime>) -> (WallTime, HoldCause) {
     let interval_end = last.filter(|_| !case.has_risen() && !route.is_urgent(&case.alert));

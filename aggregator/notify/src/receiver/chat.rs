@@ -9,6 +9,7 @@
 //! Texts are shortened before they are escaped, so markup is never cut in half.
 
 use super::Links;
+use super::edit::CAUSE_FIELDS;
 use super::escape::{cut, is_link, line, lines};
 use super::summary::{
     Summary, acknowledged, annotation, caveats, common_labels, emoji, is_over, labels_beyond, lasted, ranked,
@@ -175,6 +176,9 @@ fn section(alert: &Alert, shared: &LabelSet, url: Option<String>, budget: Budget
         section.push(Line::Field("Resolved after", lasted));
         return section;
     }
+    section.extend(
+        CAUSE_FIELDS.iter().filter_map(|(name, heading)| budget.field(heading, annotation(alert, name))),
+    );
     section.extend(budget.field("Description", page_summary.description));
     let runbook =
         budget.url(Some(page_summary.runbook.trim().to_owned())).map(|url| Line::Url("Runbook", url));

@@ -210,8 +210,9 @@ fn details(page: &Page, links: &Links) -> Value {
     let mut details = Map::new();
     if let Some(alert) = ranked(page).first() {
         let annotations = alert.annotations.iter().map(|(name, text)| (&**name, &**text));
-        let (essential, optional): (Vec<_>, Vec<_>) =
-            annotations.partition(|(name, _)| ["description", "runbook_url", "runbook"].contains(name));
+        let (essential, optional): (Vec<_>, Vec<_>) = annotations.partition(|(name, _)| {
+            [super::edit::PROBABLE_CAUSE, "description", "runbook_url", "runbook"].contains(name)
+        });
         let mut bytes = 0;
         for (key, value) in essential.into_iter().chain(alert.labels.iter()).chain(optional) {
             let (key, value) = (name(key), Value::from(escape::cut(&escape::lines(value), DETAIL_CHARS_MAX)));

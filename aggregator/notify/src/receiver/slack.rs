@@ -7,6 +7,7 @@
 //!
 //! Slack accepts one message a second and may drop those of a burst without an error, so messages are paced.
 
+use super::edit::{CAUSE_FIELDS, PROBABLE_CAUSE};
 use super::pacer::Pacer;
 use super::post::{address, bearer, post, within};
 use super::summary::{
@@ -259,6 +260,9 @@ fn alert(page: &Page, links: &Links) -> String {
     }
     let leading = ranked(page).first().copied();
     if let Some(alert) = leading {
+        for (name, heading) in CAUSE_FIELDS {
+            text += &field(&format!("*{heading}:*"), annotation(alert, name), LABELS_CHARS_MAX);
+        }
         let shown = alert.labels.only(|name| ["alertname", "severity", "node"].contains(&name));
         text += &field("*Labels:*", &labels_beyond(alert, &shown), 2 * LABELS_CHARS_MAX);
     }
@@ -283,7 +287,8 @@ fn list(page: &Page, links: &Links) -> String {
         }
         let description = field("    Description:", summary.description, DESCRIPTION_CHARS_MAX);
         let runbook = runbook("    Runbook:", summary.runbook);
-        format!("\n• {} {message}{labels}{description}{runbook}", emoji(alert.severity))
+        let cause = field("    Probable cause:", annotation(alert, PROBABLE_CAUSE), SHORT_CHARS_MAX);
+        format!("\n• {} {message}{cause}{labels}{description}{runbook}", emoji(alert.severity))
     };
     named.into_iter().map(entry).collect::<String>() + &more(left)
 }

@@ -7,6 +7,7 @@ use crate::config::{AddedConfig, Config};
 use quorate_alerting::handle::Alerts;
 use quorate_analysis::evidence::enricher::Enricher;
 use quorate_analysis::evidence::task as evidence;
+use quorate_causes::Notifications;
 use quorate_common::config::{ConfigError, Loaded, Problem};
 use quorate_common::error::chain;
 use quorate_common::model::time::WallTime;
@@ -17,6 +18,7 @@ use quorate_identity::auth_cache::AuthCache;
 use quorate_identity::registry::Registry;
 use quorate_notify::egress::Egress;
 use quorate_notify::handle::Notify;
+use quorate_notify::receiver::edit::PageEditor;
 use quorate_notify::receiver::template::Templates;
 use quorate_notify::receiver::{self, DashboardUrl, Receiver};
 use quorate_notify::routing::{RoutingConfig, RoutingError};
@@ -141,14 +143,17 @@ pub(crate) struct NotifyReloader {
     pub handle: Notify,
     /// Marks the alerts of removed checks.
     pub removed: RemovedChecks,
+    /// Adds probable causes.
+    pub causes: Notifications,
     witness: Enricher,
     gate: NotifyGate,
 }
 
 impl NotifyReloader {
     /// Replaces the active routing and receivers.
-    pub(crate) fn set(&self, settings: Settings) {
-        self.handle.set(self.witness.before(self.removed.wrap(self.gate.wrap(settings))));
+    pub(crate) fn set(&self, settings: Settings, added: &AddedConfig) {
+        self.causes.configure(&added.notify);
+        self.handle.set(self.witness.before(self.causes.wrap(self.removed.wrap(self.gate.wrap(settings)))));
     }
 }
 
@@ -173,6 +178,7 @@ pub(crate) struct Sources {
 /// Loads the stored evidence and notification state.
 pub(crate) async fn open(
     settings: Settings,
+    added: &AddedConfig,
     leader: Option<&Leader>,
     alerts: &Alerts,
     Sources { rules, evidence, registry }: Sources,
@@ -186,10 +192,14 @@ pub(crate) async fn open(
     let rule_status = (rules, alerts.shown());
     let inputs = Inputs { transitions, nodes: nodes.subscribe(), judged: rule_status, clock };
     let (gate, removed) = (NotifyGate::new(leader), RemovedChecks::default());
-    let opened = task::open(witness.before(removed.wrap(gate.wrap(settings))), inputs).await;
+    let causes = Notifications::default();
+    causes.configure(&added.notify);
+    // Causes are added after the wait for evidence, which gives their ranking that time too.
+    let opened = task::open(witness.before(causes.wrap(removed.wrap(gate.wrap(settings)))), inputs).await;
     let (handle, owner) = opened.map_err(|error| Failure::failed(&error))?;
+    let owner = owner.with_follow_ups(causes.follow_ups());
     Ok((
-        NotifyReloader { handle, removed, witness, gate },
+        NotifyReloader { handle, removed, causes, witness, gate },
         NotifyTasks { evidence, owner, registry, pool, nodes, dir: leader.map(|leader| leader.dir.clone()) },
     ))
 }

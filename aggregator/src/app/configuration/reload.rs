@@ -11,7 +11,7 @@
 //! The outcome is also written to the audit log, key by key.
 
 use super::diff::{Leaves, changes, leaves};
-use super::{ConfigSource, Configured, configure_all, file_problems, made};
+use super::{ConfigSource, Configured, configure_all, file_problems, made, reload_events};
 use crate::app::alerting::pages::NotifyReloader;
 use crate::app::listeners::advertised::Advertised;
 use crate::app::listeners::certificate::Certificate;
@@ -67,6 +67,8 @@ pub(crate) struct ReloadTargets {
     pub public_url: PublicUrlReloader,
     /// Dashboards, logins and the status page.
     pub web_pages: WebPages,
+    /// The change events.
+    pub events: quorate_causes::Events,
 }
 
 /// The reload task.
@@ -106,7 +108,11 @@ impl Reload {
                     self.notifier.notify(&[State::Reloading { at_us: monotonic_us() }]);
                     self.reload_registry().await;
                     let (config, fingerprint) = (leaves(&self.config, &self.added), self.certificate.fingerprint());
+                    let rules = self.live.rules.borrow().clone();
                     let taken = self.take();
+                    if taken.is_ok() {
+                        self.record_events(&config, &rules);
+                    }
                     // Before any await, so that the status shows the new revision together with its outcome.
                     self.report(taken.clone());
                     let is_other = self.certificate.fingerprint() != fingerprint;
@@ -149,7 +155,7 @@ impl Reload {
         self.config = self.config.merged(config);
         self.live.thresholds.send_replace(self.added.rules.threshold.clone());
         self.live.rules.send_replace(rules);
-        self.live.notify.set(pages);
+        self.live.notify.set(pages, &self.added);
         self.live.advertised.hosts = hosts;
         self.put(&files);
         self.certificate.show(certificate);
@@ -174,6 +180,12 @@ impl Reload {
             shown.since = now;
             shown.files = files.to_vec();
         });
+    }
+
+    fn record_events(&self, config: &Leaves, rules: &RuleSet) {
+        let (new_config, new_rules) = (leaves(&self.config, &self.added), self.live.rules.borrow().clone());
+        let found = reload_events::find([config, &new_config], [rules, &new_rules], self.live.events.now());
+        found.into_iter().for_each(|event| self.live.events.record(event));
     }
 
     /// What changed since `before`, in one line.

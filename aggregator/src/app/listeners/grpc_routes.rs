@@ -18,10 +18,13 @@ use quorate_proto::DESCRIPTORS;
 use quorate_proto::v1::admin_service_server::AdminServiceServer;
 use quorate_proto::v1::alert_service_server::AlertServiceServer;
 use quorate_proto::v1::built_in_rule_service_server::BuiltInRuleServiceServer;
+use quorate_proto::v1::cause_service_server::CauseServiceServer;
 use quorate_proto::v1::check_service_server::CheckServiceServer;
 use quorate_proto::v1::cluster_service_server::ClusterServiceServer;
 use quorate_proto::v1::diagnostic_service_server::DiagnosticServiceServer;
+use quorate_proto::v1::event_service_server::EventServiceServer;
 use quorate_proto::v1::live_service_server::LiveServiceServer;
+use quorate_proto::v1::log_pattern_service_server::LogPatternServiceServer;
 use quorate_proto::v1::log_service_server::LogServiceServer;
 use quorate_proto::v1::login_service_server::LoginServiceServer;
 use quorate_proto::v1::maintenance_service_server::MaintenanceServiceServer;
@@ -85,6 +88,9 @@ pub(super) fn api(
             .add_service(UptimeServiceServer::new(checks.clone()).max_decoding_message_size(small))
             .add_service(LiveServiceServer::new(updates.clone()).max_decoding_message_size(small))
             .add_service(LogServiceServer::new(logs.clone()).max_decoding_message_size(small))
+            .add_service(LogPatternServiceServer::new(logs.clone()).max_decoding_message_size(small))
+            .add_service(EventServiceServer::new(services.causes.clone()).max_decoding_message_size(small))
+            .add_service(CauseServiceServer::new(services.causes.clone()).max_decoding_message_size(small))
             .add_service(DiagnosticServiceServer::new(diagnostics.clone()).max_decoding_message_size(small))
             .add_service(health_service.clone().max_decoding_message_size(small))
             .add_service(new.clone().max_decoding_message_size(small))

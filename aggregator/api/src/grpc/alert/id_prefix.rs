@@ -11,7 +11,7 @@ const DIGITS: Range<usize> = 4..16;
 const NAMED_MAX: u32 = 5;
 
 /// The ID that starts with `text`; `None` if `text` is not a prefix of any.
-pub(super) async fn expand(alerts: &Alerts, text: &str) -> Result<Option<String>, AlertError> {
+pub(crate) async fn expand(alerts: &Alerts, text: &str) -> Result<Option<String>, AlertError> {
     if !DIGITS.contains(&text.len()) || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Ok(None);
     }

@@ -1,0 +1,77 @@
+//! `EventService`: change events.
+
+use super::admin::{actor, refused};
+use super::cause::CauseHandler;
+use super::query::within;
+use quorate_common::model::time::WallTime;
+use quorate_identity::registry::{Event, EventFilter};
+use quorate_proto::convert::{timestamp, wall_time};
+use quorate_proto::v1::event_service_server::EventService;
+use quorate_proto::{status, v1};
+use tonic::{Request, Response, Status};
+
+const LIMIT_DEFAULT: u32 = 200;
+const LIMIT_MAX: u32 = 5000;
+/// Keeps a list within the default message limit of clients.
+const LIST_BYTES_MAX: usize = 3 << 20;
+const DAY_NS: i64 = 86_400_000_000_000;
+const KIND_DEFAULT: &str = "change";
+
+#[tonic::async_trait]
+impl EventService for CauseHandler {
+    async fn list_events(
+        &self,
+        request: Request<v1::ListEventsRequest>,
+    ) -> Result<Response<v1::ListEventsResponse>, Status> {
+        let v1::ListEventsRequest { start, end, node, service, kind, limit, .. } = request.into_inner();
+        let (events, limit) = (self.causes().events(), within("limit", limit, LIMIT_DEFAULT, LIMIT_MAX)?);
+        let mut filter = EventFilter::default();
+        (filter.node, filter.service, filter.kind, filter.to) =
+            (node, service, kind, end.as_ref().map(wall_time));
+        let day_before = WallTime(filter.to.unwrap_or_else(|| events.now()).0.saturating_sub(DAY_NS));
+        filter.from = Some(start.as_ref().map_or(day_before, wall_time));
+        if filter.to.is_some() && filter.from > filter.to {
+            return Err(status::field("start", "the start of the time range is after its end"));
+        }
+        let found = events.list(&filter, limit + 1).await.map_err(|error| refused(&error))?;
+        let (mut response, count, mut bytes) = (v1::ListEventsResponse::default(), found.len(), 0);
+        let fits = |event: &v1::ChangeEvent| {
+            bytes += prost::Message::encoded_len(event);
+            bytes <= LIST_BYTES_MAX
+        };
+        response.events = found.into_iter().take(limit as usize).map(message).take_while(fits).collect();
+        response.limit_reached = response.events.len() < count;
+        Ok(Response::new(response))
+    }
+
+    async fn add_event(
+        &self,
+        request: Request<v1::AddEventRequest>,
+    ) -> Result<Response<v1::AddEventResponse>, Status> {
+        let (user, events) = (actor(&request)?.to_string(), self.causes().events());
+        let v1::AddEventRequest { text, node, service, kind, time, .. } = request.into_inner();
+        let at = time.as_ref().map_or_else(|| events.now(), wall_time);
+        let mut event = Event::new(at, if kind.is_empty() { KIND_DEFAULT } else { &kind }, text);
+        (event.node, event.service, event.user) = (node, service, user);
+        let event = events.add(event).await.map_err(|error| refused(&error))?;
+        let mut response = v1::AddEventResponse::default();
+        (response.warnings, response.event) = (self.causes().unknown_names(&event), Some(message(event)));
+        Ok(Response::new(response))
+    }
+
+    async fn delete_event(
+        &self,
+        request: Request<v1::DeleteEventRequest>,
+    ) -> Result<Response<v1::DeleteEventResponse>, Status> {
+        let deleted = self.causes().events().delete(&actor(&request)?, &request.get_ref().id).await;
+        deleted.map(|()| Response::new(v1::DeleteEventResponse::default())).map_err(|error| refused(&error))
+    }
+}
+
+fn message(event: Event) -> v1::ChangeEvent {
+    let mut message = v1::ChangeEvent::default();
+    (message.id, message.time, message.kind) = (event.id(), Some(timestamp(event.at)), event.kind);
+    (message.node, message.service, message.text, message.user) =
+        (event.node, event.service, event.text, event.user);
+    message
+}

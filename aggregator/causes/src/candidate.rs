@@ -1,0 +1,141 @@
+//! A ranking and its candidates. Their JSON is stored, so a new field needs a default.
+
+use quorate_common::model::time::WallTime;
+use serde::{Deserialize, Serialize};
+
+/// From this score on, a candidate is convincing.
+const CONVINCING: f64 = 0.5;
+const NOTHING_FOUND: &str =
+    "No probable cause found: no change, error, process, series or alert is convincing";
+
+pub(crate) const CHANGE: &str = "change";
+pub(crate) const LOG: &str = "log";
+pub(crate) const SERIES: &str = "series";
+pub(crate) const PROCESS: &str = "process";
+pub(crate) const ALERT: &str = "alert";
+
+/// What may have caused an alert.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Ranking {
+    /// When the problem began.
+    pub onset: WallTime,
+    /// Highest score first.
+    pub candidates: Vec<Candidate>,
+    /// The errors of the alert's service or node, the most telling first.
+    pub errors: Vec<ErrorPattern>,
+    /// The start of the response that failed the alert's check.
+    pub response_body: String,
+    /// What could not be examined.
+    pub warnings: Vec<String>,
+}
+
+/// One possible cause.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Candidate {
+    /// `change`, `log`, `series`, `process` or `alert`.
+    pub kind: String,
+    /// One sentence. It has no log text, because every receiver may get it.
+    pub text: String,
+    /// A log line.
+    pub excerpt: String,
+    /// When it happened or began.
+    pub at: WallTime,
+    /// How large or unusual it is, from 0 to 1.
+    pub strength: f64,
+    /// How close it is in time, from 0 to 1.
+    pub closeness: f64,
+    /// How directly it concerns the alert, from 0 to 1.
+    pub relatedness: f64,
+    /// The reason for `relatedness`.
+    pub relation: String,
+    /// A page of the web dashboard.
+    pub link: String,
+}
+
+/// Similar error lines.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct ErrorPattern {
+    /// `<_>` stands for the parts that vary.
+    pub pattern: String,
+    /// One of the newest lines.
+    pub example: String,
+    /// The service that logged them.
+    pub source: String,
+    /// Its node.
+    pub node: String,
+    /// Their level.
+    pub level: String,
+    /// Their number in the examined time.
+    pub count: u64,
+    /// `new`, `surging` or `steady`.
+    pub trend: String,
+    /// The time of the first.
+    pub first: WallTime,
+    /// The time of the last.
+    pub last: WallTime,
+    /// A page of the web dashboard.
+    pub link: String,
+}
+
+/// How directly something concerns an alert, and why.
+#[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
+pub(crate) struct Relation(pub f64, pub &'static str);
+
+impl Relation {
+    pub(crate) fn or(self, other: Relation) -> Relation {
+        if other.0 > self.0 { other } else { self }
+    }
+}
+
+impl Ranking {
+    /// The first candidate, if it is convincing.
+    pub fn cause(&self) -> Option<&Candidate> {
+        self.candidates.first().filter(|first| first.is_convincing())
+    }
+
+    /// The probable cause, or that there is none.
+    pub fn summary(&self) -> &str {
+        self.cause().map_or(NOTHING_FOUND, |cause| &cause.text)
+    }
+}
+
+impl Candidate {
+    pub(crate) fn new(kind: &str, text: String, at: f64, link: String) -> Candidate {
+        Candidate { kind: kind.to_owned(), text, at: wall_time(at), link, ..Candidate::default() }
+    }
+
+    pub(crate) fn scored(
+        self,
+        strength: f64,
+        closeness: f64,
+        Relation(relatedness, why): Relation,
+    ) -> Candidate {
+        let [strength, closeness, relatedness] = [strength, closeness, relatedness].map(rounded);
+        Candidate { strength, closeness, relatedness, relation: why.to_owned(), ..self }
+    }
+
+    /// The product of strength, closeness and relatedness.
+    pub fn score(&self) -> f64 {
+        rounded(self.strength * self.closeness * self.relatedness)
+    }
+
+    pub(crate) fn is_convincing(&self) -> bool {
+        self.score() >= CONVINCING
+    }
+}
+
+/// The shown figures are the ones that decide.
+fn rounded(factor: f64) -> f64 {
+    if factor.is_finite() { (factor.clamp(0.0, 1.0) * 100.0).round() / 100.0 } else { 0.0 }
+}
+
+/// Seconds since the Unix epoch, to the millisecond.
+pub(crate) fn wall_time(seconds: f64) -> WallTime {
+    WallTime(((seconds * 1e3).round() as i64).saturating_mul(1_000_000))
+}

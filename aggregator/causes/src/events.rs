@@ -1,0 +1,223 @@
+//! The handle to change events, and the task that detects and stores them.
+//!
+//! A detected event waits in memory until the registry has it, and is listed from there meanwhile.
+
+mod limiter;
+mod sign;
+mod version;
+mod watcher;
+
+use crate::lock;
+use limiter::Limiter;
+use quorate_common::clock::Clock;
+use quorate_common::error::chain;
+use quorate_common::model::cluster::Snapshot;
+use quorate_common::model::node::NodeId;
+use quorate_common::model::time::WallTime;
+use quorate_common::shutdown::Shutdown;
+use quorate_common::terminal::text::clean;
+use quorate_identity::registry::{Event, EventFilter, Registry, RegistryError};
+use quorate_tsdb::Select;
+use quorate_tsdb::latest::Live;
+use std::cmp::Reverse;
+use std::collections::{HashMap, HashSet};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+use tokio::sync::watch;
+use watcher::{Source, Watcher};
+
+pub(crate) const REBOOT: &str = "reboot";
+pub(crate) const KERNEL: &str = "kernel";
+pub(crate) const RESTART: &str = "restart";
+pub(crate) const OOM_KILL: &str = "oom_kill";
+pub(crate) const VERSION: &str = "version";
+
+const SWEEP_EVERY: Duration = Duration::from_secs(5);
+const UNSTORED_MAX: usize = 10_000;
+const TEXT_CHARS_MAX: usize = 1000;
+const NAME_CHARS_MAX: usize = 256;
+const KIND_CHARS_MAX: usize = 32;
+/// Allows for a client's clock.
+const FUTURE_MAX_NS: i64 = 300_000_000_000;
+const STOP_WAIT: Duration = Duration::from_secs(2);
+
+/// A handle to the change events. Cheap to clone.
+#[derive(Clone)]
+pub struct Events(pub(crate) Arc<Shared>);
+
+pub(crate) struct Shared {
+    pub registry: Registry,
+    pub store: Arc<dyn Select>,
+    pub snapshots: watch::Receiver<Arc<Snapshot>>,
+    pub clock: Arc<dyn Clock>,
+    live: Arc<Live>,
+    /// When the previous run ended, if its samples are the ones to compare with. Unset until the task runs.
+    stopped: OnceLock<Option<WallTime>>,
+    watchers: Mutex<HashMap<NodeId, Watcher>>,
+    limiter: Mutex<Limiter>,
+    unstored: Mutex<Vec<Event>>,
+}
+
+impl Events {
+    /// Detects changes in the series of `store`, whose latest values are in `live`.
+    pub fn new(
+        registry: Registry,
+        store: Arc<dyn Select>,
+        live: Arc<Live>,
+        snapshots: watch::Receiver<Arc<Snapshot>>,
+        clock: Arc<dyn Clock>,
+    ) -> Events {
+        let (stopped, watchers, limiter, unstored) = Default::default();
+        Events(Arc::new(Shared {
+            registry,
+            store,
+            snapshots,
+            clock,
+            live,
+            stopped,
+            watchers,
+            limiter,
+            unstored,
+        }))
+    }
+
+    /// The time on the clock of the samples.
+    pub fn now(&self) -> WallTime {
+        self.0.clock.now().wall
+    }
+
+    /// Lists up to `limit` events, newest first.
+    ///
+    /// # Errors
+    /// The registry cannot be read.
+    pub async fn list(&self, filter: &EventFilter, limit: u32) -> Result<Vec<Event>, RegistryError> {
+        // First, so that an event that is stored meanwhile is seen twice rather than missed.
+        let mut events = self.unstored(filter);
+        events.extend(self.0.registry.list_events(filter, limit).await?);
+        events.sort_by_cached_key(|event| (Reverse(event.at), event.id()));
+        events.dedup();
+        events.truncate(limit as usize);
+        Ok(events)
+    }
+
+    pub(crate) fn unstored(&self, filter: &EventFilter) -> Vec<Event> {
+        lock(&self.0.unstored).iter().filter(|event| filter.matches(event)).cloned().collect()
+    }
+
+    /// Validates and stores a user's event. Line breaks in its text become spaces.
+    ///
+    /// # Errors
+    /// A field is invalid, or the write fails.
+    pub async fn add(&self, event: Event) -> Result<Event, RegistryError> {
+        let event = validated(event, self.now())?;
+        self.0.registry.write_events(std::slice::from_ref(&event)).await?;
+        Ok(event)
+    }
+
+    /// Removes an event.
+    ///
+    /// # Errors
+    /// It does not exist, or the write fails.
+    pub async fn delete(&self, actor: &str, id: &str) -> Result<(), RegistryError> {
+        self.flush().await?;
+        self.0.registry.delete_event(actor, id, self.now()).await
+    }
+
+    /// Records an event of the aggregator's own without waiting for the registry.
+    pub fn record(&self, mut event: Event) {
+        for name in [&mut event.node, &mut event.service, &mut event.rule] {
+            *name = crate::text::cut(name, NAME_CHARS_MAX);
+        }
+        event.text = crate::text::cut(&event.text, TEXT_CHARS_MAX);
+        let mut unstored = lock(&self.0.unstored);
+        if unstored.len() < UNSTORED_MAX {
+            unstored.push(event);
+        } else {
+            tracing::warn!(
+                class = "failure",
+                text = event.text,
+                "dropped a change event: write queue is full"
+            );
+        }
+    }
+
+    /// Detects and stores changes until shutdown. Those since `stopped`, the end of the previous run, are found too.
+    pub async fn run(self, stopped: Option<WallTime>, shutdown: Shutdown) {
+        self.0.stopped.get_or_init(|| stopped);
+        let mut is_failing = false;
+        loop {
+            let sweep = async {
+                let events = self.clone();
+                tokio::task::spawn_blocking(move || events.sweep(None)).await.ok();
+                let written = self.flush().await;
+                if let (false, Err(error)) = (std::mem::replace(&mut is_failing, written.is_err()), written) {
+                    tracing::error!(
+                        class = "failure",
+                        error = chain(&error),
+                        "failed to store change events"
+                    );
+                }
+                tokio::time::sleep(SWEEP_EVERY).await;
+            };
+            tokio::select! { () = sweep => {}, () = shutdown.asked() => break }
+        }
+        drop(tokio::time::timeout(STOP_WAIT, self.flush()).await);
+    }
+
+    /// Looks for changes in the series of other writers, and of one node or all. Blocks.
+    pub(crate) fn sweep(&self, only: Option<&str>) {
+        let Shared { store, live, snapshots, stopped, watchers, limiter, .. } = &*self.0;
+        let (Some(&stopped), snapshot) = (stopped.get(), snapshots.borrow().clone()) else { return };
+        let nodes =
+            snapshot.nodes.iter().filter(|node| only.is_none_or(|name| name == node.member.name.as_str()));
+        let nodes = nodes.map(|node| (node.member.id, Some(node)));
+        let owners: Vec<_> = nodes.chain(store.writers().into_iter().map(|writer| (writer, None))).collect();
+        for &(id, node) in &owners {
+            let (row, now) = (live.get(id), self.now());
+            let source = Source { store: &**store, id, node, row: row.as_deref() };
+            let found = lock(watchers).entry(id).or_insert_with(|| Watcher::new(stopped)).poll(&source, now);
+            let admitted: Vec<Event> = found.into_iter().filter_map(|it| lock(limiter).admit(it)).collect();
+            admitted.into_iter().for_each(|event| self.record(event));
+        }
+        if only.is_none() {
+            let known: HashSet<NodeId> = owners.iter().map(|(id, _)| *id).collect();
+            lock(watchers).retain(|id, _| known.contains(id));
+            lock(limiter).expire(self.now());
+        }
+    }
+
+    async fn flush(&self) -> Result<(), RegistryError> {
+        let events = lock(&self.0.unstored).clone();
+        self.0.registry.write_events(&events).await?;
+        let stored: HashSet<String> = events.iter().map(Event::id).collect();
+        lock(&self.0.unstored).retain(|event| !stored.contains(&event.id()));
+        Ok(())
+    }
+}
+
+fn validated(mut event: Event, now: WallTime) -> Result<Event, RegistryError> {
+    let invalid = |field, problem: String| Err(RegistryError::Invalid { field, problem });
+    for (field, text, max) in [
+        ("text", &mut event.text, TEXT_CHARS_MAX),
+        ("node", &mut event.node, NAME_CHARS_MAX),
+        ("service", &mut event.service, NAME_CHARS_MAX),
+    ] {
+        if text.chars().count() > max {
+            return invalid(field, format!("is longer than {max} characters: shorten it"));
+        }
+        *text = clean(text.trim());
+    }
+    let is_word = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "_-".contains(c);
+    if event.text.is_empty() {
+        invalid("text", "is empty: say what changed, such as \"deployed 2.4\"".to_owned())
+    } else if event.kind.len() > KIND_CHARS_MAX || !event.kind.chars().all(is_word) {
+        invalid(
+            "kind",
+            format!("must be one word such as `deploy`: up to {KIND_CHARS_MAX} of a-z, 0-9, _ and -"),
+        )
+    } else if event.at.0 < 0 || event.at.0.saturating_sub(now.0) > FUTURE_MAX_NS {
+        invalid("time", format!("is {}, and must be between 1970 and now, {now}", event.at))
+    } else {
+        Ok(event)
+    }
+}

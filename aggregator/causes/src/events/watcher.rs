@@ -1,0 +1,234 @@
+//! Follows the series of one node or writer that reveal changes.
+//!
+//! A poll compares latest values, which costs no decoding. Stored samples are read only to date a change.
+
+use super::sign::Sign;
+use super::{REBOOT, RESTART, VERSION, version};
+use crate::text::duration;
+use quorate_common::model::cluster::NodeVerdict;
+use quorate_common::model::node::NodeId;
+use quorate_common::model::series::SeriesSpec;
+use quorate_common::model::time::WallTime;
+use quorate_identity::registry::Event;
+use quorate_tsdb::latest::NodeRow;
+use quorate_tsdb::{Sample, Select, SeriesId};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashMap};
+
+const SECOND: i64 = 1_000_000_000;
+/// More than twice the longest sampling interval.
+const LOOKBACK_NS: i64 = 150 * SECOND;
+/// A cgroup that was absent for longer belongs to a job that ran again.
+const RESTART_GAP_NS: i64 = 20 * SECOND;
+/// A storm of rankings must not poll a large writer for each of them.
+const POLL_GAP_MIN_NS: i64 = SECOND / 2;
+/// New series are listed in pages, because a page blocks the node's session.
+const PAGE: u32 = 1024;
+const PAGES_PER_POLL: usize = 64;
+/// Beyond this, the series that ended first are forgotten.
+const WATCHED_MAX: usize = 10_000;
+
+/// Where the series are.
+pub(super) struct Source<'a> {
+    pub store: &'a dyn Select,
+    pub id: NodeId,
+    /// `None` for a writer that is not a node.
+    pub node: Option<&'a NodeVerdict>,
+    pub row: Option<&'a NodeRow>,
+}
+
+#[derive(Default)]
+pub(super) struct Watcher {
+    next: SeriesId,
+    watched: Vec<Watched>,
+    /// The series of each installation's last known version, and when they were sampled.
+    versions: HashMap<u64, (WallTime, Vec<SeriesId>)>,
+    /// The end of the previous run, until all of its series are listed.
+    stopped: Option<WallTime>,
+    polled: WallTime,
+    booted: WallTime,
+    agent_version: String,
+}
+
+struct Watched {
+    id: SeriesId,
+    role: Role,
+    last: Option<Sample>,
+    /// The last poll at which it had a value, or else when it was listed.
+    seen: WallTime,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Role {
+    Sign(Sign),
+    Version(u64),
+}
+
+impl Source<'_> {
+    fn latest(&self, ids: &[SeriesId], now: WallTime) -> Vec<Option<Sample>> {
+        let Some(row) = self.row else {
+            return if self.node.is_some() { Vec::new() } else { self.stored(ids, now, false) };
+        };
+        let newest = row.newest_of(WallTime(now.0 - LOOKBACK_NS), ids.iter().copied()).into_iter();
+        newest
+            .map(|it| it.map(|it| Sample { at: it.at, value: it.value }).filter(|it| !it.value.is_nan()))
+            .collect()
+    }
+
+    /// The last stored sample of each series. That of an ended series is included only on request.
+    fn stored(&self, ids: &[SeriesId], at: WallTime, with_ended: bool) -> Vec<Option<Sample>> {
+        let lists = self.store.samples(self.id, ids, WallTime(at.0 - LOOKBACK_NS), at).into_iter();
+        let last = |list: Vec<Sample>| list.into_iter().rev().find(|it| !with_ended || !it.value.is_nan());
+        lists.map(|list| last(list).filter(|it| !it.value.is_nan())).collect()
+    }
+
+    /// The first sample after `since` that passes a test, or else `latest`.
+    fn first(&self, id: SeriesId, since: WallTime, latest: Sample, test: impl Fn(Sample) -> bool) -> Sample {
+        let from = WallTime((since.0 + 1).max(latest.at.0 - 4 * LOOKBACK_NS));
+        let samples = self.store.samples(self.id, &[id], from, latest.at).into_iter().flatten();
+        samples.filter(|it| !it.value.is_nan()).find(|it| test(*it)).unwrap_or(latest)
+    }
+
+    fn spec(&self, id: SeriesId) -> Option<SeriesSpec> {
+        self.store.series_from(self.id, id, 1).0.pop().filter(|(found, _)| *found == id).map(|(_, spec)| spec)
+    }
+
+    /// Sets the event's node. A scraped host or one that writes remotely goes by its `instance`.
+    fn placed(&self, mut event: Event, spec: &SeriesSpec) -> Event {
+        let instance = spec.labels.get("instance").filter(|_| event.service.is_empty());
+        let node = self.node.map(|node| node.member.name.as_str()).or(spec.labels.get("node"));
+        let is_remote = |instance: &&str| !instance.starts_with("127.") && !instance.starts_with("localhost");
+        event.node = instance.filter(is_remote).or(node).or(instance).unwrap_or_default().to_owned();
+        event
+    }
+}
+
+impl Watcher {
+    pub(super) fn new(stopped: Option<WallTime>) -> Watcher {
+        Watcher { stopped, ..Watcher::default() }
+    }
+
+    /// The changes since the last poll. May block.
+    pub(super) fn poll(&mut self, source: &Source<'_>, now: WallTime) -> Vec<Event> {
+        if (0..POLL_GAP_MIN_NS).contains(&(now.0 - self.polled.0)) {
+            return Vec::new();
+        }
+        self.polled = now;
+        self.list_new(source, now);
+        let ids: Vec<SeriesId> = self.watched.iter().map(|it| it.id).collect();
+        let mut events = Vec::from_iter(self.agent_upgrade(source, now));
+        if ids.is_empty() {
+            return events;
+        }
+        let latest = source.latest(&ids, now);
+        for (watched, sample) in self.watched.iter_mut().zip(&latest) {
+            let (Role::Sign(sign), Some(sample)) = (watched.role, *sample) else { continue };
+            let before = watched.last.replace(sample);
+            let was_absent = now.0 - std::mem::replace(&mut watched.seen, now).0 > RESTART_GAP_NS;
+            if !sign.is_change(before, sample) || sign == Sign::CpuTime && was_absent {
+                continue;
+            }
+            let since = before.map_or(sample.at, |before| before.at);
+            let first = source.first(watched.id, since, sample, |it| sign.is_change(before, it));
+            let Some(spec) = source.spec(watched.id) else { continue };
+            let event = sign.event(&spec, before, first);
+            if event.kind == REBOOT && source.node.is_some() && spec.labels.get("instance").is_none() {
+                self.booted = event.at;
+            }
+            // A reboot restarts everything.
+            if event.kind != RESTART || since > self.booted {
+                events.push(source.placed(noting_gap(event, since, first), &spec));
+            }
+        }
+        events.extend(self.new_versions(source, &latest, now));
+        events
+    }
+
+    fn list_new(&mut self, source: &Source<'_>, now: WallTime) {
+        let (known, mut is_complete) = (self.watched.len(), false);
+        for _ in 0..PAGES_PER_POLL {
+            let (found, next) = source.store.series_from(source.id, self.next, PAGE);
+            for (id, spec) in found {
+                let role =
+                    Sign::of(&spec).map(Role::Sign).or_else(|| version::identity(&spec).map(Role::Version));
+                self.watched.extend(role.map(|role| Watched { id, role, last: None, seen: now }));
+            }
+            is_complete = std::mem::replace(&mut self.next, next) == next;
+            if is_complete {
+                break;
+            }
+        }
+        if let Some(stopped) = self.stopped.filter(|_| self.watched.len() > known) {
+            let ids: Vec<SeriesId> = self.watched[known..].iter().map(|it| it.id).collect();
+            for (watched, sample) in self.watched[known..].iter_mut().zip(source.stored(&ids, stopped, true))
+            {
+                watched.last = sample;
+                if let (Role::Version(identity), Some(sample)) = (watched.role, sample) {
+                    keep_newest(self.versions.entry(identity).or_default(), watched.id, sample.at);
+                }
+            }
+        }
+        self.stopped = self.stopped.filter(|_| !is_complete);
+        if self.watched.len() > WATCHED_MAX {
+            self.watched.sort_by_key(|it| Reverse(it.seen));
+            self.watched.truncate(WATCHED_MAX);
+        }
+        if self.versions.len() > WATCHED_MAX {
+            self.versions.retain(|_, (at, _)| now.0 - at.0 < LOOKBACK_NS);
+        }
+        if self.watched.len() != known || known == WATCHED_MAX {
+            self.watched.sort_by_key(|it| it.role);
+        }
+    }
+
+    fn new_versions(&mut self, source: &Source<'_>, latest: &[Option<Sample>], now: WallTime) -> Vec<Event> {
+        let mut current: BTreeMap<u64, (WallTime, Vec<SeriesId>)> = BTreeMap::new();
+        for (watched, sample) in self.watched.iter_mut().zip(latest) {
+            if let (Role::Version(identity), Some(sample)) = (watched.role, sample) {
+                watched.seen = now;
+                keep_newest(current.entry(identity).or_default(), watched.id, sample.at);
+            }
+        }
+        let changed = |(identity, (at, new)): (u64, (WallTime, Vec<SeriesId>))| {
+            let (since, old) = self.versions.insert(identity, (at, new.clone()))?;
+            let (gone, added) =
+                (old.iter().find(|id| !new.contains(id))?, new.iter().find(|id| !old.contains(id))?);
+            let first = source.first(*added, since, Sample { at, value: 1.0 }, |_| true);
+            let spec = source.spec(*added)?;
+            let event = version::event(&source.spec(*gone)?, &spec, first.at)?;
+            Some(source.placed(noting_gap(event, since, first), &spec))
+        };
+        current.into_iter().filter_map(changed).collect()
+    }
+
+    fn agent_upgrade(&mut self, source: &Source<'_>, now: WallTime) -> Option<Event> {
+        let node = source.node?;
+        let new = Some(&node.facts.as_ref()?.agent_version).filter(|new| **new != self.agent_version)?;
+        let old =
+            Some(std::mem::replace(&mut self.agent_version, new.clone())).filter(|old| !old.is_empty())?;
+        let mut event =
+            Event::new(now, VERSION, format!("the version of the agent changed from {old} to {new}"));
+        (event.node, event.service) = (node.member.name.to_string(), "quorate-agent".to_owned());
+        Some(event)
+    }
+}
+
+/// A series that was not sampled together with the newest one has ended, even if nothing has marked it yet.
+fn keep_newest((newest, ids): &mut (WallTime, Vec<SeriesId>), id: SeriesId, at: WallTime) {
+    if at > *newest {
+        (*newest, *ids) = (at, vec![id]);
+    } else if at == *newest {
+        ids.push(id);
+    }
+}
+
+/// Says so if the event's time is only when samples resumed.
+fn noting_gap(mut event: Event, since: WallTime, first: Sample) -> Event {
+    if event.at.as_millis() == first.at.as_millis() && first.at.0 - since.0 > LOOKBACK_NS {
+        event.text += &format!(" (within a gap of {})", duration((first.at.0 - since.0) as f64 / 1e9));
+    }
+    event
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,333 @@
+//! The handle that ranks causes: it finds the alert, asks the databases, and runs the ranking on a thread of its own.
+
+use crate::candidate::{Ranking, wall_time};
+use crate::events::Events;
+use crate::gather::Facts;
+use crate::rank::rank;
+use crate::subject::Subject;
+use crate::text::cut;
+use quorate_alerting::database::Filter;
+use quorate_alerting::handle::Alerts;
+use quorate_alerting::request::AlertError;
+use quorate_alerting::state::Damping;
+use quorate_alerting::{Alert, Change};
+use quorate_analysis::evidence::database::EvidenceStore;
+use quorate_checks::Checks;
+use quorate_common::error::chain;
+use quorate_common::model::alert::AlertState;
+use quorate_common::model::time::WallTime;
+use quorate_identity::registry::{Event, EventFilter};
+use quorate_rules::RuleSet;
+use std::cmp::Reverse;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
+
+/// Rankings that users asked for run this many at a time.
+const ASKED_MAX: usize = 2;
+const DEADLINE: Duration = Duration::from_secs(20);
+/// A ranking goes on without a database that takes longer.
+const DATABASE_WAIT: Duration = Duration::from_secs(1);
+/// Below sessions, rules and pages, but not so low that a busy host starves it.
+const NICE: i32 = 5;
+/// How far back events and alerts are read, in seconds: those of the service and node, and all others.
+const OWN_EVENTS_S: f64 = 3.0 * 3600.0;
+const OTHERS_S: f64 = 900.0;
+/// A reboot can follow its alert by this much.
+const BOOT_S: f64 = 900.0;
+const ROWS_MAX: u32 = 500;
+const OTHER_ALERTS_MAX: usize = 10;
+
+/// A handle that ranks causes. Cheap to clone.
+#[derive(Clone)]
+pub struct Causes {
+    pub(crate) events: Events,
+    pub(crate) alerts: Alerts,
+    pub(crate) checks: Checks,
+    rules: watch::Receiver<Arc<RuleSet>>,
+    asked: Arc<Semaphore>,
+}
+
+/// Selects an alert. Empty fields match everything.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Question {
+    /// An ID, or the name of an alert, service or node.
+    pub alert: String,
+    /// The alert that was active then, or else the last one before.
+    pub at: Option<WallTime>,
+    /// Its node.
+    pub node: String,
+    /// Its service.
+    pub service: String,
+}
+
+/// An alert and its causes.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Answer {
+    /// The alert.
+    pub alert: Arc<Alert>,
+    /// Its causes.
+    pub ranking: Ranking,
+    /// Further alerts that match the question.
+    pub others: Vec<Arc<str>>,
+}
+
+/// Why there is no ranking.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum CauseError {
+    /// No alert matches.
+    #[error("{0}")]
+    NotFound(String),
+    /// The alerts cannot be read.
+    #[error(transparent)]
+    Alerts(#[from] AlertError),
+    /// It did not finish in time.
+    #[error("ranking the causes took more than {DEADLINE:?}: the aggregator or its disk is busy, try again")]
+    Busy,
+}
+
+impl Causes {
+    /// Ranks from these components, and from the stores of `events` and `alerts`.
+    pub fn new(
+        events: Events,
+        alerts: Alerts,
+        rules: watch::Receiver<Arc<RuleSet>>,
+        checks: Checks,
+    ) -> Causes {
+        Causes { events, alerts, checks, rules, asked: Arc::new(Semaphore::new(ASKED_MAX)) }
+    }
+
+    /// The alerts.
+    pub fn alerts(&self) -> &Alerts {
+        &self.alerts
+    }
+
+    /// The change events.
+    pub fn events(&self) -> &Events {
+        &self.events
+    }
+
+    /// Warnings about an event whose node or service is unknown, which may be a typo.
+    pub fn unknown_names(&self, Event { node, service, .. }: &Event) -> Vec<String> {
+        let (members, checks) =
+            (self.events.0.registry.auth_cache().borrow().clone(), self.checks.services());
+        let is_node =
+            node.is_empty() || members.node(node).is_some() || members.foreign_member(node).is_some();
+        // Another shard may have the check.
+        let is_service = service.is_empty()
+            || members.placement().is_some()
+            || checks.iter().any(|check| check.name == *service);
+        let warnings = [
+            (!is_node).then(|| format!("no node is named `{node}`: see `quorate nodes`")),
+            (!is_service).then(|| format!("no check is named `{service}`, so the event counts only for a job, unit or container of that name")),
+        ];
+        warnings.into_iter().flatten().collect()
+    }
+
+    /// Ranks the causes of an alert.
+    ///
+    /// # Errors
+    /// No alert matches, the alerts cannot be read, or it takes too long.
+    pub async fn answer(&self, question: &Question) -> Result<Answer, CauseError> {
+        let mut matching = self.find(question).await?.into_iter();
+        let alert = matching.next().ok_or_else(|| not_found(question))?;
+        let others = matching.take(OTHER_ALERTS_MAX).map(|alert| alert.id.clone()).collect();
+        let ranking = async {
+            self.of_alert(&alert, question.at, self.asked.clone().acquire_owned().await.ok()?).await
+        };
+        let ranking = tokio::time::timeout(DEADLINE, ranking).await.ok().flatten().ok_or(CauseError::Busy)?;
+        Ok(Answer { alert, ranking, others })
+    }
+
+    /// The alerts that were active at the time, the most severe first, or else the last one before.
+    async fn find(&self, question: &Question) -> Result<Vec<Arc<Alert>>, CauseError> {
+        match self.alerts.get(&question.alert).await {
+            Ok(alert) => return Ok(vec![alert]),
+            Err(error) => tracing::debug!(%error, "looking for an alert by name"),
+        }
+        let at = question.at.unwrap_or_else(|| self.events.now());
+        let narrowing = [("node", &question.node), ("service", &question.service)];
+        let narrowing = narrowing.into_iter().filter(|(_, value)| !value.is_empty());
+        let mut last = Vec::new();
+        // The active alerts are in memory, so they are found while the database fails.
+        let active = vec![AlertState::Pending, AlertState::Firing, AlertState::Acknowledged];
+        for states in [active, Vec::new()].into_iter().skip(question.at.is_some().into()) {
+            for name in ["alertname", "service", "node"] {
+                let labels =
+                    narrowing.clone().chain([(name, &question.alert)]).filter(|(_, value)| !value.is_empty());
+                let labels = labels.map(|(name, value)| (name.to_owned(), value.clone())).collect();
+                let filter = Filter {
+                    states: states.clone(),
+                    labels,
+                    to: Some(WallTime(at.0.saturating_add(1))),
+                    ..Filter::default()
+                };
+                let found = self.alerts.list(&filter, ROWS_MAX as usize).await?.alerts.into_iter();
+                let (mut open, ended): (Vec<_>, Vec<_>) =
+                    found.partition(|it| it.resolved.is_none_or(|(end, _)| end >= at));
+                open.sort_by_key(|alert| Reverse((alert.fired.is_some(), alert.severity)));
+                if !open.is_empty() {
+                    return Ok(open);
+                }
+                last.extend(ended.into_iter().next());
+            }
+        }
+        Ok(last.into_iter().max_by_key(|alert| alert.since).into_iter().collect())
+    }
+
+    /// Ranks an alert's last failure before `at`. What a stored ranking has and the stores no longer do is kept.
+    pub(crate) async fn of_alert(
+        &self,
+        alert: &Alert,
+        at: Option<WallTime>,
+        permit: OwnedSemaphorePermit,
+    ) -> Option<Ranking> {
+        let now = self.events.now();
+        let since = self.failing_since(alert, at.unwrap_or(now)).await.as_secs_f64();
+        let subject = Subject::of_alert(alert, &self.rules.borrow().clone(), since, now.as_secs_f64());
+        let is_current = alert.resolved.is_none() && at.is_none();
+        let mut ranking =
+            self.of_subject(subject, is_current, alert.resolved.map(|(end, _)| end), permit).await?;
+        let stored = tokio::time::timeout(DATABASE_WAIT, self.events.0.registry.read_causes(&alert.id)).await;
+        let stored = stored.ok().and_then(Result::ok).flatten();
+        let stored: Option<Ranking> = stored.and_then(|json| serde_json::from_str(&json).ok());
+        // One of an earlier failure of the alert does not count.
+        if let Some(stored) =
+            stored.filter(|it| it.onset >= ranking.onset || since <= alert.since.as_secs_f64())
+        {
+            let lacks_data = !ranking.warnings.is_empty() || ranking.errors.len() < stored.errors.len();
+            let is_better =
+                lacks_data && stored.cause().map(|it| it.score()) > ranking.cause().map(|it| it.score());
+            if !stored.response_body.is_empty() {
+                ranking.response_body.clone_from(&stored.response_body);
+            }
+            if is_better {
+                let note =
+                    "some data of that time is gone, so this is the ranking that was made then".to_owned();
+                ranking = Ranking { warnings: vec![note], ..stored };
+            }
+        }
+        Some(ranking)
+    }
+
+    /// A flapping alert stays open over several failures.
+    async fn failing_since(&self, alert: &Alert, at: WallTime) -> WallTime {
+        let damping = self.alerts.shown().borrow().damped.get(&alert.id).copied();
+        let now = self.events.now();
+        if matches!(damping, Some(Damping::Recurring(_))) && at.0 >= now.0 - 1_000_000_000 {
+            return now;
+        }
+        let Some(fired) = alert.fired.filter(|fired| at.0 - fired.0 > 1_000_000_000) else {
+            return alert.since;
+        };
+        let history = tokio::time::timeout(DATABASE_WAIT, self.alerts.history(&alert.id)).await;
+        let history = history.ok().and_then(Result::ok).unwrap_or_default();
+        let last = history.iter().rfind(|it| it.change == Change::Fired && it.at <= at);
+        WallTime(alert.since.0 + last.map_or(0, |last| (last.at.0 - fired.0).max(0)))
+    }
+
+    /// `is_current` says whether the check's latest result belongs to the subject.
+    pub(crate) async fn of_subject(
+        &self,
+        subject: Subject,
+        is_current: bool,
+        resolved: Option<WallTime>,
+        permit: OwnedSemaphorePermit,
+    ) -> Option<Ranking> {
+        let (events, logs, nodes) =
+            (self.events.clone(), self.alerts.logs().clone(), self.events.0.snapshots.borrow().clone());
+        let mut facts = Facts {
+            subject,
+            services: self.checks.services(),
+            nodes: Some(nodes.clone()),
+            ..Facts::default()
+        };
+        let (sender, read) = oneshot::channel();
+        let work = move || {
+            // If this fails, the thread already has a lower priority.
+            rustix::process::setpriority_process(None, NICE).ok();
+            facts.read(&*events.0.store, &*logs.snapshot(), &nodes);
+            // The last seconds may not have been swept yet.
+            events.sweep(Some(facts.hosts.first().map_or("", |host| host)));
+            sender.send((facts, permit)).ok();
+        };
+        std::thread::Builder::new().name("causes".to_owned()).spawn(work).ok()?;
+        let (mut facts, permit) = read.await.ok()?;
+        if is_current {
+            facts.response_body = response_body(&facts);
+        }
+        self.add_records(&mut facts, resolved).await;
+        let ranking = move || {
+            let _permit = permit;
+            rank(&facts)
+        };
+        tokio::task::spawn_blocking(ranking).await.ok()
+    }
+
+    /// Adds the events, the other alerts and the evidence.
+    async fn add_records(&self, facts: &mut Facts, resolved: Option<WallTime>) {
+        let (window, subject) = (facts.window, &facts.subject);
+        let booted = resolved.map_or(window.since, WallTime::as_secs_f64).min(window.since + BOOT_S);
+        let mut all = EventFilter::default();
+        all.from = Some(wall_time(window.earliest - OTHERS_S));
+        all.to = Some(wall_time(window.until.max(booted) + 1.0));
+        let mut own = all.clone();
+        own.from = Some(wall_time(window.earliest - OWN_EVENTS_S));
+        own.node = facts.hosts.first().cloned().unwrap_or_default();
+        own.service = subject.names.first().cloned().unwrap_or_default();
+        let events = async {
+            let (own, all) =
+                (self.events.list(&own, ROWS_MAX).await?, self.events.list(&all, ROWS_MAX).await?);
+            Ok([own, all].concat())
+        };
+        let filter = Filter { from: all.from, to: Some(wall_time(window.since + 30.0)), ..Filter::default() };
+        let (events, alerts): (Result<Vec<Event>, String>, _) = tokio::join!(
+            within::<_, quorate_identity::registry::RegistryError>(events),
+            within(self.alerts.list(&filter, ROWS_MAX as usize))
+        );
+        facts.events = events.unwrap_or_else(|error| {
+            facts.warnings.push(format!("the stored change events could not be read: {error}"));
+            self.events.unstored(&all)
+        });
+        facts.events.sort_by_cached_key(Event::id);
+        facts.events.dedup();
+        facts.alerts =
+            alerts.map_or_else(|_| self.alerts.shown().borrow().alerts.clone(), |list| list.alerts);
+        facts.alerts.retain(|alert| *alert.id != *subject.id);
+        // It shares a connection with the pages, and a new alert has none yet.
+        if !subject.id.is_empty() && !subject.node().is_empty() && window.until - subject.since > 1.0 {
+            let store = EvidenceStore::new(self.alerts.transitions().database().clone());
+            let snapshots = within(store.of_alert(&subject.id)).await.unwrap_or_default();
+            facts.programs =
+                snapshots.into_iter().flat_map(|(_, snapshot)| snapshot.evidence.programs).collect();
+        }
+    }
+}
+
+async fn within<T, E: std::error::Error>(read: impl Future<Output = Result<T, E>>) -> Result<T, String> {
+    let read = tokio::time::timeout(DATABASE_WAIT, read).await;
+    read.map_err(|_| "the database is slow".to_owned())?.map_err(|error| chain(&error))
+}
+
+fn response_body(Facts { subject, services, .. }: &Facts) -> String {
+    let service =
+        services.iter().find(|service| subject.is_check && service.name == subject.labels.get("service"));
+    let location = subject.labels.get("location");
+    let results = service.into_iter().flat_map(|service| &service.results);
+    let mut own = results.filter(|result| location.is_empty() || result.location == location);
+    own.find(|result| !result.response_body.is_empty())
+        .map(|result| result.response_body.clone())
+        .unwrap_or_default()
+}
+
+fn not_found(Question { alert, at, .. }: &Question) -> CauseError {
+    let what =
+        if alert.is_empty() { "no alert".to_owned() } else { format!("no alert for `{}`", cut(alert, 80)) };
+    let when = at.map(|at| format!(" at or before {at}")).unwrap_or_default();
+    CauseError::NotFound(format!(
+        "there is {what}{when}: give the ID or name of an alert, or its service or node"
+    ))
+}

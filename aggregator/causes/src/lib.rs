@@ -1,0 +1,36 @@
+//! Change events, and the probable causes of alerts.
+//!
+//! ```text
+//!   series ─► detector ─┐                 series, logs, alerts
+//!   edits, users ───────┴─► events ─────────────┐ ▼
+//!   alerts, failing services ─► schedule ─► gather ─► candidates ─► ranking ─┬─► APIs
+//!                                                                            └─► pages, if it is ready
+//! ```
+//!
+//! Everything from the gathered facts to the ranking is pure. A page never waits for a ranking.
+
+mod candidate;
+mod events;
+mod gather;
+mod handle;
+mod link;
+mod names;
+mod notifications;
+mod rank;
+mod schedule;
+mod shift;
+mod subject;
+mod task;
+mod text;
+mod window;
+
+pub use candidate::{Candidate, ErrorPattern, Ranking};
+pub use events::Events;
+pub use handle::{Answer, CauseError, Causes, Question};
+pub use notifications::Notifications;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,202 @@
+//! Adds the probable cause to pages, and follows up on those that left without one.
+//!
+//! ```text
+//!   page ─► is a cause known? ─┬─ yes ─► annotations
+//!                              └─ no ──► sent as it is ─► a cause is found ─► one reminder
+//! ```
+
+use crate::candidate::Ranking;
+use crate::lock;
+use crate::schedule::Key;
+use quorate_alerting::Alert;
+use quorate_common::model::time::WallTime;
+use quorate_notify::config::AddedConfig;
+use quorate_notify::follow_up::FollowUps;
+use quorate_notify::page::{Kind, Page};
+use quorate_notify::receiver::edit::{LOG_LINE, PROBABLE_CAUSE, PageEditor, RESPONSE_BODY};
+use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::{Arc, Mutex};
+
+const SECOND: i64 = 1_000_000_000;
+/// When a follow-up may be sent, from the first page. By its start most evidence has arrived.
+const FOLLOW_UP_NS: Range<i64> = 30 * SECOND..180 * SECOND;
+/// Pages of one receiver that may wait for a follow-up. In a storm, its rate limit is needed for first pages.
+const WAITING_MAX: usize = 3;
+
+/// The rankings of current problems, as pages use them. Clones share state.
+#[derive(Clone, Default)]
+pub struct Notifications {
+    state: Arc<Mutex<State>>,
+    follow_ups: FollowUps,
+}
+
+#[derive(Default)]
+struct State {
+    /// A service's comes with its node.
+    rankings: HashMap<Key, (String, Arc<Ranking>)>,
+    config: AddedConfig,
+    waiting: Vec<Waiting>,
+}
+
+/// A page that left without a cause.
+struct Waiting {
+    page: Arc<str>,
+    receiver: Arc<str>,
+    at: WallTime,
+    alerts: Vec<Arc<Alert>>,
+}
+
+impl Notifications {
+    /// Applies the options of the receivers.
+    pub fn configure(&self, config: &AddedConfig) {
+        lock(&self.state).config = config.clone();
+    }
+
+    /// The requests for the dispatcher.
+    pub fn follow_ups(&self) -> FollowUps {
+        self.follow_ups.clone()
+    }
+
+    pub(crate) fn set(&self, key: Key, node: String, ranking: Arc<Ranking>) {
+        lock(&self.state).rankings.insert(key, (node, ranking));
+    }
+
+    pub(crate) fn retain(&self, is_current: impl Fn(&Key) -> bool) {
+        lock(&self.state).rankings.retain(|key, _| is_current(key));
+    }
+
+    pub(crate) fn send_follow_ups(&self, now: WallTime) {
+        let mut state = lock(&self.state);
+        for waiting in std::mem::take(&mut state.waiting) {
+            let age_ns = now.0 - waiting.at.0;
+            // Another alert has its own notification.
+            let is_news = |alert: &&Arc<Alert>| {
+                state
+                    .ranking(alert)
+                    .and_then(Ranking::cause)
+                    .is_some_and(|cause| cause.kind != crate::candidate::ALERT)
+            };
+            let found: Vec<Arc<str>> =
+                waiting.alerts.iter().filter(is_news).map(|alert| alert.id.clone()).collect();
+            if FOLLOW_UP_NS.contains(&age_ns) && !found.is_empty() {
+                self.follow_ups.request(waiting.receiver, found);
+            } else if age_ns < FOLLOW_UP_NS.end {
+                state.waiting.push(waiting);
+            }
+        }
+    }
+}
+
+impl State {
+    fn ranking(&self, alert: &Alert) -> Option<&Ranking> {
+        let labels = &alert.labels;
+        let of_service = || {
+            let (node, ranking) = self.rankings.get(&Key::Service(labels.get("service").into()))?;
+            let is_same_place = ["", node].contains(&labels.get("location"));
+            (["down", "degraded"].contains(&labels.get("problem")) && is_same_place).then_some(ranking)
+        };
+        let own = self.rankings.get(&Key::Alert(alert.id.clone())).map(|(_, ranking)| ranking);
+        own.or_else(of_service).map(|ranking| &**ranking)
+    }
+}
+
+impl PageEditor for Notifications {
+    fn edit(&self, page: &mut Page) {
+        if !matches!(page.kind, Kind::Firing | Kind::Reminder | Kind::Escalation) {
+            return;
+        }
+        let mut state = lock(&self.state);
+        let options = state.config.receiver.get(&*page.receiver).cloned().unwrap_or_default();
+        let mut has_cause = false;
+        for alert in page.alerts.iter_mut().filter(|alert| alert.resolved.is_none()) {
+            let Some(ranking) = state.ranking(alert) else { continue };
+            has_cause |= ranking.cause().is_some();
+            for (name, text) in annotations(ranking, options.include_excerpts) {
+                // A rule's own annotation stays.
+                if !text.is_empty() && alert.annotations.iter().all(|(own, _)| **own != *name) {
+                    Arc::make_mut(alert).annotations.push((name.into(), text.into()));
+                }
+            }
+        }
+        let is_own = |waiting: &Waiting| waiting.receiver == page.receiver;
+        // A retry is edited again, and any page that has the cause makes a follow-up needless.
+        let is_covered =
+            |it: &Waiting| has_cause && it.alerts.iter().all(|a| page.alerts.iter().any(|b| a.id == b.id));
+        state.waiting.retain(|waiting| !is_own(waiting) || waiting.page != page.key && !is_covered(waiting));
+        let has_room = state.waiting.iter().filter(|waiting| is_own(waiting)).count() < WAITING_MAX;
+        if page.kind == Kind::Firing && !has_cause && options.follow_up && has_room {
+            let (key, receiver, alerts) = (page.key.clone(), page.receiver.clone(), page.alerts.clone());
+            state.waiting.push(Waiting { page: key, receiver, at: page.at, alerts });
+        }
+    }
+}
+
+/// Log text and response bodies may hold personal data, so they are only for receivers that ask for them.
+fn annotations(ranking: &Ranking, with_excerpts: bool) -> Vec<(&'static str, &str)> {
+    let cause = ranking.cause();
+    let mut all = vec![(PROBABLE_CAUSE, cause.map_or("", |cause| &*cause.text))];
+    if with_excerpts {
+        let own = cause.map(|cause| &*cause.excerpt).filter(|line| !line.is_empty());
+        let line = own.or(ranking.errors.first().map(|pattern| &*pattern.example));
+        all.extend([(LOG_LINE, line.unwrap_or_default()), (RESPONSE_BODY, &*ranking.response_body)]);
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::candidate::{Candidate, LOG, Relation};
+    use quorate_alerting::test_util::alert;
+
+    fn ranking() -> Arc<Ranking> {
+        let found = Candidate {
+            excerpt: "user=ann".into(),
+            ..Candidate::new(LOG, "new error".into(), 0.0, String::new())
+        };
+        let candidates = vec![found.scored(1.0, 1.0, Relation(1.0, ""))];
+        Arc::new(Ranking { candidates, response_body: "secret".into(), ..Ranking::default() })
+    }
+
+    fn sent(notifications: &Notifications, receiver: &str) -> Vec<String> {
+        let test = Page::test(&receiver.into(), WallTime(0));
+        let alerts = vec![Arc::new(Alert { annotations: Vec::new(), ..alert("a1") })];
+        let mut page = Page { kind: Kind::Firing, alerts, ..test };
+        notifications.edit(&mut page);
+        page.alerts[0].annotations.iter().map(|(name, text)| format!("{name}={text}")).collect()
+    }
+
+    fn configured() -> Notifications {
+        let json = r#"{"receiver": {"trusted": {"include_excerpts": true}, "quiet": {"follow_up": false}}}"#;
+        let notifications = Notifications::default();
+        notifications.configure(&serde_json::from_str(json).unwrap());
+        notifications
+    }
+
+    #[test]
+    fn excerpts_reach_only_receivers_that_ask() {
+        let notifications = configured();
+        notifications.set(Key::Alert("a1".into()), String::new(), ranking());
+        assert_eq!(sent(&notifications, "other"), ["probable_cause=new error"]);
+        let expected = ["probable_cause=new error", "log_line=user=ann", "response_body=secret"];
+        assert_eq!(sent(&notifications, "trusted"), expected);
+        notifications.send_follow_ups(WallTime(40 * SECOND));
+        assert_eq!(notifications.follow_ups.take(), []);
+    }
+
+    #[test]
+    fn page_without_a_cause_is_followed_up_once() {
+        let notifications = configured();
+        for receiver in ["other", "other", "quiet"] {
+            assert_eq!(sent(&notifications, receiver), [""; 0]);
+        }
+        notifications.set(Key::Alert("a1".into()), String::new(), ranking());
+        for (seconds, expected) in
+            [(29, vec![]), (30, vec![("other".into(), vec!["a1".into()])]), (31, vec![])]
+        {
+            notifications.send_follow_ups(WallTime(seconds * SECOND));
+            assert_eq!(notifications.follow_ups.take(), expected, "{seconds}");
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Candidates from processes that ended, restarted, were suspended or ran out of file descriptors.
+
+use super::Ranker;
+use super::groups::{Group, OTHER};
+use crate::candidate::{Candidate, PROCESS, Relation};
+use crate::names::has_any;
+use crate::shift::{self, Point};
+use crate::subject::SAME_SERVICE;
+use crate::text::{cut, on, times};
+use crate::window::Reach;
+use std::ops::Range;
+
+const REACH: Reach = Reach { half_life: 15.0, delay: 5.0 };
+/// A process that ends younger than this was a job.
+const AGE_MIN_S: f64 = 20.0;
+/// What a client sees of a server that has gone.
+const LOST_CONNECTION: [&str; 5] =
+    ["refused", "reset by peer", "connection closed", "connection reset", "broken pipe"];
+
+/// What happened to a group, as the end of a sentence about it.
+struct Finding {
+    metric: &'static str,
+    text: String,
+    when: Range<f64>,
+    strength: f64,
+}
+
+pub(super) fn candidates(ranker: &Ranker<'_>, groups: &[Group<'_>]) -> Vec<Candidate> {
+    let (facts, mut all) = (ranker.facts, Vec::new());
+    let has_lost_server =
+        has_any(&facts.subject.summary, &LOST_CONNECTION) || has_any(&ranker.clues, &LOST_CONNECTION);
+    for group in groups.iter().filter(|group| group.name != OTHER) {
+        let relation = ranker.relation(group.node, group.name);
+        let lost = if has_lost_server {
+            relation.or(Relation(0.75, "a connection failed when it ended"))
+        } else {
+            relation
+        };
+        let findings = [
+            exit(ranker, group).map(|found| (found, lost)),
+            restarts(ranker, group, relation == SAME_SERVICE).map(|found| (found, relation)),
+            suspension(ranker, group).map(|found| (found, relation)),
+            descriptors(ranker, group).map(|found| (found, relation)),
+        ];
+        for (Finding { metric, text, when, strength }, relation) in findings.into_iter().flatten() {
+            let at = if metric == "num_procs" || metric == "states" { when.end } else { when.start };
+            let text = format!(
+                "Process {}{} {text} {}",
+                cut(group.name, 80),
+                on(group.node),
+                facts.window.timing(at)
+            );
+            let found = Candidate::new(PROCESS, text, at, group.link(metric, at, facts));
+            all.push(found.scored(strength, facts.window.closeness(when, REACH), relation));
+        }
+    }
+    all
+}
+
+/// The pairs of consecutive points up to a time that pass a test.
+fn steps(points: &[Point], end: f64, test: impl Fn(f64, f64) -> bool) -> Vec<(Point, Point)> {
+    let pairs = points.windows(2).map(|pair| (pair[0], pair[1]));
+    pairs.filter(|(one, next)| one.at <= end && test(one.value, next.value)).collect()
+}
+
+/// Groups whose processes come and go do not count.
+fn exit(ranker: &Ranker<'_>, group: &Group<'_>) -> Option<Finding> {
+    let falls = steps(group.points("num_procs"), ranker.facts.window.focus().end, |one, next| next < one);
+    let [(before, after)] = falls[..] else { return None };
+    let started = group.points("oldest_start_time_seconds").iter().rfind(|point| point.at <= before.at);
+    started.filter(|started| before.at - started.value >= AGE_MIN_S)?;
+    let (text, strength) = match after.value {
+        0.0 => ("ended".to_owned(), 0.76),
+        left => (format!("went from {} to {left} instances", before.value), 0.68),
+    };
+    Some(Finding { metric: "num_procs", text, when: before.at..after.at, strength })
+}
+
+fn restarts(ranker: &Ranker<'_>, group: &Group<'_>, is_own: bool) -> Option<Finding> {
+    let (window, metric) = (&ranker.facts.window, "oldest_start_time_seconds");
+    let starts = steps(group.points(metric), window.until, |one, next| next > one + 1.0);
+    let starts: Vec<f64> =
+        starts.iter().map(|(before, after)| after.value.clamp(before.at, after.at)).collect();
+    let recent = &starts[starts.partition_point(|at| *at < window.earliest - 60.0)..];
+    let (first, last) = (*recent.first()?, *recent.last()?);
+    if !is_own && recent.len() < starts.len() {
+        return None;
+    }
+    Some(match recent.len() as u64 {
+        1 => Finding { metric, text: "was restarted".to_owned(), when: first..last, strength: 0.7 },
+        // The first exit came before the first restart.
+        count => {
+            let text = format!("was restarted {}, first", times(count));
+            Finding {
+                metric,
+                text,
+                when: first - REACH.half_life.min((last - first) / (count - 1) as f64)..last,
+                strength: 0.86,
+            }
+        }
+    })
+}
+
+fn suspension(ranker: &Ranker<'_>, group: &Group<'_>) -> Option<Finding> {
+    let rises =
+        steps(group.points("states"), ranker.facts.window.focus().end, |one, next| one == 0.0 && next > 0.0);
+    // Idle kernel threads have the same state as suspended processes.
+    let has_memory = group.points("memory_bytes").iter().any(|point| point.value > 0.0);
+    let ([(before, after)], true) = (&rises[..], has_memory) else { return None };
+    Some(Finding {
+        metric: "states",
+        text: "was suspended".to_owned(),
+        when: before.at..after.at,
+        strength: 0.88,
+    })
+}
+
+fn descriptors(ranker: &Ranker<'_>, group: &Group<'_>) -> Option<Finding> {
+    let (window, metric) = (&ranker.facts.window, "worst_fd_ratio");
+    // Descriptors are counted less often than the rest.
+    let rise = shift::rise(group.points(metric), &(window.focus().start..window.until))
+        .filter(|it| it.peak >= 0.9)?;
+    let text = format!("reached {:.0} % of its limit on open files, rising from", 100.0 * rise.peak);
+    Some(Finding { metric, text, when: rise.from - 10.0..rise.peak_at, strength: 0.9 })
+}

@@ -1,0 +1,191 @@
+//! Candidates from resources that ran out or failed: filesystems, memory, connection tables and links.
+
+use super::groups::{Group, OTHER};
+use super::usage::{Resource, rise_of};
+use super::{MEASURED, Meaning, Ranker};
+use crate::candidate::{Candidate, Relation, SERIES, wall_time};
+use crate::gather::{Facts, Series};
+use crate::names::{has_any, service_of};
+use crate::shift::{self, Shift};
+use crate::subject::SAME_SERVICE;
+use crate::text::{amount, cut, duration, on};
+use crate::window::Reach;
+
+const REACH: Reach = Reach { half_life: 120.0, delay: 20.0 };
+const SPACE: &str = "node_filesystem_avail_bytes";
+const MEMORY: &str = "node_memory_MemAvailable_bytes";
+/// What is left, and the total.
+const RESERVES: [(&str, &str); 3] = [
+    (SPACE, "node_filesystem_size_bytes"),
+    ("node_filesystem_files_free", "node_filesystem_files"),
+    (MEMORY, "node_memory_MemTotal_bytes"),
+];
+/// What is used, its limit, and its name.
+const LIMITS: [(&str, &str, &str); 8] = [
+    ("node_nf_conntrack_entries", "node_nf_conntrack_entries_limit", "tracked connections"),
+    ("node_filefd_allocated", "node_filefd_maximum", "open files"),
+    ("process_open_fds", "process_max_fds", "open files"),
+    ("container_threads", "container_threads_max", "threads"),
+    ("container_memory_working_set_bytes", "container_spec_memory_limit_bytes", "memory"),
+    ("redis_memory_used_bytes", "redis_memory_max_bytes", "memory"),
+    ("redis_connected_clients", "redis_config_maxclients", "connections"),
+    ("mysql_global_status_threads_connected", "mysql_global_variables_max_connections", "connections"),
+];
+/// A state, its value at fault, the label that names the object, and what happened to that.
+const FAULTS: [(&str, f64, &str, &str); 3] = [
+    ("node_filesystem_readonly", 1.0, "mountpoint", "became read-only"),
+    ("node_filesystem_device_error", 1.0, "mountpoint", "stopped responding"),
+    ("node_network_carrier", 0.0, "device", "lost its link"),
+];
+/// The share of time in which tasks waited for each [`Resource`].
+const PRESSURES: [&str; 3] = [
+    "node_pressure_cpu_waiting_seconds_total",
+    "node_pressure_memory_waiting_seconds_total",
+    "node_pressure_io_waiting_seconds_total",
+];
+
+pub(super) fn meaning(name: &str) -> Option<Meaning> {
+    let used = RESERVES.iter().map(|it| it.0).chain(LIMITS.iter().map(|it| it.0));
+    let totals = RESERVES.iter().map(|it| it.1).chain(LIMITS.iter().map(|it| it.1));
+    let states = totals.chain(FAULTS.iter().map(|it| it.0)).map(|name| (name, Meaning::State));
+    let mut all = used
+        .map(|name| (name, Meaning::Trend))
+        .chain(states)
+        .chain(PRESSURES.map(|name| (name, Meaning::Level)));
+    all.find(|(known, _)| *known == name).map(|(_, meaning)| meaning)
+}
+
+/// Whether a node was short of a resource around the onset.
+pub(super) fn is_exhausted(facts: &Facts, node: &str, resource: Resource) -> bool {
+    let focus = facts.window.focus();
+    let named =
+        |name: &'static str| facts.series.iter().filter(move |it| it.name() == name && it.node() == node);
+    let values = |series: &Series| {
+        shift::focused(&series.points, &focus).iter().map(|it| it.value).collect::<Vec<_>>()
+    };
+    let lowest = |series: &Series| values(series).into_iter().fold(f64::INFINITY, f64::min);
+    let idle: Vec<f64> =
+        named("node_cpu_seconds_total").filter(|it| it.labels.get("mode") == "idle").map(lowest).collect();
+    named(PRESSURES[resource as usize]).flat_map(values).any(|waiting| waiting >= 0.3)
+        || resource == Resource::Cpu && idle.iter().sum::<f64>() < 0.1 * idle.len() as f64
+        || resource == Resource::Memory
+            && named(MEMORY)
+                .any(|it| total(facts, it, RESERVES[2].1).is_some_and(|total| lowest(it) < 0.1 * total))
+}
+
+pub(super) fn candidates(ranker: &Ranker<'_>, groups: &[Group<'_>]) -> Vec<Candidate> {
+    let series = ranker.facts.series.iter();
+    series
+        .filter_map(|it| {
+            reserve(ranker, groups, it).or_else(|| limit(ranker, it)).or_else(|| fault(ranker, it))
+        })
+        .collect()
+}
+
+/// The last value of the series with the same labels and another name.
+fn total(facts: &Facts, series: &Series, name: &str) -> Option<f64> {
+    let mut labels = series.labels.clone();
+    labels.set("__name__", name);
+    let found = facts.series.iter().find(|other| other.labels == labels)?;
+    found.points.last().map(|point| point.value).filter(|total| *total > 0.0)
+}
+
+fn reserve(ranker: &Ranker<'_>, groups: &[Group<'_>], series: &Series) -> Option<Candidate> {
+    let facts = ranker.facts;
+    let (name, total_name) = RESERVES.into_iter().find(|(name, _)| *name == series.name())?;
+    // Filesystems are sampled less often than a check runs.
+    let focus = facts.window.focus().start..(facts.window.since + REACH.delay).min(facts.window.until);
+    let (fall, total) = (shift::fall(&series.points, &focus)?, total(facts, series, total_name)?);
+    let (lost, left) = (fall.before - fall.peak, fall.peak / total);
+    let is_named = name != MEMORY && has_any(&ranker.clues, &["no space left", "disk full", "enospc"]);
+    let relation = match left {
+        _ if lost < 0.01 * total => return None,
+        // For memory, the process is the better answer.
+        _ if series.is_symptom => Relation(if name == MEMORY { 0.45 } else { MEASURED.0 }, MEASURED.1),
+        ..0.3 if is_named => Relation(1.0, "the service's errors say that a disk is full"),
+        ..0.02 => Relation(if name == MEMORY { 0.7 } else { 0.85 }, "same node, and it ran out"),
+        ..0.1 => Relation(0.5, "same node, and little is left"),
+        _ => return None,
+    };
+    let reached =
+        series.points.iter().find(|it| it.at > fall.from && it.value <= fall.peak + 0.02 * lost)?.at;
+    let [rate, left] = [(lost / (reached - fall.from), true), (fall.peak, false)]
+        .map(|(value, is_rate)| amount(name, value, is_rate));
+    let (mount, place) = (cut(series.labels.get("mountpoint"), 120), on(series.node()));
+    let (lost_text, start) = (amount(name, lost, false), wall_time(fall.from).to_string());
+    let when = format!(
+        "within {} from {} UTC",
+        duration(reached - fall.from),
+        start.get(11..19).unwrap_or_default()
+    );
+    let text = match name {
+        MEMORY => format!("Available memory{place} fell by {lost_text} {when}, to {left}"),
+        SPACE => {
+            let writer = writer(facts, groups, &fall, lost / (reached - fall.from)).unwrap_or_default();
+            format!("{mount}{place} grew by {lost_text} ({rate}) {when}, and has {left} left{writer}")
+        }
+        _ => format!("{mount}{place} gained {lost_text} files {when}, and has room for {left} more"),
+    };
+    let found = Candidate::new(SERIES, text, fall.from, series.link(fall.from, facts));
+    Some(found.scored(0.92, facts.window.closeness(fall.from..reached, REACH), relation))
+}
+
+/// The end of a sentence that names the process that filled a filesystem. Writes to memory are not counted by process.
+fn writer(facts: &Facts, groups: &[Group<'_>], fall: &Shift, rate: f64) -> Option<String> {
+    let named = || groups.iter().filter(|group| group.name != OTHER);
+    let rising = named().filter_map(|group| Some((group, rise_of(facts, group, Resource::Disk).1?.mean)));
+    if let Some((group, written)) =
+        rising.max_by(|a, b| a.1.total_cmp(&b.1)).filter(|(_, own)| *own >= 0.3 * rate)
+    {
+        return Some(format!("; process {} wrote {}", cut(group.name, 80), amount("bytes", written, true)));
+    }
+    let mut new =
+        named().filter(|group| group.born(facts).is_some_and(|at| (fall.from - 3.0..fall.at).contains(&at)));
+    let only = new.next().filter(|_| new.next().is_none())?;
+    Some(format!("; process {} started at that time", cut(only.name, 80)))
+}
+
+fn limit(ranker: &Ranker<'_>, series: &Series) -> Option<Candidate> {
+    let facts = ranker.facts;
+    let (name, limit_name, what) = LIMITS.into_iter().find(|(name, ..)| *name == series.name())?;
+    let (rise, limit) =
+        (shift::rise(&series.points, &facts.window.focus())?, total(facts, series, limit_name)?);
+    if rise.peak < 0.9 * limit || rise.before > 0.85 * limit {
+        return None;
+    }
+    let labels = quorate_common::model::label::Labels::new(series.labels.without("__name__").iter()).ok()?;
+    let service = if name.starts_with("node_") { "" } else { service_of(&labels) };
+    let who = if service.is_empty() {
+        cut(series.node(), 80)
+    } else {
+        format!("{}{}", cut(service, 80), on(series.node()))
+    };
+    let [peak, limit] = [rise.peak, limit].map(|value| amount(name, value, false));
+    let text = format!(
+        "{who} reached {peak} of its limit of {limit} on {what}, rising from {}",
+        facts.window.timing(rise.from)
+    );
+    let relation = if series.is_own { SAME_SERVICE } else { ranker.relation(series.node(), service) };
+    let found = Candidate::new(SERIES, text, rise.from, series.link(rise.from, facts));
+    Some(found.scored(0.9, facts.window.closeness(rise.from..rise.peak_at, REACH), relation))
+}
+
+fn fault(ranker: &Ranker<'_>, series: &Series) -> Option<Candidate> {
+    let window = &ranker.facts.window;
+    let (_, faulty, label, what) = FAULTS.into_iter().find(|(name, ..)| *name == series.name())?;
+    let pair = series.points.windows(2).rfind(|pair| pair[0].value != faulty && pair[1].value == faulty)?;
+    let object = series.labels.get(label);
+    // The interfaces of containers come and go with them.
+    if ["veth", "docker", "br-", "cni", "podman"].iter().any(|prefix| object.starts_with(prefix))
+        || series.is_symptom
+    {
+        return None;
+    }
+    let text = format!("{}{} {what} {}", cut(object, 120), on(series.node()), window.timing(pair[1].at));
+    let found = Candidate::new(SERIES, text, pair[1].at, series.link(pair[0].at, ranker.facts));
+    Some(found.scored(
+        0.9,
+        window.closeness(pair[0].at..pair[1].at, REACH),
+        ranker.relation(series.node(), ""),
+    ))
+}

@@ -1,0 +1,43 @@
+//! Dates the start of a problem by the series that its alert was computed from.
+
+use crate::gather::Series;
+use crate::shift::{self, Point};
+use crate::subject::{PROBE_SUCCESS, Subject};
+use crate::window::Window;
+
+/// The least shift of such a series that counts as the problem, as a multiple of its noise.
+const CONTRAST_MIN: f64 = 3.0;
+/// A failed run is sampled when it ends, so a timeout began this much earlier.
+const TIMEOUT_S: f64 = 1.0;
+
+pub(crate) fn window(subject: &Subject, symptoms: &[Series]) -> Window {
+    let Subject { since, lag, until, .. } = *subject;
+    let window = Window { earliest: since - lag, onset: since, since, until, observed: 0.0 };
+    let probes = symptoms.iter().filter(|series| series.name() == PROBE_SUCCESS);
+    if let Some((passed, failed)) =
+        probes.filter_map(|series| failure(&series.points, since)).max_by(|a, b| a.1.total_cmp(&b.1))
+    {
+        // The alert's own delay says nothing about the cause.
+        return Window { earliest: passed.unwrap_or(failed - lag), onset: failed, since: failed, ..window };
+    }
+    let focus = since - subject.interval.max(5.0)..since + 2.0;
+    let shifts =
+        symptoms.iter().flat_map(|it| [shift::rise(&it.points, &focus), shift::fall(&it.points, &focus)]);
+    let shifts = shifts.flatten().filter(|shift| shift.contrast() >= CONTRAST_MIN);
+    match shifts.max_by(|a, b| a.contrast().total_cmp(&b.contrast()).then(a.at.total_cmp(&b.at))) {
+        Some(shift) => Window { earliest: shift.from.min(since), onset: shift.at.min(since), ..window },
+        None => window,
+    }
+}
+
+/// The last run that passed before the failure at `since`, and the first that failed.
+fn failure(points: &[Point], since: f64) -> Option<(Option<f64>, f64)> {
+    let failed = points.iter().rposition(|point| point.at <= since + TIMEOUT_S && point.value == 0.0)?;
+    let passed = points[..failed].iter().rposition(|point| point.value != 0.0);
+    // A failure that ended long before is another one.
+    let recovered = points[failed..].iter().find(|point| point.value != 0.0);
+    let first = points[passed.map_or(0, |passed| passed + 1)].at;
+    recovered
+        .is_none_or(|point| point.at > since - 30.0)
+        .then_some((passed.map(|passed| points[passed].at), first))
+}

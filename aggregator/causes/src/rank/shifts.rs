@@ -1,0 +1,87 @@
+//! Candidates from the series that shifted most, whatever they mean.
+//!
+//! Among thousands of series some always shift, and many do because of the problem. Only a large shift in the service's
+//! own series that is not a usual effect can be convincing.
+
+use super::saturating;
+use crate::candidate::{Candidate, Relation, SERIES};
+use crate::gather::{Facts, Series};
+use crate::link;
+use crate::names::has_any;
+use crate::shift::Shift;
+use crate::subject::SAME_SERVICE;
+use crate::text::{amount, cut, on};
+use crate::window::Reach;
+use std::collections::HashSet;
+
+const REACH: Reach = Reach { half_life: 60.0, delay: 0.0 };
+/// Parts of the names of metrics that measure failures, or that follow from a restart or a hang.
+const EFFECTS: [&str; 16] = [
+    "duration",
+    "latency",
+    "error",
+    "fail",
+    "timeout",
+    "exception",
+    "retr",
+    "response_time",
+    "flight",
+    "progress",
+    "go_",
+    "process_",
+    "python_",
+    "_up ",
+    "health",
+    "ready",
+];
+/// Labels that say where a series comes from.
+const PLACE_LABELS: [&str; 8] =
+    ["__name__", "cluster", "zone", "node", "instance", "job", "service", "collected_by"];
+/// A baseline of fewer points may have missed the series' usual movements.
+const BASELINE_POINTS: f64 = 8.0;
+const EVENTS_MIN: f64 = 10.0;
+
+/// At most one for each metric.
+pub(super) fn candidates(facts: &Facts) -> Vec<Candidate> {
+    let mut all: Vec<(&str, Candidate)> = facts
+        .shifted
+        .iter()
+        .filter_map(|(series, shift)| Some((series.name(), candidate(facts, series, shift)?)))
+        .collect();
+    all.sort_by(|a, b| b.1.score().total_cmp(&a.1.score()));
+    let mut metrics = HashSet::new();
+    all.into_iter().filter(|(metric, _)| metrics.insert(*metric)).map(|(_, candidate)| candidate).collect()
+}
+
+fn candidate(facts: &Facts, series: &Series, shift: &Shift) -> Option<Candidate> {
+    let (name, window) = (series.name(), &facts.window);
+    let (is_fall, step) = (shift.mean < shift.before, shift.at - shift.from);
+    let events = (shift.mean - shift.before).abs() * step * shift.points_after as f64;
+    let is_blip = shift.points_after < 2 && step < 10.0;
+    if is_blip || series.is_counter && events < if name.contains("seconds") { 0.5 } else { EVENTS_MIN } {
+        return None;
+    }
+    let is_failure = |(label, value): (&str, &str)| {
+        has_any(label, &["status", "code", "result", "outcome"])
+            && (value.starts_with(['4', '5']) || has_any(value, &["err", "fail", "unavailable"]))
+    };
+    let is_effect = has_any(&format!("{name} "), &EFFECTS)
+        || series.labels.iter().any(is_failure)
+        || is_fall && series.is_counter
+        || shift.from >= window.onset;
+    let relation = match series.is_own {
+        true if is_effect => Relation(0.4, "same service, but it may be an effect"),
+        true => SAME_SERVICE,
+        false => Relation(0.3, "same node"),
+    };
+    let certainty = (shift.points_before as f64 / BASELINE_POINTS).min(1.0);
+    let own = series.labels.iter().filter(|(label, _)| !PLACE_LABELS.contains(label));
+    let labels = Some(link::selector(own)).filter(|labels| labels != "{}").unwrap_or_default();
+    let [before, after] = [shift.before, shift.mean].map(|value| amount(name, value, series.is_counter));
+    let (what, verb) = (cut(&format!("{name}{labels}"), 160), if is_fall { "fell" } else { "rose" });
+    let text =
+        format!("{what}{} {verb} from {before} to {after}, {}", on(series.node()), window.timing(shift.at));
+    let found = Candidate::new(SERIES, text, shift.at, series.link(shift.from, facts));
+    let strength = 0.7 * saturating(shift.size(), 1.5) * certainty;
+    Some(found.scored(strength, window.closeness(shift.from..shift.at, REACH), relation))
+}

@@ -1,0 +1,180 @@
+//! Candidates from processes that use much CPU, memory or disk bandwidth.
+
+use super::groups::{Group, OTHER};
+use super::limits::is_exhausted;
+use super::{Ranker, saturating};
+use crate::candidate::{Candidate, PROCESS, Relation};
+use crate::gather::Facts;
+use crate::names::Likeness;
+use crate::shift::{self, Shift};
+use crate::text::{amount, cut, on};
+use crate::window::Reach;
+use quorate_common::model::evidence::Program;
+
+const REACH: Reach = Reach { half_life: 120.0, delay: 10.0 };
+const MIB: f64 = 1_048_576.0;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Resource {
+    Cpu,
+    Memory,
+    Disk,
+}
+
+/// One group's use of a resource.
+struct Use<'a> {
+    group: &'a Group<'a>,
+    name: String,
+    level: f64,
+    /// Its `mean` is the level.
+    rise: Option<Shift>,
+}
+
+impl Resource {
+    pub(super) fn metric(self) -> &'static str {
+        ["cpu_seconds_total", "memory_bytes", "write_bytes_total"][self as usize]
+    }
+
+    /// Parts of the names of the metrics that measure it.
+    fn words(self) -> &'static [&'static str] {
+        match self {
+            Resource::Cpu => &["cpu", "node_load"],
+            Resource::Memory => &["memory", "swap", "oom"],
+            Resource::Disk => &["node_disk_", "pressure_io", "write_bytes"],
+        }
+    }
+
+    /// Less than this causes nothing.
+    fn least(self) -> f64 {
+        [0.15, 24.0 * MIB, 2.0 * MIB][self as usize]
+    }
+
+    fn format(self, value: f64) -> String {
+        match self {
+            Resource::Cpu => format!("{:.0} % of a core", 100.0 * value),
+            Resource::Memory | Resource::Disk => amount("bytes", value, self == Resource::Disk),
+        }
+    }
+}
+
+impl Use<'_> {
+    fn growth(&self) -> f64 {
+        self.rise.map_or(0.0, |rise| rise.mean - rise.before)
+    }
+
+    /// Growth tells more than a level that was harmless before.
+    fn weight(&self) -> f64 {
+        self.growth() + 0.1 * self.level
+    }
+}
+
+/// The candidates, and the name of the process that is responsible for the alert, if one is.
+pub(super) fn candidates(ranker: &Ranker<'_>, groups: &[Group<'_>]) -> (Vec<Candidate>, String) {
+    let mut all: Vec<(Candidate, &str)> = Vec::new();
+    for resource in [Resource::Cpu, Resource::Memory, Resource::Disk] {
+        let uses: Vec<Use<'_>> =
+            groups.iter().filter_map(|group| measure(ranker.facts, groups, group, resource)).collect();
+        let total: f64 = uses.iter().map(Use::weight).sum();
+        let scored =
+            uses.iter().filter_map(|it| Some((candidate(ranker, resource, it, total)?, it.group.name)));
+        all.extend(scored);
+    }
+    let best =
+        all.iter().filter(|(it, _)| it.is_convincing()).max_by(|a, b| a.0.score().total_cmp(&b.0.score()));
+    let responsible = best.map(|(_, name)| (*name).to_owned()).unwrap_or_default();
+    (all.into_iter().map(|(candidate, _)| candidate).collect(), responsible)
+}
+
+/// A group's level and rise around the onset. One that has just got its series rose from nothing.
+pub(super) fn rise_of(facts: &Facts, group: &Group<'_>, resource: Resource) -> (f64, Option<Shift>) {
+    let (points, focus) = (group.points(resource.metric()), facts.window.focus());
+    let born = group.born(facts).filter(|born| *born <= focus.end);
+    let near = match shift::focused(points, &focus) {
+        [] if born.is_some() => &points[..points.len().min(5)],
+        near => near,
+    };
+    let values = near.iter().map(|point| point.value);
+    let level = match resource {
+        Resource::Memory => values.fold(0.0, f64::max),
+        Resource::Cpu | Resource::Disk => values.sum::<f64>() / near.len().max(1) as f64,
+    };
+    let rise = shift::rise(points, &focus).map(|rise| match resource {
+        Resource::Memory => Shift { mean: rise.peak, ..rise },
+        Resource::Cpu | Resource::Disk => rise,
+    });
+    let rise = rise.filter(|rise| rise.mean - rise.before >= resource.least() && rise.size() >= 1.0);
+    // Every program's memory grows when it starts.
+    let is_start_up = resource == Resource::Memory && facts.subject.likeness(group.name) == Likeness::Same;
+    let from_nothing = born.filter(|_| !is_start_up && level >= resource.least());
+    let from_nothing =
+        from_nothing.map(|at| Shift { from: at, at, mean: level, peak_at: at, ..Shift::default() });
+    let rise = rise
+        .into_iter()
+        .chain(from_nothing)
+        .max_by(|a, b| (a.mean - a.before).total_cmp(&(b.mean - b.before)));
+    (rise.map_or(level, |rise| rise.mean), rise)
+}
+
+fn measure<'a>(
+    facts: &Facts,
+    groups: &[Group<'_>],
+    group: &'a Group<'a>,
+    resource: Resource,
+) -> Option<Use<'a>> {
+    let (level, rise) = rise_of(facts, group, resource);
+    let mut found = Use { group, name: cut(group.name, 80), level, rise };
+    if group.name == OTHER {
+        let used = |program: &Program| match resource {
+            Resource::Cpu => program.cpu_percent.unwrap_or(0.0) / 100.0,
+            Resource::Memory => program.memory_bytes.unwrap_or(0) as f64,
+            Resource::Disk => 0.0,
+        };
+        let young =
+            facts.programs.iter().filter(|program| groups.iter().all(|group| group.name != program.name));
+        let top = young.max_by(|a, b| used(a).total_cmp(&used(b)));
+        found.name = cut(&top.filter(|top| rise.is_some() && used(top) >= 0.4 * found.growth())?.name, 80);
+    }
+    (level >= resource.least()).then_some(found)
+}
+
+fn candidate(ranker: &Ranker<'_>, resource: Resource, found: &Use<'_>, total: f64) -> Option<Candidate> {
+    let facts = ranker.facts;
+    let (subject, window, node) = (&facts.subject, &facts.window, found.group.node);
+    let is_own = subject.likeness(&found.name) == Likeness::Same;
+    let (strength, closeness, relation) =
+        if subject.reads(resource.words()) && (is_own || subject.names.is_empty()) {
+            let share = if is_own { 1.0 } else { found.weight() / total };
+            (0.95 * share.sqrt(), 1.0, Relation(1.0, "it uses what the alert measures"))
+        } else {
+            let rise = found.rise?;
+            let end = if resource == Resource::Memory { rise.peak_at.max(rise.at) } else { rise.at };
+            let can_harm = resource == Resource::Memory || subject.is_slowness();
+            let relation = match is_own {
+                true if can_harm && rise.mean >= 2.0 * rise.before => Relation(0.95, "same service"),
+                true => Relation(0.45, "same service, but it may be an effect"),
+                false if can_harm && is_exhausted(facts, node, resource) => {
+                    Relation(0.85, "it exhausts the node")
+                }
+                false => Relation(0.3, "same node"),
+            };
+            (0.92 * saturating(rise.size(), 0.5), window.closeness(rise.from..end, REACH), relation)
+        };
+    let (name, place, level) = (&found.name, on(node), resource.format(found.level));
+    let what = ["CPU use", "memory", "writes"][resource as usize];
+    let at = found.rise.map_or(window.onset, |rise| rise.from);
+    let text = match found.rise {
+        None => format!("Process {name}{place} leads in {what}, with {level}"),
+        Some(rise) if rise.points_before == 0 => {
+            format!("Process {name}{place} started {}, and its {what} reached {level}", window.timing(at))
+        }
+        Some(rise) => {
+            let before = resource.format(rise.before).replace(" of a core", "");
+            format!(
+                "The {what} of process {name}{place} rose from {before} to {level}, starting {}",
+                window.timing(at)
+            )
+        }
+    };
+    let link = found.group.link(resource.metric(), at, facts);
+    Some(Candidate::new(PROCESS, text, at, link).scored(strength, closeness, relation))
+}

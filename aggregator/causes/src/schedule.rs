@@ -1,0 +1,137 @@
+//! Decides what is ranked in the background, and when. Pure: time is an argument.
+//!
+//! A problem is ranked when it appears, and again as evidence arrives. All rankings share a budget, so a storm of alerts
+//! takes longer instead of more CPU.
+
+use quorate_common::model::time::BootTime;
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The times of a problem's rankings, from its appearance.
+const STEPS_MS: [u64; 6] = [0, 1500, 4000, 12_000, 27_000, 60_000];
+/// Rankings may take this long without a pause, and then one part in this many of the time.
+const BURST: Duration = Duration::from_secs(2);
+const SHARE: u32 = 5;
+
+/// What is ranked. A failing service is ranked before its alert begins, so that the first page has the cause.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(crate) enum Key {
+    Alert(Arc<str>),
+    Service(Arc<str>),
+}
+
+/// A problem that exists now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Problem {
+    /// Its rankings start again when this changes.
+    pub version: i64,
+    pub urgency: u8,
+    /// Whether it is so old that no more evidence will arrive.
+    pub is_settled: bool,
+}
+
+#[derive(Default)]
+pub(crate) struct Schedule {
+    entries: HashMap<Key, Entry>,
+    /// When the rankings so far are paid for.
+    paid: BootTime,
+}
+
+struct Entry {
+    problem: Problem,
+    appeared: BootTime,
+    /// The number of the next step.
+    step: usize,
+}
+
+impl Entry {
+    fn due(&self) -> Option<BootTime> {
+        Some(self.appeared + Duration::from_millis(*STEPS_MS.get(self.step)?))
+    }
+}
+
+impl Schedule {
+    pub(crate) fn update(&mut self, problems: &HashMap<Key, Problem>, now: BootTime) {
+        self.entries
+            .retain(|key, entry| problems.get(key).is_some_and(|it| it.version == entry.problem.version));
+        for (key, problem) in problems {
+            self.entries.entry(key.clone()).or_insert(Entry { problem: *problem, appeared: now, step: 0 });
+        }
+    }
+
+    /// When to call `take` next.
+    pub(crate) fn due(&self) -> Option<BootTime> {
+        Some(self.entries.values().filter_map(Entry::due).min()?.max(self.paid - BURST * SHARE))
+    }
+
+    /// The problem to rank now, and whether this is its first time. One without a ranking goes before a repeat.
+    pub(crate) fn take(&mut self, now: BootTime) -> Option<(Key, bool)> {
+        self.due().filter(|due| *due <= now)?;
+        let due = self.entries.iter_mut().filter(|(_, entry)| entry.due().is_some_and(|due| due <= now));
+        let (key, entry) = due.min_by_key(|(_, it)| {
+            (it.problem.is_settled, it.step > 0, Reverse(it.problem.urgency), it.due())
+        })?;
+        let (is_first, age_ms) = (entry.step == 0, now.since(entry.appeared).as_millis());
+        let passed = STEPS_MS.partition_point(|step| u128::from(*step) <= age_ms);
+        entry.step = if entry.problem.is_settled { STEPS_MS.len() } else { passed };
+        Some((key.clone(), is_first && entry.due().is_some()))
+    }
+
+    /// Pays for a ranking.
+    pub(crate) fn charge(&mut self, took: Duration, now: BootTime) {
+        self.paid = self.paid.max(now - took) + took * SHARE;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn problem(urgency: u8) -> Problem {
+        Problem { version: 0, urgency, is_settled: false }
+    }
+
+    /// Runs rankings of 50 ms until nothing is due, and returns their keys and times.
+    fn run(schedule: &mut Schedule, mut now: BootTime) -> Vec<(Key, BootTime)> {
+        let mut ranked = Vec::new();
+        while let Some(due) = schedule.due() {
+            now = now.max(due);
+            ranked.push((schedule.take(now).unwrap().0, now));
+            now = now + Duration::from_millis(50);
+            schedule.charge(Duration::from_millis(50), now);
+        }
+        ranked
+    }
+
+    #[test]
+    fn storm_stays_within_the_budget_and_ranks_the_urgent_first() {
+        let (start, mut schedule) = (BootTime(100_000_000_000), Schedule::default());
+        let key = |number: u32| Key::Alert(number.to_string().into());
+        schedule.update(&(0..1000).map(|n| (key(n), problem(u8::from(n == 700)))).collect(), start);
+        let ranked = run(&mut schedule, start);
+        assert_eq!(ranked[0], (key(700), start));
+        assert_eq!(
+            ranked[..1000].iter().map(|it| &it.0).collect::<std::collections::HashSet<_>>().len(),
+            1000
+        );
+        for (count, (_, at)) in (0..).zip(&ranked) {
+            assert!(Duration::from_millis(50) * count <= BURST + at.since(start) / SHARE, "{count}");
+        }
+    }
+
+    #[test]
+    fn problem_is_ranked_again_until_it_settles_or_changes() {
+        let (start, mut schedule) = (BootTime(100_000_000_000), Schedule::default());
+        let only = |problem| HashMap::from([(Key::Service("shop".into()), problem)]);
+        schedule.update(&only(problem(0)), start);
+        let times: Vec<u128> =
+            run(&mut schedule, start).iter().map(|(_, at)| at.since(start).as_millis()).collect();
+        assert_eq!(times, STEPS_MS.map(u128::from));
+        schedule.update(&only(problem(0)), start);
+        assert_eq!(schedule.due(), None);
+        schedule.update(&only(Problem { version: 1, is_settled: true, ..problem(0) }), start);
+        assert_eq!(run(&mut schedule, start).len(), 1);
+    }
+}

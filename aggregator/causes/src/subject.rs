@@ -1,0 +1,159 @@
+//! What an alert is about: its service, node and series. Pure. Times are in seconds.
+
+use crate::candidate::Relation;
+use crate::names::{Likeness, NAME_LABELS, address, bare, has_any, likeness, names_in};
+use quorate_alerting::Alert;
+use quorate_checks::{Service, Status};
+use quorate_common::model::label::Labels;
+use quorate_common::model::series::SeriesSpec;
+use quorate_promql::LabelSet;
+use quorate_query::selector::{Owner, Selector};
+use quorate_rules::RuleSet;
+
+/// How long a problem may precede an alert whose rule is unknown.
+const LAG_DEFAULT_S: f64 = 60.0;
+/// What follows an alert by more than this is not examined.
+const AFTER_S: f64 = 90.0;
+pub(crate) const PROBE_SUCCESS: &str = "probe_success";
+const PROBE_DURATION: &str = "probe_duration_seconds";
+
+pub(crate) const SAME_SERVICE: Relation = Relation(1.0, "same service");
+
+#[derive(Clone, Default)]
+pub(crate) struct Subject {
+    /// The alert's ID; empty for a service that has no alert yet.
+    pub id: String,
+    pub labels: LabelSet,
+    pub summary: String,
+    /// The names of its service; none if it is about a node or a cluster.
+    pub names: Vec<String>,
+    /// The series that its rule reads.
+    pub selectors: Vec<Selector>,
+    /// The streams that its rule reads.
+    pub streams: Vec<quorate_logql::Selector>,
+    /// Whether it is about one of Quorate's checks.
+    pub is_check: bool,
+    /// When its condition began to hold.
+    pub since: f64,
+    /// The interval of its rule.
+    pub interval: f64,
+    /// How long the problem may have preceded `since`.
+    pub lag: f64,
+    pub until: f64,
+}
+
+impl Subject {
+    /// `since` is the start of the alert's latest failure.
+    pub(crate) fn of_alert(alert: &Alert, rules: &RuleSet, since: f64, now: f64) -> Subject {
+        let summary = alert.annotations.iter().find(|(name, _)| &**name == "summary");
+        let summary = summary.map_or(alert.labels.get("alertname"), |(_, text)| text).to_owned();
+        let mut subject = Subject::new(alert.labels.clone(), summary, since, now);
+        subject.id = alert.id.to_string();
+        let mut all = rules.groups.iter().flat_map(|group| group.rules.iter().map(move |rule| (group, rule)));
+        let Some((group, rule)) = all.find(|(_, rule)| rule.id == alert.rule) else { return subject };
+        subject.interval = (f64::from(group.interval_ms) + f64::from(group.offset_ms)) / 1e3;
+        let span_ms = rule.logql.as_ref().map_or(rule.expr.span_ms(), |log| log.lookback_ms());
+        subject.lag = subject.interval + (span_ms as f64 / 1e3).clamp(5.0, 600.0);
+        let mut named: Vec<(String, String)> = Vec::new();
+        if let Some(log) = &rule.logql {
+            subject.streams = log.condition.selectors().into_iter().cloned().collect();
+            let exact = subject.streams.iter().flat_map(|it| it.matchers()).filter(|it| it.operator() == "=");
+            named.extend(exact.map(|it| (it.name.clone(), it.value.clone())));
+        } else {
+            subject.selectors =
+                rule.expr.selections().into_iter().map(|(selection, _)| selection.into()).collect();
+            let exact = subject.selectors.iter().flat_map(|it| it.selection().exact());
+            let single = exact.filter(|(_, values)| values.len() == 1);
+            named.extend(single.map(|(name, values)| (name.to_owned(), values.concat())));
+        }
+        if subject.metrics().any(|name| name == "quorate_service_problem") {
+            return subject.of_check();
+        }
+        let label = |name: &str| named.iter().find(|(own, _)| own == name).map(|(_, value)| &**value);
+        let more: Vec<String> = names_in(label).map(str::to_owned).collect();
+        subject.names.extend(more);
+        // The job of a host's own series names an exporter.
+        if subject.metrics().next().is_some() && subject.metrics().all(|name| name.starts_with("node_")) {
+            subject.names.retain(|name| {
+                name != subject.labels.get("job") && !named.contains(&("job".into(), name.clone()))
+            });
+        }
+        subject
+    }
+
+    /// A service that fails, before its alert has begun.
+    pub(crate) fn of_service(service: &Service, now: f64) -> Subject {
+        let labels = LabelSet::new([
+            ("service", &*service.name),
+            ("problem", if service.status == Status::Down { "down" } else { "degraded" }),
+            ("node", service.node.as_deref().unwrap_or_default()),
+            ("cluster", service.cluster.as_deref().unwrap_or_default()),
+            ("instance", service.results.first().map_or("", |result| &result.endpoint)),
+        ]);
+        Subject::new(labels, service.reason.clone(), service.since.as_secs_f64(), now).of_check()
+    }
+
+    fn new(labels: LabelSet, summary: String, since: f64, now: f64) -> Subject {
+        let names = names_in(|name| Some(labels.get(name))).map(str::to_owned).collect();
+        let (lag, until) = (LAG_DEFAULT_S, now.min(since + AFTER_S).max(since));
+        Subject { names, labels, summary, since, lag, until, ..Subject::default() }
+    }
+
+    fn of_check(self) -> Subject {
+        let metric = if self.labels.get("problem") == "degraded" { PROBE_DURATION } else { PROBE_SUCCESS };
+        let text = format!("{metric}{}", crate::link::selector([("service", self.labels.get("service"))]));
+        let selectors = Selector::parse(&text).into_iter().collect();
+        Subject { selectors, is_check: true, lag: LAG_DEFAULT_S, ..self }
+    }
+
+    pub(crate) fn node(&self) -> &str {
+        self.labels.get("node")
+    }
+
+    /// The metrics that its rule reads.
+    pub(crate) fn metrics(&self) -> impl Iterator<Item = &str> {
+        self.selectors.iter().filter_map(|selector| selector.selection().metric())
+    }
+
+    /// Whether its rule reads a metric with one of these parts in its name.
+    pub(crate) fn reads(&self, parts: &[&str]) -> bool {
+        self.metrics().any(|name| has_any(name, parts))
+    }
+
+    /// Whether it is about a node that has stopped reporting.
+    pub(crate) fn is_outage(&self) -> bool {
+        !self.node().is_empty() && self.reads(&["quorate_node_up", "quorate_node_left"])
+    }
+
+    /// Whether the problem is one of speed, which a busy resource can cause.
+    pub(crate) fn is_slowness(&self) -> bool {
+        self.reads(&["duration", "latency", "response"])
+            || self.is_check && has_any(&self.summary, &[" within ", "took ", "timed out"])
+    }
+
+    /// Whether a series is one that the alert was computed from.
+    pub(crate) fn is_symptom(&self, owner: Owner<'_>, spec: &SeriesSpec) -> bool {
+        let node = if self.is_check { self.labels.get("location") } else { self.node() };
+        let agrees = |(name, value): (&str, &str)| ["", value].contains(&self.labels.get(name));
+        self.selectors.iter().any(|selector| selector.matches_series(owner, spec))
+            && !matches!(owner, Owner::Node(member) if !node.is_empty() && member.name.as_str() != node)
+            && (self.is_check || spec.labels.iter().all(agrees))
+    }
+
+    pub(crate) fn likeness(&self, name: &str) -> Likeness {
+        self.names.iter().map(|own| likeness(own, name)).max().unwrap_or(Likeness::Different)
+    }
+
+    /// How well the labels of a series or stream name the service. A target at the checked address is the service.
+    pub(crate) fn likeness_of(&self, labels: &Labels) -> Likeness {
+        if self.names.is_empty() {
+            return Likeness::Different;
+        }
+        let of_label = |(name, value): (&str, &str)| match name {
+            "instance" if self.is_check && value == address(self.labels.get("instance")) => Likeness::Same,
+            _ if NAME_LABELS.contains(&name) => self.likeness(bare(value)),
+            _ => Likeness::Different,
+        };
+        labels.iter().map(of_label).max().unwrap_or(Likeness::Different)
+    }
+}

@@ -1,0 +1,133 @@
+//! The background task: ranks problems as the schedule directs, for pages and for the record.
+
+use crate::candidate::Ranking;
+use crate::handle::Causes;
+use crate::notifications::Notifications;
+use crate::schedule::{Key, Problem, Schedule};
+use crate::subject::Subject;
+use quorate_alerting::state::Damping;
+use quorate_checks::Status;
+use quorate_common::error::chain;
+use quorate_common::shutdown::Shutdown;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// The interval at which follow-ups are looked for.
+const TICK: Duration = Duration::from_secs(1);
+/// A problem that is this old when the task first sees it, as after a restart, is ranked once.
+const SETTLED_NS: i64 = 120_000_000_000;
+const STORE_WAIT: Duration = Duration::from_secs(2);
+
+impl Causes {
+    /// Ranks the causes of alerts and failing services for `notifications`, until shutdown.
+    pub async fn run(self, notifications: Notifications, shutdown: Shutdown) {
+        tokio::select! { () = self.follow(&notifications) => {}, () = shutdown.asked() => {} }
+    }
+
+    async fn follow(&self, notifications: &Notifications) {
+        let (mut alerts, mut services, clock) =
+            (self.alerts.shown(), self.checks.subscribe(), &self.events.0.clock);
+        let (mut schedule, permits) = (Schedule::default(), Arc::new(Semaphore::new(1)));
+        let mut stored: HashMap<Key, String> = HashMap::new();
+        loop {
+            alerts.mark_unchanged();
+            services.mark_unchanged();
+            let (problems, now) = (self.problems(), clock.now());
+            schedule.update(&problems, now.boot);
+            stored.retain(|key, _| problems.contains_key(key));
+            notifications.retain(|key| problems.contains_key(key));
+            notifications.send_follow_ups(now.wall);
+            let Some((key, is_early)) = schedule.take(now.boot) else {
+                let pause = schedule.due().map_or(TICK, |due| due.since(now.boot).min(TICK));
+                tokio::select! {
+                    Ok(()) = alerts.changed() => {}
+                    Ok(()) = services.changed() => {}
+                    () = tokio::time::sleep(pause) => {}
+                }
+                continue;
+            };
+            let Ok(permit) = permits.clone().acquire_owned().await else { return };
+            if let Some((ranking, node)) = self.rank(&key, permit).await {
+                let ranking = Arc::new(ranking);
+                notifications.set(key.clone(), node, ranking.clone());
+                // A write would compete with those of the first page.
+                if !is_early {
+                    self.store(&key, &ranking, &mut stored).await;
+                }
+            }
+            let end = clock.now().boot;
+            schedule.charge(end.since(now.boot), end);
+        }
+    }
+
+    fn problems(&self) -> HashMap<Key, Problem> {
+        let (shown, now) = (self.alerts.shown().borrow().clone(), self.events.now());
+        let mut problems = HashMap::new();
+        for alert in shown.alerts.iter().filter(|alert| alert.resolved.is_none()) {
+            let damping = shown.damped.get(&alert.id);
+            let version = match damping {
+                // Its next failure may have another cause.
+                Some(Damping::Recovered) => continue,
+                Some(Damping::Recurring(at)) => at.0,
+                _ => alert.fired.map_or(0, |fired| fired.0),
+            };
+            let is_settled = !alert.is_flapping && now.0 - alert.fired.unwrap_or(alert.since).0 > SETTLED_NS;
+            let urgency = alert.severity as u8 + if alert.fired.is_some() { 8 } else { 0 };
+            problems.insert(Key::Alert(alert.id.clone()), Problem { version, urgency, is_settled });
+        }
+        for service in self.checks.services().iter() {
+            let is_failing = matches!(service.status, Status::Down | Status::Degraded | Status::Partial);
+            // By then it has its alert.
+            if is_failing && now.0 - service.since.0 < SETTLED_NS {
+                let problem = Problem { version: service.since.0, urgency: 8, is_settled: false };
+                problems.insert(Key::Service(service.name.as_str().into()), problem);
+            }
+        }
+        problems
+    }
+
+    /// The ranking, and the node that it is about.
+    async fn rank(&self, key: &Key, permit: OwnedSemaphorePermit) -> Option<(Ranking, String)> {
+        match key {
+            Key::Alert(id) => {
+                let alert = self.alerts.shown().borrow().get(id)?.clone();
+                Some((self.of_alert(&alert, None, permit).await?, String::new()))
+            }
+            Key::Service(name) => {
+                let shown = self.alerts.shown().borrow().clone();
+                let mut open = shown.alerts.iter().filter(|it| it.resolved.is_none() && !it.is_flapping);
+                if open.any(|alert| {
+                    alert.labels.get("service") == &**name && alert.labels.get("problem") == "down"
+                }) {
+                    return None;
+                }
+                let subject =
+                    Subject::of_service(&self.checks.service(name).ok()?, self.events.now().as_secs_f64());
+                let node = subject.node().to_owned();
+                Some((self.of_subject(subject, true, None, permit).await?, node))
+            }
+        }
+    }
+
+    /// Stores the ranking of a fired alert if it says something new. `stored` has what each one said last.
+    async fn store(&self, key: &Key, ranking: &Ranking, stored: &mut HashMap<Key, String>) {
+        let Key::Alert(id) = key else { return };
+        let has_fired = self.alerts.shown().borrow().get(id).is_some_and(|alert| alert.fired.is_some());
+        let said =
+            ranking.cause().map(|cause| cause.text.clone()).unwrap_or_default() + &ranking.response_body;
+        if !has_fired || said.is_empty() || stored.get(key) == Some(&said) {
+            return;
+        }
+        let body = serde_json::to_string(ranking).unwrap_or_default();
+        let write = self.events.0.registry.write_causes(id, &body, self.events.now());
+        match tokio::time::timeout(STORE_WAIT, write).await {
+            Ok(Ok(())) => drop(stored.insert(key.clone(), said)),
+            Ok(Err(error)) => {
+                tracing::warn!(class = "failure", error = chain(&error), "failed to store an alert's causes")
+            }
+            Err(_) => tracing::warn!(class = "failure", "timed out storing an alert's causes"),
+        }
+    }
+}

@@ -1,0 +1,217 @@
+//! Stores change events. They are in the registry so that every shard and every leader has all of them.
+
+use super::node::found;
+use super::{Audit, Registry, RegistryError, from_millis, to_hex};
+use quorate_common::model::time::WallTime;
+use quorate_common::tls::sha256;
+use quorate_db::{self as db, Row, Value};
+
+/// The newest events that users made, and as many that were detected. Neither kind pushes out the other.
+const EVENTS_MAX: i64 = 100_000;
+/// Rows per statement.
+const ROWS_MAX: usize = 200;
+
+/// A change. Absent values are empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Event {
+    /// When it happened. Milliseconds are stored.
+    pub at: WallTime,
+    /// One word, such as `restart`.
+    pub kind: String,
+    /// The node that changed.
+    pub node: String,
+    /// The service, unit or container that changed.
+    pub service: String,
+    /// The name of the rule that was edited.
+    pub rule: String,
+    /// One line.
+    pub text: String,
+    /// The user who made or recorded the change.
+    pub user: String,
+}
+
+/// Selects events. Empty fields match everything.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct EventFilter {
+    /// At or after this time.
+    pub from: Option<WallTime>,
+    /// At or before this time.
+    pub to: Option<WallTime>,
+    /// With both a node and a service, an event needs only one of them.
+    pub node: String,
+    /// See `node`.
+    pub service: String,
+    /// Of this kind.
+    pub kind: String,
+}
+
+impl Event {
+    /// The kind of Quorate's own edits and reloads.
+    pub const CONFIG: &str = "config";
+
+    /// An event without a node, service or user.
+    pub fn new(at: WallTime, kind: &str, text: String) -> Event {
+        Event { at: from_millis(at.as_millis()), kind: kind.to_owned(), text, ..Event::default() }
+    }
+
+    /// 16 hexadecimal digits, hashed from all fields.
+    pub fn id(&self) -> String {
+        let fields = format!("{} {:?}", self.at.as_millis(), self.texts());
+        to_hex(&sha256(fields.as_bytes())).chars().take(16).collect()
+    }
+
+    fn texts(&self) -> [&String; 6] {
+        [&self.kind, &self.node, &self.service, &self.rule, &self.text, &self.user]
+    }
+
+    /// The event for an audited edit that can affect alerts. Details are left out: only admins may read them.
+    pub(super) fn of_edit(&Audit { actor, action, subject, .. }: &Audit<'_>, now: WallTime) -> Option<Event> {
+        let (what, verb) = match action.split_once('_')? {
+            ("create", what @ ("check" | "rule")) => (what, "created"),
+            ("update", what @ ("check" | "rule" | "node")) => (what, "edited"),
+            ("delete", what @ ("check" | "rule")) => (what, "deleted"),
+            ("revoke", "node") => ("node", "revoked"),
+            ("forget", "node") => ("node", "removed"),
+            _ => return None,
+        };
+        let mut event = Event::new(now, Event::CONFIG, format!("{what} {subject} was {verb}"));
+        event.user = actor.to_owned();
+        let field = match what {
+            "check" => &mut event.service,
+            "rule" => &mut event.rule,
+            _ => &mut event.node,
+        };
+        subject.clone_into(field);
+        Some(event)
+    }
+}
+
+impl EventFilter {
+    /// Whether it selects an event.
+    pub fn matches(&self, event: &Event) -> bool {
+        let places = [(&self.node, &event.node), (&self.service, &event.service)];
+        let mut wanted = places.iter().filter(|(wanted, _)| !wanted.is_empty()).peekable();
+        self.from.is_none_or(|from| event.at.as_millis() >= from.as_millis())
+            && self.to.is_none_or(|to| event.at <= to)
+            && (self.kind.is_empty() || self.kind == event.kind)
+            && (wanted.peek().is_none() || wanted.any(|(wanted, own)| wanted == own))
+    }
+}
+
+impl Registry {
+    /// Lists up to `limit` events, newest first.
+    pub async fn list_events(&self, filter: &EventFilter, limit: u32) -> Result<Vec<Event>, RegistryError> {
+        let mut sql = db::query("SELECT * FROM events WHERE at_ms >= ");
+        sql.push_bind(filter.from.map_or(i64::MIN, WallTime::as_millis));
+        sql.push(" AND at_ms <= ").push_bind(filter.to.map_or(i64::MAX, WallTime::as_millis));
+        if !filter.kind.is_empty() {
+            sql.push(" AND kind = ").push_bind(&filter.kind);
+        }
+        match (&*filter.node, &*filter.service) {
+            ("", "") => &mut sql,
+            (node, "") => sql.push(" AND node = ").push_bind(node),
+            ("", service) => sql.push(" AND service = ").push_bind(service),
+            (node, service) => {
+                sql.push(" AND (node = ").push_bind(node).push(" OR service = ").push_bind(service).push(")")
+            }
+        };
+        sql.push(" ORDER BY at_ms DESC, id LIMIT ").push_bind(limit);
+        sql.fetch_all(&self.pool).await?.iter().map(read).collect()
+    }
+
+    /// Stores events, except those that are stored already.
+    pub async fn write_events(&self, events: &[Event]) -> Result<(), RegistryError> {
+        for some in events.chunks(ROWS_MAX) {
+            insert(some).execute(&self.changes).await?;
+        }
+        Ok(())
+    }
+
+    /// Removes an event.
+    pub async fn delete_event(&self, actor: &str, id: &str, now: WallTime) -> Result<(), RegistryError> {
+        let mut change = self.begin().await?;
+        let sql = "DELETE FROM events WHERE id = $1 RETURNING body";
+        let texts = db::query_scalar::<String>(sql).bind(id).fetch_all(&mut change).await?;
+        found(texts.len() as u64, "event", id)?;
+        self.commit(change, Audit { actor, action: "delete_event", subject: id, detail: texts.concat() }, now)
+            .await
+    }
+
+    /// Removes the oldest events beyond the limits.
+    pub async fn trim_events(&self) -> Result<(), RegistryError> {
+        for class in ["actor = ''", "actor <> ''"] {
+            let oldest =
+                format!("SELECT at_ms FROM events WHERE {class} ORDER BY at_ms DESC LIMIT 1 OFFSET $1");
+            let sql = format!("DELETE FROM events WHERE {class} AND at_ms < ({oldest})");
+            db::query(sql).bind(EVENTS_MAX - 1).execute(&self.changes).await?;
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn insert(events: &[Event]) -> db::Query {
+    let row = |event: &Event| -> Vec<Value> {
+        let key = [Value::from(event.id()), event.at.as_millis().into()];
+        key.into_iter().chain(event.texts().map(Value::from)).collect()
+    };
+    let mut sql = db::query("INSERT INTO events (id, at_ms, kind, node, service, rule, body, actor)");
+    sql.push_values(events.iter().map(row)).push(" ON CONFLICT (id) DO NOTHING");
+    sql
+}
+
+fn read(row: &Row) -> Result<Event, RegistryError> {
+    Ok(Event {
+        at: from_millis(row.try_get("at_ms")?),
+        kind: row.try_get("kind")?,
+        node: row.try_get("node")?,
+        service: row.try_get("service")?,
+        rule: row.try_get("rule")?,
+        text: row.try_get("body")?,
+        user: row.try_get("actor")?,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::RuleRow;
+    use super::super::tests::open;
+    use super::*;
+
+    #[tokio::test]
+    async fn events_are_stored_once_filtered_and_deleted() {
+        let dir = tempfile::tempdir().unwrap();
+        let registry = open(&dir).await;
+        let at = |seconds: i64| WallTime(seconds * 1_000_000_000);
+        let event = |seconds, node: &str, service: &str| Event {
+            node: node.into(),
+            service: service.into(),
+            ..Event::new(at(seconds), "restart", "text".into())
+        };
+        let all = [event(4, "", ""), event(3, "n1", "db"), event(2, "n2", "shop"), event(1, "n1", "")];
+        registry.write_events(&all).await.unwrap();
+        registry.write_events(&all).await.unwrap();
+        for (node, service, from, expected) in [
+            ("", "", 0, vec![0, 1, 2, 3]),
+            ("n1", "", 0, vec![1, 3]),
+            ("", "shop", 0, vec![2]),
+            ("n1", "shop", 2, vec![1, 2]),
+        ] {
+            let (node, service, from) = (node.into(), service.into(), Some(at(from)));
+            let filter = EventFilter { node, service, from, ..EventFilter::default() };
+            let expected: Vec<Event> = expected.into_iter().map(|at: usize| all[at].clone()).collect();
+            assert_eq!(registry.list_events(&filter, 9).await.unwrap(), expected);
+            assert_eq!(all.iter().filter(|it| filter.matches(it)).cloned().collect::<Vec<_>>(), expected);
+        }
+
+        registry.delete_event("ann", &all[0].id(), at(5)).await.unwrap();
+        assert!(registry.delete_event("ann", &all[0].id(), at(5)).await.is_err());
+        let rule = RuleRow { name: "Slow".into(), definition: "secret".into() };
+        registry.write_rule("ann", (None, &rule), at(6)).await.unwrap();
+        registry.trim_events().await.unwrap();
+        let edit = Event::new(at(6), Event::CONFIG, "rule Slow was created".into());
+        let expected = [Event { rule: "Slow".into(), user: "ann".into(), ..edit }, all[1].clone()];
+        assert_eq!(registry.list_events(&EventFilter::default(), 2).await.unwrap(), expected);
+    }
+}

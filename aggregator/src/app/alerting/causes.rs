@@ -1,0 +1,38 @@
+//! Builds and starts the change events and the ranking of causes.
+
+use crate::app::listeners::Services;
+use quorate_api::dto::alert_view::AlertView;
+use quorate_api::grpc::cause::CauseHandler;
+use quorate_api::grpc::check::CheckHandler;
+use quorate_api::grpc::cluster::Clusters;
+use quorate_causes::{Causes, Events, Notifications};
+use quorate_common::model::time::WallTime;
+use quorate_common::shutdown::Shutdown;
+use std::sync::Arc;
+
+/// Builds the handler of both APIs. `page` is the URL of the web dashboard.
+pub(crate) fn handler(
+    clusters: &Clusters,
+    board: &AlertView,
+    checks: &CheckHandler,
+    page: Arc<str>,
+) -> CauseHandler {
+    let Clusters { registry, store, live, snapshots, clock, .. } = clusters.clone();
+    let events = Events::new(registry, store, live, snapshots, clock);
+    CauseHandler::new(
+        Causes::new(events, board.alerts.clone(), board.rules.clone(), checks.checks().clone()),
+        page,
+    )
+}
+
+/// `stopped` is the end of the previous run. A leader passes none: another one may have recorded the changes since.
+pub(crate) fn start(
+    services: &Services,
+    pages: &Notifications,
+    stopped: Option<WallTime>,
+    shutdown: &Shutdown,
+) {
+    let causes = services.causes.causes().clone();
+    shutdown.spawn("change events", causes.events().clone().run(stopped, shutdown.clone()));
+    shutdown.spawn("causes", causes.run(pages.clone(), shutdown.clone()));
+}
