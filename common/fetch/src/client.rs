@@ -76,6 +76,8 @@ pub struct HttpClient {
     options: HttpOptions,
     settings: Option<Arc<HttpSettings>>,
     has_cookies: bool,
+    /// What the redirects of the last request have set.
+    cookie_values: Vec<String>,
     socket: Option<PathBuf>,
     /// With a URL of its origin.
     idle: Option<(Url, Connection)>,
@@ -130,6 +132,7 @@ impl HttpClient {
             options,
             settings: None,
             has_cookies: false,
+            cookie_values: Vec::new(),
             socket: None,
             idle: None,
             stamps: Stamps::new(),
@@ -165,6 +168,7 @@ impl HttpClient {
         trace: &'a mut Trace,
     ) -> Result<Response<'a>, FetchError> {
         let mut hop = Hop { url: Cow::Borrowed(&request.url), is_get: false, cookies: CookieJar::default() };
+        self.cookie_values.clear();
         if self.options.keep_alive {
             self.close_if_renewed();
         }
@@ -185,6 +189,7 @@ impl HttpClient {
             if self.has_cookies {
                 let site = hop.site(request);
                 hop.cookies.store(&site, response.headers(), now_s());
+                self.cookie_values = hop.cookies.values();
             }
             let keeps_method = [StatusCode::TEMPORARY_REDIRECT, StatusCode::PERMANENT_REDIRECT];
             hop.is_get |= !keeps_method.contains(&response.status()) && request.method != Method::HEAD;
@@ -193,9 +198,9 @@ impl HttpClient {
         }
     }
 
-    /// The credentials and header values that it sends with a request.
+    /// The credentials and header values that it sends with a request, and the cookies of the last one.
     pub fn secrets(&self, request: &Request) -> Vec<String> {
-        secrets::of_request(request, self.settings.as_deref())
+        [secrets::of_request(request, self.settings.as_deref()), self.cookie_values.clone()].concat()
     }
 
     /// Renewed TLS files need a new handshake. While they are unusable, as between the replacement of a certificate

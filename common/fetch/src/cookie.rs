@@ -45,6 +45,10 @@ impl CookieJar {
         }
     }
 
+    pub(crate) fn values(&self) -> Vec<String> {
+        self.0.iter().map(|cookie| String::from_utf8_lossy(&cookie.value).into_owned()).collect()
+    }
+
     /// Adds the cookies for `url` to a request. They replace its own cookies of the same name.
     pub(crate) fn apply(&self, url: &Url, request: &mut HeaderMap, now_s: i64) {
         let mut cookies: Vec<_> = self.0.iter().filter(|it| it.expiry > now_s && it.is_for(url)).collect();

@@ -23,6 +23,7 @@ async fn site(mut stream: TcpStream) -> std::io::Result<()> {
         "/ok" => ("200 OK", &b"fine"[..]),
         "/gzip" => ("502 Bad Gateway\r\nContent-Type: text/html\r\nContent-Encoding: gzip", &gzip[..]),
         "/image" => ("500 Oops\r\nContent-Type: image/png", &b"PNG"[..]),
+        "/login" => ("302 Found\r\nLocation: /echo\r\nSet-Cookie: session=f81d4fae7dec", &b""[..]),
         "/echo" => ("401 Unauthorized", request.as_bytes()),
         _ => ("503 Service Unavailable\r\nContent-Length: 100", &b"draining"[..]),
     };
@@ -65,4 +66,8 @@ async fn a_failed_status_comes_with_the_start_of_the_body() {
         "{echo}"
     );
     assert!(["hunter2", "zq81", "wm55tt"].iter().all(|secret| !echo.contains(secret)), "{echo}");
+    let echo = run("echo?api_key=ab%2Bcd%2Fef%2Bgh12%3D", "").await.1.unwrap();
+    assert!(echo.starts_with("GET /echo?api_key=<secret> HTTP/1.1"), "{echo}");
+    let echo = run("login", "").await.1.unwrap();
+    assert!(echo.contains("session=<secret>"), "{echo}");
 }
