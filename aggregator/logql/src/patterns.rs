@@ -37,7 +37,7 @@ pub struct PatternScan<'a> {
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Patterns {
-    /// New ones, then surging ones, then the others; within each, the most frequent first.
+    /// New and surging patterns by level and count, then the others by count; the highest first.
     pub patterns: Vec<LogPattern>,
     /// What was left out.
     pub warnings: Vec<String>,
@@ -153,7 +153,10 @@ impl LogQuery {
                     .collect(),
             });
         }
-        patterns.sort_by_key(|one| (one.trend.unwrap_or(Trend::Steady), Reverse(one.count)));
+        patterns.sort_by_key(|one| {
+            let has_changed = matches!(one.trend, Some(Trend::New | Trend::Surging));
+            Reverse((has_changed.then_some(one.level), one.count))
+        });
         Ok(Patterns { patterns, warnings })
     }
 }
@@ -170,7 +173,8 @@ impl Steps {
 }
 
 fn incomplete(scan: &PatternScan<'_>, complete_from_ns: i64) -> String {
-    let effect = if complete_from_ns > scan.range.start { "counts and trends" } else { "trends" };
+    let effect =
+        if complete_from_ns > scan.range.start { "counts and trends" } else { "earlier counts and trends" };
     let from = WallTime(complete_from_ns);
     format!(
         "too many lines to read: {effect} leave out lines before {from}; narrow the query or its time range"

@@ -31,7 +31,7 @@ pub(crate) struct LogPatternParams {
 /// The patterns of a log query.
 #[derive(Serialize, utoipa::ToSchema)]
 pub(crate) struct LogPatternList {
-    /// New patterns, then surging ones, then the others; within each, the most frequent first.
+    /// New and surging patterns by level and count, then the others by count; the highest first.
     patterns: Vec<LogPatternRecord>,
     /// The number of patterns omitted because of the limit.
     omitted: u64,

@@ -1,7 +1,9 @@
-//! A line's key: its first bytes, with a placeholder for each part that has digits.
+//! A line's key: its first bytes, with a placeholder for each part that has digits, except an HTTP error status.
 //!
 //! `|>` ends a capture at the first occurrence of the text after it, and never backtracks. That occurrence is the right
 //! one if the capture has no delimiter and the text has one. Each exception below says why it is safe too.
+
+use super::vocabulary::is_error_status;
 
 /// Stands for `<_>`. Neither placeholder occurs in UTF-8.
 pub(super) const VARIABLE: u8 = 0xFF;
@@ -105,6 +107,10 @@ fn word_bytes(text: &[u8]) -> usize {
 fn push_variable<'a>(text: &'a [u8], key: &mut Vec<u8>) -> &'a [u8] {
     let end = word_bytes(text);
     let (word, after) = text.split_at(end);
+    if is_error_status(word) && expects_status(key) {
+        key.extend_from_slice(word);
+        return after;
+    }
     if matches!(word, [b'0'..=b'9'] | [b'0'..=b'9', b'0'..=b'9'])
         && let [b' ', b'0'..=b'9', b'0'..=b'9', b':', b'0'..=b'9', time @ ..] = after
         && key.ends_with(b" ")
@@ -125,6 +131,14 @@ fn push_variable<'a>(text: &'a [u8], key: &mut Vec<u8>) -> &'a [u8] {
     }
     key.push(VARIABLE);
     rest
+}
+
+/// Whether a key ends as `HTTP/1.1" `, `status=` and `"status": ` do.
+fn expects_status(key: &[u8]) -> bool {
+    const NAMES: [&[u8]; 4] = [b"HTTP/\xFF", b"status", b"status_code", b"statusCode"];
+    let end = key.iter().rposition(|byte| !matches!(byte, b' ' | b'"' | b':' | b'=')).map_or(0, |at| at + 1);
+    let is_before = |name: &[u8]| key[end.saturating_sub(name.len())..end].eq_ignore_ascii_case(name);
+    key.last().is_some_and(|byte| is_delimiter(*byte)) && NAMES.into_iter().any(is_before)
 }
 
 fn trim_padding(key: &mut Vec<u8>) {

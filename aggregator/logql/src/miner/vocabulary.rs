@@ -60,7 +60,16 @@ impl Role {
 }
 
 pub(super) fn is_failure(word: &[u8]) -> bool {
-    is_among(word, &FAILURES) || word.ends_with(b"Error") || word.ends_with(b"Exception")
+    is_among(word, &FAILURES)
+        || word.ends_with(b"Error")
+        || word.ends_with(b"Exception")
+        || is_error_status(word)
+}
+
+/// 400 to 599. A key has such a word only where it is an HTTP status.
+#[inline]
+pub(super) fn is_error_status(word: &[u8]) -> bool {
+    matches!(word, [b'4' | b'5', b'0'..=b'9', b'0'..=b'9'])
 }
 
 /// Whether a word is a month, a weekday, their abbreviation, or half of a day.

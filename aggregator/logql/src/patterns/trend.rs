@@ -81,7 +81,7 @@ impl History<'_> {
             // The share of the observed time in which it occurs. For a periodic pattern, that is more than half.
             let share = length(*first_ns, self.observed.end) as f64 / observed_ns as f64;
             let is_unlikely = |events: u64| share.powf(events as f64) <= CHANCE_MAX;
-            let is_routine = matches!(self.level, Level::Trace | Level::Debug | Level::Info);
+            let is_routine = self.level <= Level::Info;
             if is_unlikely(counts.len() as u64) || (share <= 0.5 && (!is_routine || is_unlikely(*count))) {
                 return Some(Trend::New);
             }

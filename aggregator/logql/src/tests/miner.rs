@@ -97,6 +97,17 @@ fn masks_the_variable_parts_of_common_formats() {
 }
 
 #[test]
+fn keeps_each_http_error_status() {
+    for format in [r#""GET /orders/@ HTTP/@" STATUS @"#, r#"{"status": STATUS,"bytes":@}"#, "status=STATUS"] {
+        let lines = ["200", "304", "400", "401", "403", "404", "500", "503"]
+            .map(|status| format.replace("STATUS", status).replace('@', "512"));
+        let expect = ["400", "401", "403", "404", "500", "503", "<_>"]
+            .map(|status| format.replace("STATUS", status).replace('@', "<_>"));
+        assert_eq!(mine(&lines), expect);
+    }
+}
+
+#[test]
 fn separates_tracebacks_by_their_exception() {
     let start = "Traceback (most recent call last):";
     let lines = ["KeyError: 'a'", "KeyError: 'b'", "OSError: disk full"]

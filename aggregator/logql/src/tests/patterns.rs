@@ -81,3 +81,21 @@ fn a_scan_that_is_cut_short_warns_and_calls_nothing_new() {
         found.warnings
     );
 }
+
+#[test]
+fn a_scan_that_ends_before_the_range_warns_about_earlier_counts() {
+    let (mut newer, mut older) = (Batch::default(), Batch::default());
+    add(&mut newer, "app", Level::Error, "refused #", (3000..7200).step_by(21));
+    add(&mut older, "app", Level::Error, "refused #", 0..3000);
+    let warnings = patterns("{}", vec![newer, older], &|lines| lines > 100).warnings;
+    assert!(warnings[0].starts_with("too many lines to read: earlier counts and trends "), "{warnings:?}");
+}
+
+#[test]
+fn a_surging_error_precedes_new_lines_of_lower_levels() {
+    let batch = &mut Batch::default();
+    add(batch, "app", Level::Error, "refused #", (5..7200).step_by(30).chain((7080..7200).step_by(2)));
+    add(batch, "app", Level::Warn, "retry #", 6900..7200);
+    add(batch, "app", Level::Unknown, "cache warmed", [7000]);
+    assert_eq!(trends("{}", batch), ["surging refused <_>", "new retry <_>", "- cache warmed"]);
+}
