@@ -58,6 +58,11 @@ impl CallError {
         self
     }
 
+    /// Whether the aggregator is unreachable or refuses the credential, so that other calls fail too.
+    pub(crate) fn affects_all_calls(&self) -> bool {
+        self.has_code(Code::Unavailable) || self.has_code(Code::Unauthenticated)
+    }
+
     /// Whether the aggregator rejected the request as invalid.
     pub(crate) fn is_invalid_argument(&self) -> bool {
         self.has_code(Code::InvalidArgument)

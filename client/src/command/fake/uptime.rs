@@ -21,6 +21,7 @@ impl UptimeService for Fake {
         self.refuse_if_old()?;
         match request.into_inner().name.as_str() {
             "damaged" => Err(Status::internal("a block is damaged")),
+            "offline" => Err(Status::unavailable("shutting down")),
             "unknown" => Err(Status::not_found("no such service")),
             _ => Ok(Response::new(ListOutagesResponse::default())),
         }

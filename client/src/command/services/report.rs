@@ -8,8 +8,11 @@ use crate::mark::Marks;
 use crate::output::Output;
 use crate::table::{Table, left, right};
 use crate::text::{Style, Text};
-use crate::view::OutageList;
+use crate::view::{OutageList, Stamp};
 use serde_json::{Value, json};
+
+/// After this many transient failures in a row, the aggregator is at fault and not the services.
+const FAILURES_MAX: usize = 3;
 
 /// Command-line arguments.
 #[derive(Debug, clap::Args)]
@@ -31,15 +34,7 @@ pub(super) async fn run(args: Args, conn: &Connection, output: &mut Output) -> a
     if names.is_empty() {
         names = conn.services(false).await?.services.into_iter().map(|service| service.name).collect();
     }
-    let (mut lists, mut warnings) = (Vec::new(), Vec::new());
-    for name in &names {
-        match conn.outages(name, start, end).await {
-            Ok(list) => lists.push(list),
-            // An older aggregator has no outages of any service.
-            Err(error) if error.is_unimplemented() => return Err(error.into()),
-            Err(error) => output.message(&format!("service `{name}` is left out: {error}")),
-        }
-    }
+    let (lists, mut warnings) = (read(&names, (start, end), conn, output).await?, Vec::new());
     for list in &lists {
         warnings.extend(list.warnings.iter().cloned());
         if list.left_out > 0 {
@@ -66,6 +61,29 @@ pub(super) async fn run(args: Args, conn: &Connection, output: &mut Output) -> a
     warnings.dedup();
     output.warn(&warnings);
     Ok(u8::from(lists.len() < names.len()))
+}
+
+async fn read(
+    names: &[String],
+    (start, end): (Stamp, Stamp),
+    conn: &Connection,
+    output: &mut Output,
+) -> anyhow::Result<Vec<OutageList>> {
+    let (mut lists, mut failures) = (Vec::new(), 0);
+    for name in names {
+        let result = conn.outages(name, start, end).await;
+        failures = if matches!(&result, Err(error) if error.is_passing()) { failures + 1 } else { 0 };
+        match result {
+            Ok(list) => lists.push(list),
+            // An older aggregator has no outages of any service.
+            Err(error) if error.is_unimplemented() || error.affects_all_calls() => return Err(error.into()),
+            Err(error) if failures >= FAILURES_MAX => {
+                anyhow::bail!("stopped at service `{name}` after {failures} failures in a row: {error}")
+            }
+            Err(error) => output.message(&format!("service `{name}` is left out: {error}")),
+        }
+    }
+    Ok(lists)
 }
 
 fn csv(header: &str, rows: impl Iterator<Item = Value>, output: &mut Output) -> std::io::Result<()> {
@@ -136,5 +154,24 @@ mod tests {
             "quorate: service `damaged` is left out: failed to list outages: internal error: a block is damaged\n\
              quorate: service `unknown` is left out: failed to list outages: not found: no such service\n"
         );
+    }
+
+    #[tokio::test]
+    async fn stops_if_the_aggregator_is_at_fault() {
+        let in_a_row = "stopped at service `damaged` after 3 failures in a row: \
+                        failed to list outages: internal error: a block is damaged";
+        for (names, expect) in [
+            ("shop offline web", Err("failed to list outages: unavailable: shutting down")),
+            ("damaged damaged damaged web", Err(in_a_row)),
+            ("damaged damaged shop damaged unknown unknown unknown web", Ok(1)),
+        ] {
+            let line = format!("quorate services report {names}");
+            let Command::Services(args) = Cli::try_parse_from(line.split(' ')).unwrap().command else {
+                panic!()
+            };
+            let (mut output, _results, _messages) = captured(Format::Csv);
+            let code = crate::command::services::run(args, &Fake::default().serve().await, &mut output).await;
+            assert_eq!(code.map_err(|error| error.to_string()), expect.map_err(str::to_owned), "{names}");
+        }
     }
 }
