@@ -33,13 +33,17 @@ pub(crate) enum Condition {
     Alerting(Severity),
 }
 
-/// The firing or acknowledged alert that needs attention first. Silenced alerts come last.
+/// The firing or acknowledged alert that needs attention first. Silenced alerts come last. Among equals it is
+/// the oldest, which is closest to the cause and stays the same while a failure spreads.
 pub(crate) fn most_severe<'a>(
     alerts: impl IntoIterator<Item = &'a Alert>,
     is_silenced: impl Fn(&Alert) -> bool,
 ) -> Option<&'a Alert> {
     let problems = alerts.into_iter().filter(|alert| is_problem(alert));
-    problems.min_by_key(|&alert| (is_silenced(alert), Reverse(alert.severity), alert.triage_key()))
+    problems.min_by_key(|&alert| {
+        let is_acknowledged = alert.state == Some(AlertState::Acknowledged);
+        (is_silenced(alert), Reverse(alert.severity), is_acknowledged, alert.fired.or(alert.since))
+    })
 }
 
 fn is_problem(alert: &Alert) -> bool {

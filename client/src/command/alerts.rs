@@ -85,7 +85,7 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
     if let Some(Action::Show { id }) = &args.action {
         let detail = conn.alert_detail(id).await?;
         let cause = if output.format() == Format::Table {
-            probable_cause(&detail.alert.id, conn).await
+            probable_cause(&detail.alert.id, conn, CAUSE_WAIT_MAX).await
         } else {
             None
         };
@@ -114,11 +114,16 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
 }
 
 /// The line that names the cause. The alert is worth showing without it, so a failure gives none.
-async fn probable_cause(id: &str, conn: &Connection) -> Option<Text> {
+async fn probable_cause(id: &str, conn: &Connection, wait_max: Duration) -> Option<Text> {
     let conn = conn.without_warnings();
-    let ranking =
-        tokio::time::timeout(CAUSE_WAIT_MAX, conn.rank_causes(CauseQuery::of(id))).await.ok()?.ok()?;
-    let line = field("cause").with(Style::Plain, "probably: ").with(Style::Bold, &ranking.cause()?.text);
+    let ranked = tokio::time::timeout(wait_max, conn.rank_causes(CauseQuery::of(id))).await;
+    let line = match ranked {
+        Ok(ranking) => {
+            let ranking = ranking.ok()?;
+            field("cause").with(Style::Plain, "probably: ").with(Style::Bold, &ranking.cause()?.text)
+        }
+        Err(_) => field("cause").with(Style::Plain, "not ranked in time"),
+    };
     Some(line.with(Style::Dim, format!(" (see `quorate why {id}`)")))
 }
 
@@ -202,7 +207,7 @@ fn draw_one(detail: &AlertDetail, cause: Option<Text>, now: Option<Stamp>, marks
     }
     let notes = notes(alert);
     if !notes.is_empty() {
-        lines.push(field("why").with(Style::Plain, notes));
+        lines.push(field("notes").with(Style::Plain, notes));
     }
     if let Some(seconds) = detail.estimated_recovery_time {
         let lasted = span(Duration::try_from_secs_f64(seconds).unwrap_or_default());
@@ -322,7 +327,7 @@ DiskFull  ▲ acknowledged
   since     2026-11-20T18:06:05.000Z, 1 h ago
   value     91.5, threshold: more than 90
   rule      ours/DiskFull
-  why       acked by ada; n1 is almost full
+  notes     acked by ada; n1 is almost full
   recovery  past outages of this node typically lasted 2 min
   label     node=n1
 
@@ -345,6 +350,13 @@ DiskFull  ▲ acknowledged
             run(&args("quorate alerts show 00ff"), &conn, &mut output).await.unwrap();
             assert_eq!((results.text().lines().nth(1), &*messages.text()), (Some(second_line), ""));
         }
+    }
+
+    #[tokio::test]
+    async fn points_to_why_if_the_ranking_is_slow() {
+        let conn = Fake::default().serve().await;
+        let line = probable_cause("slow", &conn, Duration::from_millis(10)).await.unwrap();
+        assert_eq!(line.paint(false), "  cause     not ranked in time (see `quorate why slow`)");
     }
 
     #[tokio::test]

@@ -21,6 +21,8 @@ views! {
         warnings: Vec<String>,
         other_alert_ids: Vec<String>,
         dashboard_url: String,
+        /// Whether the alert had ended by the requested time.
+        ended: bool,
     }
 
     /// A possible cause.

@@ -34,6 +34,8 @@ pub(crate) struct CauseRanking {
     alert_summary: String,
     /// When the problem began, which can be before its alert did.
     onset: String,
+    /// Whether the alert had ended by the requested time.
+    ended: bool,
     /// Whether the first candidate is the probable cause. Otherwise none is convincing.
     found: bool,
     /// The first candidate's sentence, or that no probable cause was found.
@@ -107,6 +109,7 @@ pub(crate) async fn rank_causes(
         alert_name: ranked.alert_name,
         alert_summary: ranked.alert_summary,
         onset: rfc3339(ranked.onset).unwrap_or_default(),
+        ended: ranked.ended,
         found: ranked.found,
         summary: ranked.summary,
         candidates: ranked.candidates.into_iter().map(candidate).collect(),

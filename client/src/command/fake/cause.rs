@@ -1,4 +1,5 @@
-//! The fake aggregator's rankings. The alert `00aa` has only a weak candidate.
+//! The fake aggregator's rankings. The alert `00aa` has only a weak candidate, `resolved` has ended, and `slow` gets no
+//! response.
 
 use super::{Fake, at, offset};
 use quorate_proto::v1::cause_service_server::CauseService;
@@ -39,6 +40,11 @@ impl CauseService for Fake {
         self.refuse_if_old()?;
         let RankCausesRequest { alert, time, node, service, .. } = request.into_inner();
         self.note(format!("causes {alert} {node}/{service} {:?}", offset(time)));
-        Ok(Response::new(ranking(alert != "00aa")))
+        if alert == "slow" {
+            std::future::pending::<()>().await;
+        }
+        let mut response = ranking(alert != "00aa");
+        response.ended = alert == "resolved";
+        Ok(Response::new(response))
     }
 }

@@ -9,6 +9,9 @@ use crate::view::{CauseCandidate, CauseRanking, ErrorPattern};
 /// The probable cause or its absence, the alert, and then the remaining evidence.
 pub(crate) fn ranking(ranking: &CauseRanking) -> Vec<Text> {
     let mut lines = heading(ranking);
+    if ranking.ended {
+        lines.insert(0, Text::new().with(Style::Warn, "This alert has ended."));
+    }
     let others = if ranking.cause().is_some() { "Other candidates" } else { "Too weak to be the cause" };
     let body = rows(&ranking.response_body).filter(|row| !row.trim().is_empty());
     let ids = ranking.other_alert_ids.iter();

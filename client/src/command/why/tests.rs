@@ -43,6 +43,12 @@ Other matching alerts:
 }
 
 #[tokio::test]
+async fn says_first_that_the_alert_has_ended() {
+    let (text, _) = why(&Fake::default(), "resolved").await;
+    assert!(text.starts_with("This alert has ended.\nProbable cause: shop was deployed"), "{text}");
+}
+
+#[tokio::test]
 async fn weak_candidate_is_not_called_a_cause() {
     let (text, _) = why(&Fake::default(), "00aa").await;
     assert!(text.starts_with("No convincing cause was found.\n  alert "), "{text}");
@@ -74,7 +80,7 @@ async fn machine_readable_formats_have_the_names_of_the_api() {
     assert_eq!(
         keys(&json),
         "alert_id,alert_name,alert_summary,onset,found,summary,candidates,errors,response_body,warnings,\
-         other_alert_ids,dashboard_url"
+         other_alert_ids,dashboard_url,ended"
     );
     assert_eq!(json["onset"], "2026-11-20T19:04:25.000Z");
     assert_eq!(

@@ -20,23 +20,30 @@ const PREVIEW_CANDIDATES_MAX: usize = 2;
 /// Draws the cause of the most severe alert at the top of `area`, and returns the area below it.
 pub(crate) fn draw_headline(canvas: &mut Canvas, area: Rect, state: &State) -> Rect {
     let Some(alert) = state.cause_alert() else { return area };
-    let Some(ranking) = state.ranking_of(alert) else { return area };
+    let (ranking, error) = (state.ranking_of(alert), request_error(state, alert));
     let mut name = clip(&alert.name, NAME_CHARS_MAX, canvas.theme);
     if alert.subject() != "-" {
         name += &format!(" on {}", clip(alert.subject(), NAME_CHARS_MAX, canvas.theme));
     }
-    let text = match ranking.cause() {
-        Some(cause) => {
+    let text = match ranking.map(CauseRanking::cause) {
+        Some(Some(cause)) => {
             Text::new().with(Style::Bad, format!("Probable cause of {name}: ")).then(bold(&cause.text))
         }
-        None => dim(format!("No convincing cause was found for {name}")),
+        Some(None) => dim(format!("No convincing cause was found for {name}")),
+        None if error.is_some() => dim(format!("The cause of {name} is unknown")),
+        None => return area,
     };
-    let inner = area.inner(Margin::new(1, 0));
-    let mut lines = canvas.wrap(&text, inner.width, 0);
-    // The last row takes the rest, so that it ends with an ellipsis.
-    let rest = lines.split_off(lines.len().min(HEADLINE_ROWS_MAX));
-    if let Some(last) = lines.last_mut() {
-        last.spans.extend(rest.into_iter().flat_map(|line| line.spans));
+    let warning = error.or(ranking.and_then(|ranking| ranking.warnings.first()).map(String::as_str));
+    let warning = warning.map(|warning| Text::new().with(Style::Warn, format!("warning: {warning}")));
+    let (inner, mut lines) = (area.inner(Margin::new(1, 0)), Vec::new());
+    for (text, rows_max) in [(&text, HEADLINE_ROWS_MAX)].into_iter().chain(warning.iter().map(|it| (it, 1))) {
+        let mut rows = canvas.wrap(text, inner.width, 0);
+        // The last row takes the rest, so that it ends with an ellipsis.
+        let rest = rows.split_off(rows.len().min(rows_max));
+        if let Some(last) = rows.last_mut() {
+            last.spans.extend(rest.into_iter().flat_map(|line| line.spans));
+        }
+        lines.extend(rows);
     }
     inner.rows().zip(&lines).for_each(|(row, line)| canvas.put_line(row, line));
     let height = area.height.min(lines.len() as u16);
@@ -48,11 +55,13 @@ pub(crate) fn details(state: &State, alert: &Alert) -> Vec<Text> {
     match state.ranking_of(alert) {
         Some(ranking) => ranking_lines(ranking, state.ui.overlay.is_some()),
         None if state.link.lacks_causes => Vec::new(),
-        None => {
-            let sent = state.sent.get(&Slot::Cause).filter(|sent| sent.scope.subject == alert.id);
-            vec![field("cause").then(dim(sent.and_then(|sent| sent.error.as_deref()).unwrap_or("loading")))]
-        }
+        None => vec![field("cause").then(dim(request_error(state, alert).unwrap_or("loading")))],
     }
+}
+
+/// Why the last request for an alert's ranking failed.
+fn request_error<'a>(state: &'a State, alert: &Alert) -> Option<&'a str> {
+    state.sent.get(&Slot::Cause).filter(|sent| sent.scope.subject == alert.id)?.error.as_deref()
 }
 
 fn ranking_lines(ranking: &CauseRanking, is_page: bool) -> Vec<Text> {

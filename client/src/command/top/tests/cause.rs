@@ -40,6 +40,7 @@ fn dashboard_leads_with_the_cause_of_the_most_severe_alert() {
 
     top.wait(5);
     let mut long = ranking("Down", true);
+    long.warnings.clear();
     long.candidates[0].text = "\u{1b}[2J ".repeat(100);
     answer(&mut top, long);
     assert!(top.screen(SMALL).lines().nth(4).unwrap().ends_with('…'), "{}", top.screen(SMALL));
@@ -50,6 +51,27 @@ fn dashboard_leads_with_the_cause_of_the_most_severe_alert() {
     top.assert_shows(SMALL, &["No convincing cause was found for Down on node-0000"]);
     top.set_alerts(vec![alert("Watchdog", "")]);
     assert!(!top.screen(SMALL).contains("cause") && requested(&top).is_none());
+}
+
+#[test]
+fn headline_says_that_a_ranking_failed_or_is_incomplete() {
+    let mut top = incident();
+    top.answer(Slot::Cause, Err("no response".into()));
+    top.assert_shows(SMALL, &["The cause of Down on node-0000 is unknown\nwarning: no response"]);
+    top.wait(15);
+    answer(&mut top, ranking("Down", false));
+    top.assert_shows(SMALL, &["found for Down on node-0000\nwarning: the logs of n3 were not read"]);
+}
+
+#[test]
+fn headline_stays_with_the_oldest_of_equally_severe_alerts() {
+    let (mut top, mut later) = (Top::new(3, ""), alert("Cascade", ""));
+    later.fired = Some(Stamp::from_secs(START));
+    top.set_alerts(vec![alert("Down", "")]);
+    answer(&mut top, ranking("Down", true));
+    top.set_alerts(vec![later, alert("Down", "")]);
+    assert_eq!(requested(&top), None);
+    top.assert_shows(SMALL, &["Probable cause of Down"]);
 }
 
 #[test]
