@@ -7,7 +7,7 @@ use quorate_tests::credentials::Files;
 use quorate_tests::figure::figure;
 use quorate_tests::process::Process;
 use quorate_tests::programs;
-use quorate_tests::wait::{eventually, until_some};
+use quorate_tests::wait::{eventually, require, until_some};
 use rustix::process::{Pid, test_kill_process};
 use serde_json::{Value, json};
 use std::ffi::OsStr;
@@ -97,6 +97,24 @@ async fn demo_starts_serves_tools_and_cleans_up() {
     assert!(done["samples_stored"].as_u64().unwrap() > 100, "{done}");
     assert!(!pids.iter().any(|pid| is_alive(pid)), "a program is left");
     assert!(!work.try_exists().unwrap(), "the directory is left");
+}
+
+#[tokio::test]
+async fn long_demo_names_its_bad_deploy_as_the_cause() {
+    let (dir, programs) = (tempfile::tempdir().unwrap(), programs!());
+    let args = [
+        OsStr::new("demo"),
+        OsStr::new("--agent-program"),
+        programs.agent.as_os_str(),
+        OsStr::new("--aggregator-program"),
+        programs.aggregator.as_os_str(),
+    ];
+    let demo = Process::start(dir.path(), "demo", &programs.client, &args);
+    let read = || std::fs::read_to_string(dir.path().join("demo.out")).unwrap_or_default();
+    let out = eventually("the answer", async || require(read(), |out| out.contains("Rolling back in"))).await;
+    let answer = out.lines().skip_while(|line| *line != "$ quorate why shop").nth(1).unwrap_or_default();
+    assert!(answer.starts_with("Probable cause: ") && answer.contains("deployed 2.4.0"), "{out}");
+    demo.stop().await;
 }
 
 /// The sample logs answer typical queries, and hide their secret.

@@ -1,6 +1,6 @@
 //! `quorate demo`: runs an aggregator and several agents on loopback, with real data from this host and a sample
 //! service that they check and scrape. Each also collects the logs of a simulated chat application. Unless the output is
-//! JSON, the service then gets a bad deploy, and the demo prints its probable cause.
+//! JSON or the demo is short, the service then gets a bad deploy, and the demo prints its probable cause.
 //!
 //! ```text
 //!   directory → aggregator → tokens → agents → healthy and read back ──→ ready
@@ -103,10 +103,11 @@ async fn stay(
     let tour = ready.tour_file();
     std::fs::write(&tour, ready.tour()).with_context(|| format!("failed to write {}", tour.display()))?;
     let json = is_json(args, output);
-    report::show(&ready, json, output, report::Ready::draw)?;
+    // A script expects two lines, and a service that works until the script breaks it.
+    let has_deploy = !json && args.span.is_none_or(|span| span >= bad_deploy::DEMO_SPAN_MIN);
+    report::show(&ready, json, output, |ready, marks| ready.draw(marks, has_deploy))?;
     let deploy = async {
-        // A script expects two lines, and a service that works until the script breaks it.
-        if !json {
+        if has_deploy {
             bad_deploy::run(&running.conn, &running.service_handle, bad_deploy::TIMING, output).await;
         }
         std::future::pending::<()>().await;

@@ -23,6 +23,8 @@ pub(crate) const TIMING: Timing = Timing {
     poll: Duration::from_secs(2),
     outage: Duration::from_secs(60),
 };
+/// A shorter demo would end before the cause appears, so it has no deploy.
+pub(crate) const DEMO_SPAN_MIN: Duration = Duration::from_secs(60);
 const POLLS_MAX: usize = 20;
 
 /// How long each phase lasts.
@@ -38,18 +40,35 @@ pub(crate) struct Timing {
     outage: Duration,
 }
 
-/// Runs once. A failure is reported, and leaves the service working and the demo running.
+/// Runs once. A failure is reported, and leaves the demo running. A fault that the user requested stays.
 pub(crate) async fn run(conn: &Connection, service: &ServiceHandle, timing: Timing, output: &mut Output) {
-    sleep(timing.normal).await;
+    wait_for_normal_history(service, timing, output).await;
     let shown = break_and_explain(conn, service, timing, output).await;
     service.set_version(VERSION);
-    service.set_fault(None);
+    service.set_fault(service.fault().filter(|fault| *fault == Fault::Requested));
     let recorded = record(conn, format!("rolled back to {VERSION}")).await;
     match shown.and(recorded) {
         Ok(()) => {
             _ = output.lines(&step(&format!("Rolled {NAME} back to {VERSION}; `quorate events` lists both.")))
         }
         Err(error) => output.message(&format!("warning: failed to show the bad deploy: {error:#}")),
+    }
+}
+
+/// Starts over after a fault that the user requested, whose alert would be explained instead of the deploy's.
+async fn wait_for_normal_history(service: &ServiceHandle, timing: Timing, output: &mut Output) {
+    let mut working = Some(Duration::ZERO);
+    loop {
+        sleep(timing.poll).await;
+        if service.fault().is_none() {
+            working = Some(working.unwrap_or_default() + timing.poll);
+        } else if working.take().is_some() {
+            let normal = span(timing.normal);
+            _ = output.lines(&step(&format!("The bad deploy waits until {NAME} has worked for {normal}.")));
+        }
+        if working.is_some_and(|working| working >= timing.normal) {
+            return;
+        }
     }
 }
 
@@ -64,7 +83,7 @@ async fn break_and_explain(
     output
         .lines(&step(&format!("Deployed {NAME} {BAD_VERSION}, which has a bug. Waiting for its alert.")))?;
     sleep(timing.rollout).await;
-    service.set_fault(Some(Fault::MissingColumn));
+    service.set_fault(service.fault().or(Some(Fault::MissingColumn)));
     let ranking = ask_why(conn, timing.poll).await?;
     output.lines(&step(&format!("$ quorate why {NAME}")))?;
     output.lines(&why::draw::ranking(&ranking))?;
@@ -138,6 +157,26 @@ mod tests {
         let event = |text: &str| format!("add event /shop/deploy None {text}");
         let why = "causes shop / None".to_owned();
         assert_eq!(fake.calls(), [event("deployed 2.4.0"), why, event("rolled back to 2.3.1")]);
+    }
+
+    #[tokio::test]
+    async fn waits_while_the_user_has_broken_the_service() {
+        let (dir, fake) = (tempfile::tempdir().unwrap(), Fake::default());
+        let (service, conn) = (Service::start(dir.path()).await.unwrap(), fake.serve().await);
+        let (mut output, results, _) = captured(Format::Table);
+        get(&service, "/break").await;
+        let repair = async {
+            while !results.text().contains("The bad deploy waits until shop has worked") {
+                sleep(Duration::from_millis(1)).await;
+            }
+            sleep(Duration::from_millis(20)).await;
+            assert_eq!((fake.calls().len(), service.handle.fault()), (0, Some(Fault::Requested)));
+            get(&service, "/repair").await;
+        };
+        let both =
+            async { tokio::join!(run(&conn, &service.handle, Timing::default(), &mut output), repair) };
+        tokio::time::timeout(Duration::from_secs(30), both).await.unwrap();
+        assert!(results.text().contains("Probable cause: shop was deployed"), "{}", results.text());
     }
 
     #[tokio::test]

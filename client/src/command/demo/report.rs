@@ -133,7 +133,7 @@ pub(crate) fn show<T: Serialize>(
 
 impl Ready {
     /// Renders the greeting, which fits a screen of 80 by 24 characters.
-    pub(crate) fn draw(&self, marks: Marks) -> Vec<Text> {
+    pub(crate) fn draw(&self, marks: Marks, has_deploy: bool) -> Vec<Text> {
         let votes = self.health.quorum.as_ref().map(votes).unwrap_or_default();
         let mut nodes: Vec<&str> = self.agents.iter().map(|agent| &*agent.node).collect();
         let count = count(nodes.len() as u64, "agent");
@@ -162,11 +162,13 @@ impl Ready {
             dim("Open the web dashboard (single-use link, valid for one minute):"),
             Text::plain(self.web.clone()),
             Text::new(),
-            Text::plain(format!(
-                "In {deploy}, a bad deploy breaks the sample service. Its cause appears here."
-            )),
-            Text::plain("Ctrl-C stops everything."),
         ]);
+        if has_deploy {
+            let text =
+                format!("In {deploy}, a bad deploy breaks the sample service. Its cause appears here.");
+            lines.push(Text::plain(text));
+        }
+        lines.push(Text::plain("Ctrl-C stops everything."));
         lines
     }
 
@@ -412,7 +414,7 @@ mod tests {
     #[test]
     fn json_lines_match_schema() {
         let (mut output, results, _) = captured(Format::Table);
-        show(&ready(), true, &mut output, Ready::draw).unwrap();
+        show(&ready(), true, &mut output, |ready, marks| ready.draw(marks, true)).unwrap();
         show(&done(), true, &mut output, Done::draw).unwrap();
         let lines = results.text();
         let expect = r#"{"event":"ready","grpc":{"address":"127.0.0.1:1","ca":"/tmp/my demo/ca.crt","cert":"/c","key":"/k"},"http":{"url":"http://127.0.0.1:3","token":"qrt_1"},"web":"http://127.0.0.1:3/#link=qrl_1","enrol":{"address":"127.0.0.1:2"},"agents":[{"node":"n1","pid":7}],"aggregator":{"pid":6}}
@@ -424,7 +426,7 @@ mod tests {
     #[test]
     fn greeting_fits_one_screen() {
         let (mut output, results, _) = captured(Format::Table);
-        show(&ready(), false, &mut output, Ready::draw).unwrap();
+        show(&ready(), false, &mut output, |ready, marks| ready.draw(marks, true)).unwrap();
         show(&done(), false, &mut output, Done::draw).unwrap();
         let text = results.text();
         let lines: Vec<&str> = text.lines().collect();
@@ -440,9 +442,17 @@ mod tests {
 
         let agents = (1..=100).map(|pid| AgentProcess { node: format!("n{pid}"), pid }).collect();
         let (mut output, results, _) = captured(Format::Table);
-        show(&Ready { agents, ..ready() }, false, &mut output, Ready::draw).unwrap();
+        show(&Ready { agents, ..ready() }, false, &mut output, |ready, marks| ready.draw(marks, true))
+            .unwrap();
         let rows: usize = results.text().lines().map(|line| line.chars().count().div_ceil(80).max(1)).sum();
         assert!(rows < 24, "{}", results.text());
+    }
+
+    #[test]
+    fn greeting_promises_no_deploy_if_there_is_none() {
+        let lines = ready().draw(Marks { unicode: true, width: None }, false);
+        let end: Vec<String> = lines[17..].iter().map(|line| line.paint(false)).collect();
+        assert_eq!(end, ["http://127.0.0.1:3/#link=qrl_1", "", "Ctrl-C stops everything."]);
     }
 
     #[test]

@@ -118,6 +118,11 @@ impl ServiceHandle {
         state.write_log("info", "service started");
     }
 
+    /// Why the health check fails, if it does.
+    pub(crate) fn fault(&self) -> Option<Fault> {
+        self.lock().fault
+    }
+
     /// Makes the health check fail, or pass again.
     pub(crate) fn set_fault(&self, fault: Option<Fault>) {
         self.lock().fault = fault;
