@@ -30,6 +30,13 @@ export function setTimeRange(range: TimeRange | null): void {
   setParams({ ...cleared, from, to: Math.max(Math.ceil(range.to), from + SPAN_S_MIN) }, "push");
 }
 
+/** The URL parameters that show this range on another page. */
+export function rangeParams(range: TimeRange): Record<string, string> {
+  return "last" in range
+    ? { range: range.last }
+    : { from: String(Math.floor(range.from)), to: String(Math.ceil(range.to)) };
+}
+
 /** The interval that the range covers now. */
 export function resolve(range: TimeRange): Interval {
   if (!("last" in range)) return range;

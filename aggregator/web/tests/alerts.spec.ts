@@ -42,7 +42,8 @@ test("an alert's page explains it, and an acknowledgement appears in a second wi
   await expect(page.locator(".legend button")).toHaveText([/^Value[\d.]+ [MGT]iB$/]);
   await expect(page.locator(".legend")).toContainText("Firing");
   await expect(page.getByRole("region", { name: "Evidence" })).toContainText(/Memory used[\d.]+%/);
-  await expect(page.getByRole("region", { name: "Notifications" })).toContainText("firing delivered to hook");
+  await expect(page.getByRole("region", { name: "Notifications" }).locator("summary")).toHaveText("Delivered to hook");
+  await expect(page.getByText("firing delivered to hook")).toBeHidden();
   await expectUsable(page);
 
   // A statistic is the mean of the last 10 values, as in the notification.
@@ -51,8 +52,24 @@ test("an alert's page explains it, and an acknowledgement appears in a second wi
   for (const { curves } of detail.data.evidence) curves.cpu_busy_percent = [0, ...Array(8).fill(50), null, 95];
   const other = await open("#/silences", "viewer");
   await other.route(`**/${path}`, (route) => route.fulfill({ json: detail }));
+  // The page works while the ranking fails, and never presents a weak candidate as the cause.
+  await other.route("**/causes?*", (route) => route.fulfill({ status: 503, json: { error: "too busy" } }));
   await other.goto(page.url());
   await expect(other.getByRole("region", { name: "Evidence" })).toContainText(/CPU busy55(\.0)?%/);
+  const cause = other.getByRole("region", { name: "Probable cause" });
+  await expect(cause).toHaveText("The causes could not be ranked. too busy");
+  const { data: ranking } = await cluster.http("GET", `api/v1/causes?alert=${detail.data.id}`);
+  const scores = { score: 0.499, strength: 1, closeness: 1, relatedness: 0.499, relation: "same node" };
+  const weak = { ...scores, kind: "log", text: HOSTILE, excerpt: HOSTILE, time: ranking.onset, link: "javascript:1" };
+  await other.route("**/causes?*", (route) =>
+    route.fulfill({ json: { data: { ...ranking, found: false, candidates: [weak] } } }),
+  );
+  await other.evaluate('document.dispatchEvent(new Event("visibilitychange"))');
+  await expect(cause).toHaveText(/^No probable cause found/);
+  const others = other.getByRole("region", { name: "Also around that time" });
+  await others.getByText("weak, score 0.49").click();
+  await expect(others).toContainText(/<script>alert\(2\).*Relatedness0.49: same node/);
+  await expect(others.locator("a, img, script")).toHaveCount(0);
 
   await expect(viewer.getByRole("heading", { name: "Timeline" })).toBeVisible();
   await expect(viewer.getByRole("button", { name: /Acknowledge|Silence|Resolve/ })).toHaveCount(0);

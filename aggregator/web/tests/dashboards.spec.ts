@@ -189,6 +189,9 @@ const OLD = {
 };
 
 test("imports an old dashboard, and says what it cannot draw", async ({ open, cluster }) => {
+  const time = new Date(Date.now() - 120_000).toISOString();
+  for (const node of ["db-1", "db-2"])
+    await cluster.http("POST", "api/v1/changes", { node, time, text: `tuned ${node}` });
   const page = await open("#/dashboards", "operator");
   await button(page, "Import").click();
   const dialog = page.getByRole("dialog");
@@ -208,6 +211,17 @@ test("imports an old dashboard, and says what it cannot draw", async ({ open, cl
 
   await expect(panelOf(page, "State")).toContainText("<img src=x");
   await expect(panelOf(page, "CPU").locator(".legend")).toContainText("<img src=x");
+  const [flags, popup] = [panelOf(page, "CPU").locator(".change-flag"), page.locator(".change-popup")];
+  await expect(flags).not.toHaveCount(0);
+  // Earlier tests may have left other changes of the node.
+  let marked = "";
+  for (const flag of await flags.all()) {
+    await flag.hover();
+    marked += await popup.textContent();
+    await page.keyboard.press("Escape");
+    await expect(popup).toHaveCount(0);
+  }
+  expect(marked.match(/tuned db-\d/g)).toEqual(["tuned db-2"]);
   await expect(panelOf(page, "Nodes").getByRole("row")).toHaveText(["nodeShare", "db-225.0%"]);
   await expect(panelOf(page, "Pie")).toContainText('Not supported: the panel type "piechart"');
   await expect(panelOf(page, "Binned")).toContainText('Not supported: the transformation "histogram"');

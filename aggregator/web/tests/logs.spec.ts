@@ -92,6 +92,17 @@ test("pages through equal timestamps, zooms, and keeps any text harmless", async
   await expect(lines).toHaveCount(200);
   await expect(page.locator(".legend button")).toHaveText(["unknown450"]);
 
+  const quoted = (id: number) => `order ${id} failed: "C:\\tmp" is <full>\tand \`locked\` + 100%`;
+  await cluster.pushLogs({ node: "db-1", service_name: "burst" }, [
+    [at + 2n, quoted(17)],
+    [at + 3n, quoted(18)],
+  ]);
+  await page.getByRole("link", { name: "Patterns" }).click();
+  const patterns = page.getByRole("list", { name: "Log patterns" }).getByRole("listitem");
+  await expect(patterns).toHaveText([/^line <_>450 lines/, /^order <_> failed: .*2 lines/]);
+  await patterns.last().getByRole("link").click();
+  await expect(lines).toHaveText([quoted(18), quoted(17)]);
+
   const long = `${"x".repeat(250_000)} needle`;
   await cluster.pushLogs({ node: "db-1", service_name: HOSTILE }, [
     [at, long],
@@ -156,7 +167,12 @@ test("a search becomes a rule, whose alert leads back to the lines", async ({ cl
     await expect(page.locator(".legend button")).toHaveText(['{node="db-1"}1']);
     await page.getByRole("table", { name: "Active alerts" }).getByRole("link").click();
     await expect(page.locator(".legend button")).toHaveText(["Value1"]);
-    await expect(linesOf(page, "Error lines").filter({ hasText: "out of widgets" }).first()).toBeVisible();
+    // The grouped errors replace the snapshot's lines, which stay one click away.
+    const stored = linesOf(page, "Error lines").filter({ hasText: "out of widgets" }).first();
+    await expect(page.locator(".cause, .pattern-list").filter({ hasText: "out of widgets" }).first()).toBeVisible();
+    await expect(stored).toBeHidden();
+    await page.getByText("Last error lines of db-1").first().click();
+    await expect(stored).toBeVisible();
     await page.getByRole("link", { name: "Matching lines" }).click();
     await expect(linesOf(page)).toHaveText([line]);
     await page.goBack();

@@ -1,11 +1,23 @@
 // The list of services, the page of one, and the uptime report.
 import { readFileSync } from "node:fs";
-import { expect, expectUsable, test } from "./fixture";
+import { expect, expectUsable, HOSTILE, test } from "./fixture";
 import { minutely, type Series } from "./remote-write";
 
 test("a failing service shows its reason, alerts and history at each location", async ({ cluster, open }) => {
   const page = await open("#/services?range=5m&filter=status%3Ddown", "viewer");
   await expect(page.getByText("No service matches the filter")).toBeVisible();
+  const operator = await open("#/changes?service=shop&kind=deploy", "operator");
+  await operator.getByRole("button", { name: "Record a change" }).click();
+  const dialog = operator.getByRole("dialog");
+  const deploy = `deployed ${HOSTILE.split("\u001b")[0]}`;
+  await dialog.getByLabel("What changed").fill(deploy);
+  await dialog.getByLabel("Kind").fill("two words");
+  await operator.keyboard.press("Enter");
+  await expect(dialog.getByRole("alert")).toContainText("kind");
+  await dialog.getByLabel("Kind").fill("deploy");
+  await operator.keyboard.press("Enter");
+  const changes = operator.getByRole("list", { name: "Changes" }).getByRole("listitem");
+  await expect(changes).toContainText([`${deploy}deployService shopby token:operator-test`]);
   cluster.shopStatus = 503;
   await page.getByRole("link", { name: /^shop/ }).click();
   await expect(page.getByRole("alert")).toContainText("HTTP 503");
@@ -24,6 +36,24 @@ test("a failing service shows its reason, alerts and history at each location", 
   const download = page.waitForEvent("download");
   await outages.getByRole("button", { name: "Download CSV" }).click();
   expect(readFileSync(await (await download).path(), "utf8")).toMatch(/^start,end,down_seconds\n[^]*Z,,[\d.]+\n$/);
+
+  await page.getByRole("region", { name: "Response time" }).locator(".change-flag").last().hover();
+  await expect(page.locator(".change-popup")).toContainText(/deploy · shop|All \d+ changes/);
+  await operator.setViewportSize({ width: 375, height: 667 });
+  const alert = page.getByRole("region", { name: "Active alerts" }).getByRole("link", { name: "ServiceDown" });
+  await operator.goto(cluster.url + (await alert.first().getAttribute("href")));
+  const cause = operator.getByRole("region", { name: "Probable cause" });
+  await expect(cause).toContainText(deploy);
+  await expect(cause).toBeInViewport({ ratio: 1 });
+  await expect(operator.getByRole("region", { name: "Errors" })).toContainText("Start of the failed responseok");
+  await cause.getByRole("link", { name: "Show the change" }).click();
+  await expect(operator).toHaveURL(/#\/changes\?.*from=\d+&to=\d+/);
+  const recorded = changes.filter({ hasText: deploy });
+  await expect(recorded).toHaveCount(1);
+  await expectUsable(operator);
+  await recorded.getByRole("button", { name: "Delete" }).click();
+  await dialog.getByRole("button", { name: "Delete" }).click();
+  await expect(recorded).toHaveCount(0);
 
   const overview = await open("#/", "viewer");
   const card = overview.getByRole("region", { name: "Nodes" }).getByRole("link", { name: /^db-1/ });

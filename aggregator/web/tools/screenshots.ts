@@ -43,6 +43,8 @@ async function pagesOf(demo: Demo, node: string): Promise<Record<string, string>
     "logs-search": "logs?query=error&level=warn",
     "logs-live": "logs?live=1",
     "logs-metric": `logs?query=${encodeURIComponent("sum by (node) (rate({}[15s]))")}`,
+    "logs-patterns": "logs?view=patterns",
+    changes: "changes",
     explore: `explore?expr=${encodeURIComponent('rate(node_cpu_seconds_total{mode="user"}[15s])')}`,
     dashboards: "dashboards",
     dashboard: `dashboards/quorate-node?var-node=${node}`,

@@ -6,6 +6,7 @@ import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import { formatTime, formatValue } from "../format";
 import { theme } from "../theme";
+import { ChangeMarks } from "./change-marks";
 import { colorName, lastValue, stack, total, withoutBlanks, type ChartData, type ChartStyle } from "./model";
 import { options } from "./plot";
 
@@ -61,6 +62,7 @@ export function Chart(props: Props): JSX.Element {
   return (
     <figure class="chart">
       <div ref={host} role="img" aria-label={props.label} style={{ height: `${height}px` }} />
+      <ChangeMarks from={props.from} to={props.to} />
       {lines.length === 0 && <p class="no-data muted">No data in this time range</p>}
       {cursor && <Tooltip {...props} lines={lines} cursor={cursor} only={only} />}
       <Legend {...props} lines={lines} only={only} onPick={(name) => setPicked(name === only ? null : name)} />

@@ -57,11 +57,18 @@ export function options(current: () => ChartData & ChartStyle, onCursor: (plot: 
     ],
     hooks: {
       drawAxes: [(plot) => drawShades(plot, current())],
-      draw: [(plot) => drawLines(plot, current())],
+      draw: [(plot) => drawLines(plot, current()), publishArea],
       setCursor: [onCursor],
       setSelect: [zoom],
     },
   };
+}
+
+/** Gives the position of the plot area to the change marks, which are in the same figure. */
+export function publishArea({ root, over }: uPlot): void {
+  const style = root.closest("figure")?.style;
+  for (const side of ["top", "left", "width", "height"] as const)
+    style?.setProperty(`--plot-${side}`, over.style[side]);
 }
 
 /** Makes the selection the page's time range. */

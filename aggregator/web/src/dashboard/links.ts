@@ -1,6 +1,6 @@
 // Dashboard, panel and data links. Grafana's `/d/UID` leads to the dashboard with that uid here.
 import { href, type Params } from "../route";
-import { resolve, type TimeRange } from "../time-range";
+import { rangeParams, resolve, type TimeRange } from "../time-range";
 import { fieldScope, show, type StyledField } from "./display";
 import type { Cell } from "./frame";
 import { ALL, extend, fill, type Scope } from "./interpolate";
@@ -78,12 +78,6 @@ export function dataLinks(
 /** The link to a page of Quorate at this time range. */
 export function pageUrl(path: string[], range: TimeRange, params: Params = {}): string {
   return href(path, { ...params, ...rangeParams(range) });
-}
-
-function rangeParams(range: TimeRange): Record<string, string> {
-  return "last" in range
-    ? { range: range.last }
-    : { from: String(Math.floor(range.from)), to: String(Math.ceil(range.to)) };
 }
 
 /** Converts Grafana's `from` and `to` among the parameters. */

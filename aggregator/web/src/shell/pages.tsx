@@ -5,6 +5,7 @@ import { Page } from "../components/layout";
 import { Admin } from "../pages/admin/admin";
 import { AlertPage } from "../pages/alerts/alert-page";
 import { AlertsPage } from "../pages/alerts/alerts-page";
+import { ChangesPage } from "../pages/changes/changes-page";
 import { DashboardsPage } from "../pages/dashboards/dashboards";
 import { Explore } from "../pages/explore/explore";
 import { LogsPage } from "../pages/logs/logs";
@@ -31,6 +32,8 @@ export function pageOf([section, name]: string[]): JSX.Element {
       return <DashboardsPage uid={name} />;
     case "logs":
       return <LogsPage />;
+    case "changes":
+      return <ChangesPage />;
     case "explore":
       return <Explore />;
     case "rules":

@@ -13,6 +13,7 @@ export const SECTIONS: { path: string; label: string; key: string; role: Role }[
   { path: "silences", label: "Silences", key: "i", role: "viewer" },
   { path: "dashboards", label: "Dashboards", key: "b", role: "viewer" },
   { path: "logs", label: "Logs", key: "l", role: "viewer" },
+  { path: "changes", label: "Changes", key: "c", role: "viewer" },
   { path: "explore", label: "Explore", key: "e", role: "viewer" },
   { path: "rules", label: "Rules", key: "r", role: "viewer" },
   { path: "admin", label: "Admin", key: "d", role: "operator" },

@@ -1,6 +1,6 @@
 // Configures uPlot from the options of a time series panel.
 import uPlot from "uplot";
-import { BINARY_STEPS, FONT, isolatedPoints, timeTick, zoom } from "../../chart/plot";
+import { BINARY_STEPS, FONT, isolatedPoints, publishArea, timeTick, zoom } from "../../chart/plot";
 import { color } from "../../theme";
 import type { Interval } from "../../time-range";
 import { translucent } from "../colors";
@@ -84,6 +84,7 @@ export function plotOptions(
     ],
     hooks: {
       drawAxes: [(plot) => leaders.forEach((line) => drawThresholds(plot, line, paint))],
+      draw: [publishArea],
       setCursor: [onCursor],
       setSelect: [zoom],
     },

@@ -1,17 +1,19 @@
 // The state timeline: a bar for each series, in the colours of its values.
 import type { JSX } from "preact";
+import { ChangeMarks } from "../../chart/change-marks";
 import { formatTime } from "../../format";
 import { colorOf, show, stepsOf, type Shown } from "../display";
 import { clamp, get, objects } from "../json";
 import { linesOf, type Line } from "./lines";
-import type { ViewProps } from "./view";
+import { axisOf, type ViewProps } from "./view";
 
 interface Period extends Shown {
   from: number;
   to: number;
 }
 
-export function StateTimeline({ frames, data }: ViewProps): JSX.Element {
+export function StateTimeline(props: ViewProps): JSX.Element {
+  const { frames, data } = props;
   const { times, lines } = linesOf(frames);
   const rows = lines.map((line) => ({ name: line.field.title, periods: periodsOf(line, times, data.to) }));
   const states = new Map(rows.flatMap(({ periods }) => periods.map(({ text, color }) => [text, color])));
@@ -35,6 +37,7 @@ export function StateTimeline({ frames, data }: ViewProps): JSX.Element {
             </span>
           </div>
         ))}
+        <ChangeMarks {...axisOf(props)} />
       </div>
       <figcaption class="legend">
         {[...states].slice(0, 20).map(([text, color]) => (

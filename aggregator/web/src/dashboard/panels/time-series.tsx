@@ -4,6 +4,7 @@ import "../../chart/chart.css";
 import type { JSX } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
+import { ChangeMarks } from "../../chart/change-marks";
 import { formatTime } from "../../format";
 import { theme } from "../../theme";
 import { useSize } from "../../use-size";
@@ -15,7 +16,7 @@ import { dataLinks, type Link } from "../links";
 import { Legend } from "./legend";
 import { axisKeyOf, linesOf, stack, type Line } from "./lines";
 import { plotOptions } from "./plot-options";
-import type { ViewProps } from "./view";
+import { axisOf, type ViewProps } from "./view";
 
 interface Cursor {
   index: number;
@@ -28,7 +29,8 @@ interface Cursor {
 
 const TOOLTIP_LINES_MAX = 15;
 
-export function TimeSeries({ panel, title, data, frames, context }: ViewProps): JSX.Element {
+export function TimeSeries(props: ViewProps): JSX.Element {
+  const { panel, title, data, frames, context } = props;
   const all = useMemo(() => linesOf(frames), [frames]);
   const [picked, setPicked] = useState<string[]>([]);
   const lines = useMemo(() => {
@@ -83,6 +85,7 @@ export function TimeSeries({ panel, title, data, frames, context }: ViewProps): 
         onPointerDown={({ clientX }) => (pressedAt.current = clientX)}
         onClick={clicked}
       />
+      <ChangeMarks {...axisOf(props)} />
       {cursor && tooltip.mode !== "none" && (
         <Tooltip cursor={cursor} time={all.times[cursor.index] ?? 0} lines={lines} options={tooltip} />
       )}

@@ -2,14 +2,14 @@
 import type { JSX } from "preact";
 import { parseQuery } from "../../api/promql";
 import { useResource } from "../../api/resource";
+import { ChangeScope } from "../../chart/change-marks";
 import type { Overlays, Shade } from "../../chart/model";
 import { interpolate, QueryChart } from "../../chart/query-chart";
 import { secondsOf } from "../../clock";
 import { Loaded } from "../../components/feedback";
 import { Panel } from "../../components/layout";
 import { RangePicker } from "../../components/range-picker";
-import type { Params } from "../../route";
-import { setTimeRange, timeRange, type TimeRange } from "../../time-range";
+import { rangeParams, setTimeRange, timeRange } from "../../time-range";
 import { queryLink } from "../rules/language";
 import { chartsOf, type ChartPlan } from "./chart-plan";
 import { rangeAround, type AlertDetail, type AlertRule } from "./detail";
@@ -30,11 +30,6 @@ export function AlertCharts({ alert, rule }: { alert: AlertDetail; rule: AlertRu
   );
 }
 
-/** The URL parameters that show this range on another page. */
-export function rangeParams(range: TimeRange): Params {
-  return "last" in range ? { range: range.last } : { ...range };
-}
-
 function Charts({ alert, charts }: { alert: AlertDetail; charts: ChartPlan[] }): JSX.Element | null {
   if (charts.length === 0) return null;
   const around = rangeAround(alert);
@@ -47,23 +42,25 @@ function Charts({ alert, charts }: { alert: AlertDetail; charts: ChartPlan[] }):
   );
   return (
     <Panel title="Around the alert" actions={actions}>
-      <div class="grid fit">
-        {charts.map(({ isFromRule, ...chart }) => {
-          const exprs = chart.queries.map(({ expr }) => interpolate(expr, range, WINDOW_S_MIN));
-          return (
-            <div key={chart.label} class="stack">
-              <div class="heading">
-                <h3>{chart.label}</h3>
-                <a href={queryLink(chart.queries[0]?.isLogql ? "logql" : "promql", exprs[0], rangeParams(range))}>
-                  Explore
-                </a>
+      <ChangeScope.Provider value={{ node: alert.labels.node, service: alert.labels.service, range }}>
+        <div class="grid fit">
+          {charts.map(({ isFromRule, ...chart }) => {
+            const exprs = chart.queries.map(({ expr }) => interpolate(expr, range, WINDOW_S_MIN));
+            return (
+              <div key={chart.label} class="stack">
+                <div class="heading">
+                  <h3>{chart.label}</h3>
+                  <a href={queryLink(chart.queries[0]?.isLogql ? "logql" : "promql", exprs[0], rangeParams(range))}>
+                    Explore
+                  </a>
+                </div>
+                <QueryChart {...chart} {...overlaysOf(alert)} range={range} windowMin={WINDOW_S_MIN} height={200} />
+                {isFromRule && <code class="muted alert-text">{exprs.join("\n")}</code>}
               </div>
-              <QueryChart {...chart} {...overlaysOf(alert)} range={range} windowMin={WINDOW_S_MIN} height={200} />
-              {isFromRule && <code class="muted alert-text">{exprs.join("\n")}</code>}
-            </div>
-          );
-        })}
-      </div>
+            );
+          })}
+        </div>
+      </ChangeScope.Provider>
     </Panel>
   );
 }

@@ -1,4 +1,4 @@
-// One alert. Notifications link here, so what broke and what to do come first, and fit a phone's screen.
+// One alert. Notifications link here, so what broke, why and what to do come first, and fit a phone's screen.
 import "./alerts.css";
 import type { JSX } from "preact";
 import { matchersFor } from "../../api/alertmanager";
@@ -10,14 +10,16 @@ import { Age, Status } from "../../components/status";
 import { formatDuration, formatTime } from "../../format";
 import { formatMatcher, matcherOf } from "../../matcher";
 import { href, type Params } from "../../route";
-import { timeRange } from "../../time-range";
+import { rangeParams, timeRange } from "../../time-range";
 import { linesOf } from "../logs/logql";
 import { SilenceAction } from "../silences/silence-form";
 import { Acknowledge, Resolve } from "./actions";
-import { AlertCharts, rangeParams } from "./alert-charts";
+import { AlertCharts } from "./alert-charts";
+import { CauseDetails, ProbableCause } from "./cause";
 import { rangeAround, summaryOf, useAlert, useRule, type AlertDetail, type AlertRule } from "./detail";
 import { Notifications, Timeline, useExplanation } from "./events";
 import { Evidence } from "./evidence";
+import { useRanking } from "./ranking";
 import { isWebUrl, Linked } from "./rich-text";
 import { StateNotices } from "./state-notices";
 
@@ -45,7 +47,7 @@ export function AlertPage({ id }: { id: string }): JSX.Element {
 }
 
 function AlertView({ alert }: { alert: AlertDetail }): JSX.Element {
-  const [rule, explanation] = [useRule(alert), useExplanation(alert)];
+  const [rule, explanation, ranking] = [useRule(alert), useExplanation(alert), useRanking(alert)];
   const { description = "", runbook_url: runbookUrl, runbook } = alert.annotations;
   const [summary, runbookLink] = [summaryOf(alert), [runbookUrl, runbook].find((text) => text && isWebUrl(text))];
   const badge = (
@@ -62,6 +64,7 @@ function AlertView({ alert }: { alert: AlertDetail }): JSX.Element {
             <Linked text={summary} />
           </p>
         )}
+        <ProbableCause alert={alert} from={ranking} />
         {description && description !== summary && (
           <p>
             <Linked text={description} />
@@ -85,12 +88,13 @@ function AlertView({ alert }: { alert: AlertDetail }): JSX.Element {
         </div>
         <StateNotices alert={alert} />
       </div>
+      {ranking.data && <CauseDetails alert={alert} ranking={ranking.data} />}
       <Loaded from={rule}>{(rule) => <AlertCharts alert={alert} rule={rule} />}</Loaded>
       <div class="grid fit">
         <Notifications alert={alert} explanation={explanation} />
         <Timeline alert={alert} explanation={explanation} />
       </div>
-      <Evidence alert={alert} />
+      <Evidence alert={alert} showsLines={ranking.data ? ranking.data.errors.length === 0 : Boolean(ranking.error)} />
       <Details alert={alert} condition={rule.data === null ? null : rule.data?.expr} />
     </Page>
   );
@@ -128,6 +132,7 @@ function Subjects({ alert, rule }: { alert: AlertDetail; rule?: AlertRule | null
       {node && <a href={href(["nodes", node], { tab: "logs", ...logRange(alert) })}>Logs of {node}</a>}
       {lines && <a href={href(["logs"], { query: lines, node, ...range })}>Matching lines</a>}
       {service && isChecked && <a href={href(["services", service], range)}>Service {service}</a>}
+      <a href={href(["changes"], { node, service, ...range })}>Changes</a>
       {cluster && (
         <a href={href([], { filter: formatMatcher(matcherOf("cluster", "=", cluster)) })}>Cluster {cluster}</a>
       )}

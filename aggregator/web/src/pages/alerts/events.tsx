@@ -8,6 +8,7 @@ import { Loaded } from "../../components/feedback";
 import { Panel } from "../../components/layout";
 import { Status, toneOf, type Tone } from "../../components/status";
 import { formatTime } from "../../format";
+import { deliveriesOf } from "./deliveries";
 import type { AlertDetail } from "./detail";
 import { Linked, Sentence } from "./rich-text";
 import { endingOf } from "./state-notices";
@@ -58,11 +59,18 @@ export function Notifications({ alert, explanation }: Props): JSX.Element {
       <Loaded from={explanation}>
         {({ reasons }) => {
           const steps = reasons.filter(({ stage }) => DELIVERY_STAGES.includes(stage)).map(eventOf);
-          const events = [...escalations, ...steps].sort((a, b) => secondsOf(a.at ?? 0) - secondsOf(b.at ?? 0));
+          const { receivers, failures } = deliveriesOf(reasons);
+          const isDelivered = receivers.length > 0;
           return (
             <>
               {sentence && <p>{sentence}</p>}
-              <EventList events={events} />
+              {isDelivered && (
+                <details>
+                  <summary>Delivered to {receivers.join(", ")}</summary>
+                  <EventList events={byTime(steps)} />
+                </details>
+              )}
+              <EventList events={byTime([...escalations, ...(isDelivered ? failures.map(eventOf) : steps)])} />
             </>
           );
         }}
@@ -90,6 +98,10 @@ export function Timeline({ alert, explanation }: Props): JSX.Element {
       )}
     </Panel>
   );
+}
+
+function byTime(events: Event[]): Event[] {
+  return events.toSorted((a, b) => secondsOf(a.at ?? 0) - secondsOf(b.at ?? 0));
 }
 
 function describe({ change, alert }: AlertDetail["history"][number]): string {

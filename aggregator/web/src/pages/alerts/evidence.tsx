@@ -49,7 +49,8 @@ const COLUMNS: Column<Program>[] = [
   },
 ];
 
-export function Evidence({ alert }: { alert: AlertDetail }): JSX.Element | null {
+/** Without `showsLines`, the error lines are collapsed, because the page has them in groups. */
+export function Evidence({ alert, showsLines }: { alert: AlertDetail; showsLines: boolean }): JSX.Element | null {
   const [latest, ...others] = alert.evidence.toReversed();
   // A recent snapshot is used again when the alert fires.
   const earlier = others.filter(({ sampled }) => sampled !== latest?.sampled);
@@ -59,18 +60,18 @@ export function Evidence({ alert }: { alert: AlertDetail }): JSX.Element | null 
       {latest && latest.node === alert.labels.location && (
         <p>This is the state of {latest.node}, which ran the check. The service may run elsewhere.</p>
       )}
-      {latest ? <SnapshotView snapshot={latest} /> : <pre>{alert.annotations.evidence}</pre>}
+      {latest ? <SnapshotView snapshot={latest} showsLines={showsLines} /> : <pre>{alert.annotations.evidence}</pre>}
       {earlier.map((snapshot) => (
         <details key={snapshot.timestamp}>
           <summary>Earlier, at {formatTime(secondsOf(snapshot.sampled))}</summary>
-          <SnapshotView snapshot={snapshot} />
+          <SnapshotView snapshot={snapshot} showsLines={showsLines} />
         </details>
       ))}
     </Panel>
   );
 }
 
-function SnapshotView({ snapshot }: { snapshot: Snapshot }): JSX.Element {
+function SnapshotView({ snapshot, showsLines }: { snapshot: Snapshot; showsLines: boolean }): JSX.Element {
   const { node, timestamp, error_lines: lines = [] } = snapshot;
   const times = [timestamp, ...lines.map((line) => line.timestamp)].map(secondsOf);
   const range = {
@@ -81,13 +82,13 @@ function SnapshotView({ snapshot }: { snapshot: Snapshot }): JSX.Element {
     <div class="stack">
       <HostState snapshot={snapshot} />
       {lines.length > 0 && (
-        <>
-          <div class="heading">
-            <h3>Last error lines</h3>
+        <details open={showsLines}>
+          <summary>Last error lines of {node}</summary>
+          <div class="stack">
+            <EvidenceLogs key={timestamp} lines={lines} />
             <a href={href(["nodes", node], { tab: "logs", ...range })}>All lines around them</a>
           </div>
-          <EvidenceLogs key={timestamp} lines={lines} />
-        </>
+        </details>
       )}
     </div>
   );

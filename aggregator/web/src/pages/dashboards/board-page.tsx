@@ -1,9 +1,11 @@
 // What surrounds the panels of a dashboard: its title, time range, variables and links.
 import type { ComponentChildren, JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
+import { ChangeScope } from "../../chart/change-marks";
 import { Notice } from "../../components/feedback";
 import { Page } from "../../components/layout";
 import { RangePicker } from "../../components/range-picker";
+import { changeFilterOf } from "../../dashboard/change-filter";
 import { clamp, get, objects, text, texts, unique, type Json } from "../../dashboard/json";
 import { Anchor, LinkList } from "../../dashboard/link-list";
 import { linkOf } from "../../dashboard/links";
@@ -14,8 +16,8 @@ import { unsupportedIn } from "../../dashboard/unsupported";
 import { VariableErrors, VariablePickers } from "../../dashboard/variable-bar";
 import { useVariables } from "../../dashboard/variables";
 import { count } from "../../format";
-import { param, setParams } from "../../route";
-import { refreshMs, timeRange } from "../../time-range";
+import { href, param, setParams } from "../../route";
+import { rangeParams, refreshMs, timeRange } from "../../time-range";
 import { useDashboards } from "./dashboard-api";
 
 interface Props {
@@ -51,6 +53,7 @@ export function BoardPage({ model, badge, actions, children }: Props): JSX.Eleme
     return { model, scope, variables: list, names, range, everyMs, refreshes };
     // eslint-disable-next-line react-hooks/exhaustive-deps -- `inputs` stands for the variables and the range
   }, [model, inputs, everyMs, refreshes]);
+  const changes = useMemo(() => ({ ...changeFilterOf(board.scope), range: board.range }), [board]);
   const unsupported = useMemo(() => unsupportedIn(model), [model]);
   const controls = (
     <>
@@ -86,6 +89,9 @@ export function BoardPage({ model, badge, actions, children }: Props): JSX.Eleme
                 <Anchor key={index} link={linkOf(link, board)} />
               ),
             )}
+            <a href={href(["changes"], { node: changes.node, service: changes.service, ...rangeParams(range) })}>
+              Changes
+            </a>
           </div>
         </div>
         <VariableErrors variables={variables} />
@@ -97,7 +103,7 @@ export function BoardPage({ model, badge, actions, children }: Props): JSX.Eleme
             </details>
           </Notice>
         )}
-        {children(board)}
+        <ChangeScope.Provider value={changes}>{children(board)}</ChangeScope.Provider>
       </div>
     </Page>
   );

@@ -60,6 +60,11 @@ export function addMatcher(query: string, matcher: string): string {
   });
 }
 
+/** Narrows a search to the lines of a pattern. JSON's escapes are also LogQL's, and survive a one-line input. */
+export function withPattern(text: string, pattern: string): string {
+  return `${toLogql({ text })} |> ${JSON.stringify(pattern)}`;
+}
+
 /** The query without comments and line breaks, for a one-line input and for appending to. */
 export function oneLine(query: string): string {
   const parts = new RegExp(`(${STRING.source})|(?:\\s|#[^\\n]*)+`, "gs");

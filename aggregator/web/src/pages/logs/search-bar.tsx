@@ -5,7 +5,7 @@ import { listLabel } from "../../api/loki";
 import { useResource } from "../../api/resource";
 import { can } from "../../api/session";
 import { RangePicker } from "../../components/range-picker";
-import { compareNames } from "../../format";
+import { ValuePicker, type ValuePickerProps } from "../../components/value-picker";
 import { href, setParams, type Params } from "../../route";
 import { resolve, timeRange } from "../../time-range";
 import { printable } from "./log-text";
@@ -98,31 +98,18 @@ export function SearchBar({ search, isNodeFixed, onRepeat, children }: Props): J
   );
 }
 
-interface PickerProps {
-  noun: string;
+interface PickerProps extends ValuePickerProps {
   label: string;
   /** Offer only the values on this node. */
   node?: string;
-  value?: string;
-  onPick: (value: string) => void;
 }
 
-function LabelPicker({ noun, label, node, value = "", onPick }: PickerProps): JSX.Element {
+function LabelPicker({ label, node, ...picker }: PickerProps): JSX.Element {
   const range = timeRange();
   const load = (signal: AbortSignal) => listLabel(label, selectorOf({ node }), resolve(range), signal);
   const key = JSON.stringify(["log label", label, node, range]);
   const { data = [] } = useResource(key, load, { everyMs: VALUES_REFRESH_MS, keep: true });
-  const values = [...new Set([...data, value])].filter(Boolean).sort(compareNames);
-  return (
-    <select aria-label={noun} value={value} onChange={(event) => onPick(event.currentTarget.value)}>
-      <option value="">All {noun.toLowerCase()}s</option>
-      {values.map((one) => (
-        <option key={one} value={one}>
-          {printable(one)}
-        </option>
-      ))}
-    </select>
-  );
+  return <ValuePicker {...picker} values={data} />;
 }
 
 function conditionOf(query: string): string {

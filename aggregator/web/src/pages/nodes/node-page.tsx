@@ -2,6 +2,7 @@
 import "./nodes.css";
 import type { JSX } from "preact";
 import { useCondition } from "../../api/firing";
+import { ChangeScope } from "../../chart/change-marks";
 import { Empty, Loaded, Notice } from "../../components/feedback";
 import { Page, Tabs } from "../../components/layout";
 import { RelatedAlerts } from "../../components/related-alerts";
@@ -59,8 +60,16 @@ export function NodePage({ name }: { name: string }): JSX.Element {
       {node.maintenance && <Status value="maintenance" />}
     </>
   );
+  const actions = node && (
+    <>
+      <a class="button" href={href(["changes"], { node: node.node })}>
+        Changes
+      </a>
+      <MaintenanceAction node={node} />
+    </>
+  );
   return (
-    <Page title={node?.node ?? name} badge={badge} actions={node && <MaintenanceAction node={node} />}>
+    <Page title={node?.node ?? name} badge={badge} actions={actions}>
       {node && <OtherShardNotice cluster={node.cluster} />}
       <Loaded from={resource}>{(node) => <Content node={node} />}</Loaded>
     </Page>
@@ -99,7 +108,9 @@ function Content({ node }: { node: Node }): JSX.Element {
         <About node={node} />
       </div>
       <Tabs label="Views of the node" tabs={tabs} />
-      <View node={node} />
+      <ChangeScope.Provider value={{ node: node.node }}>
+        <View node={node} />
+      </ChangeScope.Provider>
     </>
   );
 }

@@ -3,6 +3,7 @@ import type { JSX } from "preact";
 import { queryLogRange } from "../../api/loki";
 import { parseQuery, queryRange } from "../../api/promql";
 import { useResource } from "../../api/resource";
+import { ChangeScope } from "../../chart/change-marks";
 import type { Shade } from "../../chart/model";
 import { Loaded } from "../../components/feedback";
 import { refreshMs, resolve, type TimeRange } from "../../time-range";
@@ -46,10 +47,10 @@ export function RuleChart({ expr, language, range, shades }: Props): JSX.Element
   return (
     <Loaded from={resource}>
       {({ matrix, thresholds, note }) => (
-        <>
+        <ChangeScope.Provider value={{ range }}>
           <SeriesChart label="Chart of the expression" matrix={matrix} thresholds={thresholds} shades={shades} />
           {note && <small class="muted">{note}</small>}
-        </>
+        </ChangeScope.Provider>
       )}
     </Loaded>
   );

@@ -2,6 +2,7 @@
 import type { JSX } from "preact";
 import { queryRange, quote, stepOf, type Matrix } from "../../api/promql";
 import { useResource } from "../../api/resource";
+import { ChangeMarks } from "../../chart/change-marks";
 import { ChartPanel } from "../../chart/chart-panel";
 import type { Shade } from "../../chart/model";
 import type { Query } from "../../chart/query-chart";
@@ -18,6 +19,8 @@ const LINES_MAX = 12;
 
 export function StatusHistory({ name }: { name: string }): JSX.Element {
   const { from, to } = resolve(timeRange());
+  const periods = useStatusHistory([name], PERIODS)(name);
+  const [first, second, last] = [periods[0], periods[1], periods.at(-1)];
   const key = (
     <span class="row status-key">
       {Object.entries({ good: "Up", warn: "Degraded or partial", bad: "Down", neutral: "No data" }).map(
@@ -32,7 +35,8 @@ export function StatusHistory({ name }: { name: string }): JSX.Element {
   return (
     <Panel title="Status history" actions={key}>
       <div class="status-history">
-        <StatusBar periods={useStatusHistory([name], PERIODS)(name)} />
+        <StatusBar periods={periods} />
+        {first && second && last && <ChangeMarks from={first.to - (second.to - first.to)} to={last.to} />}
         <small>{formatTime(from)}</small>
         <small>{"last" in timeRange() ? "now" : formatTime(to)}</small>
       </div>

@@ -5,6 +5,7 @@ import { api } from "../../api/client";
 import { quote } from "../../api/promql";
 import { useResource } from "../../api/resource";
 import { can } from "../../api/session";
+import { ChangeScope } from "../../chart/change-marks";
 import { Empty, Loaded, Notice, Notices } from "../../components/feedback";
 import { Facts, LabelList, Page, Panel } from "../../components/layout";
 import { RangePicker } from "../../components/range-picker";
@@ -48,10 +49,21 @@ export function ServicePage({ name }: { name: string }): JSX.Element {
       </span>
     </>
   );
+  const scope = { service: name, node: service?.labels.node };
+  const actions = (
+    <>
+      <a class="button" href={href(["changes"], scope)}>
+        Changes
+      </a>
+      <RangePicker />
+    </>
+  );
   return (
-    <Page title={name} badge={badge} actions={<RangePicker />}>
+    <Page title={name} badge={badge} actions={actions}>
       <Notices tone="warn" messages={service?.warnings ?? []} />
-      <Loaded from={resource}>{(service) => <Content service={service} />}</Loaded>
+      <ChangeScope.Provider value={scope}>
+        <Loaded from={resource}>{(service) => <Content service={service} />}</Loaded>
+      </ChangeScope.Provider>
     </Page>
   );
 }
