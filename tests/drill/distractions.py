@@ -12,6 +12,7 @@ from .program import Program
 
 # In seconds from the failure. The ranking is requested at about 20.
 BEFORE, AROUND, AFTER, ANY_TIME = (-45, -6), (-6, 4), (4, 16), (-30, 14)
+OLD_S_MIN, OLD_S_MAX = 20 * 60, 6 * 3600
 
 
 class Distraction(NamedTuple):
@@ -28,15 +29,17 @@ def plan(node: Node) -> list[Distraction]:
     def add(window: tuple[int, int], description: str, act: Callable[[], None]) -> None:
         planned.append(Distraction(random.uniform(*window), description, act))
 
-    def add_event(window: tuple[int, int], *flags: str) -> None:
+    def add_event(window: tuple[int, int], scope: dict[str, str], age_s: float = 0) -> None:
         text = random.choice([node.new_change(), node.deploy_text(node.new_version())])
-        add(window, f"event `{text}` with {' '.join(flags)}", partial(node.record, text, *flags))
+        add(
+            window, f"event `{text}` for {scope}, {age_s:.0f} s old", partial(node.fleet.post_event, text, scope, age_s)
+        )
 
-    add_event(BEFORE, "--service", node.service.name, f"--at=-{round(20 * 18 ** random.random())}m")
+    add_event(BEFORE, {"service": node.service.name}, age_s=OLD_S_MIN * (OLD_S_MAX / OLD_S_MIN) ** random.random())
     for window in (BEFORE, AROUND, AFTER):
-        add_event(window, *node.scope(random.choice(node.neighbours)))
+        add_event(window, node.scope(random.choice(node.neighbours)))
     # Further events and upgrades elsewhere come from the other runs of the round.
-    add_event(AROUND, "--service", node.fleet.service_names.pop())
+    add_event(AROUND, {"service": node.fleet.service_names.pop()})
 
     upgraded, version = random.choice(node.neighbours), node.new_version()
     add(ANY_TIME, f"{upgraded.name} restarts as {version}", partial(upgrade, node, upgraded, version))

@@ -3,7 +3,9 @@
 import json
 import threading
 import time
-from contextlib import suppress
+from contextlib import closing, suppress
+from datetime import UTC, datetime
+from http.client import HTTPConnection
 from pathlib import Path
 from random import Random
 
@@ -44,6 +46,7 @@ class Fleet(Deployment):
         super().__init__(root, programs)
         self.environment["PYTHONPATH"] = str(Path(__file__).parents[2])
         self.receiver = self.enter_context(Receiver())
+        self.token = ""
         self.ended = threading.Event()
         services = [f"{stem}-{suffix}" for stem in wording.STEMS for suffix in wording.SUFFIXES]
         nodes = [f"{host}-{site}{n}" for host in wording.HOSTS for site in wording.SITES for n in range(1, 10)]
@@ -71,6 +74,16 @@ class Fleet(Deployment):
             webhook.url = "{webhook}/excerpts"
         """)
         self.start_aggregator(self.cli, "aggregator")
+        self.token = self.quorate("token", "create", "--http", "pipeline", "--role", "operator")["token"]
+
+    def post_event(self, text: str, scope: dict[str, str], age_s: float) -> None:
+        """Records a change over HTTP, which costs much less CPU than starting the CLI."""
+        event = {"text": text, "time": datetime.fromtimestamp(time.time() - age_s, UTC).isoformat(), **scope}
+        headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
+        with closing(HTTPConnection(self.aggregators["aggregator"].http, timeout=30)) as connection:
+            connection.request("POST", "/api/v1/changes", json.dumps(event), headers)
+            response = connection.getresponse()
+            assert response.status < 300, f"failed to record an event: {response.read().decode()}"
 
     def stop_all(self) -> None:
         """Returns when the processes of all nodes are gone, which killing `unshare` would not wait for."""

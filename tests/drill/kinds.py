@@ -44,7 +44,7 @@ def deploy(node: Node, program: Program, is_recorded: bool) -> Truth:
     program.has_build_info = not is_recorded
     program.version = node.new_version()
     if is_recorded:
-        node.record(node.deploy_text(program.version), *node.scope(program))
+        node.record(node.deploy_text(program.version), node.scope(program))
     node.start(program)
     node.fleet.sleep(node.random.uniform(0, 8))
     fail(node, program)
@@ -62,14 +62,14 @@ def feature_flag(node: Node) -> Script:
     """The health check still passes, and the alert has a `job` but no `service`."""
     node.service.is_health_exempt = True
     yield None
-    node.record(text := node.new_change(), *node.scope(node.service))
+    node.record(text := node.new_change(), node.scope(node.service))
     fail(node, node.service)
     yield Truth(f"{node.service.name}: {text}", (change(text),))
 
 
 def host_change(node: Node) -> Script:
     yield None
-    node.record(text := node.new_change(), "--node", node.name)
+    node.record(text := node.new_change(), {"node": node.name})
     node.fleet.sleep(node.random.uniform(0, 8))
     fail(node, node.service, is_logged=False)
     yield Truth(f"{node.name}: {text}", (change(text),))

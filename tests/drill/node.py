@@ -147,9 +147,9 @@ class Node:
     def signal(self, program: Program, number: signal.Signals) -> None:
         self.command(f"signal {program.name} {number.value}")
 
-    def record(self, text: str, *flags: str) -> None:
-        self.fleet.quorate("events", "add", *flags, text)
+    def record(self, text: str, scope: dict[str, str]) -> None:
+        self.fleet.quorate("events", "add", *(f"--{key}={value}" for key, value in scope.items()), text)
 
-    def scope(self, program: Program) -> list[str]:
-        """The flags of an event about a service, which some operators give with its node and some without."""
-        return ["--service", program.name, *self.random.choice([[], ["--node", self.name]])]
+    def scope(self, program: Program) -> dict[str, str]:
+        """The subject of an event about a service, which some operators give with its node and some without."""
+        return {"service": program.name, **self.random.choice([{}, {"node": self.name}])}

@@ -20,12 +20,10 @@ class Result:
     injected: float = 0
     truth: Truth | None = None
     distractions: list[str] = field(default_factory=list)
-    fired_after_s: float = 0
     # The output of `quorate why`.
     ranking: dict[str, Any] = field(default_factory=dict)
-    # Which notification first had `probable_cause`: first, follow-up or none.
-    notified: str = "none"
-    notified_cause: str = ""
+    # Of each notification, the seconds since the injection and `probable_cause`.
+    notifications: list[tuple[float, str]] = field(default_factory=list)
     # Why the incident was not staged or observed as planned. Any of these fails the drill.
     errors: list[str] = field(default_factory=list)
 
@@ -36,6 +34,12 @@ class Result:
     @property
     def rank(self) -> int | None:
         return self.truth.rank(self.ranking.get("candidates", [])) if self.truth else None
+
+    @property
+    def notified(self) -> str:
+        """Which notification first had a probable cause."""
+        causes = [cause for _, cause in self.notifications]
+        return "none" if not any(causes) else "first" if causes[0] else "follow-up"
 
     @property
     def is_correct(self) -> bool:
@@ -63,7 +67,8 @@ def print_round(round: Round) -> None:
     for it in round.results:
         verdict = "ERROR" if it.errors else "ok" if it.is_correct else "MISS"
         answer = "; ".join(it.errors) or it.ranking["summary"]
-        print(f"{it.kind:24} {verdict:6} {it.rank or '-':<4} {it.fired_after_s:3.0f} s {it.notified:9} {answer}")
+        fired = f"{it.notifications[0][0]:.0f} s" if it.notifications else "-"
+        print(f"{it.kind:24} {verdict:6} {it.rank or '-':<4} {fired:>5} {it.notified:9} {answer}")
     for it in round.results:
         if it.truth and it.ranking and not it.is_correct:
             print(f"\n{it.kind} on {it.node}: {it.truth.description}")

@@ -56,13 +56,16 @@ class Run:
         first = self.await_notification(result.injected + ALERT_WAIT_S, lambda _: True)
         assert first, f"{self.kind.alert} was not notified within {ALERT_WAIT_S} s"
         assert first.time > result.injected, f"{self.kind.alert} fired before the injection"
-        result.fired_after_s = first.time - result.injected
         self.fleet.sleep_until(first.time + ASK_AFTER_S)
-        result.ranking = self.fleet.quorate("why", first.alert_id)
-        named = self.await_notification(first.time + FOLLOW_UP_WAIT_S, lambda it: "probable_cause" in it.annotations)
-        if named:
-            result.notified = "first" if named is first else "follow-up"
-            result.notified_cause = named.annotations["probable_cause"]
+        result.ranking = self.fleet.quorate("why", "--timeout=30s", first.alert_id)
+        self.await_notification(first.time + FOLLOW_UP_WAIT_S, lambda it: "probable_cause" in it.annotations)
+
+    def finish(self) -> Result:
+        self.result.notifications = [
+            (it.time - self.result.injected, it.annotations.get("probable_cause", ""))
+            for it in self.fleet.receiver.find(self.labels)
+        ]
+        return self.result
 
     def await_notification(self, deadline: float, is_wanted: Callable[[Notification], bool]) -> Notification | None:
         while not (found := next(filter(is_wanted, self.fleet.receiver.find(self.labels)), None)):
@@ -77,7 +80,7 @@ class Run:
             with suppress(Cancelled):
                 step()
         except Exception as error:  # noqa: BLE001 - reported with the run
-            self.result.errors.append(f"{step.__name__}: {error!r}")
+            self.result.errors.append(f"{step.__name__}: {type(error).__name__}: {error}".strip())
 
 
 def run_round(root: Path, programs: Path, kinds: list[str], seed: int) -> Round:
@@ -101,4 +104,4 @@ def run_round(root: Path, programs: Path, kinds: list[str], seed: int) -> Round:
                 fleet.ended.set()
         fleet.stop_all()
         leaked, opted_in = (fleet.receiver.private_text(name) for name in ("plain", "excerpts"))
-    return Round(seed, time.monotonic() - started, [run.result for run in runs], leaked, opted_in)
+    return Round(seed, time.monotonic() - started, [run.finish() for run in runs], leaked, opted_in)

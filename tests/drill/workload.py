@@ -35,6 +35,7 @@ class Workload:
 
     def __init__(self, name: str) -> None:
         self.program = Program.load(name)
+        self.modified = 0
         self.started = time.time()
         self.random = Random(self.program.seed + os.getpid())
         self.requests = dict.fromkeys((200, 404, 500), 0)
@@ -63,9 +64,14 @@ class Workload:
                 self.serve(listeners[0])
                 if time.monotonic() > deadline:
                     break
-            with suppress(OSError):
-                self.program = Program.load(self.program.name)
+            self.reload()
         self.log("fatal", self.program.fatal)
+
+    def reload(self) -> None:
+        with suppress(OSError):
+            modified = os.stat(f"{self.program.name}.json").st_mtime_ns
+            if modified != self.modified:
+                self.program, self.modified = Program.load(self.program.name), modified
 
     def log(self, level: str, template: str, **known: object) -> None:
         if template and self.program.log_format:
