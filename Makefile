@@ -21,7 +21,7 @@ WEB_SOURCES := $(shell find $(WEB)/src ! -name schema.d.ts) $(WEB)/index.html $(
 # The agent and the CLI can be built without Node.js.
 EMBED := $(if $(filter quorate-aggregator,$(PROGRAMS)),web)
 
-.PHONY: help web screenshots build package install uninstall demo demo-ha test test-long unit integration semver test-upgrade test-install promqltest torture bench fuzz faults swarm tidy documents lint fmt clean
+.PHONY: help web screenshots build package install uninstall demo demo-ha test test-long unit integration semver test-upgrade test-install drill promqltest torture bench fuzz faults swarm tidy documents lint fmt clean
 
 help: ## Lists these commands
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 21
@@ -85,6 +85,9 @@ test-upgrade: $(BUILD) ## Upgrades the programs in OLD to these while they run; 
 
 test-install: $(BUILD) ## Tests the packages, Ansible and cloud-init in systemd containers (needs root); pytest flags in TESTS
 	BIN="$(BIN_DIR)" .ci/test-install $(TESTS)
+
+drill: $(BUILD) ## Stages incidents on real processes and checks that their causes are named (needs root); flags in DRILL
+	python3 -m tests.drill --bin "$(BIN_DIR)" $(DRILL)
 
 # pipefail makes the exit status that of the tests, not of grep.
 promqltest: SHELL := bash

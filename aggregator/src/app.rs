@@ -232,7 +232,7 @@ async fn build(
     let (mut services, health_task) = checks::wire(parts, &bound, &settings, last, shutdown).await?;
     services.lease = leader.as_ref().map(Leader::status);
     notify.removed.connect(services.checks.checks());
-    causes::start(&services, &notify.causes, last.filter(|_| leader.is_none()), shutdown);
+    causes::start(&services, &notify.causes, (last, leader.is_some()), shutdown);
     config_series::start(&services, settings.evaluate.subscribe(), shutdown);
     checkpoints.into_iter().for_each(|task| task.start(&services, shutdown));
     export.iter().for_each(|export| export.report(&services, shutdown));

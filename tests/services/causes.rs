@@ -123,7 +123,8 @@ async fn bad_deploy_is_named_in_the_page_and_after_a_restart() {
     }
     let printed = cluster.cli("why shop").await;
     assert!(
-        printed.starts_with(&format!("Probable cause: {DEPLOY}")) && printed.contains(RESPONSE),
+        printed.starts_with(&format!("This alert has ended.\nProbable cause: {DEPLOY}"))
+            && printed.contains(RESPONSE),
         "{printed}"
     );
     let early = cluster.run_client(&["why", "shop", "--at", &healthy.to_string()]).await;

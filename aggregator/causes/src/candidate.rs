@@ -29,6 +29,10 @@ pub struct Ranking {
     pub response_body: String,
     /// What could not be examined.
     pub warnings: Vec<String>,
+    /// The start of the failure that it is about.
+    pub(crate) since: WallTime,
+    /// Whether a store was unreadable or had nothing for that time.
+    pub(crate) lacks_data: bool,
 }
 
 /// One possible cause.
@@ -73,7 +77,7 @@ pub struct ErrorPattern {
     pub level: String,
     /// Their number in the examined time.
     pub count: u64,
-    /// `new`, `surging` or `steady`.
+    /// `new`, `surging` or `steady`; empty if there is too little to compare with.
     pub trend: String,
     /// The time of the first.
     pub first: WallTime,

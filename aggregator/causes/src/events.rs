@@ -31,6 +31,8 @@ pub(crate) const KERNEL: &str = "kernel";
 pub(crate) const RESTART: &str = "restart";
 pub(crate) const OOM_KILL: &str = "oom_kill";
 pub(crate) const VERSION: &str = "version";
+/// In the text of a restart that a supervisor counted.
+pub(crate) const AUTOMATICALLY: &str = "restarted automatically";
 
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
 const UNSTORED_MAX: usize = 10_000;
@@ -51,8 +53,8 @@ pub(crate) struct Shared {
     pub snapshots: watch::Receiver<Arc<Snapshot>>,
     pub clock: Arc<dyn Clock>,
     live: Arc<Live>,
-    /// When the previous run ended, if its samples are the ones to compare with. Unset until the task runs.
-    stopped: OnceLock<Option<WallTime>>,
+    /// When the previous run ended, or else when this aggregator became the leader. Unset until the task runs.
+    stopped: OnceLock<[Option<WallTime>; 2]>,
     watchers: Mutex<HashMap<NodeId, Watcher>>,
     limiter: Mutex<Limiter>,
     unstored: Mutex<Vec<Event>>,
@@ -141,9 +143,10 @@ impl Events {
         }
     }
 
-    /// Detects and stores changes until shutdown. Those since `stopped`, the end of the previous run, are found too.
-    pub async fn run(self, stopped: Option<WallTime>, shutdown: Shutdown) {
-        self.0.stopped.get_or_init(|| stopped);
+    /// Detects and stores changes until shutdown. Those since `stopped`, the end of the previous run, are found too,
+    /// except by a leader: another one may have recorded them.
+    pub async fn run(self, stopped: Option<WallTime>, is_leader: bool, shutdown: Shutdown) {
+        self.0.stopped.get_or_init(|| if is_leader { [None, Some(self.now())] } else { [stopped, None] });
         let mut is_failing = false;
         loop {
             let sweep = async {
@@ -167,14 +170,16 @@ impl Events {
     /// Looks for changes in the series of other writers, and of one node or all. Blocks.
     pub(crate) fn sweep(&self, only: Option<&str>) {
         let Shared { store, live, snapshots, stopped, watchers, limiter, .. } = &*self.0;
-        let (Some(&stopped), snapshot) = (stopped.get(), snapshots.borrow().clone()) else { return };
+        let (Some(&[stopped, took_over]), snapshot) = (stopped.get(), snapshots.borrow().clone()) else {
+            return;
+        };
         let nodes =
             snapshot.nodes.iter().filter(|node| only.is_none_or(|name| name == node.member.name.as_str()));
         let nodes = nodes.map(|node| (node.member.id, Some(node)));
         let owners: Vec<_> = nodes.chain(store.writers().into_iter().map(|writer| (writer, None))).collect();
         for &(id, node) in &owners {
             let (row, now) = (live.get(id), self.now());
-            let source = Source { store: &**store, id, node, row: row.as_deref() };
+            let source = Source { store: &**store, id, node, row: row.as_deref(), took_over };
             let found = lock(watchers).entry(id).or_insert_with(|| Watcher::new(stopped)).poll(&source, now);
             let admitted: Vec<Event> = found.into_iter().filter_map(|it| lock(limiter).admit(it)).collect();
             admitted.into_iter().for_each(|event| self.record(event));
@@ -202,10 +207,10 @@ fn validated(mut event: Event, now: WallTime) -> Result<Event, RegistryError> {
         ("node", &mut event.node, NAME_CHARS_MAX),
         ("service", &mut event.service, NAME_CHARS_MAX),
     ] {
+        *text = clean(text.trim());
         if text.chars().count() > max {
             return invalid(field, format!("is longer than {max} characters: shorten it"));
         }
-        *text = clean(text.trim());
     }
     let is_word = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "_-".contains(c);
     if event.text.is_empty() {

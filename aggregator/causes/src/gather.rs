@@ -13,6 +13,7 @@ use quorate_alerting::Alert;
 use quorate_checks::Service;
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::evidence::Program;
+use quorate_common::records::FleetRecords;
 use quorate_identity::registry::Event;
 use quorate_logs::LogSource;
 use quorate_tsdb::Select;
@@ -44,15 +45,28 @@ pub(crate) struct Facts {
     pub nodes: Option<Arc<Snapshot>>,
     pub response_body: String,
     pub warnings: Vec<String>,
+    pub lacks_data: bool,
 }
 
 impl Facts {
+    /// Warns that a store was unreadable or had nothing for that time.
+    pub(crate) fn lack(&mut self, warning: String) {
+        self.warnings.push(warning);
+        self.lacks_data = true;
+    }
+
     /// Adds the window, the series and the log patterns.
-    pub(crate) fn read(&mut self, store: &dyn Select, logs: &dyn LogSource, nodes: &Snapshot) {
+    pub(crate) fn read(
+        &mut self,
+        store: &dyn Select,
+        logs: &dyn LogSource,
+        nodes: &Snapshot,
+        agents: &FleetRecords,
+    ) {
         let reader = series::Reader { store, nodes, subject: &self.subject };
         let logging = logs::nodes_with_own_streams(logs, &self.subject);
         self.has_own_logs = !logging.is_empty();
-        self.hosts = match self.subject.node() {
+        self.hosts = match self.subject.host(nodes, &|node| agents.get(node)?.address) {
             "" => reader.scrapers().into_iter().chain(logging).filter(|node| !node.is_empty()).collect(),
             node => vec![node.to_owned()],
         };
@@ -70,11 +84,11 @@ impl Facts {
         let checked = symptoms.iter().filter(|_| self.subject.is_check).filter_map(|it| it.points.first());
         let starts = found.observed.into_iter().chain(checked.map(|point| point.at).reduce(f64::min));
         self.window.observed = starts.fold(0.0, f64::max);
+        self.service_states = reader.service_states(&self.window);
         if found.observed.is_none() && !self.hosts.is_empty() {
-            self.warnings.push(format!("no samples of {} are stored for that time", self.hosts.join(", ")));
+            self.lack(format!("no samples of {} are stored for that time", self.hosts.join(", ")));
         }
         self.warnings.extend(found.warning);
-        self.service_states = reader.service_states(&self.window);
         (self.series, self.shifted) = (symptoms.into_iter().chain(found.known).collect(), found.shifted);
         logs::read_patterns(logs, self);
     }

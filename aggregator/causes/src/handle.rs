@@ -1,41 +1,36 @@
 //! The handle that ranks causes: it finds the alert, asks the databases, and runs the ranking on a thread of its own.
 
-use crate::candidate::{Ranking, wall_time};
+use crate::candidate::Ranking;
 use crate::events::Events;
+use crate::failure::Failures;
 use crate::gather::Facts;
+use crate::lock;
 use crate::rank::rank;
+use crate::records::{ROWS_MAX, within};
 use crate::subject::Subject;
 use crate::text::cut;
 use quorate_alerting::database::Filter;
 use quorate_alerting::handle::Alerts;
 use quorate_alerting::request::AlertError;
-use quorate_alerting::state::Damping;
 use quorate_alerting::{Alert, Change};
-use quorate_analysis::evidence::database::EvidenceStore;
 use quorate_checks::Checks;
-use quorate_common::error::chain;
 use quorate_common::model::alert::AlertState;
 use quorate_common::model::time::WallTime;
-use quorate_identity::registry::{Event, EventFilter};
+use quorate_common::records::FleetRecords;
+use quorate_identity::registry::Event;
 use quorate_rules::RuleSet;
 use std::cmp::Reverse;
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 
 /// Rankings that users asked for run this many at a time.
 const ASKED_MAX: usize = 2;
 const DEADLINE: Duration = Duration::from_secs(20);
-/// A ranking goes on without a database that takes longer.
-const DATABASE_WAIT: Duration = Duration::from_secs(1);
 /// Below sessions, rules and pages, but not so low that a busy host starves it.
 const NICE: i32 = 5;
-/// How far back events and alerts are read, in seconds: those of the service and node, and all others.
-const OWN_EVENTS_S: f64 = 3.0 * 3600.0;
-const OTHERS_S: f64 = 900.0;
-/// A reboot can follow its alert by this much.
-const BOOT_S: f64 = 900.0;
-const ROWS_MAX: u32 = 500;
+/// Two datings of one failure differ by less.
+const SAME_FAILURE_NS: u64 = 15_000_000_000;
 const OTHER_ALERTS_MAX: usize = 10;
 
 /// A handle that ranks causes. Cheap to clone.
@@ -44,12 +39,16 @@ pub struct Causes {
     pub(crate) events: Events,
     pub(crate) alerts: Alerts,
     pub(crate) checks: Checks,
+    pub(crate) failures: Arc<Mutex<Failures>>,
     rules: watch::Receiver<Arc<RuleSet>>,
+    agents: FleetRecords,
     asked: Arc<Semaphore>,
+    /// The latest answer, and when work on it began.
+    last: Arc<Mutex<Option<(Question, Instant, Answer)>>>,
 }
 
 /// Selects an alert. Empty fields match everything.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Question {
     /// An ID, or the name of an alert, service or node.
@@ -72,6 +71,8 @@ pub struct Answer {
     pub ranking: Ranking,
     /// Further alerts that match the question.
     pub others: Vec<Arc<str>>,
+    /// Whether the alert had ended by the time of the question.
+    pub has_ended: bool,
 }
 
 /// Why there is no ranking.
@@ -96,8 +97,10 @@ impl Causes {
         alerts: Alerts,
         rules: watch::Receiver<Arc<RuleSet>>,
         checks: Checks,
+        agents: FleetRecords,
     ) -> Causes {
-        Causes { events, alerts, checks, rules, asked: Arc::new(Semaphore::new(ASKED_MAX)) }
+        let (failures, asked) = (Arc::default(), Arc::new(Semaphore::new(ASKED_MAX)));
+        Causes { events, alerts, checks, agents, failures, rules, asked, last: Arc::default() }
     }
 
     /// The alerts.
@@ -132,21 +135,35 @@ impl Causes {
     /// # Errors
     /// No alert matches, the alerts cannot be read, or it takes too long.
     pub async fn answer(&self, question: &Question) -> Result<Answer, CauseError> {
-        let mut matching = self.find(question).await?.into_iter();
-        let alert = matching.next().ok_or_else(|| not_found(question))?;
-        let others = matching.take(OTHER_ALERTS_MAX).map(|alert| alert.id.clone()).collect();
-        let ranking = async {
-            self.of_alert(&alert, question.at, self.asked.clone().acquire_owned().await.ok()?).await
+        let arrived = Instant::now();
+        let answer = async {
+            let permit = self.asked.clone().acquire_owned().await.map_err(|_| CauseError::Busy)?;
+            // Responders who open the same page wait together, and share an answer that is as fresh as their own would be.
+            let shared =
+                lock(&self.last).clone().filter(|(asked, began, _)| asked == question && *began >= arrived);
+            if let Some((_, _, answer)) = shared {
+                return Ok(answer);
+            }
+            let began = Instant::now();
+            let mut matching = self.find(question).await?.into_iter();
+            let alert = matching.next().ok_or_else(|| not_found(question))?;
+            let others = matching.take(OTHER_ALERTS_MAX).map(|alert| alert.id.clone()).collect();
+            let ranking = self.of_alert(&alert, question.at, permit).await.ok_or(CauseError::Busy)?;
+            let has_ended = alert.resolved.is_some_and(|(end, _)| question.at.is_none_or(|at| end < at));
+            let answer = Answer { alert, ranking, others, has_ended };
+            *lock(&self.last) = Some((question.clone(), began, answer.clone()));
+            Ok(answer)
         };
-        let ranking = tokio::time::timeout(DEADLINE, ranking).await.ok().flatten().ok_or(CauseError::Busy)?;
-        Ok(Answer { alert, ranking, others })
+        tokio::time::timeout(DEADLINE, answer).await.unwrap_or(Err(CauseError::Busy))
     }
 
     /// The alerts that were active at the time, the most severe first, or else the last one before.
     async fn find(&self, question: &Question) -> Result<Vec<Arc<Alert>>, CauseError> {
-        match self.alerts.get(&question.alert).await {
-            Ok(alert) => return Ok(vec![alert]),
-            Err(error) => tracing::debug!(%error, "looking for an alert by name"),
+        if question.alert.bytes().all(|byte| byte.is_ascii_hexdigit()) && question.alert.len() >= 4 {
+            match self.alerts.get(&question.alert).await {
+                Ok(alert) => return Ok(vec![alert]),
+                Err(error) => tracing::debug!(%error, "looking for an alert by name"),
+            }
         }
         let at = question.at.unwrap_or_else(|| self.events.now());
         let narrowing = [("node", &question.node), ("service", &question.service)];
@@ -186,19 +203,16 @@ impl Causes {
         permit: OwnedSemaphorePermit,
     ) -> Option<Ranking> {
         let now = self.events.now();
-        let since = self.failing_since(alert, at.unwrap_or(now)).await.as_secs_f64();
-        let subject = Subject::of_alert(alert, &self.rules.borrow().clone(), since, now.as_secs_f64());
+        let since = self.failing_since(alert, at.unwrap_or(now)).await;
+        let subject =
+            Subject::of_alert(alert, &self.rules.borrow().clone(), since.as_secs_f64(), now.as_secs_f64());
         let is_current = alert.resolved.is_none() && at.is_none();
         let mut ranking =
             self.of_subject(subject, is_current, alert.resolved.map(|(end, _)| end), permit).await?;
-        let stored = tokio::time::timeout(DATABASE_WAIT, self.events.0.registry.read_causes(&alert.id)).await;
-        let stored = stored.ok().and_then(Result::ok).flatten();
+        let stored = within(self.events.0.registry.read_causes(&alert.id)).await.ok().flatten();
         let stored: Option<Ranking> = stored.and_then(|json| serde_json::from_str(&json).ok());
-        // One of an earlier failure of the alert does not count.
-        if let Some(stored) =
-            stored.filter(|it| it.onset >= ranking.onset || since <= alert.since.as_secs_f64())
-        {
-            let lacks_data = !ranking.warnings.is_empty() || ranking.errors.len() < stored.errors.len();
+        if let Some(stored) = stored.filter(|it| it.since.0.abs_diff(since.0) < SAME_FAILURE_NS) {
+            let lacks_data = ranking.lacks_data || ranking.errors.len() < stored.errors.len();
             let is_better =
                 lacks_data && stored.cause().map(|it| it.score()) > ranking.cause().map(|it| it.score());
             if !stored.response_body.is_empty() {
@@ -213,18 +227,16 @@ impl Causes {
         Some(ranking)
     }
 
-    /// A flapping alert stays open over several failures.
+    /// The start of an alert's last failure before `at`.
     async fn failing_since(&self, alert: &Alert, at: WallTime) -> WallTime {
-        let damping = self.alerts.shown().borrow().damped.get(&alert.id).copied();
-        let now = self.events.now();
-        if matches!(damping, Some(Damping::Recurring(_))) && at.0 >= now.0 - 1_000_000_000 {
-            return now;
+        let current = lock(&self.failures).get(&alert.id, self.events.now()).and_then(|it| it.since);
+        if let Some(since) = current.filter(|since| *since <= at) {
+            return since;
         }
-        let Some(fired) = alert.fired.filter(|fired| at.0 - fired.0 > 1_000_000_000) else {
+        let Some(fired) = alert.fired.filter(|fired| at.0.saturating_sub(fired.0) > 1_000_000_000) else {
             return alert.since;
         };
-        let history = tokio::time::timeout(DATABASE_WAIT, self.alerts.history(&alert.id)).await;
-        let history = history.ok().and_then(Result::ok).unwrap_or_default();
+        let history = within(self.alerts.history(&alert.id)).await.unwrap_or_default();
         let last = history.iter().rfind(|it| it.change == Change::Fired && it.at <= at);
         WallTime(alert.since.0 + last.map_or(0, |last| (last.at.0 - fired.0).max(0)))
     }
@@ -245,11 +257,11 @@ impl Causes {
             nodes: Some(nodes.clone()),
             ..Facts::default()
         };
-        let (sender, read) = oneshot::channel();
+        let ((sender, read), agents) = (oneshot::channel(), self.agents.clone());
         let work = move || {
             // If this fails, the thread already has a lower priority.
             rustix::process::setpriority_process(None, NICE).ok();
-            facts.read(&*events.0.store, &*logs.snapshot(), &nodes);
+            facts.read(&*events.0.store, &*logs.snapshot(), &nodes, &agents);
             // The last seconds may not have been swept yet.
             events.sweep(Some(facts.hosts.first().map_or("", |host| host)));
             sender.send((facts, permit)).ok();
@@ -266,50 +278,6 @@ impl Causes {
         };
         tokio::task::spawn_blocking(ranking).await.ok()
     }
-
-    /// Adds the events, the other alerts and the evidence.
-    async fn add_records(&self, facts: &mut Facts, resolved: Option<WallTime>) {
-        let (window, subject) = (facts.window, &facts.subject);
-        let booted = resolved.map_or(window.since, WallTime::as_secs_f64).min(window.since + BOOT_S);
-        let mut all = EventFilter::default();
-        all.from = Some(wall_time(window.earliest - OTHERS_S));
-        all.to = Some(wall_time(window.until.max(booted) + 1.0));
-        let mut own = all.clone();
-        own.from = Some(wall_time(window.earliest - OWN_EVENTS_S));
-        own.node = facts.hosts.first().cloned().unwrap_or_default();
-        own.service = subject.names.first().cloned().unwrap_or_default();
-        let events = async {
-            let (own, all) =
-                (self.events.list(&own, ROWS_MAX).await?, self.events.list(&all, ROWS_MAX).await?);
-            Ok([own, all].concat())
-        };
-        let filter = Filter { from: all.from, to: Some(wall_time(window.since + 30.0)), ..Filter::default() };
-        let (events, alerts): (Result<Vec<Event>, String>, _) = tokio::join!(
-            within::<_, quorate_identity::registry::RegistryError>(events),
-            within(self.alerts.list(&filter, ROWS_MAX as usize))
-        );
-        facts.events = events.unwrap_or_else(|error| {
-            facts.warnings.push(format!("the stored change events could not be read: {error}"));
-            self.events.unstored(&all)
-        });
-        facts.events.sort_by_cached_key(Event::id);
-        facts.events.dedup();
-        facts.alerts =
-            alerts.map_or_else(|_| self.alerts.shown().borrow().alerts.clone(), |list| list.alerts);
-        facts.alerts.retain(|alert| *alert.id != *subject.id);
-        // It shares a connection with the pages, and a new alert has none yet.
-        if !subject.id.is_empty() && !subject.node().is_empty() && window.until - subject.since > 1.0 {
-            let store = EvidenceStore::new(self.alerts.transitions().database().clone());
-            let snapshots = within(store.of_alert(&subject.id)).await.unwrap_or_default();
-            facts.programs =
-                snapshots.into_iter().flat_map(|(_, snapshot)| snapshot.evidence.programs).collect();
-        }
-    }
-}
-
-async fn within<T, E: std::error::Error>(read: impl Future<Output = Result<T, E>>) -> Result<T, String> {
-    let read = tokio::time::timeout(DATABASE_WAIT, read).await;
-    read.map_err(|_| "the database is slow".to_owned())?.map_err(|error| chain(&error))
 }
 
 fn response_body(Facts { subject, services, .. }: &Facts) -> String {

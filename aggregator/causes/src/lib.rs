@@ -11,12 +11,14 @@
 
 mod candidate;
 mod events;
+mod failure;
 mod gather;
 mod handle;
 mod link;
 mod names;
 mod notifications;
 mod rank;
+mod records;
 mod schedule;
 mod shift;
 mod subject;

@@ -17,7 +17,15 @@ pub(crate) const NAME_LABELS: [&str; 11] = [
     "filename",
 ];
 /// Jobs that say how a series was collected, and not what it describes.
-const GENERIC: [&str; 2] = ["check", "quorate"];
+const GENERIC: [&str; 6] = ["check", "quorate", "journal", "docker", "syslog", "otlp"];
+/// How a proxy's own error pages begin. They end with the proxy's name.
+const PROXY_PAGES: [&str; 5] = [
+    "bad gateway",
+    "gateway time",
+    "service unavailable",
+    "service temporarily unavailable",
+    "internal server error",
+];
 /// The kernel cuts the name of a process to this length.
 const PROCESS_NAME_BYTES: usize = 15;
 
@@ -83,6 +91,38 @@ pub(crate) fn address(endpoint: &str) -> &str {
     authority.rsplit('@').next().unwrap_or_default()
 }
 
+/// The host in a URL or an `instance` label.
+pub(crate) fn host_of(endpoint: &str) -> &str {
+    let address = address(endpoint);
+    let host = address.rsplit_once(':').filter(|(_, port)| port.bytes().all(|byte| byte.is_ascii_digit()));
+    host.map_or(address, |(host, _)| host)
+}
+
+/// Whether a metric describes a whole machine.
+pub(crate) fn is_host_metric(name: &str) -> bool {
+    name.starts_with("node_") || name.starts_with("windows_")
+}
+
+/// Whether an `instance` label may name another host than the one that collects it.
+pub(crate) fn is_remote(instance: &str) -> bool {
+    let host = host_of(instance);
+    !["", "localhost", "[::1]"].contains(&host) && !host.starts_with("127.")
+}
+
+/// A line or response without the words that name no dependency: paths, and the pages and phrases of web servers.
+pub(crate) fn clue(text: &str) -> String {
+    let start = text.trim_start_matches(|c: char| c.is_ascii_digit() || c == ' ').to_ascii_lowercase();
+    if PROXY_PAGES.iter().any(|phrase| start.starts_with(phrase)) && !text.contains(": ") {
+        return String::new();
+    }
+    let without_path = |word: &str| {
+        let start = word.find("://").map_or(0, |at| at + 3);
+        word[..word[start..].find('/').map_or(word.len(), |at| start + at)].to_owned()
+    };
+    let text = text.replace("Internal Server Error", "");
+    text.split([' ', '"', '\n']).map(without_path).collect::<Vec<_>>().join(" ") + "\n"
+}
+
 /// Whether a text has one of these parts, in any case.
 pub(crate) fn has_any(text: &str, parts: &[&str]) -> bool {
     let text = text.to_ascii_lowercase();
@@ -114,5 +154,10 @@ mod tests {
         assert!(mentions("dial DB:5432: refused", "db") && mentions("dial db:5432: refused", ":5432"));
         assert!(!mentions("dbus failed on db-2:54321", "db") && !mentions("db-2:54321", ":5432"));
         assert_eq!(address("postgres://app@db:5432/shop?x=1"), "db:5432");
+        assert_eq!(
+            clue("GET /api/cart via http://db:80/x: Internal Server Error"),
+            "GET  via http://db:80 \n"
+        );
+        assert_eq!(clue("502 Bad Gateway nginx/1.24"), "");
     }
 }

@@ -33,10 +33,18 @@ pub struct Notifications {
 
 #[derive(Default)]
 struct State {
-    /// A service's comes with its node.
-    rankings: HashMap<Key, (String, Arc<Ranking>)>,
+    rankings: HashMap<Key, Ranked>,
     config: AddedConfig,
     waiting: Vec<Waiting>,
+}
+
+/// The ranking of one failure.
+#[derive(Default)]
+pub(crate) struct Ranked {
+    pub failure: i64,
+    /// The node of a service.
+    pub node: String,
+    pub ranking: Arc<Ranking>,
 }
 
 /// A page that left without a cause.
@@ -58,12 +66,16 @@ impl Notifications {
         self.follow_ups.clone()
     }
 
-    pub(crate) fn set(&self, key: Key, node: String, ranking: Arc<Ranking>) {
-        lock(&self.state).rankings.insert(key, (node, ranking));
+    pub(crate) fn set(&self, key: Key, ranked: Ranked) {
+        let rankings = &mut lock(&self.state).rankings;
+        let has_cause = rankings.get(&key).is_some_and(|known| known.ranking.cause().is_some());
+        if !has_cause || !ranked.ranking.lacks_data {
+            rankings.insert(key, ranked);
+        }
     }
 
-    pub(crate) fn retain(&self, is_current: impl Fn(&Key) -> bool) {
-        lock(&self.state).rankings.retain(|key, _| is_current(key));
+    pub(crate) fn retain(&self, is_current: impl Fn(&Key, i64) -> bool) {
+        lock(&self.state).rankings.retain(|key, ranked| is_current(key, ranked.failure));
     }
 
     pub(crate) fn send_follow_ups(&self, now: WallTime) {
@@ -92,11 +104,12 @@ impl State {
     fn ranking(&self, alert: &Alert) -> Option<&Ranking> {
         let labels = &alert.labels;
         let of_service = || {
-            let (node, ranking) = self.rankings.get(&Key::Service(labels.get("service").into()))?;
+            let Ranked { node, ranking, .. } =
+                self.rankings.get(&Key::Service(labels.get("service").into()))?;
             let is_same_place = ["", node].contains(&labels.get("location"));
             (["down", "degraded"].contains(&labels.get("problem")) && is_same_place).then_some(ranking)
         };
-        let own = self.rankings.get(&Key::Alert(alert.id.clone())).map(|(_, ranking)| ranking);
+        let own = self.rankings.get(&Key::Alert(alert.id.clone())).map(|ranked| &ranked.ranking);
         own.or_else(of_service).map(|ranking| &**ranking)
     }
 }
@@ -108,10 +121,11 @@ impl PageEditor for Notifications {
         }
         let mut state = lock(&self.state);
         let options = state.config.receiver.get(&*page.receiver).cloned().unwrap_or_default();
-        let mut has_cause = false;
+        // Most receivers show only the cause of the leading alert.
+        let leading = page.alerts.iter().find(|alert| alert.resolved.is_none());
+        let has_cause = leading.and_then(|alert| state.ranking(alert)?.cause()).is_some();
         for alert in page.alerts.iter_mut().filter(|alert| alert.resolved.is_none()) {
             let Some(ranking) = state.ranking(alert) else { continue };
-            has_cause |= ranking.cause().is_some();
             for (name, text) in annotations(ranking, options.include_excerpts) {
                 // A rule's own annotation stays.
                 if !text.is_empty() && alert.annotations.iter().all(|(own, _)| **own != *name) {
@@ -150,13 +164,14 @@ mod tests {
     use crate::candidate::{Candidate, LOG, Relation};
     use quorate_alerting::test_util::alert;
 
-    fn ranking() -> Arc<Ranking> {
+    fn ranked() -> Ranked {
         let found = Candidate {
             excerpt: "user=ann".into(),
             ..Candidate::new(LOG, "new error".into(), 0.0, String::new())
         };
         let candidates = vec![found.scored(1.0, 1.0, Relation(1.0, ""))];
-        Arc::new(Ranking { candidates, response_body: "secret".into(), ..Ranking::default() })
+        let ranking = Ranking { candidates, response_body: "secret".into(), ..Ranking::default() };
+        Ranked { ranking: Arc::new(ranking), ..Ranked::default() }
     }
 
     fn sent(notifications: &Notifications, receiver: &str) -> Vec<String> {
@@ -177,7 +192,7 @@ mod tests {
     #[test]
     fn excerpts_reach_only_receivers_that_ask() {
         let notifications = configured();
-        notifications.set(Key::Alert("a1".into()), String::new(), ranking());
+        notifications.set(Key::Alert("a1".into()), ranked());
         assert_eq!(sent(&notifications, "other"), ["probable_cause=new error"]);
         let expected = ["probable_cause=new error", "log_line=user=ann", "response_body=secret"];
         assert_eq!(sent(&notifications, "trusted"), expected);
@@ -191,7 +206,7 @@ mod tests {
         for receiver in ["other", "other", "quiet"] {
             assert_eq!(sent(&notifications, receiver), [""; 0]);
         }
-        notifications.set(Key::Alert("a1".into()), String::new(), ranking());
+        notifications.set(Key::Alert("a1".into()), ranked());
         for (seconds, expected) in
             [(29, vec![]), (30, vec![("other".into(), vec!["a1".into()])]), (31, vec![])]
         {

@@ -24,7 +24,7 @@ pub(crate) use onset::window;
 use crate::candidate::{Ranking, Relation, wall_time};
 use crate::gather::{Facts, Series};
 use crate::link;
-use crate::names::{Likeness, likeness, mentions};
+use crate::names::{Likeness, clue, host_of, is_remote, likeness, mentions};
 use crate::subject::{PROBE_SUCCESS, SAME_SERVICE};
 use quorate_common::model::series::SeriesSpec;
 use std::collections::HashMap;
@@ -32,11 +32,12 @@ use std::collections::HashMap;
 const CANDIDATES_MAX: usize = 8;
 const OF_ONE_KIND_MAX: usize = 3;
 /// A candidate below this is not listed.
-const SCORE_MIN: f64 = 0.15;
+const SCORE_MIN: f64 = 0.2;
 
 const SAME_NODE: Relation = Relation(0.85, "same node");
 const NEIGHBOUR: Relation = Relation(0.45, "another service on the same node");
 const NAMED: Relation = Relation(0.92, "named in the service's errors");
+const EFFECT: Relation = Relation(0.35, "may be an effect");
 const MEASURED: Relation = Relation(1.0, "what the alert measures");
 
 /// How a series with a known meaning is read.
@@ -78,7 +79,7 @@ struct Ranker<'a> {
 }
 
 pub(crate) fn rank(facts: &Facts) -> Ranking {
-    let mut ranker = Ranker { facts, clues: facts.response_body.clone(), responsible: String::new() };
+    let mut ranker = Ranker { facts, clues: clue(&facts.response_body), responsible: String::new() };
     let trends = trend::of_patterns(facts);
     ranker.clues.extend(errors::clues(facts, &trends));
     let groups = groups::of(facts);
@@ -106,6 +107,8 @@ pub(crate) fn rank(facts: &Facts) -> Ranking {
         errors: errors::listed(&ranker, &trends),
         response_body: facts.response_body.clone(),
         warnings: facts.warnings.clone(),
+        since: wall_time(facts.subject.since),
+        lacks_data: facts.lacks_data,
     }
 }
 
@@ -117,16 +120,25 @@ impl Ranker<'_> {
         let is_here = self.is_here(node);
         let is_about_cluster =
             subject.node().is_empty() && subject.names.is_empty() && self.is_in_cluster(node);
+        let is_named = mentions(&self.clues, name) && subject.likeness(name) != Likeness::Same;
+        let is_checked = || self.facts.services.iter().any(|service| service.name == name);
         match subject.likeness(name) {
             Likeness::Same if is_here || node.is_empty() || subject.node().is_empty() => SAME_SERVICE,
-            _ if mentions(&self.clues, name) && subject.likeness(name) != Likeness::Same => NAMED,
+            _ if is_named
+                && (is_here || node.is_empty() || mentions(&self.clues, host_of(node)) || is_checked()) =>
+            {
+                NAMED
+            }
+            // A common program runs on many nodes.
+            _ if is_named => Relation(0.5, "named in the service's errors, but on another node"),
+            _ if is_about_cluster && self.decides_votes(name) => Relation(0.9, "the check of the quorum"),
             _ if is_here && likeness(&self.responsible, name) != Likeness::Different => {
                 Relation(0.9, "the responsible process")
             }
             Likeness::Same => Relation(0.65, "same service on another node"),
             Likeness::Similar if is_here || node.is_empty() => Relation(0.65, "similar name"),
             _ if name.is_empty() && is_here => SAME_NODE,
-            _ if name.is_empty() && mentions(&self.clues, node) => NAMED,
+            _ if name.is_empty() && mentions(&self.clues, host_of(node)) => NAMED,
             _ if name.is_empty() && node.is_empty() => Relation(0.7, "the whole fleet"),
             _ if name.is_empty() && is_about_cluster => Relation(0.85, "a node of the cluster"),
             _ if is_here => NEIGHBOUR,
@@ -138,9 +150,26 @@ impl Ranker<'_> {
         }
     }
 
+    /// Whether a node or an `instance` is the alert's host.
     fn is_here(&self, node: &str) -> bool {
-        let instance = self.facts.subject.labels.get("instance");
-        !node.is_empty() && (self.facts.hosts.iter().any(|host| host == node) || node == instance)
+        let Facts { subject, hosts, .. } = self.facts;
+        let instance = Some(subject.labels.get("instance")).filter(|instance| is_remote(instance));
+        !node.is_empty()
+            && hosts.iter().map(String::as_str).chain(instance).any(|own| host_of(own) == host_of(node))
+    }
+
+    /// Whether the alert is about a quorum in which votes follow this check.
+    fn decides_votes(&self, name: &str) -> bool {
+        let Facts { subject, nodes, .. } = self.facts;
+        let nodes = nodes.iter().flat_map(|nodes| &nodes.nodes);
+        let mut own = nodes.filter(|node| *node.member.cluster == *subject.labels.get("cluster"));
+        subject.reads(&["quorate_quorum_"])
+            && own.any(|node| {
+                node.findings()
+                    .vote
+                    .as_ref()
+                    .is_some_and(|vote| likeness(&vote.check, name) == Likeness::Same)
+            })
     }
 
     fn is_in_cluster(&self, node: &str) -> bool {

@@ -25,6 +25,8 @@ pub(crate) enum Key {
 /// A problem that exists now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Problem {
+    /// Its ranking no longer holds when this changes.
+    pub failure: i64,
     /// Its rankings start again when this changes.
     pub version: i64,
     pub urgency: u8,
@@ -90,7 +92,7 @@ mod tests {
     use super::*;
 
     fn problem(urgency: u8) -> Problem {
-        Problem { version: 0, urgency, is_settled: false }
+        Problem { failure: 0, version: 0, urgency, is_settled: false }
     }
 
     /// Runs rankings of 50 ms until nothing is due, and returns their keys and times.

@@ -1,17 +1,23 @@
 //! What an alert is about: its service, node and series. Pure. Times are in seconds.
 
 use crate::candidate::Relation;
-use crate::names::{Likeness, NAME_LABELS, address, bare, has_any, likeness, names_in};
+use crate::names::{
+    Likeness, NAME_LABELS, address, bare, has_any, host_of, is_host_metric, is_remote, likeness, names_in,
+};
 use quorate_alerting::Alert;
 use quorate_checks::{Service, Status};
+use quorate_common::model::cluster::{NodeVerdict, Snapshot};
 use quorate_common::model::label::Labels;
+use quorate_common::model::node::NodeId;
 use quorate_common::model::series::SeriesSpec;
 use quorate_promql::LabelSet;
 use quorate_query::selector::{Owner, Selector};
 use quorate_rules::RuleSet;
+use std::net::IpAddr;
 
-/// How long a problem may precede an alert whose rule is unknown.
-const LAG_DEFAULT_S: f64 = 60.0;
+/// How long a problem may precede an alert of a check, and one from another system, whose `for` is unknown.
+const CHECK_LAG_S: f64 = 60.0;
+const EXTERNAL_LAG_S: f64 = 330.0;
 /// What follows an alert by more than this is not examined.
 const AFTER_S: f64 = 90.0;
 pub(crate) const PROBE_SUCCESS: &str = "probe_success";
@@ -72,11 +78,12 @@ impl Subject {
         let label = |name: &str| named.iter().find(|(own, _)| own == name).map(|(_, value)| &**value);
         let more: Vec<String> = names_in(label).map(str::to_owned).collect();
         subject.names.extend(more);
-        // The job of a host's own series names an exporter.
-        if subject.metrics().next().is_some() && subject.metrics().all(|name| name.starts_with("node_")) {
-            subject.names.retain(|name| {
-                name != subject.labels.get("job") && !named.contains(&("job".into(), name.clone()))
-            });
+        // The job of a host's series names an exporter, and other labels describe the node.
+        if subject.is_about_host() {
+            let unit =
+                |name: &str| (name == "name").then(|| subject.labels.get(name)).filter(|it| !it.is_empty());
+            let unit = |name: &str| unit(name).or_else(|| label(name).filter(|_| name == "name"));
+            subject.names = names_in(unit).map(str::to_owned).collect();
         }
         subject
     }
@@ -86,7 +93,7 @@ impl Subject {
         let labels = LabelSet::new([
             ("service", &*service.name),
             ("problem", if service.status == Status::Down { "down" } else { "degraded" }),
-            ("node", service.node.as_deref().unwrap_or_default()),
+            ("node", service.host.as_deref().unwrap_or_default()),
             ("cluster", service.cluster.as_deref().unwrap_or_default()),
             ("instance", service.results.first().map_or("", |result| &result.endpoint)),
         ]);
@@ -95,19 +102,56 @@ impl Subject {
 
     fn new(labels: LabelSet, summary: String, since: f64, now: f64) -> Subject {
         let names = names_in(|name| Some(labels.get(name))).map(str::to_owned).collect();
-        let (lag, until) = (LAG_DEFAULT_S, now.min(since + AFTER_S).max(since));
+        let (lag, until) = (EXTERNAL_LAG_S, now.min(since + AFTER_S).max(since));
         Subject { names, labels, summary, since, lag, until, ..Subject::default() }
     }
 
     fn of_check(self) -> Subject {
-        let metric = if self.labels.get("problem") == "degraded" { PROBE_DURATION } else { PROBE_SUCCESS };
-        let text = format!("{metric}{}", crate::link::selector([("service", self.labels.get("service"))]));
-        let selectors = Selector::parse(&text).into_iter().collect();
-        Subject { selectors, is_check: true, lag: LAG_DEFAULT_S, ..self }
+        let metrics = [PROBE_SUCCESS]
+            .into_iter()
+            .chain((self.labels.get("problem") == "degraded").then_some(PROBE_DURATION));
+        let service = crate::link::selector([("service", self.labels.get("service"))]);
+        let selectors =
+            metrics.filter_map(|metric| Selector::parse(&format!("{metric}{service}")).ok()).collect();
+        Subject { selectors, is_check: true, lag: CHECK_LAG_S, ..self }
     }
 
     pub(crate) fn node(&self) -> &str {
         self.labels.get("node")
+    }
+
+    /// The machine that it is about. For a scraped target, `node` is only the scraper.
+    pub(crate) fn host<'a>(
+        &'a self,
+        nodes: &'a Snapshot,
+        address_of: &dyn Fn(NodeId) -> Option<IpAddr>,
+    ) -> &'a str {
+        let instance = self.labels.get("instance");
+        if self.is_check || !is_remote(instance) {
+            return self.node();
+        }
+        let host = host_of(instance);
+        let ip = host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
+        let is_named = |node: &&NodeVerdict| {
+            [host, host.split('.').next().unwrap_or(host)].contains(&node.member.name.as_str())
+                || node.facts.as_ref().is_some_and(|facts| facts.hostname == host)
+                || ip.is_some() && address_of(node.member.id) == ip
+        };
+        match nodes.node(host).or_else(|| nodes.nodes.iter().find(is_named)) {
+            Some(node) => node.member.name.as_str(),
+            None if self.is_about_host() => instance,
+            // It may be a container of the scraper.
+            None => self.node(),
+        }
+    }
+
+    fn is_about_host(&self) -> bool {
+        self.metrics().next().is_some() && self.metrics().all(is_host_metric)
+    }
+
+    /// Whether it says that a unit or container ends or restarts, which therefore explains nothing.
+    pub(crate) fn is_about_restarts(&self) -> bool {
+        self.reads(&["restart", "unit_state", "_oom"])
     }
 
     /// The metrics that its rule reads.
@@ -127,17 +171,28 @@ impl Subject {
 
     /// Whether the problem is one of speed, which a busy resource can cause.
     pub(crate) fn is_slowness(&self) -> bool {
-        self.reads(&["duration", "latency", "response"])
-            || self.is_check && has_any(&self.summary, &[" within ", "took ", "timed out"])
+        match self.is_check {
+            true => has_any(&self.summary, &[" within ", "took ", "timed out"]),
+            false => self.reads(&["duration", "latency", "response"]),
+        }
     }
 
     /// Whether a series is one that the alert was computed from.
     pub(crate) fn is_symptom(&self, owner: Owner<'_>, spec: &SeriesSpec) -> bool {
         let node = if self.is_check { self.labels.get("location") } else { self.node() };
-        let agrees = |(name, value): (&str, &str)| ["", value].contains(&self.labels.get(name));
         self.selectors.iter().any(|selector| selector.matches_series(owner, spec))
             && !matches!(owner, Owner::Node(member) if !node.is_empty() && member.name.as_str() != node)
-            && (self.is_check || spec.labels.iter().all(agrees))
+            && self.agrees(&spec.labels)
+    }
+
+    /// Whether a stream is one that the alert was computed from.
+    pub(crate) fn reads_stream(&self, labels: &Labels) -> bool {
+        self.streams.iter().any(|selector| selector.matches(labels)) && self.agrees(labels)
+    }
+
+    /// Whether the alert has no other value for any label of a series or stream.
+    pub(crate) fn agrees(&self, labels: &Labels) -> bool {
+        self.is_check || labels.iter().all(|(name, value)| ["", value].contains(&self.labels.get(name)))
     }
 
     pub(crate) fn likeness(&self, name: &str) -> Likeness {

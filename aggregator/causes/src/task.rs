@@ -2,10 +2,10 @@
 
 use crate::candidate::Ranking;
 use crate::handle::Causes;
-use crate::notifications::Notifications;
+use crate::lock;
+use crate::notifications::{Notifications, Ranked};
 use crate::schedule::{Key, Problem, Schedule};
 use crate::subject::Subject;
-use quorate_alerting::state::Damping;
 use quorate_checks::Status;
 use quorate_common::error::chain;
 use quorate_common::shutdown::Shutdown;
@@ -34,11 +34,9 @@ impl Causes {
         loop {
             alerts.mark_unchanged();
             services.mark_unchanged();
-            let (problems, now) = (self.problems(), clock.now());
+            let (problems, now) = (self.refresh(notifications), clock.now());
             schedule.update(&problems, now.boot);
             stored.retain(|key, _| problems.contains_key(key));
-            notifications.retain(|key| problems.contains_key(key));
-            notifications.send_follow_ups(now.wall);
             let Some((key, is_early)) = schedule.take(now.boot) else {
                 let pause = schedule.due().map_or(TICK, |due| due.since(now.boot).min(TICK));
                 tokio::select! {
@@ -49,11 +47,23 @@ impl Causes {
                 continue;
             };
             let Ok(permit) = permits.clone().acquire_owned().await else { return };
-            if let Some((ranking, node)) = self.rank(&key, permit).await {
+            let failure = problems.get(&key).map_or(0, |problem| problem.failure);
+            // While a read hangs, the rankings of ended problems must still be dropped.
+            let refreshing = async {
+                loop {
+                    tokio::time::sleep(TICK).await;
+                    self.refresh(notifications);
+                }
+            };
+            let ranked =
+                tokio::select! { ranked = self.rank(&key, permit) => ranked, never = refreshing => never };
+            if let Some((ranking, node)) = ranked {
                 let ranking = Arc::new(ranking);
-                notifications.set(key.clone(), node, ranking.clone());
+                notifications.set(key.clone(), Ranked { failure, node, ranking: ranking.clone() });
                 // A write would compete with those of the first page.
-                if !is_early {
+                if is_early {
+                    stored.remove(&key);
+                } else {
                     self.store(&key, &ranking, &mut stored).await;
                 }
             }
@@ -62,26 +72,34 @@ impl Causes {
         }
     }
 
+    /// Drops the rankings of past failures, sends the follow-ups that are due, and returns the current problems.
+    fn refresh(&self, notifications: &Notifications) -> HashMap<Key, Problem> {
+        let problems = self.problems();
+        notifications.retain(|key, failure| problems.get(key).is_some_and(|it| it.failure == failure));
+        notifications.send_follow_ups(self.events.now());
+        problems
+    }
+
     fn problems(&self) -> HashMap<Key, Problem> {
         let (shown, now) = (self.alerts.shown().borrow().clone(), self.events.now());
-        let mut problems = HashMap::new();
-        for alert in shown.alerts.iter().filter(|alert| alert.resolved.is_none()) {
-            let damping = shown.damped.get(&alert.id);
-            let version = match damping {
-                // Its next failure may have another cause.
-                Some(Damping::Recovered) => continue,
-                Some(Damping::Recurring(at)) => at.0,
-                _ => alert.fired.map_or(0, |fired| fired.0),
+        let (mut problems, mut failures) = (HashMap::new(), lock(&self.failures));
+        failures.update(&shown.alerts, &shown.damped, now);
+        for alert in &shown.alerts {
+            let Some(current) = failures.get(&alert.id, now) else { continue };
+            let began = current.seen.or(alert.fired).unwrap_or(alert.since);
+            let problem = Problem {
+                failure: current.seen.map_or(0, |seen| seen.0),
+                version: current.seen.or(alert.fired).map_or(0, |at| at.0),
+                urgency: alert.severity as u8 + if alert.fired.is_some() { 8 } else { 0 },
+                is_settled: now.0 - began.0 > SETTLED_NS,
             };
-            let is_settled = !alert.is_flapping && now.0 - alert.fired.unwrap_or(alert.since).0 > SETTLED_NS;
-            let urgency = alert.severity as u8 + if alert.fired.is_some() { 8 } else { 0 };
-            problems.insert(Key::Alert(alert.id.clone()), Problem { version, urgency, is_settled });
+            problems.insert(Key::Alert(alert.id.clone()), problem);
         }
         for service in self.checks.services().iter() {
             let is_failing = matches!(service.status, Status::Down | Status::Degraded | Status::Partial);
             // By then it has its alert.
             if is_failing && now.0 - service.since.0 < SETTLED_NS {
-                let problem = Problem { version: service.since.0, urgency: 8, is_settled: false };
+                let problem = Problem { failure: 0, version: service.since.0, urgency: 8, is_settled: false };
                 problems.insert(Key::Service(service.name.as_str().into()), problem);
             }
         }

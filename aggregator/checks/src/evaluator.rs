@@ -9,6 +9,7 @@ use crate::reading::{Group, Location, Sources, collect};
 use crate::requirement::RequiredService;
 use crate::service::{Origin, Service, Status};
 use crate::status::{Tally, reason};
+use quorate_common::model::cluster::NodeVerdict;
 use quorate_common::model::time::WallTime;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,6 +41,17 @@ impl Evaluator {
                 groups.iter().map(|group| (group, group.tally())).collect();
             tallies.iter().for_each(|tallied| add_instances(&mut instances, name, *tallied));
             services.extend(self.service(name, &tallies, sources.now));
+        }
+        let mut by_service: BTreeMap<&str, Option<&NodeVerdict>> = BTreeMap::new();
+        for (key, instance) in &instances {
+            by_service
+                .entry(&key.service)
+                .and_modify(|node| *node = None)
+                .or_insert_with(|| instance.node(&hosts));
+        }
+        for service in &mut services {
+            service.host =
+                by_service.get(&*service.name).copied().flatten().map(|node| node.member.name.to_string());
         }
         let context = ProblemContext {
             instances: &instances,
@@ -83,6 +95,7 @@ impl Evaluator {
             origin: first.origin,
             is_required: first.settings.required || locations().any(|location| location.settings.required),
             labels: labels.map(|(name, value)| (text(name), text(value))).collect(),
+            host: None,
             node: member.map(|member| member.name.to_string()),
             cluster: first.settings.cluster.as_deref().or(member.map(|member| &*member.cluster)).map(text),
             results,

@@ -55,6 +55,8 @@ pub struct Service {
     pub labels: BTreeMap<String, String>,
     /// The node that checks it, if there is exactly one.
     pub node: Option<String>,
+    /// The node that it runs on, if that is known and there is exactly one.
+    pub host: Option<String>,
     /// The cluster that its check names, or else that of `node`.
     pub cluster: Option<String>,
     /// Each endpoint at each location.

@@ -225,9 +225,9 @@ pub struct Config {
 #[non_exhaustive]
 pub struct AddedConfig {
     /// Whether notifications quote an error line and the start of a failed check's response. These can hold personal
-    /// data or secrets. Unset means `false`.
+    /// data or secrets.
     pub include_excerpts: bool,
-    /// Whether to send one reminder when the probable cause is found after the first notification. Unset means `true`.
+    /// Whether to send one reminder when the probable cause is found after the first notification.
     pub follow_up: bool,
     /// Templates that replace the default title and text, or a webhook's body.
     pub template: template::Config,

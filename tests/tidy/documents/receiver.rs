@@ -46,8 +46,10 @@ fn kinds() -> [(&'static str, Table); 14] {
 /// Adds a section for each kind.
 pub fn sections(text: &mut String, tree: &Tree) {
     text.push_str(HEAD);
-    let common = Table::try_from(quorate_notify::receiver::Config::default());
-    rows(text, tree, "mod", &common.expect("a configuration is a table"));
+    let mut common = table(&quorate_notify::receiver::Config::default());
+    let added = table(&quorate_notify::receiver::AddedConfig::default());
+    common.extend(added.into_iter().filter(|(_, value)| value.is_bool()));
+    rows(text, tree, "mod", &common);
     for (kind, defaults) in kinds() {
         write!(
             text,

@@ -68,7 +68,7 @@ impl EvidenceStore {
     pub async fn of_alert(&self, alert: &str) -> Result<Vec<(Occasion, EvidenceSnapshot)>, DatabaseError> {
         let sql = "SELECT occasion, body FROM alert_evidence JOIN evidence ON key = evidence \
                    WHERE alert = $1 ORDER BY at_ms, occasion DESC";
-        let rows = db::query(sql).bind(alert).fetch_all(self.0.write_pool()).await?;
+        let rows = db::query(sql).bind(alert).fetch_all(self.0.read_pool()).await?;
         let read = |row: &Row| {
             let body = unpack(row.try_get("body")?, BODY_BYTES_MAX);
             let body = body.map_err(|error| sqlx::Error::Decode(Box::new(error)))?;

@@ -56,13 +56,14 @@ impl CauseService for CauseHandler {
     }
 }
 
-fn response(Answer { alert, ranking, others, .. }: Answer) -> v1::RankCausesResponse {
+fn response(Answer { alert, ranking, others, has_ended, .. }: Answer) -> v1::RankCausesResponse {
     let mut response = v1::RankCausesResponse::default();
     let summary = alert.annotations.iter().find(|(name, _)| &**name == "summary");
     (response.alert_id, response.alert_name) =
         (alert.id.to_string(), alert.labels.get("alertname").to_owned());
     response.alert_summary = summary.map(|(_, text)| text.to_string()).unwrap_or_default();
     (response.found, response.summary) = (ranking.cause().is_some(), ranking.summary().to_owned());
+    response.ended = has_ended;
     response.onset = Some(timestamp(ranking.onset));
     response.candidates = ranking.candidates.into_iter().map(candidate).collect();
     response.errors = ranking.errors.into_iter().map(pattern).collect();

@@ -85,7 +85,7 @@ pub(crate) struct ErrorPatternRecord {
     node: String,
     level: String,
     count: u64,
-    /// `new`, `surging` or `steady`.
+    /// `new`, `surging` or `steady`; empty if there is too little to compare with.
     trend: String,
     first_time: String,
     last_time: String,

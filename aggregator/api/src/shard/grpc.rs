@@ -148,6 +148,7 @@ impl Call {
             Method::Targets => encode(&self.targets(request).await?),
             Method::CheckStop => encode(&self.check_stop(request).await?),
             Method::Lookup => self.lookup(request).await?,
+            Method::Causes => self.causes(request).await?,
             Method::AlertLookup | Method::Explain => self.lookup(self.with_full_id(request).await?).await?,
             Method::ListSilences => {
                 let response = decode(&self.local(request).await?)?;
@@ -266,6 +267,17 @@ impl Call {
             all.left_out += response.left_out;
         }
         Ok(crate::grpc::target::sort_and_limit(all))
+    }
+
+    async fn causes(&self, request: Bytes) -> Result<Bytes, Status> {
+        let found = self.lookup(request.clone()).await?;
+        let v1::RankCausesResponse { ended, alert_id, .. } = decode(&found)?;
+        if !ended || decode::<v1::RankCausesRequest>(&request)?.alert == alert_id {
+            return Ok(found);
+        }
+        let all = self.gather::<v1::RankCausesResponse>(request).await?.responses.into_iter();
+        let best = all.max_by_key(|it| (!it.ended, it.onset.map(|onset| onset.seconds)));
+        Ok(best.map_or(found, |best| encode(&best)))
     }
 
     /// Asks this shard, and the others if the object is not here.

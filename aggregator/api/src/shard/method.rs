@@ -19,6 +19,8 @@ pub(super) enum Method {
     AlertLookup,
     /// The same with an alert's ID. An explanation by rule comes from the shard of its node, or else this one.
     Explain,
+    /// A lookup that prefers an active alert of another shard to one of this shard that has ended.
+    Causes,
     /// Answered by the shard whose data it selects. The query is field 1 of the request.
     Query(Language, Notes),
     /// The same, with a stream of responses.
@@ -51,7 +53,6 @@ impl Method {
             ("Cluster", "ListNodes") => Method::Nodes,
             ("Cluster", "Watch") => Method::WatchClusters,
             ("Cluster", "GetNode")
-            | ("Cause", "RankCauses")
             | ("Diagnostic", "GetSnapshot")
             | ("Admin", "SetRate")
             | ("Maintenance", "ReserveNode" | "ReleaseNode")
@@ -72,6 +73,7 @@ impl Method {
             ("Alert", "GetAlert" | "GetAlertHistory" | "AcknowledgeAlert" | "ResolveAlert") => {
                 Method::AlertLookup
             }
+            ("Cause", "RankCauses") => Method::Causes,
             ("Alert", "ExplainAlert") => Method::Explain,
             ("Silence", "ListSilences") => Method::ListSilences,
             ("Silence", "CreateSilence") => Method::CreateSilence,

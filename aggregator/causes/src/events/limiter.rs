@@ -5,8 +5,6 @@ use quorate_identity::registry::Event;
 use std::collections::HashMap;
 
 const SECOND: i64 = 1_000_000_000;
-/// Several series report one restart, each at its own interval.
-const SAME_NS: i64 = 8 * SECOND;
 /// After a burst of events of one kind and subject, one more is admitted in this time.
 const REFILL_NS: i64 = 300 * SECOND;
 const BURST: i64 = 10;
@@ -16,7 +14,6 @@ const BURST: i64 = 10;
 pub(super) struct Limiter(HashMap<(String, String, String), Bucket>);
 
 struct Bucket {
-    last: WallTime,
     /// When the whole burst is available again.
     full_ns: i64,
     skipped: u32,
@@ -26,12 +23,7 @@ impl Limiter {
     /// The event to record, which also counts those that were skipped before it.
     pub(super) fn admit(&mut self, mut event: Event) -> Option<Event> {
         let (key, at_ns) = ((event.node.clone(), event.service.clone(), event.kind.clone()), event.at.0);
-        let bucket = self.0.entry(key).or_insert(Bucket { last: WallTime(0), full_ns: 0, skipped: 0 });
-        let is_reported_twice = [super::RESTART, super::OOM_KILL].contains(&&*event.kind);
-        if is_reported_twice && at_ns.abs_diff(bucket.last.0) < SAME_NS.unsigned_abs() {
-            return None;
-        }
-        bucket.last = event.at;
+        let bucket = self.0.entry(key).or_insert(Bucket { full_ns: 0, skipped: 0 });
         if bucket.full_ns - at_ns > (BURST - 1) * REFILL_NS {
             bucket.skipped += 1;
             return None;
@@ -64,6 +56,5 @@ mod tests {
         assert_eq!(admitted.len(), 11);
         assert_eq!(admitted[10].text, "restarted (and 20 more like it since the previous event)");
         assert!(limiter.admit(event(300, "db")).is_some());
-        assert!(limiter.admit(event(303, "db")).is_none(), "a second series reports the same restart");
     }
 }

@@ -1,6 +1,6 @@
 //! The series whose values reveal a change, and what each change means. Pure.
 
-use super::{OOM_KILL, REBOOT, RESTART};
+use super::{AUTOMATICALLY, OOM_KILL, REBOOT, RESTART};
 use crate::names::service_of;
 use quorate_common::catalog;
 use quorate_common::model::series::SeriesSpec;
@@ -81,9 +81,7 @@ impl Sign {
         let times = if count > 1.0 { format!(" {count} times") } else { String::new() };
         let (kind, text) = match self {
             Sign::BootTime => (REBOOT, "the host rebooted".to_owned()),
-            Sign::RestartCount => {
-                (RESTART, format!("{service} ended and was restarted automatically{times}"))
-            }
+            Sign::RestartCount => (RESTART, format!("{service} ended and was {AUTOMATICALLY}{times}")),
             Sign::StartTime | Sign::CpuTime => (RESTART, format!("{service} was restarted")),
             Sign::KillCount if service.is_empty() => {
                 (OOM_KILL, format!("the OOM killer ended a process{times}"))

@@ -11,7 +11,12 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 const VERSION_LABELS: [&str; 10] =
     ["release", "version", "image", "version_id", "tag", "build", "revision", "commit", "git_commit", "sha"];
 /// Labels that tell installations apart. Others, such as a build date, may change with the version.
-const IDENTITY_LABELS: [&str; 14] = [
+const IDENTITY_LABELS: [&str; 19] = [
+    "cluster",
+    "env",
+    "environment",
+    "region",
+    "replica",
     "job",
     "instance",
     "node",

@@ -4,6 +4,7 @@
 
 use super::sign::Sign;
 use super::{REBOOT, RESTART, VERSION, version};
+use crate::names::{host_of, is_remote};
 use crate::text::duration;
 use quorate_common::model::cluster::NodeVerdict;
 use quorate_common::model::node::NodeId;
@@ -26,7 +27,9 @@ const POLL_GAP_MIN_NS: i64 = SECOND / 2;
 const PAGE: u32 = 1024;
 const PAGES_PER_POLL: usize = 64;
 /// Beyond this, the series that ended first are forgotten.
-const WATCHED_MAX: usize = 10_000;
+const WATCHED_MAX: usize = 100_000;
+/// A boot this close to a takeover may have happened while no aggregator led.
+const TAKEOVER_S: f64 = 600.0;
 
 /// Where the series are.
 pub(super) struct Source<'a> {
@@ -35,6 +38,8 @@ pub(super) struct Source<'a> {
     /// `None` for a writer that is not a node.
     pub node: Option<&'a NodeVerdict>,
     pub row: Option<&'a NodeRow>,
+    /// When this aggregator became the leader.
+    pub took_over: Option<WallTime>,
 }
 
 #[derive(Default)]
@@ -47,6 +52,8 @@ pub(super) struct Watcher {
     stopped: Option<WallTime>,
     polled: WallTime,
     booted: WallTime,
+    /// The last recent event of each kind, node, service and replica, which further series may report.
+    reported: HashMap<[String; 4], WallTime>,
     agent_version: String,
 }
 
@@ -93,12 +100,17 @@ impl Source<'_> {
         self.store.series_from(self.id, id, 1).0.pop().filter(|(found, _)| *found == id).map(|(_, spec)| spec)
     }
 
-    /// Sets the event's node. A scraped host or one that writes remotely goes by its `instance`.
+    /// Sets the event's node. A scraped host or one that writes remotely goes by its `instance`, and the text of a
+    /// service's event says which replica it is.
     fn placed(&self, mut event: Event, spec: &SeriesSpec) -> Event {
-        let instance = spec.labels.get("instance").filter(|_| event.service.is_empty());
+        let instance = spec.labels.get("instance");
         let node = self.node.map(|node| node.member.name.as_str()).or(spec.labels.get("node"));
-        let is_remote = |instance: &&str| !instance.starts_with("127.") && !instance.starts_with("localhost");
-        event.node = instance.filter(is_remote).or(node).or(instance).unwrap_or_default().to_owned();
+        let remote = instance.filter(|instance| is_remote(instance) && Some(*instance) != node);
+        let host = if event.service.is_empty() { remote.map(host_of).or(node).or(instance) } else { node };
+        event.node = host.unwrap_or_default().to_owned();
+        if let Some(replica) = remote.filter(|_| !event.service.is_empty()) {
+            event.text += &format!(" at {replica}");
+        }
         event
     }
 }
@@ -125,23 +137,57 @@ impl Watcher {
             let (Role::Sign(sign), Some(sample)) = (watched.role, *sample) else { continue };
             let before = watched.last.replace(sample);
             let was_absent = now.0 - std::mem::replace(&mut watched.seen, now).0 > RESTART_GAP_NS;
-            if !sign.is_change(before, sample) || sign == Sign::CpuTime && was_absent {
+            let is_near = |at: WallTime| (at.as_secs_f64() - sample.value).abs() < TAKEOVER_S;
+            let was_missed =
+                sign == Sign::BootTime && before.is_none() && source.took_over.is_some_and(is_near);
+            if !sign.is_change(before, sample) && !was_missed || sign == Sign::CpuTime && was_absent {
                 continue;
             }
             let since = before.map_or(sample.at, |before| before.at);
             let first = source.first(watched.id, since, sample, |it| sign.is_change(before, it));
             let Some(spec) = source.spec(watched.id) else { continue };
-            let event = sign.event(&spec, before, first);
+            let mut event = sign.event(&spec, before, first);
+            if sign == Sign::StartTime && was_absent {
+                event.text = format!("{} was started", event.service);
+            }
             if event.kind == REBOOT && source.node.is_some() && spec.labels.get("instance").is_none() {
                 self.booted = event.at;
             }
+            let event = source.placed(noting_gap(event, since, first), &spec);
+            let instance = spec.labels.get("instance").filter(|instance| is_remote(instance));
+            let key =
+                [&*event.kind, &event.node, &event.service, instance.unwrap_or_default()].map(str::to_owned);
+            let is_reported = self.reported.get(&key).is_some_and(|at| *at > since);
             // A reboot restarts everything.
-            if event.kind != RESTART || since > self.booted {
-                events.push(source.placed(noting_gap(event, since, first), &spec));
+            if !is_reported && (event.kind != RESTART || since > self.booted) {
+                self.reported.insert(key, event.at);
+                events.push(event);
             }
         }
+        self.reported.retain(|_, at| now.0 - at.0 < LOOKBACK_NS);
         events.extend(self.new_versions(source, &latest, now));
+        self.evict(&latest);
         events
+    }
+
+    /// Forgets series beyond the limit, those without a value first.
+    fn evict(&mut self, latest: &[Option<Sample>]) {
+        if self.watched.len() <= WATCHED_MAX {
+            return;
+        }
+        let current = latest.iter().flatten().count();
+        if current > WATCHED_MAX {
+            tracing::warn!(
+                series = current,
+                limit = WATCHED_MAX,
+                "too many series to detect changes in all of them"
+            );
+        }
+        let has_value = latest.iter().map(Option::is_some).chain(std::iter::repeat(false));
+        let mut all: Vec<(bool, Watched)> = has_value.zip(self.watched.drain(..)).collect();
+        all.sort_by_key(|(has_value, it)| Reverse((*has_value, it.seen)));
+        self.watched.extend(all.into_iter().take(WATCHED_MAX).map(|(_, it)| it));
+        self.watched.sort_by_key(|it| it.role);
     }
 
     fn list_new(&mut self, source: &Source<'_>, now: WallTime) {
@@ -169,14 +215,10 @@ impl Watcher {
             }
         }
         self.stopped = self.stopped.filter(|_| !is_complete);
-        if self.watched.len() > WATCHED_MAX {
-            self.watched.sort_by_key(|it| Reverse(it.seen));
-            self.watched.truncate(WATCHED_MAX);
-        }
         if self.versions.len() > WATCHED_MAX {
             self.versions.retain(|_, (at, _)| now.0 - at.0 < LOOKBACK_NS);
         }
-        if self.watched.len() != known || known == WATCHED_MAX {
+        if self.watched.len() != known {
             self.watched.sort_by_key(|it| it.role);
         }
     }

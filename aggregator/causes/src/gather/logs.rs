@@ -108,15 +108,13 @@ pub(super) fn nodes_with_own_streams(logs: &dyn LogSource, subject: &Subject) ->
 
 /// Sets the patterns, and moves the start of the observed time to where the scan ended.
 pub(super) fn read_patterns(logs: &dyn LogSource, facts: &mut Facts) {
-    let Facts { subject, hosts, window, warnings, .. } = facts;
+    let Facts { subject, hosts, window, warnings, lacks_data, .. } = facts;
     let is_wanted = |labels: &Labels| {
         let node = labels.get("node").unwrap_or_default();
-        let is_read = subject.streams.iter().any(|selector| selector.matches(labels));
-        let is_placed = subject.node().is_empty() || node.is_empty();
         !Gap::is_stream(labels)
             && (hosts.iter().any(|host| host == node)
                 || subject.likeness_of(labels) == Likeness::Same
-                || is_read && is_placed)
+                || subject.reads_stream(labels))
     };
     let start = window.focus().start - BASELINE_S;
     let levels =
@@ -125,7 +123,10 @@ pub(super) fn read_patterns(logs: &dyn LogSource, facts: &mut Facts) {
     match logs.scan(&Scan { levels, ..Scan::new(&is_wanted, nanoseconds(start..window.until)) }, &mut scanner)
     {
         Ok(stats) => warnings.extend(stats.warnings),
-        Err(error) => warnings.push(format!("the logs could not be read: {error}")),
+        Err(error) => {
+            warnings.push(format!("the logs could not be read: {error}"));
+            *lacks_data = true;
+        }
     }
     if scanner.unread.is_some() || scanner.miner.overflow() > 0 {
         warnings.push("there are too many log lines or patterns to examine all of them".to_owned());

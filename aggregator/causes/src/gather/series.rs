@@ -1,7 +1,7 @@
 //! Reads the series of an alert's rule, node and service, a batch at a time.
 
 use crate::candidate::wall_time;
-use crate::names::{Likeness, has_any};
+use crate::names::{Likeness, has_any, is_host_metric, is_remote};
 use crate::rank::{Meaning, meaning};
 use crate::shift::{self, Point, Shift};
 use crate::subject::Subject;
@@ -69,9 +69,11 @@ impl Series {
         self.labels.name()
     }
 
-    /// Its node, or else the host that it was scraped from.
+    /// Its node, or the host that it was scraped from.
     pub(crate) fn node(&self) -> &str {
-        Some(self.labels.get("node")).filter(|node| !node.is_empty()).unwrap_or(self.labels.get("instance"))
+        let (node, instance) = (self.labels.get("node"), self.labels.get("instance"));
+        let is_of_host = is_host_metric(self.name()) || self.name().starts_with("namedprocess_");
+        if node.is_empty() || is_of_host && is_remote(instance) { instance } else { node }
     }
 }
 
@@ -96,15 +98,18 @@ impl<'a> Reader<'a> {
         let node = if is_check { self.subject.labels.get("location") } else { self.subject.node() };
         let is_other = |owner: &Owner<'_>| matches!(owner, Owner::Node(it) if !node.is_empty() && it.name.as_str() != node);
         let owners: Vec<Owner<'a>> = self.owners().into_iter().filter(|owner| !is_other(owner)).collect();
-        let mut metrics: Vec<&str> = self.subject.metrics().collect();
-        metrics.sort_unstable();
-        metrics.dedup();
         let mut listed: Vec<Listed> = vec![Vec::new(); owners.len()];
-        for metric in metrics {
-            self.store.named_of_each(&ids(&owners), (metric, &|_| true), &mut |place, found| {
-                let found = found.iter().filter(|(_, spec)| self.subject.is_symptom(owners[place], spec));
+        let agrees = |spec: &SeriesSpec| self.subject.agrees(&spec.labels);
+        for selector in &self.subject.selectors {
+            let Some(metric) = selector.selection().metric() else { continue };
+            self.store.named_of_each(&ids(&owners), (metric, &agrees), &mut |place, found| {
+                let found = found.iter().filter(|(_, spec)| selector.matches_series(owners[place], spec));
                 listed[place].extend(found.take(SYMPTOMS_MAX).cloned());
             });
+        }
+        for listed in &mut listed {
+            listed.sort_unstable_by_key(|(id, _)| *id);
+            listed.dedup_by_key(|(id, _)| *id);
         }
         let having = owners.into_iter().zip(listed).filter(|(_, listed)| !listed.is_empty());
         let (mut owners, mut all) = (Vec::new(), Vec::new());
@@ -123,7 +128,7 @@ impl<'a> Reader<'a> {
         let is_host = |owner: Owner<'_>| matches!(owner, Owner::Node(it) if hosts.iter().any(|host| host == it.name.as_str()));
         for owner in self.owners() {
             if !is_host(owner)
-                && !matches!(owner, Owner::Writer(_))
+                && (!matches!(owner, Owner::Writer(_)) || self.subject.names.is_empty())
                 && owners.iter().all(|it| it.id() != owner.id())
             {
                 continue;
@@ -190,7 +195,7 @@ impl<'a> Reader<'a> {
         let (mut listed, mut searched) = (Vec::new(), 0);
         let scope = Some(Scope::all(wall_time(range.start), wall_time(range.end)));
         self.store.search(owner.id(), Search { scope, ..Search::default() }, &mut |id, spec| {
-            if (is_host || is_there(spec) || self.is_own(spec))
+            if (is_host && !is_of_other_host(spec) || is_there(spec) || self.is_own(spec))
                 && (meaning(spec).is_some() || !is_ignored(&spec.metric.name))
                 && (meaning(spec).is_some() || !self.subject.is_symptom(owner, spec))
             {
@@ -244,6 +249,12 @@ fn changes(samples: &[Sample]) -> Vec<Point> {
 
 fn ids(owners: &[Owner<'_>]) -> Vec<NodeId> {
     owners.iter().map(|owner| owner.id()).collect()
+}
+
+/// A node's own series have no stored `instance`.
+fn is_of_other_host(spec: &SeriesSpec) -> bool {
+    (is_host_metric(&spec.metric.name) || spec.metric.name.starts_with("namedprocess_"))
+        && spec.labels.get("instance").is_some_and(is_remote)
 }
 
 fn is_counter(spec: &SeriesSpec) -> bool {

@@ -1,10 +1,11 @@
 //! Candidates from change events.
 
-use super::{MEASURED, Ranker};
+use super::{EFFECT, MEASURED, Ranker};
 use crate::candidate::{CHANGE, Candidate, Relation};
-use crate::events::{KERNEL, OOM_KILL, REBOOT, RESTART, VERSION};
+use crate::events::{AUTOMATICALLY, KERNEL, OOM_KILL, REBOOT, RESTART, VERSION};
+use crate::gather::Facts;
 use crate::link;
-use crate::names::mentions;
+use crate::names::{Likeness, mentions};
 use crate::subject::SAME_SERVICE;
 use crate::text::cut;
 use crate::window::{Reach, Window};
@@ -13,6 +14,8 @@ use quorate_identity::registry::Event;
 /// A deploy of the service within this time is listed, even if the service worked after it.
 const RECENT_S: f64 = 1800.0;
 const RECENT_CLOSENESS: f64 = 0.3;
+/// Two counters show one kill up to a sampling interval apart.
+const SAME_KILL_S: f64 = 65.0;
 /// An edit takes effect at once.
 const EDIT: Reach = Reach { half_life: 8.0, delay: 2.0 };
 
@@ -22,7 +25,12 @@ pub(super) fn candidates(ranker: &Ranker<'_>, others: &[Candidate]) -> Vec<Candi
     let effects = others.iter().filter(|it| it.is_convincing() && it.relatedness >= 0.9);
     let starts: Vec<f64> = effects.map(|it| it.at.as_secs_f64()).filter(|at| *at < window.earliest).collect();
     let candidate = |event: &Event| {
-        let at = event.at.as_secs_f64();
+        let seen = event.at.as_secs_f64();
+        // A counter shows it only with its next sample.
+        let is_counted =
+            event.kind == OOM_KILL || event.kind == RESTART && event.text.contains(AUTOMATICALLY);
+        let at =
+            if is_counted { window.onset.clamp(seen - sampling_interval(ranker.facts), seen) } else { seen };
         let relation = relation(ranker, event)?;
         let (strength, reach) = weight(ranker, event, relation);
         let near = |start: f64| Window { earliest: start, onset: start, since: start, ..window };
@@ -39,18 +47,39 @@ pub(super) fn candidates(ranker: &Ranker<'_>, others: &[Candidate]) -> Vec<Candi
         };
         let parameters = [("node", &*event.node), ("service", &*event.service)];
         let link = link::page("changes", &parameters, at..window.onset);
-        let found = Candidate::new(CHANGE, sentence(event, &window), at, link);
+        let found = Candidate::new(CHANGE, sentence(event, &window.timing(at)), seen, link);
         Some(found.scored(strength, closeness.max(if is_recent { RECENT_CLOSENESS } else { 0.0 }), relation))
     };
     ranker.facts.events.iter().filter_map(candidate).collect()
 }
 
-/// `None` for the edit of another rule.
+fn sampling_interval(facts: &Facts) -> f64 {
+    let levels = facts.series.iter().filter(|series| series.name().ends_with("_cpu_seconds_total"));
+    let steps =
+        levels.flat_map(|series| series.points.windows(2).take(3)).map(|pair| pair[1].at - pair[0].at);
+    steps.reduce(f64::min).unwrap_or(0.0).clamp(0.0, 60.0)
+}
+
+/// `None` for the edit of another rule, and for a host's count of an OOM kill that has an event with a name.
 fn relation(ranker: &Ranker<'_>, event: &Event) -> Option<Relation> {
     let subject = &ranker.facts.subject;
     if !event.rule.is_empty() {
         return (event.rule == subject.labels.get("alertname"))
             .then_some(Relation(MEASURED.0, "the alert's rule"));
+    }
+    let is_same_kill = |other: &Event| {
+        other.kind == OOM_KILL
+            && other.node == event.node
+            && !other.service.is_empty()
+            && (other.at.as_secs_f64() - event.at.as_secs_f64()).abs() < SAME_KILL_S
+    };
+    if event.kind == OOM_KILL && event.service.is_empty() && ranker.facts.events.iter().any(is_same_kill) {
+        return None;
+    }
+    let restates = event.kind == RESTART && subject.is_about_restarts()
+        || event.kind == OOM_KILL && subject.reads(&["_oom"]);
+    if restates && subject.likeness(&event.service) == Likeness::Same {
+        return Some(EFFECT);
     }
     let is_named = event.service.is_empty() && subject.names.iter().any(|name| mentions(&event.text, name));
     let relation = ranker.relation(&event.node, &event.service);
@@ -79,7 +108,7 @@ fn weight(ranker: &Ranker<'_>, event: &Event, relation: Relation) -> (f64, Reach
 }
 
 /// `shop on web-1: deployed 2.4, 8 s before the problem began`.
-fn sentence(event: &Event, window: &Window) -> String {
+fn sentence(event: &Event, timing: &str) -> String {
     let service = Some(&*event.service).filter(|name| !name.is_empty() && !mentions(&event.text, name));
     let place = match (service, &*event.node) {
         (Some(service), "") => format!("{service}: "),
@@ -88,5 +117,5 @@ fn sentence(event: &Event, window: &Window) -> String {
         (None, node) => format!("{node}: "),
     };
     let text = cut(event.text.trim_end_matches('.'), 200);
-    format!("{}{text}, {}", cut(&place, 160), window.timing(event.at.as_secs_f64()))
+    format!("{}{text}, {timing}", cut(&place, 160))
 }

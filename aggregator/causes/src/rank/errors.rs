@@ -5,7 +5,7 @@ use super::{MEASURED, NEIGHBOUR, Ranker, saturating};
 use crate::candidate::{Candidate, ErrorPattern, LOG, Relation, wall_time};
 use crate::gather::{Facts, Pattern};
 use crate::link;
-use crate::names::{Likeness, likeness, mentions, service_of};
+use crate::names::{Likeness, clue, likeness, mentions, service_of};
 use crate::subject::SAME_SERVICE;
 use crate::text::{amount, cut, on, times};
 use crate::window::Reach;
@@ -13,6 +13,8 @@ use quorate_logs::Level;
 use std::cmp::Reverse;
 
 const REACH: Reach = Reach { half_life: 30.0, delay: 15.0 };
+/// With less history, a pattern that is not new may still be.
+const BASELINE_MIN_S: f64 = 30.0;
 const LISTED_MAX: usize = 5;
 const EXCERPT_CHARS_MAX: usize = 400;
 /// From this many lines on, a new pattern is no chance.
@@ -23,7 +25,7 @@ pub(super) fn clues<'a>(facts: &'a Facts, trends: &'a Trends<'_>) -> impl Iterat
     let is_clue = |(pattern, trend): &&(&Pattern, Trend)| {
         facts.subject.likeness_of(&pattern.stream) == Likeness::Same && closeness(facts, trend) >= 0.5
     };
-    trends.iter().filter(is_clue).take(20).map(|(pattern, _)| format!("\n{}", pattern.lines.example))
+    trends.iter().filter(is_clue).take(20).map(|(pattern, _)| clue(&pattern.lines.example))
 }
 
 pub(super) fn candidates(ranker: &Ranker<'_>, trends: &Trends<'_>) -> Vec<Candidate> {
@@ -79,7 +81,8 @@ pub(super) fn listed(ranker: &Ranker<'_>, trends: &Trends<'_>) -> Vec<ErrorPatte
         let (last, first) = (buckets.clone().next()?.last, buckets.next_back()?.first);
         let trend = match trend {
             Trend::New { episodes: 0, .. } => "new",
-            Trend::New { episodes: 1..=2, .. } | Trend::Surging(_) => "surging",
+            Trend::New { episodes: 1..=2, count: CERTAIN_LINES.., .. } | Trend::Surging(_) => "surging",
+            Trend::Steady if facts.window.earliest - facts.window.observed < BASELINE_MIN_S => "",
             Trend::New { .. } | Trend::Steady => "steady",
         };
         Some(ErrorPattern {
@@ -128,7 +131,7 @@ fn relation(ranker: &Ranker<'_>, pattern: &Pattern) -> Relation {
     let is_kernel = pattern.stream.iter().any(|(_, value)| value == "kernel");
     let by_name = if name.is_empty() { NEIGHBOUR } else { ranker.relation(node, name) };
     by_name.or(match subject.likeness_of(&pattern.stream) {
-        _ if subject.streams.iter().any(|it| it.matches(&pattern.stream)) => MEASURED,
+        _ if subject.reads_stream(&pattern.stream) => MEASURED,
         Likeness::Same if is_here || node.is_empty() => SAME_SERVICE,
         _ if subject.names.iter().any(|own| mentions(&pattern.lines.example, own)) && !is_checked() => {
             Relation(0.85, "the line names the service")

@@ -1,13 +1,13 @@
 //! Candidates from other services that went down, and other alerts that began.
 
 use super::trend::{Trend, Trends};
-use super::{NAMED, Ranker};
+use super::{EFFECT, NAMED, Ranker};
 use crate::candidate::{ALERT, Candidate, Relation};
 use crate::gather::Series;
 use crate::link;
 use crate::names::{Likeness, address, has_any, likeness, mentions, names_in, service_of};
 use crate::text::{cut, on};
-use crate::window::Reach;
+use crate::window::{Reach, Window};
 use quorate_alerting::Alert;
 use quorate_common::model::alert::Severity;
 
@@ -15,7 +15,6 @@ use quorate_common::model::alert::Severity;
 const REACH: Reach = Reach { half_life: 40.0, delay: 15.0 };
 /// Failures are rare, so two at once on a node say more than a change beside a failure.
 const SAME_NODE: Relation = Relation(0.6, "a failure on the same node");
-const EFFECT: Relation = Relation(0.35, "may be an effect");
 
 pub(super) fn candidates(ranker: &Ranker<'_>, trends: &Trends<'_>) -> Vec<Candidate> {
     let outages = ranker.facts.service_states.iter().filter_map(|series| outage(ranker, trends, series));
@@ -35,7 +34,7 @@ fn outage(ranker: &Ranker<'_>, trends: &Trends<'_>, series: &Series) -> Option<C
         return None;
     }
     let service = facts.services.iter().find(|service| service.name == name);
-    let node = service.and_then(|service| service.node.as_deref()).unwrap_or_default();
+    let node = service.and_then(|service| service.host.as_deref()).unwrap_or_default();
     let endpoints = service.into_iter().flat_map(|service| &service.results).map(|result| &*result.endpoint);
     let own_endpoint = subject.labels.get("instance");
     let blames_us = trends.iter().any(|(pattern, trend)| {
@@ -55,10 +54,13 @@ fn outage(ranker: &Ranker<'_>, trends: &Trends<'_>, series: &Series) -> Option<C
     let found = Candidate::new(ALERT, text, at, link::item("services", name));
     // One that fails all the time is probably unrelated.
     let strength = 0.92 / (1.0 + 0.25 * (falls.len() - 1) as f64);
-    let closeness = window.closeness(at..at, REACH);
-    // The errors show the direction, whichever check ran first.
+    Some(found.scored(strength, closeness(window, at, relation), relation))
+}
+
+/// Errors that name a dependency show the direction, whichever failure was noticed first.
+fn closeness(window: &Window, at: f64, relation: Relation) -> f64 {
     let is_near = relation == NAMED && (window.onset..window.since + REACH.delay).contains(&at);
-    Some(found.scored(strength, if is_near { 1.0 } else { closeness }, relation))
+    if is_near { 1.0 } else { window.closeness(at..at, REACH) }
 }
 
 /// Whether a text has the port of an endpoint. Many services share those of the web.
@@ -82,7 +84,8 @@ fn alert(ranker: &Ranker<'_>, alert: &Alert) -> Option<Candidate> {
     let is_outage = service.is_empty() && has_any(name, &["nodedown", "nodestopped", "massloss"]);
     let relation = match ranker.relation(node, service) {
         _ if subject.likeness(service) == Likeness::Same
-            || subject.is_outage() && node.is_empty() && !is_outage =>
+            || subject.is_outage() && node.is_empty() && !is_outage
+            || is_outage && subject.reads(&["mass_loss"]) =>
         {
             EFFECT
         }
@@ -105,5 +108,5 @@ fn alert(ranker: &Ranker<'_>, alert: &Alert) -> Option<Candidate> {
     let of = if service.is_empty() { String::new() } else { format!(" for {}", cut(service, 80)) };
     let text = format!("The alert {}{of}{} began {}", cut(name, 80), on(node), window.timing(at));
     let found = Candidate::new(ALERT, text, at, link::item("alerts", &alert.id));
-    Some(found.scored(strength, window.closeness(at..at, REACH), relation))
+    Some(found.scored(strength, closeness(window, at, relation), relation))
 }

@@ -1,7 +1,7 @@
 //! Candidates from processes that ended, restarted, were suspended or ran out of file descriptors.
 
-use super::Ranker;
 use super::groups::{Group, OTHER};
+use super::{EFFECT, Ranker};
 use crate::candidate::{Candidate, PROCESS, Relation};
 use crate::names::has_any;
 use crate::shift::{self, Point};
@@ -16,6 +16,8 @@ const AGE_MIN_S: f64 = 20.0;
 /// What a client sees of a server that has gone.
 const LOST_CONNECTION: [&str; 5] =
     ["refused", "reset by peer", "connection closed", "connection reset", "broken pipe"];
+/// What it sees of one that hangs.
+const TIMEOUT: [&str; 3] = ["timed out", "timeout", "deadline exceeded"];
 
 /// What happened to a group, as the end of a sentence about it.
 struct Finding {
@@ -27,19 +29,24 @@ struct Finding {
 
 pub(super) fn candidates(ranker: &Ranker<'_>, groups: &[Group<'_>]) -> Vec<Candidate> {
     let (facts, mut all) = (ranker.facts, Vec::new());
-    let has_lost_server =
-        has_any(&facts.subject.summary, &LOST_CONNECTION) || has_any(&ranker.clues, &LOST_CONNECTION);
+    let says = |words: &[&str]| has_any(&facts.subject.summary, words) || has_any(&ranker.clues, words);
+    let (has_lost_server, has_waited) = (says(&LOST_CONNECTION), has_any(&ranker.clues, &TIMEOUT));
     for group in groups.iter().filter(|group| group.name != OTHER) {
         let relation = ranker.relation(group.node, group.name);
-        let lost = if has_lost_server {
-            relation.or(Relation(0.75, "a connection failed when it ended"))
-        } else {
-            relation
+        let or_if = |holds, other| if holds { relation.or(other) } else { relation };
+        let is_gone = group.points("num_procs").iter().any(|point| point.value == 0.0);
+        let (ended, restarted) = match relation == SAME_SERVICE && facts.subject.is_about_restarts() {
+            true => (EFFECT, EFFECT),
+            false => (
+                or_if(has_lost_server && is_gone, Relation(0.75, "a connection failed when it ended")),
+                relation,
+            ),
         };
+        let suspended = or_if(has_waited, Relation(0.85, "a request timed out when it was suspended"));
         let findings = [
-            exit(ranker, group).map(|found| (found, lost)),
-            restarts(ranker, group, relation == SAME_SERVICE).map(|found| (found, relation)),
-            suspension(ranker, group).map(|found| (found, relation)),
+            exit(ranker, group).map(|found| (found, ended)),
+            restarts(ranker, group, relation == SAME_SERVICE).map(|found| (found, restarted)),
+            suspension(ranker, group).map(|found| (found, suspended)),
             descriptors(ranker, group).map(|found| (found, relation)),
         ];
         for (Finding { metric, text, when, strength }, relation) in findings.into_iter().flatten() {

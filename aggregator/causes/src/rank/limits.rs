@@ -6,7 +6,7 @@ use super::{MEASURED, Meaning, Ranker};
 use crate::candidate::{Candidate, Relation, SERIES, wall_time};
 use crate::gather::{Facts, Series};
 use crate::names::{has_any, service_of};
-use crate::shift::{self, Shift};
+use crate::shift;
 use crate::subject::SAME_SERVICE;
 use crate::text::{amount, cut, duration, on};
 use crate::window::Reach;
@@ -73,6 +73,28 @@ pub(super) fn is_exhausted(facts: &Facts, node: &str, resource: Resource) -> boo
                 .any(|it| total(facts, it, RESERVES[2].1).is_some_and(|total| lowest(it) < 0.1 * total))
 }
 
+/// A node's own use of a resource around the onset, and how far it grew. Processes may explain only a part of that.
+pub(super) fn node_use(facts: &Facts, resource: Resource) -> (f64, f64) {
+    let focus = facts.window.focus();
+    let mut all: Vec<&Series> = facts.series.iter().collect();
+    // A series of the alert's rule is read twice.
+    all.sort_by(|a, b| a.labels.cmp(&b.labels));
+    all.dedup_by(|a, b| a.labels == b.labels);
+    let used = |series: &Series| {
+        let capacity = match (resource, series.name()) {
+            (Resource::Cpu, "node_cpu_seconds_total") if series.labels.get("mode") == "idle" => 1.0,
+            (Resource::Memory, MEMORY) => total(facts, series, RESERVES[2].1)?,
+            _ => return None,
+        };
+        let free = shift::focused(&series.points, &focus).last()?.value;
+        Some((
+            capacity - free,
+            shift::fall(&series.points, &focus).map_or(0.0, |fall| fall.before - fall.mean),
+        ))
+    };
+    all.into_iter().filter_map(used).fold((0.0, 0.0), |sum, one| (sum.0 + one.0, sum.1 + one.1))
+}
+
 pub(super) fn candidates(ranker: &Ranker<'_>, groups: &[Group<'_>]) -> Vec<Candidate> {
     let series = ranker.facts.series.iter();
     series
@@ -121,7 +143,7 @@ fn reserve(ranker: &Ranker<'_>, groups: &[Group<'_>], series: &Series) -> Option
     let text = match name {
         MEMORY => format!("Available memory{place} fell by {lost_text} {when}, to {left}"),
         SPACE => {
-            let writer = writer(facts, groups, &fall, lost / (reached - fall.from)).unwrap_or_default();
+            let writer = writer(facts, groups, lost / (reached - fall.from)).unwrap_or_default();
             format!("{mount}{place} grew by {lost_text} ({rate}) {when}, and has {left} left{writer}")
         }
         _ => format!("{mount}{place} gained {lost_text} files {when}, and has room for {left} more"),
@@ -131,18 +153,11 @@ fn reserve(ranker: &Ranker<'_>, groups: &[Group<'_>], series: &Series) -> Option
 }
 
 /// The end of a sentence that names the process that filled a filesystem. Writes to memory are not counted by process.
-fn writer(facts: &Facts, groups: &[Group<'_>], fall: &Shift, rate: f64) -> Option<String> {
-    let named = || groups.iter().filter(|group| group.name != OTHER);
-    let rising = named().filter_map(|group| Some((group, rise_of(facts, group, Resource::Disk).1?.mean)));
-    if let Some((group, written)) =
-        rising.max_by(|a, b| a.1.total_cmp(&b.1)).filter(|(_, own)| *own >= 0.3 * rate)
-    {
-        return Some(format!("; process {} wrote {}", cut(group.name, 80), amount("bytes", written, true)));
-    }
-    let mut new =
-        named().filter(|group| group.born(facts).is_some_and(|at| (fall.from - 3.0..fall.at).contains(&at)));
-    let only = new.next().filter(|_| new.next().is_none())?;
-    Some(format!("; process {} started at that time", cut(only.name, 80)))
+fn writer(facts: &Facts, groups: &[Group<'_>], rate: f64) -> Option<String> {
+    let named = groups.iter().filter(|group| group.name != OTHER);
+    let rising = named.filter_map(|group| Some((group, rise_of(facts, group, Resource::Disk).1?.mean)));
+    let (group, written) = rising.max_by(|a, b| a.1.total_cmp(&b.1)).filter(|(_, own)| *own >= 0.3 * rate)?;
+    Some(format!("; process {} wrote {}", cut(group.name, 80), amount("bytes", written, true)))
 }
 
 fn limit(ranker: &Ranker<'_>, series: &Series) -> Option<Candidate> {

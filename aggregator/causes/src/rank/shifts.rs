@@ -27,7 +27,7 @@ const EFFECTS: [&str; 16] = [
     "response_time",
     "flight",
     "progress",
-    "go_",
+    " go_",
     "process_",
     "python_",
     "_up ",
@@ -65,7 +65,7 @@ fn candidate(facts: &Facts, series: &Series, shift: &Shift) -> Option<Candidate>
         has_any(label, &["status", "code", "result", "outcome"])
             && (value.starts_with(['4', '5']) || has_any(value, &["err", "fail", "unavailable"]))
     };
-    let is_effect = has_any(&format!("{name} "), &EFFECTS)
+    let is_effect = has_any(&format!(" {name} "), &EFFECTS)
         || series.labels.iter().any(is_failure)
         || is_fall && series.is_counter
         || shift.from >= window.onset;
@@ -75,7 +75,11 @@ fn candidate(facts: &Facts, series: &Series, shift: &Shift) -> Option<Candidate>
         false => Relation(0.3, "same node"),
     };
     let certainty = (shift.points_before as f64 / BASELINE_POINTS).min(1.0);
-    let own = series.labels.iter().filter(|(label, _)| !PLACE_LABELS.contains(label));
+    // Every receiver gets the sentence, and a path or a query can hold personal data.
+    let is_word = |value: &str| {
+        value.len() <= 32 && value.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c))
+    };
+    let own = series.labels.iter().filter(|(label, value)| !PLACE_LABELS.contains(label) && is_word(value));
     let labels = Some(link::selector(own)).filter(|labels| labels != "{}").unwrap_or_default();
     let [before, after] = [shift.before, shift.mean].map(|value| amount(name, value, series.is_counter));
     let (what, verb) = (cut(&format!("{name}{labels}"), 160), if is_fall { "fell" } else { "rose" });

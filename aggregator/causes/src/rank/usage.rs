@@ -1,7 +1,7 @@
 //! Candidates from processes that use much CPU, memory or disk bandwidth.
 
 use super::groups::{Group, OTHER};
-use super::limits::is_exhausted;
+use super::limits::{is_exhausted, node_use};
 use super::{Ranker, saturating};
 use crate::candidate::{Candidate, PROCESS, Relation};
 use crate::gather::Facts;
@@ -39,7 +39,7 @@ impl Resource {
     fn words(self) -> &'static [&'static str] {
         match self {
             Resource::Cpu => &["cpu", "node_load"],
-            Resource::Memory => &["memory", "swap", "oom"],
+            Resource::Memory => &["memory", "swap", "_oom"],
             Resource::Disk => &["node_disk_", "pressure_io", "write_bytes"],
         }
     }
@@ -62,10 +62,14 @@ impl Use<'_> {
         self.rise.map_or(0.0, |rise| rise.mean - rise.before)
     }
 
-    /// Growth tells more than a level that was harmless before.
     fn weight(&self) -> f64 {
-        self.growth() + 0.1 * self.level
+        weight((self.level, self.growth()))
     }
+}
+
+/// Growth tells more than a level that was harmless before.
+fn weight((level, growth): (f64, f64)) -> f64 {
+    growth + 0.1 * level
 }
 
 /// The candidates, and the name of the process that is responsible for the alert, if one is.
@@ -74,7 +78,9 @@ pub(super) fn candidates(ranker: &Ranker<'_>, groups: &[Group<'_>]) -> (Vec<Cand
     for resource in [Resource::Cpu, Resource::Memory, Resource::Disk] {
         let uses: Vec<Use<'_>> =
             groups.iter().filter_map(|group| measure(ranker.facts, groups, group, resource)).collect();
-        let total: f64 = uses.iter().map(Use::weight).sum();
+        let is_of_node = ranker.facts.subject.reads(&["node_"]);
+        let of_node = if is_of_node { weight(node_use(ranker.facts, resource)) } else { 0.0 };
+        let total = uses.iter().map(Use::weight).sum::<f64>().max(of_node);
         let scored =
             uses.iter().filter_map(|it| Some((candidate(ranker, resource, it, total)?, it.group.name)));
         all.extend(scored);
@@ -163,6 +169,7 @@ fn candidate(ranker: &Ranker<'_>, resource: Resource, found: &Use<'_>, total: f6
     let what = ["CPU use", "memory", "writes"][resource as usize];
     let at = found.rise.map_or(window.onset, |rise| rise.from);
     let text = match found.rise {
+        None if is_own => format!("Process {name}{place} has {what} of {level}"),
         None => format!("Process {name}{place} leads in {what}, with {level}"),
         Some(rise) if rise.points_before == 0 => {
             format!("Process {name}{place} started {}, and its {what} reached {level}", window.timing(at))

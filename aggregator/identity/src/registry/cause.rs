@@ -6,6 +6,8 @@ use quorate_db as db;
 
 /// As many as there are snapshots of evidence.
 const RANKINGS_MAX: i64 = 10_000;
+/// Rankings hold log lines, which must not be kept for ever.
+const AGE_MAX_MS: i64 = 30 * 86_400_000;
 
 impl Registry {
     /// Stores or replaces an alert's ranking.
@@ -22,11 +24,15 @@ impl Registry {
         Ok(db::query_scalar::<String>(sql).bind(alert).fetch_optional(&self.pool).await?)
     }
 
-    /// Removes the oldest rankings beyond the limit.
-    pub async fn trim_causes(&self) -> Result<(), RegistryError> {
-        let sql = "DELETE FROM alert_causes WHERE at_ms < \
+    /// Removes the oldest rankings beyond the limits.
+    pub async fn trim_causes(&self, now: WallTime) -> Result<(), RegistryError> {
+        let sql = "DELETE FROM alert_causes WHERE at_ms < $2 OR at_ms < \
                    (SELECT at_ms FROM alert_causes ORDER BY at_ms DESC LIMIT 1 OFFSET $1)";
-        db::query(sql).bind(RANKINGS_MAX - 1).execute(&self.changes).await?;
+        db::query(sql)
+            .bind(RANKINGS_MAX - 1)
+            .bind(now.as_millis() - AGE_MAX_MS)
+            .execute(&self.changes)
+            .await?;
         Ok(())
     }
 }

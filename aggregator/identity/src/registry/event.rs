@@ -39,7 +39,7 @@ pub struct EventFilter {
     pub from: Option<WallTime>,
     /// At or before this time.
     pub to: Option<WallTime>,
-    /// With both a node and a service, an event needs only one of them.
+    /// With both a node and a service, an event needs only one of them. One about the whole fleet needs neither.
     pub node: String,
     /// See `node`.
     pub service: String,
@@ -92,11 +92,12 @@ impl EventFilter {
     /// Whether it selects an event.
     pub fn matches(&self, event: &Event) -> bool {
         let places = [(&self.node, &event.node), (&self.service, &event.service)];
+        let is_fleet_wide = [&event.node, &event.service, &event.rule].iter().all(|name| name.is_empty());
         let mut wanted = places.iter().filter(|(wanted, _)| !wanted.is_empty()).peekable();
         self.from.is_none_or(|from| event.at.as_millis() >= from.as_millis())
             && self.to.is_none_or(|to| event.at <= to)
             && (self.kind.is_empty() || self.kind == event.kind)
-            && (wanted.peek().is_none() || wanted.any(|(wanted, own)| wanted == own))
+            && (wanted.peek().is_none() || is_fleet_wide || wanted.any(|(wanted, own)| wanted == own))
     }
 }
 
@@ -109,14 +110,15 @@ impl Registry {
         if !filter.kind.is_empty() {
             sql.push(" AND kind = ").push_bind(&filter.kind);
         }
-        match (&*filter.node, &*filter.service) {
-            ("", "") => &mut sql,
-            (node, "") => sql.push(" AND node = ").push_bind(node),
-            ("", service) => sql.push(" AND service = ").push_bind(service),
-            (node, service) => {
-                sql.push(" AND (node = ").push_bind(node).push(" OR service = ").push_bind(service).push(")")
+        if !filter.node.is_empty() || !filter.service.is_empty() {
+            sql.push(" AND (node = '' AND service = '' AND rule = ''");
+            for (column, name) in [(" OR node = ", &filter.node), (" OR service = ", &filter.service)] {
+                if !name.is_empty() {
+                    sql.push(column).push_bind(name);
+                }
             }
-        };
+            sql.push(")");
+        }
         sql.push(" ORDER BY at_ms DESC, id LIMIT ").push_bind(limit);
         sql.fetch_all(&self.pool).await?.iter().map(read).collect()
     }

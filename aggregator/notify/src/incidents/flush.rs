@@ -181,6 +181,11 @@ impl Incidents {
     pub(crate) fn follow_up(&self, context: &AlertContext, now: WallTime) -> Vec<Draft> {
         let mut pages = Grouped::default();
         for (receiver, alerts) in &context.follow_ups.take() {
+            // Queued pages need the receiver's rate limit more.
+            if context.queued.values().any(|receivers| receivers.contains(receiver)) {
+                context.follow_ups.request(receiver.clone(), alerts.clone());
+                continue;
+            }
             for (key, case) in alerts.iter().flat_map(|id| self.of(id)) {
                 let is_wanted =
                     case.is_open() && !self.muted.contains_key(key) && !context.has_recovered(case);

@@ -20,19 +20,25 @@ pub(crate) fn handler(
     let Clusters { registry, store, live, snapshots, clock, .. } = clusters.clone();
     let events = Events::new(registry, store, live, snapshots, clock);
     CauseHandler::new(
-        Causes::new(events, board.alerts.clone(), board.rules.clone(), checks.checks().clone()),
+        Causes::new(
+            events,
+            board.alerts.clone(),
+            board.rules.clone(),
+            checks.checks().clone(),
+            clusters.agents.records().clone(),
+        ),
         page,
     )
 }
 
-/// `stopped` is the end of the previous run. A leader passes none: another one may have recorded the changes since.
+/// `stopped` is the end of the previous run.
 pub(crate) fn start(
     services: &Services,
     pages: &Notifications,
-    stopped: Option<WallTime>,
+    (stopped, is_leader): (Option<WallTime>, bool),
     shutdown: &Shutdown,
 ) {
     let causes = services.causes.causes().clone();
-    shutdown.spawn("change events", causes.events().clone().run(stopped, shutdown.clone()));
+    shutdown.spawn("change events", causes.events().clone().run(stopped, is_leader, shutdown.clone()));
     shutdown.spawn("causes", causes.run(pages.clone(), shutdown.clone()));
 }

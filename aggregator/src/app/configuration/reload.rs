@@ -107,16 +107,16 @@ impl Reload {
                 Some(()) = signals.recv() => {
                     self.notifier.notify(&[State::Reloading { at_us: monotonic_us() }]);
                     self.reload_registry().await;
-                    let (config, fingerprint) = (leaves(&self.config, &self.added), self.certificate.fingerprint());
-                    let rules = self.live.rules.borrow().clone();
+                    let (before, fingerprint) = (self.settings(), self.certificate.fingerprint());
                     let taken = self.take();
                     if taken.is_ok() {
-                        self.record_events(&config, &rules);
+                        let events = before.events(&self.settings(), self.live.events.now());
+                        events.into_iter().for_each(|event| self.live.events.record(event));
                     }
                     // Before any await, so that the status shows the new revision together with its outcome.
                     self.report(taken.clone());
                     let is_other = self.certificate.fingerprint() != fingerprint;
-                    self.note(self.detail(&config, is_other, &taken)).await;
+                    self.note(self.detail(&before.leaves, is_other, &taken)).await;
                     self.notifier.notify(&[State::Ready]);
                 }
             }
@@ -182,10 +182,8 @@ impl Reload {
         });
     }
 
-    fn record_events(&self, config: &Leaves, rules: &RuleSet) {
-        let (new_config, new_rules) = (leaves(&self.config, &self.added), self.live.rules.borrow().clone());
-        let found = reload_events::find([config, &new_config], [rules, &new_rules], self.live.events.now());
-        found.into_iter().for_each(|event| self.live.events.record(event));
+    fn settings(&self) -> reload_events::Settings {
+        reload_events::Settings::new(&self.config, &self.added, &self.live.rules.borrow())
     }
 
     /// What changed since `before`, in one line.

@@ -1,42 +1,66 @@
 //! The change events of a reload. They name what changed, but no value: viewers can read them.
 
-use super::diff::Leaves;
+use super::diff::{Leaves, leaves};
+use crate::config::{AddedConfig, Config};
 use quorate_common::model::time::WallTime;
 use quorate_identity::registry::Event;
+use quorate_probe::CheckDefinition;
 use quorate_rules::RuleSet;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// Edited checks, and as many rules, that get an event of their own.
 const EDITS_MAX: usize = 50;
 
-/// One event for the reload, and one for each check and rule that it edited. Both pairs are old, then new.
-pub(super) fn find([old, new]: [&Leaves; 2], rules: [&RuleSet; 2], at: WallTime) -> Vec<Event> {
-    let changed: BTreeSet<&String> =
-        old.keys().chain(new.keys()).filter(|key| old.get(*key) != new.get(*key)).collect();
-    let mut sections: BTreeSet<&str> = changed.iter().filter_map(|key| key.split('.').next()).collect();
-    let edit = |what: &str, name: &str| {
-        Event::new(at, Event::CONFIG, format!("{what} {name} was changed by a reload"))
-    };
-    let checks = new.keys().filter_map(|key| key.strip_prefix("check.")?.strip_suffix(".name"));
-    let checks = checks.filter(|name| changed.iter().any(|key| key.starts_with(&format!("check.{name}."))));
-    let checks = checks.take(EDITS_MAX).map(|name| {
-        let mut event = edit("check", name);
-        name.clone_into(&mut event.service);
-        event
-    });
-    let [old_rules, new_rules] = rules.map(|set| {
-        let all = set.groups.iter().flat_map(|group| &group.rules);
-        all.map(|rule| (&rule.id, (&rule.name, &rule.text))).collect::<BTreeMap<_, _>>()
-    });
-    sections.extend((old_rules != new_rules).then_some("rules"));
-    let edited = new_rules.iter().filter(|(id, rule)| old_rules.get(*id) != Some(rule));
-    let edited = edited.take(EDITS_MAX).map(|(_, (name, _))| {
-        let mut event = edit("rule", name);
-        event.rule = name.to_string();
-        event
-    });
-    let list = Vec::from_iter(sections).join(", ");
-    let detail = if list.is_empty() { list } else { format!(", with changes in {list}") };
-    let reload = Event::new(at, Event::CONFIG, format!("the aggregator reloaded its configuration{detail}"));
-    checks.chain(edited).chain([reload]).collect()
+/// The settings before or after a reload.
+pub(super) struct Settings {
+    pub leaves: Leaves,
+    /// By name, with the secrets that `leaves` lacks.
+    checks: BTreeMap<String, CheckDefinition>,
+    /// The expressions, by name and ID.
+    rules: BTreeMap<(Arc<str>, Arc<str>), Arc<str>>,
+}
+
+impl Settings {
+    pub(super) fn new(config: &Config, added: &AddedConfig, rules: &RuleSet) -> Settings {
+        let checks = CheckDefinition::zip(&config.check, &added.check).into_iter();
+        let rules = rules.groups.iter().flat_map(|group| &group.rules);
+        Settings {
+            leaves: leaves(config, added),
+            checks: checks.map(|check| (check.name.clone(), check)).collect(),
+            rules: rules.map(|rule| ((rule.name.clone(), rule.id.clone()), rule.text.clone())).collect(),
+        }
+    }
+
+    /// One event for the reload that led to `new`, and one for each check and rule that it changed.
+    pub(super) fn events(&self, new: &Settings, at: WallTime) -> Vec<Event> {
+        let edit = |what: &str, name: &str| {
+            Event::new(at, Event::CONFIG, format!("{what} {name} was changed by a reload"))
+        };
+        let (checks, rules) = (changed(&self.checks, &new.checks), changed(&self.rules, &new.rules));
+        let mut sections: BTreeSet<&str> =
+            changed(&self.leaves, &new.leaves).into_iter().filter_map(|key| key.split('.').next()).collect();
+        sections.extend((!checks.is_empty()).then_some("check"));
+        sections.extend((!rules.is_empty()).then_some("rules"));
+        let checks = checks.into_iter().take(EDITS_MAX).map(|name| {
+            let mut event = edit("check", name);
+            event.service.clone_from(name);
+            event
+        });
+        let rules = rules.into_iter().take(EDITS_MAX).map(|(name, _)| {
+            let mut event = edit("rule", name);
+            event.rule = name.to_string();
+            event
+        });
+        let list = Vec::from_iter(sections).join(", ");
+        let detail = if list.is_empty() { list } else { format!(", with changes in {list}") };
+        let reload =
+            Event::new(at, Event::CONFIG, format!("the aggregator reloaded its configuration{detail}"));
+        checks.chain(rules).chain([reload]).collect()
+    }
+}
+
+/// The keys that were added, removed or given another value.
+fn changed<'a, K: Ord, V: PartialEq>(old: &'a BTreeMap<K, V>, new: &'a BTreeMap<K, V>) -> BTreeSet<&'a K> {
+    old.keys().chain(new.keys()).filter(|key| old.get(key) != new.get(key)).collect()
 }

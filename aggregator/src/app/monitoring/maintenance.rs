@@ -24,7 +24,7 @@ pub(crate) async fn run(registry: Registry, clock: Arc<dyn Clock>, shutdown: Shu
                 let trimmed = registry.trim_audit(AuditRetention::default(), clock.now().wall).await;
                 log_failure("trim the audit log", trimmed.map(drop));
                 log_failure("trim the change events", registry.trim_events().await);
-                log_failure("trim the stored causes", registry.trim_causes().await);
+                log_failure("trim the stored causes", registry.trim_causes(clock.now().wall).await);
             }
         }
     }

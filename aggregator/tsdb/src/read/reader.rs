@@ -20,7 +20,12 @@ pub trait Select: Send + Sync + 'static {
     fn find(&self, node: NodeId, matches: &dyn Fn(&SeriesSpec) -> bool) -> Vec<(SeriesId, SeriesSpec)>;
     /// Up to `limit` of a node's series with IDs from `first` on, and the ID to continue with. It lets a reader follow
     /// new series without searching all of them.
-    fn series_from(&self, node: NodeId, first: SeriesId, limit: u32) -> (Vec<(SeriesId, SeriesSpec)>, SeriesId) {
+    fn series_from(
+        &self,
+        node: NodeId,
+        first: SeriesId,
+        limit: u32,
+    ) -> (Vec<(SeriesId, SeriesSpec)>, SeriesId) {
         let mut found = self.find(node, &|_| true);
         found.retain(|(id, _)| *id >= first);
         found.truncate(limit as usize);

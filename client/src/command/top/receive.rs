@@ -222,7 +222,8 @@ impl State {
         };
         // An alert that has been firing for long may be older than the fetched ones.
         let all = self.live.alerts.values().cloned().chain(list.alerts);
-        let then: BTreeMap<_, _> = all.filter_map(|it| it.rewound_to(at)).map(|it| (it.id.clone(), it)).collect();
+        let then: BTreeMap<_, _> =
+            all.filter_map(|it| it.rewound_to(at)).map(|it| (it.id.clone(), it)).collect();
         then.values().for_each(|alert| self.past.log.alert(alert));
         (self.past.alerts, self.past.are_alerts_loaded, self.past.has_more_alerts) = (then, true, list.more);
     }

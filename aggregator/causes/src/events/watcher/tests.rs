@@ -103,7 +103,13 @@ fn watch(interval_s: i64, stopped: Range<i64>, host: impl Fn(i64) -> Round) -> V
         }
         if second % 5 == 0 {
             let (node, row) = (&nodes[0], store.row(&nodes[0]));
-            let source = Source { store: &store, id: node.member.id, node: Some(node), row: Some(&*row) };
+            let source = Source {
+                store: &store,
+                id: node.member.id,
+                node: Some(node),
+                row: Some(&*row),
+                took_over: None,
+            };
             events.extend(watcher.poll(&source, at(second)).into_iter().filter_map(|it| limiter.admit(it)));
         }
     }
@@ -192,8 +198,8 @@ fn oom_kills_are_counted_and_attributed() {
 fn new_version_and_its_rollback_are_recorded() {
     let host = |second: i64| vec![(if (101..202).contains(&second) { SHOP_NEW } else { SHOP_OLD }, 1.0)];
     let expected = [
-        "101 version shop: the version of shop changed from 2.3 to 2.4",
-        "202 version shop: the version of shop changed from 2.4 to 2.3",
+        "101 version shop: the version of shop changed from 2.3 to 2.4 at 10.0.0.1:80",
+        "202 version shop: the version of shop changed from 2.4 to 2.3 at 10.0.0.1:80",
     ];
     check(1, host, &expected);
 }
@@ -221,7 +227,7 @@ fn changes_while_the_aggregator_was_stopped_are_found_and_earlier_ones_not_repea
     let expected = [
         "50 restart db: db was restarted",
         "250 restart web: web was restarted",
-        "400 version shop: the version of shop changed from 2.3 to 2.4 (within a gap of 5 min)",
+        "400 version shop: the version of shop changed from 2.3 to 2.4 (within a gap of 5 min) at 10.0.0.1:80",
     ];
     assert_eq!(watch(1, 100..400, host), expected);
 }
@@ -238,7 +244,7 @@ fn changes_are_found_with_one_sample_a_minute() {
     let expected = [
         "130 restart web: web was restarted",
         "300 oom_kill : the OOM killer ended a process",
-        "420 version shop: the version of shop changed from 2.3 to 2.4",
+        "420 version shop: the version of shop changed from 2.3 to 2.4 at 10.0.0.1:80",
     ];
     check(60, host, &expected);
 }
@@ -249,5 +255,30 @@ fn restart_is_one_event_at_every_sampling_interval() {
     for interval_s in [1, 15, 60] {
         let host = |second: i64| web(second, if second <= 121 { -500 } else { 121 });
         check(interval_s, host, &["121 restart web: web was restarted"]);
+    }
+}
+
+#[test]
+fn unit_that_was_inactive_is_started_and_not_restarted() {
+    let host = |second: i64| match second {
+        ..50 => vec![(WEB_START, unix(-500))],
+        50..300 => vec![(KILLS, 0.0)],
+        _ => vec![(WEB_START, unix(299))],
+    };
+    check(1, host, &["299 restart web: web was started"]);
+}
+
+#[test]
+fn new_leader_records_only_a_boot_near_its_takeover() {
+    let (nodes, now) = (snapshot(1, "n1 up", None).nodes, WallTime(START_S * SECOND));
+    for (booted, took_over, expected) in [(-90, Some(now), 1), (-5000, Some(now), 0), (-90, None, 0)] {
+        let mut store = Store::default();
+        store.append(now, &vec![(BOOT, unix(booted))]);
+        let (node, row) = (&nodes[0], store.row(&nodes[0]));
+        let source =
+            Source { store: &store, id: node.member.id, node: Some(node), row: Some(&*row), took_over };
+        let times: Vec<f64> =
+            Watcher::new(None).poll(&source, now).iter().map(|it| it.at.as_secs_f64()).collect();
+        assert_eq!(times, vec![unix(booted); expected]);
     }
 }

@@ -118,7 +118,8 @@ fn alert_has_the_state_that_it_had_at_the_time() {
     let mut resolved = alert("NodeDown", "");
     (resolved.fired, resolved.resolved) =
         (Some(Stamp::from_secs(START - 60)), Some(Stamp::from_secs(START - 30)));
-    let states = [100, 70, 40, 10].map(|back| resolved.clone().rewound_to(Stamp::from_secs(START - back))?.state);
+    let states =
+        [100, 70, 40, 10].map(|back| resolved.clone().rewound_to(Stamp::from_secs(START - back))?.state);
     assert_eq!(
         states,
         [None, Some(AlertState::Pending), Some(AlertState::Firing), Some(AlertState::Resolved)]
