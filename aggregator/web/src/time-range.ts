@@ -11,6 +11,9 @@ export interface Interval {
 
 export type TimeRange = { last: string } | Interval;
 
+/** A range that is moved `shift` seconds into the past. */
+export type ShiftedRange = TimeRange & { shift?: number };
+
 const SPAN_S_MIN = 10;
 // Year 2262 ends the aggregator's range of times.
 const TIME_MAX = 9e9;
@@ -42,6 +45,12 @@ export function resolve(range: TimeRange): Interval {
   if (!("last" in range)) return range;
   const to = now();
   return { from: Math.max(0, to - (parseDuration(range.last) ?? 0)), to };
+}
+
+/** The interval that the range covers now, after its shift. */
+export function resolveShifted(range: ShiftedRange): Interval {
+  const [{ from, to }, shift] = [resolve(range), range.shift ?? 0];
+  return { from: from - shift, to: to - shift };
 }
 
 /** How often data for this range is worth fetching again; undefined if it lies in the past. */

@@ -15,6 +15,8 @@ export interface Refresh {
   topics?: Topic[];
   /** Also fetch at this interval while the tab is visible. */
   everyMs?: number;
+  /** Replaces `everyMs` after a failure. Default: 5 s, or `everyMs` if that is shorter. */
+  retryMs?: number;
   /** Return the previous key's data while the new key loads, so that a chart does not flicker. */
   keep?: boolean;
 }
@@ -110,10 +112,10 @@ class Store<T> {
   }
 
   private schedule(signal: AbortSignal): void {
-    const { everyMs = Infinity, topics } = this.refresh;
+    const { everyMs = Infinity, retryMs = Math.min(everyMs, RETRY_MS), topics } = this.refresh;
     const polls = topics && connection.peek() === "polling" ? POLL_MS : Infinity;
-    const retries = this.refresh.everyMs && this.state.peek().error ? RETRY_MS : Infinity;
-    const delay = Math.min(everyMs, polls, retries);
+    const interval = this.refresh.everyMs && this.state.peek().error ? retryMs : everyMs;
+    const delay = Math.min(interval, polls);
     if (delay === Infinity) return;
     this.timer = setTimeout(() => {
       if (document.hidden || connection.peek() === "lost") this.schedule(signal);

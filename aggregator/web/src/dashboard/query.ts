@@ -4,7 +4,7 @@ import { queryLogRange, queryLogs, sortEntries, toNs, type Entry } from "../api/
 import { post, query, queryRange, type InstantResult, type Labels, type Matrix } from "../api/promql";
 import { queryToEnd } from "../chart/query-chart";
 import { seriesName } from "../matcher";
-import { resolve, type Interval, type TimeRange } from "../time-range";
+import { resolveShifted, type Interval, type ShiftedRange, type TimeRange } from "../time-range";
 import type { Cell, Field, Frame } from "./frame";
 import { extend, fill, fillQuery, type Scope } from "./interpolate";
 import { clamp, get, lookUp, number, text, texts, unique, type Json } from "./json";
@@ -13,6 +13,8 @@ import { samplingOf } from "./sampling";
 import { isInstant, timingOf } from "./timing";
 
 export interface PanelData extends Interval {
+  /** What `from` and `to` were resolved from. It stays the same across refreshes. */
+  range: ShiftedRange;
   frames: Frame[];
   entries: Entry[];
   /** The queries as they were sent. */
@@ -51,8 +53,18 @@ const LINES = { usual: 1000, max: 5000 };
 
 export async function runPanel(request: PanelRequest, signal: AbortSignal): Promise<PanelData> {
   const { model, panel, scope } = request;
-  const interval = intervalOf(request);
-  const data: PanelData = { ...interval, frames: [], entries: [], sent: [], warnings: [], infos: [], errors: [] };
+  const range = rangeOf(request);
+  const interval = resolveShifted(range);
+  const data: PanelData = {
+    ...interval,
+    range,
+    frames: [],
+    entries: [],
+    sent: [],
+    warnings: [],
+    infos: [],
+    errors: [],
+  };
   const targets = targetsOf(panel);
   const run = async (target: Json, index: number): Promise<Frame[]> => {
     const source = sourceOf(model, panel, target);
@@ -102,15 +114,14 @@ export async function runPanel(request: PanelRequest, signal: AbortSignal): Prom
 }
 
 /** The dashboard's range, unless the panel has a relative time or a time shift of its own. */
-function intervalOf({ panel, scope, range }: PanelRequest): Interval {
-  const [last, shift = 0] = [panel.timeFrom, panel.timeShift].map((time) => {
+function rangeOf({ panel, scope, range }: PanelRequest): ShiftedRange {
+  const [last, shift] = [panel.timeFrom, panel.timeShift].map((time) => {
     const duration = fill(text(time), scope, "raw").replace(/^now-/, "");
     if (duration && secondsIn(duration) === undefined)
       throw new Error(`Not supported: the relative time "${duration}".`);
     return secondsIn(duration);
   });
-  const { from, to } = resolve(range);
-  return { from: (last && "last" in range ? to - last : from) - shift, to: to - shift };
+  return { ...(last && "last" in range ? { last: `${Math.ceil(last)}s` } : range), shift };
 }
 
 async function send(

@@ -1,5 +1,5 @@
 // What every type of panel is given to draw.
-import type { Interval } from "../../time-range";
+import type { Interval, ShiftedRange } from "../../time-range";
 import type { StyledField } from "../display";
 import type { Json } from "../json";
 import type { LinkContext } from "../links";
@@ -14,7 +14,7 @@ export interface ViewProps {
   context: LinkContext;
 }
 
-/** The ends of a panel's time axis, which are also its `range` if it does not follow that of the dashboard. */
-export function axisOf({ panel, data: { from, to } }: ViewProps): Interval & { range?: Interval } {
-  return { from, to, range: panel.timeFrom || panel.timeShift ? { from, to } : undefined };
+/** The ends of a panel's time axis, and its `range` if it does not follow that of the dashboard. */
+export function axisOf({ panel, data: { from, to, range } }: ViewProps): Interval & { range?: ShiftedRange } {
+  return { from, to, range: panel.timeFrom || panel.timeShift ? range : undefined };
 }

@@ -9,6 +9,7 @@ import { secondsOf } from "../../clock";
 import { Loaded } from "../../components/feedback";
 import { Panel } from "../../components/layout";
 import { RangePicker } from "../../components/range-picker";
+import { alertChangeFilterOf } from "../../dashboard/change-filter";
 import { rangeParams, setTimeRange, timeRange } from "../../time-range";
 import { queryLink } from "../rules/language";
 import { chartsOf, type ChartPlan } from "./chart-plan";
@@ -42,7 +43,7 @@ function Charts({ alert, charts }: { alert: AlertDetail; charts: ChartPlan[] }):
   );
   return (
     <Panel title="Around the alert" actions={actions}>
-      <ChangeScope.Provider value={{ node: alert.labels.node, service: alert.labels.service, range }}>
+      <ChangeScope.Provider value={{ ...alertChangeFilterOf(alert.labels), range }}>
         <div class="grid fit">
           {charts.map(({ isFromRule, ...chart }) => {
             const exprs = chart.queries.map(({ expr }) => interpolate(expr, range, WINDOW_S_MIN));

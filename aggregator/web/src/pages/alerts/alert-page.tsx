@@ -7,6 +7,7 @@ import { secondsOf } from "../../clock";
 import { Empty, Loaded } from "../../components/feedback";
 import { Facts, LabelList, Page, Panel } from "../../components/layout";
 import { Age, Status } from "../../components/status";
+import { alertChangeFilterOf } from "../../dashboard/change-filter";
 import { formatDuration, formatTime } from "../../format";
 import { formatMatcher, matcherOf } from "../../matcher";
 import { href, type Params } from "../../route";
@@ -132,7 +133,7 @@ function Subjects({ alert, rule }: { alert: AlertDetail; rule?: AlertRule | null
       {node && <a href={href(["nodes", node], { tab: "logs", ...logRange(alert) })}>Logs of {node}</a>}
       {lines && <a href={href(["logs"], { query: lines, node, ...range })}>Matching lines</a>}
       {service && isChecked && <a href={href(["services", service], range)}>Service {service}</a>}
-      <a href={href(["changes"], { node, service, ...range })}>Changes</a>
+      <a href={href(["changes"], { ...alertChangeFilterOf(alert.labels), ...range })}>Changes</a>
       {cluster && (
         <a href={href([], { filter: formatMatcher(matcherOf("cluster", "=", cluster)) })}>Cluster {cluster}</a>
       )}

@@ -12,6 +12,8 @@ export type ErrorPattern = Ranking["errors"][number];
 // Logs and samples that explain an alert still arrive after it has fired.
 const YOUNG_S = 180;
 const REFRESH_MS = { young: 5000, active: 60_000, resolved: 600_000 };
+// A ranking is costly, and a failure may mean that the aggregator is overloaded.
+const RETRY_MS = 30_000;
 
 export function useRanking({ id, activeAt, fired_at: fired, resolved_at: resolved }: AlertDetail): Resource<Ranking> {
   const age = now() - secondsOf(fired ?? activeAt) < YOUNG_S ? "young" : resolved ? "resolved" : "active";
@@ -20,7 +22,11 @@ export function useRanking({ id, activeAt, fired_at: fired, resolved_at: resolve
     const { data, warnings = [] } = await request<QueryResponse<Ranking>>("get", "/api/v1/causes", options);
     return { ...data, warnings };
   };
-  return useResource(JSON.stringify(["causes", id, activeAt, age]), load, { everyMs: REFRESH_MS[age], keep: true });
+  return useResource(JSON.stringify(["causes", id, activeAt, age]), load, {
+    everyMs: REFRESH_MS[age],
+    retryMs: RETRY_MS,
+    keep: true,
+  });
 }
 
 /** The probable cause, if a candidate is convincing. */
