@@ -141,7 +141,8 @@ def lost_dependency(node: Node, number: signal.Signals, is_checked: bool = False
         node.checked.append(dependency)
     yield None
     node.signal(dependency, number)
-    state = about(dependency, f"{truth.UNREACHABLE}|{truth.SUSPENDED}", kinds=("process", "series", "alert"))
+    own = truth.SUSPENDED if number == signal.SIGSTOP else truth.GONE
+    state = about(dependency, f"{truth.UNREACHABLE}|{own}", kinds=("process", "series", "alert"))
     description = f"the dependency {dependency.name} ({dependency.process}) got {number.name}"
     yield Truth(description, (state, line(node.service.error)))
 

@@ -31,8 +31,8 @@ class Receiver(ThreadingHTTPServer):
         self.server_close()
 
     def find(self, labels: dict[str, str]) -> list[Notification]:
-        """The notifications to `plain` about alerts with these labels, oldest first."""
-        return [it for it in self.notifications if it.receiver == "plain" and labels.items() <= it.labels.items()]
+        """The notifications to `excerpts` about alerts with these labels, oldest first."""
+        return [it for it in self.notifications if it.receiver == "excerpts" and labels.items() <= it.labels.items()]
 
     def private_text(self, receiver: str) -> list[str]:
         """The phrases from logs and response bodies that a receiver got, and the annotations that are meant for them."""

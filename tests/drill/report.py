@@ -9,6 +9,7 @@ from .truth import Truth
 FIRST_PERCENT_MIN = 80
 TOP_THREE_PERCENT_MIN = 95
 NO_CAUSE_PERCENT_MIN = 90
+NOT_MISLED_PERCENT_MIN = 80
 
 
 @dataclass
@@ -22,8 +23,8 @@ class Result:
     distractions: list[str] = field(default_factory=list)
     # The output of `quorate why`.
     ranking: dict[str, Any] = field(default_factory=dict)
-    # Of each notification, the seconds since the injection and `probable_cause`.
-    notifications: list[tuple[float, str]] = field(default_factory=list)
+    # Of each notification, the seconds since the injection, `probable_cause` and `log_line`.
+    notifications: list[tuple[float, str, str]] = field(default_factory=list)
     # Why the incident was not staged or observed as planned. Any of these fails the drill.
     errors: list[str] = field(default_factory=list)
 
@@ -33,13 +34,21 @@ class Result:
 
     @property
     def rank(self) -> int | None:
-        return self.truth.rank(self.ranking.get("candidates", [])) if self.truth else None
+        # Process names repeat across nodes.
+        candidates = [
+            {**it, "kind": ""} if it["kind"] == "process" and self.node not in it["text"] else it
+            for it in self.ranking.get("candidates", [])
+        ]
+        return self.truth.rank(candidates) if self.truth else None
 
     @property
     def notified(self) -> str:
-        """Which notification first had a probable cause."""
-        causes = [cause for _, cause in self.notifications]
-        return "none" if not any(causes) else "first" if causes[0] else "follow-up"
+        """Which notification first had a probable cause, or `wrong` if that was not the injected one."""
+        for position, (_, cause, log_line) in enumerate(self.notifications):
+            if cause:
+                is_right = self.truth is not None and self.truth.is_notified(cause, log_line)
+                return "wrong" if not is_right else "follow-up" if position else "first"
+        return "none"
 
     @property
     def is_correct(self) -> bool:
@@ -87,18 +96,23 @@ def print_rates(rounds: list[Round]) -> bool:
         print_rate("Cause first", [it.is_correct for it in caused], FIRST_PERCENT_MIN),
         print_rate("Cause in the top three", [it.rank in (1, 2, 3) for it in caused], TOP_THREE_PERCENT_MIN),
         print_rate("No cause, and said so", [it.is_correct for it in unexplained], NO_CAUSE_PERCENT_MIN),
+        print_rate("No wrong cause notified", [it.notified != "wrong" for it in results], NOT_MISLED_PERCENT_MIN),
         print_rate("Staged as planned", [not it.errors for it in results], 100),
     ]
+    weak = sum(it.rank in (1, 2, 3) and not it.ranking.get("found") for it in caused)
+    print(f"In the top three, but below the score of a probable cause: {weak}")
     for title, group in (("with", caused), ("without", unexplained)):
         count = Counter(it.notified for it in group)
         print(
             f"`probable_cause` in {len(group)} runs {title} a cause: {count['first']} in the first notification,"
-            f" {count['follow-up']} in a follow-up, {count['none']} never"
+            f" {count['follow-up']} in a follow-up, {count['wrong']} wrong, {count['none']} never"
         )
     leaked = sorted({text for round in rounds for text in round.leaked})
     opted_in = {text for round in rounds for text in round.opted_in}
     print(f"Private phrases sent with `include_excerpts`: {len(opted_in)}; without it: {leaked or 'none'}")
-    return all(met) and not leaked
+    has_lines = any(line for it in results for _, _, line in it.notifications)
+    # Otherwise the search for private phrases could pass by finding nothing anywhere.
+    return all(met) and not leaked and (bool(opted_in) or not has_lines)
 
 
 def print_rate(title: str, outcomes: list[bool], percent_min: int) -> bool:

@@ -62,7 +62,11 @@ class Run:
 
     def finish(self) -> Result:
         self.result.notifications = [
-            (it.time - self.result.injected, it.annotations.get("probable_cause", ""))
+            (
+                it.time - self.result.injected,
+                it.annotations.get("probable_cause", ""),
+                it.annotations.get("log_line", ""),
+            )
             for it in self.fleet.receiver.find(self.labels)
         ]
         return self.result

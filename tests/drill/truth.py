@@ -1,7 +1,7 @@
 """What counts as naming an injected cause."""
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
@@ -16,7 +16,7 @@ DESCRIPTORS = r"descriptor|filedesc|\bfds?\b|_fds?\b|_fd_|open files"
 RESTARTS = r"restart|start_time|started again|crash.?loop"
 SUSPENDED = r"suspend|\bstopped\b(?! running)|sigstop|frozen|paused"
 GONE = r"exit|\bended|stopped|\bgone\b|disappear|no longer|died|killed|terminat|not running|num_procs"
-UNREACHABLE = rf"{GONE}|\bdown\b|servicedown|targetdown|\bup\b[{{` ].*\b0\b|probe_success"
+UNREACHABLE = r"\bdown\b|servicedown|targetdown|\bup\b[{` ].*\b0\b|probe_success"
 INCREASE = r"\brose|\brise|grew|increas|jump|surg|climb|higher|\bup from"
 
 
@@ -49,6 +49,12 @@ class Truth:
     def rank(self, candidates: list[dict[str, Any]]) -> int | None:
         """The position, from 1, of the first candidate that names the cause."""
         return next((n for n, it in enumerate(candidates, 1) if any(clue.matches(it) for clue in self.clues)), None)
+
+    def is_notified(self, cause: str, log_line: str) -> bool:
+        """A notification has neither the kind nor the time of its cause, and quotes a line with any cause."""
+        quoted = log_line if re.search(r"error|warning", cause) else ""
+        loose = (replace(clue, kinds=("",), time_min=0) for clue in self.clues)
+        return any(clue.matches({"kind": "", "text": cause, "excerpt": quoted}) for clue in loose)
 
 
 def word(*words: str) -> str:

@@ -15,13 +15,13 @@ use quorate_alerting::request::AlertError;
 use quorate_alerting::{Alert, Change};
 use quorate_checks::Checks;
 use quorate_common::model::alert::AlertState;
-use quorate_common::model::time::WallTime;
+use quorate_common::model::time::{BootTime, WallTime};
 use quorate_common::records::FleetRecords;
 use quorate_identity::registry::Event;
 use quorate_rules::RuleSet;
 use std::cmp::Reverse;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 
 /// Rankings that users asked for run this many at a time.
@@ -44,7 +44,7 @@ pub struct Causes {
     agents: FleetRecords,
     asked: Arc<Semaphore>,
     /// The latest answer, and when work on it began.
-    last: Arc<Mutex<Option<(Question, Instant, Answer)>>>,
+    last: Arc<Mutex<Option<(Question, BootTime, Answer)>>>,
 }
 
 /// Selects an alert. Empty fields match everything.
@@ -135,7 +135,7 @@ impl Causes {
     /// # Errors
     /// No alert matches, the alerts cannot be read, or it takes too long.
     pub async fn answer(&self, question: &Question) -> Result<Answer, CauseError> {
-        let arrived = Instant::now();
+        let arrived = self.events.0.clock.now().boot;
         let answer = async {
             let permit = self.asked.clone().acquire_owned().await.map_err(|_| CauseError::Busy)?;
             // Responders who open the same page wait together, and share an answer that is as fresh as their own would be.
@@ -144,7 +144,7 @@ impl Causes {
             if let Some((_, _, answer)) = shared {
                 return Ok(answer);
             }
-            let began = Instant::now();
+            let began = self.events.0.clock.now().boot;
             let mut matching = self.find(question).await?.into_iter();
             let alert = matching.next().ok_or_else(|| not_found(question))?;
             let others = matching.take(OTHER_ALERTS_MAX).map(|alert| alert.id.clone()).collect();

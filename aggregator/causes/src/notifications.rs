@@ -21,8 +21,10 @@ use std::sync::{Arc, Mutex};
 const SECOND: i64 = 1_000_000_000;
 /// When a follow-up may be sent, from the first page. By its start most evidence has arrived.
 const FOLLOW_UP_NS: Range<i64> = 30 * SECOND..180 * SECOND;
-/// Pages of one receiver that may wait for a follow-up. In a storm, its rate limit is needed for first pages.
-const WAITING_MAX: usize = 3;
+/// Pages of one receiver that may wait for a follow-up.
+const WAITING_MAX: usize = 100;
+/// In a storm, a receiver's rate limit is needed for first pages.
+const PER_MINUTE_MAX: usize = 3;
 
 /// The rankings of current problems, as pages use them. Clones share state.
 #[derive(Clone, Default)]
@@ -36,6 +38,8 @@ struct State {
     rankings: HashMap<Key, Ranked>,
     config: AddedConfig,
     waiting: Vec<Waiting>,
+    /// The receivers and times of the last minute's follow-ups.
+    sent: Vec<(Arc<str>, WallTime)>,
 }
 
 /// The ranking of one failure.
@@ -80,6 +84,7 @@ impl Notifications {
 
     pub(crate) fn send_follow_ups(&self, now: WallTime) {
         let mut state = lock(&self.state);
+        state.sent.retain(|(_, at)| (0..60 * SECOND).contains(&(now.0 - at.0)));
         for waiting in std::mem::take(&mut state.waiting) {
             let age_ns = now.0 - waiting.at.0;
             // Another alert has its own notification.
@@ -91,7 +96,10 @@ impl Notifications {
             };
             let found: Vec<Arc<str>> =
                 waiting.alerts.iter().filter(is_news).map(|alert| alert.id.clone()).collect();
-            if FOLLOW_UP_NS.contains(&age_ns) && !found.is_empty() {
+            let has_room =
+                state.sent.iter().filter(|(to, _)| *to == waiting.receiver).count() < PER_MINUTE_MAX;
+            if FOLLOW_UP_NS.contains(&age_ns) && !found.is_empty() && has_room {
+                state.sent.push((waiting.receiver.clone(), now));
                 self.follow_ups.request(waiting.receiver, found);
             } else if age_ns < FOLLOW_UP_NS.end {
                 state.waiting.push(waiting);

@@ -58,7 +58,8 @@ pub(crate) fn meaning(spec: &SeriesSpec) -> Option<Meaning> {
         Some("memory_bytes") => (label("memtype") == "resident").then_some(Meaning::Trend),
         Some("states") => (label("state") == "Other").then_some(Meaning::State),
         Some("num_procs" | "oldest_start_time_seconds") => Some(Meaning::State),
-        Some("cpu_seconds_total" | "write_bytes_total" | "worst_fd_ratio") => Some(Meaning::Level),
+        Some("cpu_seconds_total" | "worst_fd_ratio") => Some(Meaning::Level),
+        Some("write_bytes_total") => Some(Meaning::Trend),
         Some(_) => None,
         None => match name {
             "node_cpu_seconds_total" => (label("mode") == "idle").then_some(Meaning::Level),
@@ -82,6 +83,7 @@ pub(crate) fn rank(facts: &Facts) -> Ranking {
     let mut ranker = Ranker { facts, clues: clue(&facts.response_body), responsible: String::new() };
     let trends = trend::of_patterns(facts);
     ranker.clues.extend(errors::clues(facts, &trends));
+    ranker.clues += &failures::named_by_port(facts, &ranker.clues);
     let groups = groups::of(facts);
     let (mut all, responsible) = usage::candidates(&ranker, &groups);
     ranker.responsible = responsible;

@@ -42,6 +42,8 @@ pub(crate) struct Shift {
     pub noise: f64,
     pub points_before: usize,
     pub points_after: usize,
+    /// How many of those went a quarter of the way to the peak.
+    pub points_held: usize,
 }
 
 impl Shift {
@@ -134,6 +136,7 @@ fn find(points: &[Point], focus: &Range<f64>, sign: f64) -> Option<Shift> {
         noise,
         points_before: baseline.len(),
         points_after: end - start - 1,
+        points_held: (start + 1..end).filter(|at| value(*at) >= before + 0.25 * change).count(),
     })
 }
 

@@ -22,9 +22,6 @@ separate files, which are read for each page.
 
 /// Every subsection, with its defaults.
 fn kinds() -> [(&'static str, Table); 14] {
-    fn table(config: &impl Serialize) -> Table {
-        Table::try_from(config).expect("a configuration is a table")
-    }
     [
         ("slack", table(&slack::Config::default())),
         ("telegram", table(&telegram::Config::default())),
@@ -41,6 +38,10 @@ fn kinds() -> [(&'static str, Table); 14] {
         ("http_config", table(&http_config::Config::default())),
         ("redis_keys", table(&redis::KeysConfig::default())),
     ]
+}
+
+fn table(config: &impl Serialize) -> Table {
+    Table::try_from(config).expect("a configuration is a table")
 }
 
 /// Adds a section for each kind.

@@ -114,7 +114,9 @@ fn unusualness(facts: &Facts, trends: &Trends<'_>, pattern: &Pattern, count: u64
     let window = &facts.window;
     let is_earlier = |other: &Pattern| {
         let first = other.lines.buckets.values().next_back().map_or(0.0, |bucket| bucket.first);
-        other.stream == pattern.stream && (window.observed + 5.0..window.earliest - 5.0).contains(&first)
+        other.stream == pattern.stream
+            && other.level >= pattern.level
+            && (window.observed + 5.0..window.earliest - 5.0).contains(&first)
     };
     let earlier = trends.iter().filter(|(other, _)| is_earlier(other)).take(100).count() as f64;
     let span = window.since - window.earliest + REACH.delay;

@@ -3,12 +3,13 @@
 use super::trend::{Trend, Trends};
 use super::{EFFECT, NAMED, Ranker};
 use crate::candidate::{ALERT, Candidate, Relation};
-use crate::gather::Series;
+use crate::gather::{Facts, Series};
 use crate::link;
 use crate::names::{Likeness, address, has_any, likeness, mentions, names_in, service_of};
 use crate::text::{cut, on};
 use crate::window::{Reach, Window};
 use quorate_alerting::Alert;
+use quorate_checks::Service;
 use quorate_common::model::alert::Severity;
 
 /// Another check or rule may notice its failure later.
@@ -35,7 +36,6 @@ fn outage(ranker: &Ranker<'_>, trends: &Trends<'_>, series: &Series) -> Option<C
     }
     let service = facts.services.iter().find(|service| service.name == name);
     let node = service.and_then(|service| service.host.as_deref()).unwrap_or_default();
-    let endpoints = service.into_iter().flat_map(|service| &service.results).map(|result| &*result.endpoint);
     let own_endpoint = subject.labels.get("instance");
     let blames_us = trends.iter().any(|(pattern, trend)| {
         let line = &pattern.lines.example;
@@ -45,7 +45,6 @@ fn outage(ranker: &Ranker<'_>, trends: &Trends<'_>, series: &Series) -> Option<C
     });
     let relation = match ranker.relation(node, name) {
         NAMED => NAMED,
-        _ if endpoints.into_iter().any(|endpoint| has_port(&ranker.clues, endpoint)) => NAMED,
         _ if blames_us || subject.names.is_empty() && !subject.node().is_empty() => EFFECT,
         relation if ranker.is_here(node) => relation.or(SAME_NODE),
         relation => relation.or(Relation(0.4, "a failure elsewhere")),
@@ -61,6 +60,13 @@ fn outage(ranker: &Ranker<'_>, trends: &Trends<'_>, series: &Series) -> Option<C
 fn closeness(window: &Window, at: f64, relation: Relation) -> f64 {
     let is_near = relation == NAMED && (window.onset..window.since + REACH.delay).contains(&at);
     if is_near { 1.0 } else { window.closeness(at..at, REACH) }
+}
+
+/// The names of the checked services whose ports are in a text.
+pub(super) fn named_by_port(facts: &Facts, text: &str) -> String {
+    let is_named = |service: &&Service| service.results.iter().any(|result| has_port(text, &result.endpoint));
+    let named = facts.services.iter().filter(|_| !text.trim().is_empty()).filter(is_named);
+    named.flat_map(|service| [&*service.name, "\n"]).collect()
 }
 
 /// Whether a text has the port of an endpoint. Many services share those of the web.

@@ -30,22 +30,25 @@ struct Finding {
 pub(super) fn candidates(ranker: &Ranker<'_>, groups: &[Group<'_>]) -> Vec<Candidate> {
     let (facts, mut all) = (ranker.facts, Vec::new());
     let says = |words: &[&str]| has_any(&facts.subject.summary, words) || has_any(&ranker.clues, words);
-    let (has_lost_server, has_waited) = (says(&LOST_CONNECTION), has_any(&ranker.clues, &TIMEOUT));
+    let (has_lost_server, has_waited) =
+        (says(&LOST_CONNECTION), has_any(&ranker.clues, &TIMEOUT) || facts.subject.is_slowness());
     for group in groups.iter().filter(|group| group.name != OTHER) {
         let relation = ranker.relation(group.node, group.name);
         let or_if = |holds, other| if holds { relation.or(other) } else { relation };
         let is_gone = group.points("num_procs").iter().any(|point| point.value == 0.0);
+        let lost = Relation(0.75, "a connection failed when it ended");
         let (ended, restarted) = match relation == SAME_SERVICE && facts.subject.is_about_restarts() {
             true => (EFFECT, EFFECT),
-            false => (
-                or_if(has_lost_server && is_gone, Relation(0.75, "a connection failed when it ended")),
-                relation,
-            ),
+            false => (or_if(has_lost_server && is_gone, lost), or_if(has_lost_server, lost)),
         };
         let suspended = or_if(has_waited, Relation(0.85, "a request timed out when it was suspended"));
         let findings = [
             exit(ranker, group).map(|found| (found, ended)),
-            restarts(ranker, group, relation == SAME_SERVICE).map(|found| (found, restarted)),
+            restarts(ranker, group, relation == SAME_SERVICE).map(|found| {
+                // One restart beside a failure is common.
+                let is_loop = found.when.start < found.when.end;
+                (found, if is_loop || restarted == EFFECT { restarted } else { relation })
+            }),
             suspension(ranker, group).map(|found| (found, suspended)),
             descriptors(ranker, group).map(|found| (found, relation)),
         ];

@@ -1,7 +1,7 @@
 //! Candidates from resources that ran out or failed: filesystems, memory, connection tables and links.
 
 use super::groups::{Group, OTHER};
-use super::usage::{Resource, rise_of};
+use super::usage::Resource;
 use super::{MEASURED, Meaning, Ranker};
 use crate::candidate::{Candidate, Relation, SERIES, wall_time};
 use crate::gather::{Facts, Series};
@@ -10,6 +10,7 @@ use crate::shift;
 use crate::subject::SAME_SERVICE;
 use crate::text::{amount, cut, duration, on};
 use crate::window::Reach;
+use std::ops::Range;
 
 const REACH: Reach = Reach { half_life: 120.0, delay: 20.0 };
 const SPACE: &str = "node_filesystem_avail_bytes";
@@ -143,7 +144,7 @@ fn reserve(ranker: &Ranker<'_>, groups: &[Group<'_>], series: &Series) -> Option
     let text = match name {
         MEMORY => format!("Available memory{place} fell by {lost_text} {when}, to {left}"),
         SPACE => {
-            let writer = writer(facts, groups, lost / (reached - fall.from)).unwrap_or_default();
+            let writer = writer(groups, fall.from..reached, lost / (reached - fall.from)).unwrap_or_default();
             format!("{mount}{place} grew by {lost_text} ({rate}) {when}, and has {left} left{writer}")
         }
         _ => format!("{mount}{place} gained {lost_text} files {when}, and has room for {left} more"),
@@ -152,12 +153,24 @@ fn reserve(ranker: &Ranker<'_>, groups: &[Group<'_>], series: &Series) -> Option
     Some(found.scored(0.92, facts.window.closeness(fall.from..reached, REACH), relation))
 }
 
-/// The end of a sentence that names the process that filled a filesystem. Writes to memory are not counted by process.
-fn writer(facts: &Facts, groups: &[Group<'_>], rate: f64) -> Option<String> {
+/// The end of a sentence that names the process whose writes match the growth of a filesystem in a time.
+fn writer(groups: &[Group<'_>], during: Range<f64>, rate: f64) -> Option<String> {
+    let written = |group: &Group<'_>| {
+        let points = group.points(Resource::Disk.metric());
+        let mean = |range: Range<f64>| {
+            let values =
+                points.iter().filter(|it| range.start < it.at && it.at <= range.end).map(|it| it.value);
+            let count = values.clone().count();
+            (count > 0).then(|| values.sum::<f64>() / count as f64)
+        };
+        // One that wrote as much before, or far more, writes elsewhere.
+        let more = mean(during.clone())? - mean(0.0..during.start).unwrap_or(0.0);
+        (0.3 * rate..5.0 * rate).contains(&more).then_some(more)
+    };
     let named = groups.iter().filter(|group| group.name != OTHER);
-    let rising = named.filter_map(|group| Some((group, rise_of(facts, group, Resource::Disk).1?.mean)));
-    let (group, written) = rising.max_by(|a, b| a.1.total_cmp(&b.1)).filter(|(_, own)| *own >= 0.3 * rate)?;
-    Some(format!("; process {} wrote {}", cut(group.name, 80), amount("bytes", written, true)))
+    let (group, more) =
+        named.filter_map(|group| Some((group, written(group)?))).max_by(|a, b| a.1.total_cmp(&b.1))?;
+    Some(format!("; process {} wrote {}", cut(group.name, 80), amount("bytes", more, true)))
 }
 
 fn limit(ranker: &Ranker<'_>, series: &Series) -> Option<Candidate> {

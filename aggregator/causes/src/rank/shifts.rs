@@ -57,7 +57,7 @@ fn candidate(facts: &Facts, series: &Series, shift: &Shift) -> Option<Candidate>
     let (name, window) = (series.name(), &facts.window);
     let (is_fall, step) = (shift.mean < shift.before, shift.at - shift.from);
     let events = (shift.mean - shift.before).abs() * step * shift.points_after as f64;
-    let is_blip = shift.points_after < 2 && step < 10.0;
+    let is_blip = shift.points_held < 3 && step < 10.0 || 2 * shift.points_held <= shift.points_after;
     if is_blip || series.is_counter && events < if name.contains("seconds") { 0.5 } else { EVENTS_MIN } {
         return None;
     }

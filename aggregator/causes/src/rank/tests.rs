@@ -275,3 +275,12 @@ fn suspended_process_explains_a_timeout_in_the_errors() {
     facts.series.push(group("java", "memory_bytes", 2, |_| 100.0 * MIB));
     check(&facts, "Process java on n1 was suspended");
 }
+
+#[test]
+fn spike_of_a_gauge_is_no_cause() {
+    let (mut facts, found) =
+        (shop(), series("batch_size", ("queue", "a"), 2, |at| if at == -2.0 { 800.0 } else { 2.0 }));
+    let shift = either(&found.points, &facts.window.focus()).unwrap();
+    facts.shifted.push((Series { is_own: true, ..found }, shift));
+    check(&facts, "No probable cause");
+}

@@ -92,7 +92,7 @@ pub(super) fn candidates(ranker: &Ranker<'_>, groups: &[Group<'_>]) -> (Vec<Cand
 }
 
 /// A group's level and rise around the onset. One that has just got its series rose from nothing.
-pub(super) fn rise_of(facts: &Facts, group: &Group<'_>, resource: Resource) -> (f64, Option<Shift>) {
+fn rise_of(facts: &Facts, group: &Group<'_>, resource: Resource) -> (f64, Option<Shift>) {
     let (points, focus) = (group.points(resource.metric()), facts.window.focus());
     let born = group.born(facts).filter(|born| *born <= focus.end);
     let near = match shift::focused(points, &focus) {
