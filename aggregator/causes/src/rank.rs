@@ -26,6 +26,7 @@ use crate::gather::{Facts, Series};
 use crate::link;
 use crate::names::{Likeness, clue, host_of, is_remote, likeness, mentions};
 use crate::subject::{PROBE_SUCCESS, SAME_SERVICE};
+use quorate_common::catalog;
 use quorate_common::model::series::SeriesSpec;
 use std::collections::HashMap;
 
@@ -62,8 +63,8 @@ pub(crate) fn meaning(spec: &SeriesSpec) -> Option<Meaning> {
         Some("write_bytes_total") => Some(Meaning::Trend),
         Some(_) => None,
         None => match name {
-            "node_cpu_seconds_total" => (label("mode") == "idle").then_some(Meaning::Level),
-            PROBE_SUCCESS | "quorate_service_up" => Some(Meaning::State),
+            _ if name == catalog::CPU_SECONDS.name => (label("mode") == "idle").then_some(Meaning::Level),
+            _ if name == PROBE_SUCCESS || name == catalog::SERVICE_UP.name => Some(Meaning::State),
             _ if certificates::is_expiry(name) => Some(Meaning::State),
             _ => limits::meaning(name),
         },

@@ -130,7 +130,8 @@ fn find(points: &[Point], focus: &Range<f64>, sign: f64) -> Option<Shift> {
         from: points[start].at,
         at: points[start + 1].at,
         before: sign * before,
-        mean: sign * mean.max(before),
+        // A spike before the focus is not part of this shift.
+        mean: sign * mean.min(value(peak)).max(before),
         peak: points[peak].value,
         peak_at: points[peak].at,
         noise,

@@ -6,6 +6,7 @@ use crate::names::{
 };
 use quorate_alerting::Alert;
 use quorate_checks::{Service, Status};
+use quorate_common::catalog;
 use quorate_common::model::cluster::{NodeVerdict, Snapshot};
 use quorate_common::model::label::Labels;
 use quorate_common::model::node::NodeId;
@@ -72,7 +73,7 @@ impl Subject {
             let single = exact.filter(|(_, values)| values.len() == 1);
             named.extend(single.map(|(name, values)| (name.to_owned(), values.concat())));
         }
-        if subject.metrics().any(|name| name == "quorate_service_problem") {
+        if subject.metrics().any(|name| name == catalog::SERVICE_PROBLEM.name) {
             return subject.of_check();
         }
         let label = |name: &str| named.iter().find(|(own, _)| own == name).map(|(_, value)| &**value);
@@ -166,7 +167,7 @@ impl Subject {
 
     /// Whether it is about a node that has stopped reporting.
     pub(crate) fn is_outage(&self) -> bool {
-        !self.node().is_empty() && self.reads(&["quorate_node_up", "quorate_node_left"])
+        !self.node().is_empty() && self.reads(&[catalog::NODE_UP.name, catalog::NODE_LEFT.name])
     }
 
     /// Whether the problem is one of speed, which a busy resource can cause.

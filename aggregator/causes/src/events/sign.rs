@@ -33,19 +33,21 @@ impl Sign {
             spec.labels.get("name").is_some()
                 || spec.labels.get("id").is_some_and(|id| id.ends_with(".service"))
         };
-        Some(match name {
-            "node_boot_time_seconds" => Sign::BootTime,
-            "node_systemd_service_restart_total"
-            | "quorate_container_restarts_total"
-            | "kube_pod_container_status_restarts_total" => Sign::RestartCount,
-            "process_start_time_seconds" | "container_start_time_seconds" => Sign::StartTime,
-            _ if name == catalog::SYSTEMD_UNIT_START.name || name == catalog::CONTAINER_START.name => {
-                Sign::StartTime
-            }
-            "container_cpu_usage_seconds_total" if is_workload() => Sign::CpuTime,
-            "node_vmstat_oom_kill" => Sign::KillCount,
-            "container_oom_events_total" if is_workload() => Sign::KillCount,
-            "quorate_container_oom_kill_age_seconds" => Sign::KillAge,
+        let is = |metrics: &[&str]| metrics.contains(&name);
+        let restarts = [
+            catalog::SYSTEMD_RESTARTS.name,
+            catalog::CONTAINER_RESTARTS.name,
+            "kube_pod_container_status_restarts_total",
+        ];
+        Some(match name.strip_suffix("_start_time_seconds") {
+            Some("process" | "container") => Sign::StartTime,
+            _ if is(&[catalog::SYSTEMD_UNIT_START.name, catalog::CONTAINER_START.name]) => Sign::StartTime,
+            _ if name == catalog::BOOT_TIME.name => Sign::BootTime,
+            _ if is(&restarts) => Sign::RestartCount,
+            _ if name == catalog::CONTAINER_CPU_USAGE.name && is_workload() => Sign::CpuTime,
+            _ if name == catalog::VMSTAT_OOM_KILL.name => Sign::KillCount,
+            _ if name == catalog::CONTAINER_OOM_EVENTS.name && is_workload() => Sign::KillCount,
+            _ if name == catalog::CONTAINER_OOM_KILL_AGE.name => Sign::KillAge,
             _ if name.ends_with("_config_last_reload_success_timestamp_seconds") => Sign::ReloadTime,
             _ => return None,
         })
@@ -72,7 +74,7 @@ impl Sign {
 
     /// The event for a change that `now` was the first sample to show.
     pub(super) fn event(self, spec: &SeriesSpec, before: Option<Sample>, now: Sample) -> Event {
-        let service = if self == Sign::BootTime || *spec.metric.name == *"node_vmstat_oom_kill" {
+        let service = if self == Sign::BootTime || *spec.metric.name == *catalog::VMSTAT_OOM_KILL.name {
             ""
         } else {
             service_of(&spec.labels)

@@ -2,6 +2,7 @@
 
 use super::{KERNEL, VERSION};
 use crate::names::service_of;
+use quorate_common::catalog;
 use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::WallTime;
 use quorate_identity::registry::Event;
@@ -51,14 +52,14 @@ pub(super) fn event(old: &SeriesSpec, new: &SeriesSpec, at: WallTime) -> Option<
     let from = old.labels.get(label).unwrap_or("none");
     let name = &*new.metric.name;
     let program = name.trim_end_matches("_info").trim_end_matches("_build").trim_end_matches("_version");
-    let (kind, service, what) = match (name, service_of(&new.labels)) {
-        ("node_uname_info", _) => (KERNEL, "", "the kernel".to_owned()),
-        ("node_os_info", _) => (VERSION, "", "the operating system".to_owned()),
+    let (kind, service, what) = match service_of(&new.labels) {
+        _ if name == catalog::UNAME_INFO.name => (KERNEL, "", "the kernel".to_owned()),
+        _ if name == catalog::OS_INFO.name => (VERSION, "", "the operating system".to_owned()),
         _ if name.starts_with("node_") && !name.starts_with("node_exporter") => {
             (VERSION, "", format!("{label} in {name}"))
         }
-        (_, "") => (VERSION, program, format!("the {label} of {program}")),
-        (_, service) => (VERSION, service, format!("the {label} of {service}")),
+        "" => (VERSION, program, format!("the {label} of {program}")),
+        service => (VERSION, service, format!("the {label} of {service}")),
     };
     let mut event = Event::new(at, kind, format!("{what} changed from {from} to {to}"));
     event.service = service.to_owned();

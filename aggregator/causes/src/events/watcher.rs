@@ -157,7 +157,7 @@ impl Watcher {
             let instance = spec.labels.get("instance").filter(|instance| is_remote(instance));
             let key =
                 [&*event.kind, &event.node, &event.service, instance.unwrap_or_default()].map(str::to_owned);
-            let is_reported = self.reported.get(&key).is_some_and(|at| *at > since);
+            let is_reported = self.reported.get(&key).is_some_and(|at| *at > since || before.is_none());
             // A reboot restarts everything.
             if !is_reported && (event.kind != RESTART || since > self.booted) {
                 self.reported.insert(key, event.at);

@@ -29,9 +29,8 @@ struct Finding {
 
 pub(super) fn candidates(ranker: &Ranker<'_>, groups: &[Group<'_>]) -> Vec<Candidate> {
     let (facts, mut all) = (ranker.facts, Vec::new());
-    let says = |words: &[&str]| has_any(&facts.subject.summary, words) || has_any(&ranker.clues, words);
-    let (has_lost_server, has_waited) =
-        (says(&LOST_CONNECTION), has_any(&ranker.clues, &TIMEOUT) || facts.subject.is_slowness());
+    let has_lost_server = has_lost_server(ranker);
+    let has_waited = has_any(&ranker.clues, &TIMEOUT) || facts.subject.is_slowness();
     for group in groups.iter().filter(|group| group.name != OTHER) {
         let relation = ranker.relation(group.node, group.name);
         let or_if = |holds, other| if holds { relation.or(other) } else { relation };
@@ -65,6 +64,16 @@ pub(super) fn candidates(ranker: &Ranker<'_>, groups: &[Group<'_>]) -> Vec<Candi
         }
     }
     all
+}
+
+fn has_lost_server(ranker: &Ranker<'_>) -> bool {
+    has_any(&ranker.facts.subject.summary, &LOST_CONNECTION) || has_any(&ranker.clues, &LOST_CONNECTION)
+}
+
+/// Whether a group ended just as connections began to fail, so that it probably served them.
+pub(super) fn was_server(ranker: &Ranker<'_>, group: &Group<'_>) -> bool {
+    has_lost_server(ranker)
+        && exit(ranker, group).is_some_and(|it| ranker.facts.window.closeness(it.when, REACH) >= 0.7)
 }
 
 /// The pairs of consecutive points up to a time that pass a test.

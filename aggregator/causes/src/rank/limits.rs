@@ -10,39 +10,41 @@ use crate::shift;
 use crate::subject::SAME_SERVICE;
 use crate::text::{amount, cut, duration, on};
 use crate::window::Reach;
+use quorate_common::catalog;
 use std::ops::Range;
 
 const REACH: Reach = Reach { half_life: 120.0, delay: 20.0 };
-const SPACE: &str = "node_filesystem_avail_bytes";
-const MEMORY: &str = "node_memory_MemAvailable_bytes";
+const CPU: &str = catalog::CPU_SECONDS.name;
+const SPACE: &str = catalog::FILESYSTEM_AVAIL.name;
+const MEMORY: &str = catalog::MEMORY_MEM_AVAILABLE.name;
 /// What is left, and the total.
 const RESERVES: [(&str, &str); 3] = [
-    (SPACE, "node_filesystem_size_bytes"),
-    ("node_filesystem_files_free", "node_filesystem_files"),
-    (MEMORY, "node_memory_MemTotal_bytes"),
+    (SPACE, catalog::FILESYSTEM_SIZE.name),
+    (catalog::FILESYSTEM_FILES_FREE.name, catalog::FILESYSTEM_FILES.name),
+    (MEMORY, catalog::MEMORY_MEM_TOTAL.name),
 ];
 /// What is used, its limit, and its name.
 const LIMITS: [(&str, &str, &str); 8] = [
-    ("node_nf_conntrack_entries", "node_nf_conntrack_entries_limit", "tracked connections"),
-    ("node_filefd_allocated", "node_filefd_maximum", "open files"),
+    (catalog::CONNTRACK_ENTRIES.name, catalog::CONNTRACK_LIMIT.name, "tracked connections"),
+    (catalog::FILEFD_ALLOCATED.name, catalog::FILEFD_MAXIMUM.name, "open files"),
     ("process_open_fds", "process_max_fds", "open files"),
-    ("container_threads", "container_threads_max", "threads"),
-    ("container_memory_working_set_bytes", "container_spec_memory_limit_bytes", "memory"),
+    (catalog::CONTAINER_THREADS.name, catalog::CONTAINER_THREADS_MAX.name, "threads"),
+    (catalog::CONTAINER_MEMORY_WORKING_SET.name, catalog::CONTAINER_MEMORY_LIMIT.name, "memory"),
     ("redis_memory_used_bytes", "redis_memory_max_bytes", "memory"),
     ("redis_connected_clients", "redis_config_maxclients", "connections"),
     ("mysql_global_status_threads_connected", "mysql_global_variables_max_connections", "connections"),
 ];
 /// A state, its value at fault, the label that names the object, and what happened to that.
 const FAULTS: [(&str, f64, &str, &str); 3] = [
-    ("node_filesystem_readonly", 1.0, "mountpoint", "became read-only"),
-    ("node_filesystem_device_error", 1.0, "mountpoint", "stopped responding"),
-    ("node_network_carrier", 0.0, "device", "lost its link"),
+    (catalog::FILESYSTEM_READONLY.name, 1.0, "mountpoint", "became read-only"),
+    (catalog::FILESYSTEM_DEVICE_ERROR.name, 1.0, "mountpoint", "stopped responding"),
+    (catalog::NETWORK_CARRIER.name, 0.0, "device", "lost its link"),
 ];
 /// The share of time in which tasks waited for each [`Resource`].
 const PRESSURES: [&str; 3] = [
-    "node_pressure_cpu_waiting_seconds_total",
-    "node_pressure_memory_waiting_seconds_total",
-    "node_pressure_io_waiting_seconds_total",
+    catalog::PRESSURE_CPU_WAITING.name,
+    catalog::PRESSURE_MEMORY_WAITING.name,
+    catalog::PRESSURE_IO_WAITING.name,
 ];
 
 pub(super) fn meaning(name: &str) -> Option<Meaning> {
@@ -65,8 +67,7 @@ pub(super) fn is_exhausted(facts: &Facts, node: &str, resource: Resource) -> boo
         shift::focused(&series.points, &focus).iter().map(|it| it.value).collect::<Vec<_>>()
     };
     let lowest = |series: &Series| values(series).into_iter().fold(f64::INFINITY, f64::min);
-    let idle: Vec<f64> =
-        named("node_cpu_seconds_total").filter(|it| it.labels.get("mode") == "idle").map(lowest).collect();
+    let idle: Vec<f64> = named(CPU).filter(|it| it.labels.get("mode") == "idle").map(lowest).collect();
     named(PRESSURES[resource as usize]).flat_map(values).any(|waiting| waiting >= 0.3)
         || resource == Resource::Cpu && idle.iter().sum::<f64>() < 0.1 * idle.len() as f64
         || resource == Resource::Memory
@@ -83,7 +84,7 @@ pub(super) fn node_use(facts: &Facts, resource: Resource) -> (f64, f64) {
     all.dedup_by(|a, b| a.labels == b.labels);
     let used = |series: &Series| {
         let capacity = match (resource, series.name()) {
-            (Resource::Cpu, "node_cpu_seconds_total") if series.labels.get("mode") == "idle" => 1.0,
+            (Resource::Cpu, CPU) if series.labels.get("mode") == "idle" => 1.0,
             (Resource::Memory, MEMORY) => total(facts, series, RESERVES[2].1)?,
             _ => return None,
         };

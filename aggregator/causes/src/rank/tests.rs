@@ -87,7 +87,8 @@ fn distractions_are_listed_but_not_blamed() {
     let ranking = rank(&shop());
     assert_eq!(ranking.cause(), None, "{ranking:#?}");
     assert_eq!(ranking.candidates[0].text, "blog on n1: deployed 7, 3 s before the problem began");
-    assert_eq!(ranking.errors[0].example, "cache miss");
+    let errors: Vec<_> = ranking.errors.iter().map(|it| (&*it.example, &*it.trend)).collect();
+    assert_eq!(errors, [("cleanup failed", "steady"), ("cache miss", "steady")]);
 }
 
 #[test]
@@ -166,7 +167,7 @@ fn full_filesystem_has_its_rate_start_and_writer() {
         text.starts_with("/var on n1 grew by 1000.0 MiB (10.") && text.contains(" from 07:58:2"),
         "{text}"
     );
-    assert!(text.ends_with("; process dump wrote 10.0 MiB/s"), "{text}");
+    assert!(text.ends_with("; process dump wrote 9.9 MiB/s"), "{text}");
 }
 
 #[test]
@@ -283,4 +284,16 @@ fn spike_of_a_gauge_is_no_cause() {
     let shift = either(&found.points, &facts.window.focus()).unwrap();
     facts.shifted.push((Series { is_own: true, ..found }, shift));
     check(&facts, "No probable cause");
+}
+
+#[test]
+fn leak_of_a_process_with_another_name_counts_if_it_ended_as_connections_failed() {
+    let mut facts = incident("shop", PROBE_SUCCESS, "connection refused");
+    facts
+        .series
+        .push(group("java", "memory_bytes", 2, |at| (100.0 + 10.0 * (at + 60.0).clamp(0.0, 58.0)) * MIB));
+    check(&facts, "No probable cause");
+    facts.series.push(group("java", "oldest_start_time_seconds", 2, |_| ONSET - 9000.0));
+    facts.series.push(group("java", "num_procs", 2, |at| f64::from(at < -1.0)));
+    check(&facts, "The memory of process java on n1 rose");
 }

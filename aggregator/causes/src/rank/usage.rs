@@ -1,6 +1,7 @@
 //! Candidates from processes that use much CPU, memory or disk bandwidth.
 
 use super::groups::{Group, OTHER};
+use super::lifecycle::was_server;
 use super::limits::{is_exhausted, node_use};
 use super::{Ranker, saturating};
 use crate::candidate::{Candidate, PROCESS, Relation};
@@ -158,6 +159,13 @@ fn candidate(ranker: &Ranker<'_>, resource: Resource, found: &Use<'_>, total: f6
             let relation = match is_own {
                 true if can_harm && rise.mean >= 2.0 * rise.before => Relation(0.95, "same service"),
                 true => Relation(0.45, "same service, but it may be an effect"),
+                false
+                    if resource == Resource::Memory
+                        && rise.mean >= 2.0 * rise.before
+                        && was_server(ranker, found.group) =>
+                {
+                    Relation(0.85, "a connection failed when it ended")
+                }
                 false if can_harm && is_exhausted(facts, node, resource) => {
                     Relation(0.85, "it exhausts the node")
                 }

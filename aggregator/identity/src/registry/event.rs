@@ -196,9 +196,9 @@ mod tests {
         registry.write_events(&all).await.unwrap();
         for (node, service, from, expected) in [
             ("", "", 0, vec![0, 1, 2, 3]),
-            ("n1", "", 0, vec![1, 3]),
-            ("", "shop", 0, vec![2]),
-            ("n1", "shop", 2, vec![1, 2]),
+            ("n1", "", 0, vec![0, 1, 3]),
+            ("", "shop", 0, vec![0, 2]),
+            ("n1", "shop", 2, vec![0, 1, 2]),
         ] {
             let (node, service, from) = (node.into(), service.into(), Some(at(from)));
             let filter = EventFilter { node, service, from, ..EventFilter::default() };

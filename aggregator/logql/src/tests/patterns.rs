@@ -73,7 +73,7 @@ fn a_scan_that_is_cut_short_warns_and_calls_nothing_new() {
     let (mut newer, mut older) = (Batch::default(), Batch::default());
     add(&mut newer, "app", Level::Error, "refused #", 7000..7200);
     add(&mut older, "app", Level::Error, "refused #", 0..7000);
-    let found = patterns("{}", vec![newer, older], &|lines| lines > 100);
+    let found = patterns("{}", vec![older, newer], &|lines| lines > 100);
     assert_eq!((found.patterns[0].count, found.patterns[0].trend), (200, None));
     assert!(
         found.warnings[0].starts_with("too many lines to read: counts and trends"),
@@ -87,7 +87,7 @@ fn a_scan_that_ends_before_the_range_warns_about_earlier_counts() {
     let (mut newer, mut older) = (Batch::default(), Batch::default());
     add(&mut newer, "app", Level::Error, "refused #", (3000..7200).step_by(21));
     add(&mut older, "app", Level::Error, "refused #", 0..3000);
-    let warnings = patterns("{}", vec![newer, older], &|lines| lines > 100).warnings;
+    let warnings = patterns("{}", vec![older, newer], &|lines| lines > 100).warnings;
     assert!(warnings[0].starts_with("too many lines to read: earlier counts and trends "), "{warnings:?}");
 }
 

@@ -44,7 +44,7 @@ fn dashboard_leads_with_the_cause_of_the_most_severe_alert() {
     long.candidates[0].text = "\u{1b}[2J ".repeat(100);
     answer(&mut top, long);
     assert!(top.screen(SMALL).lines().nth(4).unwrap().ends_with('…'), "{}", top.screen(SMALL));
-    top.assert_shows(SMALL, &[r"node-0000: \u{1b}[2J", "Error Rate", "critical Down"]);
+    top.assert_shows(SMALL, &[r"node-0000: \u{1b}[2J", "Message Rate", "critical Down"]);
 
     top.wait(5);
     answer(&mut top, ranking("Down", false));
