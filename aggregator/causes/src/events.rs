@@ -218,7 +218,9 @@ fn validated(mut event: Event, now: WallTime) -> Result<Event, RegistryError> {
     } else if event.kind.len() > KIND_CHARS_MAX || !event.kind.chars().all(is_word) {
         invalid(
             "kind",
-            format!("must be one word such as `deploy`: up to {KIND_CHARS_MAX} of a-z, 0-9, _ and -"),
+            format!(
+                "must be one word in lower case, such as `deploy`: up to {KIND_CHARS_MAX} of a-z, 0-9, _ and -"
+            ),
         )
     } else if event.at.0 < 0 || event.at.0.saturating_sub(now.0) > FUTURE_MAX_NS {
         invalid("time", format!("is {}, and must be between 1970 and now, {now}", event.at))

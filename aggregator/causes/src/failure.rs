@@ -54,9 +54,12 @@ impl Failures {
                 _ => Phase::Firing,
             };
             let known = self.0.get(&alert.id).copied().unwrap_or(Failure { phase, seen: None, since: None });
+            // After a restart, the start of a withheld failure is in no history.
+            let is_withheld = phase == Phase::Starting && alert.fired.is_some() && known.since.is_none();
             let pending_ns = alert.fired.map_or(0, |fired| fired.0 - alert.since.0);
             let (seen, since) = match (known.phase, phase) {
                 (_, Phase::Over) => (None, None),
+                _ if is_withheld => (Some(now), Some(now)),
                 (Phase::Over, Phase::Firing) => (Some(now), Some(WallTime(now.0 - pending_ns))),
                 (Phase::Over, _) | (Phase::Firing | Phase::Acknowledged(_), Phase::Starting) => {
                     (Some(now), Some(now))
@@ -117,6 +120,7 @@ mod tests {
     #[test]
     fn further_failure_is_dated_once() {
         assert_eq!(play("firing resolved firing firing"), [None, None, Some(190), Some(190)]);
+        assert_eq!(play("recurring recurring"), [Some(0), Some(0)]);
         let flapping = play("firing recovered recurring recurring firing recovered recurring");
         assert_eq!(flapping, [None, None, Some(200), Some(200), Some(200), None, Some(600)]);
     }

@@ -291,9 +291,13 @@ fn response_body(Facts { subject, services, .. }: &Facts) -> String {
         .unwrap_or_default()
 }
 
-fn not_found(Question { alert, at, .. }: &Question) -> CauseError {
+fn not_found(Question { alert, at, node, service }: &Question) -> CauseError {
     let what =
         if alert.is_empty() { "no alert".to_owned() } else { format!("no alert for `{}`", cut(alert, 80)) };
+    let places =
+        [("on node", node), ("of service", service)].into_iter().filter(|(_, name)| !name.is_empty());
+    let what = what
+        + &places.flat_map(|(words, name)| [format!(" {words} `{}`", cut(name, 80))]).collect::<String>();
     let when = at.map(|at| format!(" at or before {at}")).unwrap_or_default();
     CauseError::NotFound(format!(
         "there is {what}{when}: give the ID or name of an alert, or its service or node"

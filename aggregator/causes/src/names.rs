@@ -17,7 +17,7 @@ pub(crate) const NAME_LABELS: [&str; 11] = [
     "filename",
 ];
 /// Jobs that say how a series was collected, and not what it describes.
-const GENERIC: [&str; 6] = ["check", "quorate", "journal", "docker", "syslog", "otlp"];
+const GENERIC: [&str; 7] = ["check", "quorate", "node", "journal", "docker", "syslog", "otlp"];
 /// How a proxy's own error pages begin. They end with the proxy's name.
 const PROXY_PAGES: [&str; 5] = [
     "bad gateway",

@@ -124,7 +124,7 @@ impl State {
 
 impl PageEditor for Notifications {
     fn edit(&self, page: &mut Page) {
-        if !matches!(page.kind, Kind::Firing | Kind::Reminder | Kind::Escalation) {
+        if !matches!(page.kind, Kind::Firing | Kind::Reminder | Kind::Escalation | Kind::Resolved) {
             return;
         }
         let mut state = lock(&self.state);
@@ -140,6 +140,9 @@ impl PageEditor for Notifications {
                     Arc::make_mut(alert).annotations.push((name.into(), text.into()));
                 }
             }
+        }
+        if page.kind == Kind::Resolved {
+            return;
         }
         let is_own = |waiting: &Waiting| waiting.receiver == page.receiver;
         // A retry is edited again, and any page that has the cause makes a follow-up needless.
@@ -160,7 +163,9 @@ fn annotations(ranking: &Ranking, with_excerpts: bool) -> Vec<(&'static str, &st
     let mut all = vec![(PROBABLE_CAUSE, cause.map_or("", |cause| &*cause.text))];
     if with_excerpts {
         let own = cause.map(|cause| &*cause.excerpt).filter(|line| !line.is_empty());
-        let line = own.or(ranking.errors.first().map(|pattern| &*pattern.example));
+        // An error that had stopped belongs to an earlier failure.
+        let current = ranking.errors.iter().find(|pattern| pattern.last.0 >= ranking.onset.0 - 10 * SECOND);
+        let line = own.or(current.map(|pattern| &*pattern.example));
         all.extend([(LOG_LINE, line.unwrap_or_default()), (RESPONSE_BODY, &*ranking.response_body)]);
     }
     all

@@ -8,6 +8,8 @@ const SLACK_S: f64 = 2.0;
 /// The closeness of something that followed the first symptom.
 const LATE: f64 = 0.75;
 const LATE_HALF_LIFE_S: f64 = 10.0;
+/// The factor for what preceded the end of an earlier failure. It may still be the cause of both.
+const EARLIER: f64 = 0.7;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Window {
@@ -21,6 +23,8 @@ pub(crate) struct Window {
     pub until: f64,
     /// Nothing is known from before this time, so what began then is not new.
     pub observed: f64,
+    /// The end of the previous failure, if one is known.
+    pub recovered: f64,
 }
 
 /// How long something may precede or follow a problem that it caused.
@@ -44,7 +48,13 @@ impl Window {
         if when.start > self.onset + tolerance {
             LATE * 0.5_f64.powf((when.start - self.since - delay).max(0.0) / LATE_HALF_LIFE_S)
         } else {
-            0.5_f64.powf((self.earliest - tolerance - when.end).max(0.0) / half_life)
+            let factor = if when.end < self.recovered + SLACK_S && self.recovered + 5.0 * SLACK_S < self.onset
+            {
+                EARLIER
+            } else {
+                1.0
+            };
+            factor * 0.5_f64.powf((self.earliest - tolerance - when.end).max(0.0) / half_life)
         }
     }
 

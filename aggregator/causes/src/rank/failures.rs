@@ -46,7 +46,7 @@ fn outage(ranker: &Ranker<'_>, trends: &Trends<'_>, series: &Series) -> Option<C
     let relation = match ranker.relation(node, name) {
         NAMED => NAMED,
         _ if blames_us || subject.names.is_empty() && !subject.node().is_empty() => EFFECT,
-        relation if ranker.is_here(node) => relation.or(SAME_NODE),
+        relation if ranker.is_here(node) => relation.or(Relation(0.53, SAME_NODE.1)),
         relation => relation.or(Relation(0.4, "a failure elsewhere")),
     };
     let text = format!("Service {name}{} went down {}", on(node), window.timing(at));

@@ -13,6 +13,8 @@ use std::ops::Range;
 const REACH: Reach = Reach { half_life: 15.0, delay: 5.0 };
 /// A process that ends younger than this was a job.
 const AGE_MIN_S: f64 = 20.0;
+/// The strength of three restarts or more.
+const LOOP: f64 = 0.86;
 /// What a client sees of a server that has gone.
 const LOST_CONNECTION: [&str; 5] =
     ["refused", "reset by peer", "connection closed", "connection reset", "broken pipe"];
@@ -45,7 +47,8 @@ pub(super) fn candidates(ranker: &Ranker<'_>, groups: &[Group<'_>]) -> Vec<Candi
             exit(ranker, group).map(|found| (found, ended)),
             restarts(ranker, group, relation == SAME_SERVICE).map(|found| {
                 // One restart beside a failure is common.
-                let is_loop = found.when.start < found.when.end;
+                let is_loop = found.strength == LOOP
+                    && found.when.start > facts.window.earliest - 2.0 * REACH.half_life;
                 (found, if is_loop || restarted == EFFECT { restarted } else { relation })
             }),
             suspension(ranker, group).map(|found| (found, suspended)),
@@ -98,11 +101,12 @@ fn exit(ranker: &Ranker<'_>, group: &Group<'_>) -> Option<Finding> {
 fn restarts(ranker: &Ranker<'_>, group: &Group<'_>, is_own: bool) -> Option<Finding> {
     let (window, metric) = (&ranker.facts.window, "oldest_start_time_seconds");
     let starts = steps(group.points(metric), window.until, |one, next| next > one + 1.0);
+    let is_job = starts.first().is_some_and(|(before, _)| before.at - before.value < AGE_MIN_S);
     let starts: Vec<f64> =
         starts.iter().map(|(before, after)| after.value.clamp(before.at, after.at)).collect();
     let recent = &starts[starts.partition_point(|at| *at < window.earliest - 60.0)..];
     let (first, last) = (*recent.first()?, *recent.last()?);
-    if !is_own && recent.len() < starts.len() {
+    if !is_own && (is_job || recent.len() < starts.len()) {
         return None;
     }
     Some(match recent.len() as u64 {
@@ -114,7 +118,7 @@ fn restarts(ranker: &Ranker<'_>, group: &Group<'_>, is_own: bool) -> Option<Find
                 metric,
                 text,
                 when: first - REACH.half_life.min((last - first) / (count - 1) as f64)..last,
-                strength: 0.86,
+                strength: if count > 2 { LOOP } else { 0.75 },
             }
         }
     })

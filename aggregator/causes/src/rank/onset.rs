@@ -12,13 +12,25 @@ const TIMEOUT_S: f64 = 1.0;
 
 pub(crate) fn window(subject: &Subject, symptoms: &[Series]) -> Window {
     let Subject { since, lag, until, .. } = *subject;
-    let window = Window { earliest: since - lag, onset: since, since, until, observed: 0.0 };
+    let window = Window { earliest: since - lag, onset: since, since, until, ..Window::default() };
     let probes = symptoms.iter().filter(|series| series.name() == PROBE_SUCCESS);
     if let Some((passed, failed)) =
         probes.filter_map(|series| failure(&series.points, since)).max_by(|a, b| a.1.total_cmp(&b.1))
     {
+        let steps = symptoms
+            .iter()
+            .filter(|series| series.name() == PROBE_SUCCESS)
+            .flat_map(|it| it.points.windows(2));
+        let recoveries = steps.filter(|pair| pair[0].value < pair[1].value).map(|pair| pair[1].at);
+        let recovered = recoveries.filter(|at| *at < failed).fold(0.0, f64::max);
         // The alert's own delay says nothing about the cause.
-        return Window { earliest: passed.unwrap_or(failed - lag), onset: failed, since: failed, ..window };
+        return Window {
+            earliest: passed.unwrap_or(failed - lag),
+            onset: failed,
+            since: failed,
+            recovered,
+            ..window
+        };
     }
     let focus = since - subject.interval.max(5.0)..since + 2.0;
     let shifts =

@@ -31,6 +31,7 @@ fn incident(service: &str, metric: &str, summary: &str) -> Facts {
         since: ONSET,
         until: ONSET + 20.0,
         observed: ONSET - 1800.0,
+        recovered: 0.0,
     };
     Facts { subject, window, hosts: vec!["n1".into()], has_own_logs: true, ..Facts::default() }
 }
@@ -296,4 +297,29 @@ fn leak_of_a_process_with_another_name_counts_if_it_ended_as_connections_failed(
     facts.series.push(group("java", "oldest_start_time_seconds", 2, |_| ONSET - 9000.0));
     facts.series.push(group("java", "num_procs", 2, |at| f64::from(at < -1.0)));
     check(&facts, "The memory of process java on n1 rose");
+}
+
+#[test]
+fn restart_loop_under_another_name_counts_unless_it_is_a_series_of_jobs() {
+    for (first_start, expected) in
+        [(-9000.0, "Process java on n1 was restarted"), (-6.0, "No probable cause")]
+    {
+        let mut facts = incident("shop", PROBE_SUCCESS, "connection refused");
+        let start = |at: f64| ONSET + if at < -2.0 { first_start } else { at };
+        facts.series.push(group("java", "oldest_start_time_seconds", 2, start));
+        check(&facts, expected);
+    }
+}
+
+#[test]
+fn changes_of_an_earlier_failure_rank_below_a_new_error() {
+    let mut facts = shop();
+    facts.events = vec![
+        event(-40.0, "deploy", "", "shop", "deployed 8"),
+        event(-26.0, "rollback", "", "shop", "back to 7"),
+    ];
+    facts.patterns.push(pattern("shop", "gateway failed", 0..20));
+    check(&facts, "shop: back to 7");
+    facts.window.recovered = ONSET - 23.0;
+    check(&facts, "shop on n1 logged a new error");
 }

@@ -69,7 +69,7 @@ impl Trend {
 
 impl History<'_> {
     pub(super) fn trend(&self) -> Option<Trend> {
-        let Tally { count, previous_count, first_ns, counts, .. } = self.tally;
+        let Tally { count, previous_count, first_ns, last_ns, counts, .. } = self.tally;
         let length = |from_ns: i64, to_ns: i64| if to_ns > from_ns { to_ns.abs_diff(from_ns) } else { 0 };
         let startup_ns = STARTUP_NS.min(length(self.scan.range.start, self.scan.range.end) / 2);
         let observed_ns = length(self.observed.start, self.observed.end);
@@ -82,7 +82,11 @@ impl History<'_> {
             let share = length(*first_ns, self.observed.end) as f64 / observed_ns as f64;
             let is_unlikely = |events: u64| share.powf(events as f64) <= CHANCE_MAX;
             let is_routine = self.level <= Level::Info;
-            if is_unlikely(counts.len() as u64) || (share <= 0.5 && (!is_routine || is_unlikely(*count))) {
+            let is_episode = !is_routine && length(*first_ns, *last_ns) <= absent_ns && is_unlikely(*count);
+            if is_episode
+                || is_unlikely(counts.len() as u64)
+                || (share <= 0.5 && (!is_routine || is_unlikely(*count)))
+            {
                 return Some(Trend::New);
             }
             if share <= 0.5 {

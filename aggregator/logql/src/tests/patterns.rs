@@ -2,8 +2,32 @@
 
 use super::*;
 use crate::{PatternScan, Patterns, Trend};
+use quorate_logs::{Flow, LogSource, Scan, ScanStats, StreamFilter, StreamVolume, Visitor};
+use std::ops::Range;
 
 const NOW: i64 = 7200 * SECOND;
+
+/// Tells the time range of each batch, and skips it on request, as the store does.
+struct Chunks(MemorySource);
+
+impl LogSource for Chunks {
+    fn scan(&self, scan: &Scan<'_>, visitor: &mut dyn Visitor) -> std::io::Result<ScanStats> {
+        for batch in &self.0.0 {
+            let times = || batch.entries().map(|(_, entry)| entry.at_ns);
+            if visitor.before(times().min().unwrap_or(0), times().max().unwrap_or(0)) == Flow::Read {
+                let entries = batch.entries().map(|(stream, entry)| (&batch.streams()[stream], entry));
+                let wanted =
+                    entries.filter(|(labels, it)| scan.range.contains(&it.at_ns) && (scan.streams)(labels));
+                (0..).zip(wanted).for_each(|(number, (labels, entry))| visitor.entry(labels, number, entry));
+            }
+        }
+        Ok(ScanStats::default())
+    }
+
+    fn streams(&self, streams: StreamFilter<'_>, range: Range<i64>) -> std::io::Result<Vec<StreamVolume>> {
+        self.0.streams(streams, range)
+    }
+}
 
 fn add(batch: &mut Batch, job: &str, level: Level, line: &str, seconds: impl IntoIterator<Item = i64>) {
     let stream = batch.stream(&labels(&[("job", job)]));
@@ -14,7 +38,7 @@ fn add(batch: &mut Batch, job: &str, level: Level, line: &str, seconds: impl Int
 
 fn patterns(query: &str, batches: Vec<Batch>, is_enough: &dyn Fn(u64) -> bool) -> Patterns {
     let scan = PatternScan::with_trends(NOW / 2..NOW, NOW).until(is_enough);
-    log_query(query).patterns(&MemorySource(batches), &scan, &mut budget()).unwrap()
+    log_query(query).patterns(&Chunks(MemorySource(batches)), &scan, &mut budget()).unwrap()
 }
 
 fn trends(query: &str, batch: &Batch) -> Vec<String> {
@@ -73,7 +97,7 @@ fn a_scan_that_is_cut_short_warns_and_calls_nothing_new() {
     let (mut newer, mut older) = (Batch::default(), Batch::default());
     add(&mut newer, "app", Level::Error, "refused #", 7000..7200);
     add(&mut older, "app", Level::Error, "refused #", 0..7000);
-    let found = patterns("{}", vec![older, newer], &|lines| lines > 100);
+    let found = patterns("{}", vec![newer, older], &|lines| lines > 100);
     assert_eq!((found.patterns[0].count, found.patterns[0].trend), (200, None));
     assert!(
         found.warnings[0].starts_with("too many lines to read: counts and trends"),
@@ -87,7 +111,7 @@ fn a_scan_that_ends_before_the_range_warns_about_earlier_counts() {
     let (mut newer, mut older) = (Batch::default(), Batch::default());
     add(&mut newer, "app", Level::Error, "refused #", (3000..7200).step_by(21));
     add(&mut older, "app", Level::Error, "refused #", 0..3000);
-    let warnings = patterns("{}", vec![older, newer], &|lines| lines > 100).warnings;
+    let warnings = patterns("{}", vec![newer, older], &|lines| lines > 100).warnings;
     assert!(warnings[0].starts_with("too many lines to read: earlier counts and trends "), "{warnings:?}");
 }
 
@@ -98,4 +122,12 @@ fn a_surging_error_precedes_new_lines_of_lower_levels() {
     add(batch, "app", Level::Warn, "retry #", 6900..7200);
     add(batch, "app", Level::Unknown, "cache warmed", [7000]);
     assert_eq!(trends("{}", batch), ["surging refused <_>", "new retry <_>", "- cache warmed"]);
+}
+
+#[test]
+fn an_episode_of_errors_in_a_young_stream_is_new() {
+    let mut batch = Batch::default();
+    add(&mut batch, "app", Level::Info, "served #", 6975..7200);
+    add(&mut batch, "app", Level::Error, "refused #", (7050..7071).flat_map(|at| [at; 2]));
+    assert_eq!(trends("{}", &batch), ["new refused <_>", "steady served <_>"]);
 }
