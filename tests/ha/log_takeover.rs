@@ -197,7 +197,8 @@ async fn every_line_and_sample_is_returned_once_after_five_takeovers() {
     assert_eq!(pair.log_gaps().await, []);
     eventually("every sample once", async || {
         let found = pair.samples().await;
-        let copies = |value: &f64| found.iter().filter(|other| (*other - value).abs() < 0.05).count();
+        // VictoriaMetrics keeps about 10 ms of them, and a late sample can be just before the next one.
+        let copies = |value: &f64| found.iter().filter(|other| (*other - value).abs() < 0.015).count();
         require(
             sampled.iter().chain(&found).filter(|value| copies(value) != 1).copied().collect(),
             Vec::is_empty,

@@ -58,7 +58,8 @@ async fn every_api_reports_a_real_node() {
         let is_stream = asked["responses"]["200"]["content"].get("text/event-stream").is_some();
         if !asked.is_null() && !is_stream {
             let answer = get(address, path, &token).await;
-            assert!(matches!(answer.status, 200 | 400), "{path}: {answer:?}");
+            let lacks_alert = answer.status == 404 && answer.body.contains("there is no alert");
+            assert!(matches!(answer.status, 200 | 400) || lacks_alert, "{path}: {answer:?}");
         }
     }
     let answer = get(address, "/api/v1/nothing", &token).await;

@@ -10,7 +10,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::{Child, Command, Output};
 
 /// Runs a user instance, which behaves like PID 1 on the bus, in the cgroup `$1`.
 const BOOT: &str = r#"echo $$ > "$1/cgroup.procs"
@@ -93,15 +93,16 @@ impl Host {
     }
 
     fn show(&self, unit: &str) -> String {
-        self.systemctl(&["show", unit])
+        String::from_utf8(self.systemctl(&["show", unit]).stdout).unwrap()
     }
 
-    fn systemctl(&self, args: &[&str]) -> String {
+    fn systemctl(&self, args: &[&str]) -> Output {
         let mut command = Command::new("systemctl");
         command.arg("--user").args(args).env_clear().env("PATH", "/usr/bin:/bin");
         command.env("XDG_RUNTIME_DIR", self.root.path().join("run"));
         command.env("DBUS_SESSION_BUS_ADDRESS", bus_address(self.root.path()));
-        String::from_utf8(command.output().unwrap().stdout).unwrap()
+        // systemd's private socket often drops a client from another PID namespace.
+        command.env("SYSTEMCTL_FORCE_BUS", "1").output().unwrap()
     }
 
     fn cgroup_file(&self, service: &str, file: &str) -> String {
@@ -219,10 +220,13 @@ async fn series_follow_units_a_reload_and_a_hung_bus() {
     expect("count(probe_success{service=~'web|sleep'} == 1) == 2").await;
     expect("count(probe_success{service=~'broken|missing'} == 0) == 2").await;
 
+    // A start time that moves by 2 s or less counts as an adjustment of the clock.
+    expect("time() - node_systemd_unit_start_time_seconds{name='web.service'} > 3").await;
     // A ranking polls the node's series for changes, so the old start time is known before the restart.
     until("a ranking", async || cluster.run_client(&["why", "broken", "--node", "n1"]).await.code == Some(0))
         .await;
-    host.systemctl(&["restart", "--no-block", "web"]);
+    let restarted = host.systemctl(&["restart", "--no-block", "web"]);
+    assert!(restarted.status.success(), "{restarted:?}");
     let restarts = async || cluster.cli("events --kind restart --service web -o csv").await;
     until("the restart's event", async || restarts().await.contains(",n1,web,web was restarted")).await;
 

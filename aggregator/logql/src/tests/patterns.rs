@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{PatternScan, Patterns, Trend};
-use quorate_logs::{Flow, LogSource, Scan, ScanStats, StreamFilter, StreamVolume, Visitor};
+use quorate_logs::{Flow, Scan, ScanStats, StreamFilter, StreamVolume, Visitor};
 use std::ops::Range;
 
 const NOW: i64 = 7200 * SECOND;
