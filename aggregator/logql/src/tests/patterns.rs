@@ -98,7 +98,7 @@ fn a_scan_that_is_cut_short_warns_and_calls_nothing_new() {
     add(&mut newer, "app", Level::Error, "refused #", 7000..7200);
     add(&mut older, "app", Level::Error, "refused #", 0..7000);
     let found = patterns("{}", vec![newer, older], &|lines| lines > 100);
-    assert_eq!((found.patterns[0].count, found.patterns[0].trend), (200, None));
+    assert_eq!((found.patterns[0].count, found.patterns[0].trend), (200, Some(Trend::Steady)));
     assert!(
         found.warnings[0].starts_with("too many lines to read: counts and trends"),
         "{:?}",
