@@ -13,7 +13,8 @@ use std::time::Duration;
 const STEPS_MS: [u64; 6] = [0, 1500, 4000, 12_000, 27_000, 60_000];
 /// Rankings may take this long without a pause, and then one part in this many of the time.
 const BURST: Duration = Duration::from_secs(2);
-const SHARE: u32 = 5;
+/// The documented fifth also has to cover the work between rankings.
+const SHARE: u32 = 6;
 
 /// What is ranked. A failing service is ranked before its alert begins, so that the first page has the cause.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

@@ -34,7 +34,8 @@ impl Causes {
         loop {
             alerts.mark_unchanged();
             services.mark_unchanged();
-            let (problems, now) = (self.refresh(notifications), clock.now());
+            // Listing the problems of a storm is charged too.
+            let (now, problems) = (clock.now(), self.refresh(notifications));
             schedule.update(&problems, now.boot);
             stored.retain(|key, _| problems.contains_key(key));
             let Some((key, is_early)) = schedule.take(now.boot) else {
