@@ -80,8 +80,8 @@ semver: ## Fails if a public Rust item of a release has changed incompatibly
 	@.ci/semver
 
 test-upgrade: $(BUILD) ## Upgrades the programs in OLD to these while they run; needs `make test` first; pytest flags in TESTS
-	@test -n "$(OLD)" || { echo "set OLD to a directory of programs; tests/upgrade/build-previous builds one" >&2; exit 2; }
-	$(TARGET)/python/bin/pytest -p no:cacheprovider -v --tb=short tests/upgrade --old="$(OLD)" --new="$(BIN_DIR)" $(TESTS)
+	@test -n "$(OLD)" || { echo "set OLD to a directory of programs; tests/compat/live_upgrade/build-previous builds one" >&2; exit 2; }
+	$(TARGET)/python/bin/pytest -p no:cacheprovider -v --tb=short tests/compat/live_upgrade --old="$(OLD)" --new="$(BIN_DIR)" $(TESTS)
 
 test-install: $(BUILD) ## Tests the packages, Ansible and cloud-init in systemd containers (needs root); pytest flags in TESTS
 	BIN="$(BIN_DIR)" .ci/test-install $(TESTS)

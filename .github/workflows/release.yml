@@ -87,7 +87,7 @@ jobs:
       - run: make semver
       - name: Upgrade from the previous release to the packaged programs
         run: |
-          tests/upgrade/build-previous target/previous
+          tests/compat/live_upgrade/build-previous target/previous
           for deb in target/artifact/dist/quorate-a*.deb; do dpkg-deb --extract "$deb" target/packaged; done
           make test-upgrade OLD=target/previous BIN=target/packaged/usr/bin
 

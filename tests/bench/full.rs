@@ -1,4 +1,4 @@
-//! Full-size fleet and failure detection benchmarks. `tests/load.rs` and `tests/faults` have the short versions.
+//! Full-size fleet and failure detection benchmarks. `tests/failures/load.rs` and `tests/failures/faults` have the short versions.
 
 use crate::report::{Figure, with_command};
 use anyhow::ensure;

@@ -18,7 +18,7 @@ mod run;
 mod scenario;
 mod simulation;
 #[allow(dead_code, reason = "only its tmpfs is needed")]
-#[path = "../torture/volume.rs"]
+#[path = "../failures/torture/volume.rs"]
 mod volume;
 
 use quorate_common::config::Environment;

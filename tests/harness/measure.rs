@@ -1,4 +1,4 @@
-//! Measurements that the benchmarks run at full size, and the tests in `tests/load.rs` run briefly.
+//! Measurements that the benchmarks run at full size, and the tests in `tests/failures/load.rs` run briefly.
 
 pub mod agent;
 pub mod burner;

@@ -97,7 +97,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("client", &["common", "proto", "probe", "logs", "regexp"]),
     ("deploy/programs", &["*"]),
     ("tests", &["*"]),
-    ("tests/semver", &["*"]),
+    ("tests/compat/semver", &["*"]),
 ];
 
 const SECTIONS: &[&str] = &["dependencies", "dev-dependencies", "build-dependencies"];

@@ -87,7 +87,7 @@ test("markup stays text, in both themes", async ({ cluster, open }) => {
   await cluster.http("PATCH", `api/v1/alerts/${data.id}`, { status: "resolved" });
 });
 
-// tests/services causes real partitions, in network namespaces.
+// tests/features/services causes real partitions, in network namespaces.
 test("shows the sides of a partition", async ({ cluster, open }) => {
   const response = await cluster.http("GET", "api/v1/clusters");
   response.data.find(({ name }) => name === "main").sides = [

@@ -1,4 +1,4 @@
-//! Unusual input, and cases that the installed node_exporter cannot confirm. `tests/compare` checks ordinary input.
+//! Unusual input, and cases that the installed node_exporter cannot confirm. `tests/features/compare` checks ordinary input.
 
 use super::output::{Output, Slots};
 use crate::sample::Sampler;

@@ -1,4 +1,4 @@
-//! Which thresholds are accepted, and what becomes of the rules. `tests/services/thresholds.rs` evaluates them.
+//! Which thresholds are accepted, and what becomes of the rules. `tests/features/services/thresholds.rs` evaluates them.
 
 use super::*;
 use quorate_promql::LabelSet;

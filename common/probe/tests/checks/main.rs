@@ -1,4 +1,4 @@
-//! Checks against mock servers. The tests with real servers and programs are in `tests/services`.
+//! Checks against mock servers. The tests with real servers and programs are in `tests/features/services`.
 
 #![allow(clippy::unwrap_used, reason = "tests report failure by panicking")]
 

@@ -1,4 +1,4 @@
-//! Templates with hostile values, and templates that fail. `tests/receiver` compares results with Alertmanager's.
+//! Templates with hostile values, and templates that fail. `tests/features/receiver` compares results with Alertmanager's.
 
 mod webhook;
 

@@ -243,7 +243,7 @@ async fn checks_roles(viewer: &Loki, operator: &Loki) {
 
 async fn fills_the_shipped_dashboard(fixture: &Fixture) {
     let dashboard: Value =
-        serde_json::from_str(include_str!("../../deploy/grafana/dashboards/quorate-logs.json")).unwrap();
+        serde_json::from_str(include_str!("../../../deploy/grafana/dashboards/quorate-logs.json")).unwrap();
     let panels = dashboard["panels"].as_array().unwrap();
     assert!(!panels.is_empty());
     for panel in panels {

@@ -10,7 +10,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::Duration;
 
-const GOLDEN: &str = include_str!("../../aggregator/rules/src/template/testdata/golden.txt");
+const GOLDEN: &str = include_str!("../../../aggregator/rules/src/template/testdata/golden.txt");
 
 fn write(dir: &Path, name: &str, text: &str, mode: u32) {
     std::fs::write(dir.join(name), text).unwrap();

@@ -323,7 +323,7 @@ async fn the_opentelemetry_sdk_exports_over_http_and_grpc() {
     let _agent = receiver.start(&cluster);
     receiver.until_listening(true).await;
     let (script, endpoint) = (
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("python/otlp.py"),
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("harness/python/otlp.py"),
         format!("http://{}", receiver.address),
     );
     for (protocol, temporality) in [("http", "delta"), ("grpc", "cumulative")] {

@@ -26,7 +26,7 @@ async fn responses_match_openapi_document() {
     cluster.until_all("up", &["n1"], v1::Liveness::Up, WAIT_MAX).await;
     // A lesser role would be rejected before the method check.
     let admin = cluster.http_token("schemathesis", v1::Role::Admin).await.token;
-    let config = Path::new(env!("CARGO_MANIFEST_DIR")).join("python/schemathesis.toml");
+    let config = Path::new(env!("CARGO_MANIFEST_DIR")).join("harness/python/schemathesis.toml");
     let document = format!("http://{}/api/openapi.json", cluster.ports.http);
     let authorization = format!("Authorization: Bearer {admin}");
     // The seed and example count determine the run; there is no time limit.

@@ -14,7 +14,7 @@ fn python() -> Option<PathBuf> {
 }
 
 async fn reflect(cluster: &Cluster, python: &Path, own: bool) -> Ended {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("python/reflect.py");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("harness/python/reflect.py");
     let files = cluster.admin();
     let mut args = vec![script.as_os_str(), cluster.ports.grpc.as_ref(), files.ca.as_os_str()];
     if own {

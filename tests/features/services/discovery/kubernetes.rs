@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
-const MANIFEST: &str = include_str!("../../../deploy/kubernetes/agent.yaml");
+const MANIFEST: &str = include_str!("../../../../deploy/kubernetes/agent.yaml");
 const DEFAULT: &str = "/api/v1/namespaces/default";
 
 /// One node, two pods with an address and one without, and two services, of which one has endpoints and a slice.

@@ -12,7 +12,7 @@ use quorate_tests::servers::Server;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashSet};
 
-const QUERIES: &str = include_str!("../data/promapi/queries.txt");
+const QUERIES: &str = include_str!("../../data/promapi/queries.txt");
 /// Query times in ms after the start: within the data, and after it but within the lookback.
 const MOMENTS_MS: [i64; 2] = [1_801_037, 3_740_411];
 /// Beginning, end and step.

@@ -66,7 +66,7 @@ async fn every_dashboard_panel_has_data() {
 async fn the_rates_of_a_dead_node_end() {
     let (cluster, agents) = Cluster::with_voters(programs!(), &["n1", "n2", "n3"]).await;
     let token = cluster.http_token("grafana", v1::Role::Viewer).await.token;
-    let board = include_str!("../../deploy/grafana/dashboards/quorate-cluster.json");
+    let board = include_str!("../../../deploy/grafana/dashboards/quorate-cluster.json");
     let board: serde_json::Value = serde_json::from_str(board).unwrap();
     let panels = board["panels"].as_array().unwrap().iter();
     let mut queries = panels.filter_map(|panel| panel["targets"][0]["expr"].as_str());

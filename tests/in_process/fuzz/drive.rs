@@ -77,7 +77,7 @@ pub fn pool(target: &Target) -> Vec<Vec<u8>> {
 
 /// The directory of a target's committed inputs.
 pub fn corpus(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/corpus").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("in_process/fuzz/corpus").join(name)
 }
 
 /// Runs the committed inputs, then inputs generated from `seed`.

@@ -141,7 +141,7 @@ async fn stores_the_logs_of_the_opentelemetry_sdk_once_enabled() {
     agent.signal(Signal::HUP);
     eventually("logs are accepted", async || require(post().await.status, |status| *status == 200)).await;
 
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("python/otlp_logs.py");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("harness/python/otlp_logs.py");
     let endpoint = format!("http://{address}");
     for protocol in ["http", "grpc"] {
         let variables = [

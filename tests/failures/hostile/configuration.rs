@@ -97,7 +97,7 @@ async fn checks_file_permissions() {
     assert!(ended.stderr.contains("server.key` has mode 0640, expected 0600"), "{}", ended.stderr);
 }
 
-/// A mismatched key is covered in `tests/reload`, and an expired CA in the unit tests of `app/listeners/certificate.rs`, which
+/// A mismatched key is covered in `tests/features/reload`, and an expired CA in the unit tests of `app/listeners/certificate.rs`, which
 /// control the clock.
 #[tokio::test]
 async fn warns_of_expiring_certificate() {
