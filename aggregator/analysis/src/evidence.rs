@@ -65,6 +65,9 @@ pub mod test_util {
     use super::*;
     use quorate_common::model::evidence::{Curve, Mount, Program, Vital};
 
+    #[doc(hidden)]
+    pub use self::snapshot_of as exhibit;
+
     /// A host with one busy program, and the given values for each of the last ten seconds.
     pub fn snapshot_of(signs: &[(Vital, f64)]) -> EvidenceSnapshot {
         let program = |name: &str, pid, cpu_percent, memory_bytes| Program {

@@ -189,6 +189,17 @@ impl RangeEval {
         log_eval::result(self.at(round), recovered)
     }
 
+    /// The released form of [`Self::result_at`].
+    #[doc(hidden)]
+    pub fn sight(
+        &self,
+        round: usize,
+        context: EvalContext<'_>,
+        (expr, matters): (&Query, &dyn Fn(&str) -> bool),
+    ) -> EvalResult {
+        self.result_at(round, context, expr, matters)
+    }
+
     /// One evaluation as the live engine would have seen it, with the inputs of the nodes that `matters` accepts.
     pub fn result_at(
         &self,
