@@ -1,9 +1,10 @@
-# Reboots each host once its cluster can spare it. See docs/maintenance.md.
+# Reboots each host once enough other voters pass their check. Read docs/maintenance.md first for what that misses.
+# The default tasks can take Consul down: set `quorate_reboot_tasks` as described there.
 #
 #   ansible-playbook -i INVENTORY rolling-reboot.yml --limit db
 #
 # The control node needs the `quorate` CLI with an operator's credential.
-- name: Reboot hosts without losing a quorum
+- name: Reboot hosts while enough votes remain
   hosts: all
   become: true
   gather_facts: false
