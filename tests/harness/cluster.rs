@@ -31,7 +31,7 @@ use tonic::transport::Channel;
 pub const UNBOUND: [(&str, &str); 2] = [("QUORATE_BUDGET__CPU", "0%"), ("QUORATE_BUDGET__MEMORY", "0B")];
 /// The budget of a [`Cluster`]'s agents. An unoptimised agent would exceed the shipped budget and slow its sampling;
 /// benchmarks are optimised, and keep it.
-const BUDGET: &[(&str, &str)] = if cfg!(debug_assertions) { &UNBOUND } else { &[] };
+const BUDGET: &[(&str, &str)] = if cfg!(unoptimised) { &UNBOUND } else { &[] };
 pub(crate) const LOOPBACK: &str = "127.0.0.1";
 /// The aggregator's optional config file.
 pub(crate) const CONFIG: &str = "aggregator.toml";
