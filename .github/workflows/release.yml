@@ -60,39 +60,33 @@ jobs:
           if-no-files-found: error
 
   test:
+    needs: version
+    uses: ./.github/workflows/test.yml
+
+  check:
     needs: build
     runs-on: ubuntu-24.04
-    # The tests install Debian's packages, and need root for namespaces and fault injection.
+    # The tests need root for namespaces, and the host's /dev for new loop devices.
     container:
       image: rust:1.95-bookworm
-      options: --privileged --init
+      options: --privileged --init --volume /dev:/dev
     steps:
       - uses: actions/checkout@v5
         with:
-          # `make semver` and the upgrade test build earlier releases.
+          # The release check builds the last release.
           fetch-depth: 0
-      - uses: actions/setup-node@v5
-        with:
-          node-version: 22
+      - uses: ./.github/actions/prepare
       - uses: actions/download-artifact@v5
         with:
           name: release-amd64
           path: target/artifact
-      - name: Prepare the container
+      - name: Check the packaged programs
         run: |
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
-          rustup component add clippy rustfmt
-      - run: make test
-      - run: make test-long
-      - run: make semver
-      - name: Upgrade from the previous release to the packaged programs
-        run: |
-          tests/compat/live_upgrade/build-previous target/previous
           for deb in target/artifact/dist/quorate-a*.deb; do dpkg-deb --extract "$deb" target/packaged; done
-          make test-upgrade OLD=target/previous BIN=target/packaged/usr/bin
+          make release-check BIN=target/packaged/usr/bin PACKAGES=target/artifact/dist
 
   publish:
-    needs: test
+    needs: [test, check]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
