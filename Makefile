@@ -14,14 +14,17 @@ RELEASE := --release --locked -p quorate-programs --all-features
 CARGO_DEBUG := AWS_LC_SYS_NO_JITTER_ENTROPY=1 cargo
 # The compiler and the features of `make test`, so that its build is reused. See deploy/programs/Cargo.toml.
 CARGO_TEST := RUSTC_WORKSPACE_WRAPPER=clippy-driver $(CARGO_DEBUG)
-NEXTEST := $(CARGO_TEST) nextest run --locked -p quorate-programs
+# `make test` builds nextest there if it is not installed.
+export PATH := $(PATH):$(abspath $(TARGET))/tools/bin
+# The ignored tests need what .ci/services provides.
+NEXTEST := $(CARGO_TEST) nextest run --locked -p quorate-programs $(if $(QUORATE_SERVICES),--run-ignored all)
 
 WEB := aggregator/web
 WEB_SOURCES := $(shell find $(WEB)/src ! -name schema.d.ts) $(WEB)/index.html $(WEB)/vite.config.ts
 # The agent and the CLI can be built without Node.js.
 EMBED := $(if $(filter quorate-aggregator,$(PROGRAMS)),web)
 
-.PHONY: help web screenshots build package install uninstall demo demo-ha test test-long unit integration semver test-upgrade test-install drill promqltest torture bench fuzz faults swarm tidy documents lint fmt clean
+.PHONY: help web screenshots build package install uninstall demo demo-ha test test-services test-long release-check advisories unit integration semver test-upgrade test-install drill promqltest torture bench fuzz faults swarm tidy documents lint fmt clean
 
 help: ## Lists these commands
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 21
@@ -62,11 +65,22 @@ screenshots: web ## Captures both dashboards from the demo into target/screensho
 	$(if $(NODES),$(CARGO_RELEASE) build $(RELEASE),$(CARGO_DEBUG) build --locked) -p quorate-tests --bin agent --bin aggregator --bin client --bin swarm
 	cd $(WEB) && QUORATE_BIN="$(abspath $(TARGET))/$(if $(NODES),release,debug)" npx playwright test --project screenshots
 
-test: ## Installs the test dependencies, and runs the lints and tests
+test: ## Runs the Rust and web lints, and the tests that need only Quorate's programs
 	@.ci/test
 
-test-long: ## Runs the simulations with all their seeds, and the tests that take minutes; a release must pass it
-	@.ci/test long
+test-services: ## Runs the script lints, and the tests that need real servers, a browser or root (needs root)
+	@.ci/services .ci/test services
+
+test-long: ## Runs the simulations with all their seeds, and the tests that take minutes (needs root)
+	@.ci/services .ci/test long
+
+release-check: ## Runs the long, semver, upgrade and installation tests (needs root)
+	@.ci/services .ci/release-check
+
+advisories: ## Fails if a crate or a shipped npm package has a security advisory; needs micromamba and the internet
+	micromamba create -y -q --root-prefix "$(abspath $(TARGET))/conda" -n deny -c conda-forge cargo-deny
+	"$(TARGET)/conda/envs/deny/bin/cargo-deny" --locked --all-features check advisories
+	cd $(WEB) && npm audit --omit dev
 
 unit: ## Runs the unit tests of one crate, such as CRATE=logql; nextest's flags or a filter in TESTS
 	@test -n "$(CRATE)" || { echo "name a crate, as in: make unit CRATE=logql" >&2; exit 2; }
@@ -74,17 +88,29 @@ unit: ## Runs the unit tests of one crate, such as CRATE=logql; nextest's flags 
 
 integration: ## Runs the integration tests whose names contain TESTS, such as logs::rotation; it may hold nextest's flags
 	@test -n "$(TESTS)" || { echo "name some tests, as in: make integration TESTS=logs::rotation" >&2; exit 2; }
-	QUORATE_TEST_PYTHON="$(abspath $(TARGET))/python/bin/python" $(NEXTEST) -p quorate-tests $(TESTS)
+	$(NEXTEST) -p quorate-tests $(TESTS)
 
 semver: ## Fails if a public Rust item of a release has changed incompatibly
 	@.ci/semver
 
-test-upgrade: $(BUILD) ## Upgrades the programs in OLD to these while they run; needs `make test` first; pytest flags in TESTS
-	@test -n "$(OLD)" || { echo "set OLD to a directory of programs; tests/compat/live_upgrade/build-previous builds one" >&2; exit 2; }
-	$(TARGET)/python/bin/pytest -p no:cacheprovider -v --tb=short tests/compat/live_upgrade --old="$(OLD)" --new="$(BIN_DIR)" $(TESTS)
+# These build inside the throwaway root, so that the programs are linked against its C library.
+ifndef QUORATE_SERVICES
+test-upgrade test-install torture faults:
+	@.ci/services make --no-print-directory $@
+else
+test-upgrade: $(BUILD) ## Upgrades the last release, or the programs in OLD, while they run (needs root); pytest flags in TESTS
+	$(if $(OLD),,tests/compat/live_upgrade/build-previous "$(TARGET)/previous")
+	pytest -p no:cacheprovider -v --tb=short tests/compat/live_upgrade --old="$(or $(OLD),$(TARGET)/previous)" --new="$(BIN_DIR)" $(TESTS)
 
 test-install: $(BUILD) ## Tests the packages, Ansible and cloud-init in systemd containers (needs root); pytest flags in TESTS
 	BIN="$(BIN_DIR)" .ci/test-install $(TESTS)
+
+torture: ## Tests data integrity under kills, power cuts and disk faults (needs root)
+	@.ci/torture
+
+faults: ## Runs the process and network fault injection tests (needs root)
+	$(NEXTEST) -p quorate-tests --test failures --test-threads 1 -E 'test(/^faults::/)'
+endif
 
 drill: $(BUILD) ## Stages incidents on real processes and checks that their causes are named (needs root); flags in DRILL
 	python3 -m tests.drill --bin "$(BIN_DIR)" $(DRILL)
@@ -92,12 +118,9 @@ drill: $(BUILD) ## Stages incidents on real processes and checks that their caus
 # pipefail makes the exit status that of the tests, not of grep.
 promqltest: SHELL := bash
 promqltest: .SHELLFLAGS := -o pipefail -c
-promqltest: ## Runs Prometheus' PromQL test scripts and prints failures and totals
-	@$(CARGO_TEST) test --quiet --locked --workspace --test in_process reports_totals_of_all_scripts -- --nocapture \
-		| grep -E '^(promqltest:|SKIPPED|[a-z_]+\.test:[0-9]+: )'
-
-torture: ## Tests data integrity under kills, power cuts and disk faults (needs root)
-	@.ci/torture
+promqltest: ## Runs Prometheus' PromQL test scripts in QUORATE_TEST_PROMQL, and prints failures and totals
+	@$(CARGO_TEST) test --quiet --locked --workspace --test in_process reports_totals_of_all_scripts -- --ignored --nocapture \
+		| grep -E '^(promqltest:|[a-z_]+\.test:[0-9]+: )'
 
 bench: build ## Runs the benchmarks and writes target/bench/results.json; flags in BENCH
 	$(CARGO_RELEASE) build $(RELEASE) -p quorate-tests --bin bench
@@ -105,9 +128,6 @@ bench: build ## Runs the benchmarks and writes target/bench/results.json; flags 
 
 fuzz: ## Fuzzes every decoder for 10 minutes in total; flags in FUZZ, such as --seconds 3600
 	cargo run --locked -p quorate-tests --bin fuzz -- $(FUZZ)
-
-faults: ## Runs the process and network fault injection tests (needs root)
-	$(NEXTEST) -p quorate-tests --test failures --test-threads 1 -E 'test(/^faults::/)'
 
 swarm: ## Runs virtual agents against a running aggregator; flags in SWARM, such as --help
 	$(CARGO_RELEASE) build $(RELEASE) -p quorate-tests --bin swarm
@@ -126,6 +146,7 @@ lint: web ## Runs only clippy, tsc and eslint
 fmt: ## Formats the code
 	cargo fmt --all
 
-clean: ## Removes build output
+clean: ## Removes build output and the fetched servers
+	$(if $(wildcard $(TARGET)/services/root),$(if $(filter 0,$(shell id -u)),,sudo) rm -rf --one-file-system "$(TARGET)/services")
 	cargo clean
 	rm -rf $(WEB)/dist $(WEB)/node_modules

@@ -9,7 +9,7 @@ use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::exporter::{Exporter, Reply};
 use quorate_tests::kubernetes::Kubernetes;
 use quorate_tests::scraping::PrometheusApi;
-use quorate_tests::servers::{Server, conda_program};
+use quorate_tests::servers::{Server, UPSTREAM_PROMETHEUS, is_installed};
 use quorate_tests::wait::until;
 use quorate_tests::{Programs, usage};
 use serde_json::json;
@@ -21,11 +21,11 @@ const PEER: &str = "Prometheus 2.34 (conda-forge) with the same job, in the same
 
 pub async fn measure(programs: &Programs) -> anyhow::Result<Vec<Figure>> {
     let (_cores, scratch) = (Cores::all()?, tempfile::tempdir()?);
-    let Some((mut server, peer)) = Kubernetes::start(scratch.path()).await.zip(conda_program("prometheus"))
-    else {
-        println!("discovery: skipped, because `make test` has not installed kube-apiserver");
+    if !is_installed("kube-apiserver") || !is_installed(UPSTREAM_PROMETHEUS) {
+        println!("discovery: skipped, because its servers are not on PATH; run `.ci/services make bench`");
         return Ok(Vec::new());
-    };
+    }
+    let mut server = Kubernetes::start(scratch.path()).await;
     for number in 0..PODS {
         run_pod(&mut server, &format!("pod-{number}")).await;
     }
@@ -37,7 +37,7 @@ pub async fn measure(programs: &Programs) -> anyhow::Result<Vec<Figure>> {
         server.access(),
         exporter.address
     );
-    let prometheus = Server::prometheus_from(&peer.to_string_lossy(), scratch.path(), &config, "").await;
+    let prometheus = Server::prometheus_from(UPSTREAM_PROMETHEUS, scratch.path(), &config, "").await;
     let section = format!("scrape.config_file = {:?}", scratch.path().join("prometheus.yml"));
     let cluster = Cluster::configured(programs.clone(), &[], Some(&section)).await;
     let apis = [

@@ -33,6 +33,7 @@ use std::time::Duration;
 const RUNS: u64 = 4;
 
 #[test]
+#[ignore = "needs minutes, root and PostgreSQL"]
 fn long_failures_are_paged_and_resolved_and_uptime_is_true() {
     let length_s = crate::variable("QUORATE_TEST_MINUTES").map_or(ROUND_S, |minutes| 60 * minutes as u32);
     assert!(length_s > QUIET_S, "QUORATE_TEST_MINUTES must be more than {}", QUIET_S / 60);
@@ -50,12 +51,7 @@ fn long_failures_are_paged_and_resolved_and_uptime_is_true() {
     assert_eq!(records.len(), count, "a run ended early");
 }
 
-#[allow(clippy::print_stdout, reason = "a test that skips a part says so")]
-async fn deploy_and_run(mut scenario: Scenario, programs: Programs) -> Record {
-    if let Err(error) = Disk::check_support() {
-        println!("SKIPPED combined-full-disks: {error}");
-        scenario.events.retain(|it| !matches!(it.kind, Kind::AgentDiskFull(_) | Kind::AggregatorDiskFull));
-    }
+async fn deploy_and_run(scenario: Scenario, programs: Programs) -> Record {
     let mut dir = tempfile::Builder::new().prefix("quorate-combined-").tempdir().unwrap();
     let receiver = Sink::web(None, always(Turn::status(200))).await;
     let mut deployment = Deployment::start(dir.path(), scenario.setup, &receiver, programs).await;

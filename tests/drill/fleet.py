@@ -9,7 +9,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 from random import Random
 
-from tests.upgrade.deployment import Deployment
+from tests.compat.live_upgrade.deployment import Deployment
 
 from . import wording
 from .receiver import Receiver

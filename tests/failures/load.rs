@@ -83,6 +83,7 @@ async fn live_session_uses_few_bytes() {
 /// Replays a minute of a real host, in segments shorter than the listener's timeout for unauthenticated connections.
 /// Such short segments are mostly registrations, so the threshold is loose.
 #[tokio::test]
+#[ignore = "needs an idle machine"]
 async fn exclusive_replayed_recording_uses_few_bytes() {
     let plan = replay::Plan {
         aggregator: env!("CARGO_BIN_EXE_aggregator").into(),

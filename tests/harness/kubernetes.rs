@@ -2,7 +2,7 @@
 
 use crate::process::Process;
 use crate::scraping::free_address;
-use crate::servers::{Server, conda_program};
+use crate::servers::Server;
 use crate::wait::eventually;
 use quorate_fetch::{Auth, Credential, Dialer, HttpClient, HttpOptions, Request, TlsOptions, Trace};
 use serde_json::{Value, json};
@@ -18,16 +18,14 @@ pub struct Kubernetes {
     /// Its address.
     pub address: SocketAddr,
     dir: PathBuf,
-    program: PathBuf,
     process: Option<Process>,
     etcd: Server,
     client: HttpClient,
 }
 
 impl Kubernetes {
-    /// Starts one with its files in `dir`; `None` if the program is not installed.
-    pub async fn start(dir: &Path) -> Option<Kubernetes> {
-        let program = conda_program("kube-apiserver")?;
+    /// Starts one with its files in `dir`.
+    pub async fn start(dir: &Path) -> Kubernetes {
         let etcd = |port: u16| {
             let (clients, peers) = (format!("http://127.0.0.1:{port}"), format!("http://{}", free_address()));
             format!(
@@ -47,9 +45,9 @@ impl Kubernetes {
             HttpOptions { tls, keep_alive: true, ..HttpOptions::default() },
         );
         let mut server =
-            Kubernetes { address: free_address(), dir: dir.to_owned(), program, process: None, etcd, client };
+            Kubernetes { address: free_address(), dir: dir.to_owned(), process: None, etcd, client };
         server.resume().await;
-        Some(server)
+        server
     }
 
     /// Its self-signed certificate, with that of its issuer.
@@ -84,7 +82,7 @@ impl Kubernetes {
              --service-cluster-ip-range=198.51.100.0/24"
         );
         let flags: Vec<&OsStr> = flags.split(' ').map(OsStr::new).collect();
-        self.process = Some(Process::start(&self.dir, "kube-apiserver", &self.program, &flags));
+        self.process = Some(Process::start(&self.dir, "kube-apiserver", "kube-apiserver".as_ref(), &flags));
         for path in ["/readyz", "/api/v1/namespaces/default"] {
             eventually(path, async || self.send("GET", path, "").await).await;
         }

@@ -1,4 +1,4 @@
-//! Debian's Prometheus, Alertmanager and Redis, and other servers, on loopback.
+//! Debian's Prometheus, Alertmanager and Redis, and other servers, on loopback. `.ci/services` puts them on `PATH`.
 
 use crate::http::get;
 use crate::process::Process;
@@ -6,7 +6,10 @@ use crate::scraping::{free_address, until_listening};
 use crate::wait::eventually;
 use std::ffi::OsStr;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+/// A Prometheus with Consul and Kubernetes discovery, which Debian's build lacks.
+pub const UPSTREAM_PROMETHEUS: &str = "prometheus-upstream";
 
 /// A running server, killed on drop.
 #[derive(Debug)]
@@ -20,13 +23,6 @@ pub struct Server {
 /// Whether a program that knows `--version` is on the path.
 pub fn is_installed(program: &str) -> bool {
     std::process::Command::new(program).arg("--version").output().is_ok()
-}
-
-/// A program from conda-forge, which `make test` installs if micromamba is on the path.
-pub fn conda_program(name: &str) -> Option<PathBuf> {
-    let target = quorate_common::config::environment_path("CARGO_TARGET_DIR");
-    let target = target.unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("../target"));
-    target.join("servers/bin").join(name).canonicalize().ok()
 }
 
 impl Server {
@@ -58,7 +54,7 @@ impl Server {
             let config =
                 format!("daemon off; master_process off; pid nginx.pid; events {{}} http {{ {http} }}");
             std::fs::write(dir.join("nginx.conf"), config).unwrap();
-            format!("/usr/sbin/nginx -e stderr -c nginx.conf -p {}", dir.display())
+            format!("nginx -e stderr -c nginx.conf -p {}", dir.display())
         };
         Server::start(dir, "nginx", command).await
     }

@@ -3,7 +3,7 @@
 //! There is one test per script, and no case is skipped. `make promqltest` prints the totals. `differential.rs`
 //! compares further queries with a real Prometheus.
 
-#![allow(clippy::print_stdout, reason = "a test says what it has skipped")]
+#![allow(clippy::print_stdout, reason = "the tests print their totals")]
 
 mod compare;
 mod demo;
@@ -17,7 +17,8 @@ mod series;
 use compare::Verdict;
 use language::Command;
 use memory::Memory;
-use std::path::{Path, PathBuf};
+use quorate_common::config::environment_path;
+use std::path::PathBuf;
 
 /// The files that must pass.
 const FILES: &[&str] = &[
@@ -45,12 +46,8 @@ struct Tally {
     failed: Vec<(usize, String)>,
 }
 
-/// The directory of the cases: next to the checkout, unless the environment overrides it.
-#[allow(clippy::disallowed_methods, reason = "the one variable by which other cases are named")]
-fn directory() -> Option<PathBuf> {
-    let given = std::env::var_os("QUORATE_TEST_PROMQL").map(PathBuf::from);
-    let above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().map(|path| path.join("shared/promqltest"));
-    given.into_iter().chain(above).find(|path| path.is_dir())
+fn directory() -> PathBuf {
+    environment_path("QUORATE_TEST_PROMQL").expect("QUORATE_TEST_PROMQL is not set; see docs/testing.md")
 }
 
 fn run(text: &str) -> Tally {
@@ -74,11 +71,7 @@ fn run(text: &str) -> Tally {
 }
 
 fn check(file: &str) {
-    let Some(directory) = directory() else {
-        println!("SKIPPED promqltest: Prometheus' test scripts were not found");
-        return;
-    };
-    let text = std::fs::read(directory.join(format!("{file}.test"))).unwrap();
+    let text = std::fs::read(directory().join(format!("{file}.test"))).unwrap();
     let tally = run(&String::from_utf8_lossy(&text));
     println!("promqltest {file}: {} passed, {} failed", tally.passed, tally.failed.len());
     tally.failed.iter().for_each(|(line, why)| println!("{file}.test:{line}: {why}"));
@@ -87,7 +80,7 @@ fn check(file: &str) {
 }
 
 macro_rules! files {
-    ($($name:ident)*) => { $(#[test] fn $name() { check(stringify!($name)); })* };
+    ($($name:ident)*) => { $(#[test] #[ignore = "needs Prometheus' test scripts"] fn $name() { check(stringify!($name)); })* };
 }
 
 files! {
@@ -96,14 +89,11 @@ files! {
 }
 
 #[test]
+#[ignore = "needs Prometheus' test scripts"]
 fn reports_totals_of_all_scripts() {
-    let Some(directory) = directory() else {
-        println!("SKIPPED promqltest: Prometheus' test scripts were not found");
-        return;
-    };
     let mut sum = Tally::default();
     for file in FILES {
-        let text = std::fs::read(directory.join(format!("{file}.test"))).unwrap();
+        let text = std::fs::read(directory().join(format!("{file}.test"))).unwrap();
         let tally = run(&String::from_utf8_lossy(&text));
         tally.failed.iter().for_each(|(line, why)| println!("{file}.test:{line}: {why}"));
         sum.passed += tally.passed;

@@ -31,10 +31,17 @@ fn in_file(tree: &Tree, path: &str, text: &str) -> Vec<String> {
         problems.push(format!("{path}: does not begin with `//!`, add a header comment"));
     }
     // Match only at the start of a line, because the planted text in this file contains the attribute too.
-    if text.lines().any(|line| line.trim_start().starts_with("#[ignore")) {
-        problems.push(format!(
-            "{path}: ignores a test; print `SKIPPED <name>: <reason>` and list it in tests/skips"
-        ));
+    let mut ignored = text.lines().map(str::trim_start).filter(|line| line.starts_with("#[ignore"));
+    if ignored.any(|line| !line.starts_with("#[ignore = \"needs ")) {
+        problems.push(format!("{path}: ignores a test without naming what it needs; see docs/testing.md"));
+    }
+    for (before, line) in text.lines().zip(text.lines().skip(1)) {
+        let name = line.trim_start_matches("async ").strip_prefix("fn ").unwrap_or_default();
+        let has_lane =
+            path.starts_with("tests/") && ["long_", "exclusive_"].iter().any(|lane| name.starts_with(lane));
+        if has_lane && !before.starts_with("#[ignore") {
+            problems.push(format!("{path}: `cargo test` would run `{line}`; put `#[ignore]` above it"));
+        }
     }
     let named = |part: &str| EMPTY.contains(&part.trim_end_matches(".rs"));
     if path.split('/').any(named) && !tree.is_test(path) {
@@ -75,6 +82,9 @@ fn detects_planted_violations() {
     check("agent/src/a/tests.rs", &long(701), "701 lines, limit 700");
     check("agent/src/a.rs", "use x;", "does not begin with `//!`");
     check("agent/src/a.rs", "//! x\n    #[ignore]", "ignores a test");
+    check("agent/src/a.rs", "//! x\n#[ignore = \"flaky\"]", "ignores a test");
+    check("tests/a.rs", "//! x\n#[ignore = \"needs minutes\"]\nasync fn long_a() {", "");
+    check("tests/a.rs", "//! x\n#[test]\nasync fn long_a() {", "`cargo test` would run");
     check("agent/src/util.rs", "//! x", "uninformative name");
     check("agent/src/helper/mod.rs", "//! x", "uninformative name");
 }

@@ -207,9 +207,3 @@ fn evaluates_licence_expressions() {
         assert_eq!(licence_fits(text, &allowed), fits, "{text}");
     }
 }
-
-/// Advisories need network access. Where it is available, run `cargo deny check advisories`.
-#[test]
-fn advisory_check_is_skipped() {
-    println!("SKIPPED advisories: the advisory database needs network access");
-}

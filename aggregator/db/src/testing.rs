@@ -181,9 +181,7 @@ impl TestServer {
     }
 
     fn command(&self, program: &str) -> Command {
-        let versions = std::fs::read_dir("/usr/lib/postgresql").expect("install Debian's postgresql");
-        let newest = versions.map(|entry| entry.unwrap().path()).max().unwrap();
-        let mut command = unprivileged(&newest.join("bin").join(program), self.directory.path());
+        let mut command = unprivileged(program, self.directory.path());
         command.env("PGDATA", self.data()).env("PGPORT", self.port().to_string());
         command
     }
@@ -205,13 +203,24 @@ fn reserve() -> (TempDir, TcpSocket) {
     (directory, socket)
 }
 
-fn unprivileged(program: &Path, directory: &Path) -> Command {
+/// Finds a program on `PATH`, or else where Debian's packages put it.
+fn locate(program: &str) -> PathBuf {
+    let environment = Environment::capture();
+    let on_path = std::env::split_paths(environment.get("PATH").unwrap_or_default());
+    let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+    let newest = versions.map(|version| version.path().join("bin")).max();
+    let directories = on_path.chain(newest).chain(["/usr/sbin".into()]);
+    let found = directories.map(|directory| directory.join(program)).find(|path| path.is_file());
+    found.unwrap_or_else(|| panic!("`{program}` is not on PATH; `make test-services` fetches it"))
+}
+
+fn unprivileged(program: &str, directory: &Path) -> Command {
     let mut command = Command::new("setpriv");
     // PostgreSQL and PgBouncer refuse to run as root.
     if directory.metadata().unwrap().uid() == 0 {
         command.args(["--reuid=postgres", "--regid=postgres", "--clear-groups"]);
     }
-    command.arg("--pdeathsig=QUIT").arg(program).current_dir(directory);
+    command.arg("--pdeathsig=QUIT").arg(locate(program)).current_dir(directory);
     command.env("LC_ALL", "C").stdin(Stdio::null());
     command
 }

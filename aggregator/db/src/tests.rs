@@ -35,6 +35,7 @@ impl Sqlite {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn both_backends_have_the_same_tables_and_columns() {
     let (server, dir) = (TestServer::start(), tempfile::tempdir().unwrap());
     let (_, postgres) = prepared(&server, "default").await;
@@ -67,6 +68,7 @@ async fn both_backends_have_the_same_tables_and_columns() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn transfers_keep_every_value_or_change_nothing() {
     let (server, dir) = (TestServer::start(), tempfile::tempdir().unwrap());
     let (postgres, pool) = prepared(&server, "default").await;
@@ -116,6 +118,7 @@ async fn transfers_keep_every_value_or_change_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn shards_change_the_registry_in_turn_and_survive_a_restart() {
     let mut server = TestServer::start();
     let ((_, first), (_, second)) = (prepared(&server, "a").await, prepared(&server, "b").await);

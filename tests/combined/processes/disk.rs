@@ -8,26 +8,21 @@ use std::path::Path;
 const OPTIONS: &str = "size=96m,mode=700";
 
 pub struct Disk {
-    /// `None` without root.
-    volume: Option<Volume>,
+    volume: Volume,
     /// Has no name, so closing it frees its space.
     filler: Option<File>,
 }
 
 impl Disk {
-    pub fn check_support() -> Result<(), String> {
-        Volume::tmpfs(OPTIONS).map(drop)
-    }
-
     /// Makes `state` a link to a directory on a new file system.
     pub fn new(state: &Path) -> Disk {
-        let volume = Volume::tmpfs(OPTIONS).ok();
-        volume.iter().for_each(|volume| std::os::unix::fs::symlink(volume.state(), state).unwrap());
+        let volume = Volume::tmpfs(OPTIONS).unwrap();
+        std::os::unix::fs::symlink(volume.state(), state).unwrap();
         Disk { volume, filler: None }
     }
 
     pub fn set_full(&mut self, is_full: bool) {
-        self.filler = is_full.then(|| tempfile::tempfile_in(self.volume.as_ref().unwrap().place()).unwrap());
+        self.filler = is_full.then(|| tempfile::tempfile_in(self.volume.place()).unwrap());
         self.refill();
     }
 

@@ -18,11 +18,13 @@ const VIRTUAL: usize = 30;
 const SEED: u64 = 11;
 
 #[tokio::test]
+#[ignore = "needs an idle machine"]
 async fn exclusive_packet_loss_marks_no_node_down() {
     storm(Duration::from_secs(8)).await;
 }
 
 #[tokio::test]
+#[ignore = "needs minutes"]
 async fn long_two_minutes_of_packet_loss_mark_no_node_down() {
     storm(Duration::from_secs(120)).await;
 }

@@ -64,6 +64,7 @@ async fn mass_node_loss_pages_once() {
 }
 
 #[tokio::test]
+#[ignore = "needs minutes"]
 async fn long_mass_loss_of_150_nodes_pages_once() {
     mass_loss(200).await;
 }

@@ -67,6 +67,7 @@ pub(super) fn alerts(received: &[Received], name: &str) -> Vec<Value> {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn leader_yields_to_its_peer_and_withdraws_what_it_could_not_store() {
     let pair = Pair::start("127.0.0.1").await;
     // For the leader's restart as a standby, which cannot read the addresses in the database.
@@ -97,6 +98,7 @@ async fn leader_yields_to_its_peer_and_withdraws_what_it_could_not_store() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn leader_that_cannot_reach_its_peer_yields_to_departing_agents() {
     let pair = Pair::start("127.0.0.2").await;
     let mut agents = Vec::new();

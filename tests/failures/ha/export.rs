@@ -54,6 +54,7 @@ async fn until_exported(victoria: &Victoria, local: &[(Labels, Vec<(i64, f64)>)]
 }
 
 #[tokio::test]
+#[ignore = "needs VictoriaMetrics"]
 async fn every_local_sample_arrives_across_crashes_of_both_sides() {
     let mut victoria = Victoria::start().await;
     // The long delay keeps the test independent of how soon VictoriaMetrics flushes.
@@ -104,6 +105,7 @@ async fn every_local_sample_arrives_across_crashes_of_both_sides() {
 }
 
 #[tokio::test]
+#[ignore = "needs VictoriaMetrics"]
 async fn a_wrong_ca_or_password_loses_nothing_and_is_fixed_without_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| {

@@ -137,6 +137,7 @@ impl Outage {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL and VictoriaMetrics"]
 async fn leader_is_killed_and_its_disk_deleted() {
     let mut outage = Outage::prepare().await;
     let event = outage.client(&["events", "add", "--service", "billing", "deployed 2.4"]).await;
@@ -169,6 +170,7 @@ async fn leader_is_killed_and_its_disk_deleted() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL and VictoriaMetrics"]
 async fn leader_is_paused_past_its_lease() {
     let mut outage = Outage::prepare().await;
     outage.record_writes();
@@ -182,6 +184,7 @@ async fn leader_is_paused_past_its_lease() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL and VictoriaMetrics"]
 async fn leader_is_cut_off_from_the_database() {
     let mut outage = Outage::prepare().await;
     outage.record_writes();
@@ -198,6 +201,7 @@ async fn leader_is_cut_off_from_the_database() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL and VictoriaMetrics"]
 async fn database_and_remote_store_are_down() {
     let mut outage = Outage::prepare().await;
     outage.deployment.database.stop();

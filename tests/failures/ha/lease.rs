@@ -18,6 +18,7 @@ fn migrator(count: usize) -> Migrator {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn former_leader_commits_nothing() {
     let server = TestServer::start();
     let postgres = Postgres::parse(&server.url(), "default").unwrap();
@@ -55,6 +56,7 @@ async fn former_leader_commits_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn newer_schema_and_bad_password_are_explained() {
     let server = TestServer::start();
     let postgres = Postgres::parse(&server.url(), "default").unwrap();

@@ -141,6 +141,7 @@ fn time(response: &Value) -> WallTime {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL and VictoriaMetrics"]
 async fn every_line_and_sample_is_returned_once_after_five_takeovers() {
     let (loki, victoria) = (Loki::start().await, Victoria::start().await);
     loki.set_lines_max(50);
@@ -217,6 +218,7 @@ async fn every_line_and_sample_is_returned_once_after_five_takeovers() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn without_an_export_only_what_was_not_resent_is_a_takeover_gap() {
     let mut pair = Pair::start("").await;
     let select = |line: &str| format!("{{job=\"app\"}} |= \"{line}\"");
@@ -251,6 +253,7 @@ async fn without_an_export_only_what_was_not_resent_is_a_takeover_gap() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn log_alerts_page_once_across_a_failover() {
     let (sink, rules) = (Sink::web(None, always(Turn::status(200))).await, tempfile::TempDir::new().unwrap());
     let rule = |name: &str, expr: &str| {

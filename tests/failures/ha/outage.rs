@@ -14,6 +14,7 @@ fn states(received: &[Received]) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn standby_reports_the_loss_of_database_and_leader_across_its_own_restart() {
     let (mut database, sink) = (TestServer::start(), Sink::web(None, always(Turn::status(200))).await);
     let template = r#"body = '{"templated": true, "alerts": {{ toJson .Alerts }}}'"#;

@@ -67,6 +67,7 @@ async fn until_listed(cluster: &Cluster, words: &str, text: &str, is_listed: boo
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_unusable_database_is_refused_with_the_fix_and_nothing_changes() {
     let (server, dir) = (TestServer::start(), tempfile::tempdir().unwrap());
     let (url, [state, other]) = (server.url(), ["state", "other"].map(|name| dir.path().join(name)));
@@ -115,6 +116,7 @@ async fn an_unusable_database_is_refused_with_the_fix_and_nothing_changes() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_silent_database_delays_no_agent_or_page_and_is_reconnected_to() {
     let (server, sink) = (TestServer::start(), Sink::web(None, always(Turn::status(200))).await);
     let proxy = Chaos::start(format!("127.0.0.1:{}", server.port()), 1).await.unwrap();
@@ -162,6 +164,7 @@ async fn a_silent_database_delays_no_agent_or_page_and_is_reconnected_to() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn changes_by_commands_and_other_shards_apply_without_a_reload() {
     use quorate_identity::registry::{NewCheck, Registry, RuleRow};
     let server = TestServer::start();

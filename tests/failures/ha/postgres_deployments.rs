@@ -26,6 +26,7 @@ async fn until_sql(server: &TestServer, sql: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_pair_follows_a_promotion_with_its_alerts_and_silences() {
     let (mut primary, sink) = (TestServer::start(), Sink::web(None, always(Turn::status(200))).await);
     let replica = primary.synchronous_replica();
@@ -64,6 +65,7 @@ async fn a_pair_follows_a_promotion_with_its_alerts_and_silences() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL and PgBouncer"]
 async fn a_stalled_standby_is_named_and_piles_up_no_connections_behind_pgbouncer() {
     let primary = TestServer::start();
     let (mut replica, pooler) = (primary.synchronous_replica(), TestPooler::start(&primary, ""));

@@ -22,6 +22,7 @@ async fn listed(cluster: &Cluster, nodes: &[&str]) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn the_state_moves_to_postgresql_and_back_through_a_backup() {
     let mut cluster = Cluster::start(programs!()).await;
     let server = TestServer::start();

@@ -112,6 +112,7 @@ async fn answers_survive_the_history(store: &str) -> (Cluster, PrometheusApi, i6
 }
 
 #[tokio::test]
+#[ignore = "needs VictoriaMetrics"]
 async fn victoria_metrics_has_the_lost_history_and_its_outage_is_reported() {
     let mut victoria = Victoria::start().await;
     let (cluster, api, end) = answers_survive_the_history(&victoria.url("")).await;
@@ -131,6 +132,7 @@ async fn victoria_metrics_has_the_lost_history_and_its_outage_is_reported() {
 }
 
 #[tokio::test]
+#[ignore = "needs Prometheus"]
 async fn prometheus_has_the_lost_history() {
     let dir = tempfile::tempdir().unwrap();
     let prometheus = Server::prometheus(dir.path(), "", "--web.enable-remote-write-receiver").await;

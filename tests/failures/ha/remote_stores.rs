@@ -33,6 +33,7 @@ fn write(api: &PrometheusApi, series: &[(&str, usize, i64)]) {
 }
 
 #[tokio::test]
+#[ignore = "needs Prometheus"]
 async fn a_sample_too_old_for_prometheus_costs_no_other() {
     let (dir, window) = (tempfile::tempdir().unwrap(), "storage: {tsdb: {out_of_order_time_window: 1h}}");
     let prometheus = Server::prometheus(dir.path(), window, "--web.enable-remote-write-receiver").await;
@@ -50,6 +51,7 @@ async fn a_sample_too_old_for_prometheus_costs_no_other() {
 }
 
 #[tokio::test]
+#[ignore = "needs VictoriaMetrics"]
 async fn series_beyond_the_limits_of_victoria_metrics_are_counted_and_named() {
     let mut victoria = Victoria::start().await;
     let (cluster, api) = exporting_to(&victoria.url("/api/v1/write")).await;

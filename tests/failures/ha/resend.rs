@@ -49,6 +49,7 @@ fn sessions(agent: &Process) -> usize {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL and VictoriaMetrics"]
 async fn samples_are_resent_or_declared_lost_when_the_leaders_disk_is_gone() {
     let (server, mut victoria) = (TestServer::start(), Victoria::start().await);
     let url = server.url();
@@ -115,6 +116,7 @@ async fn samples_are_resent_or_declared_lost_when_the_leaders_disk_is_gone() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn agents_stay_with_a_leader_without_its_lease_until_another_leads() {
     let server = TestServer::start();
     let database = Chaos::start(format!("127.0.0.1:{}", server.port()), 1).await.unwrap();

@@ -164,11 +164,13 @@ async fn put(member: SocketAddr) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL and etcd"]
 async fn six_callers_reboot_five_etcd_members_across_a_failover() {
     race(6).await;
 }
 
 #[tokio::test]
+#[ignore = "needs minutes, PostgreSQL and etcd"]
 async fn long_ten_callers_reboot_five_etcd_members_across_a_failover() {
     race(10).await;
 }

@@ -18,6 +18,7 @@ use tonic::Code;
 const NODE_DOWN: &str = "/api/v1/alerts?name=NodeDown";
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn any_leader_serves_the_whole_fleet() {
     let fleet = Fleet::start().await;
     let nodes = [("db1", "db"), ("web1", "web"), ("web2", "web")];
@@ -206,6 +207,7 @@ async fn alerts_are_changed_where_they_live(fleet: &Fleet) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_lost_shard_is_never_left_out() {
     let mut fleet = Fleet::start().await;
     fleet.enrol("db1", "db").await;

@@ -66,6 +66,7 @@ async fn import_ca(cluster: &Cluster) -> Peer {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn standby_takes_over_from_a_stopped_leader() {
     let (server, sink) = (TestServer::start(), Sink::web(None, always(Turn::status(200))).await);
     let url = server.url();
@@ -140,6 +141,7 @@ async fn standby_takes_over_from_a_stopped_leader() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn paused_leader_becomes_a_standby_and_a_failed_start_releases_the_lease() {
     let server = TestServer::start();
     let url = server.url();
@@ -164,6 +166,7 @@ async fn paused_leader_becomes_a_standby_and_a_failed_start_releases_the_lease()
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn leader_notifies_while_the_database_hangs() {
     let (server, sink) = (TestServer::start(), Sink::web(None, always(Turn::status(200))).await);
     let proxy = Chaos::start(format!("127.0.0.1:{}", server.port()), 1).await.unwrap();

@@ -26,6 +26,7 @@ fn seconds(service: &Value, key: &str) -> f64 {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL and VictoriaMetrics"]
 async fn the_next_leader_has_the_same_outage_or_says_that_history_is_missing() {
     let mut pair = Deployment::start(programs!(), "batch_send_deadline = '200ms'").await;
     for service in ["job", "late"] {

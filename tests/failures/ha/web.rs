@@ -27,6 +27,7 @@ async fn open_dashboard(cluster: &Cluster) -> serde_json::Value {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn next_leader_serves_them_also_while_the_database_is_down() {
     let mut database = TestServer::start();
     let url = database.url();

@@ -218,6 +218,7 @@ async fn other_key_types(siege: &Siege, stolen: &Stolen) {
 }
 
 #[tokio::test]
+#[ignore = "needs OpenSSL"]
 async fn rejects_bad_tls_and_certificates() {
     let siege = Siege::begin(50, &[]).await;
     let stolen = Stolen::of(&siege);

@@ -33,24 +33,21 @@ enum Shortage {
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn recovers_from_full_disk_without_loss() {
-    let name = "recovers_from_full_disk_without_loss";
-    full(name, "size=64m,mode=700", Shortage::Bytes).await;
+    full("size=64m,mode=700", Shortage::Bytes).await;
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn recovers_from_inode_exhaustion_without_loss() {
-    let name = "recovers_from_inode_exhaustion_without_loss";
-    full(name, "size=64m,nr_inodes=300,mode=700", Shortage::Inodes).await;
+    full("size=64m,nr_inodes=300,mode=700", Shortage::Inodes).await;
 }
 
 #[tokio::test]
-#[allow(clippy::print_stdout, reason = "a test that skips itself says so")]
+#[ignore = "needs root"]
 async fn alerting_survives_restarts_on_a_full_disk() {
-    let volume = match Volume::tmpfs("size=64m,mode=700") {
-        Ok(volume) => volume,
-        Err(error) => return println!("SKIPPED alerting_survives_restarts_on_a_full_disk: {error}"),
-    };
+    let volume = Volume::tmpfs("size=64m,mode=700").unwrap();
     let sink = Sink::web(None, each(vec![Turn::status(200)])).await;
     let notified = async |kind: &str| {
         let is_it = |one: &Received| one.json()["kind"] == kind && one.body.contains("\"NodeDown\"");
@@ -90,12 +87,9 @@ async fn alerting_survives_restarts_on_a_full_disk() {
 }
 
 #[tokio::test]
-#[allow(clippy::print_stdout, reason = "a test that skips itself says so")]
+#[ignore = "needs root"]
 async fn admin_routes_report_a_full_disk() {
-    let volume = match Volume::tmpfs("size=64m,mode=700") {
-        Ok(volume) => volume,
-        Err(error) => return println!("SKIPPED admin_routes_report_a_full_disk: {error}"),
-    };
+    let volume = Volume::tmpfs("size=64m,mode=700").unwrap();
     // A volume this small has no history reserve, whose release would give the registry room again.
     let cluster = Cluster::start_in(programs!(), &volume.state()).await;
     cluster.enrol("n1", MemberRole::Voter, "").await;
@@ -141,12 +135,8 @@ async fn restart_full(mut cluster: Cluster, volume: &Volume, filler: &str) -> Cl
     cluster.revive_aggregator().await
 }
 
-#[allow(clippy::print_stdout, reason = "a test that skips itself says so")]
-async fn full(test: &str, options: &str, shortage: Shortage) {
-    let volume = match Volume::tmpfs(options) {
-        Ok(volume) => volume,
-        Err(error) => return println!("SKIPPED {test}: {error}"),
-    };
+async fn full(options: &str, shortage: Shortage) {
+    let volume = Volume::tmpfs(options).unwrap();
     let mut cluster = Cluster::start_in(programs!(), &volume.state()).await;
     let mut fleet = Fleet::start(&cluster, 20, 100, 2).await;
     let later = NodeDeclaration {

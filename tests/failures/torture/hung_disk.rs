@@ -10,12 +10,9 @@ use quorate_tests::wait::WAIT_MAX;
 use std::time::Duration;
 
 #[tokio::test]
-#[allow(clippy::print_stdout, reason = "a test that skips itself says so")]
+#[ignore = "needs root"]
 async fn hung_disk_blocks_only_the_writer() {
-    let volume = match Volume::ext4() {
-        Ok(volume) => volume,
-        Err(error) => return println!("SKIPPED hung_disk_blocks_only_the_writer: {error}"),
-    };
+    let volume = Volume::ext4().unwrap();
     let cluster = Cluster::start_in(programs!(), &volume.state()).await;
     let mut fleet = Fleet::start(&cluster, 10, 50, 2).await;
     fleet.until_durable().await;

@@ -39,14 +39,10 @@ impl Log {
 }
 
 #[tokio::test]
-#[allow(clippy::print_stdout, reason = "a test that skips itself says so")]
+#[ignore = "needs root"]
 async fn log_lines_arrive_while_both_disks_are_full() {
-    let (central, own) = match (Volume::tmpfs("size=64m,mode=700"), Volume::tmpfs("size=8m,mode=700")) {
-        (Ok(central), Ok(own)) => (central, own),
-        (Err(error), _) | (_, Err(error)) => {
-            return println!("SKIPPED log_lines_arrive_while_both_disks_are_full: {error}");
-        }
-    };
+    let central = Volume::tmpfs("size=64m,mode=700").unwrap();
+    let own = Volume::tmpfs("size=8m,mode=700").unwrap();
     let cluster = Cluster::start_in(programs!(), &central.state()).await;
     cluster.configure("logs.disk_free_min = '1MiB'");
     let cluster = cluster.restart_aggregator().await;

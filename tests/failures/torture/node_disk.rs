@@ -18,15 +18,9 @@ const LEAF_S: &str = "20";
 const OUTAGE: Duration = Duration::from_secs(15);
 
 #[tokio::test]
-#[allow(clippy::print_stdout, reason = "a test that skips itself says so")]
+#[ignore = "needs root"]
 async fn a_node_with_a_full_disk_starts_and_renews_its_certificate() {
-    let volume = match Volume::tmpfs("size=8m,mode=700") {
-        Ok(volume) => volume,
-        Err(error) => {
-            println!("SKIPPED a_node_with_a_full_disk_starts_and_renews_its_certificate: {error}");
-            return;
-        }
-    };
+    let volume = Volume::tmpfs("size=8m,mode=700").unwrap();
     let cluster = Cluster::start_with(programs!(), &[("QUORATE_IDENTITY__NODE_LEAF_S", LEAF_S)]).await;
     let agent = start(&cluster, &volume).await;
     let _agent = restart(&cluster, agent, || fill_bytes(volume.place())).await;
@@ -37,12 +31,9 @@ async fn a_node_with_a_full_disk_starts_and_renews_its_certificate() {
 }
 
 #[tokio::test]
-#[allow(clippy::print_stdout, reason = "a test that skips itself says so")]
+#[ignore = "needs root"]
 async fn node_with_read_only_disk_still_reports() {
-    let volume = match Volume::tmpfs("size=8m,mode=700") {
-        Ok(volume) => volume,
-        Err(error) => return println!("SKIPPED node_with_read_only_disk_still_reports: {error}"),
-    };
+    let volume = Volume::tmpfs("size=8m,mode=700").unwrap();
     let cluster = Cluster::start(programs!()).await;
     let agent = start(&cluster, &volume).await;
     let _agent = restart(&cluster, agent, || volume.protect()).await;

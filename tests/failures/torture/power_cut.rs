@@ -11,15 +11,9 @@ use std::time::Duration;
 const SEED: u64 = 11;
 
 #[tokio::test]
-#[allow(clippy::print_stdout, reason = "a test that skips itself says so")]
+#[ignore = "needs root and Python"]
 async fn acknowledged_data_survives_power_cut() {
-    let mut volume = match Volume::ext4() {
-        Ok(volume) => volume,
-        Err(error) => {
-            println!("SKIPPED acknowledged_data_survives_power_cut: {error}");
-            return;
-        }
-    };
+    let mut volume = Volume::ext4().unwrap();
     let cuts = if is_long() { 20 } else { 2 };
     let mut rng = SeededRng::new(SEED);
     let mut cluster = Cluster::start_in(programs!(), &volume.state()).await;

@@ -14,7 +14,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
-pub const PROGRAM: &str = "/usr/bin/prometheus-node-exporter";
+const PROGRAM: &str = "prometheus-node-exporter";
 /// The collectors that the agent also has, and flags that remove intended differences.
 const FLAGS: [&str; 31] = [
     "--collector.disable-defaults",
@@ -99,11 +99,8 @@ const ROUNDING: f64 = 0.02;
 pub type Samples = BTreeMap<String, f64>;
 
 #[tokio::test]
-async fn exclusive_metrics_match_node_exporter() {
-    if !Path::new(PROGRAM).try_exists().unwrap() {
-        println!("SKIPPED exclusive_metrics_match_node_exporter: {PROGRAM} is not installed");
-        return;
-    }
+#[ignore = "needs an idle machine and node_exporter"]
+async fn exclusive_services_metrics_match_node_exporter() {
     let dir = tempfile::tempdir().unwrap();
     let (exporter, address, before) = start(dir.path(), FLAGS.into_iter()).await;
     let ended = Process::run(dir.path(), "once", &programs!().agent, &["--once".as_ref()]).await;

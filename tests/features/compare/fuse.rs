@@ -10,8 +10,8 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-const SERVER: &str = "/usr/bin/bindfs";
-const UNMOUNT: &str = "/usr/bin/fusermount3";
+const SERVER: &str = "bindfs";
+const UNMOUNT: &str = "fusermount3";
 /// How long anything here may take.
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -84,15 +84,9 @@ fn count(directory: &str) -> usize {
 }
 
 #[tokio::test]
-async fn exclusive_hung_fuse_mount_affects_only_its_own_metrics() {
-    let usable = |path: &str| Path::new(path).try_exists().unwrap_or(false);
-    let device = std::fs::File::options().read(true).write(true).open("/dev/fuse");
-    if device.is_err() || !usable(SERVER) || !usable(UNMOUNT) {
-        println!(
-            "SKIPPED exclusive_hung_fuse_mount_affects_only_its_own_metrics: no /dev/fuse, bindfs or fusermount3"
-        );
-        return;
-    }
+#[ignore = "needs an idle machine, root and bindfs"]
+async fn exclusive_services_hung_fuse_mount_affects_only_its_own_metrics() {
+    std::fs::File::options().read(true).write(true).open("/dev/fuse").expect("failed to open /dev/fuse");
     let dir = tempfile::tempdir().unwrap();
     let [source, place] = ["source", "place"].map(|name| dir.path().join(name));
     [&source, &place].into_iter().for_each(|path| std::fs::create_dir(path).unwrap());

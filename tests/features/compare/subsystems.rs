@@ -1,6 +1,6 @@
 //! Checks the collectors of optional subsystems against node_exporter, on the synthetic host in `subsystems.txt`.
 
-use crate::compare::exporter::{PROGRAM, Samples, parse, start};
+use crate::compare::exporter::{Samples, parse, start};
 use quorate_tests::process::Process;
 use quorate_tests::programs;
 use std::ffi::OsStr;
@@ -40,11 +40,8 @@ const DIFFERENT: [(&str, &str); 5] = [
 ];
 
 #[tokio::test]
+#[ignore = "needs node_exporter"]
 async fn subsystems_match_node_exporter() {
-    if !Path::new(PROGRAM).try_exists().unwrap() {
-        println!("SKIPPED subsystems_match_node_exporter: {PROGRAM} is not installed");
-        return;
-    }
     let dir = tempfile::tempdir().unwrap();
     unpack(include_str!("subsystems.txt"), dir.path());
     let paths = ["proc", "sys"].map(|name| format!("--path.{name}fs={}/{name}", dir.path().display()));

@@ -100,6 +100,7 @@ async fn demo_starts_serves_tools_and_cleans_up() {
 }
 
 #[tokio::test]
+#[ignore = "needs minutes"]
 async fn long_demo_names_its_bad_deploy_as_the_cause() {
     let (dir, programs) = (tempfile::tempdir().unwrap(), programs!());
     let args = [

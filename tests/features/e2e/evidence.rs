@@ -37,6 +37,7 @@ async fn until_evidence(sink: &Sink, name: &str) -> (String, String) {
 }
 
 #[tokio::test]
+#[ignore = "needs an idle machine"]
 async fn exclusive_evidence_shows_busy_process_and_last_minute_of_dead_node() {
     let (sink, dir) = (Sink::web(None, always(Turn::status(200))).await, tempfile::tempdir().unwrap());
     atomic_file::create(&dir.path().join("rules.toml"), RULES.as_bytes(), 0o600).unwrap();

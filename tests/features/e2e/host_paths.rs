@@ -32,6 +32,7 @@ read -r _ < /done
 "#;
 
 #[test]
+#[ignore = "needs root"]
 fn container_reports_the_host() {
     let unshare = || {
         let mut command = Command::new("timeout");
@@ -39,10 +40,6 @@ fn container_reports_the_host() {
         command.args(["--mount", "--pid", "--net", "--fork", "--kill-child", "--mount-proc"]);
         command
     };
-    if !unshare().arg("true").output().is_ok_and(|output| output.status.success()) {
-        println!("SKIPPED agent-host-paths: namespaces are unavailable");
-        return;
-    }
     let dir = tempfile::tempdir().unwrap();
     let output =
         unshare().args(["sh", "-c", HOST, "sh"]).arg(dir.path()).arg(programs!().agent).output().unwrap();

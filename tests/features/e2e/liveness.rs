@@ -12,6 +12,7 @@ use std::time::Duration;
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 
 #[tokio::test]
+#[ignore = "needs an idle machine"]
 async fn exclusive_killed_agent_is_suspect_then_down_and_affects_quorum() {
     let (cluster, agents) = Cluster::with_voters(programs!(), &NODES).await;
     let (mut suspect, mut down) = (Vec::new(), Vec::new());
@@ -30,6 +31,7 @@ async fn exclusive_killed_agent_is_suspect_then_down_and_affects_quorum() {
 }
 
 #[tokio::test]
+#[ignore = "needs an idle machine"]
 async fn exclusive_frozen_agent_is_down_within_4_s_and_recovers() {
     let (cluster, agents) = Cluster::with_voters(programs!(), &NODES).await;
     let begin = now();
@@ -45,6 +47,7 @@ async fn exclusive_frozen_agent_is_down_within_4_s_and_recovers() {
 }
 
 #[tokio::test]
+#[ignore = "needs an idle machine"]
 async fn exclusive_clean_shutdown_and_restart_are_not_failures() {
     let (cluster, mut agents) = Cluster::with_voters(programs!(), &NODES).await;
     let begin = now();
@@ -69,6 +72,7 @@ async fn aggregator_frozen_for_5_s_marks_no_node_down() {
 }
 
 #[tokio::test]
+#[ignore = "needs minutes"]
 async fn long_aggregator_frozen_for_60_s_marks_no_node_down() {
     frozen(Duration::from_secs(60)).await;
 }

@@ -80,7 +80,8 @@ impl Watcher {
 }
 
 #[tokio::test]
-async fn exclusive_one_second_cpu_burst_is_measured() {
+#[ignore = "needs an idle machine and Perl"]
+async fn exclusive_services_one_second_cpu_burst_is_measured() {
     let (sender, rounds) = mpsc::channel(4);
     let shutdown = Shutdown::new();
     let config = Config { deadline_ms: 10_000, ..Config::default() };
@@ -139,11 +140,13 @@ fn others(series: &BTreeMap<BTreeMap<String, String>, f64>) -> Option<f64> {
 
 /// Spawning at full speed would starve other tests.
 #[tokio::test]
+#[ignore = "needs an idle machine"]
 async fn exclusive_short_lived_processes_leave_no_series() {
     short_lives(NAMES).await;
 }
 
 #[tokio::test]
+#[ignore = "needs minutes"]
 async fn long_ten_thousand_short_lived_processes_leave_no_series() {
     short_lives(10_000).await;
 }

@@ -5,32 +5,29 @@ use quorate_tests::process::{Ended, Process};
 use quorate_tests::programs;
 use serde_json::Value;
 use std::ffi::OsStr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-/// The interpreter that `make test` prepares.
-#[allow(clippy::disallowed_methods, reason = "the one variable by which the test runner tells it")]
-fn python() -> Option<PathBuf> {
-    std::env::var_os("QUORATE_TEST_PYTHON").map(PathBuf::from)
-}
-
-async fn reflect(cluster: &Cluster, python: &Path, own: bool) -> Ended {
+async fn reflect(cluster: &Cluster, own: bool) -> Ended {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("harness/python/reflect.py");
     let files = cluster.admin();
     let mut args = vec![script.as_os_str(), cluster.ports.grpc.as_ref(), files.ca.as_os_str()];
     if own {
         args.extend([files.cert.as_os_str(), files.key.as_os_str()]);
     }
-    Process::run(cluster.dir(), "python", python, &args.into_iter().map(OsStr::new).collect::<Vec<_>>()).await
+    Process::run(
+        cluster.dir(),
+        "python",
+        "python3".as_ref(),
+        &args.into_iter().map(OsStr::new).collect::<Vec<_>>(),
+    )
+    .await
 }
 
 #[tokio::test]
+#[ignore = "needs Python"]
 async fn python_reads_the_state_by_reflection_alone() {
-    let Some(python) = python() else {
-        println!("SKIPPED python_reads_the_state_by_reflection_alone: QUORATE_TEST_PYTHON is not set");
-        return;
-    };
     let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1", "n2", "n3"]).await;
-    let ended = reflect(&cluster, &python, true).await;
+    let ended = reflect(&cluster, true).await;
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
     let body: Value = serde_json::from_str(&ended.stdout).unwrap();
     let services = body["services"].as_array().unwrap();
@@ -43,7 +40,7 @@ async fn python_reads_the_state_by_reflection_alone() {
     }
     assert_eq!(nodes.len(), 3);
 
-    let stranger = reflect(&cluster, &python, false).await;
+    let stranger = reflect(&cluster, false).await;
     assert_eq!((stranger.code, stranger.stdout.as_str()), (Some(3), ""), "{stranger:?}");
     assert!(
         stranger.stderr.contains("UNAVAILABLE") || stranger.stderr.contains("UNAUTHENTICATED"),

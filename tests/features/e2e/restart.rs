@@ -165,7 +165,7 @@ async fn reports_history_directory_with_wrong_owner() {
         Err(_) => permit(0),
     }
     args.insert(0, "--inh-caps=-all".as_ref());
-    let ended = Process::run(dir.path(), "stranger", Path::new("/usr/bin/setpriv"), &args).await;
+    let ended = Process::run(dir.path(), "stranger", Path::new("setpriv"), &args).await;
     permit(0o700);
     assert_ne!(ended.code, Some(0));
     assert!(

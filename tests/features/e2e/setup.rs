@@ -17,7 +17,7 @@ const AGENT_UID: u32 = 64_002;
 struct Host(tempfile::TempDir);
 
 impl Host {
-    async fn new() -> Option<Host> {
+    async fn new() -> Host {
         let host = Host(tempfile::tempdir().unwrap());
         for dir in ["etc/quorate", "lib", "run", "home"] {
             std::fs::create_dir_all(host.path(dir)).unwrap();
@@ -26,7 +26,7 @@ impl Host {
             "quorate-aggregator:x:{AGGREGATOR_UID}:{AGGREGATOR_UID}::/:\nquorate-agent:x:{AGENT_UID}:{AGENT_UID}::/:\n"
         );
         host.write("etc/passwd", &users, 0o644);
-        (host.run("true").await.code == Some(0)).then_some(host)
+        host
     }
 
     fn path(&self, below: &str) -> PathBuf {
@@ -119,11 +119,9 @@ fn assert_owned(path: &Path, uid: u32) {
 }
 
 #[tokio::test]
-#[allow(clippy::print_stdout, reason = "a skip is reported on standard output")]
+#[ignore = "needs root"]
 async fn root_needs_no_flags_and_leaves_no_files_of_its_own() {
-    let Some(host) = Host::new().await else {
-        return println!("SKIPPED root_needs_no_flags_and_leaves_no_files_of_its_own: needs root");
-    };
+    let host = Host::new().await;
     let port = tokio::net::TcpSocket::new_v4().unwrap();
     port.set_reuseaddr(true).unwrap();
     port.bind("127.0.0.1:0".parse().unwrap()).unwrap();

@@ -129,6 +129,7 @@ async fn search_logs(cluster: &Cluster, admin: &Terminal) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs tmux"]
 async fn incident_is_shown_acknowledged_and_replayed() {
     let (cluster, agents) = Cluster::with_voters(programs!(), &["n1", "n2", "n3"]).await;
     let api = PrometheusApi::of(&cluster).await;
@@ -195,6 +196,7 @@ async fn incident_is_shown_acknowledged_and_replayed() {
 }
 
 #[tokio::test]
+#[ignore = "needs tmux"]
 async fn terminal_is_protected_and_restored() {
     const RULES: &str = r#"
 groups:

@@ -42,6 +42,7 @@ async fn found(url: &str, args: &[&str]) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs Alertmanager"]
 async fn amtool_is_compatible() {
     let sink = Sink::web(None, always(Turn::status(200))).await;
     let cluster = Cluster::configured(programs!(), &[], Some(&paged_to(&sink))).await;
@@ -85,6 +86,7 @@ fn pages(received: &[Received], status: &str) -> BTreeSet<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs Prometheus"]
 async fn prometheus_alert_pages_and_resolves_once_across_kill() {
     let is_open = Arc::new(AtomicBool::new(false));
     let shown = is_open.clone();

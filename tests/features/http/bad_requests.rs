@@ -129,6 +129,7 @@ async fn stalled_readers(caller: &Caller) {
 /// With more expensive queries than the scheduler has slots, cheap ones are still answered. Once their clients
 /// disconnect, so is a query that needs a slot.
 #[tokio::test]
+#[ignore = "needs an idle machine"]
 async fn exclusive_expensive_queries_do_not_block_and_cancel_on_disconnect() {
     let limits = [("QUORATE_LIMITS__QUERY__LIGHT_AT_ONCE_MAX", "2")];
     let (_cluster, caller) = cluster(&limits).await;

@@ -9,6 +9,7 @@ use quorate_tests::{http, programs};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn health_and_the_topic_show_a_lost_database() {
     let server = TestServer::start();
     let proxy = Chaos::start(format!("127.0.0.1:{}", server.port()), 1).await.unwrap();

@@ -14,6 +14,7 @@ async fn promtool(args: &[&str]) -> (bool, String) {
 }
 
 #[tokio::test]
+#[ignore = "needs Prometheus"]
 async fn promtool_authenticates_with_token_as_password() {
     let (cluster, _agents) = Cluster::with_voters(programs!(), &["n1"]).await;
     let viewer = cluster.http_token("promtool", v1::Role::Viewer).await.token;

@@ -29,12 +29,13 @@ async fn nginx(cluster: &Cluster, address: &str, location: &str) -> Process {
     let dir = cluster.dir();
     std::fs::write(dir.join("nginx.conf"), config).unwrap();
     let args = ["-e", "stderr", "-c", "nginx.conf", "-p", dir.to_str().unwrap()].map(OsStr::new);
-    let process = Process::start(dir, "nginx", Path::new("/usr/sbin/nginx"), &args);
+    let process = Process::start(dir, "nginx", Path::new("nginx"), &args);
     until_listening(address.parse().unwrap()).await;
     process
 }
 
 #[tokio::test]
+#[ignore = "needs nginx and Chromium"]
 async fn page_and_api_work_under_a_sub_path_behind_nginx() {
     let address = free_address().to_string();
     let config = format!("[http]\nurl = \"http://{address}/quorate\"");

@@ -21,6 +21,7 @@ fn redis_cli(redis: &Server, args: &[&str]) -> Command {
 }
 
 #[tokio::test]
+#[ignore = "needs Redis"]
 async fn the_url_alone_exports_keys_and_publishes_alerts_and_both_are_measured() {
     let dir = tempfile::tempdir().unwrap();
     let redis = Server::redis(dir.path(), &format!("--requirepass {PASSWORD}")).await;

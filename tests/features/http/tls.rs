@@ -16,6 +16,7 @@ async fn curl(root: &Path, args: &[&str]) -> Option<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs curl"]
 async fn requires_tls_off_loopback() {
     let cluster = Cluster::start_with(programs!(), &[("QUORATE_LISTEN__HTTP", "0.0.0.0:0")]).await;
     let port = cluster.ports.http.strip_prefix("0.0.0.0:").unwrap();
@@ -36,6 +37,7 @@ async fn requires_tls_off_loopback() {
 }
 
 #[tokio::test]
+#[ignore = "needs curl"]
 async fn reload_serves_new_certificate() {
     let dir = tempfile::tempdir().unwrap();
     let (chain, key) = (dir.path().join("web.crt"), dir.path().join("web.key"));

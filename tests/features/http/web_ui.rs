@@ -20,6 +20,7 @@ async fn link(cluster: &Cluster) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs Chromium"]
 async fn login_link_works_once_and_ui_updates_live() {
     let cluster = Cluster::configured(programs!(), &[], Some(WITHOUT_HOST_RULES)).await;
     let mut agents = Vec::new();

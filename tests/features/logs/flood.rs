@@ -18,6 +18,7 @@ const FLOOD: Duration = Duration::from_secs(5);
 const BACKLOG_BYTES: f64 = 32e6;
 
 #[tokio::test]
+#[ignore = "needs an idle machine"]
 async fn exclusive_a_flood_delays_no_heartbeat_and_loses_no_sample() {
     let cluster = Cluster::start(programs!()).await;
     cluster.enrol("n1", MemberRole::Voter, "").await;

@@ -69,6 +69,7 @@ async fn a_grpc_reply_counts_towards_the_memory_limit_until_it_is_sent() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_grpc_reply_also_counts_with_shards() {
     let server = TestServer::start();
     let shard = "[[shard]]\nname = \"default\"\naddresses = [\"127.0.0.1:1\"]";

@@ -42,7 +42,7 @@ fn write(dir: PathBuf, count: &watch::Sender<usize>) -> Vec<RangeInclusive<i64>>
 }
 
 async fn rotate(dir: &Path) {
-    let mut command = tokio::process::Command::new("/usr/sbin/logrotate");
+    let mut command = tokio::process::Command::new("logrotate");
     let output =
         command.arg("--force").arg("--state").arg(dir.join("state")).arg(dir.join("rotate.conf")).output();
     let output = output.await.expect("logrotate is installed");
@@ -52,6 +52,7 @@ async fn rotate(dir: &Path) {
 }
 
 #[tokio::test]
+#[ignore = "needs logrotate"]
 async fn every_line_is_stored_once_or_lies_in_a_gap() {
     let mut cluster = Cluster::start(programs!()).await;
     cluster.enrol("n1", MemberRole::Voter, "").await;
@@ -130,6 +131,7 @@ async fn check(cluster: &Cluster, dir: &Path, times: &[RangeInclusive<i64>]) -> 
 }
 
 #[tokio::test]
+#[ignore = "needs logrotate"]
 async fn a_linked_container_log_is_found_under_other_names_after_a_stop() {
     let cluster = Cluster::start(programs!()).await;
     cluster.enrol("n1", MemberRole::Voter, "").await;

@@ -86,6 +86,7 @@ fn alert(labels: LabelSet) -> Alert {
 }
 
 #[test]
+#[ignore = "needs Alertmanager"]
 fn imported_routes_agree_with_amtool() {
     let (aggregator, dir) = (programs!().aggregator, tempfile::tempdir().unwrap());
     let mut answers = std::collections::BTreeSet::new();

@@ -33,6 +33,7 @@ async fn assert_outcome(dir: &Path, files: &[&str], passes: bool) {
 }
 
 #[tokio::test]
+#[ignore = "needs Prometheus"]
 async fn rule_files_load_as_in_promtool() {
     let dir = tempfile::tempdir().unwrap();
     let (mut names, mut counts, mut loaded, mut checks) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
@@ -70,6 +71,7 @@ async fn rule_files_load_as_in_promtool() {
 
 /// The recorded outputs that the template engine's unit test uses are those of the installed promtool.
 #[tokio::test]
+#[ignore = "needs Prometheus"]
 async fn templates_expand_as_in_promtool() {
     let dir = tempfile::tempdir().unwrap();
     let (mut rules, mut checks) = (Vec::new(), Vec::new());
@@ -99,6 +101,7 @@ async fn templates_expand_as_in_promtool() {
 }
 
 #[tokio::test]
+#[ignore = "needs Prometheus"]
 async fn rule_tests_pass_and_fail_as_in_promtool() {
     let (dir, agreement) = (tempfile::tempdir().unwrap(), include_str!("rules/agreement.yml"));
     // The mode of a checkout with umask 002.

@@ -30,6 +30,7 @@ async fn start_replica(cluster: &Cluster, token: &str, replica: &str) -> Server 
 }
 
 #[tokio::test]
+#[ignore = "needs Prometheus"]
 async fn ha_pair_with_churn_fits_a_quota_for_its_active_series() {
     // Three series per replica, since a new `batch` arrives before the marker of the old one, and room for a retry.
     let cluster =

@@ -18,6 +18,7 @@ async fn ask(port: u16, order: &[&str]) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs Redis"]
 async fn exports_latest_values_to_redis_and_sends_heartbeat() {
     let dir = tempfile::tempdir().unwrap();
     let redis = Server::redis(dir.path(), "").await;

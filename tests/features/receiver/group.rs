@@ -37,6 +37,7 @@ fn bodies(received: &[Received]) -> Vec<Value> {
 }
 
 #[tokio::test]
+#[ignore = "needs Alertmanager"]
 async fn a_webhook_gets_the_same_groups_as_from_alertmanager() {
     let dir = tempfile::tempdir().unwrap();
     let ours = Sink::web(None, always(Turn::status(200))).await;

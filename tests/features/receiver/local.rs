@@ -12,6 +12,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
 #[tokio::test]
+#[ignore = "needs Alertmanager"]
 async fn real_alertmanager_accepts_alerts() {
     let dir = tempfile::tempdir().unwrap();
     let server =
@@ -30,6 +31,7 @@ async fn real_alertmanager_accepts_alerts() {
 }
 
 #[tokio::test]
+#[ignore = "needs Redis"]
 async fn redis_publishes_each_alert() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::redis(dir.path(), "--requirepass hunter2").await;
@@ -58,6 +60,7 @@ async fn redis_publishes_each_alert() {
 }
 
 #[tokio::test]
+#[ignore = "needs Redis"]
 async fn redis_needs_only_the_documented_rights_and_publishes_once() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().display();

@@ -101,6 +101,7 @@ fn alertmanager_config(dir: &Path, sink: &Sink) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs Alertmanager"]
 async fn imported_templates_give_the_same_texts_as_in_alertmanager() {
     let dir = tempfile::tempdir().unwrap();
     let ours = Sink::web(None, always(Turn::with_body(200, "ok"))).await;

@@ -43,7 +43,7 @@ async fn nginx(dir: &Path, server: &str) -> Server {
             server.replace("PORT", &port.to_string())
         );
         std::fs::write(dir.join("nginx.conf"), config).unwrap();
-        format!("/usr/sbin/nginx -p {path} -c {path}/nginx.conf")
+        format!("nginx -p {path} -c {path}/nginx.conf")
     })
     .await
 }
@@ -73,6 +73,7 @@ async fn tunnel(target: SocketAddr) -> (SocketAddr, mpsc::Receiver<String>) {
 }
 
 #[tokio::test]
+#[ignore = "needs nginx and OpenSSL"]
 async fn nginx_accepts_a_client_certificate_basic_auth_and_headers() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().display();
@@ -122,6 +123,7 @@ async fn nginx_accepts_a_client_certificate_basic_auth_and_headers() {
 }
 
 #[tokio::test]
+#[ignore = "needs nginx"]
 async fn nginx_forwards_plain_http_as_a_proxy() {
     let dir = tempfile::tempdir().unwrap();
     let identity = Identity::new(dir.path());
@@ -203,6 +205,7 @@ async fn https_is_tunnelled_and_the_egress_policy_still_applies() {
 }
 
 #[tokio::test]
+#[ignore = "needs Redis and OpenSSL"]
 async fn redis_accepts_a_client_certificate_and_keys_in_another_database() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().display();

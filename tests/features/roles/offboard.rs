@@ -94,6 +94,7 @@ async fn assert_refused(cluster: &Cluster, files: &Files, reason: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs an idle machine"]
 async fn exclusive_revoking_a_user_ends_streams_sessions_and_links() {
     let cluster = Cluster::start(programs!()).await;
     let http = &cluster.ports.http;

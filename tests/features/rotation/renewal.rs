@@ -27,12 +27,14 @@ const GAPS: [Liveness; 6] = [
 
 /// Certificates last 10 s here, so that five renewals take little time.
 #[tokio::test]
+#[ignore = "needs an idle machine"]
 async fn exclusive_agents_renew_across_root_rotation() {
     let cluster = Cluster::start_with(programs!(), &[("QUORATE_IDENTITY__NODE_LEAF_S", "10")]).await;
     renew_across_root_rotation(cluster, names("s", 4), names("k", 4)).await;
 }
 
 #[tokio::test]
+#[ignore = "needs minutes"]
 async fn long_fifty_agents_renew_across_root_rotation() {
     renew_across_root_rotation(cluster().await, names("s", 42), names("k", 8)).await;
 }

@@ -312,12 +312,8 @@ async fn the_listener_follows_reloads_and_outlasts_a_taken_port_and_leaked_conne
 }
 
 #[tokio::test]
-#[allow(clippy::disallowed_methods, reason = "the test runner passes the interpreter in this variable")]
+#[ignore = "needs Python"]
 async fn the_opentelemetry_sdk_exports_over_http_and_grpc() {
-    let Some(python) = std::env::var_os("QUORATE_TEST_PYTHON") else {
-        println!("SKIPPED the_opentelemetry_sdk_exports_over_http_and_grpc: QUORATE_TEST_PYTHON is not set");
-        return;
-    };
     let cluster = Cluster::start(programs!()).await;
     let receiver = Receiver::enrol(&cluster, "enabled = true\npromote_resource_attributes = ['team']").await;
     let _agent = receiver.start(&cluster);
@@ -336,7 +332,7 @@ async fn the_opentelemetry_sdk_exports_over_http_and_grpc() {
             ("no_proxy", "127.0.0.1"),
         ];
         let args = [script.as_os_str(), protocol.as_ref()];
-        let mut sender = Process::start_with(cluster.dir(), protocol, python.as_ref(), &args, &variables);
+        let mut sender = Process::start_with(cluster.dir(), protocol, "python3".as_ref(), &args, &variables);
         assert!(sender.ended().await.success() && !sender.log().contains("Failed"), "{}", sender.log());
     }
     for (query, value) in [

@@ -162,6 +162,7 @@ async fn check_ranking(cluster: &Cluster, words: &str, id: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs minutes"]
 async fn long_late_cause_is_followed_up_once_unless_declined_or_acknowledged() {
     let (sink, (web, status)) = (Sink::web(None, always(Turn::status(200))).await, server(200).await);
     let mut config = receivers(&sink, "follow_up = false");

@@ -5,6 +5,7 @@ use quorate_fetch::{Dialer, HttpClient, HttpOptions, Request, Trace};
 use quorate_tests::servers::Server;
 
 #[tokio::test]
+#[ignore = "needs OpenSSL"]
 async fn a_refused_handshake_names_what_the_server_needs() {
     let dir = tempfile::tempdir().unwrap();
     let request = "req -x509 -newkey rsa:2048 -nodes -subj /CN=old -keyout key -out cert".split(' ');

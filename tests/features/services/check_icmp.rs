@@ -11,12 +11,10 @@ use quorate_tests::{http, programs};
 use std::ffi::OsStr;
 
 #[test]
-#[allow(clippy::print_stdout, reason = "the test runner reads the line")]
+#[ignore = "needs root and blackbox_exporter"]
 fn pings_agree_with_blackbox_exporter_and_need_no_capability() {
-    match Network::new(1) {
-        Ok(network) => network.hub.run(|| ping(&network)).unwrap(),
-        Err(error) => println!("SKIPPED icmp: {error}"),
-    }
+    let network = Network::new(1).unwrap();
+    network.hub.run(|| ping(&network)).unwrap();
 }
 
 /// Links the hub, at `fd00::1`, to a leaf at `fd00::2`.

@@ -6,7 +6,7 @@ use quorate_tests::servers::Server;
 use rustix::process::{Signal, getuid};
 use std::ffi::OsStr;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use tonic_health::ServingStatus;
 
 /// `UP`, or the reason and message.
@@ -32,15 +32,12 @@ fn start(dir: &Path, name: &str, words: &[&str]) -> Process {
 
 /// Starts one of PostgreSQL's programs, which refuse to run as root. `TestServer` has neither TLS nor a readable log.
 fn postgres(dir: &Path, program: &str, args: &[&str]) -> Process {
-    let versions = std::fs::read_dir("/usr/lib/postgresql").expect("install postgresql");
-    let newest: PathBuf = versions.map(|entry| entry.unwrap().path()).max().unwrap();
-    let path = newest.join("bin").join(program);
     let user: &[&str] = if getuid().is_root() {
         &["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups"]
     } else {
         &[]
     };
-    start(dir, program, &[user, &[path.to_str().unwrap()], args].concat())
+    start(dir, program, &[user, &[program], args].concat())
 }
 
 /// Writes a certificate for 127.0.0.1 and its key, and returns the option that trusts it.
@@ -53,6 +50,7 @@ fn certificate(dir: &Path) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn postgres_logins_pass_and_leave_the_log_empty() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::set_permissions(&dir, PermissionsExt::from_mode(0o777)).unwrap();
@@ -107,6 +105,7 @@ async fn postgres_logins_pass_and_leave_the_log_empty() {
 }
 
 #[tokio::test]
+#[ignore = "needs Redis"]
 async fn redis_answers_with_passwords_users_and_tls() {
     let dir = tempfile::tempdir().unwrap();
     let (trust, tls_port) = (certificate(dir.path()), free_port());
@@ -127,10 +126,11 @@ async fn redis_answers_with_passwords_users_and_tls() {
 }
 
 #[tokio::test]
+#[ignore = "needs dnsmasq"]
 async fn dns_answers_are_compared_and_large_ones_use_tcp() {
     let (dir, port, long) = (tempfile::tempdir().unwrap(), free_port(), "x".repeat(200));
     let line = format!(
-        "/usr/sbin/dnsmasq --no-daemon --conf-file=/dev/null --no-resolv --no-hosts --bind-interfaces \
+        "dnsmasq --no-daemon --conf-file=/dev/null --no-resolv --no-hosts --bind-interfaces \
          --listen-address=127.0.0.1 --port={port} --local=/test/ --host-record=db.test,192.0.2.7,2001:db8::7 \
          --cname=www.test,db.test --mx-host=mail.test,db.test,10 --srv-host=_pg._tcp.test,db.test,5432 \
          --txt-record=big.test,{long},{long},{long}"

@@ -31,6 +31,7 @@ async fn values(api: &PrometheusApi, jobs: &str) -> BTreeMap<String, f64> {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL, Redis and nginx"]
 async fn values_equal_those_of_the_exporters_and_fill_the_dashboards() {
     let cluster = cluster(&[]).await;
     let servers = Collected::start(cluster.dir()).await;
@@ -87,6 +88,7 @@ async fn values_equal_those_of_the_exporters_and_fill_the_dashboards() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL, Redis and nginx"]
 async fn a_server_that_hangs_or_refuses_the_login_fails_alone_with_the_reason() {
     let scratch = tempfile::tempdir().unwrap();
     let (servers, sink) =

@@ -14,8 +14,8 @@ struct Podman {
 }
 
 impl Podman {
-    /// Starts it with the image `box`; `None` if it cannot run containers here.
-    async fn start(dir: &Path) -> Option<Podman> {
+    /// Starts it with the image `box`.
+    async fn start(dir: &Path) -> Podman {
         let (socket, at) = (dir.join("podman.sock"), dir.display());
         let script = format!(
             "cd {at} && mkdir -p {at}/image/bin && cp /bin/busybox {at}/image/bin && tar -C {at}/image -cf {at}/image.tar . && \
@@ -26,12 +26,11 @@ impl Podman {
         let mut service = Process::start(dir, "podman", Path::new("sh"), &["-c", &script].map(OsStr::new));
         tokio::select! {
             () = until("Podman's socket", async || tokio::net::UnixStream::connect(&socket).await.is_ok()) => {}
-            _ = service.ended() => return None,
+            status = service.ended() => panic!("Podman ended with {status}"),
         }
         let podman = Podman { socket, _service: service };
-        (podman.command(&["import", &format!("{at}/image.tar"), "localhost/box"])
-            && podman.run("--rm", "true"))
-        .then_some(podman)
+        assert!(podman.command(&["import", &format!("{at}/image.tar"), "localhost/box"]));
+        podman
     }
 
     fn command(&self, args: &[&str]) -> bool {
@@ -57,11 +56,10 @@ impl Drop for Podman {
 }
 
 #[tokio::test]
+#[ignore = "needs root, Prometheus and Podman"]
 async fn containers_have_names_traffic_targets_and_alerts() {
     let scratch = tempfile::tempdir().unwrap();
-    let Some(podman) = Podman::start(scratch.path()).await else {
-        return println!("SKIPPED podman: it cannot run a container");
-    };
+    let podman = Podman::start(scratch.path()).await;
     let unhealthy = r#"--health-cmd=["busybox","false"] --health-interval=disable --health-retries=1"#;
     assert!(
         podman.run(

@@ -120,11 +120,9 @@ fn start_agent(cluster: &Cluster, wrapper: &str, config: &str, variables: &[(&st
     Process::start_with(cluster.dir(), "n1", Path::new("sh"), &["-c", &script].map(OsStr::new), &variables)
 }
 
-/// A wrapper that runs `setup` in a private mount namespace; `None` without the right to create one.
-fn with_mounts(setup: &str) -> Option<String> {
-    let is_allowed =
-        std::process::Command::new("unshare").args(["--mount", "true"]).status().is_ok_and(|it| it.success());
-    is_allowed.then(|| format!("unshare --mount sh -c '{setup} && exec \"$@\"' sh"))
+/// A wrapper that runs `setup` in a private mount namespace.
+fn with_mounts(setup: &str) -> String {
+    format!("unshare --mount sh -c '{setup} && exec \"$@\"' sh")
 }
 
 /// The labels of each discovered target, without those of the node.
@@ -145,6 +143,7 @@ async fn targets(api: &PrometheusApi) -> BTreeSet<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs nginx and Prometheus"]
 async fn http_discovery_matches_prometheus_and_outlasts_bad_responses_and_reloads() {
     let scratch = tempfile::tempdir().unwrap();
     let serve = |text: String| {

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use std::ffi::OsStr;
 
 #[tokio::test]
+#[ignore = "needs Redis"]
 async fn drop_ins_add_up_on_a_reload_and_a_conflict_names_both_files() {
     let cluster = cluster(&[]).await;
     let (dir, redis) = (cluster.dir(), Server::redis(cluster.dir(), "--requirepass hunter2").await);

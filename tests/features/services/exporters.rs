@@ -62,6 +62,7 @@ scrape_configs:
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL, Redis and Prometheus"]
 async fn exporters_give_the_same_series_as_in_prometheus_and_their_outages_page() {
     let scratch = tempfile::tempdir().unwrap();
     let (dir, [pg_exporter, redis_exporter, closed]) = (scratch.path(), [(); 3].map(|()| free_address()));

@@ -70,6 +70,7 @@ async fn a_schedule_from_the_configuration_or_the_api_survives_a_reload_and_a_re
 }
 
 #[tokio::test]
+#[ignore = "needs minutes, PostgreSQL and VictoriaMetrics"]
 async fn long_a_scheduled_job_that_stops_is_down_after_a_failover() {
     let mut deployment = Deployment::start(programs!(), "").await;
     let add = ["services", "add", "sync", "push:", "--schedule", "* * * * *", "--set", "grace=2s"];
@@ -85,6 +86,7 @@ async fn long_a_scheduled_job_that_stops_is_down_after_a_failover() {
 }
 
 #[tokio::test]
+#[ignore = "needs minutes"]
 async fn long_a_restart_during_the_run_of_a_daily_job_does_not_hide_that_it_is_missed() {
     let (cluster, now_s) = (Cluster::start(programs!()).await, || SystemClock.now().wall.as_millis() / 1000);
     let minute = (now_s() + 20) / 60 + 1;

@@ -59,12 +59,9 @@ async fn checks_on_the_dead_agent_become_unknown() {
 }
 
 #[test]
-#[allow(clippy::print_stdout, reason = "the test runner reads the line")]
+#[ignore = "needs root"]
 fn dead_hosts_page_once_each() {
-    let network = match Network::new(2) {
-        Ok(network) => network,
-        Err(error) => return println!("SKIPPED dead_hosts_page_once_each: {error}"),
-    };
+    let network = Network::new(2).unwrap();
     network.hub.run(|| cut_hosts(&network)).unwrap();
 }
 

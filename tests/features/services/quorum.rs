@@ -25,12 +25,8 @@ struct Fixture<'a> {
 }
 
 /// Runs `test` on a healthy cluster. `allow` is the agents' `remote_checks.allow`.
-#[allow(clippy::print_stdout, reason = "a skipped test says so")]
 fn with_etcd(allow: &str, test: impl AsyncFnOnce(Fixture<'_>) + Send) {
-    let network = match Network::new(3) {
-        Ok(network) => network,
-        Err(error) => return println!("SKIPPED: {error}"),
-    };
+    let network = Network::new(3).unwrap();
     let network = &network;
     network.hub.run(move || async move { test(Fixture::start(network, allow).await).await }).unwrap();
 }
@@ -176,6 +172,7 @@ impl<'a> Fixture<'a> {
 }
 
 #[test]
+#[ignore = "needs root and etcd"]
 fn killing_one_etcd_member_keeps_the_quorum_and_killing_two_loses_it() {
     with_etcd("[]", async |mut fixture| {
         fixture.members[2].kill();
@@ -201,6 +198,7 @@ fn killing_one_etcd_member_keeps_the_quorum_and_killing_two_loses_it() {
 }
 
 #[test]
+#[ignore = "needs root and etcd"]
 fn killing_only_the_agents_keeps_the_quorum_even_across_a_restart() {
     with_etcd("[]", async |fixture| {
         fixture.agents.iter().for_each(Process::kill);
@@ -223,6 +221,7 @@ fn killing_only_the_agents_keeps_the_quorum_even_across_a_restart() {
 }
 
 #[test]
+#[ignore = "needs root and etcd"]
 fn a_partition_shows_the_quorum_on_each_side() {
     with_etcd("['10.77.0.0/16']", async |fixture| {
         let (network, [n1, n2, n3]) = (fixture.network, [0, 1, 2].map(|at| &fixture.network.leaves[at]));
@@ -253,6 +252,7 @@ fn a_partition_shows_the_quorum_on_each_side() {
 }
 
 #[test]
+#[ignore = "needs root and etcd"]
 fn an_isolated_member_keeps_its_vote_and_a_dead_host_loses_it() {
     with_etcd("['10.77.0.0/16']", async |fixture| {
         let (network, n3) = (fixture.network, &fixture.network.leaves[2]);

@@ -194,6 +194,7 @@ async fn rules_staleness_discovery_and_reload_work_on_agent_and_aggregator() {
 }
 
 #[tokio::test]
+#[ignore = "needs an idle machine"]
 async fn exclusive_a_large_target_survives_an_outage_and_churn() {
     const SERIES: u64 = 40_000;
     let (scrapes, generation) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));

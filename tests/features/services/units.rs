@@ -51,20 +51,15 @@ struct Host {
 }
 
 impl Host {
-    /// `None` without the right to create cgroups and namespaces.
-    async fn boot(name: &str) -> Option<Host> {
-        let own = std::fs::read_to_string("/proc/self/cgroup").ok()?;
-        let own = own.lines().find_map(|line| line.strip_prefix("0::/"))?;
+    async fn boot(name: &str) -> Host {
+        let own = std::fs::read_to_string("/proc/self/cgroup").unwrap();
+        let own = own.lines().find_map(|line| line.strip_prefix("0::/")).expect("no cgroup v2");
         let mut mounts = ["/sys/fs/cgroup", "/sys/fs/cgroup/unified"].map(Path::new).into_iter();
-        let mount = mounts.find(|mount| mount.join("cgroup.controllers").is_file())?;
+        let mount = mounts
+            .find(|mount| mount.join("cgroup.controllers").is_file())
+            .expect("cgroup v2 is not mounted");
         let cgroup = mount.join(own).join(format!("quorate-{name}-{}", std::process::id()));
-        Command::new("unshare")
-            .args(["--mount", "--cgroup", "true"])
-            .status()
-            .ok()?
-            .success()
-            .then_some(())?;
-        std::fs::create_dir(&cgroup).ok()?;
+        std::fs::create_dir(&cgroup).expect("failed to create a cgroup");
 
         let root = tempfile::tempdir().unwrap();
         let at = |path: &str| root.path().join(path);
@@ -89,7 +84,7 @@ impl Host {
                 && has("job", "ActiveState=inactive")
         })
         .await;
-        Some(host)
+        host
     }
 
     fn show(&self, unit: &str) -> String {
@@ -141,11 +136,9 @@ fn samples(text: &str, prefixes: &[&str]) -> BTreeMap<String, f64> {
 }
 
 #[tokio::test]
+#[ignore = "needs root, node_exporter and systemd"]
 async fn units_match_node_exporter_and_cgroups_match_the_kernel() {
-    let Some(host) = Host::boot("compare").await else {
-        println!("SKIPPED private-systemd: cgroups and namespaces need root");
-        return;
-    };
+    let host = Host::boot("compare").await;
     let (dir, config) = (host.root.path(), host.root.path().join("agent.toml"));
     let address = quorate_tests::scraping::free_address().to_string();
     let flags = [
@@ -195,11 +188,9 @@ intervals_ms = { systemd = 1000, cgroup = 1000 }
 ";
 
 #[tokio::test]
+#[ignore = "needs root and systemd"]
 async fn series_follow_units_a_reload_and_a_hung_bus() {
-    let Some(host) = Host::boot("follow").await else {
-        println!("SKIPPED private-systemd: cgroups and namespaces need root");
-        return;
-    };
+    let host = Host::boot("follow").await;
     let cluster = Cluster::start(programs!()).await;
     cluster.enrol("n1", v1::MemberRole::Observer, "").await;
     let (dir, config) = (cluster.agent_dir("n1"), host.root.path().join("agent.toml"));
@@ -260,11 +251,9 @@ check = [
 ";
 
 #[tokio::test]
+#[ignore = "needs root and systemd"]
 async fn a_failing_check_restarts_its_unit_except_in_maintenance() {
-    let Some(host) = Host::boot("restart").await else {
-        println!("SKIPPED private-systemd: cgroups and namespaces need root");
-        return;
-    };
+    let host = Host::boot("restart").await;
     let cluster = Cluster::start(programs!()).await;
     cluster.enrol("n1", v1::MemberRole::Observer, "").await;
     let maintenance = async |state| {

@@ -94,6 +94,7 @@ async fn uptime_survives_an_edit_and_a_restart() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL and VictoriaMetrics"]
 async fn uptime_is_the_same_after_a_failover() {
     let ((web, status), mut deployment) =
         (server(200).await, Deployment::start(programs!(), "flush_delay = '1s'").await);
@@ -153,6 +154,7 @@ async fn an_edit_of_the_node_replaces_the_alert_and_the_node_is_not_healthy_besi
 }
 
 #[tokio::test]
+#[ignore = "needs minutes"]
 async fn long_a_service_that_fails_every_second_run_is_degraded() {
     let (sink, runs) = (Sink::web(None, always(Turn::status(200))).await, AtomicU16::new(0));
     let answer = move || Turn::status(if runs.fetch_add(1, Ordering::Relaxed) % 2 == 0 { 503 } else { 200 });

@@ -29,31 +29,25 @@ const STEADY: &[&str] = &[
 ];
 
 /// Values by name and labels, without process groups and cgroups, because those of other tests come and go.
-fn figures(command: &mut Command) -> Option<BTreeMap<String, String>> {
+fn figures(command: &mut Command) -> BTreeMap<String, String> {
     let done = command.output().unwrap();
-    let message = String::from_utf8_lossy(&done.stderr).into_owned();
-    if !done.status.success() {
-        assert!(message.contains("unshare") || message.contains("mount"), "{message}");
-        return None;
-    }
+    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
     let text = String::from_utf8(done.stdout).unwrap();
     let lines = text.lines().filter(|line| !line.starts_with('#') && !line.starts_with("namedprocess_"));
     let lines = lines.filter(|line| !line.starts_with("container_") || line.contains("id=\"/\""));
     let pairs = lines.map(|line| line.rsplit_once(' ').unwrap());
-    Some(pairs.map(|(series, value)| (series.to_owned(), value.to_owned())).collect())
+    pairs.map(|(series, value)| (series.to_owned(), value.to_owned())).collect()
 }
 
 #[test]
+#[ignore = "needs root"]
 fn sandbox_does_not_change_metrics() {
     let agent = env!("CARGO_BIN_EXE_agent");
     let once = ["run", "--once"];
-    let outside = figures(Command::new(agent).args(once)).unwrap();
+    let outside = figures(Command::new(agent).args(once));
     let mut sandboxed = Command::new("unshare");
     sandboxed.args(["--mount", "sh", "-c", SANDBOX, "sh", agent]).args(once);
-    let Some(inside) = figures(&mut sandboxed) else {
-        println!("SKIPPED agent-sandbox: mount namespaces are unavailable");
-        return;
-    };
+    let inside = figures(&mut sandboxed);
     let names = |all: &BTreeMap<String, String>| all.keys().cloned().collect::<Vec<_>>();
     assert_eq!(names(&inside), names(&outside));
     let mut compared = 0;

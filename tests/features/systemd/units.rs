@@ -127,20 +127,18 @@ fn aggregator_unit_allows_only_network_access() {
     assert!(!set.iter().any(|line| line.starts_with("PrivateNetwork=")));
 }
 
-fn analyze(args: &[&str], path: &Path) -> Output {
-    let mut command = Command::new("systemd-analyze");
-    command.args(args).arg(path).env("SYSTEMD_COLORS", "0");
-    command.output().expect("systemd-analyze is there: `make test` installs it")
-}
+const ANALYZE: &str = "systemd-analyze";
+/// That of systemd 254 or later.
+const NEWER_ANALYZE: &str = "systemd-analyze-newer";
 
-fn systemd_version() -> u32 {
-    let output = analyze(&["--version"], Path::new("--no-pager")).stdout;
-    let text = String::from_utf8(output).unwrap();
-    text.split_whitespace().nth(1).unwrap().split(['~', '-', '.']).next().unwrap().parse().unwrap()
+fn analyze(analyzer: &str, args: &[&str], path: &Path) -> Output {
+    let mut command = Command::new(analyzer);
+    command.args(args).arg(path).env("SYSTEMD_COLORS", "0");
+    command.output().unwrap_or_else(|error| panic!("failed to run {analyzer}: {error}"))
 }
 
 /// Has systemd verify a unit with drop-ins. The programs need not be installed.
-fn verify(program: &str, drop_ins: &[&str]) {
+fn verify(analyzer: &str, program: &str, drop_ins: &[&str]) {
     let dir = tempfile::tempdir().unwrap();
     let unit = format!("{program}.service");
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_agent"), dir.path().join(program)).unwrap();
@@ -154,7 +152,7 @@ fn verify(program: &str, drop_ins: &[&str]) {
     for name in drop_ins {
         copy(name, &below);
     }
-    let output = analyze(&["verify", "--man=no", "--recursive-errors=no"], &dir.path().join(&unit));
+    let output = analyze(analyzer, &["verify", "--man=no", "--recursive-errors=no"], &dir.path().join(&unit));
     let written = [output.stdout, output.stderr].concat();
     assert!(
         output.status.success() && written.is_empty(),
@@ -164,29 +162,27 @@ fn verify(program: &str, drop_ins: &[&str]) {
 }
 
 #[test]
+#[ignore = "needs systemd"]
 fn systemd_accepts_units() {
-    verify("quorate-agent", &[]);
-    verify("quorate-agent", &["ptrace.conf", "read-logs.conf", "lxc.conf"]);
-    verify("quorate-aggregator", &[]);
+    verify(ANALYZE, "quorate-agent", &[]);
+    verify(ANALYZE, "quorate-agent", &["ptrace.conf", "read-logs.conf", "lxc.conf"]);
+    verify(ANALYZE, "quorate-aggregator", &[]);
 }
 
 #[test]
+#[ignore = "needs systemd"]
 fn newer_systemd_accepts_drop_in() {
-    let version = systemd_version();
-    assert!(version >= 252, "systemd {version} is older than the version that these tests need");
-    if version < 254 {
-        println!("SKIPPED systemd-notify-reload: systemd {version} here, the drop-in is for 254 and later");
-        return;
-    }
-    verify("quorate-agent", &["notify-reload.conf"]);
-    verify("quorate-aggregator", &["notify-reload.conf"]);
+    verify(NEWER_ANALYZE, "quorate-agent", &["notify-reload.conf"]);
+    verify(NEWER_ANALYZE, "quorate-aggregator", &["notify-reload.conf"]);
 }
 
 #[test]
+#[ignore = "needs systemd"]
 fn security_exposure_score_is_low() {
     for (program, tenths_max) in [("quorate-agent", 30), ("quorate-aggregator", 20)] {
         let unit = deploy().join("systemd").join(format!("{program}.service"));
         let output = analyze(
+            ANALYZE,
             &["security", "--offline=true", "--no-pager", &format!("--threshold={tenths_max}")],
             &unit,
         );

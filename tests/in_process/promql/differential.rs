@@ -133,6 +133,7 @@ fn compare_names(mut clients: [&mut Client; 2], begin_s: i64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Prometheus"]
 async fn results_match_prometheus() {
     // The aggregator rejects samples older than a day. Start at a fixed minute, so that subqueries have the same steps
     // on every run, and span two store windows.

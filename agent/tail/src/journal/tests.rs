@@ -67,19 +67,14 @@ fn send_to(agent: &Fixture, namespace: &str, fields: &str, message: &[u8]) {
     UnixDatagram::unbound().unwrap().send_to(&datagram, socket(agent, namespace)).unwrap();
 }
 
-/// `None` without the right to create namespaces.
-fn fixture() -> Option<Fixture> {
-    if !Command::new("unshare").args(["--mount", "--net", "true"]).status().unwrap().success() {
-        println!("SKIPPED journal: namespaces need root");
-        return None;
-    }
+fn fixture() -> Fixture {
     let agent = Fixture::new(CONFIG);
     agent.append("etc/machine-id", "0123456789abcdef0123456789abcdef\n");
     for name in ["etc/systemd/journald.conf", "etc/systemd/journald@shop.conf"] {
         agent.append(name, "[Journal]\nStorage=volatile\nReadKMsg=no\nAudit=\nForwardToWall=no\n");
     }
     agent.append("run/log/journal/.keep", "");
-    Some(agent)
+    agent
 }
 
 /// Waits for a line, and returns all of the test's.
@@ -94,8 +89,9 @@ fn until(agent: &mut Fixture, last: &str) -> Vec<(String, Level)> {
 }
 
 #[test]
+#[ignore = "needs root and systemd"]
 fn resumes_after_a_reboot_and_declares_a_vacuum() {
-    let Some(mut agent) = fixture() else { return };
+    let mut agent = fixture();
     let journald = Journald::start(&agent);
     send(&agent, 3, b"two\nlines \xff");
     send(&agent, 6, b"level=warn token=abc");
@@ -128,8 +124,9 @@ fn resumes_after_a_reboot_and_declares_a_vacuum() {
 }
 
 #[test]
+#[ignore = "needs root and systemd"]
 fn joins_the_lines_of_containers_across_a_restart() {
-    let Some(mut agent) = fixture() else { return };
+    let mut agent = fixture();
     let _journald = Journald::start(&agent);
     let part = |agent: &Fixture, priority: u8, is_last: bool, message: &[u8]| {
         let partial = if is_last { "" } else { "\nCONTAINER_PARTIAL_MESSAGE=true" };
@@ -164,8 +161,9 @@ fn joins_the_lines_of_containers_across_a_restart() {
 }
 
 #[test]
+#[ignore = "needs root and systemd"]
 fn finds_a_new_namespace_and_declares_its_rate_limit() {
-    let Some(mut agent) = fixture() else { return };
+    let mut agent = fixture();
     agent.step(Duration::ZERO);
     agent.reload(&CONFIG.replace("units = ['*']", "exclude_units = ['other', 'systemd-journald*']"));
     let _journalds = [Journald::start(&agent), Journald::start_in(&agent, "shop")];

@@ -162,6 +162,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    #[ignore = "needs PostgreSQL"]
     async fn another_process_is_not_accepted() {
         let name = format!("quorate-test-{}", std::process::id());
         let path = format!("\0{name}/.s.PGSQL.5432");

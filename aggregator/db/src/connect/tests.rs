@@ -44,6 +44,7 @@ fn assert_fails<T: std::fmt::Debug>(outcome: Result<T, String>, expect: &[&str])
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn follows_the_primary_among_the_hosts() {
     let first = TestServer::start();
     let mut second = first.replica();
@@ -75,6 +76,7 @@ async fn follows_the_primary_among_the_hosts() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_silent_host_hides_no_refusal_and_a_socket_needs_no_network() {
     let (server, mute) = (TestServer::start(), TcpListener::bind("127.0.0.1:0").await.unwrap());
     let url = TestServer::url_of_hosts(&[mute.local_addr().unwrap().port(), server.port()]);
@@ -93,6 +95,7 @@ async fn a_silent_host_hides_no_refusal_and_a_socket_needs_no_network() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn dead_addresses_and_a_silent_name_server_hide_no_primary() {
     let server = TestServer::start();
     let port = server.port();
@@ -132,6 +135,7 @@ async fn dead_addresses_and_a_silent_name_server_hide_no_primary() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL and PgBouncer"]
 async fn a_pooler_works_in_session_mode_only() {
     let server = TestServer::start();
     for settings in [
@@ -163,6 +167,7 @@ async fn a_pooler_works_in_session_mode_only() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL and PgBouncer"]
 async fn commits_that_wait_for_a_standby_leave_no_server_process() {
     let server = TestServer::start();
     server.sql("CREATE TABLE numbers (n INT); GRANT ALL ON numbers TO quorate");

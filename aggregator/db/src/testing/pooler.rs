@@ -1,7 +1,6 @@
 //! Debian's PgBouncer in front of a [`TestServer`].
 
 use super::{PASSWORD, TestServer, reserve, start_until, unprivileged};
-use std::path::Path;
 use std::process::Child;
 use tempfile::TempDir;
 use tokio::net::TcpSocket;
@@ -25,7 +24,7 @@ impl TestPooler {
         );
         std::fs::write(directory.path().join("pgbouncer.ini"), config).unwrap();
         std::fs::write(directory.path().join("users"), format!("\"quorate\" \"{PASSWORD}\"\n")).unwrap();
-        let mut command = unprivileged(Path::new("/usr/sbin/pgbouncer"), directory.path());
+        let mut command = unprivileged("pgbouncer", directory.path());
         let pooler = start_until(command.arg("pgbouncer.ini"), &["process up"]);
         TestPooler { _directory: directory, socket, pooler }
     }

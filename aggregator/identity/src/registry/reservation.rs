@@ -164,6 +164,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[ignore = "needs PostgreSQL"]
     async fn a_leader_that_is_deposed_after_its_check_reserves_nothing() {
         let server = db::testing::TestServer::start();
         let postgres = db::Postgres::parse(&server.url(), "default").unwrap();

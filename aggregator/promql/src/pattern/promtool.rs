@@ -74,6 +74,7 @@ fn series_text(labels: &LabelSet) -> String {
 }
 
 #[test]
+#[ignore = "needs Prometheus"]
 fn patterns_agree_with_promtool() {
     let (mut source, mut series) = (MemorySource::default(), Vec::new());
     for subject in SUBJECTS.split(' ').chain(["", " "]) {

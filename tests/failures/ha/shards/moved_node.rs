@@ -19,6 +19,7 @@ fn clusters(received: &[Received], status: &str) -> BTreeSet<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn stays_down_and_resolves_only_when_it_returns() {
     let sink = Sink::web(None, always(Turn::status(200))).await;
     let url = format!("url = 'http://{}/'", sink.address);
@@ -62,6 +63,7 @@ async fn move_to(fleet: &Fleet, cluster: &str, leader: &Ports) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_running_node_moves_there_and_back_without_an_alert() {
     let fleet = Fleet::start().await;
     for (name, cluster) in [("db1", "db"), ("web1", "web"), ("n1", "web")] {

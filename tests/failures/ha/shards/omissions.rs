@@ -87,6 +87,7 @@ pub(super) async fn every_partial_result_names_the_other_shard(fleet: &Fleet) {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn streams_that_no_user_reads_hold_up_no_other_call() {
     let mut fleet = Fleet::start().await;
     fleet.enrol("db1", "db").await;

@@ -3,14 +3,14 @@
 use super::Pair;
 use quorate_tests::http::request;
 use quorate_tests::scraping::free_address;
-use quorate_tests::servers::{Server, conda_program};
+use quorate_tests::servers::{Server, UPSTREAM_PROMETHEUS};
 use quorate_tests::wait::{eventually, require};
 use serde_json::{Value, json};
 use std::path::Path;
 
 const TOKEN: &str = "8f1d1c5e-0000-4000-8000-000000000001";
 
-async fn start(dir: &Path, program: &Path) -> Server {
+async fn start(dir: &Path) -> Server {
     let command = |http: u16| {
         let [lan, server] = [(); 2].map(|()| free_address().port());
         let ports =
@@ -20,7 +20,7 @@ async fn start(dir: &Path, program: &Path) -> Server {
             json!({"ports": ports, "acl": acl, "primary_datacenter": "dc1", "disable_update_check": true});
         std::fs::write(dir.join("consul.json"), config.to_string()).unwrap();
         format!(
-            "{program:?} agent -dev -bind=127.0.0.1 -client=127.0.0.1 -config-file={}/consul.json",
+            "consul agent -dev -bind=127.0.0.1 -client=127.0.0.1 -config-file={}/consul.json",
             dir.display()
         )
     };
@@ -28,12 +28,10 @@ async fn start(dir: &Path, program: &Path) -> Server {
 }
 
 #[tokio::test]
+#[ignore = "needs Prometheus and Consul"]
 async fn consul_discovery_matches_prometheus_and_outlasts_consul() {
-    let Some((program, prometheus)) = conda_program("consul").zip(conda_program("prometheus")) else {
-        return println!("SKIPPED discovery-servers: Consul is not installed");
-    };
     let scratch = tempfile::tempdir().unwrap();
-    let consul = start(scratch.path(), &program).await;
+    let consul = start(scratch.path()).await;
     let put = async |action: &str, body: Value| {
         let (address, line) = (consul.address.to_string(), format!("PUT /v1/catalog/{action}"));
         let send = async || request(&address, TOKEN, &line, &body.to_string()).await;
@@ -62,7 +60,7 @@ async fn consul_discovery_matches_prometheus_and_outlasts_consul() {
         ("tagged", source("tags: [a, b], datacenter: dc1, allow_stale: false")),
         ("racked", source("node_meta: {rack: two}")),
     ];
-    let pair = Pair::start(prometheus.to_str().unwrap(), &jobs, "", "").await;
+    let pair = Pair::start(UPSTREAM_PROMETHEUS, &jobs, "", "").await;
     pair.until_same(5).await;
     put("deregister", json!({"Node": "one"})).await;
     pair.until_same(3).await;

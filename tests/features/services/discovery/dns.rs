@@ -12,12 +12,13 @@ async fn dnsmasq(dir: &Path, server: SocketAddr, records: &str) -> Process {
         "--keep-in-foreground --conf-file=/dev/null --pid-file= --no-resolv --no-hosts --bind-interfaces";
     let flags = format!("{flags} --listen-address={} --local=/#/ {records}", server.ip());
     let flags: Vec<&OsStr> = flags.split_whitespace().map(OsStr::new).collect();
-    let process = Process::start(dir, "dnsmasq", Path::new("/usr/sbin/dnsmasq"), &flags);
+    let process = Process::start(dir, "dnsmasq", Path::new("dnsmasq"), &flags);
     until_listening(server).await;
     process
 }
 
 #[tokio::test]
+#[ignore = "needs root, Prometheus and dnsmasq"]
 async fn dns_discovery_matches_prometheus_and_outlasts_the_name_server() {
     let scratch = tempfile::tempdir().unwrap();
     let (dir, [high, low]) = (scratch.path(), free_address().port().to_be_bytes());
@@ -28,10 +29,7 @@ async fn dns_discovery_matches_prometheus_and_outlasts_the_name_server() {
         format!("nameserver {}\nsearch other.test shop.test\n", server.ip()),
     )
     .unwrap();
-    let Some(wrapper) = with_mounts(&format!("mount --bind {}/resolv.conf /etc/resolv.conf", dir.display()))
-    else {
-        return println!("SKIPPED discovery-mounts: no mount namespace");
-    };
+    let wrapper = with_mounts(&format!("mount --bind {}/resolv.conf /etc/resolv.conf", dir.display()));
     // Too many for one datagram.
     let many: String =
         (1..=30).map(|n| format!(" --srv-host=_metrics._tcp.shop.test,web-{n}.shop.test,{n}")).collect();

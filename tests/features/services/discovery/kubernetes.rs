@@ -5,7 +5,7 @@ use super::{Pair, cluster, start_agent, with_mounts};
 use quorate_tests::exporter::{Exporter, Reply};
 use quorate_tests::kubernetes::{Kubernetes, TOKEN};
 use quorate_tests::scraping::PrometheusApi;
-use quorate_tests::servers::conda_program;
+use quorate_tests::servers::UPSTREAM_PROMETHEUS;
 use quorate_tests::wait::until;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -65,13 +65,10 @@ async fn populate(server: &mut Kubernetes) {
 }
 
 #[tokio::test]
+#[ignore = "needs Prometheus and Kubernetes"]
 async fn kubernetes_discovery_matches_prometheus_and_a_restart_drops_no_target() {
     let scratch = tempfile::tempdir().unwrap();
-    let Some((mut server, prometheus)) =
-        Kubernetes::start(scratch.path()).await.zip(conda_program("prometheus"))
-    else {
-        return println!("SKIPPED discovery-servers: kube-apiserver is not installed");
-    };
+    let mut server = Kubernetes::start(scratch.path()).await;
     populate(&mut server).await;
     let kubeconfig = scratch.path().join("kubeconfig");
     let cluster = json!({"server": format!("https://{}", server.address), "certificate-authority": "certificates/apiserver.crt"});
@@ -85,7 +82,7 @@ async fn kubernetes_discovery_matches_prometheus_and_a_restart_drops_no_target()
         "selected",
         format!("kubernetes_sd_configs: [{{{selected}, kubeconfig_file: {kubeconfig:?}}}]"),
     ));
-    let pair = Pair::start(prometheus.to_str().unwrap(), &jobs, "", "").await;
+    let pair = Pair::start(UPSTREAM_PROMETHEUS, &jobs, "", "").await;
     // The API server has a service of its own.
     let count = 1 + 5 + 3 + 3 + 2 + 1;
     pair.until_same(count).await;
@@ -111,16 +108,15 @@ async fn kubernetes_discovery_matches_prometheus_and_a_restart_drops_no_target()
 }
 
 #[tokio::test]
+#[ignore = "needs root and Kubernetes"]
 async fn the_daemon_set_scrapes_the_pods_of_its_node_with_a_rotated_token() {
     let scratch = tempfile::tempdir().unwrap();
     let (dir, account) = (scratch.path(), "/var/run/secrets/kubernetes.io/serviceaccount");
-    let mounts = with_mounts(&format!(
+    let wrapper = with_mounts(&format!(
         "mount -t tmpfs tmpfs /var/run && mkdir -p {account} && mount --bind {} {account}",
         dir.display()
     ));
-    let Some((wrapper, mut server)) = mounts.zip(Kubernetes::start(dir).await) else {
-        return println!("SKIPPED discovery-servers: no kube-apiserver or no mount namespace");
-    };
+    let mut server = Kubernetes::start(dir).await;
     let (accounts, rbac) =
         ("/api/v1/namespaces/quorate/serviceaccounts", "/apis/rbac.authorization.k8s.io/v1");
     let paths = [

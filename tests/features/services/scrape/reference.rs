@@ -60,6 +60,7 @@ async fn target(now_ms: i64, phase: Arc<AtomicU64>) -> Exporter {
 }
 
 #[tokio::test]
+#[ignore = "needs Prometheus"]
 async fn timestamps_unusual_text_and_native_histograms_match_prometheus() {
     let (now_ms, phase) = (SystemClock.now().wall.as_millis(), Arc::new(AtomicU64::new(1)));
     let exporter = target(now_ms, phase.clone()).await;

@@ -190,6 +190,7 @@ async fn exposes_no_duplicate_series() {
 }
 
 #[tokio::test]
+#[ignore = "needs Prometheus"]
 async fn passes_promtool_check() {
     let (status, media, text) = get(&metrics(), "/metrics", "*/*").await;
     assert_eq!((status, media.as_str()), (StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8"));
@@ -296,6 +297,7 @@ impl Prometheus {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Prometheus"]
 async fn a_real_prometheus_scrapes_both() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let target = listener.local_addr().unwrap();

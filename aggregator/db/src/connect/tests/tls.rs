@@ -104,6 +104,7 @@ impl Bench {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL and OpenSSL"]
 async fn modes_mean_what_they_mean_to_psql() {
     let bench = Bench::start();
     let unbound = Err("`channel_binding=require` cannot be met");
@@ -158,6 +159,7 @@ async fn modes_mean_what_they_mean_to_psql() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL and OpenSSL"]
 async fn certificates_are_verified_as_by_psql_and_read_for_each_connection() {
     let bench = Bench::start();
     for (certificate, root, host, expect) in [
