@@ -69,6 +69,7 @@ async fn a_state_directory_keeps_gaps_and_state_history() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_migration_to_postgresql_keeps_gaps_and_state_history() {
     check(Source::Postgres, SQLITE_GAP_COUNT).await;
 }
@@ -79,6 +80,7 @@ async fn a_backup_keeps_gaps_and_state_history() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_postgresql_database_keeps_gaps_and_state_history() {
     check(Source::PostgresDump, GAPS.len()).await;
 }

@@ -5,7 +5,9 @@
 use crate::release::Release;
 use crate::upgrade::{Source, Upgrade, api_token};
 use quorate_proto::v1::Role;
+use quorate_tests::http::get;
 use quorate_tests::wait::eventually;
+use quorate_tests::web_session::log_in_from;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -68,6 +70,39 @@ fn alert_id(state: &[Recorded], name: &str) -> String {
     alerts.find(|alert| alert["name"] == name).unwrap()["id"].as_str().unwrap().to_owned()
 }
 
+/// The events of an alert that the file receiver has got since the upgrade.
+fn events(upgrade: &Upgrade, name: &str) -> Vec<Value> {
+    let log = std::fs::read_to_string(upgrade.cluster.dir().join("notifications.log")).unwrap_or_default();
+    let records = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    records.filter(|one| one["labels"]["alertname"] == name).map(|one| one["event"].clone()).collect()
+}
+
+async fn first_event(upgrade: &Upgrade, name: &str) -> Value {
+    eventually(name, async || events(upgrade, name).first().cloned().ok_or("no notification".into())).await
+}
+
+/// The users `on-call` and `revoked` both set `password`.
+async fn check_logins(Upgrade { cluster, .. }: &Upgrade, password: &str) {
+    let login = log_in_from(cluster, "127.0.0.1", "on-call", password).await;
+    assert_eq!(login.status, 200, "{login:?}");
+    let session =
+        get(&cluster.ports.http, "/auth/session", login.json()["data"]["token"].as_str().unwrap()).await;
+    assert_eq!(session.json()["data"]["role"], "operator", "{session:?}");
+    for (name, password) in [("on-call", "another password"), ("revoked", password)] {
+        let refused = log_in_from(cluster, "127.0.0.1", name, password).await;
+        assert_eq!(refused.status, 401, "{name}: {refused:?}");
+    }
+}
+
+/// The holder is stored as part of the reason, so an equal reason does not show that it is still recognised.
+async fn check_reservation(upgrade: &Upgrade, holder: &str) {
+    for (holder, code) in [("another-job", 1), (holder, 0)] {
+        let ended =
+            upgrade.cluster.run_client(&["nodes", "maintenance", "n3", "off", "--holder", holder]).await;
+        assert_eq!(ended.code, Some(code), "{holder}: {}", ended.stderr);
+    }
+}
+
 /// Checks what the release recorded in the fixture `name`, and that notifications continue where it stopped.
 async fn check_state(release: &Release, upgrade: &Upgrade, name: &str) {
     let state = recorded(release, name);
@@ -90,20 +125,17 @@ async fn check_state(release: &Release, upgrade: &Upgrade, name: &str) {
     assert_eq!(received[0].header("idempotency-key"), Some(release.text("pending-key.txt").trim()));
     assert_eq!(received[0].json()["kind"], "firing");
 
-    let events = |name: &str| -> Vec<Value> {
-        let log =
-            std::fs::read_to_string(upgrade.cluster.dir().join("notifications.log")).unwrap_or_default();
-        let records = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
-        records.filter(|one| one["labels"]["alertname"] == name).map(|one| one["event"].clone()).collect()
-    };
     // Only a receiver that was notified of an alert is notified of its end.
     for name in ["Acknowledged", "Firing"] {
         upgrade.request(&format!("resolve {}", alert_id(&state, name))).await;
-        let first =
-            eventually(name, async || events(name).first().cloned().ok_or("no notification".into())).await;
-        assert_eq!(first, "resolved", "{name}");
+        assert_eq!(first_event(upgrade, name).await, "resolved", "{name}");
     }
-    assert!(events("Silenced").is_empty() && events("Resolved").is_empty());
+    assert!(events(upgrade, "Silenced").is_empty() && events(upgrade, "Resolved").is_empty());
+
+    if release.has("password.txt") {
+        check_logins(upgrade, release.text("password.txt").trim()).await;
+        check_reservation(upgrade, release.text("holder.txt").trim()).await;
+    }
 }
 
 #[tokio::test]
@@ -114,6 +146,7 @@ async fn a_state_directory_opens_without_loss() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_state_directory_migrates_to_postgresql_without_loss() {
     for release in Release::all() {
         check_state(&release, &Upgrade::start(&release, Source::Postgres).await, "state.jsonl").await;
@@ -121,10 +154,22 @@ async fn a_state_directory_migrates_to_postgresql_without_loss() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_postgresql_database_opens_without_loss() {
     for release in Release::with("postgres") {
         let upgrade = Upgrade::start(&release, Source::PostgresDump).await;
         check_state(&release, &upgrade, "postgres/state.jsonl").await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn alerts_that_were_notified_during_a_database_outage_are_resolved() {
+    for release in Release::with("postgres/standby-pages.json") {
+        let upgrade = Upgrade::start(&release, Source::PostgresDump).await;
+        for name in ["MonitoringStopped", "Unstored"] {
+            assert_eq!(first_event(&upgrade, name).await, "resolved", "{name}");
+        }
     }
 }
 

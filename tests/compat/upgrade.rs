@@ -97,6 +97,7 @@ impl Upgrade {
         match (&postgres, source) {
             (Some(server), Source::PostgresDump) => {
                 load_dump(release, server, &state);
+                copy_outage_files(release, &state);
                 server.sql(&register_keys);
                 (stopped_at, downtime_s) = ("postgres/stopped-at.txt", DUMP_DOWNTIME_S);
             }
@@ -134,6 +135,16 @@ async fn migrate(cluster: &Cluster) {
     let config = cluster.dir().join("aggregator.toml");
     let migrated = cluster.run_aggregator(&["migrate-database", "--config", config.to_str().unwrap()]).await;
     assert_eq!(migrated.code, Some(0), "{}", migrated.stderr);
+}
+
+/// Adds the notifications that the release kept outside PostgreSQL while that was down.
+fn copy_outage_files(release: &Release, state: &Path) {
+    for name in ["standby-pages.json", "unstored-pages.json"] {
+        let fixture = format!("postgres/{name}");
+        if release.has(&fixture) {
+            std::fs::write(state.join(name), release.text(&fixture)).unwrap();
+        }
+    }
 }
 
 /// Also removes the SQLite files, so that the dump is the only source of what they held.

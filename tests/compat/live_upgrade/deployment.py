@@ -9,7 +9,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -86,8 +86,7 @@ class Deployment(ExitStack):
 
     def start_postgres(self) -> None:
         """Starts a server, and makes it the database of every later aggregator command."""
-        found = sorted(Path("/usr/lib/postgresql").glob("*/bin"), key=lambda path: float(path.parent.name))
-        assert found, "PostgreSQL is missing: apt-get install postgresql"
+        assert shutil.which("initdb"), f"PostgreSQL's `initdb` is not on PATH: {os.environ['PATH']}"
         # PostgreSQL refuses to run as root, and another user cannot enter the test's directory.
         home = self.enter_context(tempfile.TemporaryDirectory())
         setpriv = ["setpriv", "--pdeathsig=QUIT"]
@@ -95,12 +94,12 @@ class Deployment(ExitStack):
             shutil.chown(home, "postgres")
             setpriv += ["--reuid=postgres", "--regid=postgres", "--clear-groups"]
         prefix, data, port = [*setpriv, "env", "-C", home], ["-D", f"{home}/data"], str(self.reserve_port())
-        self.run(*prefix, found[-1] / "initdb", *data, "--no-sync", "-EUTF8", "-Uquorate", "-Atrust")
-        self.spawn("postgres", *prefix, found[-1] / "postgres", *data, "-F", "-h127.0.0.1", "-p", port, "-k", "")
+        self.run(*prefix, "initdb", *data, "--no-sync", "-EUTF8", "-Uquorate", "-Atrust")
+        self.spawn("postgres", *prefix, "postgres", *data, "-F", "-h127.0.0.1", "-p", port, "-k", "")
         # Unlike SIGKILL, this also ends the server's children and frees its shared memory.
         self.callback(self.processes["postgres"].wait, WAIT_S_MAX)
         self.callback(self.processes["postgres"].send_signal, signal.SIGQUIT)
-        eventually("PostgreSQL", lambda: self.run(found[-1] / "pg_isready", "-h127.0.0.1", "-p", port))
+        eventually("PostgreSQL", lambda: self.run("pg_isready", "-h127.0.0.1", "-p", port))
         self.environment["DATABASE_URL"] = f"postgres://quorate@127.0.0.1:{port}/postgres"
 
     def initialise(self, programs: Path, first: str, *standbys: str) -> None:
@@ -162,9 +161,11 @@ class Deployment(ExitStack):
 
     def status(self, name: str, path: str, token: str | None = None, method: str = "GET") -> int:
         """The status of an HTTP request to an aggregator."""
-        connection = HTTPConnection(self.aggregators[name].http, timeout=WAIT_S_MAX)
-        try:
-            connection.request(method, path, headers={"Authorization": f"Bearer {token}"} if token else {})
-            return connection.getresponse().status
-        finally:
-            connection.close()
+        return self.request(name, method, path, headers={"Authorization": f"Bearer {token}"} if token else {})[0]
+
+    def request(self, name: str, method: str, path: str, **options: Any) -> tuple[int, bytes]:
+        """The status and the body of the response. `options` are those of `HTTPConnection.request`."""
+        with closing(HTTPConnection(self.aggregators[name].http, timeout=WAIT_S_MAX)) as connection:
+            connection.request(method, path, **options)
+            response = connection.getresponse()
+            return response.status, response.read()

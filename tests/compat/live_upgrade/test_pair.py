@@ -1,6 +1,7 @@
 """A pair on PostgreSQL is upgraded in the order of docs/high-availability.md, while old agents run."""
 
 from deployment import eventually
+from login import assert_password_logs_in, set_password
 from state import acknowledge_and_silence, alert_state, await_new_samples, fire, pages
 
 # The observer's death changes no quorum, so it causes exactly one page.
@@ -31,6 +32,7 @@ def test_rolling_upgrade_keeps_state_and_pages_only_for_a_dead_node(deployment, 
     await_new_samples(deployment, *NODES)
     fire(deployment, "Firing")
     acknowledge_and_silence(deployment, "Before")
+    set_password(deployment, "a")
 
     deployment.stop("b")
     deployment.start_aggregator(new, "b")
@@ -45,6 +47,7 @@ def test_rolling_upgrade_keeps_state_and_pages_only_for_a_dead_node(deployment, 
     await_roles(deployment, "b", "a")
     await_new_samples(deployment, *NODES)
     assert alert_state(deployment) == before
+    assert_password_logs_in(deployment, "b")
 
     # This page follows the new leader's grace period, so a false or repeated page would precede it.
     deployment.kill("n3")

@@ -6,6 +6,7 @@ import time
 import pytest
 
 from deployment import eventually
+from login import assert_password_logs_in, set_password
 from state import (
     acknowledge_and_silence,
     alert_state,
@@ -23,6 +24,7 @@ NODES = ("n1", "n2", "n3")
 COMMANDS = (
     *("status", "nodes", "node n1", "ps n1", "snapshot n1", "services", "rules", "notify", "audit", "aggregator"),
     *("token list", "users list", "query latest node_load1", "query range node_load1", "backup new.tar"),
+    *("dashboards", "events", "notices", "rules thresholds", "targets", "why Firing"),
 )
 
 
@@ -130,11 +132,14 @@ def test_old_credentials_keep_their_effect(deployment, join_token, old, new):
     deployment.quorate("services", "add", "backup", "push:", "--interval", "24h")
     # The second token revokes the first.
     replaced, heartbeat = (deployment.quorate("services", "token", "backup")["token"] for _ in range(2))
+    session = set_password(deployment, "a")
 
     deployment.stop("a")
     deployment.start_aggregator(new, "a")
 
     assert [deployment.status("a", "/api/v1/nodes", it["token"]) for it in (valid, revoked)] == [200, 401]
+    assert_password_logs_in(deployment, "a")
+    assert deployment.status("a", "/auth/session", session) == 200
     route = "/heartbeat/backup?exit_code=3"
     assert [deployment.status("a", route, token, "POST") for token in (replaced, heartbeat)] == [401, 200]
     eventually("the heartbeat", lambda: "exit code 3" in deployment.quorate("services", "show", "backup")["reason"])

@@ -6,7 +6,8 @@ flags() {
   local help command
   help=$("$@" --help)
   echo "$*: $(grep -oP '^ {2,6}\K(-\w, )?--[\w-]+|\[env: \K\w+' <<< "$help" | tr -d , | xargs)"
-  sed -n '/^Commands:/,/^$/p' <<< "$help" | awk '/^  [a-z]/ && $1 != "help" { print $1 }' |
+  # The CLI groups its subcommands under several headings.
+  sed -n '/^Usage:/,/ptions:$/p' <<< "$help" | awk '/^  [a-z]/ && $1 != "help" { print $1 }' |
     while read -r command; do flags "$@" "$command"; done
 }
 

@@ -24,6 +24,11 @@ lines() {
     "[.data.result[].values[]] | length $4" "warnings stats"
 }
 
+# logql QUERY CONDITION VOLATILE: queries the hour that is in a log block.
+logql() {
+  record "/loki/api/v1/query_range?query=$(jq -Rr @uri <<< "$1")&start=$past&end=$((past + 3600))&step=3600" "$2" "warnings $3"
+}
+
 record_history() {
   local name end=$((EPOCHSECONDS - 3))
   for name in node_load1 node_memory_MemFree_bytes namedprocess_namegroup_num_procs written; do
@@ -33,6 +38,11 @@ record_history() {
     '.data.result[0].values | length >= 19' "warnings infos"
   lines app "$past" "$end" '== 40'
   for name in exported unexported; do lines "$name" "$past" "$end" '== 3'; done
+  # Only the block's field index can answer this without reading text.
+  logql 'sum by (line) (count_over_time({job="app"} | logfmt | line=~"1." [1h]))' \
+    '.data | (.result | length == 10) and .stats.summary.totalBytesProcessed == 0' \
+    "bytesProcessedPerSecond linesProcessedPerSecond totalLinesProcessed totalEntriesReturned execTime store"
+  logql '{job="app"} | logfmt | line="7"' '[.data.result[].values[]] | length == 2' stats
 }
 
 record_database() {
@@ -47,7 +57,17 @@ record_database() {
     record "rules show $name" '.rule.origin == "call"' "state health last_evaluation evaluation_seconds alerts active"
   done
   record nodes '[.nodes[].labels.env] == ["prod", null, "test"]' "liveness liveness_detail health reasons flapping since last_heard facts"
-  record "services checks" '[.checks[].name] == ["backup", "shop"]'
+  record "services checks" '[.checks[].name] == ["backup", "shop", "yearly"]'
+  record "dashboards show shop" '.source == "stored"'
+  record "dashboards export shop" '.panels[0].title == "Load"'
+  record users '[.users[].state] == ["active", "active", "revoked"]'
+  record notices '[.notices[].resolved_at | type] == ["null", "string"]' warnings
+  for name in deploy config; do
+    record "events --kind $name --since $past --until $((EPOCHSECONDS - 3))" '.events != []'
+  done
+  record "why $(alert_id Ranked)" '.summary | contains("deployed 3.0")' "warnings dashboard_url"
+  record "rules thresholds" '[.thresholds[].value] == [97, 80.5]' "note recover"
+  record "rules show Paused" .rule.disabled "state health last_evaluation evaluation_seconds warnings"
   record "audit --actor admin" '.lines | length > 10'
 }
 
@@ -71,5 +91,5 @@ record_spool() {
 }
 
 record_services() {
-  record "services show backup" '.reason | contains("no space left")' "since uptime_24h uptime_7d uptime_30d history timestamp"
+  record "services show backup" '.reason | contains("no space left")' "since uptime uptime_24h uptime_7d uptime_30d history timestamp"
 }
