@@ -42,8 +42,10 @@ async fn demo_starts_serves_tools_and_cleans_up() {
     let files =
         [programs.agent.as_os_str(), "--aggregator-program".as_ref(), programs.aggregator.as_os_str()];
     let args = [&flags[..], &files[..], &["--dir".as_ref(), work.as_os_str()]].concat();
+    // Ubuntu's default for users.
+    let umask = ["-c".as_ref(), r#"umask 002 && exec "$0" "$@""#.as_ref(), programs.client.as_os_str()];
     let begin = now();
-    let mut demo = Process::start(dir.path(), "demo", &programs.client, &args);
+    let mut demo = Process::start(dir.path(), "demo", "sh".as_ref(), &[&umask[..], &args].concat());
     let ready = first_line(&dir.path().join("demo.out")).await;
     figure("demo.ready_ms", now().since(begin).as_millis());
     assert_eq!(keys(&ready), ["agents", "aggregator", "enrol", "event", "grpc", "http", "web"]);

@@ -1,5 +1,6 @@
 //! Starts a demo through the public API only, and reads its final state.
 
+use super::directory::write_private;
 use super::log_files::{LogFiles, syslog_address};
 use super::process::{Program, Programs};
 use super::report::{AgentProcess, Done, Enrol, GrpcEndpoint, Http, NodeStatus, Process, Ready};
@@ -156,14 +157,11 @@ fn write_aggregator_config(plan: &Plan) -> anyhow::Result<PathBuf> {
         "[status_page]\nenabled = true\nservice = [{{ name = \"{}\", title = \"Sample service\" }}]\n",
         super::service::NAME
     );
-    std::fs::write(
-        &path,
-        format!(
-            "{rules}{LOG_LIMITS}{status_page}[notify.receiver.pages.log]\n{log}\n{}",
-            plan.service.check()
-        ),
-    )
-    .with_context(|| format!("failed to write `{}`", path.display()))?;
+    let text = format!(
+        "{rules}{LOG_LIMITS}{status_page}[notify.receiver.pages.log]\n{log}\n{}",
+        plan.service.check()
+    );
+    write_private(&path, &text)?;
     Ok(path)
 }
 
@@ -214,8 +212,7 @@ fn write_config(plan: &Plan, target: &Target) -> anyhow::Result<PathBuf> {
     let Target { address, ca, cert, key, .. } = target.clone();
     let settings =
         Partial { address: Some(address), ca: Some(ca), cert: Some(cert), key: Some(key), timeout: None };
-    std::fs::write(&path, toml::to_string(&settings)?)
-        .with_context(|| format!("failed to write `{}`", path.display()))?;
+    write_private(&path, &toml::to_string(&settings)?)?;
     Ok(path)
 }
 
@@ -239,10 +236,10 @@ async fn start_agent(plan: &Plan, conn: &Connection, name: &str, index: usize) -
         );
         let drop_ins = config.with_extension("d");
         std::fs::create_dir_all(&drop_ins)
-            .and_then(|()| std::fs::write(drop_ins.join("shop.toml"), plan.service.drop_in()))
-            .with_context(|| format!("failed to write in `{}`", drop_ins.display()))?;
+            .with_context(|| format!("failed to create `{}`", drop_ins.display()))?;
+        write_private(&drop_ins.join("shop.toml"), &plan.service.drop_in())?;
     }
-    std::fs::write(&config, text).with_context(|| format!("failed to write `{}`", config.display()))?;
+    write_private(&config, &text)?;
     let mut run = words(&["run", "--dir"], &dir, &["--stop-on-stdin-eof", "--config"]);
     run.push(config.as_os_str());
     Program::start(name, &plan.agent, &run, &plan.log(name))

@@ -1,9 +1,6 @@
 //! Files that a Prometheus user would bring: a rule file, which the demo loads, and an Alertmanager configuration.
 
-use anyhow::Context;
-use std::fs::OpenOptions;
-use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
+use super::directory::write_private;
 use std::path::Path;
 
 pub(crate) const ALERTMANAGER_FILE: &str = "alertmanager.yml";
@@ -39,11 +36,7 @@ receivers:
 /// Writes both files, and returns the start of an aggregator configuration that loads the rules.
 pub(crate) fn write(dir: &Path) -> anyhow::Result<String> {
     for (name, text) in [(RULES_FILE, RULES), (ALERTMANAGER_FILE, ALERTMANAGER)] {
-        let path = dir.join(name);
-        // The aggregator refuses a rule file that its group can write, whatever the umask is.
-        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
-        file.and_then(|mut file| file.write_all(text.as_bytes()))
-            .with_context(|| format!("failed to write `{}`", path.display()))?;
+        write_private(&dir.join(name), text)?;
     }
     let rules = toml::Value::from(dir.join(RULES_FILE).display().to_string());
     Ok(format!("host_job = \"node\"\n\n[rules]\nfiles = [{rules}]\n\n"))
