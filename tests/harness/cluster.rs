@@ -4,6 +4,7 @@ use crate::Programs;
 use crate::credentials::{Files, enrol_person};
 use crate::launch::{listen, reserve};
 use crate::netns::Host;
+use crate::pair::until_leading;
 use crate::process::{Ended, Process};
 use crate::swarm::{Identity, enrol};
 use crate::wait::WAIT_MAX;
@@ -128,7 +129,8 @@ impl Cluster {
         let reserved = [address; 2].map(reserve);
         let [grpc, enrol] = reserved.each_ref().map(|port| port.local_addr().unwrap().to_string());
         let (aggregator, ports) = listen(&programs, dir.path(), (&grpc, &enrol), &variables).await;
-        let channel = Files::below(&state.join("admin"), "admin").open(&ports.grpc).await.unwrap();
+        // It starts as a standby if PostgreSQL answers slowly.
+        let channel = until_leading(&Files::below(&state.join("admin"), "admin"), &ports.grpc).await;
         let recorder = Recorder::begin(channel.clone()).await;
         Cluster { aggregator, recorder, channel, ports, programs, variables, reserved, dir }
     }
@@ -179,7 +181,7 @@ impl Cluster {
         let at = (&*ports.grpc, &*ports.enrol);
         let (aggregator, ports) = listen(&programs, dir.path(), at, &variables).await;
         let admin = Files::below(&dir.path().join("aggregator/admin"), "admin");
-        let channel = admin.open(&ports.grpc).await.unwrap();
+        let channel = until_leading(&admin, &ports.grpc).await;
         let recorder = Recorder::begin(channel.clone()).await;
         Cluster { aggregator, recorder, channel, ports, programs, variables, reserved, dir }
     }

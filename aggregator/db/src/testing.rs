@@ -20,6 +20,9 @@ use tokio::net::TcpSocket;
 
 /// The password of the user `quorate`, which owns the database `quorate` and is no superuser.
 pub const PASSWORD: &str = "s3cret-for-tests";
+/// [`PASSWORD`] with 16 iterations. With the usual 4,096, logins take a third of an unoptimised failover test's CPU time.
+const VERIFIER: &str = "SCRAM-SHA-256$16:cXVvcmF0ZS10ZXN0cw==$\
+                        LLbHIQA1nTLKgM+XFB1GpJsKmQYmBf0ShDpAJMjHqcI=:3KqyCoDMs2v3oRZDPLMNn4Te+qdji/zHkbpNTXtoDvQ=";
 const POLL_EVERY: Duration = Duration::from_millis(50);
 const POLLS_MAX: u32 = 1200;
 
@@ -61,7 +64,7 @@ impl TestServer {
             .args(["--no-sync", "--no-locale", "-EUTF8", "-Upostgres"])
             .args(["--auth-local=trust", "--auth-host=scram-sha-256"]));
         server.resume();
-        server.sql_in("postgres", &format!("CREATE USER quorate PASSWORD '{PASSWORD}'"));
+        server.sql_in("postgres", &format!("CREATE USER quorate PASSWORD '{VERIFIER}'"));
         server.sql_in("postgres", "CREATE DATABASE quorate OWNER quorate");
         server
     }
