@@ -14,10 +14,8 @@ RELEASE := --release --locked -p quorate-programs --all-features
 CARGO_DEBUG := AWS_LC_SYS_NO_JITTER_ENTROPY=1 cargo
 # The compiler and the features of `make test`, so that its build is reused. See deploy/programs/Cargo.toml.
 CARGO_TEST := RUSTC_WORKSPACE_WRAPPER=clippy-driver $(CARGO_DEBUG)
-# `make test` builds nextest there if it is not installed.
-export PATH := $(PATH):$(abspath $(TARGET))/tools/bin
 # The ignored tests need what .ci/services provides.
-NEXTEST := $(CARGO_TEST) nextest run --locked -p quorate-programs $(if $(QUORATE_SERVICES),--run-ignored all)
+NEXTEST := $(CARGO_TEST:cargo=.ci/nextest) run --locked -p quorate-programs $(if $(QUORATE_SERVICES),--run-ignored all)
 
 WEB := aggregator/web
 WEB_SOURCES := $(shell find $(WEB)/src ! -name schema.d.ts) $(WEB)/index.html $(WEB)/vite.config.ts
@@ -95,7 +93,7 @@ semver: ## Fails if a public Rust item of a release has changed incompatibly
 
 # These build inside the throwaway root, so that the programs are linked against its C library.
 ifndef QUORATE_SERVICES
-test-upgrade test-install torture faults:
+test-upgrade test-install torture faults drill:
 	@.ci/services make --no-print-directory $@
 else
 test-upgrade: $(BUILD) ## Upgrades the last release, or the programs in OLD, while they run (needs root); pytest flags in TESTS
@@ -110,10 +108,10 @@ torture: ## Tests data integrity under kills, power cuts and disk faults (needs 
 
 faults: ## Runs the process and network fault injection tests (needs root)
 	$(NEXTEST) -p quorate-tests --test failures --test-threads 1 -E 'test(/^faults::/)'
-endif
 
 drill: $(BUILD) ## Stages incidents on real processes and checks that their causes are named (needs root); flags in DRILL
 	python3 -m tests.drill --bin "$(BIN_DIR)" $(DRILL)
+endif
 
 # pipefail makes the exit status that of the tests, not of grep.
 promqltest: SHELL := bash

@@ -3,6 +3,11 @@
 
 # shellcheck disable=SC2034
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+# Servers that run as other users must read what these scripts write.
+umask 022
+# Bash would go on to the next stage after a child that handles the signal.
+trap 'exit 130' INT
+trap 'exit 143' TERM HUP
 
 fail() {
   echo "error: $*" >&2

@@ -35,4 +35,4 @@ jobs:
           # The release check builds the last release.
           fetch-depth: 0
       - uses: ./.github/actions/prepare
-      - run: .ci/services make ${{ matrix.goal }}
+      - run: make ${{ matrix.goal }}

@@ -14,7 +14,6 @@ use crate::scenario::{
 };
 use aggregators::Aggregators;
 use changes::Changes;
-use disk::Disk;
 use node::Node;
 use quorate_common::model::time::BootTime;
 use quorate_proto::v1;
@@ -51,6 +50,7 @@ fn long_failures_are_paged_and_resolved_and_uptime_is_true() {
     assert_eq!(records.len(), count, "a run ended early");
 }
 
+#[allow(clippy::print_stdout, reason = "a failed run names its logs")]
 async fn deploy_and_run(scenario: Scenario, programs: Programs) -> Record {
     let mut dir = tempfile::Builder::new().prefix("quorate-combined-").tempdir().unwrap();
     let receiver = Sink::web(None, always(Turn::status(200))).await;

@@ -4,6 +4,7 @@ use crate::release::Release;
 use quorate_common::atomic_file;
 use quorate_tests::process::{Ended, Process};
 use quorate_tests::programs;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 
 /// Similar to no real key, so that the error lists all keys instead of suggesting one.
@@ -35,6 +36,20 @@ fn absent(place: &str, wanted: &str, text: &str) -> Vec<String> {
         .split_whitespace()
         .filter(|word| !words.contains(word))
         .map(|word| format!("{place}: {word}"))
+        .collect()
+}
+
+/// Every release's lines of the form `PLACE: WORD...`, with one line for each place, because each runs a program.
+fn merged(file: &str) -> String {
+    let texts: Vec<String> = Release::all().iter().map(|release| release.text(file)).collect();
+    let mut places: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for line in texts.iter().flat_map(|text| text.lines()) {
+        let (place, words) = line.split_once(':').unwrap();
+        places.entry(place).or_default().extend(words.split_whitespace());
+    }
+    places
+        .into_iter()
+        .map(|(place, words)| format!("{place}: {}\n", Vec::from_iter(words).join(" ")))
         .collect()
 }
 
@@ -83,16 +98,12 @@ async fn removed_keys(list: &str) -> Vec<String> {
 
 #[tokio::test]
 async fn subcommands_flags_and_variables_are_kept() {
-    for release in Release::all() {
-        release.assert_kept(&removed_flags(&release.text("flags.txt")).await);
-    }
+    assert_eq!(removed_flags(&merged("flags.txt")).await, [""; 0], "removed since a release");
 }
 
 #[tokio::test]
 async fn config_keys_are_kept() {
-    for release in Release::all() {
-        release.assert_kept(&removed_keys(&release.text("config-keys.txt")).await);
-    }
+    assert_eq!(removed_keys(&merged("config-keys.txt")).await, [""; 0], "removed since a release");
 }
 
 #[tokio::test]

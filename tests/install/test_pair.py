@@ -27,14 +27,13 @@ enrol = ["agg:7442", "web-1:7442"]
 @pytest.fixture
 def database_url(network):
     """PostgreSQL on the network's bridge."""
-    programs = max(Path("/usr/lib/postgresql").glob("*/bin"))
     run("ip", "-n", network.switch, "address", "add", f"{DATABASE}/24", "dev", "bridge0")
     with tempfile.TemporaryDirectory() as data:
         shutil.chown(data, "postgres")
 
         def postgres(program, *args):
             user = ("setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups")
-            run("ip", "netns", "exec", network.switch, *user, programs / program, "-D", data, *args, cwd="/")
+            run("ip", "netns", "exec", network.switch, *user, program, "-D", data, *args, cwd="/")
 
         postgres("initdb", "--encoding=UTF8", "--no-sync")
         Path(data, "pg_hba.conf").write_text("host all all 192.0.2.0/24 trust\n")

@@ -6,6 +6,8 @@
 #![allow(unreachable_pub, reason = "an executable has no public interface")]
 
 #[cfg(test)]
+mod counts;
+#[cfg(test)]
 mod crates;
 #[cfg(test)]
 mod documents;

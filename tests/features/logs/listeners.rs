@@ -126,7 +126,6 @@ async fn exclusive_a_syslog_flood_costs_no_heartbeat_and_its_drops_are_counted()
 }
 
 #[tokio::test]
-#[allow(clippy::disallowed_methods, reason = "the variable names a tool of the tests")]
 #[ignore = "needs Python"]
 async fn stores_the_logs_of_the_opentelemetry_sdk_once_enabled() {
     let (cluster, address) = (Cluster::start(programs!()).await, free_address());

@@ -27,6 +27,8 @@ pub const CPU_MAX: Duration = Duration::from_secs(1);
 const HANG: Duration = Duration::from_secs(60);
 /// Peak memory limit per input.
 const MEMORY_MAX_KIB: u64 = 192 * 1024;
+/// The peak is that of the process, which `cargo test` shares between tests.
+static MEMORY_PEAK: Mutex<()> = Mutex::new(());
 /// Half the default thread stack, so that unbounded recursion shows up here before it does in production.
 const STACK_BYTES: usize = 1 << 20;
 /// Inputs between two memory checks.
@@ -82,6 +84,7 @@ pub fn corpus(name: &str) -> PathBuf {
 
 /// Runs the committed inputs, then inputs generated from `seed`.
 pub fn drive(target: &Target, seed: u64, until: Until) -> Result<Report, Box<Failure>> {
+    let _measuring = MEMORY_PEAK.lock();
     on_small_stack(|| drive_here(target, seed, until))
 }
 
