@@ -5,6 +5,7 @@
 mod block;
 pub mod bucket;
 pub mod checkpoint;
+mod compat;
 mod config;
 pub mod db;
 mod engine;
