@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -70,11 +70,12 @@ class Item:
         return "non_exhaustive" not in self.json["attrs"]
 
     def children(self, ids: list[int]) -> list["Item"]:
-        return [Item(self.crate, id) for id in ids]
+        """The public ones of the given items."""
+        return [Item(self.crate, id) for id in ids if is_public(self.crate.index[id])]
 
 
 class Api:
-    def __init__(self, files: list[Path]) -> None:
+    def __init__(self, files: list[Path], uses: Counter[str]) -> None:
         self.crates = sorted(map(Crate, files), key=lambda crate: crate.name)
         self._defined = {
             (summary["kind"], *summary["path"]): Item(crate, id)
@@ -92,8 +93,9 @@ class Api:
                 if item:
                     paths[item].append(path)
         # The path by which signatures name an item: the shortest one in the crate that defines it.
+        # The path with the most `uses` in earlier fixtures comes first, so that a move does not repeat their checks.
         self.main_path = {
-            item: min(own, key=lambda path: (path.split("::")[0] != item.crate.name, path.count("::"), path))
+            item: min(own, key=lambda it: (-uses[it], it.split("::")[0] != item.crate.name, it.count("::"), it))
             for item, own in paths.items()
         }
 
@@ -111,7 +113,7 @@ class Api:
             "::".join(crate.paths[id]["path"])
             for crate in self.crates
             for item in crate.index.values()
-            if item["crate_id"] == 0 and not item["inner"].get("impl", {}).get("blanket_impl")
+            if item["crate_id"] == 0 and is_public(item) and not item["inner"].get("impl", {}).get("blanket_impl")
             for id in mentioned(item["inner"])
             if id in crate.paths and crate.paths[id]["path"][0] not in ours
         }
@@ -143,6 +145,10 @@ class Api:
 
 def export_order(export: tuple[str, Item | None]) -> tuple[str, bool]:
     return export[0], is_value(export[1])
+
+
+def is_public(item: Json) -> bool:
+    return item["visibility"] in ("public", "default")
 
 
 def is_value(item: Item | None) -> bool:

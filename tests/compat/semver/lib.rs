@@ -12,12 +12,14 @@
     reason = "code that is only type-checked"
 )]
 
-mod unnameable;
-
 mod release_1356868 {
     include!("releases/1356868.rs.in");
 }
 
 mod release_7011a342 {
     include!("releases/7011a342.rs.in");
+}
+
+mod release_3249269e {
+    include!("releases/3249269e.rs.in");
 }

@@ -1,8 +1,8 @@
 """Writes the types, bounds and generics of rustdoc JSON as Rust that compiles in another crate."""
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
-from api import Api, Crate, Json, tagged
+from api import Api, Crate, Item, Json, tagged
 
 
 class Unnameable(Exception):
@@ -49,6 +49,8 @@ class Syntax:
     self_trait: str = ""
     # Replaces elided lifetimes.
     elided: str = ""
+    # Replace types that have no public path, with their arguments.
+    placeholders: dict[Item, str] = field(default_factory=dict)
 
     def type(self, type: Json) -> str:
         match tagged(type):
@@ -86,6 +88,8 @@ class Syntax:
 
     def path(self, path: Json, constraints: tuple[str, ...] = ()) -> str:
         item = self.api.find(self.crate, path["id"])
+        if item in self.placeholders:
+            return self.placeholders[item]
         defined = "::".join(self.crate.paths.get(path["id"], {}).get("path", [path["path"]]))
         name = self.api.main_path.get(item) if item else self.third_party.get(defined)
         if not name:

@@ -2,17 +2,44 @@
 
 import os
 import subprocess
+from pathlib import Path
 
 import pytest
 
-from generate import Fixture, generate
+from generate import GATE, HEADER, Fixture, generate
 
 BASE = """
 mod private {
     #[derive(Clone, Debug, Default)]
     pub struct Config { pub port: u16, pub name: String }
-    pub struct Unnameable;
+    #[derive(PartialEq)] pub struct Unnameable { pub size: i32, spare: i32 }
+    pub struct Argument<'a>(pub &'a [u8]);
+    pub struct Section { pub lease: i128 }
+    pub struct Nested { pub depth: isize }
+    pub struct Element { pub weight: u128 }
+    #[derive(Hash)] pub struct Wrapper<T>(pub T);
+    #[derive(Hash)] pub struct Wrapped { pub flag: bool }
+    impl<W> Wrapper<W> { pub fn get(&self) -> &W { &self.0 } }
+    pub enum Mode { Fast }
+    pub struct Unreachable { pub unused: u8 }
+    pub(crate) type Cache<'a> = std::collections::HashMap<u8, Result<Vec<Argument<'a>>, ()>>;
+    pub trait Sealed {}
+    impl Argument<'_> {
+        pub fn at(&self, round: usize) -> &str { loop {} }
+        pub async fn nested(self: std::sync::Arc<Self>) -> Option<Nested> { None }
+        pub fn merge(&mut self, other: &Self) {}
+        pub fn create() {}
+    }
+    impl Mode { pub fn is_fast(self) -> bool { true } }
 }
+pub enum Setting { Unset, Set(Option<private::Section>) }
+pub type Alias = private::Wrapper<private::Wrapped>;
+pub const MODE: private::Mode = private::Mode::Fast;
+pub fn play(cache: &mut private::Cache<'_>) {}
+pub fn consume(value: private::Unnameable) {}
+pub fn elements() -> impl Iterator<Item = private::Element> { [].into_iter() }
+pub fn sealed(value: &dyn private::Sealed) {}
+#[cfg(feature = "test-util")] #[doc(hidden)] pub mod test_util { pub fn sample() {} }
 pub use private::Config;
 pub struct Pair(pub u8, pub u8);
 pub struct Marker;
@@ -103,6 +130,21 @@ BREAKS = {
     "removed supertrait": ("Sink: Send", "Sink"),
     "no longer an object": ("fn close(&self) {}", "fn close(&self) {} fn map<T>(&self) {}"),
     "tighter associated type": ("type Item: Copy", "type Item: Copy + Ord"),
+    "item behind a feature": ("fn sample", "fn example"),
+    "unnameable result: field": ("size: i32", "size: i64"),
+    "unnameable result: impl": ("#[derive(PartialEq)]", ""),
+    "unnameable result: auto trait": ("spare: i32", "spare: *const i32"),
+    "unnameable parameter: method": ("fn at", "fn result_at"),
+    "unnameable parameter: signature": ("round: usize", "round: u8"),
+    "unnameable parameter: receiver": ("at(&self", "at(&mut self"),
+    "unnameable parameter: container": ("HashMap<u8", "HashMap<u16"),
+    "unnameable parameter: another type": ("other: &Self", "other: &Nested"),
+    "unnameable generic type: impl": ("#[derive(Hash)] pub struct Wrapper", "pub struct Wrapper"),
+    "unnameable generic type: argument": ("flag: bool", "flag: u8"),
+    "unnameable field": ("pub lease", "lease"),
+    "unnameable constant": ("pub fn is_fast", "fn is_fast"),
+    "unnameable item of an iterator": ("weight: u128", "weight: u8"),
+    "unnameable result of an unnameable type": ("depth: isize", "depth: u8"),
 }
 ADDITIONS = {
     "new item": ("pub struct Marker;", "pub struct Marker; pub struct Other;"),
@@ -111,56 +153,85 @@ ADDITIONS = {
     "variant of an open enum": ("Reason { Timeout }", "Reason { Refused, Timeout }"),
     "provided method": ("fn close(&self) {}", "fn close(&self) {} fn open(&self) {}"),
     "move with a re-export": ("pub struct Marker;", "mod moved { pub struct Marker; } pub use moved::Marker;"),
+    "renamed unnameable type": ("Argument", "Input"),
+    "field of an unnameable type": ("pub lease", "pub shard: u8, pub lease"),
+    "unreachable function": ("pub fn create() {}", ""),
+    "unreachable type": ("pub unused: u8", ""),
 }
+FEATURE = '--cfg=feature="test-util"'
+
+# A fixture and its gaps.
+Release = tuple[Path, list[str]]
 
 
-def command(tool, directory, crate, *flags):
-    externs = [f"--extern={name}" for name in SOURCES if name != crate and crate != "base"]
-    paths = [f"{directory}/{crate}.rs", f"-L{directory}", f"--out-dir={directory}"]
+def command(tool: str, directory: Path, source: Path, *flags: str) -> list[str]:
+    crate = source.name.partition(".")[0]
+    externs = [f"--extern={name}" for name in SOURCES if crate not in (name, "base")]
+    paths = [str(source), f"--crate-name={crate}", f"-L{directory}", f"--out-dir={directory}"]
     return [tool, "--edition=2024", "--crate-type=lib", "--cap-lints=allow", *paths, *externs, *flags]
 
 
-def build(directory, old="", new=""):
+def build(directory: Path, fixture: Path, change: tuple[str, str], *flags: str) -> list[str]:
+    """Builds the changed crates. Returns the command that compiles the fixture against them."""
+    assert change[0] in BASE + FACADE
+    directory.mkdir(exist_ok=True)
     for crate, source in SOURCES.items():
-        (directory / f"{crate}.rs").write_text(source.replace(old, new))
-        subprocess.run(command("rustc", directory, crate, "--emit=metadata"), check=True)
+        (directory / f"{crate}.rs").write_text(source.replace(*change))
+        subprocess.run(command("rustc", directory, directory / f"{crate}.rs", "--emit=metadata", *flags), check=True)
+    return command("rustc", directory, fixture, "--emit=metadata", "--error-format=json", *flags)
+
+
+def pin(directory: Path, change: tuple[str, str]) -> Release:
+    file = directory / "fixture.rs.in"
+    fixture = Fixture(file, build(directory, file, change, FEATURE))
+    without_features = Fixture(file, build(directory / "plain", file, change))
+    flags = ["-Zunstable-options", "--output-format=json", "--document-hidden-items", "--document-private-items"]
+    for crate in SOURCES:
+        rustdoc = command("rustdoc", directory, directory / f"{crate}.rs", FEATURE, *flags)
+        subprocess.run(rustdoc, check=True, env=os.environ | {"RUSTC_BOOTSTRAP": "1"})
+    return file, generate(list(directory.glob("*.json")), fixture, without_features)[1]
 
 
 @pytest.fixture(scope="module")
-def release(tmp_path_factory):
-    directory = tmp_path_factory.mktemp("release")
-    build(directory)
-    for crate in SOURCES:
-        flags = ["-Zunstable-options", "--output-format=json", "--document-hidden-items"]
-        environment = os.environ | {"RUSTC_BOOTSTRAP": "1"}
-        subprocess.run(command("rustdoc", directory, crate, *flags), check=True, env=environment)
-    compiler = command("rustc", directory, "fixture", "--emit=metadata", "--error-format=json")
-    _, gaps = generate(list(directory.glob("*.json")), Fixture(directory / "fixture.rs", compiler))
-    return (directory / "fixture.rs").read_text(), gaps
+def release(tmp_path_factory: pytest.TempPathFactory) -> Release:
+    return pin(tmp_path_factory.mktemp("release"), ("", ""))
 
 
-def compile_fixture(release, directory, old, new):
-    assert old in BASE + FACADE
-    build(directory, old, new)
-    (directory / "fixture.rs").write_text(release[0])
-    return subprocess.run(
-        command("rustc", directory, "fixture", "--emit=metadata"), check=False, capture_output=True, text=True
-    )
+def errors(compiler: list[str]) -> str:
+    run = subprocess.run(compiler, check=False, capture_output=True, text=True)
+    assert run.returncode == (1 if run.stderr else 0), run.stderr
+    return run.stderr
 
 
 @pytest.mark.parametrize("name", BREAKS)
-def test_rejects_break(release, tmp_path, name):
-    run = compile_fixture(release, tmp_path, *BREAKS[name])
-    assert run.returncode == 1
-    assert "fixture.rs:" in run.stderr
+def test_rejects_break(release: Release, tmp_path: Path, name: str) -> None:
+    assert "fixture.rs.in:" in errors(build(tmp_path, release[0], BREAKS[name], FEATURE))
 
 
 @pytest.mark.parametrize("name", ADDITIONS)
-def test_accepts_addition(release, tmp_path, name):
-    run = compile_fixture(release, tmp_path, *ADDITIONS[name])
-    assert run.returncode == 0, run.stderr
+def test_accepts_addition(release: Release, tmp_path: Path, name: str) -> None:
+    assert errors(build(tmp_path, release[0], ADDITIONS[name], FEATURE)) == ""
 
 
-def test_reports_only_the_unnameable_type(release):
-    assert release[1]
-    assert [gap for gap in release[1] if "no public path to `base::private::Unnameable`" not in gap] == []
+def test_rejects_move_behind_a_feature(release: Release, tmp_path: Path) -> None:
+    assert errors(build(tmp_path, release[0], ("", ""))) == ""
+    assert "LIMIT" in errors(build(tmp_path, release[0], ("pub const LIMIT", f"{GATE}pub const LIMIT")))
+
+
+def test_later_release_has_only_new_checks(release: Release, tmp_path: Path) -> None:
+    (tmp_path / "earlier.rs.in").write_text(release[0].read_text())
+    file, _ = pin(tmp_path, ("pub fn peek", "pub fn poke() {} pub fn peek"))
+    [_header, check] = file.read_text().splitlines()
+    assert "poke" in check
+
+
+def test_moved_type_is_not_checked_again(release: Release, tmp_path: Path) -> None:
+    (tmp_path / "first.rs.in").write_text(release[0].read_text())
+    move = ("pub enum Level { Low, High }", "pub enum Grade { Low, High } pub use Grade as Level;")
+    second = pin(tmp_path, move)[0].rename(tmp_path / "second.rs.in")
+    assert "Low" not in second.read_text()
+    assert pin(tmp_path, move)[0].read_text() == HEADER
+
+
+def test_reports_only_the_unnameable_trait(release: Release) -> None:
+    assert release[1] == [f"{module}::sealed: no public path to `Sealed`" for module in ("base", "facade::nested")]
