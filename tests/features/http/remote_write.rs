@@ -64,6 +64,7 @@ async fn newest(address: &str, query: &str) -> Option<f64> {
 }
 
 #[tokio::test]
+#[ignore = "needs Prometheus"]
 async fn prometheus_remote_write_survives_kill() {
     // Two concurrent requests per token. Prometheus would drop its samples on a rejection other than 503.
     let mut cluster =
