@@ -8,10 +8,18 @@ from deployment import Deployment
 USER = {"name": "on-call", "password": "set before the upgrade"}
 
 
+def invite(deployment: Deployment, name: str) -> str:
+    link = deployment.quorate("users", "invite", name, "--role", "operator")["url"]
+    return re.split("[=&]", link)[1]
+
+
 def set_password(deployment: Deployment, aggregator: str) -> str:
+    return accept(deployment, aggregator, invite(deployment, USER["name"]))
+
+
+def accept(deployment: Deployment, aggregator: str, invitation: str) -> str:
     """Returns the token of the user's first session."""
-    link = deployment.quorate("users", "invite", USER["name"], "--role", "operator")["url"]
-    accepted = {"invitation": re.split("[=&]", link)[1], "password": USER["password"]}
+    accepted = {"invitation": invitation, "password": USER["password"]}
     status, body = deployment.request(aggregator, "POST", "/auth/invitation", body=json.dumps(accepted))
     assert status == 200, body
     return json.loads(body)["data"]["token"]

@@ -6,7 +6,7 @@ import time
 import pytest
 
 from deployment import eventually
-from login import assert_password_logs_in, set_password
+from login import accept, assert_password_logs_in, invite, set_password
 from state import (
     acknowledge_and_silence,
     alert_state,
@@ -133,6 +133,7 @@ def test_old_credentials_keep_their_effect(deployment, join_token, old, new):
     # The second token revokes the first.
     replaced, heartbeat = (deployment.quorate("services", "token", "backup")["token"] for _ in range(2))
     session = set_password(deployment, "a")
+    invitation = invite(deployment, "newcomer")
 
     deployment.stop("a")
     deployment.start_aggregator(new, "a")
@@ -140,6 +141,7 @@ def test_old_credentials_keep_their_effect(deployment, join_token, old, new):
     assert [deployment.status("a", "/api/v1/nodes", it["token"]) for it in (valid, revoked)] == [200, 401]
     assert_password_logs_in(deployment, "a")
     assert deployment.status("a", "/auth/session", session) == 200
+    assert deployment.status("a", "/auth/session", accept(deployment, "a", invitation)) == 200
     route = "/heartbeat/backup?exit_code=3"
     assert [deployment.status("a", route, token, "POST") for token in (replaced, heartbeat)] == [401, 200]
     eventually("the heartbeat", lambda: "exit code 3" in deployment.quorate("services", "show", "backup")["reason"])
