@@ -117,7 +117,8 @@ endif
 promqltest: SHELL := bash
 promqltest: .SHELLFLAGS := -o pipefail -c
 promqltest: ## Runs Prometheus' PromQL test scripts in QUORATE_TEST_PROMQL, and prints failures and totals
-	@$(CARGO_TEST) test --quiet --locked --workspace --test in_process reports_totals_of_all_scripts -- --ignored --nocapture \
+	@test -f "$(QUORATE_TEST_PROMQL)/functions.test" || { echo "set QUORATE_TEST_PROMQL to Prometheus' test scripts: see docs/testing.md" >&2; exit 2; }
+	@QUORATE_TEST_PROMQL="$(abspath $(QUORATE_TEST_PROMQL))" $(CARGO_TEST) test --quiet --locked --workspace --test in_process reports_totals_of_all_scripts -- --ignored --nocapture \
 		| grep -E '^(promqltest:|[a-z_]+\.test:[0-9]+: )'
 
 bench: build ## Runs the benchmarks and writes target/bench/results.json; flags in BENCH
