@@ -1,6 +1,6 @@
 //! Debian's PostgreSQL and Redis exporters with real servers, scraped by an agent, the aggregator and Prometheus.
 
-use quorate_db::testing::TestServer;
+use quorate_db::testing::{PASSWORD, TestServer};
 use quorate_proto::v1::MemberRole;
 use quorate_tests::built_in::with_short_for;
 use quorate_tests::cluster::Cluster;
@@ -67,7 +67,8 @@ async fn exporters_give_the_same_series_as_in_prometheus_and_their_outages_page(
     let scratch = tempfile::tempdir().unwrap();
     let (dir, [pg_exporter, redis_exporter, closed]) = (scratch.path(), [(); 3].map(|()| free_address()));
     let (mut postgres, redis_server) = (TestServer::start(), Server::redis(dir, "").await);
-    postgres.sql("ALTER USER quorate SUPERUSER");
+    // The exporter's driver refuses the low SCRAM iteration count of the test user.
+    postgres.sql(&format!("ALTER USER quorate SUPERUSER PASSWORD '{PASSWORD}'"));
     let (source, redis) = (format!("{}?sslmode=disable", postgres.url()), redis_server.address);
     let command = format!("prometheus-postgres-exporter --web.listen-address={pg_exporter}");
     let _pg_exporter = start(dir, "pg-exporter", &command, &[("DATA_SOURCE_NAME", &source)]);
