@@ -117,7 +117,7 @@ endif
 promqltest: SHELL := bash
 promqltest: .SHELLFLAGS := -o pipefail -c
 promqltest: ## Runs Prometheus' PromQL test scripts in QUORATE_TEST_PROMQL, and prints failures and totals
-	@test -f "$(QUORATE_TEST_PROMQL)/functions.test" || { echo "set QUORATE_TEST_PROMQL to Prometheus' test scripts: see docs/testing.md" >&2; exit 2; }
+	@test -f "$(QUORATE_TEST_PROMQL)/functions.test" || { echo "set QUORATE_TEST_PROMQL to Prometheus' test scripts: see docs/development/testing.md" >&2; exit 2; }
 	@QUORATE_TEST_PROMQL="$(abspath $(QUORATE_TEST_PROMQL))" $(CARGO_TEST) test --quiet --locked --workspace --test in_process reports_totals_of_all_scripts -- --ignored --nocapture \
 		| grep -E '^(promqltest:|[a-z_]+\.test:[0-9]+: )'
 
@@ -135,7 +135,7 @@ swarm: ## Runs virtual agents against a running aggregator; flags in SWARM, such
 tidy: ## Runs the repository checks (file size, dependencies, generated docs)
 	$(NEXTEST) -p quorate-tests --test tidy
 
-documents: ## Generates docs/config.md, docs/metrics.md, deploy/config and the OpenAPI document from the code
+documents: ## Generates docs/reference/config.md, docs/reference/metrics.md, deploy/config and the OpenAPI document from the code
 	QUORATE_WRITE_DOCUMENTS=1 $(NEXTEST) -p quorate-tests --test tidy documents::generated_files_are_up_to_date
 
 lint: web ## Runs only clippy, tsc and eslint

@@ -1,4 +1,4 @@
-# Tests a version tag, and publishes its packages and images. See docs/releasing.md.
+# Tests a version tag, and publishes its packages and images. See docs/development/releasing.md.
 name: release
 
 on:

@@ -26,7 +26,7 @@ pub struct Config {
     pub receiver: quorate_receiver::Config,
     /// Buffering of samples that are not yet acknowledged.
     pub spool: spool::Config,
-    /// Service checks that this agent runs, as `[[check]]` sections; see `docs/checks.md`.
+    /// Service checks that this agent runs, as `[[check]]` sections; see `docs/reference/checks.md`.
     pub check: Vec<quorate_probe::Check>,
     /// Limits on the checks that the aggregator assigns to this agent.
     pub remote_checks: crate::check::RemoteConfig,
@@ -34,7 +34,7 @@ pub struct Config {
     pub scrape: quorate_scrape::Config,
     /// The textfile collector.
     pub textfile: quorate_scrape::textfile::Config,
-    /// Collection of log files, the journal and Docker logs; see `docs/log-collection.md`.
+    /// Collection of log files, the journal and Docker logs; see `docs/reference/log-collection.md`.
     pub logs: quorate_tail::Config,
     /// The agent's own log.
     pub log: telemetry::Config,
@@ -47,7 +47,7 @@ pub(crate) struct AddedConfig {
     pub receiver: quorate_receiver::AddedConfig,
     pub check: Vec<quorate_probe::AddedCheck>,
     pub logs: quorate_tail::AddedConfig,
-    /// The socket of the container runtime; see `docs/containers.md`.
+    /// The socket of the container runtime; see `docs/reference/containers.md`.
     pub containers: crate::containers::Config,
 }
 

@@ -161,8 +161,7 @@ fn rights(missing: &[String]) -> Vec<Finding> {
     let (sandbox, others): (Vec<_>, Vec<_>) =
         missing.iter().partition(|right| right.ends_with(SANDBOXED_RIGHT));
     let text = "cannot read the I/O and open files of other users' processes, which is the default";
-    let advice =
-        "the drop-in ptrace.conf adds them, but also lets the agent read every file: see docs/install.md";
+    let advice = "the drop-in ptrace.conf adds them, but also lets the agent read every file: see docs/start/install.md";
     let note = (!sandbox.is_empty()).then(|| Finding::ok("rights", text).advise(advice));
     let describe = |right| Finding::warning("rights", format!("no permission to read {right}"));
     others.into_iter().map(describe).chain(note).collect()

@@ -4,7 +4,8 @@
 //! value, and a file that the system lacks is logged once and is not a failure. This module knows nothing of the wire
 //! or thresholds.
 //!
-//! Names and values match node_exporter's, which `tests/features/compare` verifies. `docs/hosts.md` lists the differences.
+//! Names and values match node_exporter's, which `tests/features/compare` verifies.
+//! `docs/reference/hosts.md` lists the differences.
 //!
 //! ```text
 //!   clock ─tick→ schedule ─due→ collectors ─cells→ series table ─→ Round ─→ encode

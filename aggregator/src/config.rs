@@ -50,7 +50,7 @@ pub struct Config {
     /// Export to remote stores.
     pub export: quorate_export::Config,
     /// The remote store that has the samples that the local history lacks. It also takes all options in
-    /// `docs/http-client.md`.
+    /// `docs/reference/http-client.md`.
     pub remote_read: RemoteRead,
     /// Service checks that the aggregator runs, or assigns to agents.
     pub check: Vec<quorate_probe::Check>,

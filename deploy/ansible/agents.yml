@@ -1,4 +1,4 @@
-# Installs and enrols the agent on every host of the inventory. See docs/automation.md.
+# Installs and enrols the agent on every host of the inventory. See docs/guides/automation.md.
 #
 #   export QUORATE_TOKEN=...      # from `quorate token create --join`
 #   ansible-playbook -i INVENTORY agents.yml -e quorate_agent_package=/path/to/quorate-agent.deb

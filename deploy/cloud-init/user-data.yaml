@@ -1,5 +1,5 @@
 #cloud-config
-# Installs and enrols the agent at first boot, on Debian or Ubuntu. See docs/automation.md.
+# Installs and enrols the agent at first boot, on Debian or Ubuntu. See docs/guides/automation.md.
 # Fill in the three placeholders: the URL of the package, its checksum and a join token.
 
 write_files:

@@ -1,5 +1,5 @@
 # Runs an agent on every node. It reports the host, and scrapes the pods on its node that have the annotation
-# `prometheus.io/scrape: "true"`. docs/discovery.md has the steps.
+# `prometheus.io/scrape: "true"`. docs/guides/scrape-discovery.md has the steps.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -1,4 +1,5 @@
-//! Compatibility with earlier releases, tested against the fixtures in `releases/`. See `docs/compatibility.md`.
+//! Compatibility with earlier releases, tested against the fixtures in `releases/`.
+//! See `docs/reference/compatibility.md`.
 
 #![allow(unreachable_pub, reason = "an executable has no public interface")]
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests fail by panicking")]

@@ -9,8 +9,8 @@
 //! Tests wait for events, not for time to pass; to check that nothing happens they observe for a bounded time. Child
 //! processes end with the test, and their output is printed if it fails. Assertions belong in the tests.
 //!
-//! Tests share the machine, and must pass on a slow one. `docs/testing.md` says how to mark one that needs a server,
-//! root, an idle machine or minutes. Goals for speed belong in `make bench`.
+//! Tests share the machine, and must pass on a slow one. `docs/development/testing.md` says how to mark one that needs
+//! a server, root, an idle machine or minutes. Goals for speed belong in `make bench`.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests report failure by panicking")]
 #![allow(clippy::missing_panics_doc, reason = "tests report failure by panicking")]

@@ -47,7 +47,8 @@ struct Tally {
 }
 
 fn directory() -> PathBuf {
-    environment_path("QUORATE_TEST_PROMQL").expect("QUORATE_TEST_PROMQL is not set; see docs/testing.md")
+    environment_path("QUORATE_TEST_PROMQL")
+        .expect("QUORATE_TEST_PROMQL is not set; see docs/development/testing.md")
 }
 
 fn run(text: &str) -> Tally {

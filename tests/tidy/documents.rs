@@ -1,8 +1,8 @@
 //! Documents generated from the code by `make documents`.
 //!
 //! ```text
-//!   common/src/catalog.rs ─────────────────────→ docs/metrics.md
-//!   Default + `///` of every Config struct ──┬─→ docs/config.md
+//!   common/src/catalog.rs ─────────────────────→ docs/reference/metrics.md
+//!   Default + `///` of every Config struct ──┬─→ docs/reference/config.md
 //!                                            └─→ deploy/config/*.toml
 //!   the HTTP handlers ─────────────────────────→ aggregator/web/openapi.json
 //! ```
@@ -24,8 +24,8 @@ const SWITCH: &str = "QUORATE_WRITE_DOCUMENTS";
 /// Each document's path from the root and its expected content.
 fn documents(tree: &Tree) -> Vec<(String, String)> {
     let mut all = vec![
-        ("docs/metrics.md".to_owned(), metrics::document(tree)),
-        ("docs/config.md".to_owned(), config::document(tree)),
+        ("docs/reference/metrics.md".to_owned(), metrics::document(tree)),
+        ("docs/reference/config.md".to_owned(), config::document(tree)),
         ("aggregator/web/openapi.json".to_owned(), openapi::document()),
     ];
     all.extend(options::PROGRAMS.iter().map(|program| {

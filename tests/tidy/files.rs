@@ -33,7 +33,9 @@ fn in_file(tree: &Tree, path: &str, text: &str) -> Vec<String> {
     // Match only at the start of a line, because the planted text in this file contains the attribute too.
     let mut ignored = text.lines().map(str::trim_start).filter(|line| line.starts_with("#[ignore"));
     if ignored.any(|line| !line.starts_with("#[ignore = \"needs ")) {
-        problems.push(format!("{path}: ignores a test without naming what it needs; see docs/testing.md"));
+        problems.push(format!(
+            "{path}: ignores a test without naming what it needs; see docs/development/testing.md"
+        ));
     }
     for (before, line) in text.lines().zip(text.lines().skip(1)) {
         let name = line.trim_start_matches("async ").strip_prefix("fn ").unwrap_or_default();

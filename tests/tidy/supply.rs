@@ -1,7 +1,7 @@
 //! Checks the dependencies that cargo builds against `.deny.toml`.
 //!
 //! cargo-deny reads the same file, but this test needs no extra tools and takes a second. It does not check
-//! advisories, which need network access (`docs/decisions/0002-supply-chain.md`).
+//! advisories, which need network access (`docs/development/decisions/0002-supply-chain.md`).
 
 use crate::tree::{assert_none, root};
 use serde::Deserialize;

@@ -77,7 +77,8 @@ pub(super) fn command(common: &Common, write: bool) -> Result<(), Failure> {
     let has_runtime = RUNTIME_SOCKETS.iter().any(|path| config.path.join(path).try_exists().unwrap_or(false));
     if has_runtime && config.added.containers.socket.as_os_str().is_empty() {
         print(
-            "\nFor containers' health and restarts, give the agent the runtime's socket: see docs/containers.md.",
+            "\nFor containers' health and restarts, give the agent the runtime's socket: \
+             see docs/reference/containers.md.",
         );
     }
     Ok(())

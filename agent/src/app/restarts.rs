@@ -136,7 +136,7 @@ fn describe(error: &BusError) -> String {
         BusError::Failed { name, .. }
             if name.ends_with(".AccessDenied") || name.ends_with(".InteractiveAuthorizationRequired") =>
         {
-            "the agent may not restart it: install polkitd and a rule for the unit, see docs/restarts.md"
+            "the agent may not restart it: install polkitd and a rule for the unit, see docs/guides/restarts.md"
                 .to_owned()
         }
         BusError::Failed { message, .. } => message.clone(),

@@ -14,7 +14,7 @@ use std::path::PathBuf;
 pub struct Config {
     /// Disk space for compressed lines that the aggregator has not stored yet. When it is used up, reading pauses.
     pub spool_size_max: Size,
-    /// Log files, as `[[logs.file]]` sections; see `docs/log-collection.md`.
+    /// Log files, as `[[logs.file]]` sections; see `docs/reference/log-collection.md`.
     pub file: Vec<FileConfig>,
     /// The systemd journal.
     pub journal: JournalConfig,
@@ -50,9 +50,9 @@ impl Config {
 pub struct AddedConfig {
     /// The added keys of each `[[logs.file]]` section.
     pub file: Vec<AddedFileConfig>,
-    /// Syslog over UDP and TCP; see `docs/log-listeners.md`.
+    /// Syslog over UDP and TCP; see `docs/reference/log-listeners.md`.
     pub syslog: SyslogConfig,
-    /// OTLP logs on the addresses of `[receiver]`; see `docs/log-listeners.md`.
+    /// OTLP logs on the addresses of `[receiver]`; see `docs/reference/log-listeners.md`.
     pub otlp: OtlpConfig,
 }
 

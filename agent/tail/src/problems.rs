@@ -13,7 +13,7 @@ use std::time::Duration;
 const GRACE: Duration = Duration::from_secs(1);
 /// The most problems of a source that are reported.
 const PROBLEMS_MAX: usize = 100;
-const DROP_IN: &str = "install the drop-in `read-logs.conf` (see docs/log-collection.md)";
+const DROP_IN: &str = "install the drop-in `read-logs.conf` (see docs/reference/log-collection.md)";
 
 /// Something that cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

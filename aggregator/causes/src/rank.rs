@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Strengths put a cause above its usual effects: a change, then an exhausted resource or a failed dependency, then a
-//! process that ended, then an error message. docs/causes.md has the table.
+//! process that ended, then an error message. docs/reference/causes.md has the table.
 
 mod certificates;
 mod changes;

@@ -28,9 +28,9 @@ type Problem = (&'static str, String);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Config {
-    /// Export of all samples by Prometheus remote write. It also takes all options in `docs/http-client.md`.
+    /// Export of all samples by Prometheus remote write. It also takes all options in `docs/reference/http-client.md`.
     pub samples: Destination,
-    /// Export of all log lines by Loki's push API. It also takes all options in `docs/http-client.md`.
+    /// Export of all log lines by Loki's push API. It also takes all options in `docs/reference/http-client.md`.
     pub logs: LogDestination,
 }
 

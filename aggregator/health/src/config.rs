@@ -21,7 +21,7 @@ pub struct Config {
     pub mass_loss_silent_ms: u32,
     /// Votes needed for quorum, by cluster name. Unlisted clusters need a majority.
     pub quorum_need: BTreeMap<String, NonZeroU32>,
-    /// Checks that votes follow instead of heartbeats, by cluster name. docs/quorum.md lists the keys.
+    /// Checks that votes follow instead of heartbeats, by cluster name. docs/reference/quorum.md lists the keys.
     pub quorum: BTreeMap<String, QuorumCheck>,
     /// The TCP port at which hosts are probed. Nothing has to listen there, but no firewall may drop the connection.
     pub probe_port: NonZeroU16,

@@ -51,7 +51,7 @@ pub struct Config {
 #[non_exhaustive]
 pub struct AddedConfig {
     /// Thresholds of built-in rules for the nodes or series with certain labels, `[[rules.threshold]]`. Each has
-    /// `rule`, `value` and, unless it is for all series, `match`. See docs/alerts.md.
+    /// `rule`, `value` and, unless it is for all series, `match`. See docs/reference/alerts.md.
     pub threshold: Vec<crate::LabelThreshold>,
 }
 

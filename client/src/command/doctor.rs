@@ -187,8 +187,7 @@ fn sandbox(nodes: &[Node]) -> Option<Finding> {
         "{count} of {} agents cannot read the I/O and open files of other users' processes, which is the default",
         nodes.len()
     );
-    let advice =
-        "the drop-in ptrace.conf adds them, but also lets the agent read every file: see docs/install.md";
+    let advice = "the drop-in ptrace.conf adds them, but also lets the agent read every file: see docs/start/install.md";
     (count > 0).then(|| Finding::ok("sandbox", text).advise(advice))
 }
 

@@ -39,7 +39,7 @@ const OTHER_GLOBALS: [&str; 5] = [
 pub struct Config {
     /// A Prometheus configuration file whose `scrape_configs` are scraped, relative to this file. Empty for none.
     pub config_file: PathBuf,
-    /// Jobs, with the keys of Prometheus' `scrape_configs`. `docs/scraping.md` lists them.
+    /// Jobs, with the keys of Prometheus' `scrape_configs`. `docs/reference/scraping.md` lists them.
     pub scrape_configs: Vec<JobTable>,
     /// The most series of all targets together. Only the aggregator uses it: an agent's quota is the aggregator's
     /// `limits.agent.application_series_max`.

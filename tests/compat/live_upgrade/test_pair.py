@@ -1,4 +1,4 @@
-"""A pair on PostgreSQL is upgraded in the order of docs/high-availability.md, while old agents run."""
+"""A pair on PostgreSQL is upgraded in the order of docs/operate/high-availability.md, while old agents run."""
 
 from deployment import eventually
 from login import assert_password_logs_in, set_password

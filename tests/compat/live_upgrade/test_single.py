@@ -1,4 +1,4 @@
-"""One aggregator and its agents are upgraded while they run, in the order of docs/upgrade.md."""
+"""One aggregator and its agents are upgraded while they run, in the order of docs/operate/upgrade.md."""
 
 import shutil
 import time

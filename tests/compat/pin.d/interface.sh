@@ -51,7 +51,8 @@ list_interface() {
   for program in agent aggregator; do
     released "deploy/config/$program.toml" | grep -vE '^(#|$)' > "$out/$program-defaults.toml"
   done
-  released docs/metrics.md | grep -oP '^\| \x60\K\w+' > "$out/metrics.txt"
+  { released docs/reference/metrics.md 2> /dev/null || released docs/metrics.md; } |
+    grep -oP '^\| \x60\K\w+' > "$out/metrics.txt"
   rule_names --all > "$out/rules.txt"
   rule_names > "$out/active-rules.txt"
   api /api/openapi.json | jq --compact-output . > "$out/openapi.json"

@@ -1,4 +1,4 @@
-//! `docs/metrics.md`: the catalog as a table, with the collector that each metric comes from.
+//! `docs/reference/metrics.md`: the catalog as a table, with the collector that each metric comes from.
 
 use crate::source::{code, literals, shipped};
 use crate::tree::Tree;

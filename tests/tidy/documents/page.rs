@@ -1,4 +1,4 @@
-//! Generates the repeatable sections of `[notify]` in `docs/config.md`.
+//! Generates the repeatable sections of `[notify]` in `docs/reference/config.md`.
 
 use super::options::fields;
 use crate::tree::Tree;

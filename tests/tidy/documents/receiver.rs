@@ -1,4 +1,4 @@
-//! Generates the receiver sections in `docs/config.md`.
+//! Generates the receiver sections in `docs/reference/config.md`.
 
 use super::options::fields;
 use crate::tree::Tree;

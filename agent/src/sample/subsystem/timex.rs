@@ -1,4 +1,4 @@
-//! The kernel's clock discipline, from `adjtimex(2)`. See `docs/decisions/0011-timex.md`.
+//! The kernel's clock discipline, from `adjtimex(2)`. See `docs/development/decisions/0011-timex.md`.
 
 use super::output::Output;
 use crate::sample::{HostPaths, SampleError};

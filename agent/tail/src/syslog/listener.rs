@@ -61,7 +61,7 @@ impl Listener {
             |error: io::Error| {
                 let advice = match error.kind() {
                     ErrorKind::PermissionDenied => {
-                        "use a port above 1023, or grant CAP_NET_BIND_SERVICE (see docs/log-listeners.md)"
+                        "use a port above 1023, or grant CAP_NET_BIND_SERVICE (see docs/reference/log-listeners.md)"
                     }
                     _ => "free the port for UDP and TCP, or change `logs.syslog.listen`",
                 };
