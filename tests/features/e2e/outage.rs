@@ -75,7 +75,10 @@ async fn a_stopped_node_is_reported_after_its_grace_and_stays_stopped_across_a_r
     let stopped = now();
     n2.stop().await;
     let received = sink.until(|received| reported(received).contains("NodeStopped n2 firing")).await;
-    let page = received.iter().find(|page| page.body.contains("NodeStopped")).unwrap();
+    // The notification of `InstanceDown` can name the pending `NodeStopped` as its probable cause.
+    let is_of_stop =
+        |page: &&Received| reported(std::slice::from_ref(page)).contains("NodeStopped n2 firing");
+    let page = received.iter().find(is_of_stop).unwrap();
     assert!(page.at.boot.since(stopped) >= STOP_GRACE);
 
     let cluster = cluster.restart_aggregator().await;
