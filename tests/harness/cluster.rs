@@ -131,7 +131,7 @@ impl Cluster {
         let (aggregator, ports) = listen(&programs, dir.path(), (&grpc, &enrol), &variables).await;
         // It starts as a standby if PostgreSQL answers slowly.
         let channel = until_leading(&Files::below(&state.join("admin"), "admin"), &ports.grpc).await;
-        let recorder = Recorder::begin(channel.clone()).await;
+        let recorder = Recorder::begin(channel.clone(), &aggregator).await;
         Cluster { aggregator, recorder, channel, ports, programs, variables, reserved, dir }
     }
 
@@ -182,7 +182,7 @@ impl Cluster {
         let (aggregator, ports) = listen(&programs, dir.path(), at, &variables).await;
         let admin = Files::below(&dir.path().join("aggregator/admin"), "admin");
         let channel = until_leading(&admin, &ports.grpc).await;
-        let recorder = Recorder::begin(channel.clone()).await;
+        let recorder = Recorder::begin(channel.clone(), &aggregator).await;
         Cluster { aggregator, recorder, channel, ports, programs, variables, reserved, dir }
     }
 

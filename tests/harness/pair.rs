@@ -68,7 +68,7 @@ impl Cluster {
     /// Waits until another aggregator leads, and makes it this cluster's. Returns the former one.
     pub async fn follow(&mut self, (aggregator, ports): (Process, Ports)) -> (Process, Ports) {
         self.channel = until_leading(&self.admin(), &ports.grpc).await;
-        self.recorder = Recorder::begin(self.channel.clone()).await;
+        self.recorder = Recorder::begin(self.channel.clone(), &aggregator).await;
         (std::mem::replace(&mut self.aggregator, aggregator), std::mem::replace(&mut self.ports, ports))
     }
 }

@@ -32,7 +32,7 @@ pub struct Process {
     pub pid: u32,
     child: Child,
     stdin: Option<ChildStdin>,
-    log: PathBuf,
+    pub(crate) log: PathBuf,
 }
 
 /// The result of a finished process.

@@ -1,5 +1,6 @@
 //! The recorder: reads `ClusterService.Watch` and stores every change with the time it was received.
 
+use crate::process::Process;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::BootTime;
 use quorate_proto::v1;
@@ -8,6 +9,7 @@ use quorate_proto::v1::watch_response::Event;
 use quorate_proto::v1::{Health, Liveness, QuorumStatus};
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::path::PathBuf;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -27,10 +29,14 @@ pub struct Record {
     pub changes: Vec<Change>,
     /// Every transition that the aggregator reported, in order.
     pub transitions: Vec<v1::Transition>,
-    /// Snapshots missed because the recorder was too slow.
+    /// Snapshots that the stream skipped, because the recorder or the aggregator was too slow.
     pub missed: u64,
     /// Why the stream ended, if it has.
     pub ended: Option<String>,
+    /// The aggregator's log, which also has the transitions of skipped snapshots.
+    log: PathBuf,
+    /// Its length when watching began.
+    log_start: usize,
 }
 
 /// A node's liveness changed.
@@ -72,9 +78,9 @@ impl Record {
     }
 
     /// Fails if any of `nodes` was reported as `liveness`, by state at or after `since` or by any transition, or if the
-    /// record is incomplete.
+    /// stream has ended.
     pub fn assert_never(&self, liveness: Liveness, nodes: &[&str], since: BootTime) {
-        assert_eq!((self.missed, &self.ended), (0, &None), "the record has holes");
+        assert_eq!(self.ended, None, "the stream has ended");
         let word = liveness.as_str_name().trim_start_matches("LIVENESS_").to_lowercase();
         for node in nodes {
             assert_eq!(self.became(node, liveness, since), None, "{node} was {word}\n{}", self.story());
@@ -83,6 +89,17 @@ impl Record {
         let transition =
             |t: &&v1::Transition| t.kind == "node" && t.to == word && nodes.contains(&t.subject.as_str());
         assert!(self.transitions.iter().find(transition).is_none(), "{}", self.story());
+        for line in self.logged_transitions() {
+            assert!(line["to"] != word || nodes.iter().all(|node| line["node"] != *node), "{line}");
+        }
+    }
+
+    /// The changes of liveness that the aggregator has logged since watching began.
+    fn logged_transitions(&self) -> Vec<serde_json::Value> {
+        let log = std::fs::read(&self.log).unwrap();
+        let lines = log[self.log_start..].split(|byte| *byte == b'\n');
+        let events = lines.filter_map(|line| serde_json::from_slice::<serde_json::Value>(line).ok());
+        events.filter(|line| line["event"] == "node changed").collect()
     }
 
     /// All changes as text, for messages of failed tests.
@@ -155,11 +172,13 @@ impl Drop for Recorder {
 
 impl Recorder {
     /// Starts recording. Returns once the first full state has arrived.
-    pub async fn begin(channel: Channel) -> Recorder {
+    pub async fn begin(channel: Channel, aggregator: &Process) -> Recorder {
         let mut client = ClusterServiceClient::new(channel);
         let request = v1::WatchRequest { cluster: String::new() };
         let mut stream = client.watch(request).await.expect("a watch begins").into_inner();
-        let (write, record) = watch::channel(Record::default());
+        let log_start = std::fs::read(&aggregator.log).unwrap().len();
+        let (write, record) =
+            watch::channel(Record { log: aggregator.log.clone(), log_start, ..Record::default() });
         let first = stream.message().await.unwrap().and_then(|message| message.event).expect("a full state");
         write.send_modify(|record| record.take(first, SystemClock.now().boot));
         let task = tokio::spawn(async move {

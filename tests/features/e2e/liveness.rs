@@ -129,3 +129,15 @@ fn wall_seconds() -> u64 {
     use quorate_common::clock::{Clock, SystemClock};
     SystemClock.now().wall.as_secs_f64() as u64
 }
+
+/// The stream may skip a snapshot, and with it a transition.
+#[tokio::test]
+#[should_panic(expected = "node changed")]
+async fn a_transition_that_the_stream_lacks_is_found_in_the_log() {
+    let cluster = Cluster::start(programs!()).await;
+    cluster.enrol("n1", MemberRole::Voter, "").await;
+    let record = cluster.recorder.record();
+    let _agent = cluster.start_agent("n1");
+    cluster.aggregator.until_logged(r#""to":"up""#).await;
+    record.assert_never(Liveness::Up, &["n1"], now());
+}
