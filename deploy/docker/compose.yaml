@@ -1,4 +1,4 @@
-# An aggregator, and an agent that monitors this Linux host. See docs/start/install.md.
+# An aggregator, and an agent that monitors this Linux host. See docs/reference/installation.md.
 #
 #   docker compose -f deploy/docker/compose.yaml up -d
 #   docker compose -f deploy/docker/compose.yaml exec aggregator quorate status

@@ -10,7 +10,8 @@ from pathlib import Path
 REPOSITORY = Path(__file__).resolve().parents[2]
 BIN = Path(os.environ["BIN"])
 PACKAGES = Path(os.environ["PACKAGES"]).resolve()
-ADDRESSES = {"agg": "192.0.2.1", "db-3": "192.0.2.2", "web-1": "192.0.2.3"}
+NAMES = ["agg", "db-3", "web-1", "monitor", "node-1", "node-2", "node-3"]
+ADDRESSES = {name: f"192.0.2.{number}" for number, name in enumerate(NAMES, start=1)}
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin"
 
 

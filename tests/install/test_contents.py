@@ -99,11 +99,12 @@ def test_tarballs_install_what_make_installs(tmp_path):
 
 
 def test_cargo_install_from_git_runs_the_demo(tmp_path):
-    """Builds the last commit with the release profile, which takes several minutes."""
+    """Builds the last commit unoptimised, to reuse the dependencies of other builds."""
     run(
-        *("cargo", "install", "--locked", "--git", REPOSITORY.as_uri(), "--root", tmp_path),
-        *("--target-dir", f"{os.environ['CACHE']}/cargo", "quorate-programs", "--all-features"),
+        *("cargo", "install", "--debug", "--locked", "--git", REPOSITORY.as_uri(), "--root", tmp_path),
+        *("--target-dir", os.environ["TARGET"], "quorate-programs", "--all-features"),
         cwd=tmp_path,
+        env=os.environ | {"AWS_LC_SYS_NO_JITTER_ENTROPY": "1"},
         timeout=3600,
     )
     assert files(tmp_path / "bin") == {"quorate", "quorate-agent", "quorate-aggregator"}
