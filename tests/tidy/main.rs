@@ -12,7 +12,11 @@ mod crates;
 #[cfg(test)]
 mod documents;
 #[cfg(test)]
+mod examples;
+#[cfg(test)]
 mod files;
+#[cfg(test)]
+mod links;
 #[cfg(test)]
 mod metrics;
 #[cfg(test)]

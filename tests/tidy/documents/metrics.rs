@@ -80,7 +80,9 @@ impl Collector {
         let body = self.code.lines().filter(|line| !line.starts_with("use "));
         let names =
             self.code.contains(id) && body.flat_map(|line| line.split(|c| !inside(c))).any(|word| word == id);
-        names || def.name.starts_with(&format!("node_{}_", self.name)) && self.code.contains("catalog::find(")
+        let is_local = self.code.contains(&format!("const {id}:"));
+        names && !is_local
+            || def.name.starts_with(&format!("node_{}_", self.name)) && self.code.contains("catalog::find(")
     }
 }
 
@@ -95,8 +97,8 @@ fn constant<'a>(catalog: &'a str, name: &str) -> Option<&'a str> {
 fn maps_metrics_to_collectors() {
     let sample = |name: &str| format!("pub struct X;\nfn name(&self) -> &'static str {{\n\"{name}\"\n}}\n");
     let two = format!("{}f(&LOAD1);\n{}f(&UNAME_INFO);", sample("load"), sample("uname"));
-    let memory = format!("{}catalog::find(x)", sample("memory"));
-    let catalog = "LOAD1 = \"node_load1\"\nUNAME_INFO = \"node_uname_info\"";
+    let memory = format!("{}const FORKS: u8 = catalog::find(x)", sample("memory"));
+    let catalog = "LOAD1 = \"node_load1\"\nUNAME_INFO = \"node_uname_info\"\nFORKS = \"node_forks_total\"";
     let tree = Tree::planted(&[
         ("common/src/catalog.rs", catalog),
         ("agent/src/sample/a.rs", &two),

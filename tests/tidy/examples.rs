@@ -1,0 +1,80 @@
+//! The manual's configuration examples pass `check-config`.
+
+use crate::tree::{Tree, assert_none};
+use quorate_tests::process::Process;
+use quorate_tests::programs;
+use regex::Regex;
+use std::ffi::OsStr;
+use std::path::Path;
+
+/// Creates a stand-in for each file below `dir` that an example reads.
+fn create_files(example: &str, dir: &Path) {
+    let identity = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    for found in Regex::new(r#"(\w+)_file = "(.*?)""#).unwrap().captures_iter(example) {
+        if !Path::new(&found[2]).starts_with(dir) {
+            continue;
+        }
+        let content = match &found[1] {
+            "ca" | "cert" => identity.cert.pem(),
+            "key" => identity.signing_key.serialize_pem(),
+            "config" => "scrape_configs: []".to_owned(),
+            "url" if found[2].ends_with("database-url") => "postgres://quorate@localhost/quorate".to_owned(),
+            "url" => "https://example.org/".to_owned(),
+            _ => "secret".to_owned(),
+        };
+        write(Path::new(&found[2]), &content);
+    }
+}
+
+fn write(path: &Path, content: &str) {
+    std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+    std::fs::write(path, content).unwrap();
+}
+
+/// The first line of `example` names its file.
+async fn check(example: &str) -> Result<(), String> {
+    let scratch = tempfile::tempdir().unwrap();
+    let dir = scratch.path();
+    let file = example.lines().next().unwrap_or_default().trim();
+    let example = example.replace("\"/etc/", &format!("\"{}/etc/", dir.display()));
+    create_files(&example, dir);
+    let mut config = dir.join("example.toml");
+    write(&config, &example);
+    let (program, flags) = match file {
+        "# /etc/vector/vector.toml" => return Ok(()),
+        "# ~/.config/quorate/top.toml" => (programs!().client, "check-config"),
+        "# /etc/quorate/aggregator.toml" => (programs!().aggregator, "check-config --config"),
+        _ if file.starts_with("# /etc/quorate/agent.") => (programs!().agent, "check-config --config"),
+        _ if file.starts_with("# /etc/quorate/rules.d/") => {
+            let setting = format!("rules.files = ['{}']", config.display());
+            config = dir.join("aggregator.toml");
+            write(&config, &setting);
+            (programs!().aggregator, "check-config --config")
+        }
+        _ => return Err(format!("an example begins with `{file}`, expected a comment that names its file")),
+    };
+    let args: Vec<&OsStr> = flags.split(' ').map(OsStr::new).chain([config.as_os_str()]).collect();
+    let ended = Process::run(dir, "check", &program, &args).await;
+    if ended.code == Some(0) { Ok(()) } else { Err(ended.stderr) }
+}
+
+#[tokio::test]
+async fn examples_are_valid() {
+    let block = Regex::new("(?s)```toml\n(.*?)```").unwrap();
+    let mut problems = Vec::new();
+    for (path, page) in Tree::ours().0.iter().filter(|(path, _)| path.starts_with("docs/")) {
+        for example in block.captures_iter(page) {
+            problems.extend(check(&example[1]).await.err().map(|error| format!("{path}: {error}")));
+        }
+    }
+    assert_none(problems);
+}
+
+#[tokio::test]
+async fn detects_planted_violations() {
+    for file in ["agent.d/a.toml", "aggregator.toml", "rules.d/a.toml"] {
+        let error = check(&format!("# /etc/quorate/{file}\nmisspelt = 1")).await.unwrap_err();
+        assert!(error.contains("misspelt"), "{error}");
+    }
+    assert!(check("[rules]").await.unwrap_err().contains("names its file"));
+}
