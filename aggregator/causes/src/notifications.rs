@@ -151,8 +151,11 @@ impl PageEditor for Notifications {
         state.waiting.retain(|waiting| !is_own(waiting) || waiting.page != page.key && !is_covered(waiting));
         let has_room = state.waiting.iter().filter(|waiting| is_own(waiting)).count() < WAITING_MAX;
         if page.kind == Kind::Firing && !has_cause && options.follow_up && has_room {
-            let (key, receiver, alerts) = (page.key.clone(), page.receiver.clone(), page.alerts.clone());
-            state.waiting.push(Waiting { page: key, receiver, at: page.at, alerts });
+            // A cause that this page already has is no news.
+            let lacks_cause = |alert: &&Arc<Alert>| state.ranking(alert).and_then(Ranking::cause).is_none();
+            let alerts = page.alerts.iter().filter(lacks_cause).cloned().collect();
+            let receiver = page.receiver.clone();
+            state.waiting.push(Waiting { page: page.key.clone(), receiver, at: page.at, alerts });
         }
     }
 }
@@ -211,6 +214,24 @@ mod tests {
         assert_eq!(sent(&notifications, "trusted"), expected);
         notifications.send_follow_ups(WallTime(40 * SECOND));
         assert_eq!(notifications.follow_ups.take(), []);
+    }
+
+    #[test]
+    fn known_cause_of_another_alert_in_the_group_is_not_followed_up() {
+        let notifications = configured();
+        notifications.set(Key::Alert("old".into()), ranked());
+        let alerts = vec![Arc::new(alert("new")), Arc::new(alert("old"))];
+        notifications.edit(&mut Page {
+            kind: Kind::Firing,
+            alerts,
+            ..Page::test(&"other".into(), WallTime(0))
+        });
+        notifications.send_follow_ups(WallTime(30 * SECOND));
+        assert_eq!(notifications.follow_ups.take(), []);
+
+        notifications.set(Key::Alert("new".into()), ranked());
+        notifications.send_follow_ups(WallTime(40 * SECOND));
+        assert_eq!(notifications.follow_ups.take(), [("other".into(), vec!["new".into()])]);
     }
 
     #[test]
