@@ -117,6 +117,7 @@ endif
 promqltest: SHELL := bash
 promqltest: .SHELLFLAGS := -o pipefail -c
 promqltest: ## Runs Prometheus' PromQL test scripts in QUORATE_TEST_PROMQL, and prints failures and totals
+	@command -v cargo > /dev/null || { echo "cargo is not on PATH: install Rust" >&2; exit 2; }
 	@test -f "$(QUORATE_TEST_PROMQL)/functions.test" || { echo "set QUORATE_TEST_PROMQL to Prometheus' test scripts: see docs/development/testing.md" >&2; exit 2; }
 	@QUORATE_TEST_PROMQL="$(abspath $(QUORATE_TEST_PROMQL))" $(CARGO_TEST) test --quiet --locked --workspace --test in_process reports_totals_of_all_scripts -- --ignored --nocapture \
 		| grep -E '^(promqltest:|[a-z_]+\.test:[0-9]+: )'
