@@ -145,15 +145,18 @@ impl PageEditor for Notifications {
             return;
         }
         let is_own = |waiting: &Waiting| waiting.receiver == page.receiver;
-        // A retry is edited again, and any page that has the cause makes a follow-up needless.
-        let is_covered =
-            |it: &Waiting| has_cause && it.alerts.iter().all(|a| page.alerts.iter().any(|b| a.id == b.id));
-        state.waiting.retain(|waiting| !is_own(waiting) || waiting.page != page.key && !is_covered(waiting));
+        let is_explained = |alert: &Arc<Alert>| state.ranking(alert).and_then(Ranking::cause).is_some();
+        let (explained, alerts): (Vec<_>, Vec<_>) = page.alerts.iter().cloned().partition(is_explained);
+        // A cause that this page has needs no follow-up.
+        for waiting in state.waiting.iter_mut().filter(|waiting| is_own(waiting)) {
+            waiting.alerts.retain(|alert| explained.iter().all(|sent| sent.id != alert.id));
+        }
+        // A retry is edited again.
+        state
+            .waiting
+            .retain(|waiting| !is_own(waiting) || waiting.page != page.key && !waiting.alerts.is_empty());
         let has_room = state.waiting.iter().filter(|waiting| is_own(waiting)).count() < WAITING_MAX;
         if page.kind == Kind::Firing && !has_cause && options.follow_up && has_room {
-            // A cause that this page already has is no news.
-            let lacks_cause = |alert: &&Arc<Alert>| state.ranking(alert).and_then(Ranking::cause).is_none();
-            let alerts = page.alerts.iter().filter(lacks_cause).cloned().collect();
             let receiver = page.receiver.clone();
             state.waiting.push(Waiting { page: page.key.clone(), receiver, at: page.at, alerts });
         }
@@ -232,6 +235,25 @@ mod tests {
         notifications.set(Key::Alert("new".into()), ranked());
         notifications.send_follow_ups(WallTime(40 * SECOND));
         assert_eq!(notifications.follow_ups.take(), [("other".into(), vec!["new".into()])]);
+    }
+
+    #[test]
+    fn later_page_ends_the_wait_only_of_the_alerts_that_it_explains() {
+        for order in [["a", "b"], ["b", "a"]] {
+            let notifications = configured();
+            let page = |key: &str, kind| Page {
+                kind,
+                key: key.into(),
+                alerts: order.map(|id| Arc::new(alert(id))).into(),
+                ..Page::test(&"other".into(), WallTime(0))
+            };
+            notifications.edit(&mut page("first", Kind::Firing));
+            notifications.set(Key::Alert("a".into()), ranked());
+            notifications.edit(&mut page("second", Kind::Escalation));
+            notifications.set(Key::Alert("b".into()), ranked());
+            notifications.send_follow_ups(WallTime(30 * SECOND));
+            assert_eq!(notifications.follow_ups.take(), [("other".into(), vec!["b".into()])], "{order:?}");
+        }
     }
 
     #[test]
