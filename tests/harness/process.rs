@@ -9,7 +9,10 @@ use std::process::{ExitStatus, Stdio};
 use tokio::process::{Child, ChildStdin, Command};
 
 /// Removed from the environment, so the developer's settings do not affect the programs under test.
-const VARIABLES: [&str; 11] = [
+const VARIABLES: [&str; 14] = [
+    "LOG_LEVEL",
+    "QUORATE_LOG__LEVEL",
+    "QUORATE_LOG__FORMAT",
     "DATABASE_URL",
     "REDIS_URL",
     "QUORATE_CONFIG",

@@ -35,7 +35,7 @@ pub struct Record {
     pub ended: Option<String>,
     /// The aggregator's log, which also has the transitions of skipped snapshots.
     log: PathBuf,
-    /// Its length when watching began.
+    /// The log's length in bytes when watching began.
     log_start: usize,
 }
 
@@ -89,17 +89,17 @@ impl Record {
         let transition =
             |t: &&v1::Transition| t.kind == "node" && t.to == word && nodes.contains(&t.subject.as_str());
         assert!(self.transitions.iter().find(transition).is_none(), "{}", self.story());
-        for line in self.logged_transitions() {
+        for line in self.logged("node changed") {
             assert!(line["to"] != word || nodes.iter().all(|node| line["node"] != *node), "{line}");
         }
     }
 
-    /// The changes of liveness that the aggregator has logged since watching began.
-    fn logged_transitions(&self) -> Vec<serde_json::Value> {
+    /// The events of one kind that the aggregator has logged since watching began.
+    pub fn logged(&self, event: &str) -> Vec<serde_json::Value> {
         let log = std::fs::read(&self.log).unwrap();
         let lines = log[self.log_start..].split(|byte| *byte == b'\n');
         let events = lines.filter_map(|line| serde_json::from_slice::<serde_json::Value>(line).ok());
-        events.filter(|line| line["event"] == "node changed").collect()
+        events.filter(|line| line["event"] == event).collect()
     }
 
     /// All changes as text, for messages of failed tests.

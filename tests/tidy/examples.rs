@@ -38,23 +38,27 @@ async fn check(example: &str) -> Result<(), String> {
     let file = example.lines().next().unwrap_or_default().trim();
     let example = example.replace("\"/etc/", &format!("\"{}/etc/", dir.display()));
     create_files(&example, dir);
-    let mut config = dir.join("example.toml");
-    write(&config, &example);
-    let (program, flags) = match file {
+    let (program, name) = match file {
         "# /etc/vector/vector.toml" => return Ok(()),
-        "# ~/.config/quorate/top.toml" => (programs!().client, "check-config"),
-        "# /etc/quorate/aggregator.toml" => (programs!().aggregator, "check-config --config"),
-        _ if file.starts_with("# /etc/quorate/agent.") => (programs!().agent, "check-config --config"),
-        _ if file.starts_with("# /etc/quorate/rules.d/") => {
-            let setting = format!("rules.files = ['{}']", config.display());
-            config = dir.join("aggregator.toml");
-            write(&config, &setting);
-            (programs!().aggregator, "check-config --config")
-        }
+        "# ~/.config/quorate/top.toml" => (programs!().client, "top.toml"),
+        "# /etc/quorate/aggregator.toml" => (programs!().aggregator, "config/example.toml"),
+        _ if file.starts_with("# /etc/quorate/agent.") => (programs!().agent, "config/example.toml"),
+        _ if file.starts_with("# /etc/quorate/rules.d/") => (programs!().aggregator, "rules/example.toml"),
         _ => return Err(format!("an example begins with `{file}`, expected a comment that names its file")),
     };
-    let args: Vec<&OsStr> = flags.split(' ').map(OsStr::new).chain([config.as_os_str()]).collect();
-    let ended = Process::run(dir, "check", &program, &args).await;
+    let path = dir.join(name);
+    write(&path, &example);
+    let config = dir.join("config");
+    if program == programs!().aggregator {
+        // The defaults would read the files of an installation on this host.
+        let base = format!("rules.files = ['{0}/rules/*']\ndashboards.files = []", dir.display());
+        write(&config.join("base.toml"), &base);
+    }
+    let args: &[&OsStr] = match name {
+        "top.toml" => &["check-config".as_ref(), path.as_ref()],
+        _ => &["check-config".as_ref(), "--config".as_ref(), config.as_ref(), "--dir".as_ref(), dir.as_ref()],
+    };
+    let ended = Process::run(dir, "check", &program, args).await;
     if ended.code == Some(0) { Ok(()) } else { Err(ended.stderr) }
 }
 

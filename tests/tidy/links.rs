@@ -1,4 +1,4 @@
-//! Links between pages, and references to the manual in code and messages.
+//! Links between pages, and references to the manual in Rust, TOML and protobuf files.
 
 use crate::tree::{Tree, assert_none, root};
 use regex::Regex;
@@ -49,7 +49,7 @@ fn broken_links(tree: &Tree) -> Vec<String> {
             let target = resolve(path, &link[1]);
             let fragment = &link[2];
             match tree.0.get(&target) {
-                None if !root().join(&target).exists() => {
+                None if !root().join(&target).try_exists().unwrap() => {
                     problems.push(format!("{path}: {target} does not exist"))
                 }
                 Some(text)

@@ -111,6 +111,7 @@ async fn frozen(span: Duration) {
     let lost =
         record.transitions.iter().find(|transition| transition.kind == "quorum" && transition.to == "lost");
     assert!(lost.is_none(), "{}", record.story());
+    assert!(record.logged("quorum changed").iter().all(|line| line["to"] != "lost"), "{}", record.story());
     for node in nodes {
         let delivery = cluster.node(node).await.delivery.unwrap();
         assert_eq!(delivery.dropped_by_cause.values().sum::<u64>(), 0, "{node}: {delivery:?}");

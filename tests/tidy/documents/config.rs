@@ -148,7 +148,7 @@ fn options_table(text: &mut String, options: &[Item]) {
 fn unit(key: &str, kind: &str) -> String {
     let words = |all: Vec<&str>| all.iter().map(|word| format!("`{word}`")).collect::<Vec<_>>().join(", ");
     let named = [("_per_s", "per second"), ("_ms", "milliseconds"), ("_bytes", "bytes"), ("_s", "seconds")];
-    let unit = named.iter().find(|(part, _)| format!("{key}_").contains(&format!("{part}_")));
+    let unit = named.iter().find(|(part, _)| format!("_{key}_").contains(&format!("{part}_")));
     match (unit, kind) {
         (Some((_, unit)), _) => (*unit).to_owned(),
         (None, "u32" | "usize") => "count".to_owned(),
