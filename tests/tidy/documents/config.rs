@@ -150,11 +150,11 @@ fn unit(key: &str, kind: &str) -> String {
     let named = [("_per_s", "per second"), ("_ms", "milliseconds"), ("_bytes", "bytes"), ("_s", "seconds")];
     let unit = named.iter().find(|(part, _)| format!("_{key}_").contains(&format!("{part}_")));
     match (unit, kind) {
+        (_, "Size") => "size".to_owned(),
         (Some((_, unit)), _) => (*unit).to_owned(),
         (None, "u32" | "usize") => "count".to_owned(),
         (None, "PathBuf") => "path".to_owned(),
         (None, "Period") => "duration".to_owned(),
-        (None, "Size") => "size".to_owned(),
         (None, "Percent") => "percent".to_owned(),
         (None, "Share") => "share of one CPU core".to_owned(),
         (None, "SocketAddr") => "IP address:port".to_owned(),
