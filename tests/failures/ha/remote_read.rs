@@ -76,7 +76,7 @@ async fn answers_survive_the_history(store: &str) -> (Cluster, PrometheusApi, i6
     let remote = PrometheusApi { address: store.trim_start_matches("http://").into(), token: String::new() };
     eventually("the export", async || {
         let query = format!("{METRIC}[1h]");
-        let values = get(&remote, "query", &[("query", &query)]).await["data"]["result"][0]["values"].take();
+        let values = get(&remote, "query", &[("query", &query)]).await["data"]["result"][0]["values"].clone();
         let last = values.as_array().and_then(|values| values.last()?[0].as_f64());
         last.filter(|last| *last > end as f64).ok_or(values.to_string())
     })
