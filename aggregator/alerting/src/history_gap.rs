@@ -39,6 +39,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 const ALWAYS: WallTime = WallTime(i64::MAX);
 /// How long a new run may take to write every series again: the longest usual scrape interval, and one of its own.
 const STARTING_MS: u64 = 75_000;
+/// How long agents may take to send a new run their spooled lines. A node is up before its log stream has reconnected.
+const LOGS_STARTING_MS: u64 = 20_000;
 /// The prefixes of the aggregator's metrics that read as healthy in a new process until it has met the failure itself.
 const RESET_BY_START: [&str; 5] =
     ["quorate_history_", "quorate_log_store_", "quorate_export_", "quorate_queue_", "quorate_receiver_"];
@@ -98,7 +100,13 @@ impl PartialData {
     /// Keeps the alerts of an earlier run while this one is starting. Their series may be missing until they are written
     /// again, after long downtime or with a full disk, or may not show a cause that remains.
     pub(crate) fn after_start(rule: &Rule, started: Moment, now: Moment) -> Option<PartialData> {
-        if now.own_ms.saturating_sub(started.own_ms) >= STARTING_MS {
+        let uptime_ms = now.own_ms.saturating_sub(started.own_ms);
+        if rule.logql.is_some() {
+            let partial =
+                PartialData { since: started.at, proof: None, is_early: true, is_for_aggregates: false };
+            return (uptime_ms < LOGS_STARTING_MS).then_some(partial);
+        }
+        if uptime_ms >= STARTING_MS {
             return None;
         }
         let names = metrics(&analysis::reads(rule, now.at.as_millis()));

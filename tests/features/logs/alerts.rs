@@ -119,6 +119,10 @@ async fn log_rule_pages_and_evidence_has_error_lines() {
     let api = Api { cluster: api.cluster.restart_aggregator().await, token: api.token };
     assert_eq!(api.error_lines(id).await, lines);
     api.push("deploy", &["rolled back"]).await;
+    // The node is up before its spooled lines have arrived, so a new run does not trust a missing result at once.
+    api.cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
+    api.until(&format!("/api/v1/alerts/{id}"), |alert| Some(&alert["stale"]).filter(|stale| **stale == true))
+        .await;
     assert_eq!(notified(&sink, "ChatErrors", "resolved").await["fingerprint"], id);
 
     agent.kill();

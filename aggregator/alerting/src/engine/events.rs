@@ -208,7 +208,7 @@ impl Engine {
             match found {
                 Ok(RuleOutput::Series(series)) => made.extend(series),
                 Ok(RuleOutput::Alerts(drafts, mut evaluation)) => {
-                    if evaluation.ground == DataSource::History
+                    if evaluation.ground != DataSource::Verdicts
                         && let Some(starting) = PartialData::after_start(rule, self.started, now)
                     {
                         evaluation.inputs.partial =
