@@ -5,7 +5,7 @@
 //!                              └─ no ──► sent as it is ─► a cause is found ─► one reminder
 //! ```
 
-use crate::candidate::Ranking;
+use crate::candidate::{ALERT, Ranking};
 use crate::lock;
 use crate::schedule::Key;
 use quorate_alerting::Alert;
@@ -87,13 +87,7 @@ impl Notifications {
         state.sent.retain(|(_, at)| (0..60 * SECOND).contains(&(now.0 - at.0)));
         for waiting in std::mem::take(&mut state.waiting) {
             let age_ns = now.0 - waiting.at.0;
-            // Another alert has its own notification.
-            let is_news = |alert: &&Arc<Alert>| {
-                state
-                    .ranking(alert)
-                    .and_then(Ranking::cause)
-                    .is_some_and(|cause| cause.kind != crate::candidate::ALERT)
-            };
+            let is_news = |alert: &&Arc<Alert>| state.is_explained(alert);
             let found: Vec<Arc<str>> =
                 waiting.alerts.iter().filter(is_news).map(|alert| alert.id.clone()).collect();
             let has_room =
@@ -109,6 +103,11 @@ impl Notifications {
 }
 
 impl State {
+    /// Whether an alert has a cause besides another alert, which has its own notification.
+    fn is_explained(&self, alert: &Alert) -> bool {
+        self.ranking(alert).and_then(Ranking::cause).is_some_and(|cause| cause.kind != ALERT)
+    }
+
     fn ranking(&self, alert: &Alert) -> Option<&Ranking> {
         let labels = &alert.labels;
         let of_service = || {
@@ -145,7 +144,7 @@ impl PageEditor for Notifications {
             return;
         }
         let is_own = |waiting: &Waiting| waiting.receiver == page.receiver;
-        let is_explained = |alert: &Arc<Alert>| state.ranking(alert).and_then(Ranking::cause).is_some();
+        let is_explained = |alert: &Arc<Alert>| state.is_explained(alert);
         let (explained, alerts): (Vec<_>, Vec<_>) = page.alerts.iter().cloned().partition(is_explained);
         // A cause that this page has needs no follow-up.
         for waiting in state.waiting.iter_mut().filter(|waiting| is_own(waiting)) {
@@ -235,6 +234,23 @@ mod tests {
         notifications.set(Key::Alert("new".into()), ranked());
         notifications.send_follow_ups(WallTime(40 * SECOND));
         assert_eq!(notifications.follow_ups.take(), [("other".into(), vec!["new".into()])]);
+    }
+
+    #[test]
+    fn cause_that_is_another_alert_does_not_end_the_wait() {
+        let notifications = configured();
+        let mut other_alert = ranked();
+        Arc::get_mut(&mut other_alert.ranking).unwrap().candidates[0].kind = ALERT.into();
+        notifications.set(Key::Alert("second".into()), other_alert);
+        let alerts = vec![Arc::new(alert("first")), Arc::new(alert("second"))];
+        notifications.edit(&mut Page {
+            kind: Kind::Firing,
+            alerts,
+            ..Page::test(&"other".into(), WallTime(0))
+        });
+        notifications.set(Key::Alert("second".into()), ranked());
+        notifications.send_follow_ups(WallTime(30 * SECOND));
+        assert_eq!(notifications.follow_ups.take(), [("other".into(), vec!["second".into()])]);
     }
 
     #[test]
