@@ -22,7 +22,7 @@ WEB_SOURCES := $(shell find $(WEB)/src ! -name schema.d.ts) $(WEB)/index.html $(
 # The agent and the CLI can be built without Node.js.
 EMBED := $(if $(filter quorate-aggregator,$(PROGRAMS)),web)
 
-.PHONY: help web screenshots build package install uninstall demo demo-ha test test-services test-long release-check advisories unit integration semver test-upgrade test-install drill promqltest torture bench fuzz faults swarm tidy documents lint fmt clean
+.PHONY: help web screenshots build package install uninstall demo demo-ha test test-services test-long release-check advisories unit integration semver test-upgrade test-install drill lab promqltest torture bench fuzz faults swarm tidy documents lint fmt clean
 
 help: ## Lists these commands
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 21
@@ -93,7 +93,7 @@ semver: ## Fails if a public Rust item of a release has changed incompatibly
 
 # These build inside the throwaway root, so that the programs are linked against its C library.
 ifndef QUORATE_SERVICES
-test-upgrade test-install torture faults drill:
+test-upgrade test-install torture faults drill lab:
 	@.ci/services make --no-print-directory $@
 else
 test-upgrade: $(BUILD) ## Upgrades the last release, or the programs in OLD, while they run (needs root); pytest flags in TESTS
@@ -111,6 +111,10 @@ faults: ## Runs the process and network fault injection tests (needs root)
 
 drill: $(BUILD) ## Stages incidents on real processes and checks that their causes are named (needs root); flags in DRILL
 	python3 -m tests.drill --bin "$(BIN_DIR)" $(DRILL)
+
+lab: $(BUILD) ## Breaks real clusters and checks quorum and safe stops against a writing client (needs root); flags in LAB
+	.ci/services.d/install-lab
+	python3 -m tests.lab --bin "$(BIN_DIR)" $(LAB)
 endif
 
 # pipefail makes the exit status that of the tests, not of grep.

@@ -1,0 +1,1 @@
+"""Tests quorum verdicts and safe stops against real clustered services. See docs/development/lab.md."""
