@@ -199,12 +199,18 @@ class Lab:
 
     def verify_stop(self, *hosts: Host, clean: bool = True, agent: bool = False) -> bool:
         """Stops hosts that Quorate has called safe. Returns whether writes survived."""
+        # Writes may already pause during a slow shutdown.
+        began = time.monotonic()
         self.stop(*hosts, clean=clean, agent=agent)
         self.result.counts["stops"] += 1
-        if self.writes_survive():
+        survived = self.writes_survive()
+        pauses = {writer.service: writer.longest_pause_s(began) for writer in self.writers}
+        self.log(f"longest pause: {max(pauses.values()):.1f} s")
+        if survived and all(pause_s <= service.election_s for service, pause_s in pauses.items()):
             return True
         self.result.counts["false_safe"] += 1
-        self.fail(f"false safe: stopping {list(hosts)} ended writes")
+        effect = "paused writes for longer than an election" if survived else "ended writes"
+        self.fail(f"false safe: stopping {list(hosts)} {effect}")
         return False
 
     def expect_safe(self, *hosts: Host, clean: bool = True) -> None:

@@ -122,11 +122,11 @@ class Monitor(Deployment):
         headers = {"Authorization": f"Bearer {self._token}"}
         return http(method, self.aggregators[self.leader].http, path, headers=headers, timeout_s=30)
 
-    def cluster(self) -> dict[str, Any]:
+    def cluster(self) -> Any:
         """The cluster's health, as the REST API reports it."""
         return next(cluster for cluster in self.api("/api/v1/clusters")["data"] if cluster["name"] == self.cluster_name)
 
-    def quorum(self, name: str) -> dict[str, Any]:
+    def quorum(self, name: str) -> Any:
         """One quorum, as `quorate status` reports it."""
         clusters = json.loads(self.attempt("status").stdout)["clusters"]
         return next(quorum for cluster in clusters for quorum in cluster["quorums"] if quorum["name"] == name)

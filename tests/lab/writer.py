@@ -20,6 +20,7 @@ class Writer:
         self._preferred = service.hosts[0]
         self._last_commit = time.monotonic() - GAP_S_MAX
         self._streak_start = self._last_commit
+        self._pauses: list[tuple[float, float]] = []
         self._lock = threading.Lock()
         # A thread for each host keeps a hanging write from delaying the others.
         for host in service.hosts:
@@ -39,6 +40,7 @@ class Writer:
             with self._lock:
                 if not self.is_writing():
                     self._streak_start = time.monotonic()
+                    self._pauses.append((self._last_commit, self._streak_start))
                 self._last_commit = time.monotonic()
                 self._preferred = host
                 self.errors.pop(host.name, None)
@@ -53,6 +55,9 @@ class Writer:
         """For how long after `since` writes have been committing without an interruption."""
         with self._lock:
             return self._last_commit - max(since, self._streak_start) if self.is_writing() else 0
+
+    def longest_pause_s(self, since: float) -> float:
+        return max([self.stalled_s(since), *(end - max(since, start) for start, end in self._pauses)])
 
     def survives(self, since: float) -> bool:
         """Whether writes go on or resume within an election, and then keep going."""

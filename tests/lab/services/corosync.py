@@ -63,9 +63,8 @@ class Corosync(Service):
             assert connection.recv(2) == b"ok"
 
     def is_sound(self) -> bool:
-        return bool(
-            re.search(rf"Total votes: +{len(self.hosts)}\b", self.hosts[0].run("corosync-quorumtool", "-s", "-i"))
-        )
+        all_votes = re.compile(rf"Total votes: +{len(self.hosts)}\b")
+        return all(all_votes.search(host.run("corosync-quorumtool", "-s", "-i")) for host in self.hosts)
 
     def version(self) -> str:
         return run("corosync", "-v").split("'")[1]
