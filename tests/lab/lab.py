@@ -205,7 +205,6 @@ class Lab:
         self.result.counts["stops"] += 1
         survived = self.writes_survive()
         pauses = {writer.service: writer.longest_pause_s(began) for writer in self.writers}
-        self.log(f"longest pause: {max(pauses.values()):.1f} s")
         if survived and all(pause_s <= service.election_s for service, pause_s in pauses.items()):
             return True
         self.result.counts["false_safe"] += 1
