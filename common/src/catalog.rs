@@ -459,6 +459,13 @@ catalog! {
     COMPONENT_SCORE = Gauge "quorate_component_performance_score" FLOAT "" Other "The score in a component's latest performance analysis, by `analysis_type`.";
     COMPONENT_REQUIRED = Gauge "quorate_component_required" COUNT "" Other "Set to 1 for each component in `required_components`; in history only.";
     QUORUM_CHECK_CONFIGURED = Gauge "quorate_quorum_check_configured" COUNT "" System "Is 1 for each cluster that has a quorum check in the configuration.";
+    SERVICE_QUORUM_STATUS = Gauge "quorate_service_quorum_status" COUNT "" System "Is 1 for the current status of a service's quorum, 0 for the others.";
+    SERVICE_QUORUM_INFO = Gauge "quorate_service_quorum_info" COUNT "" System "The kind, basis, leader and modes of a service's quorum, and what is wrong with it.";
+    SERVICE_QUORUM_MARGIN = Gauge "quorate_service_quorum_margin" COUNT "hosts" System "How many more hosts of a service may fail without ending its writes; absent without a quorum.";
+    SERVICE_QUORUM_UNPLANNED = Gauge "quorate_service_quorum_unplanned_fault" COUNT "" System "Whether a service's quorum has a fault that maintenance does not account for.";
+    SERVICE_QUORUM_SPLIT = Gauge "quorate_service_quorum_split_brain" COUNT "" System "Whether members of a service accept writes apart from the others.";
+    SERVICE_QUORUM_MEMBER = Gauge "quorate_service_quorum_member_info" COUNT "" System "The role and state of a member of a service.";
+    SERVICE_QUORUM_LAG = Gauge "quorate_service_quorum_member_lag" COUNT "" System "How far a member of a service is behind its leader, in the label `unit`.";
     SCRAPE_JOB_ERRORS = Gauge "quorate_scrape_job_errors" COUNT "errors" Other "Configuration errors that keep a scrape job or some of its targets from being scraped.";
     DISCOVERY_FAILURES = Gauge "quorate_scrape_discovery_failures" COUNT "sources" Other "Discovery sources of a scrape job that are failing, and whose last targets are still scraped.";
     COLLECTOR_FAILURE = Gauge "quorate_scrape_failure_info" COUNT "" Other "Why PostgreSQL, Redis or nginx cannot be queried, as the label `reason`; absent while it can.";

@@ -14,6 +14,7 @@ pub mod node_attributes;
 pub mod process;
 pub mod resource;
 pub mod series;
+pub mod service_quorum;
 pub mod session;
 pub mod stream;
 pub mod time;

@@ -1,5 +1,6 @@
 //! The URL of one endpoint.
 
+use crate::adapter::Adapter;
 use crate::check::Check;
 use percent_encoding::percent_decode_str;
 use quorate_common::net::Stream;
@@ -7,7 +8,7 @@ use quorate_fetch::{Auth, Credential, Dialer, FetchError, TlsOptions, Trace, Url
 
 /// The schemes, for error messages.
 pub(crate) const SCHEMES: &str = "http, https, tcp, tls, icmp, dns, grpc, grpcs, postgres, redis, rediss, smtp, smtps, imap, imaps, pop3, \
-     pop3s, process, systemd or push";
+     pop3s, process, systemd, push or a quorum preset";
 
 /// The protocol that a URL selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +21,8 @@ pub(crate) enum Scheme {
     Grpc,
     Postgres,
     Redis,
+    /// A member of a clustered service.
+    Member,
     Process,
     Systemd,
     Push,
@@ -46,7 +49,7 @@ impl Scheme {
             "process" => Scheme::Process,
             "systemd" => Scheme::Systemd,
             "push" => Scheme::Push,
-            _ => return None,
+            _ => Adapter::of_url(url).map(|_| Scheme::Member)?,
         })
     }
 

@@ -7,6 +7,7 @@
 //!
 //! A report describes one endpoint from one location. The aggregator combines reports into the state of a service.
 
+pub mod adapter;
 mod added;
 mod check;
 pub mod client;

@@ -1,5 +1,6 @@
 //! Runs one endpoint once, and turns the outcome into a report and gauges.
 
+use crate::adapter::View;
 use crate::check::Check;
 use crate::job::Job;
 use crate::protocol::{Failure, Protocol, Run};
@@ -50,6 +51,19 @@ pub async fn run_once(check: &Check) -> Result<Vec<CheckReport>, CheckError> {
     Ok(reports.into_iter().map(|(_, report)| report).collect())
 }
 
+impl View {
+    /// Reads the member at a check's first URL once.
+    ///
+    /// # Errors
+    /// The report of a run that got no view.
+    pub async fn read(check: &Check) -> Result<View, Box<CheckReport>> {
+        let mut probe =
+            Probe::new(Job::local(check.clone()).into(), check.all_urls().next().unwrap_or_default());
+        probe.run(&HostPaths::default(), &SystemClock).await;
+        probe.view.map(|view| *view).ok_or_else(|| probe.report.into())
+    }
+}
+
 /// One endpoint, ready to run.
 pub(crate) struct Probe {
     job: Arc<Job>,
@@ -60,6 +74,8 @@ pub(crate) struct Probe {
     pub gauges: Gauges,
     /// The start of its response, if an HTTP error status failed it.
     pub body: Option<ResponseBody>,
+    /// Its view, if it read a member of a clustered service.
+    pub view: Option<Box<View>>,
 }
 
 impl Probe {
@@ -73,6 +89,7 @@ impl Probe {
             report: CheckReport { assignment: job.assignment.clone(), ..CheckReport::new(&job.check, url) },
             gauges: Gauges::default(),
             body: None,
+            view: None,
             job,
         }
     }
@@ -80,7 +97,7 @@ impl Probe {
     pub(crate) async fn run(&mut self, paths: &HostPaths, clock: &dyn Clock) {
         self.gauges.clear();
         let (dialer, gauges) = (&self.job.dialer, &mut self.gauges);
-        let mut run = Run { dialer, paths, trace: Trace::default(), gauges, error_page: None };
+        let mut run = Run { dialer, paths, trace: Trace::default(), gauges, error_page: None, view: None };
         let (timeout, start) = (self.report.timeout.duration(), SystemClock.now().boot);
         let outcome = match &mut self.protocol {
             Ok(protocol) => {
@@ -93,7 +110,8 @@ impl Probe {
             Err(refusal) => Err(refusal.clone()),
         };
         let (duration, time_ms) = (SystemClock.now().boot.since(start), clock.now().wall.as_millis());
-        let Run { trace, error_page, .. } = run;
+        let Run { trace, error_page, view, .. } = run;
+        self.view = view;
         self.body = match error_page {
             Some(page) => Box::pin(page.read()).await,
             None => None,

@@ -15,6 +15,8 @@ pub(crate) mod redis;
 pub(crate) mod systemd;
 mod tcp;
 
+use crate::adapter::View;
+use crate::adapter::member::MemberProbe;
 use crate::check::Check;
 use crate::endpoint::{Endpoint, SCHEMES, Scheme, local_name};
 use crate::probe::HostPaths;
@@ -38,6 +40,8 @@ pub(crate) struct Run<'a> {
     pub gauges: &'a mut Gauges,
     /// An HTTP response whose status failed the run.
     pub error_page: Option<Box<http::error_page::ErrorPage>>,
+    /// What a member of a clustered service has reported.
+    pub view: Option<Box<View>>,
 }
 
 /// One endpoint's protocol with its options.
@@ -50,6 +54,7 @@ pub(crate) enum Protocol {
     Grpc(Box<grpc::GrpcProbe>),
     Postgres(Box<postgres::PostgresProbe>),
     Redis(Box<redis::RedisProbe>),
+    Member(Box<MemberProbe>),
     Process(Box<process::ProcessProbe>),
     Systemd(Box<systemd::SystemdProbe>),
 }
@@ -70,6 +75,7 @@ impl Protocol {
             Some(Scheme::Grpc) => Protocol::Grpc(grpc::GrpcProbe::new(url, check)?.into()),
             Some(Scheme::Postgres) => Protocol::Postgres(postgres::PostgresProbe::new(url, check)?.into()),
             Some(Scheme::Redis) => Protocol::Redis(redis::RedisProbe::new(url, check)?.into()),
+            Some(Scheme::Member) => Protocol::Member(MemberProbe::new(url, check, dialer)?.into()),
             Some(Scheme::Process) => {
                 Protocol::Process(process::ProcessProbe::new(local_name(url), &check.process)?.into())
             }
@@ -94,6 +100,7 @@ impl Protocol {
             Protocol::Grpc(probe) => Box::pin(probe.run(run)),
             Protocol::Postgres(probe) => Box::pin(probe.run(run)),
             Protocol::Redis(probe) => Box::pin(probe.run(run)),
+            Protocol::Member(probe) => Box::pin(probe.run(run)),
             Protocol::Process(probe) => Box::pin(probe.run(run)),
             Protocol::Systemd(probe) => Box::pin(probe.run(run)),
         }
@@ -129,7 +136,7 @@ fn compile(key: &str, pattern: &str) -> Result<Regex, String> {
 }
 
 /// The start of some text, for a message.
-fn excerpt(bytes: &[u8]) -> String {
+pub(crate) fn excerpt(bytes: &[u8]) -> String {
     const BYTES_MAX: usize = 80;
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(BYTES_MAX)]);
     format!("{}{}", text.trim_end(), if bytes.len() > BYTES_MAX { "..." } else { "" })

@@ -7,6 +7,7 @@
 //! A changed check keeps its task and appender, so the stale markers of the old definition cannot overtake the samples
 //! of the new one.
 
+use crate::adapter::View;
 use crate::job::Job;
 use crate::probe::{HostPaths, Probe};
 use crate::report::{CheckReport, RequiredEndpoint, ResponseBody};
@@ -100,6 +101,7 @@ impl Runner {
         for id in self.report_ids.difference(&report_ids) {
             self.shared.reports.remove::<CheckReport>(id);
             self.shared.reports.remove::<ResponseBody>(id);
+            self.shared.reports.remove::<View>(id);
         }
         self.report_ids = report_ids;
     }
@@ -167,13 +169,19 @@ impl Task {
         }
     }
 
-    /// A reader that sees a failed run also finds its body.
+    /// A reader that sees a run also finds its body or its view.
     fn publish(&self, id: &str, probe: &Probe) {
         let reports = &self.shared.reports;
         if let Some(body) = &probe.body {
             reports.set(id, body);
         }
+        if let Some(view) = &probe.view {
+            reports.set(id, &**view);
+        }
         reports.set(id, &probe.report);
+        if probe.view.is_none() {
+            reports.remove::<View>(id);
+        }
         if probe.body.is_none() {
             reports.remove::<ResponseBody>(id);
         }

@@ -1,5 +1,6 @@
 //! Validates check definitions.
 
+use crate::adapter::{Adapter, TLS_SUFFIX};
 use crate::check::Check;
 use crate::endpoint::{SCHEMES, Scheme};
 use crate::options::is_default;
@@ -197,7 +198,9 @@ fn applicable(check: &Check) -> Result<(), String> {
     let used: Vec<String> =
         check.all_urls().filter_map(|url| Some(url.split_once(':')?.0.to_ascii_lowercase())).collect();
     for (key, is_set, schemes) in options {
-        let applies = used.iter().any(|scheme| schemes.contains(&scheme.as_str()));
+        let applies = used.iter().any(|scheme| schemes.contains(&scheme.as_str()))
+            || check.all_urls().filter_map(Adapter::of_url).any(|adapter| adapter.options.contains(&key))
+            || key == "tls" && used.iter().any(|scheme| scheme.ends_with(TLS_SUFFIX));
         ensure(
             !is_set || applies,
             format!("`{key}` applies only to these URL schemes: {}", schemes.join(", ")),

@@ -4,10 +4,12 @@
 
 use super::cluster::QuorumStatus;
 use super::node::{Liveness, NodeName};
+use super::service_quorum::ServiceQuorum;
 use super::words;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 words! {
     /// A voter's state according to its cluster's quorum check.
@@ -71,7 +73,7 @@ pub struct NodeFindings {
     pub address: Option<IpAddr>,
     /// Set while the node is down, once its host has been probed.
     pub host: Option<HostProbe>,
-    /// Set for a voter whose cluster has a quorum check.
+    /// Its vote in its cluster's check, or else its worst one in a service quorum.
     pub vote: Option<CheckedVote>,
     /// Its row of the reachability matrix: the other voters that it probes.
     pub links: BTreeMap<NodeName, LinkState>,
@@ -79,6 +81,9 @@ pub struct NodeFindings {
     pub side: Option<Side>,
     /// Whether it is a cause of missing votes; `None` if its liveness decides that.
     pub is_failed_voter: Option<bool>,
+    /// The service quorums whose first node it is. `Snapshot` is released, so it cannot have this field.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub quorums: Vec<Arc<ServiceQuorum>>,
 }
 
 /// The result of probing the host of a node that is down.
@@ -101,7 +106,7 @@ pub struct CheckedVote {
     pub detail: String,
     /// Whether the member passes the leader check.
     pub is_leader: bool,
-    /// Identifies the check's definition, for which alone `answered_from` holds.
+    /// Identifies the check's definition, for which alone `answered_from` holds. Empty in a service quorum.
     pub fingerprint: String,
     /// The vantage points to which the member's service has responded.
     pub answered_from: BTreeSet<Vantage>,

@@ -47,13 +47,11 @@ impl GrpcProbe {
             &endpoint.url[Position::BeforeHost..Position::AfterPort],
         );
         let uri = format!("{scheme}://{authority}/grpc.health.v1.Health/Check");
-        let message = HealthRequest { service: endpoint.path() }.encode_to_vec();
-        let length = u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes();
         Ok(GrpcProbe {
             tls: is_secure.then(|| check.tls.clone()),
             auth: endpoint.auth(check),
             uri: uri.parse().map_err(|_| "the host is invalid")?,
-            body: [&[0][..], &length, &message].concat().into(),
+            body: frame(&HealthRequest { service: endpoint.path() }),
             endpoint,
         })
     }
@@ -72,7 +70,7 @@ impl GrpcProbe {
             .enable_push(false)
             .handshake(stream);
         let (sender, connection) = opening.await.map_err(failure)?;
-        let mut call = std::pin::pin!(call(sender, request, self.body.clone()));
+        let mut call = std::pin::pin!(call(sender, request, self.body.clone(), failure));
         let (trailers, body) = tokio::select! {
             biased;
             ended = &mut call => ended?,
@@ -98,23 +96,35 @@ impl GrpcProbe {
     }
 }
 
-/// Decodes the body of a response.
-pub(crate) fn serving_status(body: &[u8]) -> Result<&'static str, Failure> {
+/// The body of a request.
+pub(crate) fn frame(message: &impl Message) -> Bytes {
+    let message = message.encode_to_vec();
+    let length = u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes();
+    [&[0][..], &length, &message].concat().into()
+}
+
+/// The message in the body of a response.
+pub(crate) fn message_of<T: Message + Default>(body: &[u8]) -> Option<T> {
     let message = match body.split_first_chunk::<5>() {
         Some(([0, length @ ..], message)) => message.get(..u32::from_be_bytes(*length) as usize),
         _ => None,
     };
-    let response = message.and_then(|message| HealthResponse::decode(message).ok());
-    let response =
-        response.ok_or_else(|| Failure::new(reason::PROTOCOL, "the health response is invalid"))?;
+    T::decode(message?).ok()
+}
+
+/// Decodes the body of a response.
+pub(crate) fn serving_status(body: &[u8]) -> Result<&'static str, Failure> {
+    let response: HealthResponse =
+        message_of(body).ok_or_else(|| Failure::new(reason::PROTOCOL, "the health response is invalid"))?;
     Ok(STATUSES.get(response.status as usize).unwrap_or(&STATUSES[0]))
 }
 
 /// Returns the trailers and the body. A response without a body has its trailers among its headers.
-async fn call(
+pub(crate) async fn call(
     sender: SendRequest<Bytes>,
     request: Request<()>,
     body: Bytes,
+    failure: fn(h2::Error) -> Failure,
 ) -> Result<(HeaderMap, Vec<u8>), Failure> {
     let mut sender = sender.ready().await.map_err(failure)?;
     let (response, mut upload) = sender.send_request(request, false).map_err(failure)?;
@@ -128,7 +138,10 @@ async fn call(
     }
     let mut body = Vec::new();
     while let Some(chunk) = download.data().await {
-        body.extend_from_slice(&chunk.map_err(failure)?);
+        let chunk = chunk.map_err(failure)?;
+        // The connection may serve further calls.
+        download.flow_control().release_capacity(chunk.len()).ok();
+        body.extend_from_slice(&chunk);
         if body.len() > RESPONSE_BYTES_MAX {
             return Err(Failure::new(
                 reason::BODY_TOO_LARGE,

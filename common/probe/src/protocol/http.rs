@@ -235,7 +235,7 @@ fn method(options: &HttpOptions) -> Result<Method, String> {
     method.ok_or_else(|| format!("`http.method`: `{}` is not a method such as GET", excerpt(name.as_bytes())))
 }
 
-fn headers(options: &HttpOptions) -> Result<HeaderMap, String> {
+pub(crate) fn headers(options: &HttpOptions) -> Result<HeaderMap, String> {
     let mut headers = HeaderMap::new();
     for (name, value) in &options.headers {
         let name = header_name("http.headers", name)?;

@@ -1,0 +1,90 @@
+//! Adapters for clustered services. Each kind has one folder, and one line in `ADAPTERS`.
+//!
+//! ```text
+//!   KIND://member ─► Reader: asks one member ─► View ─► assess: all views of one cluster, pure ─► Assessment
+//! ```
+//!
+//! Readers run as checks, on the aggregator or an agent. The aggregator compares the views and assesses them.
+
+mod access;
+mod assessment;
+mod consul;
+mod etcd;
+mod http_api;
+pub(crate) mod member;
+mod patroni;
+#[cfg(test)]
+mod recorded;
+mod view;
+
+pub use assessment::{Assessment, Standing, Survey, Writes};
+pub use view::View;
+
+use access::Access;
+use quorate_fetch::{FetchError, Trace};
+use std::pin::Pin;
+use std::time::Duration;
+
+const ADAPTERS: &[&Adapter] = &[&etcd::ADAPTER, &patroni::ADAPTER, &consul::ADAPTER];
+
+/// A label of a check. Changing it starts a new reader, so a reader of such a check may reuse its costly answers.
+pub const REFRESH_LABEL: &str = "refresh";
+/// Ends the scheme of a URL that uses TLS, as in `etcd+tls://`.
+pub const TLS_SUFFIX: &str = "+tls";
+
+/// A kind of clustered service.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Adapter {
+    /// The preset and the URL scheme.
+    pub kind: &'static str,
+    /// The default port at which a member is read.
+    pub port: u16,
+    /// Longer than an election or a switchover with the service's default timings.
+    pub grace: Duration,
+    /// The unit of [`Standing::lag`].
+    pub lag_unit: &'static str,
+    /// The options of a check that it uses besides `tls`: `username`, `password`, `bearer_token` and `http`.
+    pub(crate) options: &'static [&'static str],
+    reader: fn() -> Box<dyn Reader>,
+    assess: fn(&Survey<'_>) -> serde_json::Result<Assessment>,
+}
+
+type Reading<'a> = Pin<Box<dyn Future<Output = Result<View, FetchError>> + Send + 'a>>;
+
+/// Asks one member for its view, and keeps its connection. It is dropped after an error or a timeout.
+///
+/// The reason of an error decides what it means. `AUTH`, `PROTOCOL`, `CONFIG` and the TLS reasons make the quorum
+/// unknown. `NOT_READY` and `SERVER_ERROR` mean that the member runs and does not work. `UNSUPPORTED` means that the
+/// port serves only the health check of the preset.
+trait Reader: Send {
+    fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a>;
+}
+
+impl Adapter {
+    /// All kinds.
+    pub fn all() -> impl Iterator<Item = &'static Adapter> {
+        ADAPTERS.iter().copied()
+    }
+
+    /// One kind by its name.
+    pub fn named(kind: &str) -> Option<&'static Adapter> {
+        Adapter::all().find(|adapter| adapter.kind.eq_ignore_ascii_case(kind))
+    }
+
+    /// The kind that a URL selects.
+    pub fn of_url(url: &str) -> Option<&'static Adapter> {
+        let scheme = url.split_once(':')?.0.to_ascii_lowercase();
+        Adapter::named(scheme.strip_suffix(TLS_SUFFIX).unwrap_or(&scheme))
+    }
+
+    /// Applies the service's rules to the views of one cluster.
+    pub fn assess(&self, survey: &Survey<'_>) -> Assessment {
+        (self.assess)(survey).unwrap_or_else(|error| Assessment {
+            writes: Writes::Unknown(format!(
+                "a view is unreadable ({error}): upgrade the agents and the aggregator"
+            )),
+            ..Assessment::majority(survey)
+        })
+    }
+}

@@ -1,0 +1,97 @@
+//! How a reader reaches its member, and what all readers share.
+
+use crate::check::Check;
+use crate::endpoint::Endpoint;
+use crate::report::reason;
+use quorate_common::clock::{Clock, SystemClock};
+use quorate_common::model::time::BootTime;
+use quorate_common::net::Stream;
+use quorate_fetch::{Dialer, FetchError, SecretText, TlsOptions, Trace, Url, host_of};
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+/// How long a costly answer is reused while nothing else has changed.
+const REUSE_MAX: Duration = Duration::from_secs(10);
+
+/// A member's address, credentials and limits.
+pub(super) struct Access {
+    pub endpoint: Endpoint,
+    pub check: Check,
+    pub tls: Option<TlsOptions>,
+    pub dialer: Dialer,
+}
+
+impl Access {
+    /// Connects within the allow list, with TLS if the URL asks for it.
+    pub(super) async fn connect(
+        &self,
+        alpn: Option<&'static str>,
+        trace: &mut Trace,
+    ) -> Result<Box<dyn Stream>, FetchError> {
+        self.endpoint.connect(&self.dialer, self.tls.as_ref(), alpn, trace).await
+    }
+
+    pub(super) fn username(&self) -> Option<String> {
+        self.endpoint.username(&self.check)
+    }
+
+    pub(super) fn password(&self) -> Result<Option<SecretText>, FetchError> {
+        self.endpoint.password(&self.check).map(|credential| credential.read()).transpose()
+    }
+
+    /// The member's URL for HTTP, with this path and query.
+    pub(super) fn http_url(&self, path: &str) -> String {
+        let scheme = if self.tls.is_some() { "https" } else { "http" };
+        format!(
+            "{scheme}://{}:{}{path}",
+            self.endpoint.url.host_str().unwrap_or_default(),
+            self.endpoint.port
+        )
+    }
+
+    /// How long to wait for a request that hangs without a quorum. The view must still arrive within the timeout.
+    pub(super) fn patience(&self) -> Duration {
+        self.check.effective_timeout().duration() / 2
+    }
+
+    /// Whether a costly answer from `read_at` may be used again. Before a stop is allowed, a new reader asks for all.
+    pub(super) fn may_reuse(&self, read_at: BootTime) -> bool {
+        self.check.labels.contains_key(super::REFRESH_LABEL) && now().since(read_at) < REUSE_MAX
+    }
+}
+
+pub(super) fn now() -> BootTime {
+    SystemClock.now().boot
+}
+
+/// The error for an answer that the adapter does not understand.
+pub(super) fn unreadable(what: &str, cause: impl std::fmt::Display) -> FetchError {
+    FetchError::new(reason::PROTOCOL, format!("the answer to {what} is unreadable: {cause}"))
+}
+
+/// Fails unless the rules of a version are known. `known` holds major and minor versions.
+pub(super) fn verify_version(
+    service: &str,
+    version: &str,
+    known: RangeInclusive<(u32, u32)>,
+) -> Result<(), FetchError> {
+    let mut numbers =
+        version.trim_start_matches('v').split(['.', '-', '+']).map(|part| part.parse::<u32>().ok());
+    let found = numbers.next().flatten().zip(numbers.next().flatten());
+    if found.is_some_and(|found| known.contains(&found)) {
+        return Ok(());
+    }
+    let ((major, minor), (newest, _)) = known.into_inner();
+    let message = format!(
+        "{service} `{version}` is not a known version ({major}.{minor} to {newest}.x): upgrade the older of it and \
+         Quorate, or let the votes follow `url` or `expr`"
+    );
+    Err(FetchError::new(reason::CONFIG, message))
+}
+
+/// The host and port of a URL, or of `HOST:PORT`.
+pub(super) fn host_and_port(address: &str) -> Option<(String, Option<u16>)> {
+    let url =
+        if address.contains("://") { Url::parse(address) } else { Url::parse(&format!("tcp://{address}")) };
+    url.ok().map(|url| (host_of(&url).to_owned(), url.port_or_known_default()))
+}

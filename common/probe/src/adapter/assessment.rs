@@ -1,0 +1,129 @@
+//! The input and the result of a service's rules.
+
+use super::View;
+use quorate_common::model::service_quorum::{Peer, Requirement};
+use std::time::Duration;
+
+/// What is known about one cluster. Members that have split off have no view here.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Survey<'a> {
+    /// The views of the members that respond.
+    pub views: &'a [&'a View],
+    /// The membership of the most trusted view, or else the last known one.
+    pub members: &'a [Peer],
+}
+
+/// Whether a client's write commits.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Writes {
+    /// The views show that it does.
+    Accepted,
+    /// It does not, for this reason.
+    Refused(String),
+    /// The views do not decide it, for this reason.
+    Unknown(String),
+}
+
+/// A member under the service's rules. It works if it has a view and no problem.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Standing {
+    /// The member, with its present role.
+    pub peer: Peer,
+    /// How far it is behind the leader.
+    pub lag: Option<u64>,
+    /// Why it does not work.
+    pub problem: Option<String>,
+}
+
+/// A cluster under its service's rules. No figure in its texts may keep changing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Assessment {
+    /// Whether writes commit now.
+    pub writes: Writes,
+    /// The leader's ID.
+    pub leader: Option<String>,
+    /// The votes that it needs.
+    pub need: u32,
+    /// Its members. Each is read, and they are the last known membership.
+    pub members: Vec<Standing>,
+    /// What must hold for writes to go on, or to resume by themselves.
+    pub requirements: Vec<Requirement>,
+    /// Modes that change its rules.
+    pub modes: Vec<String>,
+    /// Faults besides those of single members. Without a margin, they put the quorum at risk.
+    pub warnings: Vec<String>,
+    /// What the views do not show.
+    pub notes: Vec<String>,
+    /// How long a failover may take with the service's own settings, if it reports them. A planned stop may use it.
+    pub failover_time: Duration,
+}
+
+impl<'a> Survey<'a> {
+    /// A survey.
+    pub fn new(views: &'a [&'a View], members: &'a [Peer]) -> Survey<'a> {
+        Survey { views, members }
+    }
+
+    /// One member's view.
+    pub fn view(&self, id: &str) -> Option<&'a View> {
+        self.views.iter().copied().find(|view| view.id == id)
+    }
+}
+
+impl Assessment {
+    /// The rules of Raft and its like: writes commit while a member has a side, which takes a majority of the votes.
+    pub fn majority(survey: &Survey<'_>) -> Assessment {
+        let serving = survey.views.iter().filter(|view| view.side.is_some()).max_by_key(|view| view.term);
+        let leader = serving.and_then(|view| view.leader.clone());
+        let head = leader.as_ref().and_then(|id| survey.view(id)?.position);
+        let standing = |peer: &Peer| {
+            let view = survey.view(&peer.id);
+            Standing {
+                peer: peer.clone(),
+                lag: view.and_then(|view| Some(head?.saturating_sub(view.position?))),
+                problem: view.and_then(|view| view.problem.clone()),
+            }
+        };
+        let votes = Requirement::majority("votes", survey.members.iter().map(|peer| (&*peer.id, peer.votes)));
+        Assessment {
+            writes: if serving.is_some() { Writes::Accepted } else { Writes::Refused("no leader".into()) },
+            leader,
+            need: votes.need,
+            members: survey.members.iter().map(standing).collect(),
+            requirements: vec![votes],
+            modes: Vec::new(),
+            warnings: Vec::new(),
+            notes: Vec::new(),
+            failover_time: Duration::ZERO,
+        }
+    }
+
+    /// As [`Assessment::majority`], with Raft's roles. A member that lists other voters has an outdated configuration,
+    /// under which it would count votes after an election.
+    pub(super) fn raft(survey: &Survey<'_>) -> Assessment {
+        let mut assessment = Assessment::majority(survey);
+        for standing in assessment.members.iter_mut().filter(|standing| standing.peer.votes > 0) {
+            let is_leader = assessment.leader.as_ref() == Some(&standing.peer.id);
+            standing.peer.role = if is_leader { "leader" } else { "follower" }.into();
+        }
+        for view in survey.views.iter().filter(|view| view.side.is_some() && !view.members.is_empty()) {
+            let votes =
+                Requirement::majority("votes", view.members.iter().map(|peer| (&*peer.id, peer.votes)));
+            if !assessment.requirements.contains(&votes) {
+                assessment.requirements.push(votes);
+            }
+        }
+        assessment
+    }
+
+    /// Gives a member a problem, unless it has one.
+    pub(super) fn fail(&mut self, id: &str, problem: impl Into<String>) {
+        if let Some(standing) = self.members.iter_mut().find(|standing| standing.peer.id == id) {
+            standing.problem.get_or_insert_with(|| problem.into());
+        }
+    }
+}

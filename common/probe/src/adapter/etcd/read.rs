@@ -1,0 +1,185 @@
+//! Reads one etcd member: its status, a linearizable read, the member list and its peer connections.
+
+use super::Details;
+use super::api::{Client, Member, Status};
+use crate::adapter::access::{Access, host_and_port, now, verify_version};
+use crate::adapter::http_api::HttpApi;
+use crate::adapter::{Reader, Reading, View};
+use crate::report::reason;
+use memchr::memmem;
+use quorate_common::model::service_quorum::Peer;
+use quorate_common::model::time::BootTime;
+use quorate_fetch::{FetchError, Trace};
+use std::net::IpAddr;
+use tokio::time::timeout;
+
+/// What an attempt at gRPC gets from a port that serves only HTTP.
+const NOT_GRPC: [&str; 4] = [reason::PROTOCOL, reason::CONNECTION_CLOSED, reason::STATUS, reason::TLS];
+
+#[derive(Default)]
+pub(super) struct EtcdReader {
+    client: Option<Client>,
+    is_logged_in: bool,
+    http: HttpApi,
+    membership: Option<Membership>,
+}
+
+struct Membership {
+    read_at: BootTime,
+    term: u64,
+    members: Vec<Peer>,
+    /// `None` without metrics.
+    unreachable: Option<Vec<String>>,
+}
+
+impl Reader for EtcdReader {
+    fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a> {
+        Box::pin(async move {
+            match self.view(access, trace).await {
+                Err(error)
+                    if NOT_GRPC.contains(&error.reason) && self.is_metrics_port(access, trace).await =>
+                {
+                    Err(FetchError::new(
+                        reason::UNSUPPORTED,
+                        "this is etcd's port for metrics: use its client port",
+                    ))
+                }
+                read => read,
+            }
+        })
+    }
+}
+
+impl EtcdReader {
+    async fn view(&mut self, access: &Access, trace: &mut Trace) -> Result<View, FetchError> {
+        let mut client = match self.client.take() {
+            Some(client) => client,
+            None => Client::connect(access, trace).await?,
+        };
+        let status = self.status(&mut client, access).await?;
+        verify_version("etcd", &status.version, (3, 4)..=(3, u32::MAX))?;
+        let mut view = View {
+            version: status.version,
+            cluster_id: hex(status.header.cluster_id),
+            id: hex(status.header.member_id),
+            leader: (status.leader != 0).then(|| hex(status.leader)),
+            term: status.term,
+            position: Some(status.applied_index),
+            ..View::default()
+        };
+        let mut details = Details { alarm: alarm(&status.errors), lacks_metrics: false };
+        if status.is_learner {
+            // It refuses the other calls.
+            view.problem = Some("it is a learner, which has no vote until it is promoted".into());
+            self.client = Some(client);
+            return Ok(view.with_details(&details));
+        }
+        if view.leader.is_none() {
+            view.problem = Some("it has no leader".into());
+        } else if timeout(access.patience(), client.reads()).await.unwrap_or(Ok(false))? {
+            view.side.clone_from(&view.leader);
+            view.problem.clone_from(&details.alarm);
+        } else {
+            view.problem = Some("it completes no linearizable read".into());
+        }
+        let is_current = |known: &Membership| {
+            let is_whole = known.unreachable.as_ref().is_none_or(Vec::is_empty);
+            is_whole && view.problem.is_none() && known.term == view.term && access.may_reuse(known.read_at)
+        };
+        let membership = match self.membership.take().filter(is_current) {
+            Some(known) => known,
+            None => self.read_membership(&client, &view, access, trace).await?,
+        };
+        view.members.clone_from(&membership.members);
+        view.unreachable = membership.unreachable.clone().unwrap_or_default();
+        details.lacks_metrics = membership.unreachable.is_none();
+        self.membership = Some(membership);
+        self.client = Some(client);
+        Ok(view.with_details(&details))
+    }
+
+    /// A login hangs without a leader, and a learner refuses it. So it follows the status, unless that needs it.
+    async fn status(&mut self, client: &mut Client, access: &Access) -> Result<Status, FetchError> {
+        let status = client.status().await;
+        let is_login_due = match &status {
+            Ok(status) => status.leader != 0 && !status.is_learner,
+            Err(error) => error.reason == reason::AUTH,
+        };
+        if self.is_logged_in || !is_login_due || access.username().is_none() {
+            return status;
+        }
+        client.log_in(access).await?;
+        self.is_logged_in = true;
+        client.status().await
+    }
+
+    async fn read_membership(
+        &mut self,
+        client: &Client,
+        view: &View,
+        access: &Access,
+        trace: &mut Trace,
+    ) -> Result<Membership, FetchError> {
+        let listed = match client.members().await {
+            Err(error) if error.reason == reason::AUTH && view.leader.is_none() => Vec::new(),
+            listed => listed?,
+        };
+        let members: Vec<Peer> = listed.iter().map(peer).collect();
+        let unreachable = self.metrics(access, trace).await.map(|text| {
+            let active = active_peers(&text);
+            let others = members.iter().map(|peer| &peer.id).filter(|id| **id != view.id);
+            others.filter(|id| !active.contains(&id.as_str())).cloned().collect()
+        });
+        Ok(Membership { read_at: now(), term: view.term, members, unreachable })
+    }
+
+    async fn metrics(&mut self, access: &Access, trace: &mut Trace) -> Option<Vec<u8>> {
+        let body = self.http.get(access, "/metrics", trace).await.ok()?.body;
+        memmem::find(&body, b"\netcd_server_has_leader ").map(|_| body)
+    }
+
+    /// A client port also has `/version`.
+    async fn is_metrics_port(&mut self, access: &Access, trace: &mut Trace) -> bool {
+        self.http.get(access, "/version", trace).await.is_ok_and(|answer| answer.status == 404)
+            && self.metrics(access, trace).await.is_some()
+    }
+}
+
+fn hex(id: u64) -> String {
+    format!("{id:x}")
+}
+
+/// A member that has never started has only peer URLs. Client URLs often name loopback first.
+fn peer(member: &Member) -> Peer {
+    let clients = member.client_urls.iter().filter_map(|url| host_and_port(url));
+    let peers = member.peer_urls.iter().filter_map(|url| Some((host_and_port(url)?.0, None)));
+    let is_local = |host: &str| {
+        host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback() || ip.is_unspecified())
+    };
+    let (host, port) = clients.chain(peers).min_by_key(|(host, _)| is_local(host)).unwrap_or_default();
+    let role = if member.is_learner { "learner" } else { "follower" };
+    let mut peer = Peer::new(&hex(member.id), &member.name, &host, role, u32::from(!member.is_learner));
+    peer.port = port;
+    peer
+}
+
+fn alarm(errors: &[String]) -> Option<String> {
+    let (_, name) = errors.iter().find_map(|error| error.split_once("alarm:"))?;
+    Some(match name.trim() {
+        "NOSPACE" => {
+            "database full (NOSPACE): compact and defragment it, then run `etcdctl alarm disarm`".into()
+        }
+        "CORRUPT" => "data corrupt (CORRUPT): replace the member that `etcdctl alarm list` names".into(),
+        name => format!("the alarm {name} is raised"),
+    })
+}
+
+/// The IDs of the peers that a member is connected to. One that it has never reached has no series.
+fn active_peers(metrics: &[u8]) -> Vec<&str> {
+    let active = |start: usize| {
+        let line = str::from_utf8(metrics[start + 1..].split(|byte| *byte == b'\n').next()?).ok()?;
+        let (id, _) = line.split_once("Remote=\"")?.1.split_once('"')?;
+        (line.rsplit_once(' ')?.1.parse::<f64>().ok()? > 0.0).then_some(id)
+    };
+    memmem::find_iter(metrics, b"\netcd_network_active_peers{").filter_map(active).collect()
+}

@@ -1,0 +1,52 @@
+//! PostgreSQL under Patroni. It needs no majority: writes take a primary and its synchronous standbys, and a failover
+//! takes a replica that Patroni would promote.
+
+mod read;
+mod rules;
+mod settings;
+
+use super::Adapter;
+use serde::{Deserialize, Serialize};
+use settings::Settings;
+use std::time::Duration;
+
+pub(super) const ADAPTER: Adapter = Adapter {
+    kind: "patroni",
+    port: 8008,
+    grace: Duration::from_secs(15),
+    lag_unit: "bytes",
+    options: &["username", "password", "bearer_token", "http"],
+    reader: || Box::<read::PatroniReader>::default(),
+    assess: rules::assess,
+};
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Details {
+    /// `None` until they could be read from the DCS.
+    settings: Option<Settings>,
+    has_dcs: bool,
+    is_paused: bool,
+    is_failsafe_active: bool,
+    is_unlocked: bool,
+    is_standby_leader: bool,
+    is_nofailover: bool,
+    is_nosync: bool,
+    is_nostream: bool,
+    has_failed_watchdog: bool,
+    /// The standbys that are connected to it.
+    standbys: Vec<Standby>,
+    /// The end of its WAL: written on a primary, received on a replica.
+    wal_end: u64,
+    /// The same some seconds ago. Members are read at different times, so their present values do not compare.
+    earlier_wal_end: Option<u64>,
+}
+
+/// A row of `pg_stat_replication`.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+struct Standby {
+    application_name: String,
+    state: String,
+    sync_state: String,
+}

@@ -1,0 +1,216 @@
+//! Reads one Patroni member: its status, and the members and settings that it gets from the DCS.
+
+use super::settings::{Settings, has_tag};
+use super::{Details, Standby};
+use crate::adapter::access::{Access, host_and_port, now, verify_version};
+use crate::adapter::http_api::{Answer, HttpApi};
+use crate::adapter::{Reader, Reading, View};
+use crate::report::reason;
+use quorate_common::model::service_quorum::Peer;
+use quorate_common::model::time::BootTime;
+use quorate_fetch::{FetchError, Trace};
+use serde::Deserialize;
+use serde_json::{Map, Value};
+use std::collections::VecDeque;
+use std::time::{Duration, UNIX_EPOCH};
+use tokio::time::timeout;
+
+const LOGIN: &str = "set `username` and `password`, or a client certificate";
+/// Without its DCS, Patroni spends one of its few API threads on each such request until its own `retry_timeout`.
+const DCS_RETRY: Duration = Duration::from_secs(15);
+/// How much later than after `loop_wait` a member may see its DCS again.
+const DCS_LATE_S: u64 = 5;
+/// The age of [`Details::earlier_wal_end`].
+const EARLIER: Duration = Duration::from_secs(4);
+
+#[derive(Default)]
+pub(super) struct PatroniReader {
+    http: HttpApi,
+    dcs: Option<DcsState>,
+    dcs_failed_at: Option<BootTime>,
+    wal_ends: VecDeque<(BootTime, u64)>,
+}
+
+struct DcsState {
+    read_at: BootTime,
+    /// The member's `dcs_last_seen` at that time. It changes when the member acts on what the DCS holds.
+    last_seen: u64,
+    members: Vec<ClusterMember>,
+    settings: Settings,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Status {
+    patroni: Program,
+    state: String,
+    role: String,
+    database_system_identifier: String,
+    postmaster_start_time: String,
+    timeline: Option<u64>,
+    xlog: Positions,
+    replication: Vec<Standby>,
+    tags: Value,
+    pause: bool,
+    cluster_unlocked: bool,
+    failsafe_mode_is_active: bool,
+    watchdog_failed: bool,
+    dcs_last_seen: u64,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Program {
+    version: String,
+    /// Older versions lack it.
+    name: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Positions {
+    location: Option<u64>,
+    received_location: Option<u64>,
+    replayed_location: Option<u64>,
+}
+
+#[derive(Deserialize)]
+struct Cluster {
+    members: Vec<ClusterMember>,
+}
+
+#[derive(Deserialize)]
+struct ClusterMember {
+    name: String,
+    role: String,
+    api_url: Option<String>,
+    #[serde(default)]
+    tags: Value,
+}
+
+impl Reader for PatroniReader {
+    fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a> {
+        Box::pin(self.view(access, trace))
+    }
+}
+
+impl PatroniReader {
+    async fn view(&mut self, access: &Access, trace: &mut Trace) -> Result<View, FetchError> {
+        let answer = self.http.get(access, "/patroni", trace).await?;
+        let status: Status = answer.json(LOGIN)?;
+        verify_version("Patroni", &status.patroni.version, (2, 1)..=(4, u32::MAX))?;
+        let has_dcs = self.follow_dcs(&status, dcs_age_s(&answer, &status), access, trace).await?;
+        let Positions { location, received_location, replayed_location } = status.xlog;
+        let wal_end = location.or(received_location.max(replayed_location)).unwrap_or_default();
+        let details = Details {
+            settings: self.dcs.as_ref().map(|dcs| dcs.settings.clone()),
+            has_dcs,
+            is_paused: status.pause,
+            is_failsafe_active: status.failsafe_mode_is_active,
+            is_unlocked: status.cluster_unlocked,
+            is_standby_leader: status.role == "standby_leader",
+            is_nofailover: has_tag(&status.tags, "nofailover", "failover_priority"),
+            is_nosync: has_tag(&status.tags, "nosync", "sync_priority"),
+            is_nostream: has_tag(&status.tags, "nostream", ""),
+            has_failed_watchdog: status.watchdog_failed,
+            standbys: status.replication,
+            wal_end,
+            earlier_wal_end: self.earlier_wal_end(wal_end),
+        };
+        let is_running = status.state == "running";
+        let is_primary = is_running && (location.is_some() || details.is_standby_leader);
+        let members = self.dcs.as_ref().filter(|_| has_dcs).map(|dcs| &dcs.members[..]).unwrap_or_default();
+        let view = View {
+            version: status.patroni.version,
+            cluster_id: status.database_system_identifier,
+            id: status.patroni.name,
+            members: members.iter().map(peer).collect(),
+            leader: members
+                .iter()
+                .find(|member| member.role.ends_with("leader"))
+                .map(|member| member.name.clone()),
+            term: status.timeline.unwrap_or_default(),
+            // Two primaries are two sides, also if they do not report their names.
+            side: is_primary.then_some(status.postmaster_start_time),
+            position: location.or(replayed_location),
+            problem: (!is_running).then(|| format!("the state of PostgreSQL is `{}`", status.state)),
+            ..View::default()
+        };
+        Ok(view.with_details(&details))
+    }
+
+    /// Updates what the DCS holds, and returns whether the member reaches it.
+    async fn follow_dcs(
+        &mut self,
+        status: &Status,
+        age_s: u64,
+        access: &Access,
+        trace: &mut Trace,
+    ) -> Result<bool, FetchError> {
+        if self.dcs_failed_at.is_some_and(|at| now().since(at) < DCS_RETRY) {
+            return Ok(false);
+        }
+        if let Some(known) = &self.dcs {
+            if age_s > u64::from(known.settings.loop_wait_s) + DCS_LATE_S {
+                return Ok(false);
+            }
+            // Reading `/cluster` itself advances `dcs_last_seen`.
+            if status.dcs_last_seen <= known.last_seen + 1 && access.may_reuse(known.read_at) {
+                return Ok(true);
+            }
+        }
+        match timeout(access.patience(), self.read_dcs(status.dcs_last_seen + age_s, access, trace)).await {
+            Ok(Ok(dcs)) => self.dcs = Some(dcs),
+            Ok(Err(error)) if [reason::AUTH, reason::PROTOCOL].contains(&error.reason) => return Err(error),
+            _ => {
+                self.dcs_failed_at = Some(now());
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    async fn read_dcs(
+        &mut self,
+        last_seen: u64,
+        access: &Access,
+        trace: &mut Trace,
+    ) -> Result<DcsState, FetchError> {
+        let Cluster { members } = self.http.get(access, "/cluster", trace).await?.json(LOGIN)?;
+        let mut settings = Settings::new(&self.http.get(access, "/config", trace).await?.json(LOGIN)?);
+        if settings.has_failsafe {
+            // The key is missing until the leader has written it.
+            let listed = self.http.get(access, "/failsafe", trace).await?.json::<Map<String, Value>>(LOGIN);
+            settings.failsafe_members = listed.unwrap_or_default().keys().cloned().collect();
+        }
+        Ok(DcsState { read_at: now(), last_seen, members, settings })
+    }
+
+    fn earlier_wal_end(&mut self, wal_end: u64) -> Option<u64> {
+        let read_at = now();
+        let is_old = |(at, _): &&(BootTime, u64)| read_at.since(*at) >= EARLIER;
+        self.wal_ends.push_back((read_at, wal_end));
+        while self.wal_ends.get(1).filter(is_old).is_some() {
+            self.wal_ends.pop_front();
+        }
+        self.wal_ends.front().filter(is_old).map(|(_, wal_end)| *wal_end)
+    }
+}
+
+/// How long ago a member saw its DCS, by its own clock.
+fn dcs_age_s(answer: &Answer, status: &Status) -> u64 {
+    let date = answer
+        .headers
+        .get(http::header::DATE)
+        .and_then(|date| httpdate::parse_http_date(date.to_str().ok()?).ok());
+    let now_s = date.and_then(|date| date.duration_since(UNIX_EPOCH).ok()).unwrap_or_default().as_secs();
+    now_s.saturating_sub(status.dcs_last_seen)
+}
+
+fn peer(member: &ClusterMember) -> Peer {
+    let (host, port) = member.api_url.as_deref().and_then(host_and_port).unwrap_or_default();
+    let votes = u32::from(!has_tag(&member.tags, "nofailover", "failover_priority"));
+    let mut peer = Peer::new(&member.name, &member.name, &host, &member.role.replace('_', " "), votes);
+    peer.port = port;
+    peer
+}

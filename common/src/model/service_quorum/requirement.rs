@@ -1,0 +1,77 @@
+//! One condition for a service's writes, in a form that all kinds of service share.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+/// Enough of some members must keep working.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Requirement {
+    /// What is counted, in the plural: `votes`, `synchronous standbys`. Without providers, the whole reason.
+    pub what: String,
+    /// The IDs and weights of the members that count while they work.
+    pub providers: Vec<(String, u32)>,
+    /// The weight that must remain.
+    pub need: u32,
+    /// It applies only if this member stops.
+    pub when_stopping: Option<String>,
+    /// Whether the remaining providers must reach each other.
+    pub needs_links: bool,
+    /// Whether only an operator can add providers, so that waiting does not help.
+    pub is_fixed: bool,
+}
+
+impl Requirement {
+    /// At least `need` of these members.
+    pub fn count<'a>(what: &str, need: u32, ids: impl IntoIterator<Item = &'a str>) -> Requirement {
+        let providers = ids.into_iter().map(|id| (id.to_owned(), 1)).collect();
+        Requirement { what: what.into(), providers, need, ..Requirement::default() }
+    }
+
+    /// More than half of these members' votes, among members that reach each other.
+    pub fn majority<'a>(what: &str, votes: impl IntoIterator<Item = (&'a str, u32)>) -> Requirement {
+        let voters = votes.into_iter().filter(|(_, votes)| *votes > 0);
+        let providers: Vec<(String, u32)> = voters.map(|(id, votes)| (id.to_owned(), votes)).collect();
+        let need = providers.iter().fold(0_u32, |sum, (_, votes)| sum.saturating_add(*votes)) / 2 + 1;
+        Requirement {
+            what: what.into(),
+            providers,
+            need,
+            when_stopping: None,
+            needs_links: true,
+            is_fixed: true,
+        }
+    }
+
+    /// A member that must not stop, and why.
+    pub fn keep(id: &str, reason: &str) -> Requirement {
+        Requirement::count(reason, 1, []).when_stopping(id)
+    }
+
+    /// Limits it to the stop of one member.
+    #[must_use]
+    pub fn when_stopping(self, id: &str) -> Requirement {
+        Requirement { when_stopping: Some(id.to_owned()), ..self }
+    }
+
+    /// Whether it holds if only the members for which `works` is true remain.
+    pub fn is_met(&self, works: &dyn Fn(&str) -> bool, broken_links: &BTreeSet<(String, String)>) -> bool {
+        self.when_stopping.as_deref().is_some_and(works)
+            || self.remaining(works, broken_links) >= u64::from(self.need)
+    }
+
+    /// The weight of the providers that work. Those with the most broken links are left out until none has one.
+    pub fn remaining(&self, works: &dyn Fn(&str) -> bool, broken_links: &BTreeSet<(String, String)>) -> u64 {
+        let mut left: Vec<&(String, u32)> = self.providers.iter().filter(|(id, _)| works(id)).collect();
+        let mut links: Vec<_> = broken_links.iter().filter(|_| self.needs_links).collect();
+        loop {
+            links.retain(|(from, to)| [from, to].iter().all(|end| left.iter().any(|(id, _)| id == *end)));
+            let broken = |id: &String| links.iter().filter(|(from, to)| from == id || to == id).count();
+            let worst = (0..left.len()).max_by_key(|at| (broken(&left[*at].0), Reverse(left[*at].1)));
+            match worst.filter(|_| !links.is_empty()) {
+                Some(at) => left.remove(at),
+                None => return left.iter().map(|(_, weight)| u64::from(*weight)).sum(),
+            };
+        }
+    }
+}
