@@ -29,6 +29,7 @@ use quorate_common::model::alert::Ending;
 use quorate_common::model::cluster::NodeVerdict;
 use quorate_common::model::findings::VoteState;
 use quorate_common::model::node::{Health, Liveness};
+use quorate_common::model::service_quorum::ServiceQuorum;
 use quorate_promql::{LabelSet, Query};
 use quorate_query::host_job;
 use std::collections::HashMap;
@@ -134,6 +135,12 @@ impl ConditionEvaluator<'_> {
         let text = cluster.mass_loss.as_deref()?;
         let is_explained = match node {
             Some(node) => node.is_folded,
+            None if let Some(quorum) = self.service_quorum(labels) => {
+                let is_folded = |node: &str| snapshot.node(node).is_some_and(|node| node.is_folded);
+                let mut failed = quorum.failed().peekable();
+                failed.peek().is_some()
+                    && failed.all(|member| member.state == VoteState::Unreachable && is_folded(&member.node))
+            }
             None => {
                 // Lost agents do not explain a service that refuses connections or fails its check.
                 let is_silent = |node: &NodeVerdict| {
@@ -147,10 +154,20 @@ impl ConditionEvaluator<'_> {
         is_explained.then_some(text)
     }
 
-    /// Whether the last node of the cluster that an alert is about was removed.
+    fn service_quorum(&self, labels: &LabelSet) -> Option<&ServiceQuorum> {
+        let mut all = self.world.snapshot.service_quorums();
+        all.find(|quorum| {
+            quorum.name == labels.get("quorum") && quorum.clusters.contains(labels.get("cluster"))
+        })
+    }
+
+    /// Whether the last node of the cluster that an alert is about was removed, or its service quorum.
     fn is_cluster_gone(&self, labels: &LabelSet, value: Option<f64>) -> bool {
         let cluster = labels.get("cluster");
-        let is_gone = !cluster.is_empty() && self.world.snapshot.cluster(cluster).is_none();
+        let is_of_quorum = !labels.get("quorum").is_empty() && labels.get("node").is_empty();
+        let is_gone = !cluster.is_empty()
+            && (self.world.snapshot.cluster(cluster).is_none()
+                || is_of_quorum && self.service_quorum(labels).is_none());
         is_gone && value.is_none() && self.sight.ground == DataSource::Verdicts
     }
 

@@ -4,16 +4,18 @@
 //! Node counts are omitted while any node's state is awaited; otherwise every restart would report no healthy nodes.
 
 mod probes;
+mod service_quorum;
 
 pub use probes::PROBES;
 
 use quorate_common::catalog::{self, MetricDef};
 use quorate_common::model::cluster::{ClusterVerdict, NodeVerdict, QuorumStatus, Snapshot};
 use quorate_common::model::node::{Health, Liveness, MemberRole};
+use quorate_common::model::service_quorum::ServiceQuorum;
 use quorate_promql::labels::NAME;
 use quorate_promql::{LabelSet, Query, Selection};
 use quorate_query::host_job;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 /// Prometheus' name for a target's liveness. Remote writers send it too, so rules on it also read stored series.
 pub const UP: &str = "up";
@@ -111,6 +113,9 @@ pub fn series(snapshot: &Snapshot, name: &str) -> Vec<(LabelSet, f64)> {
     if name == catalog::QUORUM_UNPLANNED.name {
         return unplanned_outages(snapshot);
     }
+    if name.starts_with(service_quorum::PREFIX) {
+        return service_quorum::series(snapshot, name);
+    }
     if name == catalog::QUORUM_SIDE_VOTES.name {
         return probes::sides(snapshot);
     }
@@ -174,13 +179,20 @@ fn unplanned_outages(snapshot: &Snapshot) -> Vec<(LabelSet, f64)> {
     for node in snapshot.nodes.iter().filter(|node| node.member.role == MemberRole::Voter) {
         voters.entry(&node.member.cluster).or_default().push(node);
     }
+    let is_short =
+        |quorum: &&ServiceQuorum| matches!(quorum.quorum.status, QuorumStatus::Lost | QuorumStatus::AtRisk);
+    let faulty = snapshot.service_quorums().filter(is_short).filter(|quorum| quorum.is_unplanned);
+    let with_service_fault: HashSet<&str> =
+        faulty.flat_map(|quorum| &quorum.clusters).map(String::as_str).collect();
     let one = |cluster: &ClusterVerdict| {
         let voters = voters.get(&*cluster.name).map(Vec::as_slice).unwrap_or_default();
         let failed: Vec<_> = voters.iter().filter(|node| has_failed(snapshot, node)).collect();
         let is_overdone = failed.len() > 1
             && cluster.quorum.status == QuorumStatus::Lost
             && voters.iter().any(|node| node.member.maintenance.is_none());
-        let is_unplanned = is_overdone || failed.iter().any(|node| node.member.maintenance.is_none());
+        let is_unplanned = is_overdone
+            || failed.iter().any(|node| node.member.maintenance.is_none())
+            || with_service_fault.contains(&*cluster.name);
         (
             LabelSet::new([(NAME, catalog::QUORUM_UNPLANNED.name), ("cluster", &*cluster.name)]),
             yes(is_unplanned),

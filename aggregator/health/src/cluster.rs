@@ -1,6 +1,8 @@
 //! A cluster's quorum and health, derived from the states of its members.
 //!
-//! `unhealthy` when quorum is lost; `unknown` when quorum or the state of every member is unknown; `degraded` when any
+//! Its quorum is the worst of its services' quorums and, unless those cover them all, that of its declared voters.
+//!
+//! `unhealthy` when quorum is lost or split; `unknown` when quorum or the state of every member is unknown; `degraded` when any
 //! declared member is not up, a vote or a link fails, or quorum is at risk; otherwise `healthy`. Missing information never counts as healthy.
 //!
 //! A lost quorum recovers after 3 good sweeps and 5 s. These count from when enough voters send heartbeats again, not
@@ -11,6 +13,7 @@ use crate::hysteresis::{BEATS, Streak};
 use crate::quorum::{Vote, quorum};
 use quorate_common::model::cluster::{ClusterVerdict, Quorum, QuorumStatus, Transition};
 use quorate_common::model::node::{Health, Liveness, MemberRole, NodeName};
+use quorate_common::model::service_quorum::ServiceQuorum;
 use quorate_common::model::time::{Now, WallTime};
 use std::sync::Arc;
 
@@ -21,6 +24,8 @@ const NAMED_MAX: usize = 20;
 #[derive(Debug, Default)]
 pub(super) struct Cluster {
     quorum: Option<QuorumStatus>,
+    /// Whether the quorum of its declared voters is lost.
+    is_lost: bool,
     health: Option<Health>,
     since: WallTime,
     back: Streak,
@@ -31,6 +36,8 @@ pub(super) struct Cluster {
 pub(super) struct View<'a> {
     pub(super) name: &'a Arc<str>,
     pub(super) members: Vec<&'a EvaluatedNode>,
+    /// The service quorums that have a member in it.
+    pub(super) services: Vec<&'a ServiceQuorum>,
     /// The configured votes needed.
     pub(super) need: Option<u32>,
     /// The open incident, in one line.
@@ -45,13 +52,22 @@ impl Cluster {
         now: Now,
         transitions: &mut Vec<Transition>,
     ) -> ClusterVerdict {
-        let quorum = self.settle(&view, now);
-        let probed = crate::probes::reasons(&view.members);
+        let declared = self.settle(&view, now);
+        let counts =
+            |node: &&EvaluatedNode| node.verdict.member.role == MemberRole::Voter && !node.is_service_voter();
+        let own = Some(&declared).filter(|_| view.services.is_empty() || view.members.iter().any(counts));
+        let all = view.services.iter().map(|service| &service.quorum).chain(own);
+        let quorum = all.min_by_key(|quorum| rank(quorum)).unwrap_or(&declared).clone();
+        let mut services = view.services.clone();
+        services.sort_by_key(|service| rank(&service.quorum));
+        let mut probed: Vec<String> = services.into_iter().flat_map(crate::probes::service_reasons).collect();
+        probed.extend(crate::probes::reasons(&view.members));
         let health = match health(quorum.status, &view.members) {
+            _ if view.services.iter().any(|service| !service.sides.is_empty()) => Health::Unhealthy,
             Health::Healthy if !probed.is_empty() => Health::Degraded,
             health => health,
         };
-        let reasons = if health == Health::Healthy { Vec::new() } else { reasons(&view, &quorum, probed) };
+        let reasons = if health == Health::Healthy { Vec::new() } else { reasons(&view, own, probed) };
         self.turn(view.name, quorum.status, health, now, transitions);
         let named = |health| names(&view.members, |evaluated| evaluated.verdict.health == health);
         let responds = |evaluated: &&&EvaluatedNode| {
@@ -83,11 +99,12 @@ impl Cluster {
             self.back.miss();
             false
         };
-        if self.quorum == Some(QuorumStatus::Lost) && is_there(found.status) && !lasted {
+        if self.is_lost && is_there(found.status) && !lasted {
             found.status = QuorumStatus::Lost;
             found.margin = None;
             found.zones.iter_mut().for_each(|zone| zone.decides = false);
         }
+        self.is_lost = found.status == QuorumStatus::Lost;
         found
     }
 
@@ -110,6 +127,17 @@ impl Cluster {
             transitions.push(Transition::Cluster { cluster: name.clone(), from, to: health });
         }
     }
+}
+
+/// Orders quorums from the worst to the best.
+fn rank(quorum: &Quorum) -> (u8, Option<u32>) {
+    let status = match quorum.status {
+        QuorumStatus::Lost => 0,
+        QuorumStatus::Unknown => 1,
+        QuorumStatus::AtRisk => 2,
+        QuorumStatus::Available | QuorumStatus::NotApplicable => 3,
+    };
+    (status, quorum.margin)
 }
 
 fn is_there(status: QuorumStatus) -> bool {
@@ -149,15 +177,18 @@ fn health(quorum: QuorumStatus, members: &[&EvaluatedNode]) -> Health {
 }
 
 /// Why a cluster is not healthy: the incident, the quorum, and each member that is not up and not in the incident.
-fn reasons(view: &View<'_>, quorum: &Quorum, probed: Vec<String>) -> Vec<String> {
-    let mut lines: Vec<String> = view.mass_loss.iter().cloned().chain(quorum_reason(quorum)).collect();
+fn reasons(view: &View<'_>, quorum: Option<&Quorum>, probed: Vec<String>) -> Vec<String> {
+    let mut lines: Vec<String> =
+        view.mass_loss.iter().cloned().chain(quorum.and_then(quorum_reason)).collect();
     let more = probed.len().saturating_sub(NAMED_MAX);
     lines.extend(probed.into_iter().take(NAMED_MAX));
     lines.extend((more > 0).then(|| format!("and {more} more votes or links that fail")));
     if view.members.is_empty() {
         lines.push("none of its ephemeral nodes is connected".to_owned());
     }
-    if let Some(need) = view.need.filter(|need| *need > quorum.total && quorum.total > 0) {
+    if let Some(quorum) = quorum
+        && let Some(need) = view.need.filter(|need| *need > quorum.total && quorum.total > 0)
+    {
         lines.push(format!(
             "quorum_need is {need}, but the cluster has only {0} votes: using {0}",
             quorum.total

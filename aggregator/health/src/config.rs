@@ -21,7 +21,7 @@ pub struct Config {
     pub mass_loss_silent_ms: u32,
     /// Votes needed for quorum, by cluster name. Unlisted clusters need a majority.
     pub quorum_need: BTreeMap<String, NonZeroU32>,
-    /// Checks that votes follow instead of heartbeats, by cluster name. docs/reference/quorum.md lists the keys.
+    /// Quorums that are read from their services or follow a check, by name. docs/reference/quorum.md lists the keys.
     pub quorum: BTreeMap<String, QuorumCheck>,
     /// The TCP port at which hosts are probed. Nothing has to listen there, but no firewall may drop the connection.
     pub probe_port: NonZeroU16,
@@ -70,7 +70,12 @@ impl Config {
     /// The votes that a cluster needs, unless that is a majority.
     pub(super) fn need_of(&self, cluster: &str) -> Option<u32> {
         let configured = self.quorum_need.get(cluster).map(|need| need.get());
-        configured.or_else(|| self.quorum.get(cluster).and_then(QuorumCheck::need))
+        configured.or_else(|| self.check_of(cluster).and_then(QuorumCheck::need))
+    }
+
+    /// The check whose passes a cluster's votes can follow.
+    pub(super) fn check_of(&self, cluster: &str) -> Option<&QuorumCheck> {
+        self.quorum.get(cluster).filter(|check| check.can_count_passes())
     }
 
     /// The port at which the hosts of a cluster are probed.

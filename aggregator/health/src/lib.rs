@@ -14,6 +14,7 @@
 mod cluster;
 mod component;
 mod config;
+mod control;
 mod expiry;
 mod hysteresis;
 mod liveness;
@@ -37,6 +38,7 @@ pub mod task;
 mod tests;
 
 pub use config::Config;
+pub use control::{ExpressionResult, QuorumControl, TrialError};
 pub use expiry::Expiry;
 pub use node::NodeFacts;
 pub use probes::QuorumCheck;
@@ -116,6 +118,11 @@ impl EvaluatedNode {
     /// Whether its agent is connected, or was a moment ago.
     fn has_contact(&self) -> bool {
         matches!(self.verdict.liveness, Liveness::Up | Liveness::Suspect)
+    }
+
+    /// Whether its vote is that of a member of a service quorum.
+    fn is_service_voter(&self) -> bool {
+        self.findings.vote.as_ref().is_some_and(|vote| vote.fingerprint.is_empty())
     }
 
     fn into_verdict(mut self) -> NodeVerdict {
@@ -342,6 +349,7 @@ impl HealthEvaluator {
             let counted = members.entry(evaluated.verdict.member.cluster.clone()).or_default();
             counted.extend(Some(evaluated).filter(|evaluated| !evaluated.verdict.is_departed()));
         }
+        let mut services = self.probes.services.by_cluster();
         members
             .into_iter()
             .map(|(name, mut counted)| {
@@ -349,7 +357,9 @@ impl HealthEvaluator {
                 let members: Vec<&EvaluatedNode> = counted.iter().map(|node| &**node).collect();
                 let mass_loss = self.mass_losses.describe(name, members.len());
                 let cluster = self.clusters.entry(name.clone()).or_default();
-                let verdict = cluster.evaluate(View { name, members, need, mass_loss }, now, transitions);
+                let services = services.remove(&**name).unwrap_or_default();
+                let verdict =
+                    cluster.evaluate(View { name, members, services, need, mass_loss }, now, transitions);
                 probes::mark_failed(&mut counted, &verdict.quorum);
                 verdict
             })

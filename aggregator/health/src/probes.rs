@@ -1,4 +1,4 @@
-//! Evidence beyond heartbeats: probes of lost hosts, links between voters, and votes that follow a check.
+//! Evidence beyond heartbeats: probes of lost hosts, links between voters, service quorums, and votes that follow a check.
 //!
 //! Everything here is pure except `driver`, which runs what the others request through `exchange`.
 
@@ -11,6 +11,7 @@ mod link;
 mod patroni;
 mod quorum_check;
 mod reason;
+mod service;
 mod side;
 mod vote;
 
@@ -19,7 +20,7 @@ mod tests;
 
 pub(crate) use driver::Driver;
 pub use quorum_check::QuorumCheck;
-pub(crate) use reason::reasons;
+pub(crate) use reason::{reasons, service_reasons};
 pub(crate) use vote::mark_failed;
 
 use crate::stall::StallDetector;
@@ -29,7 +30,7 @@ use exchange::Exchange;
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::node::{Liveness, MemberRole, NodeId};
 use quorate_common::model::time::Now;
-use quorum_check::Definition;
+use quorum_check::{Availability, Definition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -41,6 +42,7 @@ pub(crate) struct Probes {
     hosts: host::Hosts,
     links: link::Links,
     votes: vote::Votes,
+    pub(crate) services: service::Services,
 }
 
 /// What every step of one sweep needs.
@@ -54,13 +56,16 @@ struct Sweep<'a> {
 impl Probes {
     /// Applies the quorum checks of a configuration.
     pub(crate) fn configure(&mut self, config: &Config) {
+        let counting = config.quorum.iter().filter(|(_, check)| check.can_count_passes());
         self.definitions =
-            config.quorum.iter().map(|(cluster, check)| (cluster.clone(), Definition::new(check))).collect();
+            counting.map(|(cluster, check)| (cluster.clone(), Definition::new(check))).collect();
+        self.services.configure(config);
     }
 
     /// Continues from the last snapshot of an earlier run, which knows the addresses of nodes that cannot reconnect
     /// and which probes used to succeed.
     pub(crate) fn restore(&mut self, snapshot: &Snapshot) {
+        self.services.restore(snapshot);
         for node in &snapshot.nodes {
             let (id, findings) = (node.member.id, node.findings());
             self.exchange.addresses.extend(findings.address.map(|address| (id, address)));
@@ -93,19 +98,28 @@ impl Probes {
         self.votes.begin();
         let mut sweep = Sweep { exchange: &mut self.exchange, config, lateness, now };
         self.hosts.evaluate(nodes, &mut sweep);
+        self.services.evaluate(nodes, &mut sweep);
         let mut clusters: BTreeMap<Arc<str>, Vec<&mut EvaluatedNode>> = BTreeMap::new();
         for node in nodes {
             let (member, is_down) = (&node.verdict.member, node.verdict.liveness == Liveness::Down);
             let is_voter = member.role == MemberRole::Voter;
-            node.findings.address =
-                sweep.exchange.addresses.get(&member.id).copied().filter(|_| is_voter || is_down);
+            node.findings.address = sweep
+                .exchange
+                .addresses
+                .get(&member.id)
+                .copied()
+                .filter(|_| is_voter || is_down || node.findings.vote.is_some());
             if is_voter {
                 clusters.entry(member.cluster.clone()).or_default().push(node);
             }
         }
         for (cluster, mut voters) in clusters {
-            let (check, has_matrix) =
-                (self.definitions.get(&*cluster), (2..=link::VOTERS_MAX).contains(&voters.len()));
+            let check = self.definitions.get(&*cluster).filter(|_| !self.services.reads(&cluster));
+            let has_matrix = (2..=link::VOTERS_MAX).contains(&voters.len());
+            let is_covered = check.is_none() && voters.iter().all(|node| node.is_service_voter());
+            if is_covered {
+                voters.iter_mut().for_each(|node| vote::follow_service(node));
+            }
             if check.is_none() && !has_matrix {
                 continue;
             }
@@ -119,7 +133,10 @@ impl Probes {
             }
             if has_matrix {
                 self.links.evaluate(&mut voters, &addresses, &mut sweep);
-                side::evaluate(&mut voters, check, config.need_of(&cluster));
+                let availability =
+                    check.map(|check| check.availability).or(is_covered.then_some(Availability::Majority));
+                let need = config.need_of(&cluster).filter(|_| !is_covered);
+                side::evaluate(&mut voters, availability, need);
             }
         }
     }

@@ -57,7 +57,7 @@ pub fn quorum(voters: &[Vote], need: Option<u32>) -> Quorum {
 }
 
 /// The votes needed: as configured, at most W, or more than half.
-fn needed(total: u32, configured: Option<u32>) -> u32 {
+pub(crate) fn needed(total: u32, configured: Option<u32>) -> u32 {
     configured.unwrap_or(total / 2 + 1).min(total).max(u32::from(total > 0))
 }
 

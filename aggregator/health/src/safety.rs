@@ -4,6 +4,7 @@
 //! vote counts only if it is certain, and only while the registry and the snapshot both have its node out of
 //! maintenance. The registry is read under its lock, so a snapshot that lacks the latest reservation does no harm.
 
+mod service;
 #[cfg(test)]
 mod tests;
 
@@ -12,6 +13,7 @@ use crate::{Config, QuorumCheck};
 use quorate_common::model::cluster::{NodeVerdict, QuorumStatus, Snapshot};
 use quorate_common::model::findings::{LinkState, VoteState};
 use quorate_common::model::node::{Liveness, Member, MemberRole};
+use quorate_common::model::service_quorum::basis;
 use quorate_common::model::time::{BootTime, WallTime};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -66,15 +68,20 @@ impl<'a> SafetyCheck<'a> {
         Ok(SafetyCheck { stability, snapshot, config, members, agent_results })
     }
 
-    /// Whether the clusters of these nodes keep their quorums without them.
+    /// Whether the services and clusters of these nodes keep their quorums without them.
     pub fn without(&self, stopping: &[&Member]) -> Safety {
         let mut safety = Safety::default();
+        self.check_services(stopping, &mut safety);
         for cluster in stopping.iter().map(|member| &*member.cluster).collect::<BTreeSet<_>>() {
             let has_voter = stopping.iter().any(|it| *it.cluster == *cluster && it.role == MemberRole::Voter);
             if let Some(reason) = self.why_unknown(cluster) {
                 safety.reasons.push(format!("cluster {cluster}: {reason}"));
-            } else if has_voter {
+            } else if let Some(basis) = self.snapshot.declared_basis(cluster).filter(|_| has_voter) {
                 self.count_votes(cluster, stopping, &mut safety);
+                let counted = if basis == basis::CHECK { "the passes of a check" } else { "heartbeats" };
+                safety.notes.push(format!(
+                    "cluster {cluster}: this counts only {counted}; `quorate quorum add` asks the service itself"
+                ));
             }
         }
         safety
@@ -84,12 +91,18 @@ impl<'a> SafetyCheck<'a> {
     pub fn why_not_back(&self, name: &str) -> Option<String> {
         let found = self.snapshot.node(name).and_then(|it| Some((it, self.stability.timer(it.member.id)?)));
         let Some((node, timer)) = found else { return Some(format!("{name} has not been evaluated yet")) };
-        let (check, vote) = (self.config.quorum.get(&*node.member.cluster), node.findings().vote.as_ref());
-        let check = check.filter(|_| node.member.role == MemberRole::Voter);
-        let settle = check.map_or(SETTLE, QuorumCheck::period);
+        let vote = node.findings().vote.as_ref();
+        let is_read = vote.is_some_and(|vote| vote.fingerprint.is_empty());
+        let check = self
+            .config
+            .check_of(&node.member.cluster)
+            .filter(|_| node.member.role == MemberRole::Voter && !is_read);
+        let settle = check.map_or(SETTLE, QuorumCheck::settle_time);
         let result = check.and_then(|check| (self.agent_results)(check.agent_check()?, name));
         let why = if node.liveness != Liveness::Up {
             format!("is {}", node.liveness_detail())
+        } else if let Some(why) = is_read.then(|| self.why_not_serving(name)).flatten() {
+            return Some(why);
         } else if let Some(vote) = vote.filter(|vote| vote.state != VoteState::Voting) {
             format!("is up, but its {} vote is {}", vote.check, vote.state)
         } else if check.is_some() && vote.is_none() {
@@ -146,7 +159,9 @@ impl<'a> SafetyCheck<'a> {
         let (stopped, others): (Vec<&NodeVerdict>, Vec<_>) =
             self.snapshot.voters(cluster).partition(|node| stopping.iter().any(|it| it.id == node.member.id));
         let (left, missing) = self.certain_voters(&others);
-        let (total, need) = (quorum.total, u64::from(quorum.need));
+        // The cluster's figures may be those of a service.
+        let total = u32::try_from(weigh(&stopped) + weigh(&others)).unwrap_or(u32::MAX);
+        let need = u64::from(crate::quorum::needed(total, self.config.need_of(cluster)));
         let votes = |left| format!("cluster {cluster}: {left} of {total} votes would remain, {need} needed");
         if weigh(&others) < need {
             safety.is_permanent = true;

@@ -66,6 +66,12 @@ impl Stability {
         self.latest = Some((snapshot, now.boot));
     }
 
+    /// Whether these quorums have the views that [`QuorumControl::refresh`](crate::QuorumControl::refresh) asked for.
+    pub fn has_refreshed(&self, quorums: &[String], number: u64) -> bool {
+        let all = self.latest.iter().flat_map(|(snapshot, _)| snapshot.service_quorums());
+        all.filter(|quorum| quorums.contains(&quorum.name)).all(|quorum| quorum.rules.refresh >= number)
+    }
+
     /// The latest snapshot, unless it is stale.
     pub(crate) fn snapshot(&self, now: BootTime) -> Option<&Snapshot> {
         self.latest.as_ref().filter(|(_, at)| now.since(*at) <= AGE_MAX).map(|(snapshot, _)| &**snapshot)

@@ -5,7 +5,7 @@
 use crate::component::RequiredComponents;
 use crate::probes::Driver;
 use crate::sweep_timer::SweepTimer;
-use crate::{Config, HealthEvaluator, NodeFacts, PreviousState};
+use crate::{Config, HealthEvaluator, NodeFacts, PreviousState, QuorumControl};
 use quorate_common::clock::Clock;
 use quorate_common::model::cluster::{Snapshot, Transition};
 use quorate_common::model::findings::VoteState;
@@ -70,18 +70,45 @@ pub async fn resume_with_probes(
 
 /// Like [`resume_with_probes`], with the start grace of [`HealthEvaluator::after_takeover`].
 pub async fn take_over(
-    mut inputs: Inputs,
+    inputs: Inputs,
     (previous, stored): (BTreeMap<NodeId, PreviousState>, Snapshot),
     (fleet, reconnect): (FleetRecords, Option<Duration>),
     publish: watch::Sender<Arc<Snapshot>>,
     shutdown: Shutdown,
 ) {
+    let options = Options { previous, stored: Some(stored), fleet, reconnect, ..Options::default() };
+    run_with(inputs, options, publish, shutdown).await;
+}
+
+/// What the task may get besides its [`Inputs`].
+#[derive(Default)]
+#[non_exhaustive]
+pub struct Options {
+    /// The node states of the aggregator's previous run.
+    pub previous: BTreeMap<NodeId, PreviousState>,
+    /// That run's last snapshot.
+    pub stored: Option<Snapshot>,
+    /// The agents that run probes.
+    pub fleet: FleetRecords,
+    /// As for [`HealthEvaluator::after_takeover`].
+    pub reconnect: Option<Duration>,
+    /// The handle through which other components reach the service quorums.
+    pub control: QuorumControl,
+}
+
+/// Like [`run`], with options.
+pub async fn run_with(
+    mut inputs: Inputs,
+    options: Options,
+    publish: watch::Sender<Arc<Snapshot>>,
+    shutdown: Shutdown,
+) {
+    let Options { previous, stored, fleet, reconnect, control } = options;
     let mut components = RequiredComponents::new(&fleet, inputs.config.clone());
     let mut needs = inputs.config.borrow().quorum_need.clone();
     let evaluator = HealthEvaluator::new(inputs.config.borrow_and_update().clone(), inputs.clock.now());
     let mut evaluator = evaluator.resume(previous).after_takeover(reconnect);
-    evaluator.probes.restore(&stored);
-    drop(stored);
+    stored.into_iter().for_each(|stored| evaluator.probes.restore(&stored));
     let mut driver = Driver::new(fleet, inputs.clock.clone());
     let mut doubts = BTreeSet::new();
     // The nodes whose address may have changed since the last sweep.
@@ -106,13 +133,15 @@ pub async fn take_over(
             Ok(()) = inputs.roster.changed() => {
                 let auth_cache = inputs.roster.borrow_and_update().clone();
                 evaluator.declare(auth_cache.members());
+                evaluator.probes.services.declare(auth_cache.foreign_members());
                 moved = auth_cache.members().iter().map(|member| member.id).collect();
                 let mut found = vote_doubts(auth_cache.members(), &needs);
                 found.extend(unused_checks(auth_cache.members(), &evaluator.config));
                 doubts = voice(found, &doubts);
             }
             () = sweep.tick() => {
-                driver.collect(&mut evaluator.probes, moved.drain(..));
+                driver.collect(&mut evaluator.probes, moved.drain(..), inputs.clock.now().boot);
+                evaluator.probes.services.receive(control.take());
                 components.refresh();
                 let snapshot = evaluator.sweep(&|node| facts(&inputs.live, &components, node), inputs.clock.now());
                 driver.apply(&mut evaluator.probes);
@@ -162,7 +191,11 @@ fn vote_doubts(members: &[Member], needs: &BTreeMap<String, NonZeroU32>) -> BTre
 fn unused_checks<'a>(members: &'a [Member], config: &'a Config) -> impl Iterator<Item = String> + 'a {
     let has_voter =
         |cluster: &str| members.iter().any(|it| it.role == MemberRole::Voter && *it.cluster == *cluster);
-    let unused = config.quorum.keys().filter(move |cluster| !has_voter(cluster));
+    let unused = config
+        .quorum
+        .iter()
+        .filter_map(|(name, check)| check.cluster(name))
+        .filter(move |cluster| !has_voter(cluster));
     unused.map(|cluster| format!("cluster `{cluster}` has a quorum check, but no voters"))
 }
 

@@ -9,13 +9,20 @@ use quorate_promql::LabelSet;
 use quorate_promql::labels::NAME;
 use std::collections::BTreeMap;
 
-/// The metrics of this module.
+/// The metrics of quorum checks, service quorums and peer probes.
 pub const PROBES: &[&MetricDef] = &[
     &catalog::NODE_DOWN_INFO,
     &catalog::QUORUM_VOTE_INFO,
     &catalog::PEER_REACHABLE,
     &catalog::QUORUM_SIDE_VOTES,
     &catalog::BROKEN_LINKS,
+    &catalog::SERVICE_QUORUM_STATUS,
+    &catalog::SERVICE_QUORUM_INFO,
+    &catalog::SERVICE_QUORUM_MARGIN,
+    &catalog::SERVICE_QUORUM_UNPLANNED,
+    &catalog::SERVICE_QUORUM_SPLIT,
+    &catalog::SERVICE_QUORUM_MEMBER,
+    &catalog::SERVICE_QUORUM_LAG,
 ];
 
 /// A node's series of a metric. `labels` adds the node's own labels.

@@ -119,6 +119,7 @@ fn portrait(node: &NodeVerdict) -> StoredNodeState {
     let mut findings = node.findings().clone();
     // A check's error may differ in every run.
     findings.vote.iter_mut().for_each(|vote| vote.detail.clear());
+    findings.quorums.iter_mut().for_each(|quorum| *quorum = Arc::new(quorum.for_storage()));
     StoredNodeState {
         findings: Some(findings).filter(|findings| *findings != NodeFindings::default()),
         id: id.0,

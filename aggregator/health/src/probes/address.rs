@@ -66,28 +66,33 @@ impl fmt::Display for Endpoint {
 }
 
 /// Resolves the addresses of a group of nodes.
-pub(super) struct Addresses<'a> {
-    label: &'a str,
+pub(super) struct Addresses {
+    label: String,
     sessions: BTreeMap<NodeId, IpAddr>,
     users: BTreeMap<IpAddr, usize>,
 }
 
-impl<'a> Addresses<'a> {
+impl Addresses {
     pub(super) fn new<'n>(
         nodes: impl Iterator<Item = &'n EvaluatedNode>,
         known: &BTreeMap<NodeId, IpAddr>,
-        label: &'a str,
-    ) -> Addresses<'a> {
+        label: &str,
+    ) -> Addresses {
         let ids = nodes.map(|node| node.verdict.member.id);
         let sessions: BTreeMap<_, _> = ids.filter_map(|id| Some((id, *known.get(&id)?))).collect();
         let mut users = BTreeMap::new();
         sessions.values().for_each(|ip| *users.entry(*ip).or_default() += 1);
-        Addresses { label, sessions, users }
+        Addresses { label: label.to_owned(), sessions, users }
+    }
+
+    /// The source address of a node's last session.
+    pub(super) fn source_of(&self, node: NodeId) -> Option<IpAddr> {
+        self.sessions.get(&node).copied()
     }
 
     /// A node's host, or why it has none. A shared source address is that of a NAT gateway or a proxy.
     pub(super) fn of(&self, node: &EvaluatedNode) -> Result<Host, String> {
-        let (member, label) = (&node.verdict.member, self.label);
+        let (member, label) = (&node.verdict.member, &*self.label);
         let problem = match (member.labels().get(label), self.sessions.get(&member.id)) {
             (Some(text), _) => match Host::parse(text) {
                 Some((host, None)) => return Ok(host),
@@ -103,7 +108,7 @@ impl<'a> Addresses<'a> {
     /// Whether a node connects from the aggregator's own host, directly or through a tunnel, and has no other address.
     pub(super) fn is_local(&self, node: &EvaluatedNode) -> bool {
         let member = &node.verdict.member;
-        member.labels().get(self.label).is_none()
+        member.labels().get(&self.label).is_none()
             && self.sessions.get(&member.id).is_some_and(IpAddr::is_loopback)
     }
 }

@@ -1,14 +1,18 @@
 //! Runs the probes that a sweep requests: on the aggregator's own runner, or as checks assigned to agents.
 
+mod member;
+
 use super::Probes;
 use super::exchange::{Outcome, Request, Status, Target};
 use super::quorum_check::digest;
 use quorate_common::appender::{AppendError, Appendable, Appender, SeriesList};
 use quorate_common::clock::Clock;
 use quorate_common::model::node::NodeId;
+use quorate_common::model::time::BootTime;
 use quorate_common::quantity::Period;
 use quorate_common::records::{FleetRecords, RecordView, Records};
 use quorate_common::terminal::text::clean;
+use quorate_probe::adapter::View;
 use quorate_probe::{AssignedCheck, Check, CheckReport, HostPaths, Job, RunResult, Runner, reason};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,7 +26,7 @@ const LINK_INTERVAL: Period = Period::from_secs(2);
 /// For a probe that an agent does not allow. A reload of the agent runs it at once.
 const DENIED_INTERVAL: Period = Period::from_secs(300);
 /// Reports come from other hosts.
-const ERROR_CHARS_MAX: usize = 200;
+const ERROR_CHARS_MAX: usize = 300;
 /// Statuses that blame the request, which says nothing about the member.
 const REJECTIONS: [&str; 4] = ["HTTP 400", "HTTP 401", "HTTP 403", "HTTP 404"];
 
@@ -30,7 +34,7 @@ const REJECTIONS: [&str; 4] = ["HTTP 400", "HTTP 401", "HTTP 403", "HTTP 404"];
 pub(crate) struct Driver {
     fleet: FleetRecords,
     runner: Runner,
-    own_reports: RecordView<CheckReport>,
+    own_reports: Reports,
     agents: BTreeMap<NodeId, Agent>,
     running: BTreeMap<Request, Running>,
     /// The locations whose probes have changed; `None` is the aggregator.
@@ -39,7 +43,24 @@ pub(crate) struct Driver {
 
 struct Agent {
     assigned: Records,
-    reports: RecordView<CheckReport>,
+    reports: Reports,
+}
+
+/// What one location reports.
+struct Reports {
+    checks: RecordView<CheckReport>,
+    views: RecordView<View>,
+}
+
+impl Reports {
+    fn new(records: &Records) -> Reports {
+        Reports { checks: records.view(), views: records.view() }
+    }
+
+    /// A view is written before its report, so in this order it is at least as new.
+    fn refresh(&mut self) -> bool {
+        self.checks.refresh() | self.views.refresh()
+    }
 }
 
 struct Running {
@@ -66,7 +87,7 @@ impl Appender for Discard {
 impl Driver {
     pub(crate) fn new(fleet: FleetRecords, clock: Arc<dyn Clock>) -> Driver {
         let reports = Records::default();
-        let own_reports = reports.view();
+        let own_reports = Reports::new(&reports);
         let runner = Runner::new(Arc::new(Discard), reports, clock, HostPaths::default());
         Driver {
             fleet,
@@ -84,7 +105,12 @@ impl Driver {
     }
 
     /// Passes the nodes' addresses and the latest results to the next sweep.
-    pub(crate) fn collect(&mut self, probes: &mut Probes, nodes: impl Iterator<Item = NodeId>) {
+    pub(crate) fn collect(
+        &mut self,
+        probes: &mut Probes,
+        nodes: impl Iterator<Item = NodeId>,
+        now: BootTime,
+    ) {
         let exchange = &mut probes.exchange;
         exchange.addresses.extend(nodes.filter_map(|node| Some((node, self.fleet.get(node)?.address?))));
         let mut changed = BTreeSet::from_iter(self.own_reports.refresh().then_some(None));
@@ -96,8 +122,27 @@ impl Driver {
                 continue;
             }
             let agent = request.from.and_then(|node| self.agents.get(&node));
-            let report = agent.map_or(&self.own_reports, |agent| &agent.reports).get(&running.report_id);
-            let outcome = report.map(outcome).or_else(|| missing(&request.target));
+            let reports = agent.map_or(&self.own_reports, |agent| &agent.reports);
+            let outcome = match (reports.checks.get(&running.report_id), &request.target) {
+                (Some(report), Target::Member { .. } | Target::AgentView { .. }) => {
+                    let before = exchange.outcomes.get(request);
+                    if before
+                        .and_then(|before| before.run.as_ref())
+                        .is_some_and(|run| run.time_ms == report.time_ms)
+                    {
+                        continue;
+                    }
+                    let outcome =
+                        member::outcome(request, report, reports.views.get(&running.report_id), now);
+                    if let Target::Member { quorum, .. } = &request.target
+                        && before.is_none_or(|before| member::is_news(before, &outcome))
+                    {
+                        exchange.changed_quorums.insert(quorum.clone());
+                    }
+                    Some(outcome)
+                }
+                (report, target) => report.map(outcome).or_else(|| missing(target)),
+            };
             let is_denied = outcome.as_ref().is_some_and(|outcome| outcome.status == Status::Denied);
             if std::mem::replace(&mut running.is_denied, is_denied) != is_denied {
                 self.outdated.insert(request.from);
@@ -124,6 +169,10 @@ impl Driver {
             self.outdated.extend(before.keys().map(|request| request.from));
             probes.exchange.outcomes.retain(|request, _| requests.contains(request));
         }
+        for name in std::mem::take(&mut probes.exchange.refreshed_quorums) {
+            let is_reader = |request: &&Request| matches!(&request.target, Target::Member { quorum, .. } if *quorum == name);
+            self.outdated.extend(self.running.keys().filter(is_reader).map(|request| request.from));
+        }
         for location in std::mem::take(&mut self.outdated) {
             self.assign(location, probes);
         }
@@ -145,7 +194,7 @@ impl Driver {
         };
         let agent = self.agents.entry(node).or_insert_with(|| {
             let records = self.fleet.node(node);
-            Agent { reports: records.reported.view(), assigned: records.assigned }
+            Agent { reports: Reports::new(&records.reported), assigned: records.assigned }
         });
         agent.assigned.replace(PREFIX, checks.iter().map(|(id, check)| (id.as_str(), check)));
         if here().next().is_none() {
@@ -159,6 +208,7 @@ impl Running {
         let id = digest(&format!("{target:?}"));
         let report_id = match (from, target) {
             (_, Target::AgentCheck(name)) => Job::local_report_id(name, 0),
+            (_, Target::AgentView { name, index }) => Job::local_report_id(name, *index),
             (None, _) => Job::local_report_id(&id, 0),
             (Some(_), _) => AssignedCheck::report_id(&format!("{PREFIX}{id}"), 0),
         };
@@ -177,14 +227,17 @@ fn check(target: &Target, probes: &Probes) -> Option<Check> {
         Target::Service { cluster, endpoint, is_leader_check, is_fallback, .. } => {
             probes.definitions.get(&**cluster)?.check(endpoint, *is_leader_check, *is_fallback)
         }
-        Target::AgentCheck(_) => None,
+        Target::Member { quorum, endpoint, has_own_login, .. } => {
+            probes.services.check(quorum, endpoint, *has_own_login)
+        }
+        Target::AgentCheck(_) | Target::AgentView { .. } => None,
     }
 }
 
 fn missing(target: &Target) -> Option<Outcome> {
-    let Target::AgentCheck(name) = target else { return None };
+    let (Target::AgentCheck(name) | Target::AgentView { name, .. }) = target else { return None };
     let error = format!("no result: define a `[[check]]` named `{name}` in the agent's configuration");
-    Some(Outcome { status: Status::Denied, error: error.into() })
+    Some(Outcome { status: Status::Denied, error: error.into(), run: None })
 }
 
 /// Classifies a report. Only its message has the phase of a timeout and the HTTP status.
@@ -211,7 +264,11 @@ fn outcome(report: &CheckReport) -> Outcome {
         }
         _ => Status::Failed,
     };
-    Outcome { status, error: clean(&message.chars().take(ERROR_CHARS_MAX).collect::<String>()).into() }
+    Outcome {
+        status,
+        error: clean(&message.chars().take(ERROR_CHARS_MAX).collect::<String>()).into(),
+        run: None,
+    }
 }
 
 #[cfg(test)]

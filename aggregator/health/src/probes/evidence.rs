@@ -18,16 +18,16 @@ const PEERS_MAX: usize = 2;
 /// The results for one member.
 #[derive(Debug, Default)]
 pub(super) struct Evidence {
-    results: Vec<(Vantage, Outcome)>,
+    pub(super) results: Vec<(Vantage, Outcome)>,
     /// Why the member has no address.
-    problem: Option<String>,
+    pub(super) problem: Option<String>,
 }
 
 /// One cluster's check, voters and their addresses.
 pub(super) struct Survey<'a> {
     pub(super) check: &'a Definition,
     pub(super) voters: &'a [&'a EvaluatedNode],
-    pub(super) addresses: &'a Addresses<'a>,
+    pub(super) addresses: &'a Addresses,
 }
 
 impl Survey<'_> {

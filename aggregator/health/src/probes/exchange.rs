@@ -5,9 +5,12 @@
 
 use super::address::Endpoint;
 use quorate_common::model::node::NodeId;
+use quorate_common::model::time::BootTime;
+use quorate_probe::adapter::View;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// One probe and where it runs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,6 +37,10 @@ pub(crate) enum Target {
     },
     /// A check that the agent's own configuration defines.
     AgentCheck(String),
+    /// The view of a member of a service quorum.
+    Member { quorum: Arc<str>, fingerprint: Arc<str>, endpoint: Endpoint, has_own_login: bool },
+    /// The view from one URL of a check that the agent's own configuration defines.
+    AgentView { name: String, index: usize },
 }
 
 /// How a probe ended, the most informative first.
@@ -64,6 +71,34 @@ impl Status {
 pub(crate) struct Outcome {
     pub(crate) status: Status,
     pub(crate) error: Arc<str>,
+    /// Set if the target is a view.
+    pub(crate) run: Option<Arc<MemberRun>>,
+}
+
+/// One attempt to read a view. Its times are on the aggregator's clock.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct MemberRun {
+    pub(crate) view: Option<Arc<View>>,
+    /// One of `quorate_probe::reason`.
+    pub(crate) reason: String,
+    /// What the host resolved to.
+    pub(crate) address: Option<IpAddr>,
+    /// The refresh for which its reader was started; `None` for an agent's own check.
+    pub(crate) refresh: Option<u64>,
+    pub(crate) url_count: u32,
+    /// Distinguishes it from the previous run.
+    pub(crate) time_ms: i64,
+    pub(crate) began: BootTime,
+    pub(crate) arrived: BootTime,
+    pub(crate) interval: Duration,
+    /// The longest time until the next one arrives.
+    pub(crate) period: Duration,
+}
+
+impl Outcome {
+    pub(super) fn reason(&self) -> &str {
+        self.run.as_ref().map_or("", |run| &run.reason)
+    }
 }
 
 /// The requests of one sweep, and the inputs for it.
@@ -73,6 +108,10 @@ pub(crate) struct Exchange {
     pub(crate) outcomes: BTreeMap<Request, Outcome>,
     /// The source address of each node's last session, in this run or an earlier one.
     pub(crate) addresses: BTreeMap<NodeId, IpAddr>,
+    /// The quorums in which a member has failed, returned or changed its leader since the last sweep.
+    pub(crate) changed_quorums: BTreeSet<Arc<str>>,
+    /// The quorums whose readers must start again.
+    pub(crate) refreshed_quorums: BTreeSet<Arc<str>>,
 }
 
 impl Exchange {

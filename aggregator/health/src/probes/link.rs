@@ -50,7 +50,7 @@ impl Links {
     pub(super) fn evaluate(
         &mut self,
         voters: &mut [&mut EvaluatedNode],
-        addresses: &Addresses<'_>,
+        addresses: &Addresses,
         sweep: &mut Sweep<'_>,
     ) {
         let endpoint = |node: &EvaluatedNode| {

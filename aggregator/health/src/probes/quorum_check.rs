@@ -1,7 +1,13 @@
-//! The check that a cluster's votes follow: `[health.quorum.CLUSTER]`, and its presets.
+//! A section `[health.quorum.NAME]`, and the check whose passes it counts if it is not read from its service.
+
+mod preset;
+mod service;
+
+pub(super) use service::ServiceDefinition;
 
 use super::address::{Endpoint, Host};
 use super::patroni;
+use preset::Preset;
 use quorate_common::model::node::NodeName;
 use quorate_common::quantity::{Period, Size};
 use quorate_probe::{Check, HttpOptions, JsonCondition, SecretText, TcpOptions, TlsOptions};
@@ -15,9 +21,13 @@ use std::time::Duration;
 const ADDRESS: &str = "{address}";
 const PORT: &str = "{port}";
 const INTERVAL_DEFAULT: Period = Period::from_secs(1);
+/// For an expression, `interval` is that of its samples.
+const SAMPLE_INTERVAL_DEFAULT: Period = Period::from_secs(15);
+/// A Consul server passes its health check before autopilot gives it a vote, which takes up to 20 s by default.
+const CONSUL_PROMOTION: Duration = Duration::from_secs(30);
 const TIMEOUT_DEFAULT: Period = Period::from_secs(2);
 
-/// One cluster's quorum check. Its serialised form has no secrets, because reloads write it to the audit log.
+/// One quorum check. Its serialised form has no secrets, because reloads write it to the audit log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct QuorumCheck {
@@ -52,23 +62,29 @@ pub struct QuorumCheck {
     http: HttpOptions,
     #[serde(skip_serializing)]
     tcp: TcpOptions,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(rename_all = "lowercase")]
-enum Preset {
-    /// `/health` reads through Raft, so it passes only on a member that is part of a quorum.
-    Etcd,
-    /// `/primary` passes on the member that holds the leader lock. See [`patroni`] for the others.
-    Patroni,
-    /// `/v1/status/leader` returns the leader's address, or an empty string. It needs no ACL token.
-    Consul,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cluster: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    nodes: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expr: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    need_expr: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    master_name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    redis_username: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    redis_password_file: Option<PathBuf>,
+    #[serde(skip_serializing)]
+    redis_password: Option<SecretText>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 enum Scheme {
     Http,
+    #[serde(alias = "tls")]
     Https,
 }
 
@@ -107,9 +123,15 @@ impl QuorumCheck {
     }
 
     /// The longest time between two results.
-    pub(crate) fn period(&self) -> Duration {
-        let interval = self.interval.unwrap_or(INTERVAL_DEFAULT).duration();
+    pub fn period(&self) -> Duration {
+        let default = if self.expr.is_some() { SAMPLE_INTERVAL_DEFAULT } else { INTERVAL_DEFAULT };
+        let interval = self.interval.unwrap_or(default).duration();
         interval.saturating_add(self.timeout.unwrap_or(TIMEOUT_DEFAULT).duration())
+    }
+
+    /// How long a voter must have passed to be relied on.
+    pub(crate) fn settle_time(&self) -> Duration {
+        self.period().max(if self.preset == Some(Preset::Consul) { CONSUL_PROMOTION } else { Duration::ZERO })
     }
 
     pub(crate) fn agent_check(&self) -> Option<&str> {
@@ -117,7 +139,10 @@ impl QuorumCheck {
     }
 
     /// Validates it and reads the files that it names.
-    pub(crate) fn validate(&self) -> Result<(), String> {
+    ///
+    /// # Errors
+    /// The first problem, with its fix.
+    pub fn validate(&self) -> Result<(), String> {
         let urls = || self.url.iter().chain(&self.leader_url);
         let has_port = self.preset.is_some() && self.url.is_none() || urls().any(|url| url.contains(PORT));
         let mut ports = Vec::from_iter(self.port.map(NonZeroU16::get));
@@ -129,8 +154,11 @@ impl QuorumCheck {
         }
         let problems = [
             (
-                self.preset.is_none() && self.url.is_none() && self.agent_check.is_none(),
-                "set `preset` (etcd, patroni or consul), `url` or `agent_check`",
+                self.preset.is_none()
+                    && self.url.is_none()
+                    && self.agent_check.is_none()
+                    && self.expr.is_none(),
+                "set `preset`, `expr`, `url` or `agent_check`",
             ),
             (
                 urls().any(|url| !url.contains(ADDRESS)),
@@ -154,13 +182,14 @@ impl QuorumCheck {
                 "`agent_leader_check` needs `agent_check`",
             ),
             (
-                self.has_leader() && self.agent_check.is_some() && self.agent_leader_check.is_none(),
+                self.leader_url.is_some() && self.agent_check.is_some() && self.agent_leader_check.is_none(),
                 "this cluster needs a leader: set `agent_leader_check` besides `agent_check`",
             ),
         ];
         if let Some((_, problem)) = problems.iter().find(|(applies, _)| *applies) {
             return Err((*problem).to_owned());
         }
+        self.validate_service()?;
         let definition = Definition::new(self);
         let checks =
             [false, true].into_iter().filter_map(|is_leader_check| definition.example(is_leader_check));
@@ -189,19 +218,21 @@ impl QuorumCheck {
             (Some(Preset::Patroni), true) => "/primary",
             _ => return None,
         };
-        let is_secure =
-            self.scheme.map_or(self.tls != TlsOptions::default(), |scheme| scheme == Scheme::Https);
-        Some(format!("{}://{ADDRESS}:{PORT}{path}", if is_secure { "https" } else { "http" }))
+        Some(format!("{}://{ADDRESS}:{PORT}{path}", if self.is_secure() { "https" } else { "http" }))
+    }
+
+    fn is_secure(&self) -> bool {
+        self.scheme.map_or(self.tls != TlsOptions::default(), |scheme| scheme == Scheme::Https)
     }
 
     fn port(&self) -> u16 {
-        let default = match self.preset {
-            Some(Preset::Etcd) => 2379,
-            Some(Preset::Patroni) => 8008,
-            Some(Preset::Consul) => 8500,
-            None => 0,
-        };
-        self.port.map_or(default, NonZeroU16::get)
+        let default = || self.preset.and_then(Preset::adapter).map_or(0, |adapter| adapter.port);
+        self.port.map_or_else(default, NonZeroU16::get)
+    }
+
+    fn address_of(&self, node: &str) -> (Option<Host>, u16) {
+        let (host, port) = self.addresses.get(node).and_then(|text| Host::parse(text)).unzip();
+        (host, port.flatten().unwrap_or_else(|| self.port()))
     }
 }
 
@@ -212,7 +243,7 @@ impl Definition {
             Some(Preset::Etcd) => ("etcd", Availability::Consensus, 5),
             Some(Preset::Consul) => ("consul", Availability::Consensus, 20),
             Some(Preset::Patroni) => ("patroni", Availability::Leader, 15),
-            None => (config.agent_check.as_deref().unwrap_or("service"), Availability::Majority, 5),
+            _ => (config.agent_check.as_deref().unwrap_or("service"), Availability::Majority, 5),
         };
         let urls =
             [false, true].map(|is_leader_check| config.template(is_leader_check).as_deref().map(redact));
@@ -248,9 +279,7 @@ impl Definition {
 
     /// A member's configured host, and its port.
     pub(super) fn address_of(&self, node: &NodeName) -> (Option<Host>, u16) {
-        let (host, port) =
-            self.config.addresses.get(node.as_str()).and_then(|text| Host::parse(text)).unzip();
-        (host, port.flatten().unwrap_or_else(|| self.config.port()))
+        self.config.address_of(node.as_str())
     }
 
     /// Whether a member that fails the quorum check can pass a second one instead.
@@ -277,7 +306,7 @@ impl Definition {
         match self.config.preset.filter(|_| self.config.url.is_none() && !is_leader_check) {
             Some(Preset::Etcd) => http.json.push(JsonCondition::equals("$.health", "true")),
             Some(Preset::Consul) => http.body_matches.push(":[0-9]+".to_owned()),
-            Some(Preset::Patroni) | None => {}
+            _ => {}
         }
         if let Some(lag) = self.config.patroni_lag().filter(|_| !is_leader_check) {
             patroni::require_promotable(&mut url, &mut http, lag, is_fallback);
@@ -380,7 +409,11 @@ mod tests {
             (json!({"preset": "etcd", "addresses": {"n1": "a/b"}}), "the address of `n1`"),
             (json!({"preset": "etcd", "interval": "10ms"}), "`interval` is 10ms"),
             (json!({"preset": "etcd", "tls": {"ca_file": "/nonexistent/ca.pem"}}), "/nonexistent/ca.pem"),
-            (json!({"preset": "patroni", "agent_check": "p"}), "set `agent_leader_check`"),
+            (json!({"leader_url": "http://{address}/", "agent_check": "p"}), "set `agent_leader_check`"),
+            (json!({"preset": "etcd", "cluster": "a", "nodes": ["n1"]}), "only one of"),
+            (json!({"url": "http://{address}/", "cluster": "a"}), "or use `expr`"),
+            (json!({"expr": "up", "preset": "etcd"}), "`expr` goes only with"),
+            (json!({"preset": "etcd", "master_name": "m"}), "the preset `sentinel`"),
         ] {
             let error = parse(config).validate().unwrap_err();
             assert!(error.contains(expect), "{error}");

@@ -1,8 +1,10 @@
 //! The lines about votes and partitions among a cluster's reasons.
 
 use crate::EvaluatedNode;
+use quorate_common::model::cluster::{Quorum, QuorumStatus};
 use quorate_common::model::findings::{LinkState, Side, VoteState};
 use quorate_common::model::node::NodeName;
+use quorate_common::model::service_quorum::ServiceQuorum;
 use std::collections::BTreeSet;
 
 /// One line for a partition or else for each broken link, and one for each vote that is not certain to count.
@@ -13,13 +15,31 @@ pub(crate) fn reasons(members: &[&EvaluatedNode]) -> Vec<String> {
     } else {
         broken_links(members)
     };
-    for node in members {
+    for node in members.iter().filter(|node| !node.is_service_voter()) {
         if let Some(vote) = node.findings.vote.as_ref().filter(|vote| vote.state != VoteState::Voting) {
             lines.push(format!(
                 "{} on {} is {}: {}",
                 vote.check, node.verdict.member.name, vote.state, vote.detail
             ));
         }
+    }
+    lines
+}
+
+/// What is wrong with a service, and one line for each member that does not work.
+pub(crate) fn service_reasons(service: &ServiceQuorum) -> Vec<String> {
+    let Quorum { status, alive, total, need, .. } = service.quorum;
+    let title = service.title();
+    let mut reasons = service.reasons.iter();
+    let mut lines = Vec::new();
+    if status != QuorumStatus::Available {
+        let cause =
+            reasons.next().cloned().unwrap_or_else(|| format!("{alive} of {total} votes, {need} needed"));
+        lines.push(format!("quorum {title} is {}: {cause}", status.as_str().replace('_', " ")));
+    }
+    lines.extend(reasons.map(|reason| format!("quorum {title}: {reason}")));
+    for member in service.failed() {
+        lines.push(format!("{} on {} is {}: {}", service.kind, member.name, member.state, member.detail));
     }
     lines
 }

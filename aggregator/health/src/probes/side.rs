@@ -1,7 +1,7 @@
 //! The quorum on each side of a partition.
 
 use super::link::split;
-use super::quorum_check::{Availability, Definition};
+use super::quorum_check::Availability;
 use crate::EvaluatedNode;
 use crate::quorum::{Vote, quorum};
 use quorate_common::model::cluster::{Quorum, QuorumStatus};
@@ -10,7 +10,7 @@ use quorate_common::model::node::Liveness;
 
 /// Adds its side to each voter of a split cluster. Votes that follow heartbeats then count only on the strongest side,
 /// because voters that cannot reach each other form no quorum together.
-pub(super) fn evaluate(voters: &mut [&mut EvaluatedNode], check: Option<&Definition>, need: Option<u32>) {
+pub(super) fn evaluate(voters: &mut [&mut EvaluatedNode], check: Option<Availability>, need: Option<u32>) {
     let has_contact: Vec<bool> = voters.iter().map(|node| node.has_contact()).collect();
     let link =
         |from: usize, to: usize| voters[from].findings.links.get(&voters[to].verdict.member.name).copied();
@@ -21,7 +21,7 @@ pub(super) fn evaluate(voters: &mut [&mut EvaluatedNode], check: Option<&Definit
     let counts: Vec<Quorum> =
         split.sides.iter().map(|side| count(voters, side, need, EvaluatedNode::vote)).collect();
     for (side, count) in split.sides.iter().zip(&counts) {
-        let needs_leader = check.is_some_and(|check| check.availability == Availability::Leader);
+        let needs_leader = check == Some(Availability::Leader);
         let status = match count.status {
             _ if side.iter().any(|at| voters[*at].proves_quorum) => QuorumStatus::Available,
             _ if needs_leader && voters.iter().any(|node| node.proves_quorum) => QuorumStatus::Lost,

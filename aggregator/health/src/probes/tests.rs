@@ -1,7 +1,9 @@
 //! Simulated clusters: the evaluator runs against a world that answers its probes.
+//!
+//! No view can be read in this world, so presets count the passes of their health checks.
 
 use super::address::Host;
-use super::exchange::{Outcome, Request, Status, Target};
+use super::exchange::{MemberRun, Outcome, Request, Status, Target};
 use super::host::{HOSTS_MAX, PEERS_MAX};
 use crate::tests::{at, member};
 use crate::{Config, HealthEvaluator, NodeFacts, previous_states};
@@ -12,6 +14,7 @@ use quorate_common::model::node_attributes::{NodeAttributes, node_labels};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
 
 /// Host 0 is the aggregator. The service is a majority system whose leader is its lowest running member.
 struct World {
@@ -89,6 +92,7 @@ impl World {
     fn answer(&self, Request { from, target }: &Request) -> Status {
         let from = from.map_or(0, |node| node.0);
         let (host, is_leader_check) = match target {
+            Target::Member { .. } | Target::AgentView { .. } => return Status::Denied,
             Target::AgentCheck(_) => (&Host::LOOPBACK, Some(false)),
             _ if from != 0 && !self.agents_allow => return Status::Denied,
             Target::Host { endpoint, .. } | Target::Link(endpoint) => (&endpoint.host, None),
@@ -121,9 +125,14 @@ impl World {
             }
             // The report of a disconnected agent stays as it was.
             let exchange = &self.evaluator.probes.exchange;
+            let unsupported = Arc::new(MemberRun { reason: "unsupported".into(), ..MemberRun::default() });
             let outcome = |request: &Request| match request.from {
                 Some(node) if !self.is_connected(node.0) => exchange.outcomes.get(request).cloned(),
-                _ => Some(Outcome { status: self.answer(request), error: "error".into() }),
+                _ => Some(Outcome {
+                    status: self.answer(request),
+                    error: "error".into(),
+                    run: Some(unsupported.clone()),
+                }),
             };
             let outcomes =
                 exchange.requests.iter().filter_map(|it| Some((it.clone(), outcome(it)?))).collect();

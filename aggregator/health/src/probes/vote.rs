@@ -52,7 +52,7 @@ impl Votes {
         &mut self,
         voters: &mut [&mut EvaluatedNode],
         check: &Definition,
-        addresses: &Addresses<'_>,
+        addresses: &Addresses,
         sweep: &mut Sweep<'_>,
     ) {
         let mut trackers: Vec<Tracker> =
@@ -163,7 +163,7 @@ fn is_lost(voters: &[&EvaluatedNode], trackers: &[Tracker], sweep: &Sweep<'_>) -
     quorum(&voters.iter().zip(trackers).map(vote).collect::<Vec<_>>(), need).status == QuorumStatus::Lost
 }
 
-fn as_liveness(state: VoteState) -> Liveness {
+pub(super) fn as_liveness(state: VoteState) -> Liveness {
     match state {
         VoteState::Voting => Liveness::Up,
         VoteState::Suspect => Liveness::Suspect,
@@ -182,10 +182,19 @@ fn apply(node: &mut EvaluatedNode, vote: &CheckedVote, availability: Availabilit
     node.findings.vote = Some(vote.clone());
 }
 
+/// Lets a voter count as its members do, for the sides of a partition.
+pub(super) fn follow_service(node: &mut EvaluatedNode) {
+    let Some(vote) = &node.findings.vote else { return };
+    node.probed_vote = Some(as_liveness(vote.state));
+    node.proves_quorum = vote.is_leader && vote.state == VoteState::Voting;
+}
+
 /// Marks the voters that cause the missing votes, which decides whether maintenance accounts for an outage. A running
 /// member that fails its check is no cause if the dead members and those in maintenance are enough to lose the quorum.
 pub(crate) fn mark_failed(members: &mut [&mut EvaluatedNode], quorum: &Quorum) {
-    let state = |node: &EvaluatedNode| node.findings.vote.as_ref().map(|vote| vote.state);
+    let state = |node: &EvaluatedNode| {
+        node.findings.vote.as_ref().filter(|_| node.probed_vote.is_some()).map(|vote| vote.state)
+    };
     let is_absent = |node: &EvaluatedNode| match state(node) {
         None | Some(VoteState::Voting) => false,
         Some(VoteState::Dead | VoteState::Unreachable) => true,

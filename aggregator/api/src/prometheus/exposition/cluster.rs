@@ -9,6 +9,9 @@ use quorate_common::model::node::Health;
 
 /// The labels of derived metrics. A node's zone and own labels are added when its series are stored.
 const LABELS: [&str; 8] = ["cluster", "node", "check", "members", "peer", "probed_by", "state", "status"];
+/// Those of service quorums. A node may have its own labels of these names.
+const QUORUM_LABELS: [&str; 9] =
+    ["quorum", "basis", "kind", "leader", "member", "modes", "reason", "role", "unit"];
 
 /// Collects the cluster metric families.
 pub(crate) fn families(snapshot: &Snapshot) -> Vec<Family> {
@@ -36,7 +39,8 @@ pub(crate) fn families(snapshot: &Snapshot) -> Vec<Family> {
 fn derived(snapshot: &Snapshot, def: &'static MetricDef) -> Family {
     let own = if health_series::PROBES.contains(&def) { &LABELS[..] } else { &LABELS[..2] };
     health_series::series(snapshot, def.name).into_iter().fold(Family::of(def), |family, (labels, value)| {
-        let all = own.iter().map(|name| (*name, labels.get(name)));
+        let of_quorum = QUORUM_LABELS.iter().filter(|_| labels.get("node").is_empty());
+        let all = own.iter().chain(of_quorum).map(|name| (*name, labels.get(name)));
         family.with(&all.filter(|(_, value)| !value.is_empty()).collect::<Vec<_>>(), value)
     })
 }

@@ -1,0 +1,70 @@
+//! Series derived from service quorums. A quorum has them in each cluster of its nodes.
+
+use super::yes;
+use quorate_common::catalog;
+use quorate_common::model::cluster::{QuorumStatus, Snapshot};
+use quorate_common::model::service_quorum::{QuorumMember, ServiceQuorum};
+use quorate_promql::LabelSet;
+use quorate_promql::labels::NAME;
+
+/// The start of the names of these metrics.
+pub(super) const PREFIX: &str = "quorate_service_quorum_";
+/// The maximum length of the label `reason`.
+const REASON_BYTES_MAX: usize = 500;
+
+pub(super) fn series(snapshot: &Snapshot, name: &str) -> Vec<(LabelSet, f64)> {
+    let in_clusters = snapshot
+        .service_quorums()
+        .flat_map(|quorum| quorum.clusters.iter().map(move |cluster| (quorum, cluster)));
+    in_clusters.flat_map(|(quorum, cluster)| of_quorum(quorum, cluster, name)).collect()
+}
+
+fn of_quorum(quorum: &ServiceQuorum, cluster: &str, name: &str) -> Vec<(LabelSet, f64)> {
+    let labels = |more: &[(&str, &str)]| {
+        LabelSet::new(
+            [(NAME, name), ("cluster", cluster), ("quorum", &quorum.name)]
+                .into_iter()
+                .chain(more.iter().copied()),
+        )
+    };
+    if name == catalog::SERVICE_QUORUM_STATUS.name {
+        let statuses = QuorumStatus::ALL.iter().filter(|status| **status != QuorumStatus::NotApplicable);
+        statuses
+            .map(|status| (labels(&[("status", status.as_str())]), yes(quorum.quorum.status == *status)))
+            .collect()
+    } else if name == catalog::SERVICE_QUORUM_INFO.name {
+        let reasons = quorum.reasons.join("; ");
+        let info = labels(&[
+            ("kind", &quorum.kind),
+            ("basis", &quorum.basis),
+            ("leader", &quorum.leader),
+            ("modes", &quorum.modes.join(", ")),
+            ("reason", &reasons[..reasons.floor_char_boundary(REASON_BYTES_MAX)]),
+        ]);
+        vec![(info, 1.0)]
+    } else if name == catalog::SERVICE_QUORUM_MEMBER.name {
+        let info = |member: &QuorumMember| {
+            (
+                labels(&[("member", &member.name), ("role", &member.role), ("state", member.state.as_str())]),
+                1.0,
+            )
+        };
+        quorum.members.iter().map(info).collect()
+    } else if name == catalog::SERVICE_QUORUM_LAG.name {
+        let lag = |member: &QuorumMember| {
+            Some((labels(&[("member", &member.name), ("unit", &quorum.lag_unit)]), member.lag? as f64))
+        };
+        quorum.members.iter().filter_map(lag).collect()
+    } else {
+        let numbers = [
+            (&catalog::SERVICE_QUORUM_MARGIN, quorum.quorum.margin.map(f64::from)),
+            (&catalog::SERVICE_QUORUM_UNPLANNED, Some(yes(quorum.is_unplanned))),
+            (&catalog::SERVICE_QUORUM_SPLIT, Some(yes(!quorum.sides.is_empty()))),
+        ];
+        numbers
+            .iter()
+            .filter(|(def, _)| def.name == name)
+            .filter_map(|(_, value)| Some((labels(&[]), (*value)?)))
+            .collect()
+    }
+}

@@ -1,0 +1,203 @@
+//! A quorum that is read from its service, or that follows an expression.
+
+use super::{INTERVAL_DEFAULT, Preset, QuorumCheck, TIMEOUT_DEFAULT, digest};
+use crate::probes::address::{Endpoint, Host};
+use quorate_common::model::node::{Member, MemberRole, is_name};
+use quorate_common::quantity::Period;
+use quorate_probe::adapter::{Adapter, REFRESH_LABEL, TLS_SUFFIX};
+use quorate_probe::{Check, HttpOptions, TlsOptions};
+use std::sync::Arc;
+use std::time::Duration;
+
+const EXPRESSION_GRACE: Duration = Duration::from_secs(5);
+
+/// A service quorum with its defaults applied.
+#[derive(Debug)]
+pub(in crate::probes) struct ServiceDefinition {
+    pub name: Arc<str>,
+    pub config: QuorumCheck,
+    /// `None` if it follows an expression.
+    pub adapter: Option<&'static Adapter>,
+    pub grace: Duration,
+    /// Changes with the service and its declared nodes, but not with timings or credentials.
+    pub fingerprint: Arc<str>,
+    /// Whether agents may read it: it names no file and holds no secret.
+    pub is_assignable: bool,
+    /// Where a trial starts, besides the declared nodes.
+    pub start: Option<Endpoint>,
+    /// Settings that have no effect on it.
+    pub notes: Vec<String>,
+}
+
+impl QuorumCheck {
+    /// The cluster whose voters it expects as members, given its name; `None` if it lists nodes.
+    pub fn cluster<'a>(&'a self, name: &'a str) -> Option<&'a str> {
+        self.nodes.is_empty().then(|| self.cluster.as_deref().unwrap_or(name))
+    }
+
+    /// The nodes that it lists.
+    pub fn nodes(&self) -> &[String] {
+        &self.nodes
+    }
+
+    /// Its PromQL expressions.
+    pub fn expressions(&self) -> impl Iterator<Item = &str> {
+        self.expr.iter().chain(&self.need_expr).map(String::as_str)
+    }
+
+    /// Whether it expects a node to have a member, given its name.
+    pub(crate) fn declares(&self, name: &str, member: &Member) -> bool {
+        match self.cluster(name) {
+            Some(cluster) => member.role == MemberRole::Voter && *member.cluster == *cluster,
+            None => self.nodes.iter().any(|node| node == member.name.as_str()),
+        }
+    }
+
+    /// Whether it can count the voters of the cluster of its name that pass a check.
+    pub(crate) fn can_count_passes(&self) -> bool {
+        let has_url = !matches!(self.preset, Some(Preset::Other(_)));
+        has_url && self.cluster.is_none() && self.nodes.is_empty() && self.expr.is_none()
+    }
+
+    /// The adapter that reads it. A URL or a condition of the user's own decides the votes instead.
+    fn adapter(&self) -> Option<&'static Adapter> {
+        let has_own_leader = self.leader_url.as_ref().is_some_and(|url| !url.ends_with("/standby-leader"));
+        let headers = HttpOptions { headers: self.http.headers.clone(), ..HttpOptions::default() };
+        self.preset.filter(|_| self.url.is_none() && !has_own_leader && self.http == headers)?.adapter()
+    }
+
+    pub(super) fn validate_service(&self) -> Result<(), String> {
+        let QuorumCheck { cluster, nodes, expr, need_expr, interval, timeout, grace, probe_port, .. } =
+            self.clone();
+        let for_expression = QuorumCheck {
+            cluster,
+            nodes,
+            expr,
+            need_expr,
+            interval,
+            timeout,
+            grace,
+            probe_port,
+            ..QuorumCheck::default()
+        };
+        let definition = ServiceDefinition::new("example", self);
+        let is_sentinel = self.preset.is_some_and(|preset| preset.kind() == "sentinel");
+        let problems = [
+            (self.cluster.is_some() && !self.nodes.is_empty(), "set only one of `cluster` and `nodes`"),
+            (!self.nodes.iter().all(|node| is_name(node)), "`nodes` has an entry that is not a node's name"),
+            (self.need_expr.is_some() && self.expr.is_none(), "`need_expr` needs `expr`"),
+            (
+                self.expr.is_some() && *self != for_expression,
+                "`expr` goes only with `need_expr`, `cluster`, `nodes`, `interval`, `timeout`, `for` and `probe_port`",
+            ),
+            (
+                definition.is_none() && !self.can_count_passes(),
+                "`url`, `leader_url`, conditions in `http` and `agent_check` without a preset count the voters of the \
+                 cluster that the section is named after: remove `cluster`, `nodes` and `preset`, or use `expr`",
+            ),
+            (
+                !is_sentinel && (self.master_name.is_some() || self.has_redis_login()),
+                "`master_name` and the `redis_` keys apply only to the preset `sentinel`",
+            ),
+            (
+                self.master_name.as_ref().is_some_and(|name| name.contains(['/', '?', '#', '%', '@'])),
+                "`master_name` has one of `/`, `?`, `#`, `%` and `@`",
+            ),
+        ];
+        if let Some((_, problem)) = problems.iter().find(|(applies, _)| *applies) {
+            return Err((*problem).to_owned());
+        }
+        let mut checks = definition.iter().flat_map(ServiceDefinition::examples);
+        checks
+            .try_for_each(|check| check.validate().and_then(|()| check.verify_files()))
+            .map_err(|error| error.message)
+    }
+
+    fn has_redis_login(&self) -> bool {
+        self.redis_username.is_some() || self.redis_password.is_some() || self.redis_password_file.is_some()
+    }
+}
+
+impl ServiceDefinition {
+    /// `None` for a check that only passes or fails.
+    pub(in crate::probes) fn new(name: &str, config: &QuorumCheck) -> Option<ServiceDefinition> {
+        let adapter = config.adapter();
+        if adapter.is_none() && config.expr.is_none() {
+            return None;
+        }
+        let QuorumCheck { preset, cluster, nodes, addresses, master_name, agent_check, .. } = config;
+        let identity =
+            serde_json::json!([preset, config.port(), cluster, nodes, addresses, master_name, agent_check]);
+        let lag = "`maximum_lag_on_failover` is not used, because Patroni reports its own";
+        let mut definition = ServiceDefinition {
+            name: name.into(),
+            config: config.clone(),
+            adapter,
+            grace: config
+                .grace
+                .map_or(adapter.map_or(EXPRESSION_GRACE, |adapter| adapter.grace), Period::duration),
+            fingerprint: digest(&identity.to_string()).into(),
+            is_assignable: false,
+            start: None,
+            notes: config.maximum_lag_on_failover.map(|_| lag.to_owned()).into_iter().collect(),
+        };
+        let is_public =
+            definition.examples().all(|check| check.files().next().is_none() && check.redacted() == check);
+        definition.is_assignable = is_public;
+        Some(definition)
+    }
+
+    /// Its name in a node's vote.
+    pub(in crate::probes) fn check_name(&self) -> &str {
+        self.config.name.as_deref().or(self.adapter.map(|adapter| adapter.kind)).unwrap_or(&self.name)
+    }
+
+    pub(in crate::probes) fn port(&self) -> u16 {
+        self.config.port()
+    }
+
+    /// A node's configured host, and its port.
+    pub(in crate::probes) fn address_of(&self, node: &str) -> (Option<Host>, u16) {
+        self.config.address_of(node)
+    }
+
+    /// The nodes that have a configured address.
+    pub(in crate::probes) fn addressed_nodes(&self) -> impl Iterator<Item = &str> {
+        self.config.addresses.keys().map(String::as_str)
+    }
+
+    /// The check that reads one member. It starts again, with nothing reused, when `refresh` changes.
+    pub(in crate::probes) fn check(
+        &self,
+        endpoint: &Endpoint,
+        has_own_login: bool,
+        refresh: u64,
+    ) -> Option<Check> {
+        let config = self.config.clone();
+        let kind = self.adapter?.kind;
+        let is_secure = config.is_secure();
+        let path = config.master_name.as_ref().map(|name| format!("/{name}")).unwrap_or_default();
+        let url = format!("{kind}{}://{endpoint}{path}", if is_secure { TLS_SUFFIX } else { "" });
+        let uses_redis_login = has_own_login && config.has_redis_login();
+        Some(Check {
+            interval: config.interval.unwrap_or(INTERVAL_DEFAULT),
+            timeout: Some(config.timeout.unwrap_or(TIMEOUT_DEFAULT)),
+            labels: [(REFRESH_LABEL.to_owned(), refresh.to_string())].into(),
+            username: if uses_redis_login { config.redis_username } else { config.username },
+            password: if uses_redis_login { config.redis_password } else { config.password },
+            password_file: if uses_redis_login { config.redis_password_file } else { config.password_file },
+            bearer_token: config.bearer_token,
+            bearer_token_file: config.bearer_token_file,
+            tls: if is_secure { config.tls } else { TlsOptions::default() },
+            http: config.http,
+            tcp: config.tcp,
+            ..Check::new(kind, url)
+        })
+    }
+
+    /// The checks for some member, to inspect and never to run.
+    fn examples(&self) -> impl Iterator<Item = Check> {
+        let endpoint = Endpoint { host: Host::LOOPBACK, port: self.port() };
+        [false, true].into_iter().filter_map(move |has_own_login| self.check(&endpoint, has_own_login, 0))
+    }
+}

@@ -1,0 +1,199 @@
+//! Quorums that are read from their services.
+//!
+//! ```text
+//!   gather: a reading of each member ─► compare: sides ─► the adapter's rules ─► observe: this instant
+//!                        ▲                                                          │
+//!                        └──────────── last known membership ◄──────────────────────┴─► settle: outlast elections
+//! ```
+
+mod compare;
+mod expression;
+mod fleet;
+mod gather;
+mod margin;
+mod observe;
+mod settle;
+#[cfg(test)]
+mod tests;
+mod tracker;
+
+use super::Sweep;
+use super::address::{Endpoint, Host};
+use super::quorum_check::ServiceDefinition;
+use crate::control::{Inbox, TrialError, TrialRequest};
+use crate::{Config, EvaluatedNode};
+use fleet::Fleet;
+use quorate_common::model::cluster::Snapshot;
+use quorate_common::model::findings::{CheckedVote, VoteState};
+use quorate_common::model::node::{Member, MemberRole};
+use quorate_common::model::service_quorum::ServiceQuorum;
+use quorate_common::model::time::BootTime;
+use quorate_probe::Check;
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tracker::Tracker;
+
+/// How often a sound quorum is evaluated while its members report no change. Lags change only then, so that they do not
+/// make a new revision in each sweep.
+const ROUTINE_INTERVAL: Duration = Duration::from_secs(3);
+const TRIALS_MAX: usize = 16;
+
+/// The state of all service quorums between sweeps.
+#[derive(Debug, Default)]
+pub(crate) struct Services {
+    trackers: BTreeMap<Arc<str>, Tracker>,
+    trials: Vec<(Tracker, oneshot::Sender<Result<ServiceQuorum, TrialError>>)>,
+    trial_count: u64,
+    /// The nodes of other shards.
+    foreign: Vec<Member>,
+    routine_at: BootTime,
+}
+
+impl Services {
+    pub(super) fn configure(&mut self, config: &Config) {
+        let mut before = std::mem::take(&mut self.trackers);
+        for mut definition in
+            config.quorum.iter().filter_map(|(name, check)| ServiceDefinition::new(name, check))
+        {
+            let name = definition.name.clone();
+            if definition
+                .config
+                .cluster(&name)
+                .is_some_and(|cluster| config.quorum_need.contains_key(cluster))
+            {
+                definition.notes.push("`health.quorum_need` does not apply to it".into());
+            }
+            let tracker = match before.remove(&name) {
+                Some(tracker) => tracker.redefined(definition),
+                None => Tracker::new(definition),
+            };
+            self.trackers.insert(name, tracker);
+        }
+        self.routine_at = BootTime::default();
+    }
+
+    pub(super) fn restore(&mut self, snapshot: &Snapshot) {
+        self.trackers.values_mut().for_each(|tracker| tracker.restore(snapshot));
+    }
+
+    /// Notes a change of the registry.
+    pub(crate) fn declare(&mut self, foreign: &[Member]) {
+        self.foreign = foreign.to_vec();
+        self.routine_at = BootTime::default();
+    }
+
+    pub(crate) fn receive(&mut self, inbox: Inbox) {
+        for (name, number) in inbox.refreshes {
+            self.trackers.get_mut(&*name).into_iter().for_each(|tracker| tracker.wanted_refresh = number);
+        }
+        for (name, results) in inbox.results {
+            if let Some(tracker) = self.trackers.get_mut(&*name) {
+                tracker.results = Some(results);
+            }
+        }
+        for request in inbox.trials {
+            match self.define_trial(&request) {
+                Ok(definition) => self.trials.push((Tracker::new(definition), request.reply)),
+                Err(error) => drop(request.reply.send(Err(error))),
+            }
+        }
+    }
+
+    fn define_trial(&mut self, request: &TrialRequest) -> Result<ServiceDefinition, TrialError> {
+        if self.trials.len() >= TRIALS_MAX {
+            return Err(TrialError::Busy);
+        }
+        self.trial_count += 1;
+        let definition = ServiceDefinition::new(&format!("trial {}", self.trial_count), &request.check);
+        let mut definition =
+            definition.filter(|found| found.adapter.is_some()).ok_or(TrialError::NoPreset)?;
+        if let Some(address) = &request.address {
+            let (host, port) = Host::parse(address).ok_or_else(|| TrialError::Address(address.clone()))?;
+            definition.start = Some(Endpoint { host, port: port.unwrap_or_else(|| definition.port()) });
+        }
+        Ok(definition)
+    }
+
+    /// The check that reads one member of a quorum.
+    pub(super) fn check(&self, quorum: &str, endpoint: &Endpoint, has_own_login: bool) -> Option<Check> {
+        let mut trials = self.trials.iter().map(|(tracker, _)| tracker);
+        let tracker =
+            self.trackers.get(quorum).or_else(|| trials.find(|trial| *trial.definition.name == *quorum))?;
+        tracker.definition.check(endpoint, has_own_login, tracker.refresh())
+    }
+
+    /// Whether the section of this name is read from its service, and so counts no passes.
+    pub(super) fn reads(&self, name: &str) -> bool {
+        self.trackers.get(name).is_some_and(|tracker| tracker.published.is_some())
+    }
+
+    pub(crate) fn by_cluster(&self) -> BTreeMap<&str, Vec<&ServiceQuorum>> {
+        let mut clusters: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+        for quorum in self.trackers.values().filter_map(|tracker| tracker.published.as_deref()) {
+            quorum.clusters.iter().for_each(|cluster| clusters.entry(cluster).or_default().push(quorum));
+        }
+        clusters
+    }
+
+    /// Evaluates the quorums that may have changed, and adds all to the nodes.
+    pub(super) fn evaluate(&mut self, nodes: &mut [EvaluatedNode], sweep: &mut Sweep<'_>) {
+        let is_routine = sweep.now.boot >= self.routine_at;
+        if is_routine {
+            self.routine_at = sweep.now.boot + ROUTINE_INTERVAL;
+        }
+        let changed = std::mem::take(&mut sweep.exchange.changed_quorums);
+        let index = OnceCell::new();
+        let fleet = |sweep: &Sweep<'_>| index.get_or_init(|| Fleet::new(nodes, &self.foreign, sweep));
+        for (name, tracker) in &mut self.trackers {
+            if is_routine || changed.contains(name) || !tracker.is_steady() {
+                tracker.evaluate(fleet(sweep), is_routine, sweep);
+            }
+            sweep.exchange.requests.extend(tracker.requests.iter().cloned());
+        }
+        for (mut tracker, reply) in std::mem::take(&mut self.trials) {
+            if let Some(quorum) = tracker.try_once(fleet(sweep), sweep) {
+                reply.send(Ok(quorum)).ok();
+            } else if !reply.is_closed() {
+                sweep.exchange.requests.extend(tracker.requests.iter().cloned());
+                self.trials.push((tracker, reply));
+            }
+        }
+        drop(index);
+        for tracker in self.trackers.values() {
+            tracker
+                .published
+                .iter()
+                .for_each(|quorum| attach(quorum, tracker.definition.check_name(), nodes));
+        }
+    }
+}
+
+/// Adds a quorum to its first node, and each member's state to its node's vote.
+fn attach(quorum: &Arc<ServiceQuorum>, check: &str, nodes: &mut [EvaluatedNode]) {
+    if let Some(at) = quorum.nodes.iter().find_map(|name| fleet::position(nodes, name)) {
+        nodes[at].findings.quorums.push(quorum.clone());
+    }
+    for member in &quorum.members {
+        let Some(node) = fleet::position(nodes, &member.node).map(|at| &mut nodes[at]) else { continue };
+        let rank = |state: VoteState, is_leader: bool| (state.is_lost(), state, is_leader);
+        let is_leader = member.name == quorum.leader;
+        let is_worse = node
+            .findings
+            .vote
+            .as_ref()
+            .is_none_or(|vote| rank(member.state, is_leader) > rank(vote.state, vote.is_leader));
+        if is_worse && (member.is_needed || node.verdict.member.role == MemberRole::Voter) {
+            node.findings.vote = Some(CheckedVote {
+                check: check.to_owned(),
+                state: member.state,
+                detail: member.detail.clone(),
+                is_leader,
+                fingerprint: String::new(),
+                answered_from: BTreeSet::new(),
+            });
+        }
+    }
+}

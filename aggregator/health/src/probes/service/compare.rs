@@ -1,0 +1,75 @@
+//! Compares the members' views, and separates the monitored cluster from those that have split off. Pure.
+
+use quorate_common::model::service_quorum::QuorumMemory;
+use quorate_probe::adapter::View;
+use std::collections::BTreeMap;
+
+/// The views by side. Those of another cluster that accept no writes are in neither part.
+#[derive(Default)]
+pub(super) struct Sides<'a> {
+    pub main: Vec<&'a View>,
+    /// Groups that accept writes apart from the monitored cluster.
+    pub strays: Vec<Vec<&'a View>>,
+    pub cluster_id: String,
+}
+
+/// `declared` is the number of declared nodes.
+///
+/// A lone member with a new identity must not hide the loss of the others. So the known cluster is given up only if it
+/// accepts no writes, and another has more members than half of the declared nodes.
+pub(super) fn compare<'a>(views: &[&'a View], memory: &QuorumMemory, declared: usize) -> Sides<'a> {
+    let is_known = |view: &View| is_of(view, &memory.cluster_id) && !is_still_apart(view, memory);
+    let mut serving: BTreeMap<(&str, &str), Vec<&View>> = BTreeMap::new();
+    for view in views {
+        if let Some(side) = &view.side {
+            serving.entry((&view.cluster_id, side)).or_default().push(view);
+        }
+    }
+    let mut strays: Vec<Vec<&View>> = serving.into_values().collect();
+    let size = |group: &[&View]| {
+        let is_follower = |view: &&&View| {
+            view.side.is_none() && view.cluster_id == group[0].cluster_id && lists(group[0], &view.id)
+        };
+        group.len() + views.iter().filter(is_follower).count()
+    };
+    strays.sort_by_key(|group| {
+        let has_leader = group.iter().any(|view| view.is_leader());
+        (is_known(group[0]), size(group), group.len(), has_leader, group[0].term)
+    });
+    let is_main = |group: &mut Vec<&View>| {
+        let is_first = memory.peers.is_empty();
+        size(group) * 2 > declared || is_known(group[0]) && !(is_first && is_outnumbered(group[0], views))
+    };
+    let mut main = strays.pop_if(is_main).unwrap_or_default();
+    let idle = || views.iter().copied().filter(|view| view.side.is_none());
+    let cluster_id = match main.first() {
+        Some(view) => &view.cluster_id,
+        None if memory.cluster_id.is_empty() => {
+            View::most_trusted(idle()).map_or("", |view| &view.cluster_id)
+        }
+        None => &memory.cluster_id,
+    };
+    let cluster_id = cluster_id.to_owned();
+    main.extend(idle().filter(|view| is_of(view, &cluster_id)));
+    Sides { main, strays, cluster_id }
+}
+
+fn is_of(view: &View, cluster_id: &str) -> bool {
+    view.cluster_id.is_empty() || cluster_id.is_empty() || view.cluster_id == cluster_id
+}
+
+fn lists(view: &View, id: &str) -> bool {
+    view.members.iter().any(|peer| peer.id == id)
+}
+
+/// A member that was forced into a cluster of its own may keep the identity, and some services have none. It is apart
+/// while it lists none of the members that stayed.
+fn is_still_apart(view: &View, memory: &QuorumMemory) -> bool {
+    let mut stayed = memory.peers.iter().filter(|peer| !memory.strays.contains(&peer.id));
+    !memory.peers.is_empty() && !view.members.is_empty() && !stayed.any(|peer| lists(view, &peer.id))
+}
+
+/// Whether another view describes a larger cluster with another identity.
+fn is_outnumbered(view: &View, views: &[&View]) -> bool {
+    views.iter().any(|other| !is_of(other, &view.cluster_id) && other.members.len() > view.members.len())
+}

@@ -1,0 +1,80 @@
+//! Votes that follow a PromQL expression. Pure.
+
+use super::observe::{Observation, text};
+use crate::probes::quorum_check::ServiceDefinition;
+use crate::{EvaluatedNode, ExpressionResult};
+use quorate_common::model::findings::VoteState;
+use quorate_common::model::node::Liveness;
+use quorate_common::model::service_quorum::{QuorumMember, Requirement};
+use quorate_probe::adapter::Writes;
+
+/// `results` are those of `expr` and `need_expr`, or empty if they are outdated.
+pub(super) fn observe(
+    definition: &ServiceDefinition,
+    nodes: &[&EvaluatedNode],
+    results: &[ExpressionResult],
+) -> Observation {
+    let rows = results.first().and_then(|result| result.as_deref().ok()).unwrap_or_default();
+    let members: Vec<QuorumMember> = nodes.iter().map(|node| member(node, rows)).collect();
+    let mut votes = Requirement::majority("votes", members.iter().map(|member| (&*member.id, member.votes)));
+    let needs = results
+        .get(1)
+        .map(|result| result.iter().flatten().map(|(_, value)| *value).filter(|need| *need >= 1.0));
+    let need = needs.map(|needs| needs.reduce(f64::max));
+    if let Some(Some(need)) = need {
+        votes.need = need.ceil() as u32;
+    }
+    let weigh = |state| {
+        members.iter().filter(|member| member.state == state).map(|member| u64::from(member.votes)).sum()
+    };
+    let voting: u64 = weigh(VoteState::Voting);
+    let writes = if let Some(error) = results.iter().find_map(|result| result.as_ref().err()) {
+        Writes::Unknown(format!("its expression fails: {}", text(error)))
+    } else if voting + weigh(VoteState::Unknown) < u64::from(votes.need) {
+        Writes::Refused("too few votes".into())
+    } else if voting < u64::from(votes.need) {
+        Writes::Unknown("too few nodes have a result of `expr`".into())
+    } else if need == Some(None) {
+        Writes::Unknown("`need_expr` has no result of 1 or more".into())
+    } else {
+        Writes::Accepted
+    };
+    let mut observation = Observation::new(definition, writes);
+    observation.quorum.quorum.need = votes.need;
+    observation.quorum.members = members;
+    observation.quorum.rules.requirements.push(votes);
+    let age = definition.config.period();
+    observation
+        .quorum
+        .notes
+        .push(format!("its votes follow an expression, on samples that are up to {age:?} old"));
+    observation.doubt_refusal(false);
+    observation
+}
+
+fn member(node: &EvaluatedNode, rows: &[(String, f64)]) -> QuorumMember {
+    let name = node.verdict.member.name.as_str();
+    let values = || rows.iter().filter(|(node, _)| node == name).map(|(_, value)| *value);
+    let (state, detail) = if node.findings.host.is_some_and(|host| host.liveness == Liveness::Down) {
+        (VoteState::Unreachable, "its host is down")
+    } else if values().any(|value| value == 0.0) {
+        (VoteState::Failing, "`expr` is 0")
+    } else if values().next().is_none() || values().any(f64::is_nan) {
+        (
+            VoteState::Unknown,
+            "`expr` has no series with its `node` label: check its scrape, and that `interval` covers it",
+        )
+    } else {
+        (VoteState::Voting, "")
+    };
+    let mut member = QuorumMember::default();
+    member.id = name.to_owned();
+    member.name = name.to_owned();
+    member.node = name.to_owned();
+    member.role = "voter".into();
+    member.votes = node.verdict.member.weight;
+    member.state = state;
+    member.detail = detail.into();
+    member.is_needed = true;
+    member
+}

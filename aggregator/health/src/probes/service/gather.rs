@@ -1,0 +1,265 @@
+//! Reads the declared nodes and the last known members of one service.
+//!
+//! The aggregator reads each member. Agents are asked only while that gives no view, so a member gets one reader.
+
+use super::fleet::Fleet;
+use crate::EvaluatedNode;
+use crate::probes::Sweep;
+use crate::probes::address::{Endpoint, Host};
+use crate::probes::evidence::Evidence;
+use crate::probes::exchange::{Outcome, Request, Status, Target};
+use crate::probes::quorum_check::ServiceDefinition;
+use quorate_common::model::findings::{Vantage, VoteState};
+use quorate_common::model::node::Liveness;
+use quorate_common::model::service_quorum::{Peer, QuorumMemory};
+use quorate_probe::adapter::View;
+use quorate_probe::reason;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Other nodes that read a member that neither the aggregator nor its own agent can.
+const PEERS_MAX: usize = 2;
+/// How late a report may be.
+const DELAY_MAX: Duration = Duration::from_secs(3);
+/// The URLs of an agent's own check.
+const AGENT_URLS_MAX: u32 = 100;
+
+/// One address, and what all vantage points got from it.
+#[derive(Default)]
+pub(super) struct Reading<'a> {
+    pub node: Option<&'a EvaluatedNode>,
+    /// The ID of the member that the service lists here; `None` for a declared node or the start of a trial.
+    pub peer: Option<String>,
+    pub endpoint: Option<Endpoint>,
+    pub view: Option<Arc<View>>,
+    pub evidence: Evidence,
+    /// Whether a first result is still to come.
+    pub is_pending: bool,
+    /// Whether some vantage point can only run the preset's health check.
+    pub is_unsupported: bool,
+}
+
+/// Why a reading has no view.
+#[derive(Clone, Debug)]
+pub(super) struct Failure {
+    pub state: VoteState,
+    pub detail: String,
+    /// The server responds, but not to these credentials or settings.
+    pub is_unreadable: bool,
+}
+
+/// Collects the requests and readings of one quorum.
+pub(super) struct Gatherer<'a, 's> {
+    pub definition: &'s ServiceDefinition,
+    pub fleet: &'s Fleet<'a>,
+    pub sweep: &'s Sweep<'s>,
+    pub declared: Vec<&'a EvaluatedNode>,
+    pub requests: Vec<Request>,
+}
+
+impl<'a> Gatherer<'a, '_> {
+    pub(super) fn gather(&mut self, memory: &QuorumMemory) -> Vec<Reading<'a>> {
+        let mut readings = Vec::new();
+        for node in self.declared.clone() {
+            readings.extend(self.read_node(node));
+        }
+        let uses_agent_checks =
+            readings.iter().any(|reading| reading.endpoint.is_none() && reading.view.is_some());
+        readings.extend(
+            self.definition.start.clone().map(|start| self.read(None, Ok(start.host), start.port, false)),
+        );
+        let endpoints = || readings.iter().filter_map(|reading| reading.endpoint.as_ref());
+        let is_local = endpoints().any(|endpoint| endpoint.host.is_loopback());
+        for peer in &memory.peers {
+            let port = peer.port.unwrap_or_else(|| self.definition.port());
+            let is_answered = |reading: &Reading<'_>| reading.peer.is_none() && reading.is_from(&peer.id);
+            if uses_agent_checks || readings.iter().any(is_answered) {
+                continue;
+            }
+            let known = memory.nodes.get(&peer.id).and_then(|name| self.fleet.node(name));
+            let node = known.or_else(|| self.fleet.find(peer, None, self.definition));
+            let host = match (listed_host(peer, is_local), node) {
+                (Some(host), _) => Ok(host),
+                (None, Some(node)) => self.fleet.addresses.of(node),
+                (None, None) => Err("the service lists no usable address for it".to_owned()),
+            };
+            let reading = self.read(node, host, port, peer.has_own_login);
+            readings.push(Reading { peer: Some(peer.id.clone()), ..reading });
+        }
+        readings
+    }
+
+    /// An agent's own check has one URL for each member on its node.
+    fn read_node(&mut self, node: &'a EvaluatedNode) -> Vec<Reading<'a>> {
+        let mut readings: Vec<Reading<'a>> = Vec::new();
+        let mut count = 1;
+        while let Some(name) =
+            self.definition.config.agent_check().filter(|_| readings.len() < count as usize)
+        {
+            let target = Target::AgentView { name: name.to_owned(), index: readings.len() };
+            let mut reading = Reading { node: Some(node), ..Reading::default() };
+            self.ask(&mut reading, Vantage::AgentCheck, Some(node), target);
+            count =
+                reading.outcomes().find_map(|outcome| Some(outcome.run.as_ref()?.url_count)).unwrap_or(count);
+            count = count.min(AGENT_URLS_MAX);
+            readings.push(reading);
+        }
+        let is_plain_check = readings.iter().any(|reading| reading.is_unsupported);
+        if readings.is_empty() || is_plain_check {
+            let (host, port) = self.definition.address_of(node.verdict.member.name.as_str());
+            let mut reading =
+                self.read(Some(node), host.map_or_else(|| self.fleet.addresses.of(node), Ok), port, false);
+            reading.is_unsupported |= is_plain_check;
+            return vec![reading];
+        }
+        readings
+    }
+
+    fn read(
+        &mut self,
+        node: Option<&'a EvaluatedNode>,
+        host: Result<Host, String>,
+        port: u16,
+        has_own_login: bool,
+    ) -> Reading<'a> {
+        let ServiceDefinition { name, fingerprint, is_assignable, .. } = self.definition;
+        let target = |host: &Host| Target::Member {
+            quorum: name.clone(),
+            fingerprint: fingerprint.clone(),
+            endpoint: Endpoint { host: host.clone(), port },
+            has_own_login,
+        };
+        let mut reading = Reading { node, ..Reading::default() };
+        reading.evidence.problem = host.clone().err();
+        let host = host.ok();
+        reading.endpoint = host.clone().map(|host| Endpoint { host, port });
+        if let Some(host) = &host {
+            let vantage = if host.is_loopback() { Vantage::Loopback } else { Vantage::Aggregator };
+            self.ask(&mut reading, vantage, None, target(host));
+        }
+        if !is_assignable || reading.is_pending {
+            return reading;
+        }
+        if node.is_some() {
+            let loopback = host.as_ref().filter(|host| host.is_loopback()).unwrap_or(&Host::LOOPBACK);
+            self.ask(&mut reading, Vantage::Loopback, node, target(loopback));
+        }
+        let Some(host) = host.filter(|host| !host.is_loopback() && reading.view.is_none()) else {
+            return reading;
+        };
+        if node.is_some() {
+            self.ask(&mut reading, Vantage::Agent, node, target(&host));
+        }
+        let is_other =
+            |peer: &&EvaluatedNode| peer.has_contact() && node.is_none_or(|node| !std::ptr::eq(node, *peer));
+        for peer in self.declared.clone().into_iter().filter(is_other).take(PEERS_MAX) {
+            self.ask(&mut reading, Vantage::Peer, Some(peer), target(&host));
+        }
+        reading
+    }
+
+    /// Adds one vantage point's result, unless there is a view already.
+    fn ask(
+        &mut self,
+        reading: &mut Reading<'a>,
+        vantage: Vantage,
+        from: Option<&EvaluatedNode>,
+        target: Target,
+    ) {
+        if reading.view.is_some() {
+            return;
+        }
+        let request = Request { from: from.map(|node| node.verdict.member.id), target };
+        let outcome = self.sweep.exchange.outcomes.get(&request);
+        self.requests.push(request);
+        // An agent's reports outlive its session.
+        let is_connected = from.is_none_or(|node| matches!(node.found, Liveness::Up | Liveness::Suspect));
+        let Some(outcome) = outcome else {
+            reading.is_pending |= is_connected || from.is_some_and(|node| node.verdict.is_awaited());
+            return;
+        };
+        let run = outcome.run.as_ref();
+        reading.is_unsupported |= outcome.reason() == reason::UNSUPPORTED;
+        let deadline =
+            run.map(|run| self.sweep.lateness.deadline(run.arrived, run.period.saturating_add(DELAY_MAX)));
+        if is_connected && deadline.is_none_or(|deadline| self.sweep.now.boot < deadline) {
+            reading.view = run.and_then(|run| run.view.clone());
+            reading.is_pending &= reading.view.is_none();
+            reading.evidence.results.push((vantage, outcome.clone()));
+        }
+    }
+
+    /// Whether a node's agent reaches the port on which a member hears from the others; `None` if it does not try.
+    pub(super) fn reaches(&mut self, from: &EvaluatedNode, peer: &Peer) -> Option<bool> {
+        let target = Target::Link(Endpoint { host: listed_host(peer, false)?, port: peer.link_port? });
+        let request = Request { from: Some(from.verdict.member.id), target };
+        let status = self.sweep.exchange.outcomes.get(&request).map(|outcome| outcome.status);
+        self.requests.push(request);
+        status
+            .filter(|status| *status <= Status::Silent && from.has_contact())
+            .map(|status| status == Status::Passed)
+    }
+}
+
+/// A listed address gets the quorum's credentials, so it must be able to mean a member.
+fn listed_host(peer: &Peer, is_local: bool) -> Option<Host> {
+    let (host, _) = Host::parse(&peer.host)?;
+    let is_special = match &host {
+        Host::Ip(ip) => match ip.to_canonical() {
+            IpAddr::V4(ip) => ip.is_unspecified() || ip.is_link_local(),
+            IpAddr::V6(ip) => ip.is_unspecified() || ip.is_unicast_link_local(),
+        },
+        Host::Name(_) => false,
+    };
+    (!is_special && (is_local || !host.is_loopback())).then_some(host)
+}
+
+impl Reading<'_> {
+    pub(super) fn is_from(&self, id: &str) -> bool {
+        self.view.as_ref().is_some_and(|view| view.id == id)
+    }
+
+    pub(super) fn node_name(&self) -> Option<&str> {
+        self.node.map(|node| node.verdict.member.name.as_str())
+    }
+
+    pub(super) fn outcomes(&self) -> impl Iterator<Item = &Outcome> {
+        self.evidence.results.iter().map(|(_, outcome)| outcome)
+    }
+
+    /// Why it has no view. `has_views` says whether other members respond to the same settings.
+    pub(super) fn failure(&self, proven: &BTreeSet<Vantage>, has_views: bool) -> Failure {
+        let unreadable = |outcome: &Outcome| match outcome.reason() {
+            reason::DNS | reason::TIMEOUT | reason::LOCAL_RESOURCES => None,
+            reason::AUTH | reason::CONFIG => Some(""),
+            // What a port that has moved to TLS does, or one that wants a client certificate.
+            reason::CONNECTION_CLOSED if !has_views => {
+                Some(". If the service uses TLS, set `tls` in its quorum check")
+            }
+            _ => (outcome.status == Status::Inconclusive)
+                .then_some(". Check `port`, `scheme` and `tls` of its quorum check"),
+        };
+        if let Some(detail) =
+            self.outcomes().find_map(|outcome| Some(format!("{}{}", outcome.error, unreadable(outcome)?)))
+        {
+            return Failure { state: VoteState::Unknown, detail, is_unreadable: true };
+        }
+        let is_host_down =
+            self.node.and_then(|node| node.findings.host).is_some_and(|host| host.liveness == Liveness::Down);
+        let unsupported = self.outcomes().find(|outcome| outcome.reason() == reason::UNSUPPORTED);
+        let (state, detail) = match self.evidence.conclude(proven) {
+            (VoteState::Unknown, _) if is_host_down && !proven.is_empty() => {
+                (VoteState::Unreachable, "its host is down".into())
+            }
+            (VoteState::Unknown, advice) => (
+                VoteState::Unknown,
+                unsupported.map_or(advice.clone(), |outcome| format!("{advice}; {}", outcome.error)),
+            ),
+            (VoteState::Voting, _) => (VoteState::Unknown, "its view has not arrived".into()),
+            lost => lost,
+        };
+        Failure { state, detail, is_unreadable: false }
+    }
+}

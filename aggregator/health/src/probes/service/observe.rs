@@ -1,0 +1,188 @@
+//! Turns the readings of a service into its quorum at this instant. Pure.
+
+mod members;
+
+pub(super) use members::spans_shards;
+
+use super::compare::{Sides, compare};
+use super::gather::{Gatherer, Reading};
+use crate::probes::quorum_check::ServiceDefinition;
+use members::Matcher;
+use quorate_common::model::findings::VoteState;
+use quorate_common::model::service_quorum::{Peer, QuorumMemory, QuorumSide, ServiceQuorum, basis};
+use quorate_common::terminal::text::clean;
+use quorate_probe::adapter::{Adapter, Survey, View, Writes};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// Texts come from other hosts.
+const TEXT_CHARS_MAX: usize = 400;
+/// The maximum number of warnings, notes and links that are named.
+const NAMED_MAX: usize = 10;
+
+/// A quorum at one instant. Its status, counts and margin are not set yet.
+pub(super) struct Observation {
+    pub quorum: ServiceQuorum,
+    pub writes: Writes,
+    /// Faults that cost margin.
+    pub warnings: Vec<String>,
+    /// Differences from what is declared.
+    pub differences: Vec<String>,
+    /// The names of the members that do not respond to the check's credentials or settings.
+    pub unreadable: BTreeSet<String>,
+    /// The IDs of the members that accept writes apart from the others.
+    pub strays: BTreeSet<String>,
+    pub failover_time: Duration,
+}
+
+impl Observation {
+    pub(super) fn new(definition: &ServiceDefinition, writes: Writes) -> Observation {
+        let mut quorum = ServiceQuorum::default();
+        quorum.name = definition.name.to_string();
+        quorum.kind = definition.adapter.map_or(basis::EXPRESSION, |adapter| adapter.kind).into();
+        quorum.basis = definition.adapter.map_or(basis::EXPRESSION, |_| basis::SERVICE).into();
+        quorum.lag_unit = definition.adapter.map_or("", |adapter| adapter.lag_unit).into();
+        quorum.notes.clone_from(&definition.notes);
+        Observation {
+            quorum,
+            writes,
+            warnings: Vec::new(),
+            differences: Vec::new(),
+            unreadable: BTreeSet::new(),
+            strays: BTreeSet::new(),
+            failover_time: Duration::ZERO,
+        }
+    }
+
+    /// A refusal is not certain while the members that cannot be seen could commit among themselves.
+    pub(super) fn doubt_refusal(&mut self, has_serving_member: bool) {
+        let members = &self.quorum.members;
+        let unknown = members.iter().filter(|member| member.state == VoteState::Unknown);
+        let unknown_votes: u64 = unknown.map(|member| u64::from(member.votes)).sum();
+        let is_silent =
+            members.iter().all(|member| matches!(member.state, VoteState::Unreachable | VoteState::Unknown));
+        if !matches!(self.writes, Writes::Refused(_)) || has_serving_member {
+            return;
+        }
+        if unknown_votes >= u64::from(self.quorum.quorum.need.max(1)) {
+            self.writes = Writes::Unknown("too few members can be read".into());
+        } else if is_silent
+            && (members.len() > 1 || members.iter().all(|member| member.state == VoteState::Unknown))
+        {
+            // The fault may be in the path to them.
+            self.writes = Writes::Unknown("no member can be read".into());
+        }
+    }
+}
+
+pub(super) fn text(text: &str) -> String {
+    clean(text.char_indices().nth(TEXT_CHARS_MAX).map_or(text, |(end, _)| &text[..end]))
+}
+
+fn texts(all: &[String]) -> impl Iterator<Item = String> {
+    all.iter().take(NAMED_MAX).map(|line| text(line))
+}
+
+/// Applies a service's rules to its readings, and updates what is known about it.
+pub(super) fn observe<'a>(
+    adapter: &Adapter,
+    readings: &mut [Reading<'a>],
+    memory: &mut QuorumMemory,
+    gatherer: &mut Gatherer<'a, '_>,
+) -> Observation {
+    members::identify(readings, memory, gatherer);
+    let mut views: Vec<&View> = readings.iter().filter_map(|reading| reading.view.as_deref()).collect();
+    views.sort_by_key(|view| (&view.id, &view.cluster_id, std::cmp::Reverse(&view.side)));
+    // Two readers of one member differ for a moment.
+    views.dedup_by_key(|view| (&view.id, &view.cluster_id));
+    let sides = compare(&views, memory, gatherer.declared.len());
+    let listed = View::most_trusted(sides.main.iter().copied()).map_or(&memory.peers, |view| &view.members);
+    let mut assessment = adapter.assess(&Survey::new(&sides.main, listed));
+    assessment.members.truncate(View::MEMBERS_MAX);
+    memory.cluster_id.clone_from(&sides.cluster_id);
+    memory.peers = assessment.members.iter().map(|standing| standing.peer.clone()).collect();
+    memory.peers.sort_by(|a, b| a.id.cmp(&b.id));
+    members::remember_nodes(readings, memory);
+
+    let writes = match &assessment.writes {
+        Writes::Refused(_) if views.is_empty() => Writes::Refused("no member responds".into()),
+        Writes::Refused(why) => Writes::Refused(text(why)),
+        Writes::Unknown(why) => Writes::Unknown(text(why)),
+        _ if memory.peers.is_empty() => Writes::Unknown("no member lists the membership".into()),
+        _ if views.is_empty() => Writes::Refused("no member responds".into()),
+        accepted => accepted.clone(),
+    };
+    let mut observation = Observation::new(gatherer.definition, writes);
+    observation.warnings.extend(texts(&assessment.warnings));
+    observation.failover_time = assessment.failover_time;
+    observation.quorum.modes.extend(texts(&assessment.modes));
+    observation.quorum.notes.extend(texts(&assessment.notes));
+    observation.quorum.quorum.need = assessment.need;
+    assessment.requirements.iter_mut().for_each(|requirement| requirement.what = text(&requirement.what));
+    observation.quorum.rules.requirements = std::mem::take(&mut assessment.requirements);
+    Matcher { readings, sides: &sides, memory, gatherer }.list_members(&assessment, &mut observation);
+    find_broken_links(&sides, &memory.peers, gatherer, &mut observation);
+    describe_split(&sides, readings, &mut observation);
+    observation.doubt_refusal(sides.main.iter().any(|view| view.side.is_some()));
+    observation
+}
+
+/// A link to a member that does not respond is part of that member's outage.
+fn find_broken_links(
+    sides: &Sides<'_>,
+    peers: &[Peer],
+    gatherer: &mut Gatherer<'_, '_>,
+    observation: &mut Observation,
+) {
+    let quorum = &mut observation.quorum;
+    let row = |id: &str| quorum.members.iter().find(|member| member.id == id);
+    let mut untried_port = None;
+    for view in &sides.main {
+        let Some(from) = row(&view.id) else { continue };
+        let node = gatherer.fleet.node(&from.node);
+        let is_doubted = |peer: &&Peer| peer.link_port.is_some() || view.unreachable.contains(&peer.id);
+        for peer in peers.iter().filter(|peer| peer.id != view.id).filter(is_doubted) {
+            let Some(to) = row(&peer.id).filter(|_| sides.main.iter().any(|view| view.id == peer.id)) else {
+                continue;
+            };
+            let reaches = node.and_then(|node| gatherer.reaches(node, peer));
+            untried_port = untried_port.or(peer.link_port.filter(|_| reaches.is_none()));
+            if reaches == Some(false) || view.unreachable.contains(&peer.id) {
+                quorum.rules.broken_links.insert((view.id.clone(), peer.id.clone()));
+                if quorum.rules.broken_links.len() <= NAMED_MAX {
+                    observation.warnings.push(format!("{} cannot reach {}", from.name, to.name));
+                }
+            }
+        }
+    }
+    if let Some(port) = untried_port {
+        quorum.notes.push(format!(
+            "port {port} between its members is not checked: add their addresses to `[remote_checks] allow` on their agents"
+        ));
+    }
+}
+
+fn describe_split(sides: &Sides<'_>, readings: &[Reading<'_>], observation: &mut Observation) {
+    if sides.strays.is_empty() {
+        return;
+    }
+    let members = &observation.quorum.members;
+    let name = |view: &&View| {
+        let listed = members.iter().find(|member| member.id == view.id).map(|member| member.name.clone());
+        let reading = readings.iter().find(|reading| reading.view.as_deref() == Some(*view));
+        listed.or(reading.map(members::name_of)).unwrap_or_default()
+    };
+    let side = |names: BTreeSet<String>, accepts_writes| {
+        let mut side = QuorumSide::default();
+        side.members.extend(names);
+        side.accepts_writes = accepts_writes;
+        side
+    };
+    let strays: Vec<QuorumSide> =
+        sides.strays.iter().map(|group| side(group.iter().map(name).collect(), true)).collect();
+    let rest = members.iter().map(|member| member.name.clone());
+    let rest = rest.filter(|name| strays.iter().all(|side| !side.members.contains(name)));
+    let main = side(rest.collect(), observation.writes == Writes::Accepted);
+    observation.quorum.sides = [vec![main], strays].concat();
+    observation.strays = sides.strays.iter().flatten().map(|view| view.id.clone()).collect();
+}

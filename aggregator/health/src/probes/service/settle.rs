@@ -1,0 +1,211 @@
+//! Turns the observations of a service into a status that outlasts elections. Pure.
+//!
+//! ```text
+//!   available ── writes fail ──► at_risk ── for the grace, in sum ──► lost ── writes commit for 5 s ──► available
+//! ```
+//!
+//! No member may stop in between, so the grace delays only pages.
+
+use super::fleet::Fleet;
+use super::margin;
+use super::observe::Observation;
+use crate::probes::quorum_check::ServiceDefinition;
+use quorate_common::model::cluster::QuorumStatus;
+use quorate_common::model::findings::VoteState;
+use quorate_common::model::service_quorum::{QuorumMember, ServiceQuorum};
+use quorate_common::model::time::BootTime;
+use quorate_probe::adapter::Writes;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// How long a fault must have been absent to be over.
+const RECOVERY: Duration = Duration::from_secs(5);
+/// How long a member must have worked to be relied on.
+const STABLE: Duration = Duration::from_secs(3);
+/// A longer time between two evaluations is a stall of the aggregator, in which nothing was observed.
+const STEP_MAX: Duration = Duration::from_secs(1);
+
+/// A fault that may come and go.
+#[derive(Clone, Copy, Debug, Default)]
+struct Episode {
+    is_present: bool,
+    /// The time for which it was present, in sum.
+    lasted: Duration,
+    absent_for: Duration,
+}
+
+/// The timers of one quorum.
+#[derive(Debug, Default)]
+pub(super) struct Timers {
+    evaluated_at: BootTime,
+    outage: Episode,
+    refusal: Episode,
+    split: Episode,
+    members: BTreeMap<String, Episode>,
+}
+
+impl Episode {
+    fn follow(&mut self, is_present: bool, step: Duration) {
+        match (self.is_present, is_present) {
+            (true, true) => self.lasted += step,
+            (false, false) => self.absent_for += step,
+            _ => self.absent_for = Duration::ZERO,
+        }
+        self.is_present = is_present;
+        if self.absent_for >= RECOVERY {
+            self.lasted = Duration::ZERO;
+        }
+    }
+
+    fn is_over(&self) -> bool {
+        self.absent_for >= RECOVERY
+    }
+}
+
+impl Timers {
+    /// Whether no timer is running.
+    pub(super) fn are_idle(&self) -> bool {
+        [&self.outage, &self.split].into_iter().chain(self.members.values()).all(|episode| episode.is_over())
+    }
+
+    /// The quorum that follows `before`.
+    pub(super) fn settle(
+        &mut self,
+        mut observation: Observation,
+        before: &ServiceQuorum,
+        definition: &ServiceDefinition,
+        fleet: &Fleet<'_>,
+        now: BootTime,
+    ) -> ServiceQuorum {
+        let step = now.since(std::mem::replace(&mut self.evaluated_at, now)).min(STEP_MAX);
+        let in_maintenance =
+            |node: &str| fleet.node(node).is_some_and(|node| node.verdict.member.maintenance.is_some());
+        // A server that is starting or stopping may give any answer.
+        let unreadable = observation
+            .quorum
+            .failed()
+            .find(|member| observation.unreadable.contains(&member.name) && !in_maintenance(&member.node));
+        if let Some(member) = unreadable.filter(|_| observation.writes == Writes::Accepted) {
+            observation.writes = Writes::Unknown(format!("{} cannot be read", member.name));
+        }
+        let Observation { mut quorum, writes, warnings, differences, failover_time, .. } = observation;
+        self.outage.follow(writes != Writes::Accepted, step);
+        self.refusal.follow(matches!(writes, Writes::Refused(_)), step);
+        self.split.follow(!quorum.sides.is_empty(), step);
+        let (status, cause) = self.status(&writes, before.quorum.status, definition.grace);
+        let is_there = matches!(status, QuorumStatus::Available | QuorumStatus::AtRisk);
+        // Without a quorum the grace protects nothing, and the notification should name the dead members.
+        let member_grace = if is_there { definition.grace } else { Duration::ZERO };
+        let stable_after = if definition.adapter.is_some() { STABLE } else { definition.config.period() };
+        self.follow_members(&mut quorum.members, before, member_grace, stable_after, step);
+
+        quorum.rules.blocker = split_reason(&quorum).or(cause.clone()).or(quorum.rules.blocker.take());
+        if before.sides.is_empty() && self.split.lasted < definition.grace {
+            quorum.sides.clear();
+        } else if quorum.sides.is_empty() && (!self.split.is_over() || matches!(writes, Writes::Unknown(_))) {
+            quorum.sides.clone_from(&before.sides);
+        }
+        quorum.quorum = margin::count(&quorum, is_there, fleet);
+        if status == QuorumStatus::AtRisk {
+            quorum.quorum.margin = Some(0);
+        }
+        let has_fault = quorum.failed().next().is_some() || !warnings.is_empty();
+        let is_at_risk =
+            is_there && (quorum.quorum.margin == Some(0) && has_fault || !quorum.sides.is_empty());
+        quorum.quorum.status = if is_at_risk { QuorumStatus::AtRisk } else { status };
+        quorum.reasons =
+            split_reason(&quorum).into_iter().chain(cause).chain(warnings).chain(differences).collect();
+
+        let planned: BTreeSet<&str> =
+            quorum.nodes.iter().map(String::as_str).filter(|node| in_maintenance(node)).collect();
+        let is_failing_over = self.outage.lasted < failover_time;
+        quorum.is_unplanned = is_unplanned(&quorum, &planned, is_failing_over, self.outage.is_present);
+        quorum
+    }
+
+    /// The status by writes alone, and why it is not `Available`.
+    fn status(
+        &self,
+        writes: &Writes,
+        before: QuorumStatus,
+        grace: Duration,
+    ) -> (QuorumStatus, Option<String>) {
+        let was_there = matches!(before, QuorumStatus::Available | QuorumStatus::AtRisk);
+        let is_early = self.outage.lasted < grace;
+        match writes {
+            Writes::Accepted if before == QuorumStatus::Lost && !self.refusal.is_over() => {
+                (QuorumStatus::Lost, Some("recovering, must be stable for 5 s".into()))
+            }
+            Writes::Accepted => (QuorumStatus::Available, None),
+            Writes::Refused(why) | Writes::Unknown(why) if was_there && is_early => {
+                (QuorumStatus::AtRisk, Some(why.clone()))
+            }
+            Writes::Refused(why) if before == QuorumStatus::Unknown && self.refusal.lasted < grace => {
+                (QuorumStatus::Unknown, Some(why.clone()))
+            }
+            Writes::Refused(why) => (QuorumStatus::Lost, Some(why.clone())),
+            Writes::Unknown(why) => (QuorumStatus::Unknown, Some(why.clone())),
+            _ => (QuorumStatus::Unknown, Some("the service's state is not known".into())),
+        }
+    }
+
+    fn follow_members(
+        &mut self,
+        members: &mut [QuorumMember],
+        before: &ServiceQuorum,
+        grace: Duration,
+        stable_after: Duration,
+        step: Duration,
+    ) {
+        let mut known = std::mem::take(&mut self.members);
+        for member in members {
+            let mut episode = known.remove(&member.name).unwrap_or_default();
+            episode.follow(member.state != VoteState::Voting, step);
+            member.is_stable = episode.absent_for >= stable_after;
+            let state =
+                before.members.iter().find(|other| other.name == member.name).map(|other| other.state);
+            if episode.is_present
+                && episode.lasted < grace
+                && matches!(state, Some(VoteState::Voting | VoteState::Suspect))
+            {
+                member.state = VoteState::Suspect;
+            }
+            self.members.insert(member.name.clone(), episode);
+        }
+    }
+}
+
+fn split_reason(quorum: &ServiceQuorum) -> Option<String> {
+    let sides = quorum.sides.iter().map(|side| {
+        format!(
+            "{} ({})",
+            side.members.join(", "),
+            if side.accepts_writes { "accepts writes" } else { "accepts no writes" }
+        )
+    });
+    (!quorum.sides.is_empty()).then(|| format!("split brain: {}", sides.collect::<Vec<_>>().join(" | ")))
+}
+
+/// Maintenance accounts for the members on its nodes, and for a failover. It accounts for a longer outage only if it
+/// covers all nodes, or if the service is too small to survive a reboot.
+fn is_unplanned(
+    quorum: &ServiceQuorum,
+    planned: &BTreeSet<&str>,
+    is_failing_over: bool,
+    is_out: bool,
+) -> bool {
+    let mut others = quorum.failed().filter(|member| !planned.contains(&*member.node));
+    let is_gone = |member: &QuorumMember| matches!(member.state, VoteState::Dead | VoteState::Unreachable);
+    match quorum.quorum.status {
+        _ if !planned.is_empty() && planned.len() == quorum.nodes.len() => false,
+        QuorumStatus::Lost if !is_out => false,
+        QuorumStatus::Lost => {
+            let has_stopped = quorum.failed().any(|member| planned.contains(&*member.node));
+            let is_expected = has_stopped && (is_failing_over || quorum.members.len() <= 2);
+            !is_expected || others.any(is_gone)
+        }
+        QuorumStatus::Unknown => true,
+        _ if others.any(|member| member.state != VoteState::Suspect) => true,
+        _ => planned.is_empty() && !is_out && !quorum.reasons.is_empty(),
+    }
+}

@@ -1,0 +1,166 @@
+//! Decides whether a service keeps committing writes if some nodes stop. Pure.
+
+use super::{NAMED_MAX, Safety, SafetyCheck};
+use quorate_common::model::findings::{LinkState, VoteState};
+use quorate_common::model::node::{Liveness, Member};
+use quorate_common::model::service_quorum::{QuorumMember, Requirement, ServiceQuorum};
+use std::collections::{BTreeMap, BTreeSet};
+
+impl<'a> SafetyCheck<'a> {
+    /// The service quorums that may have a member on these nodes.
+    pub fn quorums_of(&self, stopping: &[&Member]) -> Vec<&'a ServiceQuorum> {
+        let is_affected = |quorum: &&ServiceQuorum| {
+            stopping
+                .iter()
+                .any(|node| quorum.nodes.contains(node.name.as_str()) || may_host_unplaced(quorum, node))
+        };
+        self.snapshot.service_quorums().filter(is_affected).collect()
+    }
+
+    pub(super) fn check_services(&self, stopping: &[&Member], safety: &mut Safety) {
+        let quorums = self.quorums_of(stopping);
+        for (name, check) in &self.config.quorum {
+            let is_missing = |node: &&Member| {
+                check.declares(name, node)
+                    && !quorums
+                        .iter()
+                        .any(|quorum| quorum.name == *name && quorum.nodes.contains(node.name.as_str()))
+            };
+            let counts_passes = || self.snapshot.declared_basis(name) == Some(super::basis::CHECK);
+            if stopping.iter().any(is_missing) && !(check.can_count_passes() && counts_passes()) {
+                safety.reasons.push(format!("quorum {name}: it has not been evaluated yet"));
+            }
+        }
+        for quorum in quorums {
+            self.check_service(quorum, stopping, safety);
+        }
+    }
+
+    fn check_service(&self, quorum: &ServiceQuorum, stopping: &[&Member], safety: &mut Safety) {
+        let line = |text: &str| format!("quorum {}: {text}", quorum.title());
+        if let Some(blocker) = &quorum.rules.blocker {
+            safety.reasons.push(line(blocker));
+            safety.reasons.extend(quorum.failed().take(NAMED_MAX).map(|member| describe(quorum, member)));
+            return;
+        }
+        let is_stopping =
+            |member: &QuorumMember| stopping.iter().any(|node| node.name.as_str() == member.node);
+        let mut out =
+            stopping.iter().copied().chain(self.members.iter().filter(|node| node.maintenance.is_some()));
+        let possible_host = out.find(|node| may_host_unplaced(quorum, node));
+        let others = quorum.members.iter().filter(|member| !is_stopping(member));
+        let others: Vec<_> =
+            others.map(|member| (member, self.why_not_counted(quorum, member, possible_host))).collect();
+        let counted: BTreeSet<&str> =
+            others.iter().filter(|(_, why)| why.is_none()).map(|(member, _)| &*member.id).collect();
+        let works = |id: &str| counted.contains(id);
+        let links = self.broken_links(quorum);
+        let tally =
+            |requirement: &Requirement| line(&tally(requirement, requirement.remaining(&works, &links)));
+        let requirements = &quorum.rules.requirements;
+        let unmet: Vec<&Requirement> =
+            requirements.iter().filter(|requirement| !requirement.is_met(&works, &links)).collect();
+        if unmet.is_empty() {
+            let applied = requirements
+                .iter()
+                .find(|requirement| !requirement.when_stopping.as_deref().is_some_and(works));
+            safety.notes.push(applied.map_or_else(|| line("its leader keeps accepting writes"), tally));
+            let leader =
+                quorum.members.iter().find(|member| member.name == quorum.leader && is_stopping(member));
+            safety.notes.extend(
+                leader
+                    .map(|leader| line(&format!("{} leads, so stopping it causes a failover", leader.name))),
+            );
+            safety.notes.extend(quorum.notes.iter().take(NAMED_MAX).map(|note| line(note)));
+            return;
+        }
+        let stays = |id: &str| others.iter().any(|(member, _)| member.id == id);
+        let is_hopeless = |requirement: &&Requirement| {
+            requirement.is_fixed && !requirement.is_met(&stays, &BTreeSet::new())
+        };
+        // A service may have dropped a member that is going to return.
+        let is_whole = quorum.is_sound() && others.iter().all(|(member, _)| member.is_stable);
+        safety.is_permanent |= is_whole && unmet.iter().any(is_hopeless);
+        safety.reasons.extend(unmet.into_iter().take(NAMED_MAX).map(tally));
+        safety.reasons.extend(others.iter().filter_map(|(_, why)| why.clone()).take(NAMED_MAX));
+        let name =
+            |id: &str| quorum.members.iter().find(|member| member.id == id).map_or("", |member| &member.name);
+        let cut = links.iter().filter(|(from, to)| works(from) && works(to)).take(NAMED_MAX);
+        safety.reasons.extend(cut.map(|(from, to)| format!("{} cannot reach {}", name(from), name(to))));
+    }
+
+    fn why_not_counted(
+        &self,
+        quorum: &ServiceQuorum,
+        member: &QuorumMember,
+        possible_host: Option<&Member>,
+    ) -> Option<String> {
+        let node = &member.node;
+        let agent = self.snapshot.node(node).filter(|node| node.liveness != Liveness::Up);
+        if self.is_in_maintenance(node) {
+            Some(format!("{node} is in maintenance"))
+        } else if member.state != VoteState::Voting {
+            Some(describe(quorum, member))
+        } else if let Some(agent) = agent {
+            // Its host may be shutting down.
+            Some(format!("{node} is {}", agent.liveness_detail()))
+        } else if let Some(host) = possible_host.filter(|_| node.is_empty()) {
+            Some(format!(
+                "{} is on no known node, and may be on {}: set its node's address",
+                member.name, host.name
+            ))
+        } else if !member.is_stable && node.is_empty() {
+            Some(format!("{} has only just returned, or may be on a node of another shard", member.name))
+        } else {
+            (!member.is_stable).then(|| format!("{} on {} is not stable yet", quorum.kind, member.name))
+        }
+    }
+
+    /// Why a node's members have not all returned.
+    pub(super) fn why_not_serving(&self, node: &str) -> Option<String> {
+        self.snapshot.service_quorums().find_map(|quorum| {
+            let member = quorum
+                .members
+                .iter()
+                .find(|member| member.node == node && member.is_needed && !member.is_stable)?;
+            Some(match member.state {
+                VoteState::Voting => format!("{} on {} is not stable yet", quorum.kind, member.name),
+                _ => describe(quorum, member),
+            })
+        })
+    }
+
+    /// The links that the service reports as broken, and those between its hosts.
+    fn broken_links(&self, quorum: &ServiceQuorum) -> BTreeSet<(String, String)> {
+        let mut links = quorum.rules.broken_links.clone();
+        let none = BTreeMap::new();
+        for from in &quorum.members {
+            let probed = self.snapshot.node(&from.node).map_or(&none, |node| &node.findings().links);
+            for (peer, _) in probed.iter().filter(|(_, state)| **state == LinkState::Broken) {
+                let cut_off = quorum.members.iter().filter(|to| to.node == peer.as_str());
+                links.extend(cut_off.map(|to| (from.id.clone(), to.id.clone())));
+            }
+        }
+        links
+    }
+}
+
+/// Whether a node may run a member that is matched with no node: it is in a cluster of the quorum, and has no other.
+fn may_host_unplaced(quorum: &ServiceQuorum, node: &Member) -> bool {
+    let mut listed = quorum.members.iter().filter(|member| !member.id.is_empty());
+    quorum.clusters.contains(&*node.cluster)
+        && listed.clone().any(|member| member.node.is_empty() && member.state != VoteState::Dead)
+        && listed.all(|member| member.node != node.name.as_str())
+}
+
+fn describe(quorum: &ServiceQuorum, member: &QuorumMember) -> String {
+    format!("{} on {} is {}: {}", quorum.kind, member.name, member.state, member.detail)
+}
+
+fn tally(requirement: &Requirement, left: u64) -> String {
+    let Requirement { what, providers, need, .. } = requirement;
+    match providers.iter().map(|(_, weight)| u64::from(*weight)).sum::<u64>() {
+        0 => what.clone(),
+        total => format!("{left} of {total} {what} would remain, {need} needed"),
+    }
+}
