@@ -45,7 +45,7 @@ fn node(id: i64, words: &str) -> NodeVerdict {
                     state: state.parse().unwrap_or(VoteState::Voting),
                     detail: String::new(),
                     is_leader: state == "leader",
-                    fingerprint: String::new(),
+                    fingerprint: "check".into(),
                     answered_from: BTreeSet::new(),
                 });
             }
@@ -175,7 +175,7 @@ fn counts_only_certain_votes() {
         (
             "|||cluster=b|cluster=b|cluster=b",
             "n1 n4",
-            "yes cluster a: 2 of 3 votes would remain, 2 needed; cluster b",
+            "yes cluster a: 2 of 3 votes would remain, 2 needed; cluster a: this counts only heartbeats",
         ),
         ("|||cluster=b|cluster=b|cluster=b down", "n1 n4", "no cluster b: 1 of 3"),
         ("|broken=n3|", "n1", "no n3 has a broken link"),

@@ -1,1 +1,314 @@
-//! Simulated services.
+//! A simulated etcd: the evaluator and the safety check run against a world that answers with views.
+
+use crate::probes::address::Host;
+use crate::probes::exchange::{MemberRun, Outcome, Request, Status, Target};
+use crate::tests::{at, member};
+use crate::{Config, HealthEvaluator, NodeFacts, QuorumControl, SafetyCheck, Stability};
+use proptest::prelude::*;
+use quorate_common::model::cluster::{QuorumStatus, Snapshot};
+use quorate_common::model::node::{Health, Maintenance, Member, MemberRole};
+use quorate_common::model::service_quorum::ServiceQuorum;
+use quorate_probe::reason;
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Member N runs on 10.0.0.N, which is node nN if there is one. The lowest member that reaches a majority leads.
+struct World {
+    evaluator: HealthEvaluator,
+    stability: Stability,
+    control: QuorumControl,
+    nodes: Vec<Member>,
+    shown: Arc<Snapshot>,
+    now_ms: u64,
+    voters: Vec<u8>,
+    /// Why a member gives no view.
+    errors: BTreeMap<u8, (Status, &'static str)>,
+    /// Members that run alone, with their cluster IDs.
+    strays: BTreeMap<u8, &'static str>,
+    cuts: BTreeSet<(u8, u8)>,
+    /// The refresh that the readers have reached.
+    refresh: u64,
+}
+
+impl World {
+    fn new(size: u8) -> World {
+        World::with(size, json!({"a": {"preset": "etcd"}}))
+    }
+
+    fn with(size: u8, quorums: Value) -> World {
+        let config: Config = serde_json::from_value(json!({"quorum": quorums})).unwrap();
+        let mut world = World {
+            evaluator: HealthEvaluator::new(config, at(0)),
+            stability: Stability::default(),
+            control: QuorumControl::default(),
+            nodes: (1..=size).map(|id| member(id.into(), "a", 1)).collect(),
+            shown: Arc::new(Snapshot::empty()),
+            now_ms: 0,
+            voters: (1..=size).collect(),
+            errors: BTreeMap::new(),
+            strays: BTreeMap::new(),
+            cuts: BTreeSet::new(),
+            refresh: 0,
+        };
+        world.run(8);
+        world
+    }
+
+    fn kill(&mut self, ids: &[u8]) {
+        self.errors.extend(ids.iter().map(|id| (*id, (Status::Refused, reason::CONNECTION_REFUSED))));
+    }
+
+    fn reaches(&self, from: u8, to: u8) -> bool {
+        let runs = |id| !self.errors.contains_key(id) && !self.strays.contains_key(id);
+        runs(&from) && runs(&to) && (from == to || !self.cuts.contains(&(from.min(to), from.max(to))))
+    }
+
+    fn leader(&self) -> Option<u8> {
+        let votes = |id: u8| self.voters.iter().filter(|other| self.reaches(id, **other)).count();
+        self.voters.iter().copied().find(|id| votes(*id) * 2 > self.voters.len())
+    }
+
+    fn view(&self, id: u8) -> Value {
+        let stray = self.strays.get(&id);
+        let leader = stray.map(|_| id).or(self.leader().filter(|leader| self.reaches(id, *leader)));
+        let leader = leader.map(|id| id.to_string());
+        let listed = if stray.is_some() { vec![id] } else { self.voters.clone() };
+        let peer = |id: &u8| json!({"id": id.to_string(), "host": format!("10.0.0.{id}"), "votes": 1});
+        let unreachable = listed.iter().filter(|other| **other != id && !self.reaches(id, **other));
+        json!({
+            "cluster_id": stray.unwrap_or(&"main"),
+            "id": id.to_string(),
+            "members": listed.iter().map(peer).collect::<Vec<_>>(),
+            "leader": leader,
+            "side": leader,
+            "unreachable": unreachable.map(u8::to_string).collect::<Vec<_>>(),
+            "problem": leader.is_none().then_some("it has no leader"),
+            "details": {},
+        })
+    }
+
+    fn answer(&self, request: &Request) -> Outcome {
+        let (None, Target::Member { endpoint, .. }) = (request.from, &request.target) else {
+            return Outcome { status: Status::Denied, error: "".into(), run: None };
+        };
+        let Host::Ip(IpAddr::V4(ip)) = endpoint.host else { panic!("{endpoint}") };
+        let id = ip.octets()[3];
+        let (status, cause) = self.errors.get(&id).copied().unwrap_or((Status::Passed, ""));
+        let run = MemberRun {
+            view: cause.is_empty().then(|| serde_json::from_value(self.view(id)).unwrap()),
+            reason: cause.into(),
+            refresh: Some(self.refresh),
+            arrived: at(self.now_ms).boot,
+            period: Duration::from_secs(3),
+            ..MemberRun::default()
+        };
+        Outcome { status, error: cause.into(), run: Some(Arc::new(run)) }
+    }
+
+    /// Returns the statuses that the cluster had meanwhile.
+    fn run(&mut self, seconds: u64) -> BTreeSet<QuorumStatus> {
+        self.evaluator.declare(&self.nodes);
+        self.evaluator.probes.exchange.changed_quorums.insert("a".into());
+        let mut statuses = BTreeSet::new();
+        for _ in 0..seconds * 4 {
+            self.now_ms += 250;
+            let now = at(self.now_ms);
+            let requests = self.evaluator.probes.exchange.requests.iter();
+            let outcomes = requests.map(|request| (request.clone(), self.answer(request))).collect();
+            let probes = &mut self.evaluator.probes;
+            probes.exchange.outcomes = outcomes;
+            let addresses =
+                self.nodes.iter().map(|node| (node.id, IpAddr::from([10, 0, 0, node.id.0 as u8])));
+            probes.exchange.addresses.extend(addresses);
+            probes.services.receive(self.control.take());
+            let facts = NodeFacts { last_frame: Some(now), frames: self.now_ms, ..NodeFacts::default() };
+            self.shown = Arc::new(self.evaluator.sweep(&|_| Some(facts.clone()), now));
+            self.stability.observe(self.shown.clone(), now);
+            statuses.insert(self.shown.clusters[0].quorum.status);
+        }
+        statuses
+    }
+
+    fn restart(&mut self) {
+        let mut stored = Snapshot::clone(&self.shown);
+        for node in &mut stored.nodes {
+            node.set_findings(serde_json::from_value(json!(node.findings())).unwrap());
+        }
+        self.evaluator = HealthEvaluator::new(self.evaluator.config.clone(), at(self.now_ms));
+        self.evaluator.probes.restore(&stored);
+    }
+
+    fn quorum(&self) -> &ServiceQuorum {
+        self.shown.service_quorums().next().unwrap()
+    }
+
+    #[track_caller]
+    fn expect(&self, status: QuorumStatus, reason: &str) {
+        let cluster = &self.shown.clusters[0];
+        assert!(
+            cluster.quorum.status == status && cluster.reasons.join("; ").contains(reason),
+            "{cluster:#?}"
+        );
+    }
+
+    /// Why these nodes may not stop; empty if they may.
+    fn refusal(&self, ids: &[u8]) -> String {
+        let config = &self.evaluator.config;
+        let check =
+            SafetyCheck::new(&self.stability, config, &self.nodes, &|_, _| None, at(self.now_ms).boot);
+        let stopping: Vec<&Member> = ids.iter().map(|id| &self.nodes[usize::from(*id) - 1]).collect();
+        check.unwrap().without(&stopping).reasons.join("; ")
+    }
+}
+
+#[test]
+fn the_membership_comes_from_the_service() {
+    let mut world = World::new(3);
+    assert_eq!(world.shown.clusters[0].health, Health::Healthy);
+    assert_eq!((&*world.quorum().leader, world.quorum().quorum.margin), ("n1", Some(1)));
+    assert_eq!(world.refusal(&[2]), "");
+
+    world.voters.push(9);
+    world.kill(&[9]);
+    world.run(8);
+    world.expect(QuorumStatus::AtRisk, "etcd on 10.0.0.9 is dead");
+    assert!(world.refusal(&[2]).contains("2 of 4 votes would remain, 3 needed"));
+    assert!(world.quorum().is_unplanned);
+}
+
+#[test]
+fn an_undeclared_voter_is_reported_and_protected() {
+    let mut world = World::new(3);
+    world.nodes[2].role = MemberRole::Observer;
+    world.nodes[2].cluster = "b".into();
+    world.kill(&[1]);
+    world.run(8);
+    world.expect(QuorumStatus::AtRisk, "n3 votes, but is not declared");
+    assert!(world.refusal(&[3]).contains("1 of 3 votes would remain"));
+}
+
+#[test]
+fn a_node_without_a_member_may_host_the_one_without_a_node() {
+    let mut world = World::with(3, json!({"a": {"preset": "etcd", "nodes": ["n1", "n2"]}}));
+    world.nodes.iter_mut().for_each(|node| node.role = MemberRole::Observer);
+    world.voters = vec![1, 2, 9];
+    world.run(8);
+    assert_eq!(world.refusal(&[1]), "");
+    assert!(world.refusal(&[1, 3]).contains("10.0.0.9 is on no known node, and may be on n3"));
+}
+
+#[test]
+fn a_stray_member_hides_no_outage_even_after_a_restart() {
+    for cluster_id in ["other", "main"] {
+        let mut world = World::new(3);
+        world.strays.insert(3, cluster_id);
+        world.run(8);
+        world.expect(QuorumStatus::AtRisk, "split brain: n1, n2 (accepts writes) | n3 (accepts writes)");
+        assert_eq!(world.shown.clusters[0].health, Health::Unhealthy);
+        assert!(world.refusal(&[2]).contains("split brain"));
+
+        world.kill(&[1, 2]);
+        world.restart();
+        assert_eq!(world.run(8), [QuorumStatus::Lost, QuorumStatus::Unknown].into());
+        world.expect(QuorumStatus::Lost, "n1, n2 (accepts no writes)");
+
+        world.errors.clear();
+        world.strays.clear();
+        world.run(8);
+        assert!(world.quorum().is_sound(), "{:#?}", world.quorum());
+    }
+}
+
+#[test]
+fn an_election_is_no_outage_but_repeated_ones_are() {
+    let mut world = World::new(3);
+    let mut elect = || {
+        world.cuts = [(1, 2), (1, 3), (2, 3)].into();
+        let statuses = world.run(3);
+        assert!(world.refusal(&[3]).contains("no leader"));
+        world.cuts.clear();
+        world.run(1);
+        statuses
+    };
+    assert_eq!(elect(), [QuorumStatus::AtRisk].into());
+    assert!(elect().contains(&QuorumStatus::Lost));
+}
+
+#[test]
+fn what_cannot_be_read_is_unknown() {
+    for (ids, error) in [
+        (&[3][..], (Status::Inconclusive, reason::AUTH)),
+        (&[1, 2, 3], (Status::Refused, reason::CONNECTION_CLOSED)),
+        (&[1, 2, 3], (Status::Silent, reason::TIMEOUT)),
+    ] {
+        let mut world = World::new(3);
+        world.errors.extend(ids.iter().map(|id| (*id, error)));
+        assert_eq!(world.run(8), [QuorumStatus::AtRisk, QuorumStatus::Unknown].into(), "{error:?}");
+        assert_ne!(world.refusal(&[3]), "");
+    }
+}
+
+#[test]
+fn maintenance_accounts_for_a_member_but_not_for_an_outage() {
+    let mut world = World::new(3);
+    world.nodes[0].maintenance = Some(Maintenance::default());
+    assert!(world.refusal(&[2]).contains("n1 is in maintenance"));
+    world.kill(&[1]);
+    world.run(8);
+    assert!(!world.quorum().is_unplanned);
+    world.cuts.insert((2, 3));
+    world.run(8);
+    world.expect(QuorumStatus::Lost, "no leader");
+    assert!(world.quorum().is_unplanned);
+}
+
+#[test]
+fn a_stop_must_be_safe_for_every_quorum() {
+    let mut world = World::with(
+        3,
+        json!({"a": {"preset": "etcd"}, "ring": {"cluster": "a", "expr": "up", "interval": "1s"}}),
+    );
+    world.expect(QuorumStatus::Unknown, "quorum ring is unknown");
+    let rows = [("n1", 1.0), ("n2", 1.0), ("n3", 0.0)].map(|(node, value)| (node.to_owned(), value));
+    world.control.set_results("ring", vec![Ok(rows.into())], at(world.now_ms).boot);
+    world.run(8);
+    assert_eq!(world.refusal(&[3]), "");
+    assert!(world.refusal(&[1]).starts_with("quorum ring: 1 of 3 votes"));
+    world.run(8);
+    world.expect(QuorumStatus::Unknown, "quorum ring is unknown");
+}
+
+#[test]
+fn a_refresh_waits_for_new_readers() {
+    let mut world = World::new(3);
+    let number = world.control.refresh(["a"]);
+    world.run(1);
+    assert!(!world.stability.has_refreshed(&["a".into()], number));
+    world.refresh = number;
+    world.run(1);
+    assert!(world.stability.has_refreshed(&["a".into()], number));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 48, rng_seed: prop::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn verdicts_and_stops_agree_with_the_service(
+        dead in prop::collection::vec(1_u8..=5, 0..3),
+        cuts in prop::collection::btree_set((1_u8..=3, 3_u8..=5), 0..5),
+        stopping in prop::collection::vec(1_u8..=5, 1..3),
+    ) {
+        let mut world = World::new(5);
+        world.kill(&dead);
+        world.cuts = cuts;
+        world.run(7);
+        prop_assert_eq!(world.quorum().quorum.status == QuorumStatus::Lost, world.leader().is_none());
+        let is_safe = world.refusal(&stopping).is_empty();
+        world.kill(&stopping);
+        prop_assert!(!is_safe || world.leader().is_some());
+        prop_assert!(is_safe || world.leader().is_none() || !world.cuts.is_empty());
+    }
+}
