@@ -1,14 +1,21 @@
 //! Compiles the protocol without protoc and keeps the descriptor set for reflection.
 //!
+//! `v1` is generated from the frozen `released.pb`, and `current` from what the `.proto` files have gained since.
 //! Types that are not in `released.txt` are `#[non_exhaustive]`, so that they can gain fields and variants.
 
 #![allow(clippy::print_stdout, clippy::disallowed_methods, reason = "build scripts print Cargo directives")]
 
 use prost::Message;
-use protox::prost_reflect::DescriptorPool;
-use std::path::PathBuf;
+use protox::prost_reflect::prost_types::FileDescriptorSet;
+use protox::prost_reflect::{DescriptorPool, MessageDescriptor, ServiceDescriptor};
+use std::collections::BTreeSet;
+use std::error::Error;
+use std::path::{Path, PathBuf};
+use tonic_prost_build::Builder;
 
 const RELEASED: &str = include_str!("released.txt");
+const FROZEN: &[u8] = include_bytes!("released.pb");
+const PACKAGE: &str = "quorate.v1";
 
 const FILES: &[&str] = &[
     "model",
@@ -35,9 +42,10 @@ const FILES: &[&str] = &[
     "event",
     "cause",
     "pattern",
+    "quorum",
 ];
 
-fn main() -> Result<(), Box<dyn std::error::Error>> {
+fn main() -> Result<(), Box<dyn Error>> {
     let files: Vec<String> = FILES.iter().map(|name| format!("quorate/v1/{name}.proto")).collect();
     for file in &files {
         println!("cargo::rerun-if-changed={file}");
@@ -45,19 +53,85 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let descriptors = protox::compile(&files, ["."])?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(out.join("descriptors.bin"), descriptors.encode_to_vec())?;
-    let mut builder = tonic_prost_build::configure();
-    for name in unreleased(&DescriptorPool::from_file_descriptor_set(descriptors.clone())?) {
+    let frozen = DescriptorPool::decode(FROZEN)?;
+    let mut builder = builder();
+    for name in unreleased(&frozen) {
         builder = builder.type_attribute(format!(".{name}"), "#[non_exhaustive]");
     }
-    builder
+    builder.compile_fds(FileDescriptorSet::decode(FROZEN)?)?;
+    generate_current(descriptors, &frozen, &out.join("current"))
+}
+
+fn builder() -> Builder {
+    tonic_prost_build::configure()
         .bytes(".quorate.v1.Frame")
         .bytes(".quorate.v1.Piece")
         .bytes(".quorate.v1.BackupResponse")
         .bytes(".quorate.v1.ShipLogsRequest")
         .build_transport(true)
         .codec_path("crate::codec::Codec")
-        .compile_fds(descriptors)?;
-    Ok(())
+}
+
+/// Generates the types and services that differ from the frozen ones. They refer to `v1` for all others.
+fn generate_current(
+    mut descriptors: FileDescriptorSet,
+    frozen: &DescriptorPool,
+    out: &Path,
+) -> Result<(), Box<dyn Error>> {
+    let pool = DescriptorPool::from_file_descriptor_set(descriptors.clone())?;
+    let unchanged = unchanged_types(&pool, frozen);
+    let is_unchanged = |service: &ServiceDescriptor| {
+        let mut messages = service.methods().flat_map(|method| [method.input(), method.output()]);
+        let before = frozen.get_service_by_name(service.full_name());
+        before.is_some_and(|before| before.methods().len() == service.methods().len())
+            && messages.all(|message| unchanged.contains(message.full_name()))
+    };
+    // Comments are found by position, so a file keeps all of its services or none.
+    for file in &mut descriptors.file {
+        if pool
+            .services()
+            .filter(|service| service.parent_file().name() == file.name())
+            .all(|service| is_unchanged(&service))
+        {
+            file.service.clear();
+        }
+    }
+    let mut builder = builder().type_attribute(".", "#[non_exhaustive]").generate_default_stubs(true);
+    for full_name in &unchanged {
+        if let Some((PACKAGE, name)) = full_name.rsplit_once('.') {
+            builder = builder.extern_path(format!(".{full_name}"), format!("crate::v1::{name}"));
+        }
+    }
+    std::fs::create_dir_all(out)?;
+    Ok(builder.out_dir(out).compile_fds(descriptors)?)
+}
+
+/// The full names of the messages and enums that have gained nothing, and contain no type that has.
+fn unchanged_types(pool: &DescriptorPool, frozen: &DescriptorPool) -> BTreeSet<String> {
+    let sizes = |pool: &DescriptorPool| -> BTreeSet<(String, usize)> {
+        let messages =
+            pool.all_messages().map(|message| (message.full_name().to_owned(), message.fields().len()));
+        let enums = pool
+            .all_enums()
+            .map(|enumeration| (enumeration.full_name().to_owned(), enumeration.values().len()));
+        messages.chain(enums).collect()
+    };
+    let mut unchanged: BTreeSet<String> =
+        sizes(pool).intersection(&sizes(frozen)).map(|(name, _)| name.clone()).collect();
+    while let Some(container) = pool.all_messages().find(|message| {
+        unchanged.contains(message.full_name()) && field_types(message).any(|name| !unchanged.contains(&name))
+    }) {
+        unchanged.remove(container.full_name());
+    }
+    unchanged
+}
+
+/// The full names of the protocol's own types among a message's fields.
+fn field_types(message: &MessageDescriptor) -> impl Iterator<Item = String> {
+    let names = message
+        .fields()
+        .map(|field| field.field_descriptor_proto().type_name().trim_start_matches('.').to_owned());
+    names.filter(|name| name.starts_with(PACKAGE))
 }
 
 /// The full names of the outermost new messages and enums. An attribute also applies to the types and oneofs inside.

@@ -127,6 +127,7 @@ struct Settings {
     added: AddedConfig,
     log_level: LogLevelHandle,
     limits: watch::Sender<Arc<Limits>>,
+    /// `Quorums` adds the stored quorum checks, and leaves out those of other shards.
     evaluate: watch::Sender<quorate_health::Config>,
     rules: watch::Sender<Arc<RuleSet>>,
     thresholds: watch::Sender<Vec<quorate_rules::LabelThreshold>>,
@@ -317,14 +318,14 @@ impl Aggregator {
         let scrape = scrape::start(&self.services, &self.settings.config.scrape, &shutdown);
         let public_url = self.listeners.public_url.reloader(&self.services);
         let (web_pages, causes) = (self.services.web_pages.clone(), self.services.causes.clone());
+        let quorums = self.services.quorums.clone();
         let served = self.listeners.serve(self.services, &shutdown);
         let (certificate, advertised) = served.map_err(|error| Failure::failed(&error))?;
-        let Settings { config, added, log_level, limits, evaluate, rules, rule_files, shown, .. } =
-            self.settings;
+        let Settings { config, added, log_level, limits, rules, rule_files, shown, .. } = self.settings;
         let live = ReloadTargets {
             log_level,
             limits,
-            evaluate,
+            quorums,
             rules,
             thresholds: self.settings.thresholds,
             rule_files,

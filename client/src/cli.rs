@@ -99,6 +99,9 @@ pub(crate) enum Command {
     /// List services with their uptime; add and remove checks; send heartbeats
     #[command(visible_alias = "service")]
     Services(crate::command::services::Args),
+    /// List, show, add and remove the quorums of clustered services
+    #[command(visible_alias = "quorums")]
+    Quorum(crate::command::quorum::Args),
     /// List scrape targets and why they fail
     #[command(visible_alias = "target")]
     Targets(crate::command::targets::Args),

@@ -27,6 +27,7 @@ pub(crate) mod plan;
 pub(crate) mod presets;
 pub(crate) mod processes;
 pub(crate) mod query;
+pub(crate) mod quorum;
 pub(crate) mod range;
 pub(crate) mod rules;
 pub(crate) mod services;
@@ -74,6 +75,7 @@ async fn dispatch(cli: Cli, opened: &OnceLock<Connection>, output: &mut Output) 
         Command::Nodes(args) => nodes::run(&args, &async || connect().await, output).await,
         Command::Node(args) => node::run_or_list(&args, &connect().await?, output).await,
         Command::Services(args) => services::run(args, &connect().await?, output).await,
+        Command::Quorum(args) => quorum::run(args, &connect().await?, output).await,
         Command::Targets(args) => targets::run(args, &connect().await?, output).await,
         Command::Watch(args) => {
             let target = target(&cli.global)?;

@@ -12,6 +12,7 @@ mod node;
 mod process;
 mod records;
 mod register;
+mod service_quorum;
 mod session;
 mod stream;
 mod string_table;

@@ -46,7 +46,11 @@ impl Exporter {
 
     /// Starts a server. `reply` gets the request's head and body.
     pub async fn receiving(reply: Arc<Handler>) -> Exporter {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        Exporter::on(TcpListener::bind("127.0.0.1:0").await.unwrap(), reply)
+    }
+
+    /// Like `receiving`, on a given listener.
+    pub fn on(listener: TcpListener, reply: Arc<Handler>) -> Exporter {
         let (address, mut task) = (listener.local_addr().unwrap(), JoinSet::new());
         task.spawn(async move {
             let mut connections = JoinSet::new();

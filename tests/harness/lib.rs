@@ -20,6 +20,7 @@ pub mod chaos;
 pub mod cluster;
 pub mod collected;
 pub mod connection;
+pub mod consul;
 pub mod credentials;
 pub mod crossing;
 pub mod dashboard;

@@ -28,7 +28,7 @@ fn problems(tree: &Tree) -> Vec<String> {
     let inner = |path: &str| !tree.is_test(path) && !EDGES.iter().any(|edge| path.starts_with(edge));
     let names = |text: &str| {
         let code = code(shipped(text));
-        names_after(&code, "quorate_proto::").iter().any(|name| matches!(*name, "v1" | "*"))
+        names_after(&code, "quorate_proto::").iter().any(|name| matches!(*name, "v1" | "current" | "*"))
     };
     let wrong = tree.sources("").filter(|(path, text)| inner(path) && names(text));
     wrong.map(|(path, _)| format!("{path}: may not use quorate_proto::v1, use the model's types")).collect()

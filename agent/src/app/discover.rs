@@ -13,6 +13,7 @@ use quorate_common::shutdown::Shutdown;
 use quorate_common::terminal::text::{clean, quoted};
 use quorate_common::{account, atomic_file, service};
 use quorate_probe::ListeningService;
+use quorate_proto::clustered;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::Duration;
@@ -52,7 +53,9 @@ pub(super) fn command(common: &Common, write: bool) -> Result<(), Failure> {
         grants.extend(recipe.grants.into_iter().filter(|_| write));
     }
     let coverage = Coverage::of(&config);
-    print_table(&found.iter().map(|service| coverage.describe(service)).collect::<Vec<_>>());
+    let rows: Vec<_> = found.iter().map(|service| coverage.describe(service)).collect();
+    print_table(&rows);
+    print_clustered(&rows);
     let of_logs = log_grants(&found, &coverage, &config);
     let verb = if of_logs.is_empty() { "reload" } else { "restart" };
     match (write, &names[..]) {
@@ -158,6 +161,16 @@ fn log_grants(found: &[Service], coverage: &Coverage<'_>, config: &FullConfig) -
     grants.sort();
     grants.dedup();
     grants.iter().flat_map(|grant| grant.lines()).map(String::from).collect()
+}
+
+/// Quorum checks are on the aggregator, so the agent cannot tell whether there is one.
+fn print_clustered(services: &[ListeningService]) {
+    for kind in services.iter().filter_map(|service| clustered::kind(&service.program, &service.addresses)) {
+        print(&format!(
+            "\n{kind} needs a quorum check. If `quorate quorum` lists none, run this with the node's name:"
+        ));
+        print(&format!("  {}", clustered::add_command(kind, "NODE")));
+    }
 }
 
 fn print_table(services: &[ListeningService]) {

@@ -47,6 +47,7 @@ const PROGRAMS: &[Program] = &[
     Program { name: "mongodb", kind: Kind::Other, processes: &["mongod"], ports: &[27017], exporter: Some(9216), logs: &["mongodb"] },
     Program { name: "memcached", kind: Kind::Other, processes: &["memcached"], ports: &[11211], exporter: Some(9150), logs: &[] },
     Program { name: "etcd", kind: Kind::Other, processes: &["etcd"], ports: &[2379, 2380], exporter: None, logs: &[] },
+    Program { name: "patroni", kind: Kind::Other, processes: &["patroni"], ports: &[8008], exporter: None, logs: &["patroni"] },
     Program { name: "sshd", kind: Kind::Other, processes: &["sshd"], ports: &[22], exporter: None, logs: &[] },
 ];
 
@@ -111,7 +112,10 @@ pub(super) fn owner<'a>(socket: &Socket, processes: &'a [Process]) -> Option<&'a
     let by_port = known().filter(|(_, program)| program.ports.contains(&socket.address.port()));
     only(by_port.map(|(name, _)| name).collect()).or_else(|| match socket.uid {
         0 => None,
-        1..FIRST_PERSON_UID if known().next().is_some() => only(known().map(|(name, _)| name).collect()),
+        // Patroni runs as the user of its PostgreSQL.
+        1..FIRST_PERSON_UID if known().next().is_some() => {
+            only(known().map(|(name, _)| name).filter(|name| *name != "patroni").collect())
+        }
         _ => only(names.iter().copied().collect()),
     })
 }

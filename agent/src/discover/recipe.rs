@@ -50,6 +50,8 @@ impl Recipe {
                 Kind::Postgres => format!("postgres://{address}"),
                 Kind::Redis => format!("redis://{address}"),
                 Kind::Nginx => format!("tcp://{address}"),
+                // MySQL blocks a host whose connections keep ending before the handshake.
+                Kind::Other if program.name == "mysql" => format!("mysql://{address}"),
                 // Its process may not run until the first connection.
                 Kind::Other if service.is_socket_activated => format!("tcp://{address}"),
                 // Many servers log a connection that does not speak their protocol.

@@ -7,11 +7,13 @@
 //! - [`http`]: REST, the Prometheus, Loki and Alertmanager APIs, remote write, `/metrics` and the web UI.
 //! - [`live`]: streams of state changes. [`export`]: state files, Redis export and self-scraping.
 //! - [`logs`]: log queries and live tail, for both gRPC and HTTP.
+//! - [`quorums`]: the quorum checks of the configuration and the registry.
 //! - [`shard`]: fleet-wide responses in a sharded fleet.
 //! - [`dto`]: views and JSON records that these share. `scheduler`: limits concurrent queries.
 //! - [`response_memory`]: counts unsent responses towards the memory limit of queries.
 
 pub mod alertmanager;
+mod compat;
 pub mod dto;
 pub mod grpc;
 pub mod http;
@@ -19,6 +21,7 @@ pub mod live;
 pub mod logs;
 pub mod loki;
 pub mod prometheus;
+pub mod quorums;
 pub mod response_memory;
 pub mod rest;
 mod scheduler;

@@ -40,6 +40,7 @@ mod receiver;
 mod reload;
 mod routes;
 pub(crate) mod service;
+mod service_quorum;
 mod shard;
 mod status;
 mod strict_json;

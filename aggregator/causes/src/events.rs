@@ -3,6 +3,7 @@
 //! A detected event waits in memory until the registry has it, and is listed from there meanwhile.
 
 mod limiter;
+mod quorum;
 mod sign;
 mod version;
 mod watcher;
@@ -31,10 +32,14 @@ pub(crate) const KERNEL: &str = "kernel";
 pub(crate) const RESTART: &str = "restart";
 pub(crate) const OOM_KILL: &str = "oom_kill";
 pub(crate) const VERSION: &str = "version";
+pub(crate) const QUORUM_LEADER: &str = "quorum_leader";
+pub(crate) const QUORUM_MEMBERS: &str = "quorum_members";
+pub(crate) const QUORUM_MODE: &str = "quorum_mode";
 /// In the text of a restart that a supervisor counted.
 pub(crate) const AUTOMATICALLY: &str = "restarted automatically";
 
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
+const QUORUMS_EVERY: Duration = Duration::from_secs(1);
 const UNSTORED_MAX: usize = 10_000;
 const TEXT_CHARS_MAX: usize = 1000;
 const NAME_CHARS_MAX: usize = 256;
@@ -147,6 +152,7 @@ impl Events {
     /// except by a leader: another one may have recorded them.
     pub async fn run(self, stopped: Option<WallTime>, is_leader: bool, shutdown: Shutdown) {
         self.0.stopped.get_or_init(|| if is_leader { [None, Some(self.now())] } else { [stopped, None] });
+        shutdown.spawn("quorum events", self.clone().follow_quorums(shutdown.clone()));
         let mut is_failing = false;
         loop {
             let sweep = async {
@@ -165,6 +171,17 @@ impl Events {
             tokio::select! { () = sweep => {}, () = shutdown.asked() => break }
         }
         drop(tokio::time::timeout(STOP_WAIT, self.flush()).await);
+    }
+
+    async fn follow_quorums(self, shutdown: Shutdown) {
+        let mut quorums = quorum::Quorums::default();
+        while tokio::time::timeout(QUORUMS_EVERY, shutdown.asked()).await.is_err() {
+            let snapshot = self.0.snapshots.borrow().clone();
+            for event in quorums.poll(snapshot.service_quorums(), snapshot.at) {
+                let admitted = lock(&self.0.limiter).admit(event);
+                admitted.into_iter().for_each(|event| self.record(event));
+            }
+        }
     }
 
     /// Looks for changes in the series of other writers, and of one node or all. Blocks.

@@ -144,6 +144,7 @@ fn read(common: &Common) -> (Option<Configured>, Vec<Problem>) {
             loaded.value.host_job_problem().map(|text| loaded.problem("aggregator", "host_job", &text)),
         );
         let sections = loaded.value.evaluate.problems().chain(added.export.problems(&loaded.value.export));
+        let sections = sections.chain(quorate_api::quorums::expression_problems(&loaded.value.evaluate));
         let sections = sections.chain(loaded.value.remote_read.problems_with(&added.remote_read));
         let sections = sections.chain(added.remote_read_logs.problems(&loaded.value));
         let sections = sections.chain(added.login.oidc.problems()).chain(added.status_page.problems());

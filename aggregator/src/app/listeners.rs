@@ -121,6 +121,8 @@ pub(crate) struct Services {
     pub admin: Admin,
     /// Whether nodes are safe to stop.
     pub maintenance: MaintenanceHandler,
+    /// Quorum checks.
+    pub quorums: quorate_api::quorums::Quorums,
     /// Alerts.
     pub alerts: AlertHandler,
     /// Change events and the causes of alerts.

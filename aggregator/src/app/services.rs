@@ -22,6 +22,7 @@ use quorate_api::grpc::range::Ranges;
 use quorate_api::grpc::rule::RuleHandler;
 use quorate_api::grpc::watch::WatchHub;
 use quorate_api::http::session::Sessions;
+use quorate_api::quorums::Quorums;
 use quorate_common::clock::Clock;
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::stream::Observation;
@@ -78,6 +79,7 @@ impl Parts {
         listeners: &Listeners,
         settings: &Settings,
         checks: CheckHandler,
+        quorums: Quorums,
         shutdown: &Shutdown,
     ) -> (Services, HealthTask) {
         let Parts { paths, registry, agents, store, own, wall, verdicts: publish, alerts, rules, .. } = self;
@@ -126,7 +128,8 @@ impl Parts {
         let services = Services {
             causes: super::alerting::causes::handler(&clusters, &board, &checks, listeners.page.clone()),
             web_pages: web_pages(&clusters, &checks, settings, shutdown),
-            maintenance: maintenance(&clusters, &checks, settings, &wall, shutdown),
+            maintenance: maintenance(&clusters, &checks, &quorums, settings, &wall, shutdown),
+            quorums,
             ingest,
             clusters,
             queries,
@@ -172,6 +175,7 @@ fn sessions(
 fn maintenance(
     clusters: &Clusters,
     checks: &CheckHandler,
+    quorums: &Quorums,
     settings: &Settings,
     wall: &Arc<dyn Clock>,
     shutdown: &Shutdown,
@@ -186,6 +190,7 @@ fn maintenance(
         settings.evaluate.subscribe(),
         wall.clone(),
     )
+    .with_quorums(quorums.clone())
 }
 
 fn web_pages(

@@ -50,6 +50,8 @@ const TIPS: &[(&str, &[&str], &str)] = &[
     ("services", DELETE, "services remove NAME"),
     ("checks", CREATE, "services add NAME URL"),
     ("checks", DELETE, "services remove NAME"),
+    ("quorum", CREATE, "quorum add KIND HOST"),
+    ("quorum", DELETE, "quorum remove NAME"),
     ("rules", CREATE, "rules add FILE"),
     ("rules", DELETE, "rules remove RULE"),
     ("alerts", DELETE, "resolve ID"),

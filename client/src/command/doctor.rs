@@ -9,9 +9,10 @@ use crate::config::{ConfigError, Target, Targets};
 use crate::conn::{CallError, Connection};
 use crate::firing::{Condition, Firing};
 use crate::output::Output;
-use crate::view::{ClusterHealth, Node, NodeDetail};
+use crate::view::{ClusterHealth, HealthReport, Node, NodeDetail, ServiceQuorum, UncheckedService};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::error::chain;
+use quorate_common::model::cluster::QuorumStatus;
 use quorate_common::model::node::SANDBOXED_RIGHT;
 use quorate_common::model::node::{Health, Liveness};
 use quorate_common::model::time::WallTime;
@@ -120,6 +121,10 @@ async fn ask(conn: &Connection, format: Format) -> Vec<Finding> {
     // Scripts read the text in the other formats.
     let firing = if format == Format::Table { Firing::read(conn).await } else { Firing::default() };
     findings.extend(health.iter().flat_map(|report| &report.clusters).map(|one| cluster(one, &firing)));
+    findings
+        .extend(health.iter().flat_map(HealthReport::quorums).filter_map(|quorum| unknown_quorum(&quorum)));
+    // An older aggregator cannot tell.
+    findings.extend(conn.unchecked_services().await.iter().flatten().map(unchecked));
     let nodes = nodes.map(|list| list.nodes).unwrap_or_default();
     for (number, one) in nodes.iter().enumerate() {
         let detail = if number < ASKED_MAX { conn.node(&one.name).await.ok() } else { None };
@@ -147,6 +152,24 @@ fn cluster(cluster: &ClusterHealth, firing: &Firing) -> Finding {
         format!("{}, quorum {}", cluster.status, cluster.quorum_status) + alert_note(firing.cluster(cluster));
     let text = std::iter::once(text).chain(cluster.reasons.iter().cloned()).collect::<Vec<_>>().join("; ");
     Finding { level: of_health(cluster.status), ..Finding::ok(format!("cluster {}", cluster.cluster), text) }
+}
+
+/// The cluster's finding has the errors of the members.
+fn unknown_quorum(quorum: &ServiceQuorum) -> Option<Finding> {
+    let advice = format!(
+        "`quorate quorum show {}` has each error; correct the check in `[health.quorum]`, or with `quorate quorum add --replace`",
+        quorum.name
+    );
+    let finding =
+        Finding::warning(format!("quorum {}", quorum.name), "unknown, so none of its nodes is safe to stop");
+    (quorum.status == QuorumStatus::Unknown).then(|| finding.advise(advice))
+}
+
+/// Only a note, because a single server listens like a member of a cluster.
+fn unchecked(service: &UncheckedService) -> Finding {
+    let text =
+        format!("no quorum check on {}, so `ok-to-stop` does not protect it", service.nodes.join(", "));
+    Finding::ok(format!("service {}", service.kind), text).advise(format!("run `{}`", service.command))
 }
 
 /// One finding per node: its state, reasons, failing collectors and missing permissions.

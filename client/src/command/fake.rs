@@ -199,3 +199,8 @@ fn invalid(field: &str, problem: &str) -> Status {
     let details = ErrorDetails::with_bad_request_violation(field, problem);
     Status::with_error_details(Code::InvalidArgument, "bad request", details)
 }
+
+/// What the CLI makes of [`health`]. The fake has the frozen `ClusterService`, as an older aggregator does.
+pub(crate) fn health_report() -> crate::view::HealthReport {
+    quorate_proto::current::recode::<quorate_proto::current::GetHealthResponse>(&health()).into()
+}

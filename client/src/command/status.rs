@@ -1,5 +1,6 @@
 //! `quorate status`: quorum and health of each cluster, with reasons.
 
+use super::quorum::draw::{basis_words, summary};
 use crate::cli::Format;
 use crate::conn::Connection;
 use crate::firing::{Condition, Firing};
@@ -36,10 +37,24 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
         _ => ServiceList::default(),
     };
     let firing = Firing::read(conn).await;
-    output.show(&report, |report, marks| {
-        [draw(report, &firing, marks), super::services::summary(&services, marks)].concat()
-    })?;
+    match output.format() {
+        Format::Csv => output.show(&without_quorums(&report), |_, _| Vec::new())?,
+        _ => output.show(&report, |report, marks| {
+            [draw(report, &firing, marks), super::services::summary(&services, marks)].concat()
+        })?,
+    }
     Ok(if args.exit_code { exit_code(&report) } else { 0 })
+}
+
+/// Another list in a cluster would change what the rows of CSV are.
+fn without_quorums(report: &HealthReport) -> serde_json::Value {
+    let mut json = serde_json::json!(report);
+    for cluster in
+        json["clusters"].as_array_mut().into_iter().flatten().filter_map(|cluster| cluster.as_object_mut())
+    {
+        cluster.retain(|key, _| key != "quorums" && key != "basis");
+    }
+    json
 }
 
 /// Unhealthy outranks unknown, because it is certain. No clusters at all, or an unreachable shard, counts as unknown.
@@ -85,7 +100,13 @@ pub(crate) fn draw(report: &HealthReport, firing: &Firing, marks: Marks) -> Vec<
 }
 
 fn paragraph(cluster: &ClusterHealth, condition: Condition, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
-    let mut lines = vec![heading(cluster, condition, now, marks), quorum(cluster, marks)];
+    let mut lines = vec![heading(cluster, condition, now, marks)];
+    lines.extend(cluster.quorums.iter().flat_map(|service| summary(service, marks)));
+    if cluster.has_own_count() {
+        lines.push(quorum(cluster, marks));
+    } else if let Some(basis) = &cluster.basis {
+        lines.push(field("voters").with(Style::Plain, format!("also counted, by {}", basis_words(basis))));
+    }
     let zones = cluster.quorum.iter().flat_map(|quorum| &quorum.zones).filter(|zone| zone.decides);
     for zone in zones {
         let name = if zone.zone.is_empty() { "without a zone" } else { &zone.zone };
@@ -135,8 +156,12 @@ fn quorum(cluster: &ClusterHealth, marks: Marks) -> Text {
             .with(Style::Dim, "  add one: quorate nodes edit NODE --role voter");
     }
     let line = field("quorum").then(marks.word(cluster.quorum_status));
-    match &cluster.quorum {
+    let line = match &cluster.quorum {
         Some(quorum) => line.with(Style::Plain, format!("  {}", votes(quorum))),
+        None => line,
+    };
+    match &cluster.basis {
+        Some(basis) => line.with(Style::Dim, format!(" ({})", basis_words(basis))),
         None => line,
     }
 }
@@ -175,7 +200,7 @@ mod tests {
     }
 
     fn report() -> HealthReport {
-        fake::health().into()
+        fake::health_report()
     }
 
     #[test]

@@ -1,16 +1,21 @@
 //! The lines of `quorate status` about votes that follow a check, the sides of a partition and the reachability matrix.
 
+use super::quorum::draw::state_style;
 use super::status::field;
 use crate::mark::Marks;
 use crate::text::{Style, Text};
 use crate::view::{ClusterHealth, Link, Side, Vote};
+use quorate_common::model::service_quorum::basis;
 use std::collections::BTreeSet;
 
 /// Renders whichever of the three a cluster has.
 pub(crate) fn draw(cluster: &ClusterHealth, marks: Marks) -> Vec<Text> {
     let sides = cluster.sides.iter().map(|one| side(one, marks)).collect();
+    // The members of a service are listed with its quorum.
+    let is_checked = cluster.quorums.is_empty() || cluster.basis.as_deref() == Some(basis::CHECK);
+    let checked = if is_checked { &cluster.votes[..] } else { &[] };
     let blocks =
-        [("votes", votes(&cluster.votes, marks)), ("sides", sides), ("links", links(&cluster.links, marks))];
+        [("votes", votes(checked, marks)), ("sides", sides), ("links", links(&cluster.links, marks))];
     let label = |(name, lines): (&'static str, Vec<Text>)| {
         lines
             .into_iter()
@@ -25,11 +30,7 @@ fn votes(votes: &[Vote], marks: Marks) -> Vec<Text> {
     let Some(first) = votes.first() else { return Vec::new() };
     let states: BTreeSet<&str> = votes.iter().map(|vote| vote.state.as_str()).collect();
     let members = |state: &str| {
-        let style = match state {
-            "voting" => Style::Good,
-            "suspect" | "unknown" => Style::Warn,
-            _ => Style::Bad,
-        };
+        let style = state_style(state);
         let name = |vote: &Vote| format!("{}{}", vote.node, if vote.leader { " (leader)" } else { "" });
         let names: Vec<String> = votes.iter().filter(|vote| vote.state == state).map(name).collect();
         Text::new()
@@ -72,7 +73,7 @@ fn links(links: &[Link], marks: Marks) -> Vec<Text> {
 mod tests {
     use super::*;
     use crate::command::fake;
-    use quorate_proto::v1;
+    use quorate_proto::{current, v1};
 
     #[test]
     fn renders_votes_sides_and_links() {
@@ -97,7 +98,10 @@ mod tests {
             }],
             ..fake::health().clusters.remove(0)
         };
-        let lines = draw(&cluster.into(), Marks { unicode: true, width: None });
+        let lines = draw(
+            &current::recode::<current::ClusterHealth>(&cluster).into(),
+            Marks { unicode: true, width: None },
+        );
         let expect = [
             "  votes     follow the check patroni",
             "            ✖ dead  c",

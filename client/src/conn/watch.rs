@@ -2,13 +2,14 @@
 
 use super::CallError;
 use crate::view::WatchEvent;
-use quorate_proto::v1::{self, watch_alerts_response, watch_response};
+use quorate_proto::current::{self, watch_response};
+use quorate_proto::v1::{self, watch_alerts_response};
 use tonic::{Status, Streaming};
 
 /// The merged stream. Each source starts with its full state, clusters first.
 #[derive(Debug)]
 pub(crate) struct Watch {
-    pub(super) clusters: Streaming<v1::WatchResponse>,
+    pub(super) clusters: Streaming<current::WatchResponse>,
     pub(super) alerts: Streaming<v1::WatchAlertsResponse>,
     /// Number of messages received.
     pub(super) received: u64,
@@ -38,10 +39,11 @@ impl Watch {
     }
 }
 
-fn of_cluster(message: Option<v1::WatchResponse>) -> Option<Option<WatchEvent>> {
+fn of_cluster(message: Option<current::WatchResponse>) -> Option<Option<WatchEvent>> {
     message.map(|message| match message.event? {
         watch_response::Event::Full(full) => Some(WatchEvent::Full(full.into())),
         watch_response::Event::Changes(new) => Some(WatchEvent::Changes(new.into())),
+        _ => None,
     })
 }
 

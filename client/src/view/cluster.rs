@@ -1,15 +1,15 @@
 //! Clusters, and the stream of their changes.
 
 use super::wire::views;
-use super::{AlertsChanges, AlertsState, Node, Stamp};
+use super::{AlertsChanges, AlertsState, Node, ServiceQuorum, Stamp};
 use quorate_common::model::cluster::QuorumStatus;
 use quorate_common::model::node::Health;
-use quorate_proto::v1;
+use quorate_proto::{current, v1};
 use serde::Serialize;
 
 views! {
     /// The health of one or all clusters at one moment.
-    struct HealthReport from v1::GetHealthResponse {
+    struct HealthReport from current::GetHealthResponse {
         clusters: Vec<ClusterHealth>,
         timestamp: Option<Stamp>,
         #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -17,7 +17,7 @@ views! {
     }
 
     /// The evaluated state of a cluster.
-    struct ClusterHealth from v1::ClusterHealth {
+    struct ClusterHealth from current::ClusterHealth {
         cluster: String,
         status: Health,
         reasons: Vec<String>,
@@ -37,6 +37,8 @@ views! {
         mass_loss: Option<String>,
         since: Option<Stamp>,
         timestamp: Option<Stamp>,
+        basis: Option<String>,
+        quorums: Vec<ServiceQuorum>,
     }
 
     /// Quorum counts, in weighted votes.
@@ -82,7 +84,7 @@ views! {
     }
 
     /// The state of all watched clusters and nodes.
-    struct FullState from v1::FullState {
+    struct FullState from current::FullState {
         revision: u64,
         clusters: Vec<ClusterHealth>,
         nodes: Vec<Node>,
@@ -92,7 +94,7 @@ views! {
     }
 
     /// Changes since the previous message.
-    struct Changes from v1::Changes {
+    struct Changes from current::Changes {
         revision: u64,
         clusters: Vec<ClusterHealth>,
         nodes: Vec<Node>,

@@ -1,7 +1,7 @@
 //! `ClusterService`: the evaluated health of clusters and nodes.
 
-use super::watch::cluster::ClusterState;
-use super::watch::{Outbox, WatchHub};
+use super::watch::cluster::HealthWatch;
+use super::watch::{Outbox, WatchHub, WatchSource};
 use quorate_common::clock::Clock;
 use quorate_common::model::cluster::{NodeVerdict, Snapshot};
 use quorate_common::model::component::ComponentHealth;
@@ -12,8 +12,8 @@ use quorate_identity::registry::{GapFilter, Registry};
 use quorate_ingest::connections::Agents;
 use quorate_limits::peer::Peer;
 use quorate_proto::convert::timestamp;
-use quorate_proto::v1::cluster_service_server::ClusterService;
-use quorate_proto::{status, v1};
+use quorate_proto::current::cluster_service_server::ClusterService;
+use quorate_proto::{current, status, v1};
 use quorate_query::resource::usage;
 use quorate_query::series::Source;
 use quorate_tsdb::Select;
@@ -22,6 +22,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
 
 /// Timeout for counting gaps.
@@ -52,6 +53,18 @@ pub struct Clusters {
 impl Clusters {
     fn snapshot(&self) -> Arc<Snapshot> {
         self.snapshots.borrow().clone()
+    }
+
+    /// Starts a watch stream.
+    pub(crate) fn follow<S: WatchSource>(
+        &self,
+        request: Request<v1::WatchRequest>,
+        source: fn(String, watch::Receiver<Arc<Snapshot>>) -> S,
+    ) -> Result<Outbox<S::Message>, Status> {
+        let peer = request.extensions().get::<Arc<Peer>>().cloned();
+        let cluster = request.into_inner().cluster;
+        known_cluster(&self.snapshot(), &cluster)?;
+        self.readers.follow(source(cluster, self.snapshots.clone()), peer)
     }
 
     fn identity(&self, name: &str) -> Option<v1::NodeIdentity> {
@@ -109,22 +122,18 @@ impl Clusters {
 
 #[tonic::async_trait]
 impl ClusterService for Clusters {
-    type WatchStream = Outbox<v1::WatchResponse>;
-
     async fn get_health(
         &self,
         request: Request<v1::GetHealthRequest>,
-    ) -> Result<Response<v1::GetHealthResponse>, Status> {
+    ) -> Result<Response<current::GetHealthResponse>, Status> {
         let snapshot = self.snapshot();
         let cluster = request.into_inner().cluster;
         known_cluster(&snapshot, &cluster)?;
         let clusters = snapshot.clusters.iter().filter(|c| cluster.is_empty() || *c.name == *cluster);
-        let clusters = clusters.map(|c| v1::ClusterHealth::with_voters(c, &snapshot)).collect();
-        Ok(Response::new(v1::GetHealthResponse {
-            clusters,
-            timestamp: Some(timestamp(snapshot.at)),
-            ..Default::default()
-        }))
+        let mut response = current::GetHealthResponse::default();
+        response.clusters = clusters.map(|cluster| current::ClusterHealth::of(cluster, &snapshot)).collect();
+        response.timestamp = Some(timestamp(snapshot.at));
+        Ok(Response::new(response))
     }
 
     async fn list_nodes(
@@ -175,12 +184,11 @@ impl ClusterService for Clusters {
         Ok(Response::new(answer))
     }
 
-    async fn watch(&self, request: Request<v1::WatchRequest>) -> Result<Response<Self::WatchStream>, Status> {
-        let peer = request.extensions().get::<Arc<Peer>>().cloned();
-        let cluster = request.into_inner().cluster;
-        known_cluster(&self.snapshot(), &cluster)?;
-        let outbox = self.readers.follow(ClusterState::new(cluster, self.snapshots.clone()), peer)?;
-        Ok(Response::new(outbox))
+    async fn watch(
+        &self,
+        request: Request<v1::WatchRequest>,
+    ) -> Result<Response<BoxStream<current::WatchResponse>>, Status> {
+        Ok(Response::new(Box::pin(self.follow(request, HealthWatch::new)?)))
     }
 }
 

@@ -1,9 +1,10 @@
 //! `MaintenanceService`: whether nodes are safe to stop, and maintenance that starts or ends only if that is safe.
 //!
 //! A change is decided twice: on the cached members, so that callers who wait do not take the registry's lock, and
-//! again on the members that its own transaction reads.
+//! again on the members that its own transaction reads. In between, the services on the nodes are read afresh.
 
 use super::admin::{actor, is_admin, maintenance, refused};
+use crate::quorums::Quorums;
 use quorate_checks::{Checks, RequiredService};
 use quorate_common::clock::Clock;
 use quorate_common::model::node::{Maintenance, Member};
@@ -13,6 +14,7 @@ use quorate_identity::registry::{Registry, RegistryError, Reservation};
 use quorate_proto::v1::maintenance_service_server::MaintenanceService;
 use quorate_proto::{status, v1};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
@@ -20,6 +22,8 @@ use tonic::{Request, Response, Status};
 const NODES_MAX: usize = 1000;
 /// Maximum services named in the reasons, and in the notes.
 const SERVICES_MAX: usize = 20;
+/// The wait for fresh views. It is within the 8 s that another shard waits.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Implements `MaintenanceService`.
 #[derive(Clone)]
@@ -29,6 +33,16 @@ pub struct MaintenanceHandler {
     stability: watch::Receiver<Stability>,
     config: watch::Receiver<Config>,
     clock: Arc<dyn Clock>,
+    quorums: Option<Quorums>,
+}
+
+/// The views of services that a decision may rest on.
+#[derive(Clone, Copy)]
+enum Views<'a> {
+    /// The latest ones. Only a refusal is final.
+    Latest,
+    /// Those of these quorums, which were read during the call.
+    Fresh(&'a [String]),
 }
 
 impl MaintenanceHandler {
@@ -40,7 +54,45 @@ impl MaintenanceHandler {
         config: watch::Receiver<Config>,
         clock: Arc<dyn Clock>,
     ) -> MaintenanceHandler {
-        MaintenanceHandler { registry, checks, stability, config, clock }
+        MaintenanceHandler { registry, checks, stability, config, clock, quorums: None }
+    }
+
+    /// Lets it ask for fresh views. Without them, no member of a service quorum is safe to stop.
+    #[must_use]
+    pub fn with_quorums(self, quorums: Quorums) -> MaintenanceHandler {
+        MaintenanceHandler { quorums: Some(quorums), ..self }
+    }
+
+    /// Reads the services on these nodes again, and returns the quorums whose views arrived in time.
+    async fn refresh(&self, members: &[Member], stopping: &[&Member]) -> Vec<String> {
+        let mut names = self.quorums_of(members, stopping);
+        let Some(quorums) = self.quorums.as_ref().filter(|_| !names.is_empty()) else { return Vec::new() };
+        let number = quorums.control().refresh(names.iter().map(String::as_str));
+        let mut stability = self.stability.clone();
+        let refreshed = stability.wait_for(|stability| stability.has_refreshed(&names, number));
+        drop(tokio::time::timeout(REFRESH_TIMEOUT, refreshed).await);
+        names.retain(|name| stability.borrow().has_refreshed(std::slice::from_ref(name), number));
+        names
+    }
+
+    fn quorums_of(&self, members: &[Member], stopping: &[&Member]) -> Vec<String> {
+        let config = self.config.borrow();
+        let stability = self.stability.borrow();
+        let check = SafetyCheck::new(&stability, &config, members, &|_, _| None, self.clock.now().boot);
+        check.iter().flat_map(|check| check.quorums_of(stopping)).map(|quorum| quorum.name.clone()).collect()
+    }
+
+    fn unchecked_notes(&self, stopping: &[&Member]) -> Vec<String> {
+        let services = self.quorums.iter().flat_map(|quorums| quorums.unchecked(stopping.iter().copied()));
+        let notes = services.map(|service| {
+            format!(
+                "this does not cover {} on {}, which has no quorum check: run `{}`",
+                service.kind,
+                service.nodes.join(", "),
+                service.command
+            )
+        });
+        notes.collect()
     }
 
     /// This shard's members. Without the database, reservations that were made elsewhere are unknown.
@@ -72,9 +124,18 @@ impl MaintenanceHandler {
         }
     }
 
-    fn can_stop(&self, members: &[Member], stopping: &[&Member]) -> v1::Safety {
+    fn can_stop(&self, members: &[Member], stopping: &[&Member], views: Views<'_>) -> v1::Safety {
+        let unchecked = self.unchecked_notes(stopping);
         self.decide(members, |check, services| {
             let mut safety = check.without(stopping);
+            if let Views::Fresh(fresh) = views {
+                let stale =
+                    check.quorums_of(stopping).into_iter().filter(|quorum| !fresh.contains(&quorum.name));
+                safety.reasons.extend(stale.map(|quorum| {
+                    format!("quorum {}: its members gave no fresh views in time", quorum.title())
+                }));
+            }
+            safety.notes.extend(unchecked);
             let valid_after =
                 |name: &str| check.results_valid_after(name).filter(|_| !check.is_in_maintenance(name));
             let lost =
@@ -110,12 +171,13 @@ impl MaintenanceHandler {
         members: &[Member],
         name: &str,
         by: Reservation<'_>,
+        views: Views<'_>,
     ) -> Result<v1::ReserveNodeResponse, Status> {
         let (node, mut response) = (find(members, name)?, v1::ReserveNodeResponse::default());
         response.held = node.maintenance.as_ref().and_then(Reservation::of) == Some(by);
         response.safety = Some(match node.maintenance.as_ref().filter(|_| !response.held) {
             Some(other) => with_reasons(vec![format!("{name} is already in {}", describe(other))]),
-            None => self.can_stop(members, &[node]),
+            None => self.can_stop(members, &[node], views),
         });
         Ok(response)
     }
@@ -156,10 +218,16 @@ impl MaintenanceService for MaintenanceHandler {
         let names = request.into_inner().nodes;
         check_count(&names)?;
         let current = self.current().await?;
-        let stopping: Vec<&Member> =
-            names.iter().map(|name| find(current.members(), name)).collect::<Result<_, _>>()?;
+        let stopping = find_all(current.members(), &names)?;
+        let mut safety = self.can_stop(current.members(), &stopping, Views::Latest);
+        if safety.safe {
+            let fresh = self.refresh(current.members(), &stopping).await;
+            let current = self.current().await?;
+            safety =
+                self.can_stop(current.members(), &find_all(current.members(), &names)?, Views::Fresh(&fresh));
+        }
         let mut response = v1::CheckStopResponse::default();
-        response.safety = Some(self.can_stop(current.members(), &stopping));
+        response.safety = Some(safety);
         Ok(Response::new(response))
     }
 
@@ -170,7 +238,7 @@ impl MaintenanceService for MaintenanceHandler {
         let user = actor(&request)?;
         let v1::ReserveNodeRequest { node, holder, reason, lasts, .. } = request.into_inner();
         let current = self.current().await?;
-        find(current.members(), &node)?;
+        let member = find(current.members(), &node)?;
         let (by, now) =
             (Reservation::new(&user, &holder, &reason).map_err(|e| refused(&e))?, self.clock.now().wall);
         let wanted = v1::SetMaintenanceRequest {
@@ -181,10 +249,11 @@ impl MaintenanceService for MaintenanceHandler {
         };
         let wanted = maintenance(&wanted, now)?;
         let is_safe = |response: &v1::ReserveNodeResponse| response.safety.as_ref().is_some_and(|it| it.safe);
-        let mut response = self.can_reserve(current.members(), &node, by)?;
+        let mut response = self.can_reserve(current.members(), &node, by, Views::Latest)?;
         if is_safe(&response) {
+            let fresh = self.refresh(current.members(), &[member]).await;
             let lock = self.registry.lock_members().await.map_err(|error| refused(&error))?;
-            response = self.can_reserve(lock.members(), &node, by)?;
+            response = self.can_reserve(lock.members(), &node, by, Views::Fresh(&fresh))?;
             if is_safe(&response) {
                 let stored = lock.set_maintenance((&user, &reason), &node, wanted.as_ref(), now).await;
                 stored.map_err(|error| refused(&error))?;
@@ -229,6 +298,10 @@ fn find<'a>(members: &'a [Member], name: &str) -> Result<&'a Member, Status> {
     let unknown =
         || refused(&RegistryError::NotFound { what: "node", name: name.chars().take(80).collect() });
     members.iter().find(|member| member.name.as_str() == name).ok_or_else(unknown)
+}
+
+fn find_all<'a>(members: &'a [Member], names: &[String]) -> Result<Vec<&'a Member>, Status> {
+    names.iter().map(|name| find(members, name)).collect()
 }
 
 fn with_reasons(reasons: Vec<String>) -> v1::Safety {

@@ -17,7 +17,8 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct ChangeEventRecord {
     id: String,
     time: String,
-    /// Quorate records `reboot`, `kernel`, `restart`, `oom_kill`, `version` and `config`.
+    /// Quorate records `reboot`, `kernel`, `restart`, `oom_kill`, `version`, `config`, `quorum_leader`,
+    /// `quorum_members` and `quorum_mode`.
     kind: String,
     node: String,
     service: String,

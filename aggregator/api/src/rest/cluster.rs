@@ -3,6 +3,7 @@
 use super::Rest;
 use super::error_schemas::CommonErrors;
 use super::extract::Query;
+use super::service_quorum::ServiceQuorum;
 use super::voters::{self, Link, Side, Vote};
 use crate::http::envelope::{Failure, Success};
 use axum::extract::State;
@@ -72,6 +73,13 @@ pub(crate) struct ClusterHealth {
     /// The sides of a partition.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub sides: Vec<Side>,
+    /// The quorums of the services that have a member in it. The cluster's figures are those of its worst quorum.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub quorums: Vec<ServiceQuorum>,
+    /// What the count of its declared voters rests on: `heartbeats` or `check`. Absent if it has no voters, or if
+    /// `quorums` cover them all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub basis: Option<&'static str>,
     /// One-sentence summary, present if many nodes were lost at once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mass_loss: Option<String>,
@@ -111,6 +119,8 @@ impl ClusterHealth {
             votes: Vec::new(),
             links: Vec::new(),
             sides: Vec::new(),
+            quorums: Vec::new(),
+            basis: None,
             mass_loss: verdict.mass_loss.clone(),
             since: verdict.since.to_string(),
             timestamp: at.to_string(),
@@ -124,6 +134,8 @@ impl ClusterHealth {
             votes: voters::votes(&snapshot, &verdict.name),
             links: voters::links(&snapshot, &verdict.name),
             sides: voters::sides(&snapshot, &verdict.name),
+            quorums: snapshot.service_quorums_of(&verdict.name).map(Into::into).collect(),
+            basis: snapshot.declared_basis(&verdict.name),
             ..ClusterHealth::of(verdict, snapshot.at)
         };
         snapshot.clusters.iter().map(one).collect()

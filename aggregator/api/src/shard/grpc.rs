@@ -17,8 +17,8 @@ use quorate_common::model::identity::Role;
 use quorate_identity::auth_cache::Principal;
 use quorate_limits::peer::Peer;
 use quorate_proto::convert::timestamp;
-use quorate_proto::status;
 use quorate_proto::v1::{self, UnreachableShard};
+use quorate_proto::{current, status};
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::body::Body;
@@ -147,7 +147,7 @@ impl Call {
             Method::Gaps => self.gaps(request).await?,
             Method::Targets => encode(&self.targets(request).await?),
             Method::CheckStop => encode(&self.check_stop(request).await?),
-            Method::Lookup => self.lookup(request).await?,
+            Method::Lookup | Method::AddQuorum => self.lookup(request).await?,
             Method::Causes => self.causes(request).await?,
             Method::AlertLookup | Method::Explain => self.lookup(self.with_full_id(request).await?).await?,
             Method::ListSilences => {
@@ -219,18 +219,19 @@ impl Call {
         Ok(all)
     }
 
-    async fn health(&self, request: Bytes) -> Result<v1::GetHealthResponse, Status> {
+    async fn health(&self, request: Bytes) -> Result<current::GetHealthResponse, Status> {
         let v1::GetHealthRequest { cluster } = decode(&request)?;
-        let Gathered::<v1::GetHealthResponse> { responses, not_found, unreachable, .. } =
+        let Gathered::<current::GetHealthResponse> { responses, not_found, unreachable, .. } =
             self.gather(request).await?;
         let unknown = self.shards.unknown(&unreachable);
         let timestamp = responses.first().and_then(|it| it.timestamp).or(Some(timestamp(unknown.now)));
         let mut clusters = responses.into_iter().flat_map(|response| response.clusters).collect();
         merge::clusters(&mut clusters, &cluster, &unknown);
-        match not_found {
-            Some(status) if clusters.is_empty() => Err(status),
-            _ => Ok(v1::GetHealthResponse { clusters, timestamp, unreachable_shards: unreachable }),
-        }
+        let mut response = current::GetHealthResponse::default();
+        response.clusters = clusters;
+        response.timestamp = timestamp;
+        response.unreachable_shards = unreachable;
+        not_found.filter(|_| response.clusters.is_empty()).map_or(Ok(response), Err)
     }
 
     async fn nodes(&self, request: Bytes) -> Result<v1::ListNodesResponse, Status> {
@@ -289,12 +290,10 @@ impl Call {
     }
 
     pub(super) async fn lookup_elsewhere(&self, request: Bytes, not_found: Status) -> Result<Bytes, Status> {
-        let mut calls: FuturesUnordered<_> = self
-            .shards
-            .links
-            .iter()
-            .map(|link| self.remote(link, request.clone(), LOOKUP_DEADLINE))
-            .collect();
+        let is_trial = matches!(Method::of(self.path.path()), Some(Method::AddQuorum));
+        let deadline = if is_trial { crate::quorums::ADD_DEADLINE } else { LOOKUP_DEADLINE };
+        let mut calls: FuturesUnordered<_> =
+            self.shards.links.iter().map(|link| self.remote(link, request.clone(), deadline)).collect();
         let (mut unreachable, mut refusal) = (Vec::new(), None);
         while let Some((link, result)) = calls.next().await {
             match result {

@@ -2,7 +2,7 @@
 
 use super::unknown::{NodePage, Unknown};
 use quorate_proto::convert::wall_time;
-use quorate_proto::v1;
+use quorate_proto::{current, v1};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -21,9 +21,11 @@ pub(super) fn page<T, K: Ord>(items: &mut Vec<T>, size: usize, key: impl Fn(&T) 
 }
 
 /// Completes and sorts the reported clusters.
-pub(super) fn clusters(clusters: &mut Vec<v1::ClusterHealth>, only: &str, unknown: &Unknown<'_>) {
+pub(super) fn clusters(clusters: &mut Vec<current::ClusterHealth>, only: &str, unknown: &Unknown<'_>) {
     let missing = unknown.clusters(only, &clusters.iter().map(|it| it.cluster.as_str()).collect());
-    clusters.extend(missing.iter().map(|cluster| v1::ClusterHealth::of(cluster, unknown.now)));
+    clusters.extend(missing.iter().map(|cluster| {
+        current::recode::<current::ClusterHealth>(&v1::ClusterHealth::of(cluster, unknown.now))
+    }));
     page(clusters, usize::MAX, |it| it.cluster.clone());
 }
 

@@ -15,6 +15,8 @@ pub(super) enum Method {
     CheckStop,
     /// Answered by the shard that has the node.
     Lookup,
+    /// The same for the nodes of a service, with time for the trials.
+    AddQuorum,
     /// The same for an alert, whose ID is field 1 of the request.
     AlertLookup,
     /// The same with an alert's ID. An explanation by rule comes from the shard of its node, or else this one.
@@ -58,6 +60,8 @@ impl Method {
             | ("Maintenance", "ReserveNode" | "ReleaseNode")
             | ("Query", "ListProcesses" | "ReadRecorder") => Method::Lookup,
             ("Maintenance", "CheckStop") => Method::CheckStop,
+            ("Quorum", "AddQuorum") => Method::AddQuorum,
+            ("Quorum", "ListUncheckedServices") => Method::OwnShard("unchecked services"),
             ("Query", "ListGaps") => Method::Gaps,
             ("Target", "ListTargets") => Method::Targets,
             ("Diagnostic", "GetStatus") => Method::Status,
@@ -92,6 +96,7 @@ impl Method {
             | ("Admin", "ListAudit" | "CreateWebLink")
             | ("Login", "InviteUser" | "RestoreUser")
             | ("Dashboard", "ListDashboards" | "GetDashboard" | "PutDashboard" | "DeleteDashboard")
+            | ("Quorum", "ListQuorumChecks" | "RemoveQuorum")
             | ("Notice", "ListNotices" | "PutNotice" | "DeleteNotice")
             | ("Event", "ListEvents" | "AddEvent" | "DeleteEvent")
             | ("Rule", "CreateRule" | "UpdateRule" | "DeleteRule")

@@ -10,7 +10,8 @@ use super::unknown::{NodePage, Unknown};
 use super::{LIST_DEADLINE, Shards, merge};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, SelectAll, StreamExt};
-use quorate_proto::v1::{self, UnreachableShard, watch_alerts_response, watch_response};
+use quorate_proto::current::{self, watch_response};
+use quorate_proto::v1::{self, UnreachableShard, watch_alerts_response};
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use tonic::Status;
@@ -150,13 +151,13 @@ struct Clusters {
 
 #[derive(Default)]
 struct ShardHealth {
-    clusters: BTreeMap<String, v1::ClusterHealth>,
+    clusters: BTreeMap<String, current::ClusterHealth>,
     nodes: BTreeMap<String, v1::Node>,
 }
 
 impl Clusters {
     /// Applies a shard's changes, and reduces them to what concerns the client.
-    fn apply(&mut self, source: usize, changes: &mut v1::Changes) {
+    fn apply(&mut self, source: usize, changes: &mut current::Changes) {
         let mut shard = self.sources.remove(&source).unwrap_or_default();
         let is_watched = |cluster: &str| self.only.is_empty() || cluster == self.only;
         changes.clusters.retain(|it| is_watched(&it.cluster));
@@ -177,29 +178,32 @@ impl Clusters {
     }
 
     fn message(event: watch_response::Event) -> Bytes {
-        encode(&v1::WatchResponse { event: Some(event) })
+        encode(&crate::grpc::watch::cluster::response(event))
     }
 }
 
 impl FleetState for Clusters {
     fn receive(&mut self, source: usize, message: &[u8]) -> Result<Update, Status> {
-        Ok(match decode::<v1::WatchResponse>(message)?.event {
-            Some(watch_response::Event::Full(v1::FullState { clusters, nodes, missed, .. })) => {
+        Ok(match decode::<current::WatchResponse>(message)?.event {
+            Some(watch_response::Event::Full(current::FullState { clusters, nodes, missed, .. })) => {
                 self.lose(source);
-                self.apply(source, &mut v1::Changes { clusters, nodes, ..v1::Changes::default() });
+                let mut changes = current::Changes::default();
+                changes.clusters = clusters;
+                changes.nodes = nodes;
+                self.apply(source, &mut changes);
                 Update::Full(missed)
             }
             Some(watch_response::Event::Changes(mut changes)) => {
                 self.apply(source, &mut changes);
                 changes.revision = 0;
-                if changes == v1::Changes::default() {
+                if changes == current::Changes::default() {
                     return Ok(Update::Nothing);
                 }
                 self.revision += 1;
                 changes.revision = self.revision;
                 Update::Changes(Clusters::message(watch_response::Event::Changes(changes)))
             }
-            None => Update::Nothing,
+            _ => Update::Nothing,
         })
     }
 
@@ -218,8 +222,12 @@ impl FleetState for Clusters {
         merge::clusters(&mut clusters, &self.only, unknown);
         merge::nodes(&mut nodes, NodePage { cluster: &self.only, after: "", size: usize::MAX }, unknown);
         self.revision += 1;
-        let (revision, unreachable_shards) = (self.revision, unknown.unreachable.to_vec());
-        let full = v1::FullState { revision, clusters, nodes, missed, unreachable_shards };
+        let mut full = current::FullState::default();
+        full.revision = self.revision;
+        full.clusters = clusters;
+        full.nodes = nodes;
+        full.missed = missed;
+        full.unreachable_shards = unknown.unreachable.to_vec();
         Clusters::message(watch_response::Event::Full(full))
     }
 }
@@ -278,7 +286,7 @@ mod tests {
         let (nodes, removed_nodes) =
             (nodes.iter().map(node).collect(), removed.iter().map(|name| (*name).into()).collect());
         let changes = v1::Changes { revision: 1, nodes, removed_nodes, ..Default::default() };
-        Clusters::message(watch_response::Event::Changes(changes))
+        Clusters::message(watch_response::Event::Changes(current::recode(&changes)))
     }
 
     #[test]

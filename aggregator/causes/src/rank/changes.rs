@@ -2,7 +2,9 @@
 
 use super::{EFFECT, MEASURED, Ranker};
 use crate::candidate::{CHANGE, Candidate, Relation};
-use crate::events::{AUTOMATICALLY, KERNEL, OOM_KILL, REBOOT, RESTART, VERSION};
+use crate::events::{
+    AUTOMATICALLY, KERNEL, OOM_KILL, QUORUM_LEADER, QUORUM_MEMBERS, QUORUM_MODE, REBOOT, RESTART, VERSION,
+};
 use crate::gather::Facts;
 use crate::link;
 use crate::names::{Likeness, mentions};
@@ -96,6 +98,8 @@ fn weight(ranker: &Ranker<'_>, event: &Event, relation: Relation) -> (f64, Reach
         KERNEL => (0.95, reach(180.0, 120.0)),
         OOM_KILL => (1.0, reach(30.0, 20.0)),
         RESTART => (0.85, reach(20.0, 10.0)),
+        // These follow a fault as often as they cause one.
+        QUORUM_LEADER | QUORUM_MEMBERS | QUORUM_MODE => (0.6, reach(20.0, 3.0)),
         // A scrape shows a new version up to a minute late.
         VERSION => (0.95, reach(90.0, 60.0)),
         Event::CONFIG if !event.rule.is_empty() => (0.7, EDIT),

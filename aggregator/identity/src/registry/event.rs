@@ -69,9 +69,9 @@ impl Event {
     /// The event for an audited edit that can affect alerts. Details are left out: only admins may read them.
     pub(super) fn of_edit(&Audit { actor, action, subject, .. }: &Audit<'_>, now: WallTime) -> Option<Event> {
         let (what, verb) = match action.split_once('_')? {
-            ("create", what @ ("check" | "rule")) => (what, "created"),
-            ("update", what @ ("check" | "rule" | "node")) => (what, "edited"),
-            ("delete", what @ ("check" | "rule")) => (what, "deleted"),
+            ("create", what @ ("check" | "quorum" | "rule")) => (what, "created"),
+            ("update", what @ ("check" | "quorum" | "rule" | "node")) => (what, "edited"),
+            ("delete", what @ ("check" | "quorum" | "rule")) => (what, "deleted"),
             ("revoke", "node") => ("node", "revoked"),
             ("forget", "node") => ("node", "removed"),
             _ => return None,
@@ -79,7 +79,7 @@ impl Event {
         let mut event = Event::new(now, Event::CONFIG, format!("{what} {subject} was {verb}"));
         event.user = actor.to_owned();
         let field = match what {
-            "check" => &mut event.service,
+            "check" | "quorum" => &mut event.service,
             "rule" => &mut event.rule,
             _ => &mut event.node,
         };

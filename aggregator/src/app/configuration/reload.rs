@@ -46,7 +46,7 @@ pub(crate) struct ReloadTargets {
     /// The limits.
     pub limits: watch::Sender<Arc<Limits>>,
     /// Health evaluation settings.
-    pub evaluate: watch::Sender<quorate_health::Config>,
+    pub quorums: quorate_api::quorums::Quorums,
     /// The rules.
     pub rules: watch::Sender<Arc<RuleSet>>,
     /// The thresholds of built-in rules, which are read when the rules change.
@@ -166,8 +166,7 @@ impl Reload {
         let (config, live, now) = (&self.config, &self.live, self.clock.now().wall);
         live.log_level.set_level(config.log.level);
         live.limits.send_if_modified(|limits| replace(limits, Arc::new(config.limits)));
-        live.evaluate
-            .send_if_modified(|evaluate| replace(evaluate, crate::app::ha::shards::own_evaluate(config)));
+        live.quorums.configure(crate::app::ha::shards::own_evaluate(config), &config.api_checks);
         live.rule_files.send_if_modified(|files| replace(files, config.rules.clone()));
         live.checks.configure_with(crate::app::monitoring::checks::settings(config), &self.added.check);
         live.advertised.set(&config.advertise);

@@ -76,11 +76,10 @@ pub(crate) fn rule_warnings(config: &Config, rules: &RuleSet) -> Vec<String> {
     local.map(warning).collect()
 }
 
-/// `[evaluate]` without other shards' clusters, which would be reported as having no voters.
+/// `[evaluate]` without the `quorum_need` of other shards' clusters, which would be reported as having no voters.
 pub(crate) fn own_evaluate(config: &Config) -> quorate_health::Config {
     let mut evaluate = config.evaluate.clone();
     if let Some(placement) = placement(config) {
-        evaluate.quorum.retain(|cluster, _| placement.owns(cluster));
         evaluate.quorum_need.retain(|cluster, _| placement.owns(cluster));
     }
     evaluate

@@ -15,12 +15,13 @@ use quorate_common::model::identity::Role;
 use quorate_common::shutdown::Shutdown;
 use quorate_limits::Limits;
 use quorate_proto::DESCRIPTORS;
+use quorate_proto::current::cluster_service_server::ClusterServiceServer;
+use quorate_proto::current::quorum_service_server::QuorumServiceServer;
 use quorate_proto::v1::admin_service_server::AdminServiceServer;
 use quorate_proto::v1::alert_service_server::AlertServiceServer;
 use quorate_proto::v1::built_in_rule_service_server::BuiltInRuleServiceServer;
 use quorate_proto::v1::cause_service_server::CauseServiceServer;
 use quorate_proto::v1::check_service_server::CheckServiceServer;
-use quorate_proto::v1::cluster_service_server::ClusterServiceServer;
 use quorate_proto::v1::diagnostic_service_server::DiagnosticServiceServer;
 use quorate_proto::v1::event_service_server::EventServiceServer;
 use quorate_proto::v1::live_service_server::LiveServiceServer;
@@ -72,6 +73,7 @@ pub(super) fn api(
         let routes = super::ingest_routes::new(ingest, &services.logs, &limits.agent)
             .add_service(RenewalServiceServer::from_arc(renewal.clone()).max_decoding_message_size(small))
             .add_service(ClusterServiceServer::new(clusters.clone()).max_decoding_message_size(small))
+            .add_service(QuorumServiceServer::new(services.quorums.clone()).max_decoding_message_size(small))
             .add_service(QueryServiceServer::new(queries.clone()).max_decoding_message_size(small))
             .add_service(TargetServiceServer::new(queries.clone()).max_decoding_message_size(small))
             .add_service(AdminServiceServer::new(admin.clone()).max_decoding_message_size(small))

@@ -91,7 +91,8 @@ pub(crate) async fn wire(
     shutdown.spawn("services", task.run(shutdown.clone()));
     let (required_down, url) = (checks.required_down(), listeners.page.clone());
     let handler = CheckHandler::new(checks, parts.store.clone(), parts.own.clone(), url);
-    let (services, (inputs, publish)) = parts.wire(listeners, reloadable, handler, shutdown);
+    let quorums = super::health::open_quorums(&parts, reloadable, shutdown).await?;
+    let (services, (inputs, publish)) = parts.wire(listeners, reloadable, handler, quorums, shutdown);
     // The health evaluator's snapshots are published with the required services applied.
     let (evaluator, evaluated) = watch::channel(Arc::new(Snapshot::empty()));
     let task = quorate_health::apply_required_services(evaluated, required_down, publish, shutdown.clone());

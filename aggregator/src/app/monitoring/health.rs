@@ -1,16 +1,38 @@
 //! Starts the health task from the state that the previous run stored.
 
+use crate::app::Settings;
 use crate::app::alerting::alert::Alerting;
 use crate::app::ha::leader::{Fleet, Leader};
+use crate::app::ha::shards::own_evaluate;
 use crate::app::listeners::Services;
-use crate::app::services::HealthTask;
+use crate::app::services::{HealthTask, Parts};
+use quorate_api::quorums::Quorums;
 use quorate_common::model::cluster::NodeVerdict;
 use quorate_common::model::node::Liveness;
+use quorate_common::program::Failure;
 use quorate_common::shutdown::Shutdown;
 use quorate_health::{previous_states, task};
 
 /// The longest sampling interval at which an agent notices a silent leader promptly.
 const PROMPT_INTERVAL_MS_MAX: u32 = 1_500;
+
+/// Completes the task's settings with the stored quorum checks. Without them, its first sweep would forget their members.
+pub(super) async fn open_quorums(
+    parts: &Parts,
+    settings: &Settings,
+    shutdown: &Shutdown,
+) -> Result<Quorums, Failure> {
+    let quorums = Quorums::new(
+        parts.registry.clone(),
+        parts.agents.records().clone(),
+        parts.verdicts.subscribe(),
+        parts.own.clone(),
+        settings.evaluate.clone(),
+    );
+    quorums.configure(own_evaluate(&settings.config), &settings.config.api_checks);
+    quorums.start(parts.store.clone(), shutdown).await.map_err(|error| Failure::failed(&error))?;
+    Ok(quorums)
+}
 
 /// Spawns the task.
 pub(crate) fn start(
@@ -27,10 +49,13 @@ pub(crate) fn start(
     let expected = stored.nodes.iter().filter(is_expected).map(|node| {
         (alerting.agent_version(node.member.name.as_str()), agents.gaps().interval_ms(node.member.id))
     });
-    let reconnect = leader.and_then(|leader| leader.reconnect_time(fleet(expected)));
-    let previous = (previous_states(&stored, agents.gaps().last_frames()), stored);
-    let fleet = (agents.records().clone(), reconnect);
-    shutdown.spawn("judge", task::take_over(inputs, previous, fleet, publish, shutdown.clone()));
+    let mut options = task::Options::default();
+    options.reconnect = leader.and_then(|leader| leader.reconnect_time(fleet(expected)));
+    options.previous = previous_states(&stored, agents.gaps().last_frames());
+    options.stored = Some(stored);
+    options.fleet = agents.records().clone();
+    options.control = services.quorums.control().clone();
+    shutdown.spawn("judge", task::run_with(inputs, options, publish, shutdown.clone()));
 }
 
 /// Classifies agents by their versions and sampling intervals.

@@ -381,10 +381,9 @@ mod tests {
     use crate::cli::Format;
     use crate::command::fake;
     use crate::output::tests::captured;
-    use crate::view::HealthReport;
 
     fn ready() -> Ready {
-        let health = HealthReport::from(fake::health()).clusters.remove(0);
+        let health = fake::health_report().clusters.remove(0);
         let file = |name: &str| PathBuf::from(format!("/tmp/my demo/{name}"));
         Ready {
             grpc: GrpcEndpoint {

@@ -204,6 +204,8 @@ fn new_cluster(series: &PromqlSeries) -> ClusterHealth {
         votes: Vec::new(),
         links: Vec::new(),
         sides: Vec::new(),
+        basis: None,
+        quorums: Vec::new(),
         mass_loss: None,
         since: None,
         timestamp: None,

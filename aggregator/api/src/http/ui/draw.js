@@ -93,6 +93,10 @@ function detailOf(cluster) {
   const parts = [`${cluster.healthy_nodes} of ${many(cluster.total_nodes, "node")} respond`];
   if (total > 0) parts.push(`${alive} of ${many(total, "vote")} available, ${needed} needed`);
   if (margin > 0) parts.push(`tolerates ${many(margin, "more failure")}`);
+  if (cluster.basis) parts.push(`voters counted by ${cluster.basis} only`);
+  for (const { name, status, basis, leader } of cluster.quorums ?? []) {
+    parts.push(`${name} ${status.replace("_", " ")}, from its ${basis}${leader && `, led by ${leader}`}`);
+  }
   parts.push(lasting(cluster.status, cluster.since));
   return parts.join(" · ");
 }

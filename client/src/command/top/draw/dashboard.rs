@@ -4,6 +4,7 @@ use super::canvas::Canvas;
 use super::header::{clip, quorum};
 use super::table::first_visible;
 use super::{Theme, alerts, bold, cause, dim, logs, metrics, nodes};
+use crate::command::quorum::draw::basis_words;
 use crate::command::services::draw::summary;
 use crate::command::status_votes::side;
 use crate::command::top::metric::{CHANNELS, CONNECTIONS, CPU, MEMORY};
@@ -170,8 +171,25 @@ fn headings(cluster: &ClusterHealth, firing: &Firing, theme: &Theme) -> Vec<Text
     let name = Text::new().with(style, theme.marks.of(style)).then(bold(format!(" {} ", cluster.cluster)));
     let up = format!(", {}/{} up", cluster.healthy_nodes, cluster.total_nodes);
     let mut lines = vec![name.with(style, condition.word()).with(Style::Plain, up)];
-    if cluster.quorum_status != QuorumStatus::NotApplicable {
+    for service in &cluster.quorums {
+        lines.push(
+            trunk()
+                .then(dim(format!("{} ", service.name)))
+                .then(super::header::tally(service.status, service.quorum.as_ref())),
+        );
+        let leader = (!service.leader.is_empty()).then(|| format!("leader {}", service.leader));
+        let facts: Vec<String> = leader
+            .into_iter()
+            .chain(service.modes.clone())
+            .chain([basis_words(&service.basis).to_owned()])
+            .collect();
+        lines.push(trunk().then(dim(format!("  {}", facts.join(", ")))));
+        lines.extend(service.reasons.first().map(|reason| trunk().with(Style::Warn, format!("  {reason}"))));
+    }
+    if cluster.quorum_status != QuorumStatus::NotApplicable && cluster.has_own_count() {
         lines.push(trunk().then(dim("quorum ")).then(quorum(cluster)));
+        lines
+            .extend(cluster.basis.iter().map(|basis| trunk().then(dim(format!("  {}", basis_words(basis))))));
     }
     lines.extend(cluster.mass_loss.iter().map(|loss| trunk().with(Style::Bad, loss)));
     lines.extend(

@@ -7,7 +7,7 @@ use crate::command::top::state::{State, View};
 use crate::mark::Verdict;
 use crate::quantity::{age, count};
 use crate::text::{Style, Text};
-use crate::view::ClusterHealth;
+use crate::view::{ClusterHealth, Quorum};
 use quorate_common::model::alert::{AlertState, Severity};
 use quorate_common::model::cluster::QuorumStatus;
 use ratatui::layout::{Constraint, Layout, Margin, Rect};
@@ -91,9 +91,12 @@ pub(crate) fn quorum(cluster: &ClusterHealth) -> Text {
     if cluster.quorum_status == QuorumStatus::NotApplicable {
         return dim("no voters");
     }
-    let word =
-        Text::new().with(cluster.quorum_status.style(), cluster.quorum_status.word().replace('_', " "));
-    let Some(quorum) = &cluster.quorum else { return word };
+    tally(cluster.quorum_status, cluster.quorum.as_ref())
+}
+
+pub(super) fn tally(status: QuorumStatus, quorum: Option<&Quorum>) -> Text {
+    let word = Text::new().with(status.style(), status.word().replace('_', " "));
+    let Some(quorum) = quorum else { return word };
     let margin =
         quorum.margin.map_or_else(|| format!("need {}", quorum.need), |margin| format!("margin {margin}"));
     word.with(Style::Plain, format!(" {}/{}, {margin}", quorum.alive, quorum.total))

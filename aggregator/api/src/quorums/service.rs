@@ -1,0 +1,182 @@
+//! `QuorumService`: lists, adds and removes quorum checks.
+
+use super::Quorums;
+use crate::grpc::admin::{actor, refused};
+use quorate_common::model::cluster::QuorumStatus;
+use quorate_common::model::node::is_name;
+use quorate_common::model::service_quorum::ServiceQuorum;
+use quorate_health::QuorumCheck;
+use quorate_identity::registry::{QuorumRow, RegistryError};
+use quorate_probe::adapter::Adapter;
+use quorate_proto::current::quorum_service_server::QuorumService;
+use quorate_proto::{current, status};
+use std::sync::Arc;
+use std::time::Duration;
+use tonic::{Request, Response, Status};
+
+const STORED_MAX: usize = 1000;
+/// How long a call waits until the health shows its change.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+#[tonic::async_trait]
+impl QuorumService for Quorums {
+    async fn list_quorum_checks(
+        &self,
+        _: Request<current::ListQuorumChecksRequest>,
+    ) -> Result<Response<current::ListQuorumChecksResponse>, Status> {
+        let defined = self.defined();
+        let mut response = current::ListQuorumChecksResponse::default();
+        for (name, check) in defined.active() {
+            let mut entry = current::QuorumCheck::default();
+            entry.name.clone_from(name);
+            entry.origin = if defined.file.quorum.contains_key(name) { "config" } else { "api" }.to_owned();
+            entry.cluster = check.cluster(name).unwrap_or_default().to_owned();
+            entry.nodes = check.nodes().to_vec();
+            response.checks.push(entry);
+        }
+        Ok(Response::new(response))
+    }
+
+    async fn list_unchecked_services(
+        &self,
+        _: Request<current::ListUncheckedServicesRequest>,
+    ) -> Result<Response<current::ListUncheckedServicesResponse>, Status> {
+        let mut response = current::ListUncheckedServicesResponse::default();
+        response.services = self.unchecked(self.roster().members().iter());
+        Ok(Response::new(response))
+    }
+
+    async fn add_quorum(
+        &self,
+        request: Request<current::AddQuorumRequest>,
+    ) -> Result<Response<current::AddQuorumResponse>, Status> {
+        let user = actor(&request)?;
+        let request = request.into_inner();
+        let adapter = Adapter::named(&request.kind).ok_or_else(|| unknown_kind(&request.kind))?;
+        let name = valid_name(if request.name.is_empty() { adapter.kind } else { &request.name })?;
+        self.require_room(name, request.replace || request.dry_run)?;
+        let (definition, mut quorum) = self.set_up(&request, adapter).await?;
+        if !request.dry_run {
+            let check = definition.check()?;
+            let mut row = QuorumRow::default();
+            row.name = name.to_owned();
+            row.definition = definition.keys().to_string();
+            row.nodes = check.nodes().to_vec();
+            to_completion(self.clone().save(user, row, check, request.replace)).await?;
+            self.wait_for(name, |found| {
+                found.is_some_and(|found| found.quorum.status != QuorumStatus::Unknown)
+            })
+            .await;
+        }
+        quorum.name = name.to_owned();
+        let mut response = current::AddQuorumResponse::default();
+        response.quorum = Some((&quorum).into());
+        Ok(Response::new(response))
+    }
+
+    async fn remove_quorum(
+        &self,
+        request: Request<current::RemoveQuorumRequest>,
+    ) -> Result<Response<current::RemoveQuorumResponse>, Status> {
+        let user = actor(&request)?;
+        let name = valid_name(&request.get_ref().name)?;
+        to_completion(self.clone().delete(user, name.to_owned())).await?;
+        self.wait_for(name, |found| found.is_none()).await;
+        Ok(Response::new(current::RemoveQuorumResponse::default()))
+    }
+}
+
+impl Quorums {
+    fn require_room(&self, name: &str, may_replace: bool) -> Result<(), Status> {
+        let defined = self.defined();
+        match defined.stored.contains_key(name) {
+            _ if defined.file.quorum.contains_key(name) => Err(configured(name)),
+            true if !may_replace => Err(exists(name)),
+            false if defined.stored.len() >= STORED_MAX => Err(Status::resource_exhausted(format!(
+                "{STORED_MAX} quorums were already added: remove some"
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    async fn save(
+        self,
+        user: Arc<str>,
+        row: QuorumRow,
+        check: QuorumCheck,
+        may_replace: bool,
+    ) -> Result<(), Status> {
+        let _turn = self.changing.lock().await;
+        self.require_room(&row.name, may_replace)?;
+        let mut redacted = serde_json::json!(check);
+        redacted.as_object_mut().into_iter().for_each(|keys| keys.retain(|_, value| !value.is_null()));
+        let write =
+            self.registry.write_quorum(&user, &row, redacted.to_string(), may_replace, self.clock.now().wall);
+        if !write.await.map_err(|error| refused(&error))? {
+            return Err(exists(&row.name));
+        }
+        self.update(|defined| drop(defined.stored.insert(row.name, check)));
+        Ok(())
+    }
+
+    async fn delete(self, user: Arc<str>, name: String) -> Result<(), Status> {
+        let _turn = self.changing.lock().await;
+        let deleted = self.registry.delete_quorum(&user, &name, self.clock.now().wall).await;
+        deleted.map_err(|error| match error {
+            RegistryError::NotFound { .. } if self.defined().file.quorum.contains_key(&name) => {
+                configured(&name)
+            }
+            _ => refused(&error),
+        })?;
+        self.update(|defined| drop(defined.stored.remove(&name)));
+        Ok(())
+    }
+
+    async fn wait_for(&self, name: &str, is_shown: fn(Option<&ServiceQuorum>) -> bool) {
+        let mut snapshots = self.snapshots.clone();
+        // The current snapshot may have the check that was replaced.
+        snapshots.mark_unchanged();
+        let shown = async {
+            snapshots.changed().await.ok();
+            snapshots
+                .wait_for(|snapshot| is_shown(snapshot.service_quorums().find(|quorum| quorum.name == name)))
+                .await
+                .is_ok()
+        };
+        tokio::time::timeout(PATIENCE, shown).await.ok();
+    }
+}
+
+/// A change that is stored must be applied, even if the caller disconnects.
+async fn to_completion(
+    change: impl Future<Output = Result<(), Status>> + Send + 'static,
+) -> Result<(), Status> {
+    tokio::spawn(change).await.map_err(|_| Status::unavailable("the aggregator is shutting down"))?
+}
+
+fn valid_name(name: &str) -> Result<&str, Status> {
+    let invalid = || {
+        status::field("name", "field `name`: expected letters, digits, `_`, `-` and `.`, as in a node's name")
+    };
+    is_name(name).then_some(name).ok_or_else(invalid)
+}
+
+fn unknown_kind(kind: &str) -> Status {
+    if kind.is_empty() {
+        return status::field("kind", "field `kind` is missing");
+    }
+    let kinds: Vec<&str> = Adapter::all().map(|adapter| adapter.kind).collect();
+    status::field("kind", format!("field `kind`: expected one of {}", kinds.join(", ")))
+}
+
+fn configured(name: &str) -> Status {
+    Status::failed_precondition(format!(
+        "quorum `{name}` is defined in the aggregator's configuration: change it there"
+    ))
+}
+
+fn exists(name: &str) -> Status {
+    Status::failed_precondition(format!(
+        "quorum `{name}` already exists: pass --replace, or choose another --name"
+    ))
+}

@@ -1,0 +1,174 @@
+//! Finds a service's members from one address, and tries the check for them.
+//!
+//! `NOT_FOUND` means that the nodes are not on this shard, so the other shards get the request next.
+
+use super::Quorums;
+use super::definition::{Definition, listed, split};
+use quorate_common::model::cluster::QuorumStatus;
+use quorate_common::model::findings::VoteState;
+use quorate_common::model::node::Member;
+use quorate_common::model::service_quorum::{QuorumMember, ServiceQuorum};
+use quorate_health::TrialError;
+use quorate_probe::adapter::Adapter;
+use quorate_proto::current::AddQuorumRequest;
+use quorate_proto::status;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tonic::Status;
+
+/// The members that a refusal names.
+const NAMED_MAX: usize = 5;
+const ADDRESSES_MAX: usize = 100;
+const DNS_TIMEOUT: Duration = Duration::from_secs(2);
+const MATCH_FIX: &str = "enrol an agent on each member's host, or pass --node-address NODE=HOST";
+
+impl Quorums {
+    /// A check that works, and what it has found.
+    pub(super) async fn set_up<'a>(
+        &self,
+        request: &'a AddQuorumRequest,
+        adapter: &Adapter,
+    ) -> Result<(Definition<'a>, ServiceQuorum), Status> {
+        let invalid =
+            || status::field("address", "field `address`: expected HOST or HOST:PORT, without a scheme");
+        let (host, port) =
+            split(&request.address).filter(|(_, port)| *port != Some(0)).ok_or_else(invalid)?;
+        if request.addresses.len() > ADDRESSES_MAX {
+            return Err(status::field(
+                "addresses",
+                format!("field `addresses`: expected at most {ADDRESSES_MAX}"),
+            ));
+        }
+        let mut first = Definition::new(request, port.unwrap_or(adapter.port));
+        let start = request.node.is_empty().then_some(&*request.address);
+        // Without an address a node is read at its usual one, and then on loopback by its agent.
+        if start.is_none()
+            && first.nodes.insert(request.node.clone())
+            && !matches!(&*host, "localhost" | "127.0.0.1")
+        {
+            first.addresses.insert(request.node.clone(), host.clone());
+        }
+        first.nodes.iter().try_for_each(|node| self.require_own(node))?;
+        let usual_hosts = self.usual_hosts();
+        let found = self.try_check(&first, start).await?;
+        if listed(&found).next().is_none() {
+            return Err(unreadable(&found));
+        }
+        let mut definition = first.for_members(&found, &usual_hosts);
+        if definition.nodes.is_empty() {
+            return Err(Status::not_found(format!(
+                "no member is on a known node: {}: {MATCH_FIX}",
+                names(listed(&found))
+            )));
+        }
+        // The start may be a load balancer, or an address that only this aggregator has.
+        let mut direct = definition.clone();
+        direct.addresses.retain(|node, address| *address != host || first.addresses.contains_key(node));
+        if direct != definition
+            && let Ok(again) = self.try_check(&direct, None).await
+            && working(&again).eq(working(&found))
+        {
+            definition = first.for_members(&again, &usual_hosts);
+        }
+        let quorum = self.try_check(&definition, None).await?;
+        require_usable(&quorum, request.allow_unmatched)?;
+        Ok((definition, quorum))
+    }
+
+    async fn try_check(
+        &self,
+        definition: &Definition<'_>,
+        start: Option<&str>,
+    ) -> Result<ServiceQuorum, Status> {
+        let check = definition.check()?;
+        let usual_hosts = self.usual_hosts();
+        let declared = definition
+            .nodes
+            .iter()
+            .filter_map(|node| definition.addresses.get(node).or(usual_hosts.get(node)));
+        let addresses: Vec<_> = declared.map(String::as_str).chain(start).filter_map(split).collect();
+        for (host, port) in addresses {
+            self.require_allowed(&host, port.unwrap_or(definition.port)).await?;
+        }
+        self.control.trial(check, start).await.map_err(|error| match error {
+            TrialError::Busy => Status::resource_exhausted(error.to_string()),
+            _ => Status::invalid_argument(error.to_string()),
+        })
+    }
+
+    /// The trial reports a name that does not resolve.
+    async fn require_allowed(&self, host: &str, port: u16) -> Result<(), Status> {
+        let resolved = tokio::time::timeout(DNS_TIMEOUT, tokio::net::lookup_host((host, port))).await;
+        let resolved = resolved
+            .map_err(|_| Status::failed_precondition(format!("the DNS lookup of {host} timed out")))?;
+        match resolved.into_iter().flatten().find(|address| !self.defined().allow.allows(host, *address)) {
+            Some(address) => Err(Status::failed_precondition(format!(
+                "the aggregator may not contact {address}: add it to `api_checks.allow` in its configuration"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    fn require_own(&self, node: &str) -> Result<(), Status> {
+        let roster = self.roster();
+        if roster.members().iter().any(|member| member.name.as_str() == node) {
+            return Ok(());
+        }
+        Err(Status::not_found(match roster.foreign_member(node) {
+            Some(_) => format!(
+                "node {node} is on another shard: put the clusters of all the service's nodes on one shard"
+            ),
+            None => {
+                format!("no node is named `{:.80}`: see `quorate nodes`", node.escape_debug().to_string())
+            }
+        }))
+    }
+
+    /// Each node's address label, or else its source address. Several agents may connect over loopback.
+    fn usual_hosts(&self) -> BTreeMap<String, String> {
+        let label = self.merged.borrow().address_label.clone();
+        let entry = |member: &Member| {
+            let source =
+                || self.fleet.get(member.id)?.address.filter(|ip| !ip.is_loopback()).map(|ip| ip.to_string());
+            Some((member.name.to_string(), member.labels().get(&label).map(str::to_owned).or_else(source)?))
+        };
+        self.roster().members().iter().filter_map(entry).collect()
+    }
+}
+
+/// The ID and node of each member that works.
+fn working(quorum: &ServiceQuorum) -> impl Iterator<Item = (&String, &String)> {
+    listed(quorum).filter(|member| member.state == VoteState::Voting).map(|member| (&member.id, &member.node))
+}
+
+fn require_usable(quorum: &ServiceQuorum, allows_unmatched: bool) -> Result<(), Status> {
+    if quorum.quorum.status == QuorumStatus::Unknown || listed(quorum).next().is_none() {
+        return Err(unreadable(quorum));
+    }
+    let unmatched = names(listed(quorum).filter(|member| {
+        member.node.is_empty() && matches!(member.state, VoteState::Voting | VoteState::Failing)
+    }));
+    if unmatched.is_empty() || allows_unmatched {
+        return Ok(());
+    }
+    Err(Status::failed_precondition(format!(
+        "some members are on no known node: {unmatched}: {MATCH_FIX}, or accept that with --allow-unmatched"
+    )))
+}
+
+fn unreadable(quorum: &ServiceQuorum) -> Status {
+    let members = quorum.failed().take(NAMED_MAX).map(|member| format!("{}: {}", member.name, member.detail));
+    let causes: Vec<String> = quorum.reasons.iter().take(1).cloned().chain(members).collect();
+    let fix = match listed(quorum).next() {
+        Some(_) => "",
+        None => {
+            ". Check the address, --tls and the credentials; a service that listens only on loopback needs --node"
+        }
+    };
+    Status::failed_precondition(format!("the check does not work: {}{fix}", causes.join("; ")))
+}
+
+fn names<'a>(members: impl Iterator<Item = &'a QuorumMember>) -> String {
+    let names = members.take(NAMED_MAX).map(|member| format!("{} ({})", member.name, member.address));
+    names.collect::<Vec<_>>().join(", ")
+}
