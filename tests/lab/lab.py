@@ -35,6 +35,7 @@ class Lab:
         self._all_hosts: list[Host] = []
         self._undos: list[Undo] = []
         self._steps: list[str] = []
+        self._answer = ""
         self._changed_at = time.monotonic()
         self.hosts = [self.add_host(f"n{number + 1}") for number in range(size)]
 
@@ -179,7 +180,8 @@ class Lab:
     def ask(self, *arguments: str) -> bool:
         """Runs a command of `quorate nodes` that answers yes or no."""
         done = self.monitor.attempt("nodes", *arguments)
-        self.log(f"{' '.join(arguments)}: {' '.join((done.stdout + done.stderr).split())}")
+        self._answer = " ".join((done.stdout + done.stderr).split())
+        self.log(f"{' '.join(arguments)}: {self._answer}")
         assert done.returncode in (0, 1), (
             f"`quorate nodes {' '.join(arguments)}` exited with {done.returncode}: {done.stderr}"
         )
@@ -220,10 +222,12 @@ class Lab:
             self.result.counts["refusals"] += 1
             self.fail(f"stopping {list(hosts)} was refused")
 
-    def expect_unsafe(self, *hosts: Host, for_s: float = 6, clean: bool = False) -> None:
+    def expect_unsafe(self, *hosts: Host, for_s: float = 6, clean: bool = False, reason: str = "") -> None:
         """Quorate must keep refusing the stop. If it does not, the hosts are stopped to show the effect."""
         if not self.ok_to_stop(*hosts, within_s=for_s):
             self.result.counts["refusals"] += 1
+            if reason not in self._answer:
+                self.fail(f"the refusal to stop {list(hosts)} lacks `{reason}`: {self._answer}")
         elif self.verify_stop(*hosts, clean=clean):
             self.fail(f"expected a refusal to stop {list(hosts)}, but it was allowed and writes survived")
 
@@ -261,7 +265,7 @@ class Lab:
         wait_for("writes to end", lambda: not all(writer.is_writing() for writer in self.writers))
         if self.judge():
             self.fail("expected an outage, but writes resumed")
-        elif reason:
+        else:
             self.expect_status("lost", reason=reason)
 
     def judge(self) -> bool:
@@ -282,7 +286,7 @@ class Lab:
                 agreed_at = time.monotonic()
                 is_settled = steady_s >= settle_s or stalled_s >= lost_after_s
             else:
-                is_overdue = steady_s >= settle_s + LAG_S_MAX or stalled_s >= self._patience_s()
+                is_overdue = steady_s >= settle_s + LAG_S_MAX or stalled_s >= lost_after_s + LAG_S_MAX
                 is_settled = is_overdue and time.monotonic() - agreed_at >= LAG_S_MAX
             if is_settled:
                 self.result.counts["verdicts"] += 1

@@ -115,7 +115,7 @@ def break_cluster(lab: Lab, service: Service) -> bool:
             case "split":
                 lab.partition([host, peer], service.others(host, peer))
         must_settle |= fault not in ("kill", "freeze")
-    return must_settle
+    return must_settle or not service.has_fresh_views
 
 
 def stop_while_safe(lab: Lab, service: Service, within_s: float = 0) -> None:

@@ -28,6 +28,8 @@ class Service(ABC):
     lost_after_s: float
     # How long the cluster may take to become sound.
     start_s: float = 180
+    # False if Quorate sees even a kill only with the next sample.
+    has_fresh_views = True
     # The numbers of hosts in seeded runs. Scenarios use the first by default.
     sizes: Sequence[int] = (3, 5)
 

@@ -183,7 +183,8 @@ fn killing_one_etcd_member_keeps_the_quorum_and_killing_two_loses_it() {
         fixture.until_votes(QuorumStatus::Lost, ["failing", "dead", "dead"]).await;
         assert!(!fixture.accepts_write(0).await);
         let text = fixture.notification("QuorumLost - firing").await;
-        assert!(text.contains("Votes follow the check etcd: n1 failing, n2 dead, n3 dead."), "{text}");
+        let members = "n1 (follower) failing, n2 (follower) dead, n3 (follower) dead.";
+        assert!(text.contains(&format!("Cause: no leader. Read from etcd: {members}")), "{text}");
         assert!(fixture.status().await.contains("etcd on n2 is dead: failed to connect to 10.77.2.2:2379"));
 
         fixture.members[1] = start_etcd(fixture.network, fixture.cluster.dir(), 1);

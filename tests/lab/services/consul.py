@@ -4,7 +4,7 @@ import json
 from collections.abc import Sequence
 from typing import Any
 
-from ..hosts import Host
+from ..hosts import SUBNET, Host
 from ..lab import Lab
 from ..scenarios import register, scenario
 from ..service import Change, Service, Undo
@@ -67,7 +67,8 @@ class Consul(Service):
         return any(server["Node"] == host.name for server in servers)
 
     def agent_config(self, host: Host) -> str:
-        return 'remote_checks.allow = ["127.0.0.1:8500"]' if self.on_loopback else ""
+        # Only the agents' probes show a blocked port between followers.
+        return f'remote_checks.allow = ["{"127.0.0.1:8500" if self.on_loopback else SUBNET + ".0/24"}"]'
 
     def membership_changes(self) -> Sequence[Change]:
         return (self.leave, self.rejoin_without_vote)
@@ -102,7 +103,7 @@ class Consul(Service):
 def non_voter(lab: Lab, consul: Consul) -> None:
     followers = consul.others(consul.leader())
     lab.apply(consul.rejoin_without_vote, followers[0])
-    lab.expect_unsafe(followers[1], for_s=12)
+    lab.expect_unsafe(followers[1], for_s=12, reason="no vote")
     lab.repair()
     lab.expect_safe(followers[1])
 

@@ -30,11 +30,14 @@ class Corosync(Service):
     peer_ports = (5405,)
     election_s = 20
     lost_after_s = 10
+    has_fresh_views = False
 
     def __init__(self, lab: Lab) -> None:
         super().__init__(lab)
         # The interval covers the exporter's loop and the collector.
-        self.settings = {"expr": "corosync_quorate", "need_expr": "max(corosync_quorum_votes)", "interval": "3s"}
+        is_fresh = 'time() - node_textfile_mtime_seconds{file=~".*corosync.prom"} < 30'
+        expr = f"corosync_quorate and on (node) {is_fresh}"
+        self.settings = {"expr": expr, "need_expr": "max(corosync_quorum_votes)", "interval": "3s"}
 
     def start(self, host: Host) -> None:
         nodes = "".join(

@@ -134,7 +134,7 @@ def outage(lab: Lab, etcd: Etcd) -> None:
 @scenario(Etcd)
 def unstarted_member(lab: Lab, etcd: Etcd) -> None:
     lab.apply(etcd.add_unstarted)
-    lab.expect_unsafe(lab.hosts[1])
+    lab.expect_unsafe(lab.hosts[1], reason="2 of 4 votes")
     lab.expect_status("at_risk", margin=0)
 
 
@@ -149,7 +149,7 @@ def undeclared_members(lab: Lab, _: Etcd) -> None:
 @scenario(Etcd)
 def learner(lab: Lab, etcd: Etcd) -> None:
     lab.apply(etcd.replace_with_learner, lab.hosts[2])
-    lab.expect_unsafe(lab.hosts[0], for_s=12)
+    lab.expect_unsafe(lab.hosts[0], for_s=12, reason="learner")
     lab.repair()
     lab.expect_safe(lab.hosts[0])
 
@@ -174,7 +174,7 @@ def blocked_peer_port(lab: Lab, etcd: Etcd) -> None:
     lab.partition(followers[:1], followers[1:])
     lab.expect_writes()
     lab.expect_status(reason="cannot reach")
-    lab.expect_unsafe(leader)
+    lab.expect_unsafe(leader, reason="cannot reach")
 
 
 @scenario(Etcd)
@@ -223,6 +223,8 @@ def aggregator_restart(lab: Lab, _: Etcd) -> None:
         time.sleep(1)
     lab.expect_outage()
     lab.expect_unsafe(lab.hosts[0])
+    assert lab.monitor.pages().count("QuorumLost") == 1, lab.monitor.pages()
+    assert '"resolved"' not in str(lab.monitor.receiver.bodies), "an alert resolved during the outage"
 
 
 @scenario(Etcd, start=False)

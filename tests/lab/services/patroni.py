@@ -166,7 +166,7 @@ def paused(lab: Lab, patroni: Patroni) -> None:
     leader = patroni.leader()
     lab.apply(patroni.pause)
     lab.expect_status(reason="paused")
-    lab.expect_unsafe(leader)
+    lab.expect_unsafe(leader, reason="paused")
     lab.repair()
     lab.expect_safe(leader)
 
@@ -175,7 +175,7 @@ def paused(lab: Lab, patroni: Patroni) -> None:
 def synchronous(lab: Lab, patroni: Patroni) -> None:
     lab.apply(patroni.synchronous)
     leader = patroni.leader()
-    lab.expect_unsafe(leader, *patroni.with_role("sync_standby"))
+    lab.expect_unsafe(leader, *patroni.with_role("sync_standby"), reason="synchronous")
     lab.repair()
     lab.expect_safe(leader)
 
@@ -184,7 +184,7 @@ def synchronous(lab: Lab, patroni: Patroni) -> None:
 def strict(lab: Lab, patroni: Patroni) -> None:
     lab.apply(patroni.strict)
     replicas = patroni.others(patroni.leader())
-    lab.expect_unsafe(*replicas)
+    lab.expect_unsafe(*replicas, reason="synchronous")
     for replica in replicas:
         lab.monitor.quorate("nodes", "maintenance", replica.name, "on")
     lab.stop(*replicas)
@@ -198,7 +198,7 @@ def failsafe(lab: Lab, patroni: Patroni) -> None:
     lab.apply(patroni.failsafe)
     lab.expect_status("available", "at_risk", reason="failsafe")
     lab.expect_writes()
-    lab.expect_unsafe(replicas[0])
+    lab.expect_unsafe(replicas[0], reason="failsafe")
 
 
 @scenario(Patroni, start=False)
@@ -207,7 +207,7 @@ def two_quorums(lab: Lab, patroni: Patroni) -> None:
     lab.start(quorum_add=True)
     replicas = patroni.others(patroni.leader())
     lab.expect_safe(replicas[0])
-    lab.expect_unsafe(replicas[1])
+    lab.expect_unsafe(replicas[1], reason="etcd")
     lab.expect_status("at_risk", reason="etcd", margin=0)
 
 
