@@ -28,6 +28,7 @@ mod page;
 mod part;
 mod promql;
 mod query;
+mod quorum;
 mod replay_flags;
 mod report;
 mod scrape;
@@ -256,6 +257,9 @@ async fn features(
     }
     if is_asked(Part::Check) {
         figures.extend(check::measure(programs.clone()).await.context("check benchmark failed")?);
+    }
+    if is_asked(Part::Quorum) {
+        figures.extend(quorum::measure(programs).await.context("quorum benchmark failed")?);
     }
     if is_asked(Part::Scrape) {
         figures.extend(scrape::measure(programs, &flags.scrape).await.context("scrape benchmark failed")?);
