@@ -1,5 +1,4 @@
 # Reboots each host once enough other voters pass their check. Read docs/operate/maintenance.md first for what that misses.
-# The default tasks can take Consul down: set `quorate_reboot_tasks` as described there.
 #
 #   ansible-playbook -i INVENTORY rolling-reboot.yml --limit db
 #
