@@ -5,9 +5,6 @@ use crate::protocol::Failure;
 use crate::protocol::redis::{Connection, RedisProbe};
 use crate::report::reason;
 use quorate_fetch::{Dialer, Trace};
-use tokio::io::AsyncReadExt;
-
-const INFO_BYTES_MAX: usize = 16 << 20;
 
 /// A client. It connects on its first call.
 pub struct RedisClient {
@@ -27,7 +24,7 @@ impl RedisClient {
         })
     }
 
-    /// The text of `INFO ALL`. If the call is cancelled, the connection closes.
+    /// The text of `INFO ALL`, and in a cluster of `CLUSTER INFO`. If the call is cancelled, the connection closes.
     ///
     /// # Errors
     /// The server cannot be reached, or refuses the login or the command.
@@ -47,14 +44,14 @@ impl RedisClient {
 }
 
 async fn info(connection: &mut Connection) -> Result<String, Failure> {
-    let line = connection.ask(&["INFO", "ALL"]).await?;
-    let length =
-        line.strip_prefix(b"$").and_then(|rest| str::from_utf8(rest).ok()?.trim_end().parse::<usize>().ok());
-    let Some(length) = length.filter(|length| *length <= INFO_BYTES_MAX) else {
-        connection.verify(&line, "")?;
-        return Err(Failure::new(reason::PROTOCOL, "the reply is not from a Redis server"));
-    };
-    let mut text = vec![0; length + b"\r\n".len()];
-    connection.stream.read_exact(&mut text).await.map_err(|error| Failure::io("read the reply", &error))?;
-    Ok(String::from_utf8_lossy(&text).into_owned())
+    let mut text = connection.text(&["INFO", "ALL"]).await?;
+    if text.lines().any(|line| line == "cluster_enabled:1") {
+        match connection.text(&["CLUSTER", "INFO"]).await {
+            // A refusal must not cost the other metrics.
+            Err(error) if [reason::AUTH, reason::NOT_READY, reason::SERVER_ERROR].contains(&error.reason) => {
+            }
+            cluster => text.push_str(&cluster?),
+        }
+    }
+    Ok(text)
 }

@@ -1,4 +1,4 @@
-//! Checks that a Redis or Valkey server answers `PING`, after `AUTH` if there is a password.
+//! Checks that a Redis or Valkey server answers `PING`, after `AUTH` if there is a password, and that its cluster works.
 
 use super::{Failure, Run, excerpt};
 use crate::check::Check;
@@ -8,17 +8,23 @@ use quorate_common::net::Stream;
 use quorate_fetch::{Credential, Dialer, SecretText, TlsOptions, Trace};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
+pub(crate) const CLUSTER_DOWN: &str =
+    "the cluster is down (CLUSTERDOWN): a slot has no working master, or most masters are out of reach";
 const LINE_BYTES_MAX: usize = 4096;
+const REPLY_BYTES_MAX: usize = 16 << 20;
+const REPLY_ITEMS_MAX: usize = 200_000;
 
 pub(crate) struct RedisProbe {
     endpoint: Endpoint,
     tls: Option<TlsOptions>,
     username: Option<String>,
     password: Option<Credential>,
+    /// A server counts each unknown command as an error, so it is asked only once.
+    lacks_hello: bool,
 }
 
 pub(crate) struct Connection {
-    pub stream: BufReader<Box<dyn Stream>>,
+    stream: BufReader<Box<dyn Stream>>,
     password: SecretText,
 }
 
@@ -29,6 +35,7 @@ impl RedisProbe {
             tls: (endpoint.url.scheme() == "rediss").then(|| check.tls.clone()),
             username: endpoint.username(check),
             password: endpoint.password(check),
+            lacks_hello: false,
             endpoint,
         })
     }
@@ -37,26 +44,114 @@ impl RedisProbe {
         let mut connection = self.connect(run.dialer, &mut run.trace).await?;
         let line = connection.ask(&["PING"]).await?;
         connection.verify(&line, "+PONG")?;
+        let has_failed = self.has_failed_cluster(&mut connection).await;
         connection.stream.shutdown().await.ok();
+        if has_failed {
+            return Err(Failure::new(reason::NOT_READY, CLUSTER_DOWN));
+        }
         Ok(())
+    }
+
+    /// `HELLO` tells the mode, and needs no permission. A proxy, or a user with only `+ping`, passes on `PING` alone.
+    async fn has_failed_cluster(&mut self, connection: &mut Connection) -> bool {
+        if self.lacks_hello {
+            return false;
+        }
+        let hello = connection.rows(&["HELLO", "2"]).await;
+        self.lacks_hello = hello.as_ref().is_err_and(|error| error.reason == reason::SERVER_ERROR);
+        hello.unwrap_or_default().concat().windows(2).any(|pair| pair == ["mode", "cluster"])
+            && connection
+                .text(&["CLUSTER", "INFO"])
+                .await
+                .is_ok_and(|info| info.contains("cluster_state:fail"))
     }
 
     /// Connects and logs in.
     pub(crate) async fn connect(&self, dialer: &Dialer, trace: &mut Trace) -> Result<Connection, Failure> {
-        let password = self.password.as_ref().map(Credential::read).transpose()?.unwrap_or_default();
-        let stream = self.endpoint.connect(dialer, self.tls.as_ref(), None, trace).await?;
-        let stream = BufReader::with_capacity(LINE_BYTES_MAX, stream);
-        let mut connection = Connection { stream, password: password.clone() };
-        if self.username.is_some() || self.password.is_some() {
-            let words = [Some("AUTH"), self.username.as_deref(), Some(password.expose())];
-            let line = connection.ask(&words.into_iter().flatten().collect::<Vec<_>>()).await?;
-            connection.verify(&line, "+OK")?;
-        }
+        let password = self.password.as_ref().map(Credential::read).transpose()?;
+        let mut connection =
+            Connection::new(self.endpoint.connect(dialer, self.tls.as_ref(), None, trace).await?);
+        connection.log_in(self.username.as_deref(), password).await?;
         Ok(connection)
     }
 }
 
 impl Connection {
+    pub(crate) fn new(stream: Box<dyn Stream>) -> Connection {
+        Connection {
+            stream: BufReader::with_capacity(LINE_BYTES_MAX, stream),
+            password: SecretText::default(),
+        }
+    }
+
+    /// Sends `AUTH`, if there is a user or a password.
+    pub(crate) async fn log_in(
+        &mut self,
+        username: Option<&str>,
+        password: Option<SecretText>,
+    ) -> Result<(), Failure> {
+        if username.is_none() && password.is_none() {
+            return Ok(());
+        }
+        let password = password.unwrap_or_default();
+        self.password = password.clone();
+        let words = [Some("AUTH"), username, Some(password.expose())];
+        let line = self.ask(&words.into_iter().flatten().collect::<Vec<_>>()).await?;
+        self.verify(&line, "+OK")
+    }
+
+    /// Sends a command whose reply is one string.
+    pub(crate) async fn text(&mut self, words: &[&str]) -> Result<String, Failure> {
+        Ok(self.rows(words).await?.into_iter().flatten().next().unwrap_or_default())
+    }
+
+    /// Sends a command, and returns the strings and numbers of its reply. Each array starts a row.
+    pub(crate) async fn rows(&mut self, words: &[&str]) -> Result<Vec<Vec<String>>, Failure> {
+        let broken = |error: std::io::Error| Failure::io("read the reply", &error);
+        let mut line = self.ask(words).await?;
+        let mut rows = Vec::new();
+        let mut row = Vec::new();
+        let mut pending: usize = 1;
+        let mut bytes_left = REPLY_BYTES_MAX;
+        for _ in 0..REPLY_ITEMS_MAX {
+            let number =
+                line.get(1..).and_then(|rest| str::from_utf8(rest).ok()?.trim_end().parse::<i64>().ok());
+            let length = number.and_then(|number| usize::try_from(number).ok()).unwrap_or(0);
+            match (line.first(), number) {
+                (None, _) => return Err(broken(std::io::ErrorKind::UnexpectedEof.into())),
+                (Some(b'*'), Some(_)) => {
+                    pending = pending.saturating_add(length);
+                    rows.push(std::mem::take(&mut row));
+                }
+                (Some(b':'), Some(number)) => row.push(number.to_string()),
+                (Some(b'$'), Some(-1)) => row.push(String::new()),
+                (Some(b'$'), Some(0..)) if length <= bytes_left => {
+                    bytes_left -= length;
+                    let mut text = vec![0; length + b"\r\n".len()];
+                    self.stream.read_exact(&mut text).await.map_err(broken)?;
+                    row.push(String::from_utf8_lossy(&text[..length]).into_owned());
+                }
+                _ => {
+                    self.verify(&line, "")?;
+                    break;
+                }
+            }
+            pending -= 1;
+            if pending == 0 {
+                rows.push(row);
+                rows.retain(|row| !row.is_empty());
+                return Ok(rows);
+            }
+            line.clear();
+            (&mut self.stream)
+                .take(LINE_BYTES_MAX as u64)
+                .read_until(b'\n', &mut line)
+                .await
+                .map_err(broken)?;
+        }
+        Err(Failure::new(reason::PROTOCOL, "the reply is too long, or not from a Redis server"))
+    }
+
     /// Sends a command, and returns the first line of its reply.
     pub(crate) async fn ask(&mut self, words: &[&str]) -> Result<Vec<u8>, Failure> {
         let stream = &mut self.stream;

@@ -11,6 +11,13 @@ const FIELDS: &[(&str, &str)] = &[
     ("aof_rewrite_in_progress", ""),
     ("blocked_clients", ""),
     ("cluster_enabled", ""),
+    ("cluster_known_nodes", ""),
+    ("cluster_size", ""),
+    ("cluster_slots_assigned", ""),
+    ("cluster_slots_fail", ""),
+    ("cluster_slots_ok", ""),
+    ("cluster_slots_pfail", ""),
+    ("cluster_state", ""),
     ("connected_clients", ""),
     ("connected_slaves", ""),
     ("evicted_keys", "evicted_keys_total"),
@@ -112,7 +119,7 @@ fn convert_members(field: &str, text: &str, out: &mut Collected) {
 fn number(text: &str) -> Option<f64> {
     match text {
         "ok" | "up" => Some(1.0),
-        "err" | "down" => Some(0.0),
+        "err" | "down" | "fail" => Some(0.0),
         _ => text.parse().ok().filter(|number: &f64| number.is_finite()),
     }
 }
