@@ -12,10 +12,15 @@ mod consul;
 mod etcd;
 mod http_api;
 pub(crate) mod member;
+mod nats;
 mod patroni;
 #[cfg(test)]
 mod recorded;
+mod redis_cluster;
+mod redis_server;
+mod sentinel;
 mod view;
+mod zookeeper;
 
 pub use assessment::{Assessment, Standing, Survey, Writes};
 pub use view::View;
@@ -25,7 +30,15 @@ use quorate_fetch::{FetchError, Trace};
 use std::pin::Pin;
 use std::time::Duration;
 
-const ADAPTERS: &[&Adapter] = &[&etcd::ADAPTER, &patroni::ADAPTER, &consul::ADAPTER];
+const ADAPTERS: &[&Adapter] = &[
+    &etcd::ADAPTER,
+    &patroni::ADAPTER,
+    &consul::ADAPTER,
+    &zookeeper::ADAPTER,
+    &sentinel::ADAPTER,
+    &redis_cluster::ADAPTER,
+    &nats::ADAPTER,
+];
 
 /// A label of a check. Changing it starts a new reader, so a reader of such a check may reuse its costly answers.
 pub const REFRESH_LABEL: &str = "refresh";

@@ -1,0 +1,136 @@
+//! Decides whether the meta group and all streams commit, and what each of them needs.
+
+use super::{Details, Placement, Servers, members};
+use crate::adapter::{Assessment, Survey, Writes};
+use quorate_common::model::service_quorum::{Peer, Requirement};
+use std::collections::BTreeMap;
+
+pub(super) fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
+    let servers: Servers<'_> = survey
+        .views
+        .iter()
+        .map(|view| Ok((&*view.id, view.details()?)))
+        .collect::<serde_json::Result<_>>()?;
+    let leader_id = survey.views.iter().find(|view| view.is_leader()).map(|view| &*view.id);
+    let members = members::derive(&servers, leader_id, survey.members);
+    let mut assessment = Assessment::majority(&Survey::new(survey.views, &members));
+    let mut votes =
+        Requirement::majority("votes of the meta group", members.iter().map(|peer| (&*peer.id, peer.votes)));
+    // The group may expect servers that it has never heard of.
+    let voters = members.iter().filter_map(|peer| servers.get(&*peer.id));
+    votes.need = voters.map(|server| server.size / 2 + 1).fold(votes.need, u32::max);
+    assessment.need = votes.need;
+    assessment.requirements = vec![votes];
+    assessment
+        .notes
+        .push("the limits of accounts and streams, and the Raft groups of consumers, are not checked".into());
+    let Some(leader) = leader_id.and_then(|id| servers.get(id)) else {
+        assessment.writes = if assessment.leader.is_some() {
+            Writes::Unknown("the leader of the meta group cannot be read".into())
+        } else if !servers.is_empty() && members.is_empty() {
+            Writes::Unknown("JetStream is not enabled, and NATS has no quorum without it".into())
+        } else {
+            Writes::Refused("the meta group has no leader".into())
+        };
+        return Ok(assessment);
+    };
+    for standing in &mut assessment.members {
+        let Some(follower) = leader.followers.get(&standing.peer.id) else { continue };
+        standing.lag = Some(follower.lag);
+        if !follower.is_current {
+            standing.problem.get_or_insert_with(|| "it is not current with the meta leader".into());
+        }
+    }
+    assess_streams(&mut assessment, &servers);
+    assess_routes(&mut assessment, &servers);
+    for peer in &members {
+        assess_holder(&mut assessment, peer, &servers, leader);
+    }
+    Ok(assessment)
+}
+
+fn assess_streams(assessment: &mut Assessment, servers: &Servers<'_>) {
+    let mut reports: BTreeMap<_, Vec<&Placement>> = BTreeMap::new();
+    for placement in servers.values().flat_map(|server| &server.placements) {
+        reports.entry(&placement.holders).or_default().push(placement);
+    }
+    for (holders, reports) in reports {
+        let stream = &reports[0].stream;
+        let what = format!("replicas of stream {stream}");
+        let replicas = Requirement::majority(&what, holders.iter().map(|id| (&**id, 1)));
+        let working = || reports.iter().filter(|report| report.leaderless.is_none());
+        if let Some(leaderless) = reports.iter().find_map(|report| report.leaderless.as_ref())
+            && working().count() < replicas.need as usize
+        {
+            assessment.writes = Writes::Refused(format!("stream {leaderless} has no leader"));
+        }
+        for (id, stream) in working().flat_map(|report| &report.behind) {
+            assessment.fail(id, format!("it is catching up on stream {stream}"));
+        }
+        assessment.requirements.push(replicas);
+    }
+}
+
+/// What the reports on streams do not show about one server.
+fn assess_holder(assessment: &mut Assessment, peer: &Peer, servers: &Servers<'_>, leader: &Details) {
+    let name = if peer.name.is_empty() { &peer.id } else { &peer.name };
+    let Some(server) = servers.get(&*peer.id).filter(|server| server.size > 0) else {
+        if leader.followers.get(&peer.id).is_some_and(|follower| follower.is_current) {
+            let why = format!("{name} cannot be read, so its streams are not known");
+            assessment.requirements.push(Requirement::keep(&peer.id, &why));
+        } else if members::is_sole_holder(peer) {
+            assessment.writes =
+                Writes::Refused(format!("{name} is down, and has the only replica of a stream"));
+        }
+        return;
+    };
+    if server.is_full && server.placements.iter().any(|placement| placement.leads_any) {
+        let why = format!(
+            "the storage of {name} is full: purge streams, or raise max_file_store or max_memory_store"
+        );
+        assessment.writes = Writes::Refused(why);
+    } else if server.is_full {
+        let why = format!("the storage of {name} is full, and it could be elected");
+        let holders = server.placements.iter().flat_map(|placement| &placement.holders);
+        assessment
+            .requirements
+            .extend(holders.filter(|id| **id != peer.id).map(|id| Requirement::keep(id, &why)));
+    }
+    if let Some(stream) = &server.detached_stream
+        && servers.values().filter(|other| other.detached_stream == server.detached_stream).count() > 1
+        && assessment.writes == Writes::Accepted
+    {
+        assessment.writes =
+            Writes::Unknown(format!("several replicas of stream {stream} are not in its Raft group"));
+    }
+}
+
+/// Servers do not relay for each other, so a group must do without either end of a broken route.
+fn assess_routes(assessment: &mut Assessment, servers: &Servers<'_>) {
+    let is_working =
+        |id: &str| assessment.members.iter().any(|member| member.peer.id == id && member.problem.is_none());
+    let working: Vec<_> = servers.iter().filter(|(id, _)| is_working(id)).collect();
+    for (at, (id, server)) in working.iter().enumerate() {
+        for (other_id, other) in working[at + 1..].iter().filter(|(_, other)| is_cut(server, other)) {
+            assessment.warnings.push(format!("{} cannot reach {}", server.name, other.name));
+            for group in &mut assessment.requirements {
+                let has = |id: &str| group.providers.iter().any(|(provider, _)| provider == id);
+                if has(id) && has(other_id) {
+                    group.providers.retain(|(provider, _)| provider != **other_id);
+                    group.is_fixed = false;
+                }
+            }
+        }
+    }
+}
+
+/// A route that drops packets stays listed for minutes. On a sound one, the server that was read later has received
+/// all that the other had sent.
+fn is_cut(one: &Details, other: &Details) -> bool {
+    match one.routes.get(&other.server_id).zip(other.routes.get(&one.server_id)) {
+        Some((out, back)) => {
+            out.is_quiet && back.is_quiet && out.sent > back.received && back.sent > out.received
+        }
+        None => one.cluster == other.cluster,
+    }
+}

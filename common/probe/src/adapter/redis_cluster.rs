@@ -1,0 +1,108 @@
+//! Redis Cluster and Valkey's. Writes take a working master for every slot. A failover takes a replica, and a majority
+//! of the masters that have slots, among which the failed ones still count.
+
+mod read;
+
+use super::redis_server::{Replica, Server, assess_replicas};
+use super::{Adapter, Assessment, Survey, View, Writes};
+use quorate_common::model::service_quorum::{Peer, Requirement};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+const REPLICA: &str = "replica";
+
+pub(super) const ADAPTER: Adapter = Adapter {
+    kind: "redis-cluster",
+    port: 6379,
+    grace: Duration::from_secs(30),
+    lag_unit: "bytes",
+    options: &["username", "password"],
+    reader: || Box::<read::ClusterReader>::default(),
+    assess,
+};
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Details {
+    server: Server,
+    /// The ID of the master that it replicates.
+    master: Option<String>,
+    has_unassigned_slots: bool,
+    /// 0 if it may not be read.
+    node_timeout_ms: u64,
+}
+
+type AllDetails<'a> = BTreeMap<&'a str, Details>;
+
+fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
+    let details: AllDetails<'_> = survey
+        .views
+        .iter()
+        .map(|view| Ok((&*view.id, view.details()?)))
+        .collect::<serde_json::Result<_>>()?;
+    let masters: Vec<&Peer> = survey.members.iter().filter(|peer| peer.votes > 0).collect();
+    let voters: Vec<&View> = masters.iter().filter_map(|peer| survey.view(&peer.id)).collect();
+    let mut assessment = Assessment::majority(survey);
+    assessment.writes = writes(survey, &masters, &details);
+    assessment.requirements =
+        vec![Requirement::majority("masters", masters.iter().map(|peer| (&*peer.id, 1)))];
+    let node_timeout_ms = details.values().map(|member| member.node_timeout_ms).max().unwrap_or_default();
+    assessment.failover_time = Duration::from_millis(node_timeout_ms).saturating_mul(2);
+    for master in &masters {
+        let Some(own) = details.get(&*master.id) else { continue };
+        let replicas = survey.members.iter().filter_map(|peer| {
+            let member =
+                details.get(&*peer.id).filter(|member| member.master.as_ref() == Some(&master.id))?;
+            let view = survey.view(&peer.id)?;
+            let is_electable = voters.iter().all(|voter| would_vote(voter, view));
+            Some(Replica { peer, server: &member.server, is_electable })
+        });
+        assess_replicas(&mut assessment, master, &own.server, &replicas.collect::<Vec<_>>());
+    }
+    // Masters do not move back after a failover, so a rolling restart gathers them on one host.
+    let is_crowded = |master: &&&Peer| {
+        let neighbours = masters.iter().filter(|other| other.host == master.host).count();
+        neighbours > 1 && neighbours * 2 >= masters.len()
+    };
+    if let Some(master) = masters.iter().find(is_crowded) {
+        let why =
+            format!("{} has too many of the masters: run CLUSTER FAILOVER on a replica of one", master.host);
+        assessment.requirements.push(Requirement::keep(&master.id, &why));
+    }
+    Ok(assessment)
+}
+
+fn would_vote(voter: &View, replica: &View) -> bool {
+    !voter.unreachable.contains(&replica.id)
+        && !replica.unreachable.contains(&voter.id)
+        && voter.members.iter().any(|peer| peer.id == replica.id && peer.role == REPLICA)
+}
+
+/// Without `cluster-require-full-coverage` the state stays `ok` while some keys cannot be written.
+fn writes(survey: &Survey<'_>, masters: &[&Peer], details: &AllDetails<'_>) -> Writes {
+    let has_gap = |master: &&Peer| details.get(&*master.id).is_some_and(|own| own.has_unassigned_slots);
+    if masters.is_empty() || masters.iter().any(has_gap) {
+        return Writes::Refused("some slots are unassigned: run `redis-cli --cluster fix`".into());
+    }
+    let mut writes = Writes::Accepted;
+    for master in masters.iter().filter(|master| survey.view(&master.id).is_none()) {
+        let doubters = survey.views.iter().filter(|view| view.unreachable.contains(&master.id)).count();
+        if doubters * 2 >= survey.views.len() {
+            return Writes::Refused(format!(
+                "the master {} is down, and no replica has its slots",
+                master.name
+            ));
+        }
+        writes = Writes::Unknown(format!("the master {} cannot be read", master.name));
+    }
+    for master in masters {
+        if let Some(problem) = survey.view(&master.id).and_then(|view| view.problem.as_ref()) {
+            return Writes::Refused(format!("the master {} refuses writes: {problem}", master.name));
+        }
+        if details.get(&*master.id).is_some_and(|own| !own.server.is_master) {
+            writes = Writes::Unknown(format!("the members disagree on whether {} is a master", master.name));
+        }
+    }
+    writes
+}

@@ -1,0 +1,125 @@
+//! Reads one member of a Redis Cluster: its replication, the cluster's state and its table of nodes.
+
+use super::{Details, REPLICA};
+use crate::adapter::access::{Access, unreadable};
+use crate::adapter::redis_server::{Fields, advise, read_info, read_server, read_setting};
+use crate::adapter::{Reader, Reading, View};
+use crate::protocol::redis::{CLUSTER_DOWN, Connection};
+use crate::report::reason;
+use quorate_common::model::service_quorum::Peer;
+use quorate_fetch::{FetchError, Trace};
+
+const LOGIN: &str = "set `username` and `password` to a user who may run INFO, PING, CLUSTER INFO, CLUSTER NODES and CONFIG GET";
+const SLOTS: u32 = 16384;
+/// An unanswered ping shows a broken bus link long before the node timeout does.
+const PING_AGE_MS_MAX: u64 = 3000;
+
+#[derive(Default)]
+pub(super) struct ClusterReader {
+    idle: Option<Connection>,
+    node_timeout_ms: Option<u64>,
+}
+
+/// A line of `CLUSTER NODES`.
+struct Node<'a> {
+    id: &'a str,
+    host: &'a str,
+    port: u16,
+    flags: Vec<&'a str>,
+    master: Option<&'a str>,
+    /// 0 unless a ping is unanswered.
+    ping_sent_ms: u64,
+    epoch: u64,
+    is_connected: bool,
+    first_slot: Option<u32>,
+}
+
+impl Reader for ClusterReader {
+    fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a> {
+        Box::pin(async move { self.view(access, trace).await.map_err(|error| advise(error, LOGIN)) })
+    }
+}
+
+impl ClusterReader {
+    async fn view(&mut self, access: &Access, trace: &mut Trace) -> Result<View, FetchError> {
+        let (connection, info) = read_info(self.idle.take(), access, trace).await?;
+        let connection = self.idle.insert(connection);
+        if !info.is_mode("cluster") {
+            let message = "this server is not in cluster mode: check the port, or use the preset `sentinel`";
+            return Err(FetchError::new(reason::CONFIG, message));
+        }
+        let (mut view, mut server) = read_server(connection, &info).await?;
+        if self.node_timeout_ms.is_none() {
+            self.node_timeout_ms = Some(read_setting(connection, "cluster-node-timeout").await.unwrap_or(0));
+        }
+        let state = Fields::of_lines(&connection.text(&["CLUSTER", "INFO"]).await?);
+        let table = connection.text(&["CLUSTER", "NODES"]).await?;
+        let nodes: Option<Vec<Node<'_>>> = table.lines().map(Node::parse).collect();
+        let mut nodes = nodes.ok_or_else(|| unreadable("CLUSTER NODES", "a line has an unknown form"))?;
+        nodes.retain(|node| !node.flags.contains(&"handshake"));
+        nodes.sort_by_key(|node| node.id);
+        let own = nodes.iter().find(|node| node.flags.contains(&"myself"));
+        let own = own.ok_or_else(|| unreadable("CLUSTER NODES", "it does not list itself"))?;
+        let now_ms = info.number::<u64>("server_time_usec")? / 1000;
+        let owners = || nodes.iter().filter(|node| node.first_slot.is_some());
+        view.id = own.id.into();
+        // The current epoch also reaches members that have not heard who won it.
+        view.term = owners().map(|node| node.epoch).max().unwrap_or_default();
+        view.members = nodes.iter().map(|node| node.peer(access)).collect();
+        let silent = nodes.iter().filter(|node| node.id != own.id && !node.responds(now_ms));
+        view.unreachable = silent.map(|node| node.id.into()).collect();
+        if state.text("cluster_state") == "ok" {
+            // A cluster has no identity, but its members agree on who owns a slot.
+            let first_owner = owners().min_by_key(|node| node.first_slot);
+            view.side = first_owner.map(|node| node.id.into()).filter(|id| !view.unreachable.contains(id));
+        } else {
+            view.problem = Some(CLUSTER_DOWN.into());
+        }
+        server.is_barred = own.flags.contains(&"nofailover");
+        Ok(view.with_details(&Details {
+            server,
+            master: own.master.map(str::to_owned),
+            has_unassigned_slots: state.number::<u32>("cluster_slots_assigned")? < SLOTS,
+            node_timeout_ms: self.node_timeout_ms.unwrap_or_default(),
+        }))
+    }
+}
+
+impl<'a> Node<'a> {
+    fn parse(line: &'a str) -> Option<Node<'a>> {
+        let words: Vec<&str> = line.split(' ').collect();
+        let [id, address, flags, master, ping_sent, _, epoch, link, ref slots @ ..] = words[..] else {
+            return None;
+        };
+        let (host, port) = address.split_once('@')?.0.rsplit_once(':')?;
+        Some(Node {
+            id,
+            host,
+            port: port.parse().ok()?,
+            flags: flags.split(',').collect(),
+            master: (master != "-").then_some(master),
+            ping_sent_ms: ping_sent.parse().ok()?,
+            epoch: epoch.parse().ok()?,
+            is_connected: link == "connected",
+            // A slot in brackets is being moved, and does not parse.
+            first_slot: slots.iter().find_map(|range| range.split('-').next()?.parse().ok()),
+        })
+    }
+
+    fn responds(&self, now_ms: u64) -> bool {
+        self.is_connected
+            && !self.flags.iter().any(|flag| matches!(*flag, "fail" | "fail?" | "noaddr"))
+            && (self.ping_sent_ms == 0 || now_ms.saturating_sub(self.ping_sent_ms) <= PING_AGE_MS_MAX)
+    }
+
+    fn peer(&self, access: &Access) -> Peer {
+        // A node learns its own address from the others.
+        let is_alone = self.host.is_empty() && self.flags.contains(&"myself");
+        let host = if is_alone { &access.endpoint.host } else { self.host };
+        let role = if self.flags.contains(&"master") { "master" } else { REPLICA };
+        let votes = u32::from(self.first_slot.is_some());
+        let mut peer = Peer::new(self.id, &format!("{host}:{}", self.port), host, role, votes);
+        peer.port = Some(self.port).filter(|port| *port != 0);
+        peer
+    }
+}

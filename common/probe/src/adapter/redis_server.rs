@@ -1,0 +1,238 @@
+//! One Redis or Valkey server and its replication, as Sentinel and Redis Cluster share them.
+
+use super::access::{Access, unreadable, verify_version};
+use super::{Assessment, View};
+use crate::protocol::redis::Connection;
+use crate::report::reason;
+use quorate_common::model::service_quorum::{Peer, Requirement};
+use quorate_fetch::{FetchError, Trace};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::str::FromStr;
+
+/// A replica acknowledges every second, while its link stays `up` for a minute after a cut.
+const ACK_AGE_S_MAX: u64 = 4;
+
+/// The named values of a reply.
+pub(super) struct Fields(BTreeMap<String, String>);
+
+/// What decides whether a server takes writes, now or after a promotion.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Server {
+    pub is_master: bool,
+    /// Why it refuses writes as a master.
+    pub refusal: Option<String>,
+    /// Whether its own settings rule out a promotion.
+    pub is_barred: bool,
+    replication_id: String,
+    offset: u64,
+    min_replicas: u32,
+    /// The addresses of the connected replicas that do not acknowledge.
+    silent_replicas: Vec<String>,
+}
+
+/// A replica that has a view.
+pub(super) struct Replica<'a> {
+    pub peer: &'a Peer,
+    pub server: &'a Server,
+    /// Whether the voters know and reach it.
+    pub is_electable: bool,
+}
+
+impl Fields {
+    pub(super) fn of_lines(text: &str) -> Fields {
+        Fields::split(text.lines(), ':')
+    }
+
+    pub(super) fn of_row(row: Vec<String>) -> Fields {
+        let mut words = row.into_iter();
+        Fields(std::iter::from_fn(|| words.next().zip(words.next())).collect())
+    }
+
+    fn split<'a>(pairs: impl Iterator<Item = &'a str>, separator: char) -> Fields {
+        let pairs = pairs.filter_map(|pair| pair.split_once(separator));
+        Fields(pairs.map(|(name, value)| (name.into(), value.into())).collect())
+    }
+
+    /// Empty if it is missing.
+    pub(super) fn text(&self, name: &str) -> &str {
+        self.0.get(name).map_or("", String::as_str)
+    }
+
+    pub(super) fn number<T: FromStr>(&self, name: &str) -> Result<T, FetchError> {
+        self.text(name)
+            .parse()
+            .map_err(|_| unreadable("a Redis command", format!("`{name}` is not a number")))
+    }
+
+    pub(super) fn address(&self) -> String {
+        format!("{}:{}", self.text("ip"), self.text("port"))
+    }
+
+    pub(super) fn is_mode(&self, mode: &str) -> bool {
+        self.text("redis_mode") == mode || self.text("server_mode") == mode
+    }
+
+    pub(super) fn version(&self) -> Result<String, FetchError> {
+        if let Some(version) = self.0.get("valkey_version") {
+            return verify_version("Valkey", version, (7, 2)..=(9, u32::MAX)).map(|()| version.clone());
+        }
+        let version = self.text("redis_version");
+        verify_version("Redis", version, (6, 2)..=(8, u32::MAX)).map(|()| version.to_owned())
+    }
+
+    /// The values of lines such as `db0:keys=1,expires=0`.
+    fn numbered(&self, prefix: &str) -> Vec<Fields> {
+        let is_match = |name: &str| name.strip_prefix(prefix).is_some_and(|rest| rest.parse::<u32>().is_ok());
+        let lines = self.0.iter().filter(|(name, _)| is_match(name));
+        lines.map(|(_, line)| Fields::split(line.split(','), '=')).collect()
+    }
+}
+
+/// Reads `INFO`, over a new connection unless one is idle.
+pub(super) async fn read_info(
+    idle: Option<Connection>,
+    access: &Access,
+    trace: &mut Trace,
+) -> Result<(Connection, Fields), FetchError> {
+    let mut rejection = None;
+    let mut connection = match idle {
+        Some(connection) => connection,
+        None => {
+            let password = access.password()?;
+            let mut connection = Connection::new(access.connect(None, trace).await?);
+            // A server without a password rejects the one that the others need, and answers anyway.
+            rejection = connection.log_in(access.username().as_deref(), password).await.err();
+            connection
+        }
+    };
+    let info = connection.text(&["INFO"]).await.map_err(|error| rejection.unwrap_or(error))?;
+    Ok((connection, Fields::of_lines(&info)))
+}
+
+/// Adds the fix to a refusal. A command that is renamed or denied says nothing about the member's health.
+pub(super) fn advise(error: FetchError, login: &str) -> FetchError {
+    let reason = match error.reason {
+        reason::AUTH => reason::AUTH,
+        reason::SERVER_ERROR => reason::CONFIG,
+        _ => return error,
+    };
+    FetchError::new(reason, format!("{}; {login}", error.message.trim_end_matches('.')))
+}
+
+pub(super) async fn read_setting<T: FromStr>(
+    connection: &mut Connection,
+    name: &str,
+) -> Result<T, FetchError> {
+    Fields::of_row(connection.rows(&["CONFIG", "GET", name]).await?.concat()).number(name)
+}
+
+/// The view has only the version and the problem.
+pub(super) async fn read_server(
+    connection: &mut Connection,
+    info: &Fields,
+) -> Result<(View, Server), FetchError> {
+    let version = info.version()?;
+    if info.text("loading") == "1" {
+        return Err(FetchError::new(reason::NOT_READY, "it is loading its data"));
+    }
+    let is_silent = |replica: &&Fields| {
+        replica.text("state") != "online" || replica.number("lag").is_ok_and(|lag: u64| lag > ACK_AGE_S_MAX)
+    };
+    let mut server = Server {
+        is_master: info.text("role") == "master",
+        replication_id: info.text("master_replid").into(),
+        offset: info.number("master_repl_offset")?,
+        silent_replicas: info.numbered("slave").iter().filter(is_silent).map(Fields::address).collect(),
+        ..Server::default()
+    };
+    // The field exists only while the setting is in effect.
+    if let Ok(good) = info.number::<u32>("min_slaves_good_slaves") {
+        server.min_replicas = read_setting(connection, "min-replicas-to-write").await?;
+        if server.is_master && good < server.min_replicas {
+            server.refusal =
+                Some("it has fewer good replicas than min-replicas-to-write (NOREPLICAS)".into());
+        }
+    }
+    if is_full(info)? {
+        server.refusal = Some("its memory is full (OOM): raise maxmemory, or delete keys".into());
+    }
+    if matches!(info.text("paused_actions"), "write" | "all") {
+        server.refusal = Some("its writes are paused".into());
+    }
+    // `PING` fails exactly if a disk error stops writes.
+    let pong = connection.ask(&["PING"]).await?;
+    if pong.starts_with(b"-MISCONF") {
+        server.refusal = Some("it cannot save to its disk (MISCONF)".into());
+    } else {
+        connection.verify(&pong, "+PONG")?;
+    }
+    let problem = if server.is_master || info.text("master_link_status") == "up" {
+        server.refusal.clone()
+    } else if info.text("master_sync_in_progress") == "1" {
+        Some("it is synchronizing with its master".into())
+    } else {
+        Some("its link to the master is down".into())
+    };
+    Ok((View { version, problem, ..View::default() }, server))
+}
+
+fn is_full(info: &Fields) -> Result<bool, FetchError> {
+    let limit: u64 = info.number("maxmemory")?;
+    let used = info.number::<u64>("used_memory")?.saturating_sub(info.number("mem_not_counted_for_evict")?);
+    let policy = info.text("maxmemory_policy");
+    let can_evict = policy.starts_with("allkeys")
+        || policy.starts_with("volatile") && info.numbered("db").iter().any(|db| db.text("expires") != "0");
+    Ok(limit > 0 && used > limit && !can_evict)
+}
+
+/// Judges the replicas of one master, and adds what its writes and its failover need.
+pub(super) fn assess_replicas(
+    assessment: &mut Assessment,
+    peer: &Peer,
+    master: &Server,
+    replicas: &[Replica<'_>],
+) {
+    for replica in replicas {
+        let id = &replica.peer.id;
+        if replica.server.is_master {
+            assessment.fail(id, "it is a second master");
+        } else if replica.server.replication_id != master.replication_id {
+            assessment.fail(id, "it follows another master");
+        } else if master.silent_replicas.contains(&replica.peer.name) {
+            assessment.fail(id, "it does not acknowledge its master's writes");
+        } else if let Some(standing) = assessment.members.iter_mut().find(|standing| standing.peer.id == *id)
+        {
+            standing.lag = Some(master.offset.saturating_sub(replica.server.offset));
+        }
+    }
+    let name = &peer.name;
+    let requirements = &mut assessment.requirements;
+    let candidates = || replicas.iter().filter(|replica| !replica.server.is_barred);
+    let electable: Vec<&str> =
+        candidates().filter(|replica| replica.is_electable).map(|replica| &*replica.peer.id).collect();
+    let what = if electable.is_empty() {
+        format!("the master {name} has no replica that can be promoted")
+    } else {
+        format!("promotable replicas of {name}")
+    };
+    let mut failover = Requirement::count(&what, 1, electable).when_stopping(&peer.id);
+    failover.is_fixed = candidates().next().is_none();
+    requirements.push(failover);
+    if let Some(unfit) = candidates().find(|replica| replica.server.refusal.is_some()) {
+        let why = format!("{} could be promoted, and would refuse writes", unfit.peer.name);
+        requirements.push(Requirement::keep(&peer.id, &why));
+    }
+    let what = format!("replicas of {name} for min-replicas-to-write");
+    let enough = |need| Requirement::count(&what, need, replicas.iter().map(|replica| &*replica.peer.id));
+    if master.min_replicas > 0 {
+        requirements.push(enough(master.min_replicas));
+    }
+    // The promoted replica applies its own setting, and no longer counts for it.
+    if let Some(need @ 1..) = candidates().map(|replica| replica.server.min_replicas).max() {
+        let mut after_failover = enough(need.saturating_add(1)).when_stopping(&peer.id);
+        after_failover.needs_links = true;
+        requirements.push(after_failover);
+    }
+}

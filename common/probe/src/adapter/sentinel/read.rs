@@ -1,0 +1,163 @@
+//! Reads one Sentinel, or one of the servers that it monitors.
+
+use super::{Details, Sentinel};
+use crate::adapter::access::{Access, now};
+use crate::adapter::redis_server::{Fields, advise, read_info, read_server};
+use crate::adapter::{Reader, Reading, View};
+use crate::protocol::redis::Connection;
+use crate::report::reason;
+use quorate_common::model::service_quorum::Peer;
+use quorate_common::model::time::BootTime;
+use quorate_fetch::{FetchError, Trace};
+use std::collections::VecDeque;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+const LOGIN: &str = "`username` and `password` are for the Sentinels (INFO, and SENTINEL MASTERS, REPLICAS, SENTINELS \
+    and MYID), and `redis_username` and `redis_password` for the servers (INFO, PING and CONFIG GET)";
+/// Sentinel pings every second, and promotes no replica that has been silent for longer than this.
+const SILENCE_MS_MAX: u64 = 5000;
+const ELECTIONS_MAX: usize = 1000;
+
+/// When each fruitless election was first seen. Sentinel does not report its time, and a stop is judged by new readers.
+static ELECTIONS: Mutex<VecDeque<(String, BootTime)>> = Mutex::new(VecDeque::new());
+
+#[derive(Default)]
+pub(super) struct SentinelReader(Option<Connection>);
+
+impl Reader for SentinelReader {
+    fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a> {
+        Box::pin(async move { self.view(access, trace).await.map_err(|error| advise(error, LOGIN)) })
+    }
+}
+
+impl SentinelReader {
+    async fn view(&mut self, access: &Access, trace: &mut Trace) -> Result<View, FetchError> {
+        let (connection, info) = read_info(self.0.take(), access, trace).await?;
+        let connection = self.0.insert(connection);
+        if info.is_mode("sentinel") {
+            return read_sentinel(connection, &info, access).await;
+        }
+        // The view has no ID, because a server does not know the address under which it is listed.
+        let (mut view, mut server) = read_server(connection, &info).await?;
+        server.is_barred = info.text("slave_priority") == "0";
+        view.side = server.is_master.then(|| info.text("run_id").into());
+        Ok(view.with_details(&Details::Server(server)))
+    }
+}
+
+async fn read_sentinel(
+    connection: &mut Connection,
+    info: &Fields,
+    access: &Access,
+) -> Result<View, FetchError> {
+    let version = info.version()?;
+    let group = select(list(connection, &["SENTINEL", "MASTERS"]).await?, &access.endpoint.path())?;
+    let name = group.text("name");
+    let replicas = list(connection, &["SENTINEL", "REPLICAS", name]).await?;
+    let others = list(connection, &["SENTINEL", "SENTINELS", name]).await?;
+    let own_id = connection.text(&["SENTINEL", "MYID"]).await?;
+    let own = sentinel_peer(&own_id, &access.endpoint.host, Some(access.endpoint.port));
+    // The leader of a failover lists the old master until all replicas follow the new one.
+    let is_promoted =
+        |replica: &&Fields| has_flag(replica, "promoted") && replica.text("role-reported") == "master";
+    let master = replicas.iter().find(is_promoted).unwrap_or(&group);
+    let instances = || replicas.iter().chain(&others).chain([&group]);
+    let mut view = View {
+        version,
+        id: own.id.clone(),
+        members: instances().map(peer).chain([own]).collect(),
+        leader: Some(peer(master).id),
+        term: group.number("config-epoch")?,
+        side: Some(master.text("runid").to_owned()).filter(|run_id| !run_id.is_empty() && responds(master)),
+        unreachable: instances()
+            .filter(|instance| !responds(instance))
+            .map(|instance| peer(instance).id)
+            .collect(),
+        ..View::default()
+    };
+    view.members.sort_by(|a, b| a.id.cmp(&b.id));
+    let known: u32 = view.members.iter().map(|peer| peer.votes).sum();
+    let voted_epoch = others.iter().filter_map(|other| other.number::<u64>("voted-leader-epoch").ok()).max();
+    let delay = Duration::from_millis(group.number("failover-timeout")?).saturating_mul(2);
+    let is_candidate = |replica: &&Fields| {
+        responds(replica) && replica.text("role-reported") == "slave" && replica.text("slave-priority") != "0"
+            // It is empty until Sentinel has read the replica's `INFO`.
+            && !replica.text("runid").is_empty()
+    };
+    let sentinel = Sentinel {
+        need: group.number::<u32>("quorum")?.max(known / 2 + 1),
+        down_after_ms: group.number("down-after-milliseconds")?,
+        is_failing_over: has_flag(&group, "failover_in_progress"),
+        is_backing_off: voted_epoch.is_some_and(|epoch| {
+            epoch > view.term && election_age(format!("{own_id} {name} {epoch}")) < delay
+        }),
+        candidates: replicas.iter().filter(is_candidate).map(|replica| peer(replica).id).collect(),
+    };
+    if info.text("sentinel_tilt") == "1" {
+        view.problem =
+            Some("it is in TILT mode after a stall or a clock step, and takes no part in a failover".into());
+    } else if others.iter().filter(|other| responds(other)).count() + 1 < sentinel.need as usize {
+        view.problem = Some("it reaches too few Sentinels for a failover (NOQUORUM)".into());
+    }
+    Ok(view.with_details(&Details::Sentinel(sentinel)))
+}
+
+async fn list(connection: &mut Connection, words: &[&str]) -> Result<Vec<Fields>, FetchError> {
+    Ok(connection.rows(words).await?.into_iter().map(Fields::of_row).collect())
+}
+
+fn select(mut masters: Vec<Fields>, name: &str) -> Result<Fields, FetchError> {
+    let is_only = name.is_empty() && masters.len() == 1;
+    if let Some(at) = masters.iter().position(|master| is_only || master.text("name") == name) {
+        return Ok(masters.swap_remove(at));
+    }
+    let names: Vec<&str> = masters.iter().take(10).map(|master| master.text("name")).collect();
+    let message = if names.is_empty() {
+        "this Sentinel monitors no master: add one with SENTINEL MONITOR".into()
+    } else {
+        format!("set `master_name`, or the URL's path, to a master of this Sentinel: {}", names.join(", "))
+    };
+    Err(FetchError::new(reason::CONFIG, message))
+}
+
+fn election_age(election: String) -> Duration {
+    let mut seen = ELECTIONS.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some((_, seen_at)) = seen.iter().find(|(known, _)| *known == election) {
+        return now().since(*seen_at);
+    }
+    seen.push_front((election, now()));
+    seen.truncate(ELECTIONS_MAX);
+    Duration::ZERO
+}
+
+fn has_flag(instance: &Fields, flag: &str) -> bool {
+    instance.text("flags").split(',').any(|found| found == flag)
+}
+
+fn responds(instance: &Fields) -> bool {
+    !has_flag(instance, "s_down")
+        && !has_flag(instance, "disconnected")
+        && instance.number("last-ok-ping-reply").is_ok_and(|age_ms: u64| age_ms <= SILENCE_MS_MAX)
+}
+
+/// A server's run ID changes with each start, and a Sentinel's does not.
+fn peer(instance: &Fields) -> Peer {
+    let port = instance.number("port").ok().filter(|port| *port != 0);
+    if has_flag(instance, "sentinel") {
+        return sentinel_peer(instance.text("runid"), instance.text("ip"), port);
+    }
+    let address = instance.address();
+    let role = if has_flag(instance, "master") { "master" } else { "replica" };
+    let mut peer = Peer::new(&format!("redis-{address}"), &address, instance.text("ip"), role, 0);
+    peer.port = port;
+    peer.has_own_login = true;
+    peer
+}
+
+fn sentinel_peer(id: &str, host: &str, port: Option<u16>) -> Peer {
+    let name = format!("{host}:{}", port.unwrap_or_default());
+    let mut peer = Peer::new(&format!("sentinel-{id}"), &name, host, "sentinel", 1);
+    peer.port = port;
+    peer
+}

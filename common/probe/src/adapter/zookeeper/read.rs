@@ -1,0 +1,133 @@
+//! Reads one ZooKeeper server: its mode from `srvr`, and the membership over a session that stays open.
+
+use super::session::Session;
+use super::{Details, STANDALONE, config};
+use crate::adapter::access::{Access, unreadable, verify_version};
+use crate::adapter::{Reader, Reading, View};
+use crate::protocol::excerpt;
+use quorate_common::model::service_quorum::Peer;
+use quorate_fetch::{FetchError, Trace};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::timeout;
+
+const STATUS_BYTES_MAX: u64 = 16 << 10;
+
+/// A server closes its connections when its mode changes, so the status holds for as long as the session.
+#[derive(Default)]
+pub(super) struct ZooKeeperReader(Option<(Status, Session)>);
+
+/// The answer to `srvr`.
+struct Status {
+    version: String,
+    mode: String,
+    zxid: u64,
+}
+
+impl Reader for ZooKeeperReader {
+    fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a> {
+        Box::pin(async move {
+            let (status, session) = match self.0.take() {
+                Some((status, session)) => (status, Some(session)),
+                None => match read_status(access, trace).await? {
+                    Some(status) => (status, None),
+                    None => {
+                        return Ok(failing("it is not serving requests: it has no leader, or is catching up"));
+                    }
+                },
+            };
+            if status.mode == "read-only" {
+                return Ok(failing("it is in read-only mode, because it has no leader"));
+            }
+            let reading = async {
+                let mut session = match session {
+                    Some(session) => session,
+                    None => Session::open(access, trace).await?,
+                };
+                session.read_config().await.map(|config| (session, config))
+            };
+            let Ok(read) = timeout(access.patience(), reading).await else {
+                return Ok(failing("it completes no request that needs the leader"));
+            };
+            let (session, config) = read?;
+            let view = match &*status.mode {
+                STANDALONE => standalone(access),
+                _ => member(&status, &session, &config, access)?,
+            };
+            let version = status.version.clone();
+            self.0 = Some((status, session));
+            Ok(View { version, ..view })
+        })
+    }
+}
+
+/// `None` if it is not serving.
+async fn read_status(access: &Access, trace: &mut Trace) -> Result<Option<Status>, FetchError> {
+    let mut stream = access.connect(None, trace).await?;
+    let sent = stream.write_all(b"srvr").await.and(stream.flush().await);
+    let mut reply = Vec::new();
+    // The server may reset the connection after its answer.
+    let read = stream.take(STATUS_BYTES_MAX).read_to_end(&mut reply).await;
+    if reply.is_empty() {
+        let error = read.and(sent).err().unwrap_or_else(|| std::io::ErrorKind::UnexpectedEof.into());
+        return Err(FetchError::io("read the reply", &error));
+    }
+    let text = String::from_utf8_lossy(&reply);
+    if text.contains("not currently serving requests") {
+        return Ok(None);
+    }
+    let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
+    let parse = || {
+        Some(Status {
+            version: field("Zookeeper version: ")?.split(['-', ',']).next()?.into(),
+            mode: field("Mode: ")?.into(),
+            zxid: u64::from_str_radix(field("Zxid: 0x")?, 16).ok()?,
+        })
+    };
+    let status = parse().ok_or_else(|| unreadable("srvr", excerpt(&reply)))?;
+    verify_version("ZooKeeper", &status.version, (3, 5)..=(3, u32::MAX))?;
+    Ok(Some(status))
+}
+
+fn failing(problem: &str) -> View {
+    View { problem: Some(problem.into()), ..View::default() }
+}
+
+fn standalone(access: &Access) -> View {
+    let id = format!("{}:{}", access.endpoint.host, access.endpoint.port);
+    let members = vec![Peer::new(&id, &id, &access.endpoint.host, STANDALONE, 1)];
+    View { members, leader: Some(id.clone()), side: Some(id.clone()), id, ..View::default() }
+        .with_details(&Details::default())
+}
+
+fn member(status: &Status, session: &Session, config: &str, access: &Access) -> Result<View, FetchError> {
+    let malformed = || unreadable("a read of /zookeeper/config", excerpt(config.as_bytes()));
+    let (mut members, details) = config::parse(config).ok_or_else(malformed)?;
+    if access.tls.is_some() {
+        // The listed ports are those without TLS.
+        members.iter_mut().for_each(|peer| peer.port = None);
+    }
+    let zxid = session.zxid.max(status.zxid);
+    let mut view = View { term: zxid >> 32, ..View::default() };
+    let is_own =
+        |peer: &&Peer| peer.id.parse().is_ok_and(|id: u64| id % 256 == u64::from(session.server_byte));
+    match members.iter().filter(is_own).collect::<Vec<_>>()[..] {
+        [] => return Ok(failing("it has been removed from the ensemble")),
+        [own] => {
+            view.id.clone_from(&own.id);
+            view.leader = (status.mode == "leader").then(|| own.id.clone());
+            if status.mode == "observer" && own.votes > 0 {
+                view.problem = Some("it runs as an observer, but is listed as a participant".into());
+            }
+        }
+        // Its address identifies it.
+        _ => {}
+    }
+    // A follower shows the old epoch until the first transaction of the new one. A local session is none.
+    if status.mode == "leader" || session.zxid > status.zxid {
+        let is_alone = members.len() == 1;
+        view.side =
+            Some(if is_alone { format!("server {}", view.id) } else { format!("epoch {}", view.term) });
+        view.position = Some(zxid);
+    }
+    Ok(View { members, ..view }.with_details(&details))
+}
