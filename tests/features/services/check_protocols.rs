@@ -126,6 +126,15 @@ async fn redis_answers_with_passwords_users_and_tls() {
 }
 
 #[tokio::test]
+#[ignore = "needs Redis"]
+async fn a_redis_cluster_without_slots_is_down() {
+    let dir = tempfile::tempdir().unwrap();
+    let flags = format!("--cluster-enabled yes --cluster-port {}", free_port());
+    let server = Server::redis(dir.path(), &flags).await;
+    expect(&format!("redis://{}", server.address), "", "not_ready: the cluster is down").await;
+}
+
+#[tokio::test]
 #[ignore = "needs dnsmasq"]
 async fn dns_answers_are_compared_and_large_ones_use_tcp() {
     let (dir, port, long) = (tempfile::tempdir().unwrap(), free_port(), "x".repeat(200));

@@ -84,17 +84,13 @@ fn assess_holder(assessment: &mut Assessment, peer: &Peer, servers: &Servers<'_>
         }
         return;
     };
-    if server.is_full && server.placements.iter().any(|placement| placement.leads_any) {
-        let why = format!(
-            "the storage of {name} is full: purge streams, or raise max_file_store or max_memory_store"
-        );
+    // A full leader resigns at the next message.
+    let is_refused = matches!(assessment.writes, Writes::Refused(_));
+    let is_blocked =
+        |placement: &Placement| placement.leads_any || is_refused && placement.leaderless.is_some();
+    if server.is_full && server.placements.iter().any(is_blocked) {
+        let why = format!("the storage of {name} is full: raise max_file_store or max_memory_store");
         assessment.writes = Writes::Refused(why);
-    } else if server.is_full {
-        let why = format!("the storage of {name} is full, and it could be elected");
-        let holders = server.placements.iter().flat_map(|placement| &placement.holders);
-        assessment
-            .requirements
-            .extend(holders.filter(|id| **id != peer.id).map(|id| Requirement::keep(id, &why)));
     }
     if let Some(stream) = &server.detached_stream
         && servers.values().filter(|other| other.detached_stream == server.detached_stream).count() > 1

@@ -31,7 +31,9 @@ impl Reader for ZooKeeperReader {
                 None => match read_status(access, trace).await? {
                     Some(status) => (status, None),
                     None => {
-                        return Ok(failing("it is not serving requests: it has no leader, or is catching up"));
+                        return Ok(failing(
+                            "it is not serving requests: it has no leader, or is catching up",
+                        ));
                     }
                 },
             };
