@@ -10,10 +10,13 @@ mod access;
 mod assessment;
 mod consul;
 mod etcd;
+mod galera;
 mod http_api;
 pub(crate) mod member;
 mod nats;
+mod mongodb;
 mod patroni;
+mod rabbitmq;
 #[cfg(test)]
 mod recorded;
 mod redis_cluster;
@@ -38,6 +41,9 @@ const ADAPTERS: &[&Adapter] = &[
     &sentinel::ADAPTER,
     &redis_cluster::ADAPTER,
     &nats::ADAPTER,
+    &galera::ADAPTER,
+    &mongodb::ADAPTER,
+    &rabbitmq::ADAPTER,
 ];
 
 /// A label of a check. Changing it starts a new reader, so a reader of such a check may reuse its costly answers.

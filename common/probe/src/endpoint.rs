@@ -8,7 +8,7 @@ use quorate_fetch::{Auth, Credential, Dialer, FetchError, TlsOptions, Trace, Url
 
 /// The schemes, for error messages.
 pub(crate) const SCHEMES: &str = "http, https, tcp, tls, icmp, dns, grpc, grpcs, postgres, redis, rediss, smtp, smtps, imap, imaps, pop3, \
-     pop3s, process, systemd, push or a quorum preset";
+     pop3s, mysql, mysql+tls, process, systemd, push or a quorum preset";
 
 /// The protocol that a URL selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,6 +19,7 @@ pub(crate) enum Scheme {
     Mail,
     Dns,
     Grpc,
+    Mysql,
     Postgres,
     Redis,
     /// A member of a clustered service.
@@ -44,6 +45,7 @@ impl Scheme {
             "smtp" | "smtps" | "imap" | "imaps" | "pop3" | "pop3s" => Scheme::Mail,
             "dns" => Scheme::Dns,
             "grpc" | "grpcs" => Scheme::Grpc,
+            "mysql" | "mysql+tls" => Scheme::Mysql,
             "postgres" | "postgresql" => Scheme::Postgres,
             "redis" | "rediss" => Scheme::Redis,
             "process" => Scheme::Process,

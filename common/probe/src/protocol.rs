@@ -9,6 +9,7 @@ pub(crate) mod http;
 pub(crate) mod icmp;
 mod json;
 pub(crate) mod mail;
+pub(crate) mod mysql;
 pub(crate) mod postgres;
 pub(crate) mod process;
 pub(crate) mod redis;
@@ -52,6 +53,7 @@ pub(crate) enum Protocol {
     Mail(Box<mail::MailProbe>),
     Dns(Box<dns::DnsProbe>),
     Grpc(Box<grpc::GrpcProbe>),
+    Mysql(Box<mysql::MysqlProbe>),
     Postgres(Box<postgres::PostgresProbe>),
     Redis(Box<redis::RedisProbe>),
     Member(Box<MemberProbe>),
@@ -73,6 +75,7 @@ impl Protocol {
             Some(Scheme::Mail) => Protocol::Mail(mail::MailProbe::new(url, check)?.into()),
             Some(Scheme::Dns) => Protocol::Dns(dns::DnsProbe::new(url, check)?.into()),
             Some(Scheme::Grpc) => Protocol::Grpc(grpc::GrpcProbe::new(url, check)?.into()),
+            Some(Scheme::Mysql) => Protocol::Mysql(mysql::MysqlProbe::new(url, check)?.into()),
             Some(Scheme::Postgres) => Protocol::Postgres(postgres::PostgresProbe::new(url, check)?.into()),
             Some(Scheme::Redis) => Protocol::Redis(redis::RedisProbe::new(url, check)?.into()),
             Some(Scheme::Member) => Protocol::Member(MemberProbe::new(url, check, dialer)?.into()),
@@ -98,6 +101,7 @@ impl Protocol {
             Protocol::Mail(probe) => Box::pin(probe.run(run)),
             Protocol::Dns(probe) => Box::pin(probe.run(run)),
             Protocol::Grpc(probe) => Box::pin(probe.run(run)),
+            Protocol::Mysql(probe) => Box::pin(probe.run(run)),
             Protocol::Postgres(probe) => Box::pin(probe.run(run)),
             Protocol::Redis(probe) => Box::pin(probe.run(run)),
             Protocol::Member(probe) => Box::pin(probe.run(run)),

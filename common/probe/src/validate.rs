@@ -176,12 +176,12 @@ fn credentials(check: &Check) -> Result<(), String> {
 
 /// An option that no endpoint uses would be a condition that is silently never checked.
 fn applicable(check: &Check) -> Result<(), String> {
-    let secure = ["https", "tls", "grpcs", "rediss", "postgres", "postgresql"];
+    let secure = ["https", "tls", "grpcs", "rediss", "postgres", "postgresql", "mysql+tls"];
     let mail = ["smtp", "smtps", "imap", "imaps", "pop3", "pop3s"];
     // An `http` endpoint may redirect to `https`.
     let maybe_secure = [&secure[..], &mail, &["http"]].concat();
     let web = ["http", "https", "grpc", "grpcs"];
-    let login = [&web[..], &["postgres", "postgresql", "redis", "rediss"]].concat();
+    let login = [&web[..], &["postgres", "postgresql", "redis", "rediss", "mysql", "mysql+tls"]].concat();
     let options: [(&str, bool, &[&str]); 11] = [
         ("http", !is_default(&check.http), &["http", "https"]),
         ("tcp", !is_default(&check.tcp), &["tcp", "tls"]),

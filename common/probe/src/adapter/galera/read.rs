@@ -1,0 +1,237 @@
+//! Reads one Galera member: its status, its settings and a causal read. None of them needs a privilege.
+
+use super::{ADAPTER, Details, State};
+use crate::adapter::access::{Access, host_and_port, unreadable, verify_version};
+use crate::adapter::{Reader, Reading, View};
+use crate::protocol::excerpt;
+use crate::protocol::mysql::connection::Connection;
+use crate::protocol::mysql::login::Login;
+use crate::report::reason;
+use quorate_common::model::service_quorum::Peer;
+use quorate_fetch::{FetchError, Trace};
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::str::FromStr;
+use tokio::time::timeout;
+
+const STATUS: &str = "SHOW GLOBAL STATUS LIKE 'wsrep%'";
+const SETTINGS: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'read_only', 'pxc_maint_mode', \
+    'wsrep_on', 'wsrep_desync', 'wsrep_reject_queries', 'wsrep_cluster_address', 'wsrep_provider_options')";
+/// What a member lists if it could not find its address.
+const PLACEHOLDERS: [&str; 6] = ["", "auto", "undefined", "unspecified", "0.0.0.0", "::"];
+
+type CausalRead = Pin<Box<dyn Future<Output = (Connection, Result<(), FetchError>)> + Send>>;
+
+#[derive(Default)]
+pub(super) struct GaleraReader {
+    connection: Option<Connection>,
+    /// It starts when it is polled. One that hangs is kept, so that waiting queries do not pile up on the server.
+    causal_read: Option<CausalRead>,
+    position: Option<u64>,
+}
+
+/// Status and system variables, and provider options.
+struct Variables(BTreeMap<String, String>);
+
+impl Reader for GaleraReader {
+    fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a> {
+        Box::pin(self.view(access, trace))
+    }
+}
+
+impl GaleraReader {
+    async fn view(&mut self, access: &Access, trace: &mut Trace) -> Result<View, FetchError> {
+        let connection = match self.connection.take() {
+            Some(connection) => connection,
+            None => connect(access, "SET SESSION wsrep_sync_wait = 0", trace).await?,
+        };
+        let variables = Variables::read(self.connection.insert(connection)).await?;
+        if variables.text("wsrep_provider_version").is_empty() {
+            return Err(FetchError::new(
+                reason::CONFIG,
+                "it runs without Galera: check wsrep_on and wsrep_provider",
+            ));
+        }
+        let release = variables.text("wsrep_provider_version").split('(').next().unwrap_or_default();
+        // Some builds put the version of the wsrep API first.
+        let release = release.strip_prefix("26.").or(release.strip_prefix("25.")).unwrap_or(release);
+        verify_version("Galera", release, (4, 0)..=(4, u32::MAX))?;
+        let mut details = variables.details()?;
+        let mut view = variables.view(details.state)?;
+        let previous = std::mem::replace(&mut self.position, view.position);
+        details.is_paused &= previous.is_none() || previous == view.position;
+        if view.problem.is_some() {
+            return Ok(view.with_details(&details));
+        }
+        if self.completes_causal_read(access, trace).await? {
+            view.side = Some(view.members.iter().map(|peer| &*peer.id).collect::<Vec<_>>().join(","));
+        } else if variables.is_on("wsrep_flow_control_requested") {
+            view.problem = Some("it lags, and holds the others back with flow control".into());
+        } else if details.state == State::Synced {
+            // A blocked donor still votes.
+            view.problem = Some("it completes no causal read: it lags, or waits for a silent member".into());
+        }
+        Ok(view.with_details(&details))
+    }
+
+    /// The status stays `Primary` and `Synced` while the group is stalled. This read needs the group and the applier.
+    async fn completes_causal_read(
+        &mut self,
+        access: &Access,
+        trace: &mut Trace,
+    ) -> Result<bool, FetchError> {
+        let read = match self.causal_read.take() {
+            Some(read) => read,
+            None => causal_read(connect(access, "SET SESSION wsrep_sync_wait = 1", trace).await?),
+        };
+        let Ok((connection, outcome)) = timeout(access.patience(), self.causal_read.insert(read)).await
+        else {
+            return Ok(false);
+        };
+        self.causal_read = Some(causal_read(connection));
+        match outcome {
+            Err(error) if [reason::SERVER_ERROR, reason::NOT_READY].contains(&error.reason) => Ok(false),
+            outcome => outcome.map(|()| true),
+        }
+    }
+}
+
+fn causal_read(mut connection: Connection) -> CausalRead {
+    Box::pin(async move {
+        let outcome = connection.query("SELECT 1").await.map(drop);
+        (connection, outcome)
+    })
+}
+
+async fn connect(access: &Access, setup: &str, trace: &mut Trace) -> Result<Connection, FetchError> {
+    let no_user = || {
+        FetchError::new(reason::AUTH, "set `username` and `password` to an account; it needs no privileges")
+    };
+    let login = Login {
+        host: access.endpoint.host.clone(),
+        port: access.endpoint.port,
+        tls: access.tls.clone(),
+        username: Some(access.username().ok_or_else(no_user)?),
+        password: access.password()?.unwrap_or_default(),
+    };
+    let mut connection = login.connect(&access.dialer, trace).await?.ok_or_else(no_user)?;
+    connection.query(setup).await?;
+    Ok(connection)
+}
+
+impl Variables {
+    async fn read(connection: &mut Connection) -> Result<Variables, FetchError> {
+        let rows = [connection.query(STATUS).await?, connection.query(SETTINGS).await?];
+        let pairs = rows.into_iter().flatten().filter_map(|row| <[String; 2]>::try_from(row).ok());
+        let mut values: BTreeMap<String, String> = pairs.map(Into::into).collect();
+        let options = values.remove("wsrep_provider_options").unwrap_or_default();
+        for (name, value) in options.split(';').filter_map(|option| option.split_once('=')) {
+            values.insert(name.trim().into(), value.trim().into());
+        }
+        Ok(Variables(values))
+    }
+
+    fn text(&self, name: &str) -> &str {
+        self.0.get(name).map_or("", String::as_str)
+    }
+
+    fn is_on(&self, name: &str) -> bool {
+        !["", "off", "false", "no", "0", "none", "disabled"].contains(&&*self.text(name).to_ascii_lowercase())
+    }
+
+    fn number<T: FromStr>(&self, name: &str) -> Result<T, FetchError> {
+        let text = self.text(name);
+        text.parse().map_err(|_| unreadable("SHOW", format!("{name} is `{}`", excerpt(text.as_bytes()))))
+    }
+
+    fn addresses(&self) -> impl Iterator<Item = &str> {
+        self.text("wsrep_incoming_addresses").split(',')
+    }
+
+    fn details(&self) -> Result<Details, FetchError> {
+        let state = match self.text("wsrep_local_state") {
+            _ if self.text("wsrep_cluster_status") != "Primary" => State::NonPrimary,
+            "4" => State::Synced,
+            "2" if self.is_on("wsrep_desync") && self.text("wsrep_desync_count") == "1" => State::Desynced,
+            "2" => State::Donor,
+            _ => State::Joiner,
+        };
+        // A provider that has disconnected reports less.
+        let weight =
+            |name| if state == State::NonPrimary { self.number(name).or(Ok(1)) } else { self.number(name) };
+        let modes = ["pc.ignore_sb", "pc.ignore_quorum", "pxc_maint_mode"]
+            .into_iter()
+            .filter(|name| self.is_on(name));
+        // With TLS, a bare connection is logged as a failed handshake.
+        let is_encrypted = self.is_on("socket.ssl") || self.is_on("socket.ssl_cert");
+        Ok(Details {
+            state,
+            weight: weight("pc.weight")?,
+            cluster_weight: weight("wsrep_cluster_weight")?,
+            arbitrators: self.addresses().map(|address| u32::from(address.is_empty())).sum(),
+            configured_size: self.text("wsrep_cluster_address").split_terminator(',').count(),
+            receive_queue: self.number("wsrep_local_recv_queue").unwrap_or_default(),
+            is_read_only: self.is_on("read_only"),
+            is_in_maintenance: self.is_on("pxc_maint_mode"),
+            is_paused: self.is_on("wsrep_flow_control_active") || self.is_on("wsrep_flow_control_status"),
+            modes: modes.map(str::to_owned).collect(),
+            link_port: self.number("base_port").ok().filter(|_| !is_encrypted),
+        })
+    }
+
+    fn view(&self, state: State) -> Result<View, FetchError> {
+        let own = self.number("wsrep_local_index").ok().and_then(|index| peer(self.addresses().nth(index)?));
+        let problem = match state {
+            State::NonPrimary => Some("it is not in a primary component"),
+            State::Joiner => Some("it is a joiner that has not caught up"),
+            // Percona Server has it only for sessions.
+            _ if self.text("wsrep_on") == "OFF" => Some("wsrep_on is OFF, so its writes are not replicated"),
+            _ if self.is_on("wsrep_reject_queries") => Some("wsrep_reject_queries is set"),
+            _ if !self.is_on("wsrep_ready") => Some("wsrep_ready is OFF"),
+            _ => None,
+        };
+        let mut view = View {
+            version: self.text("version").split('-').take(2).collect::<Vec<_>>().join("-"),
+            id: own.map(|peer| peer.id).unwrap_or_default(),
+            position: self.number("wsrep_last_committed").ok(),
+            problem: problem.map(str::to_owned),
+            ..View::default()
+        };
+        // Their lists are partial or old, and would replace the last known membership.
+        if !matches!(state, State::NonPrimary | State::Joiner) {
+            view.cluster_id = self.text("wsrep_cluster_state_uuid").into();
+            view.term = self.number("wsrep_cluster_conf_id")?;
+            view.members = self.members()?;
+        }
+        Ok(view)
+    }
+
+    fn members(&self) -> Result<Vec<Peer>, FetchError> {
+        let ambiguous = || {
+            let message = format!(
+                "`{}` does not identify the members: set wsrep_node_incoming_address on each to its own address",
+                excerpt(self.text("wsrep_incoming_addresses").as_bytes())
+            );
+            FetchError::new(reason::CONFIG, message)
+        };
+        let mut members = BTreeMap::new();
+        for address in self.addresses().filter(|address| !address.is_empty()) {
+            let peer = peer(address).ok_or_else(ambiguous)?;
+            if members.insert(peer.id.clone(), peer).is_some() {
+                return Err(ambiguous());
+            }
+        }
+        Ok(members.into_values().collect())
+    }
+}
+
+/// The address is the ID, because a member's UUID changes when it restarts.
+fn peer(address: &str) -> Option<Peer> {
+    let (host, port) = host_and_port(address)?;
+    // MariaDB lists port 0 unless one is configured.
+    let port = port.filter(|port| *port != 0);
+    let id = if port.is_none_or(|port| port == ADAPTER.port) { &host } else { address };
+    let mut peer = Peer::new(id, id, &host, "member", 1);
+    peer.port = port;
+    (!PLACEHOLDERS.contains(&&*host.to_ascii_lowercase())).then_some(peer)
+}

@@ -1,0 +1,111 @@
+//! RabbitMQ. Publishing needs a leader and a majority of each quorum queue and stream, and no resource alarm.
+//!
+//! Khepri, the stream coordinator and `pause_minority` also need a majority of the nodes. The API does not show which
+//! of them are in use, so a stop must always leave that majority.
+
+mod queues;
+mod read;
+
+use super::{Adapter, Assessment, Survey, View, Writes};
+use queues::Group;
+use quorate_common::model::service_quorum::Requirement;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+pub(super) const ADAPTER: Adapter = Adapter {
+    kind: "rabbitmq",
+    port: 15672,
+    grace: Duration::from_secs(20),
+    lag_unit: "",
+    options: &["username", "password", "bearer_token", "http"],
+    reader: || Box::<read::RabbitmqReader>::default(),
+    assess,
+};
+
+const STALLED: &str =
+    "its management API waits for a silent node, or needs a longer `timeout` to list the queues";
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Details {
+    alarm: Option<String>,
+    accepts_clients: bool,
+    /// Mnesia keeps the sides apart after the network has healed.
+    is_partitioned: bool,
+    /// `None` while the API is stalled.
+    queues: Option<Queues>,
+}
+
+/// The costly part of a view.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Queues {
+    groups: Vec<Group>,
+    has_classic: bool,
+    /// The answer of `node-is-quorum-critical`.
+    is_critical: bool,
+}
+
+fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
+    let mut nodes = Vec::new();
+    for view in survey.views {
+        nodes.push((*view, view.details::<Details>()?));
+    }
+    let mut assessment = Assessment::majority(survey);
+    assessment.writes = writes(&nodes);
+    assessment.notes.push("how far the replicas of its queues lag is not known".into());
+    let mut groups = BTreeSet::new();
+    for (view, details) in nodes.iter().filter(|(view, _)| view.side.is_some()) {
+        let Some(queues) = &details.queues else { continue };
+        groups.extend(&queues.groups);
+        if queues.is_critical && view.problem.is_none() {
+            let reason = format!("RabbitMQ reports {} as quorum critical", view.id);
+            assessment.requirements.push(Requirement::keep(&view.id, &reason));
+        }
+    }
+    assessment.requirements.extend(groups.into_iter().map(Group::requirement));
+    let all = || nodes.iter().map(|(_, details)| details);
+    if all().any(|details| details.queues.is_none() && details.accepts_clients) {
+        assessment.requirements.push(Requirement::count(STALLED, 1, []));
+    }
+    if all().any(|details| details.is_partitioned) {
+        assessment
+            .warnings
+            .push("Mnesia reports a network partition: restart the nodes of the smaller side".into());
+    }
+    if all().filter_map(|details| details.queues.as_ref()).any(|queues| queues.has_classic) {
+        assessment
+            .notes
+            .push("its durable classic queues are not checked, and may stop with their node".into());
+    }
+    Ok(assessment)
+}
+
+fn writes(nodes: &[(&View, Details)]) -> Writes {
+    let has_majority = nodes.iter().any(|(view, _)| view.side.is_some());
+    let deciding =
+        || nodes.iter().filter(|(view, _)| view.side.is_some() == has_majority).map(|(_, details)| details);
+    if let Some(alarm) = deciding().find_map(|details| details.alarm.clone()) {
+        return Writes::Refused(alarm);
+    }
+    let through_node = |details: &Details| {
+        let Some(queues) = &details.queues else { return Writes::Unknown(STALLED.into()) };
+        match queues.groups.iter().map(Group::writes).min_by_key(rank).unwrap_or(Writes::Accepted) {
+            Writes::Accepted if !has_majority => Writes::Unknown(
+                "no node reaches a majority of the nodes, which Khepri and pause_minority need".into(),
+            ),
+            writes => writes,
+        }
+    };
+    let best = deciding().filter(|details| details.accepts_clients).map(through_node).max_by_key(rank);
+    best.unwrap_or_else(|| Writes::Refused("no node accepts clients".into()))
+}
+
+fn rank(writes: &Writes) -> u8 {
+    match writes {
+        Writes::Refused(_) => 0,
+        Writes::Unknown(_) => 1,
+        Writes::Accepted => 2,
+    }
+}

@@ -1,0 +1,106 @@
+//! Reduces RabbitMQ's quorum queues and streams to their distinct memberships. Pure.
+
+use crate::adapter::Writes;
+use crate::protocol::excerpt;
+use quorate_common::model::service_quorum::Requirement;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// An entry of `/api/queues`. The lists of a queue that is down may be missing, or empty strings.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Queue {
+    name: String,
+    pub vhost: String,
+    #[serde(rename = "type")]
+    kind: String,
+    durable: bool,
+    leader: Value,
+    node: Value,
+    members: Value,
+    online: Value,
+}
+
+/// The queues that have the same members in the same state.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Group {
+    /// Describes the first of them.
+    pub example: String,
+    /// Empty if they are not reported.
+    members: BTreeSet<String>,
+    online: BTreeSet<String>,
+    has_leader: bool,
+}
+
+impl Queue {
+    pub(super) fn is_durable_classic(&self) -> bool {
+        self.durable && self.kind == "classic"
+    }
+
+    pub(super) fn is_stream(&self) -> bool {
+        self.kind == "stream"
+    }
+
+    pub(super) fn lacks_members(&self) -> bool {
+        !self.members.is_array()
+    }
+}
+
+pub(super) fn group(queues: &[Queue], running: &BTreeSet<&str>) -> Vec<Group> {
+    let names = |list: &Value| -> BTreeSet<String> {
+        list.as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
+    };
+    let mut firsts: BTreeMap<_, &Queue> = BTreeMap::new();
+    for queue in queues.iter().filter(|queue| queue.is_stream() || queue.kind == "quorum") {
+        let members = names(&queue.members);
+        let mut online = &names(&queue.online) & &members;
+        if queue.is_stream() {
+            // A stream's list is a record that outlives its nodes.
+            online.retain(|node| running.contains(&**node));
+        }
+        let has_leader =
+            queue.leader.as_str().or(queue.node.as_str()).is_some_and(|node| online.contains(node));
+        let first = firsts.entry((members, online, has_leader)).or_insert(queue);
+        *first = std::cmp::min_by_key(*first, queue, |queue| (&queue.vhost, &queue.name));
+    }
+    let groups = firsts.into_iter().map(|((members, online, has_leader), queue)| {
+        let kind = if queue.is_stream() { "stream" } else { "queue" };
+        let example =
+            format!("{kind} `{}` in `{}`", excerpt(queue.name.as_bytes()), excerpt(queue.vhost.as_bytes()));
+        Group { example, members, online, has_leader }
+    });
+    groups.collect()
+}
+
+impl Group {
+    pub(super) fn is_offline_on(&self, node: &str) -> bool {
+        self.members.contains(node) && !self.online.contains(node)
+    }
+
+    pub(super) fn writes(&self) -> Writes {
+        let Group { example, members, online, has_leader } = self;
+        if members.is_empty() {
+            Writes::Unknown(format!(
+                "the members of {example} are not reported: it is down, or statistics are off"
+            ))
+        } else if online.len() * 2 <= members.len() {
+            Writes::Refused(format!("{example} has {} of {} members online", online.len(), members.len()))
+        } else if !has_leader {
+            Writes::Refused(format!("{example} has no leader"))
+        } else {
+            Writes::Accepted
+        }
+    }
+
+    pub(super) fn requirement(&self) -> Requirement {
+        if let Writes::Refused(reason) | Writes::Unknown(reason) = self.writes() {
+            return Requirement::count(&reason, 1, []);
+        }
+        let what = format!("online members of {}", self.example);
+        let mut requirement = Requirement::majority(&what, self.members.iter().map(|node| (&**node, 1)));
+        requirement.providers.retain(|(node, _)| self.online.contains(node));
+        requirement.is_fixed = self.online == self.members;
+        requirement
+    }
+}

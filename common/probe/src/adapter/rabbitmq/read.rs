@@ -1,0 +1,234 @@
+//! Reads one RabbitMQ node through its management API. Statistics are seconds old, so they are avoided where possible.
+//!
+//! Only the local health checks answer while a peer is silent. The rest waits for the net tick, about a minute.
+
+use super::queues::{self, Queue};
+use super::{Details, Queues, STALLED};
+use crate::adapter::access::{Access, now, verify_version};
+use crate::adapter::http_api::HttpApi;
+use crate::adapter::{Reader, Reading, View, Writes};
+use crate::report::reason;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_common::model::service_quorum::Peer;
+use quorate_common::model::time::BootTime;
+use quorate_fetch::{FetchError, Trace};
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::timeout;
+
+const LOGIN: &str =
+    "set `username` and `password` to a user with the tag `monitoring` and access to every virtual host";
+const NODES: &str = "nodes?columns=name,running,being_drained,partitions";
+const QUEUES: &str = "queues?columns=name,vhost,type,durable,leader,node,members,online";
+const GROUPS_MAX: usize = 256;
+/// How long the queues are reused while they are recovering.
+const UNSETTLED_REUSE_MAX: Duration = Duration::from_secs(3);
+
+#[derive(Default)]
+pub(super) struct RabbitmqReader {
+    http: HttpApi,
+    overview: Overview,
+    nodes: Vec<Node>,
+    /// `None` if the last attempt timed out.
+    queues: Option<Queues>,
+    queues_read_at: Option<BootTime>,
+}
+
+#[derive(Default, Deserialize)]
+struct Overview {
+    node: String,
+    rabbitmq_version: String,
+    #[serde(default)]
+    object_totals: Value,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+struct Node {
+    name: String,
+    running: bool,
+    #[serde(default)]
+    being_drained: bool,
+    #[serde(default)]
+    partitions: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct VirtualHost {
+    name: String,
+}
+
+/// The body of a health check that has failed.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct FailedCheck {
+    alarms: Vec<Alarm>,
+    protocols: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct Alarm {
+    node: String,
+    resource: String,
+}
+
+impl Reader for RabbitmqReader {
+    fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a> {
+        Box::pin(self.view(access, trace))
+    }
+}
+
+impl RabbitmqReader {
+    async fn view(&mut self, access: &Access, trace: &mut Trace) -> Result<View, FetchError> {
+        let alarms = self.check(access, "alarms", trace).await?.unwrap_or_default().alarms;
+        let alarm = alarms.iter().find(|alarm| ["memory", "disk"].contains(&&*alarm.resource));
+        let mut problem = self.local_problem(access, trace).await?;
+        let is_current =
+            timeout(access.patience(), self.refresh(access, trace)).await.ok().transpose()?.is_some();
+        let id = &self.overview.node;
+        if self.nodes.iter().any(|node| node.name == *id && node.being_drained) {
+            problem = Some("it is in maintenance mode");
+        }
+        let details = Details {
+            alarm: alarm.map(|Alarm { node, resource }| {
+                format!("a {resource} alarm on {node} blocks all publishers")
+            }),
+            accepts_clients: problem.is_none(),
+            is_partitioned: self.nodes.iter().any(|node| !node.partitions.is_empty()),
+            queues: self.queues.clone().filter(|_| is_current),
+        };
+        let mut view = View {
+            version: self.overview.rabbitmq_version.clone(),
+            id: id.clone(),
+            problem: problem.map(str::to_owned),
+            ..View::default()
+        };
+        let Some(queues) = &details.queues else {
+            view.problem.get_or_insert_with(|| STALLED.into());
+            return Ok(view.with_details(&details));
+        };
+        view.members = self.nodes.iter().map(peer).collect();
+        view.unreachable =
+            self.nodes.iter().filter(|node| !node.running).map(|node| node.name.clone()).collect();
+        if view.unreachable.len() * 2 < self.nodes.len() {
+            // Two majorities of one membership overlap. The cluster's name is no identity: it can be changed.
+            view.side = Some(self.nodes.iter().map(|node| &*node.name).collect::<Vec<_>>().join(","));
+        } else {
+            view.problem.get_or_insert_with(|| "it does not reach a majority of the nodes".into());
+        }
+        if let Some(group) = queues.groups.iter().find(|group| group.is_offline_on(id)) {
+            view.problem.get_or_insert_with(|| format!("its replica of {} is offline", group.example));
+        }
+        Ok(view.with_details(&details))
+    }
+
+    async fn local_problem(
+        &mut self,
+        access: &Access,
+        trace: &mut Trace,
+    ) -> Result<Option<&'static str>, FetchError> {
+        let is_internal =
+            |protocol: &String| protocol.starts_with("clustering") || protocol.starts_with("http");
+        // The listeners are the last step of a boot.
+        let listeners = self.check(access, "protocol-listener/amqp", trace).await?;
+        if listeners.is_some_and(|failed| failed.protocols.iter().all(is_internal)) {
+            return Ok(Some("it does not listen for clients"));
+        }
+        Ok(self.check(access, "virtual-hosts", trace).await?.map(|_| "a virtual host is down"))
+    }
+
+    async fn refresh(&mut self, access: &Access, trace: &mut Trace) -> Result<(), FetchError> {
+        let mut nodes: Vec<Node> = self.get(access, NODES, trace).await?;
+        nodes.sort();
+        let is_fresh =
+            |at| access.may_reuse(at) && (self.is_settled() || now().since(at) < UNSETTLED_REUSE_MAX);
+        if nodes == self.nodes && self.queues_read_at.is_some_and(is_fresh) {
+            return Ok(());
+        }
+        self.nodes = nodes;
+        // Set first, so that a listing that times out is not repeated at once.
+        self.queues_read_at = Some(now());
+        self.queues = None;
+        self.overview = self.get(access, "overview?disable_stats=true", trace).await?;
+        verify_version("RabbitMQ", &self.overview.rabbitmq_version, (3, 9)..=(4, u32::MAX))?;
+        let listed = self.list_queues(access, trace).await?;
+        let groups = queues::group(&listed, &self.running().collect());
+        if groups.len() > GROUPS_MAX {
+            let message = format!(
+                "its queues have {} distinct memberships, and the limit is {GROUPS_MAX}",
+                groups.len()
+            );
+            return Err(FetchError::new(reason::CONFIG, message));
+        }
+        let is_critical = self.check(access, "node-is-quorum-critical", trace).await?.is_some();
+        self.queues =
+            Some(Queues { groups, is_critical, has_classic: listed.iter().any(Queue::is_durable_classic) });
+        Ok(())
+    }
+
+    fn running(&self) -> impl Iterator<Item = &str> {
+        self.nodes.iter().filter(|node| node.running).map(|node| &*node.name)
+    }
+
+    fn is_settled(&self) -> bool {
+        let is_whole = |group: &queues::Group| {
+            group.writes() == Writes::Accepted && !self.running().any(|node| group.is_offline_on(node))
+        };
+        self.queues.as_ref().is_some_and(|queues| queues.groups.iter().all(is_whole))
+    }
+
+    async fn list_queues(&mut self, access: &Access, trace: &mut Trace) -> Result<Vec<Queue>, FetchError> {
+        let mut listed: Vec<Queue> = self.get(access, &format!("{QUEUES}&disable_stats=true"), trace).await?;
+        // The list silently lacks the virtual hosts that the user cannot access. Asking for one of those is denied.
+        if self.overview.object_totals["queues"] != listed.len() {
+            let seen: BTreeSet<&String> = listed.iter().map(|queue| &queue.vhost).collect();
+            let all: Vec<VirtualHost> =
+                self.get(access, "vhosts?disable_stats=true&columns=name", trace).await?;
+            for VirtualHost { name } in &all {
+                if !seen.contains(name) {
+                    let path =
+                        format!("queues/{}?disable_stats=true", utf8_percent_encode(name, NON_ALPHANUMERIC));
+                    self.get::<IgnoredAny>(access, &path, trace).await?;
+                }
+            }
+        }
+        // Older versions have a stream's members only in its statistics.
+        if listed.iter().any(|queue| queue.is_stream() && queue.lacks_members()) {
+            let with_statistics: Vec<Queue> = self.get(access, QUEUES, trace).await?;
+            listed.retain(|queue| !queue.is_stream());
+            listed.extend(with_statistics.into_iter().filter(Queue::is_stream));
+        }
+        Ok(listed)
+    }
+
+    async fn get<T: DeserializeOwned>(
+        &mut self,
+        access: &Access,
+        path: &str,
+        trace: &mut Trace,
+    ) -> Result<T, FetchError> {
+        self.http.get(access, &format!("/api/{path}"), trace).await?.json(LOGIN)
+    }
+
+    /// `None` if the health check passes.
+    async fn check(
+        &mut self,
+        access: &Access,
+        name: &str,
+        trace: &mut Trace,
+    ) -> Result<Option<FailedCheck>, FetchError> {
+        let answer = self.http.get(access, &format!("/api/health/checks/{name}"), trace).await?;
+        if answer.status == 503 {
+            answer.decode().map(Some)
+        } else {
+            answer.json::<IgnoredAny>(LOGIN).map(|_| None)
+        }
+    }
+}
+
+fn peer(node: &Node) -> Peer {
+    let host = node.name.split_once('@').map_or("", |(_, host)| host);
+    Peer::new(&node.name, &node.name, host, if node.being_drained { "drained" } else { "node" }, 1)
+}

@@ -1,0 +1,159 @@
+//! The packets and text queries of the MySQL protocol.
+
+use crate::protocol::Failure;
+use crate::report::reason;
+use quorate_common::net::Stream;
+use std::pin::Pin;
+use std::task::{Context, Waker};
+use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
+
+pub(super) const OK: u8 = 0;
+/// Also asks for another authentication plugin.
+pub(super) const EOF: u8 = 0xfe;
+const ERROR: u8 = 0xff;
+const NULL: u8 = 0xfb;
+const COM_QUIT: u8 = 1;
+const COM_INIT_DB: u8 = 2;
+const COM_QUERY: u8 = 3;
+const PACKET_BYTES_MAX: usize = 1 << 16;
+const RESULT_BYTES_MAX: usize = 1 << 18;
+
+/// A stream of numbered packets.
+pub(super) struct Packets<S> {
+    pub stream: S,
+    pub sequence: u8,
+}
+
+/// A connection that has logged in.
+pub(crate) struct Connection(pub(super) Packets<BufReader<Box<dyn Stream>>>);
+
+impl<S: Stream> Packets<S> {
+    pub(super) async fn send(&mut self, payload: &[u8]) -> Result<(), Failure> {
+        let packet = [&payload.len().to_le_bytes()[..3], &[self.sequence], payload].concat();
+        self.sequence = self.sequence.wrapping_add(1);
+        let sent = self.stream.write_all(&packet).await.and(self.stream.flush().await);
+        sent.map_err(|error| Failure::io("query the server", &error))
+    }
+
+    /// An error packet is an error.
+    pub(super) async fn receive(&mut self) -> Result<Vec<u8>, Failure> {
+        let failed = |error| Failure::io("read the reply", &error);
+        let header = self.stream.read_u32_le().await.map_err(failed)?;
+        let length = (header & 0xff_ffff) as usize;
+        if !(1..=PACKET_BYTES_MAX).contains(&length) {
+            return Err(not_mysql());
+        }
+        self.sequence = header.to_le_bytes()[3].wrapping_add(1);
+        let mut payload = vec![0; length];
+        self.stream.read_exact(&mut payload).await.map_err(failed)?;
+        match &payload[..] {
+            [ERROR, low, high, text @ ..] => Err(server_error(u16::from_le_bytes([*low, *high]), text)),
+            _ => Ok(payload),
+        }
+    }
+}
+
+impl Connection {
+    pub(super) async fn select_database(&mut self, name: &str) -> Result<(), Failure> {
+        self.command(COM_INIT_DB, name).await.map(drop)
+    }
+
+    /// Returns the rows as text. NULL is empty.
+    pub(crate) async fn query(&mut self, sql: &str) -> Result<Vec<Vec<String>>, Failure> {
+        if self.command(COM_QUERY, sql).await?.starts_with(&[OK]) {
+            return Ok(Vec::new());
+        }
+        let _columns = self.receive_until_eof().await?;
+        self.receive_until_eof().await?.iter().map(|packet| row(packet).ok_or_else(not_mysql)).collect()
+    }
+
+    async fn command(&mut self, command: u8, argument: &str) -> Result<Vec<u8>, Failure> {
+        self.0.sequence = 0;
+        self.0.send(&[&[command], argument.as_bytes()].concat()).await?;
+        self.0.receive().await
+    }
+
+    async fn receive_until_eof(&mut self) -> Result<Vec<Vec<u8>>, Failure> {
+        let mut packets = Vec::new();
+        let mut bytes = 0;
+        while bytes <= RESULT_BYTES_MAX {
+            let packet = self.0.receive().await?;
+            if packet.starts_with(&[EOF]) {
+                return Ok(packets);
+            }
+            bytes += packet.len() + size_of_val(&packet);
+            packets.push(packet);
+        }
+        Err(Failure::new(reason::PROTOCOL, format!("a result is larger than {RESULT_BYTES_MAX} bytes")))
+    }
+}
+
+impl Drop for Connection {
+    /// The server logs a connection that ends without `COM_QUIT`. The socket's buffer takes it without waiting.
+    fn drop(&mut self) {
+        let mut context = Context::from_waker(Waker::noop());
+        drop(Pin::new(&mut self.0.stream).poll_write(&mut context, &[1, 0, 0, 0, COM_QUIT]));
+    }
+}
+
+fn row(mut packet: &[u8]) -> Option<Vec<String>> {
+    let mut values = Vec::new();
+    loop {
+        let (length, rest) = match packet {
+            [] => return Some(values),
+            [length @ ..NULL, rest @ ..] => (u16::from(*length), rest),
+            [NULL, rest @ ..] => (0, rest),
+            [0xfc, low, high, rest @ ..] => (u16::from_le_bytes([*low, *high]), rest),
+            _ => return None,
+        };
+        let (value, rest) = rest.split_at_checked(length.into())?;
+        values.push(String::from_utf8_lossy(value).into_owned());
+        packet = rest;
+    }
+}
+
+fn server_error(code: u16, text: &[u8]) -> Failure {
+    let without_state = text.strip_prefix(b"#").and_then(|text| text.get(5..)).unwrap_or(text);
+    let text: String = String::from_utf8_lossy(without_state).chars().take(200).collect();
+    let (reason, fix) = match code {
+        1040 | 1203 | 1226 => (reason::TOO_MANY_CONNECTIONS, ""),
+        1047 | 1053 | 3032 => (reason::NOT_READY, ""),
+        1045 | 1698 => (reason::AUTH, ": check `username` and `password`"),
+        1130 => (reason::AUTH, ": create an account for this host"),
+        // A blocked host, a missing privilege or plugin, an expired password, or a locked account.
+        1129 | 1044 | 1142 | 1227 | 1251 | 1524 | 1820 | 1862 | 3118 | 3955 | 4150 | 4151 => {
+            (reason::AUTH, "")
+        }
+        3159 => (reason::TLS, " Use mysql+tls://, or `tls` in a quorum check"),
+        _ => (reason::SERVER_ERROR, ""),
+    };
+    Failure::new(reason, format!("error {code}: {text}{fix}"))
+}
+
+pub(super) fn not_mysql() -> Failure {
+    Failure::new(reason::PROTOCOL, "the reply is not from a MySQL or MariaDB server")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_error_greeting_or_another_protocol_fails() {
+        for (input, expected) in [
+            (&b"\x07\0\0\0\xff\x10\x04full"[..], reason::TOO_MANY_CONNECTIONS),
+            (b"\x0a\0\0\0\xff\x69\x04blocked", reason::AUTH),
+            (b"SSH-2.0-OpenSSH\r\n", reason::PROTOCOL),
+            (b"\x09\0\0\0\x0a", reason::CONNECTION_CLOSED),
+        ] {
+            let mut packets = Packets { stream: std::io::Cursor::new(input.to_vec()), sequence: 0 };
+            assert_eq!(packets.receive().await.unwrap_err().reason, expected, "{input:?}");
+        }
+    }
+
+    #[test]
+    fn a_truncated_row_is_rejected() {
+        assert_eq!(row(b"\x01a\xfb\xfc\x02\0bc").unwrap(), ["a", "", "bc"]);
+        assert_eq!(row(b"\x01a\xfc\x02\0b"), None);
+    }
+}
