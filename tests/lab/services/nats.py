@@ -1,0 +1,171 @@
+"""NATS with JetStream. The writer publishes to every stream, and updates one, which takes the meta group."""
+
+import json
+import signal
+import socket
+import uuid
+from collections.abc import Sequence
+from typing import Any
+
+from ..hosts import Host
+from ..lab import Lab
+from ..scenarios import register, scenario
+from ..service import Change, Service, Undo
+from ..tools import http, run, wait_for
+
+STREAM = {"name": "lab", "num_replicas": 3}
+
+
+@register
+class Nats(Service):
+    kind = "nats"
+    processes = ("nats",)
+    peer_ports = (6222,)
+    election_s = 30
+    lost_after_s = 20
+    uses_tls = False
+    storage_bytes = 2 << 20
+    streams: Sequence[str] = ("lab",)
+
+    def start(self, host: Host) -> None:
+        routes = [f"nats://{peer.address}:6222" for peer in self.others(host)]
+        config: dict[str, Any] = {
+            "server_name": host.name,
+            "server_tags": [host.name],
+            "https_port" if self.uses_tls else "http_port": 8222,
+            "jetstream": {"store_dir": "nats", "max_file_store": self.storage_bytes},
+            "cluster": {"name": "lab", "port": 6222, "routes": routes},
+        }
+        if self.uses_tls:
+            files = self.lab.certificates
+            config |= {"tls": {"cert_file": str(files.cert), "key_file": str(files.key)}, "allow_non_tls": True}
+        host.spawn("nats", "nats-server", "-c", host.write("nats.conf", json.dumps(config, indent=1)))
+
+    def create(self) -> None:
+        self.recover()
+        self.admin("STREAM.CREATE.lab", STREAM)
+
+    def request(self, host: Host, subject: str, body: object = None) -> Any:
+        payload = "" if body is None else json.dumps(body)
+        inbox = f"_INBOX.{uuid.uuid4().hex}"
+        lines = ['CONNECT {"verbose":false}', f"SUB {inbox} 1", f"PUB {subject} {inbox} {len(payload)}", payload, ""]
+        with socket.create_connection((host.address, 4222), 2) as connection, connection.makefile("rb") as replies:
+            replies.readline()
+            connection.sendall("\r\n".join(lines).encode())
+            answer = json.loads(next(line for line in replies if line.startswith(b"{")))
+        assert "error" not in answer, answer
+        return answer
+
+    def admin(self, call: str, body: object = None) -> Any:
+        return wait_for(call, lambda: self.request(self.running()[0], f"$JS.API.{call}", body))
+
+    def get(self, host: Host, path: str) -> Any:
+        return http("GET", f"{host.address}:8222", path, tls=self.lab.certificates.context if self.uses_tls else None)
+
+    def write(self, host: Host) -> None:
+        for stream in self.streams:
+            self.request(host, stream, 1)
+        self.request(host, "$JS.API.STREAM.UPDATE.lab", STREAM)
+
+    def is_sound(self) -> bool:
+        replicas = self.request(self.hosts[0], "$JS.API.STREAM.INFO.lab")["cluster"]["replicas"]
+        return all(peer["current"] for peer in replicas) and all(self.get(host, "/healthz") for host in self.hosts)
+
+    def version(self) -> str:
+        return run("nats-server", "--version").split()[1].lstrip("v")
+
+    def hold_s(self) -> float:
+        return 8
+
+    def stream_hosts(self) -> list[Host]:
+        """The hosts of the main stream, with its leader first."""
+        group = self.admin("STREAM.INFO.lab")["cluster"]
+        names = [group["leader"], *(peer["name"] for peer in group["replicas"])]
+        return [host for name in names for host in self.hosts if host.name == name]
+
+    def membership_changes(self) -> Sequence[Change]:
+        return (self.add_unreplicated_stream,)
+
+    def modes(self) -> Sequence[Change]:
+        return (self.fill_storage,)
+
+    def add_unreplicated_stream(self, host: Host) -> Undo:
+        self.admin("STREAM.CREATE.single", {"name": "single", "placement": {"cluster": "lab", "tags": [host.name]}})
+        self.streams = ("lab", "single")
+
+        def delete() -> None:
+            self.streams = ("lab",)
+            self.admin("STREAM.DELETE.single")
+
+        return delete
+
+    def fill_storage(self, host: Host) -> Undo:
+        def is_refused() -> bool:
+            try:
+                self.request(host, "lab", "x" * 500_000)
+            except AssertionError as error:
+                return "insufficient" in str(error)
+            return False
+
+        wait_for("the storage to fill", is_refused, interval_s=0)
+        return self.enlarge_storage
+
+    def enlarge_storage(self) -> None:
+        """A full stream loses its leader, and cannot be purged."""
+        self.storage_bytes += 2 << 20
+        for host in self.hosts:
+            self.stop(host)
+        self.recover()
+
+
+@scenario(Nats)
+def blocked_routes(lab: Lab, nats: Nats) -> None:
+    leader, first, second = nats.stream_hosts()
+    lab.partition([first], [second])
+    lab.expect_status(reason="cannot reach")
+    lab.expect_unsafe(leader)
+    lab.partition([leader], [first, second])
+    lab.expect_outage("no leader")
+
+
+@scenario(Nats)
+def unreplicated_stream(lab: Lab, nats: Nats) -> None:
+    lab.apply(nats.add_unreplicated_stream, lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0])
+    lab.kill(lab.hosts[0])
+    lab.expect_outage("stream")
+
+
+@scenario(Nats, size=5)
+def stream_quorum(lab: Lab, nats: Nats) -> None:
+    hosts = nats.stream_hosts()
+    lab.expect_safe(hosts[0])
+    lab.expect_unsafe(hosts[1])
+    lab.kill(hosts[1])
+    lab.expect_outage("stream lab")
+
+
+@scenario(Nats)
+def storage_full(lab: Lab, nats: Nats) -> None:
+    lab.apply(nats.fill_storage)
+    lab.expect_outage("full")
+
+
+@scenario(Nats)
+def lame_duck(lab: Lab, _: Nats) -> None:
+    # Without a client, the server would exit at once.
+    with socket.create_connection((lab.hosts[0].address, 4222)) as client:
+        client.recv(4096)
+        lab.hosts[0].send_signal("nats", signal.SIGUSR2)
+        lab.step("lame duck mode on n1")
+        lab.expect_unsafe(lab.hosts[1], for_s=12)
+
+
+@scenario(Nats)
+def moved_to_tls(lab: Lab, nats: Nats) -> None:
+    lab.stop(*lab.hosts)
+    nats.uses_tls = True
+    lab.repair()
+    lab.expect_status("unknown")
+    lab.configure(nats, tls=lab.certificates.settings)
+    lab.expect_status("available")

@@ -1,0 +1,142 @@
+"""A Redis server and a Sentinel on each host. The writer asks the host's Sentinel for the master."""
+
+import time
+from collections.abc import Sequence
+from typing import Any
+
+from ..hosts import Host
+from ..lab import Lab
+from ..scenarios import register, scenario
+from ..service import Change, Undo
+from ._redis import RedisService, add_monitor_user, start_with_tls
+
+PORT = 26379
+
+
+@register
+class Sentinel(RedisService):
+    kind = "sentinel"
+    processes = ("sentinel", "redis")
+    peer_ports = (6379, PORT)
+    election_s = 50
+    lost_after_s = 40
+    # The Sentinels wait six minutes after an aborted failover.
+    start_s = 420
+
+    def start(self, host: Host) -> None:
+        first = self.hosts[0]
+        self.spawn(host, "redis", 6379, [] if host is first else [f"replicaof {first.address} 6379"])
+        self.spawn(host, "sentinel", PORT, [f"sentinel monitor lab {first.address} 6379 2"], "--sentinel")
+
+    def ask(self, host: Host, command: str) -> Any:
+        return self.call(host.address, PORT, f"SENTINEL {command} lab")
+
+    def master(self, asked: Host | None = None) -> Host:
+        address = self.ask(asked or self.running()[0], "GET-MASTER-ADDR-BY-NAME")[0]
+        return next(host for host in self.hosts if host.address == address)
+
+    def write(self, host: Host) -> None:
+        self.call(self.master(host).address, 6379, "SET lab 1")
+
+    def is_sound(self) -> bool:
+        master = self.master()
+        count = len(self.hosts) - 1
+        for host in self.hosts:
+            rows = self.ask(host, "REPLICAS") + self.ask(host, "SENTINELS")
+            assert [row[row.index("flags") + 1] for row in rows] == ["slave"] * count + ["sentinel"] * count, rows
+            assert self.master(host) is master
+            assert "sentinel_tilt:0" in self.call(host.address, PORT, "INFO")
+        return all("master_link_status:up" in self.call(host.address, 6379, "INFO") for host in self.others(master))
+
+    def membership_changes(self) -> Sequence[Change]:
+        return (self.raise_quorum, self.bar_replicas)
+
+    def modes(self) -> Sequence[Change]:
+        return (self.require_replica, self.fill_memory, self.break_disk)
+
+    def raise_quorum(self, _: Host) -> Undo:
+        def set_quorum(quorum: int) -> None:
+            for host in self.hosts:
+                self.admin(host, PORT, f"SENTINEL SET lab quorum {quorum}")
+
+        set_quorum(len(self.hosts))
+        return lambda: set_quorum(2)
+
+    def bar_replicas(self, _: Host) -> Undo:
+        return self.set(self.hosts, "replica-priority", 0, 100)
+
+    def break_disk(self, host: Host) -> Undo:
+        dump = host.directory / "redis/dump.rdb"
+        dump.unlink(missing_ok=True)
+        dump.mkdir()
+        self.admin(host, 6379, "BGSAVE")
+
+        def repair() -> None:
+            dump.rmdir()
+            host.kill("redis")
+            self.start(host)
+
+        return repair
+
+
+@scenario(Sentinel)
+def dead_servers(lab: Lab, _: Sentinel) -> None:
+    for host in lab.hosts:
+        host.kill("redis")
+    lab.step("kill every Redis server")
+    lab.expect_outage("is down")
+
+
+@scenario(Sentinel)
+def no_failover(lab: Lab, sentinel: Sentinel) -> None:
+    for change in sentinel.membership_changes():
+        lab.apply(change)
+        lab.expect_unsafe(sentinel.master())
+        lab.repair()
+    lab.expect_safe(sentinel.master())
+
+
+@scenario(Sentinel)
+def min_replicas(lab: Lab, sentinel: Sentinel) -> None:
+    master, first, second = lab.hosts
+    lab.apply(sentinel.require_replica)
+    first.kill("redis")
+    lab.expect_unsafe(master)
+    lab.expect_unsafe(second)
+    lab.kill(second)
+    lab.expect_outage("NOREPLICAS")
+
+
+@scenario(Sentinel)
+def tilt(lab: Lab, sentinel: Sentinel) -> None:
+    lab.freeze(lab.hosts[1])
+    time.sleep(3)
+    lab.repair(wait=False)
+    lab.expect_unsafe(sentinel.master(), for_s=15)
+
+
+@scenario(Sentinel)
+def aborted_failover(lab: Lab, sentinel: Sentinel) -> None:
+    lab.apply(sentinel.bar_replicas)
+    lab.kill(sentinel.master())
+    lab.expect_outage("is down")
+    lab.repair()
+    lab.expect_unsafe(sentinel.master(), for_s=20)
+
+
+@scenario(Sentinel)
+def two_masters(lab: Lab, _: Sentinel) -> None:
+    lab.partition(lab.hosts[:1], lab.hosts[1:])
+    lab.expect_status(reason="split brain")
+    lab.expect_unsafe(lab.hosts[1])
+
+
+@scenario(Sentinel, start=False)
+def tls_and_password(lab: Lab, sentinel: Sentinel) -> None:
+    start_with_tls(lab, sentinel)
+    add_monitor_user(sentinel, PORT, "+sentinel|masters +sentinel|replicas +sentinel|sentinels +sentinel|myid")
+    lab.configure(sentinel, username="monitor", password_file=lab.secret_file("wrong"))
+    lab.expect_status("unknown")
+    lab.expect_unsafe(lab.hosts[1])
+    lab.configure(sentinel, password_file=lab.secret_file("secret"))
+    lab.expect_safe(lab.hosts[1])
