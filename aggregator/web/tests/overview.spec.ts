@@ -87,6 +87,45 @@ test("markup stays text, in both themes", async ({ cluster, open }) => {
   await cluster.http("PATCH", `api/v1/alerts/${data.id}`, { status: "resolved" });
 });
 
+test("shows a service's members and the basis of each verdict", async ({ cluster, open }) => {
+  const response = await cluster.http("GET", "api/v1/clusters");
+  const member = { address: "", version: "", votes: 0, detail: "" };
+  response.data.find(({ name }) => name === "main").quorums = [
+    {
+      name: "db",
+      kind: "patroni",
+      basis: "service",
+      status: "available",
+      leader: "db-1",
+      votes_total: 1,
+      votes_needed: 1,
+      votes_alive: 1,
+      votes_unknown: 0,
+      margin: 0,
+      modes: ["paused"],
+      reasons: [],
+      notes: [],
+      lag_unit: "entries",
+      sides: [],
+      members: [
+        { ...member, name: "db-1", node: "db-1", role: "primary", state: "voting", votes: 1 },
+        { ...member, name: "<b>x</b>", node: "", role: "replica", state: "ready", lag: 7 },
+      ],
+    },
+  ];
+  const page = await open("#/silences", "viewer");
+  await page.route("**/api/v1/clusters", (route) => route.fulfill({ json: response }));
+  await page.getByRole("link", { name: "Overview" }).click();
+  const panel = page.getByRole("region", { name: "Cluster main" });
+  await expect(panel).toContainText(/db \(patroni\) available.*read from the service.*paused.*heartbeats only/);
+  await expect(panel.getByRole("row").last().getByRole("cell")).toHaveText([
+    "<b>x</b>",
+    "replica",
+    "ready",
+    "7 entries",
+  ]);
+});
+
 // tests/features/services causes real partitions, in network namespaces.
 test("shows the sides of a partition", async ({ cluster, open }) => {
   const response = await cluster.http("GET", "api/v1/clusters");

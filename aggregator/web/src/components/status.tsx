@@ -6,7 +6,7 @@ import { formatDuration, formatTime, formatValue } from "../format";
 export type Tone = "good" | "warn" | "bad" | "info" | "neutral";
 
 const WORDS: [Tone, string][] = [
-  ["good", "healthy up available pass resolved voting reachable ok delivered active"],
+  ["good", "healthy up available pass resolved voting ready reachable ok delivered active"],
   ["warn", "degraded partial suspect at_risk warning pending left flapping alerting"],
   ["bad", "unhealthy down lost fail failed timeout critical high firing agent_dead isolated failing dead broken"],
   ["info", "info acknowledged silenced maintenance"],

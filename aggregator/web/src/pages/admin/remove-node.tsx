@@ -50,10 +50,14 @@ function remove({ node }: FleetNode, action: Removal): (fields: Fields) => Promi
 
 function QuorumEffect({ node, removal }: { node: FleetNode; removal: Removal }): JSX.Element {
   const cluster = useClusters().data?.find(({ name }) => name === node.cluster);
+  const service = cluster?.quorums?.find(({ members }) => members.some((member) => member.node === node.node));
+  if (service)
+    return <Notice tone="warn">It has a member of quorum {service.name}, which stays in that service.</Notice>;
   if (node.role !== "voter") return <Notice tone="info">It is an observer, so quorum does not change.</Notice>;
   const change = removal === "forget" ? "Its votes leave the total." : "Its votes count as lost.";
   // With a quorum check, votes follow the checked service instead of the agents.
-  if (!cluster || cluster.votes?.length) return <Notice tone="warn">It is a voter. {change}</Notice>;
+  if (!cluster || cluster.votes?.length || cluster.quorums?.length)
+    return <Notice tone="warn">It is a voter. {change}</Notice>;
   const total = cluster.votes_total - (removal === "forget" ? node.weight : 0);
   if (total <= 0) return <Notice tone="warn">It is the last voter of cluster {cluster.name}.</Notice>;
   const alive = Math.max(cluster.votes_alive - (["up", "suspect"].includes(node.liveness) ? node.weight : 0), 0);

@@ -23,7 +23,18 @@ import { RecordChange, type Choices } from "./record-change";
 const RANGE = { last: "24h" };
 const PAGE_EVENTS = 100;
 const MARGIN_S = 900;
-const KINDS = ["change", "config", "kernel", "oom_kill", "reboot", "restart", "version"];
+const KINDS = [
+  "change",
+  "config",
+  "kernel",
+  "oom_kill",
+  "quorum_leader",
+  "quorum_members",
+  "quorum_mode",
+  "reboot",
+  "restart",
+  "version",
+];
 const FILTERS = { node: "Node", service: "Service", kind: "Kind" } as const;
 
 export function ChangesPage(): JSX.Element {

@@ -47,6 +47,17 @@ export function About({ node }: { node: Node }): JSX.Element {
 function Vote({ node }: { node: Node }): JSX.Element {
   const cluster = useClusters().data?.find(({ name }) => name === node.cluster);
   const vote = cluster?.votes?.find((vote) => vote.node === node.node);
+  const memberships = (cluster?.quorums ?? []).flatMap(({ name, members }) =>
+    members
+      .filter((member) => member.node === node.node)
+      .map((member) => (
+        <div key={`${name} ${member.name}`}>
+          {name}: {member.role} <Status value={member.state} />
+          {member.detail && <p class="muted">{member.detail}</p>}
+        </div>
+      )),
+  );
+  if (memberships.length > 0) return <>{memberships}</>;
   if (node.role !== "voter") return <>None (observer)</>;
   return (
     <>

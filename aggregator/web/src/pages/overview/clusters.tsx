@@ -9,13 +9,12 @@ import { Age, Status, toneOf } from "../../components/status";
 import { ShowMore } from "../../components/table";
 import { count } from "../../format";
 import { href } from "../../route";
+import { BASES, hasOwnCount, ServiceQuorum, Verdict } from "./quorum";
 
 const STATUSES = ["unhealthy", "unknown", "degraded", "healthy"];
 const QUORUMS = ["lost", "unknown", "at_risk", "available", "not_applicable"];
 const CLUSTERS_SHOWN = 4;
 const REASONS_SHOWN = 3;
-// Beyond this, a segment per vote would be thinner than the gaps between them.
-const SEGMENTS_MAX = 25;
 
 export function Clusters({ clusters }: { clusters: Cluster[] }): JSX.Element {
   const [limit, setLimit] = useState(CLUSTERS_SHOWN);
@@ -42,7 +41,7 @@ export function Clusters({ clusters }: { clusters: Cluster[] }): JSX.Element {
 }
 
 function ClusterPanel({ cluster }: { cluster: Cluster }): JSX.Element {
-  const { name, status, quorum_status: quorum, sides = [], zones } = cluster;
+  const { name, status, quorum_status: quorum, sides = [], zones, quorums = [], basis } = cluster;
   const condition = useCondition("cluster")(name, status);
   const reasons = [...new Set([cluster.mass_loss ?? [], cluster.reasons].flat())];
   const leaders = cluster.votes?.filter(({ leader }) => leader).map(({ node }) => node) ?? [];
@@ -62,16 +61,13 @@ function ClusterPanel({ cluster }: { cluster: Cluster }): JSX.Element {
   );
   return (
     <Panel title={`Cluster ${name}`} badge={<Status {...condition} />} actions={members}>
-      {quorum !== "not_applicable" && (
-        <>
-          <p class="quorum-line">
-            <strong class={`quorum text ${toneOf(quorum)}`}>Quorum {quorum.replace("_", " ")}</strong>{" "}
-            {marginText(cluster)}
-          </p>
-          <Votes cluster={cluster} />
-        </>
-      )}
-      {leaders.length > 0 && <p>Leader: {leaders.join(", ")}</p>}
+      {quorums.map((service) => (
+        <ServiceQuorum key={service.name} quorum={service} />
+      ))}
+      {hasOwnCount(cluster)
+        ? quorum !== "not_applicable" && <Verdict title="Quorum" status={quorum} counts={cluster} />
+        : basis && <small class="muted">Its voters are also counted, by {BASES[basis]}</small>}
+      {leaders.length > 0 && (quorums.length === 0 || basis === "check") && <p>Leader: {leaders.join(", ")}</p>}
       {zones.some(({ zone }) => zone) && (
         <ul class="row plain" aria-label="Zones">
           {zones.map(({ zone, alive, weight, decides }) => (
@@ -93,33 +89,6 @@ function ClusterPanel({ cluster }: { cluster: Cluster }): JSX.Element {
         </ul>
       )}
     </Panel>
-  );
-}
-
-function marginText({ margin, quorum_status: quorum, votes_needed: needed, votes_alive: alive }: Cluster): string {
-  if (quorum === "lost") return `${count(needed - alive, "more vote")} needed`;
-  if (typeof margin !== "number") return "Unknown votes could change the result";
-  return margin === 0 ? "One more failure loses it" : `Survives ${count(margin, "more failure")}`;
-}
-
-function Votes({ cluster }: { cluster: Cluster }): JSX.Element {
-  const { votes_total: total, votes_alive: alive, votes_unknown: unknown, votes_needed: needed } = cluster;
-  const groups = Object.entries({ good: alive, neutral: unknown, bad: total - alive - unknown });
-  const segments = groups.flatMap(([tone, votes]) =>
-    total <= SEGMENTS_MAX ? Array.from({ length: votes }, () => ({ tone, votes: 1 })) : votes ? [{ tone, votes }] : [],
-  );
-  return (
-    <div>
-      <div class="votes" aria-hidden="true">
-        {segments.map(({ tone, votes }, index) => (
-          <span key={index} class={tone} style={{ flexGrow: votes }} />
-        ))}
-        <i style={{ left: `${(100 * needed) / total}%` }} />
-      </div>
-      <small class="muted">
-        {alive} of {count(total, "vote")} alive{unknown > 0 && `, ${unknown} unknown`}, {needed} needed
-      </small>
-    </div>
   );
 }
 
