@@ -20,6 +20,7 @@ use quorate_proto::v1;
 use quorate_proto::v1::check_service_client::CheckServiceClient;
 use quorate_proto::v1::cluster_service_client::ClusterServiceClient;
 use quorate_tests::cluster::now;
+use quorate_tests::consul::Consul;
 use quorate_tests::sink::{Sink, Turn, always};
 use quorate_tests::wait::{eventually, require};
 use quorate_tests::{Programs, http, programs};
@@ -72,6 +73,8 @@ struct Deployment {
     /// IDs by matcher.
     silences: BTreeMap<String, String>,
     changes: Changes,
+    /// It never fails, so its stored quorum must never page.
+    consul: Consul,
 }
 
 impl Deployment {
@@ -79,7 +82,10 @@ impl Deployment {
         let aggregators = Aggregators::start(dir, setup, receiver, &programs).await;
         let (nodes, services, heartbeat_token, silences) = Default::default();
         let (changes, began) = (Changes::start(&aggregators).await, now());
-        let mut this = Deployment { began, nodes, aggregators, services, heartbeat_token, silences, changes };
+        let observers: Vec<Name> = NODES.into_iter().filter(|name| !is_voter(name)).collect();
+        let consul = Consul::start(&observers).await;
+        let mut this =
+            Deployment { began, nodes, aggregators, services, heartbeat_token, silences, changes, consul };
         for name in NODES {
             this.nodes.insert(name, Node::new(&dir.join(name), setup.sampling_s, &programs.agent));
             let role = if is_voter(name) { "voter" } else { "observer" };
@@ -100,6 +106,7 @@ impl Deployment {
         let dashboard = dir.join("dashboard.json");
         std::fs::write(&dashboard, r#"{"uid": "own", "title": "Own", "panels": []}"#).unwrap();
         this.aggregators.cli(&format!("dashboards import {}", dashboard.display())).await.unwrap();
+        this.aggregators.cli(&format!("quorum add consul {}", this.consul.address(0))).await.unwrap();
         Deployment { began: now(), ..this }
     }
 
@@ -211,6 +218,10 @@ impl Driver for Deployment {
         let services =
             client.list_services(v1::ListServicesRequest::default()).await.unwrap().into_inner().services;
         self.aggregators.cli("dashboards show own").await.unwrap();
+        let quorum = self.aggregators.cli("quorum show consul -o json").await.unwrap();
+        assert_eq!(text_at(&quorum, "/status"), "available", "{quorum}");
+        let events = self.aggregators.cli("events --since 7d --service consul -o json").await.unwrap();
+        assert!(!events.contains("quorum_"), "{events}");
         let public = http::get(self.aggregators.http(), "/public/status.json", "").await.json();
         let listed = public["services"].as_array().unwrap();
         assert_eq!(listed.len(), SERVICES.len(), "{public}");

@@ -17,6 +17,7 @@ mod host_outage;
 mod http_client;
 mod patroni;
 mod quorum;
+mod quorum_setup;
 mod sampling;
 mod scrape;
 mod service_state;

@@ -11,6 +11,8 @@ from typing import Any
 Json = Any
 
 FORMAT_VERSION = 57
+# It follows the .proto files, so a release does not pin it.
+UNSTABLE_MODULE = "quorate_proto::current"
 KEYWORDS = re.compile(
     "abstract|as|async|await|become|box|break|const|continue|do|dyn|else|enum|extern|false|final|fn|for|gen|if|impl|"
     "in|let|loop|macro|match|mod|move|mut|override|priv|pub|ref|return|static|struct|trait|true|try|type|typeof|"
@@ -120,6 +122,8 @@ class Api:
 
     def _walk(self, module: Item, path: str, parents: tuple[Item, ...]) -> Iterator[tuple[str, Item | None]]:
         for name, item in self._members(module):
+            if f"{path}::{name}" == UNSTABLE_MODULE:
+                continue
             yield f"{path}::{name}", item
             if item and item.kind == "module" and item not in parents:
                 yield from self._walk(item, f"{path}::{name}", (*parents, module))
