@@ -20,7 +20,7 @@ mod tests;
 
 pub(crate) use driver::Driver;
 pub use quorum_check::QuorumCheck;
-pub(crate) use reason::{reasons, service_reasons};
+pub(crate) use reason::{describe_member, reasons, service_reasons};
 pub(crate) use vote::mark_failed;
 
 use crate::stall::StallDetector;

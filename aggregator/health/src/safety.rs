@@ -101,7 +101,7 @@ impl<'a> SafetyCheck<'a> {
         let result = check.and_then(|check| (self.agent_results)(check.agent_check()?, name));
         let why = if node.liveness != Liveness::Up {
             format!("is {}", node.liveness_detail())
-        } else if let Some(why) = is_read.then(|| self.why_not_serving(name)).flatten() {
+        } else if let Some(why) = self.why_not_serving(name) {
             return Some(why);
         } else if let Some(vote) = vote.filter(|vote| vote.state != VoteState::Voting) {
             format!("is up, but its {} vote is {}", vote.check, vote.state)

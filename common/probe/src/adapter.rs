@@ -13,8 +13,8 @@ mod etcd;
 mod galera;
 mod http_api;
 pub(crate) mod member;
-mod nats;
 mod mongodb;
+mod nats;
 mod patroni;
 mod rabbitmq;
 #[cfg(test)]
@@ -46,7 +46,7 @@ const ADAPTERS: &[&Adapter] = &[
     &rabbitmq::ADAPTER,
 ];
 
-/// A label of a check. Changing it starts a new reader, so a reader of such a check may reuse its costly answers.
+/// A label of a check. Its reader may reuse costly answers until the value changes.
 pub const REFRESH_LABEL: &str = "refresh";
 /// Ends the scheme of a URL that uses TLS, as in `etcd+tls://`.
 pub const TLS_SUFFIX: &str = "+tls";

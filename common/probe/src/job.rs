@@ -50,6 +50,12 @@ impl Job {
         Job { check, assignment: None, store_series: true, dialer: Dialer::default(), refusal: None }
     }
 
+    /// Limits what it may contact.
+    #[must_use]
+    pub fn with_dialer(self, dialer: Dialer) -> Job {
+        Job { dialer, ..self }
+    }
+
     /// The ID of the report for a local check's endpoint, counted from 0.
     pub fn local_report_id(name: &str, endpoint: usize) -> String {
         format!("local/{name}#{endpoint}")

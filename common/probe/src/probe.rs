@@ -94,6 +94,15 @@ impl Probe {
         }
     }
 
+    /// Keeps what still holds of the probe that it replaces.
+    pub(crate) fn resume(&mut self, earlier: Probe) {
+        if let (Ok(Protocol::Member(own)), Ok(Protocol::Member(earlier))) =
+            (&mut self.protocol, earlier.protocol)
+        {
+            own.resume(*earlier);
+        }
+    }
+
     pub(crate) async fn run(&mut self, paths: &HostPaths, clock: &dyn Clock) {
         self.gauges.clear();
         let (dialer, gauges) = (&self.job.dialer, &mut self.gauges);

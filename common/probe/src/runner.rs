@@ -136,20 +136,24 @@ struct Task {
 impl Task {
     async fn follow(mut self, mut plans: watch::Receiver<Option<Plan>>) {
         let mut is_open = plans.changed().await.is_ok();
+        let mut earlier = None;
         while is_open {
             let Some(plan) = plans.borrow_and_update().clone() else { return };
             let current = plans.clone();
+            let url = plan.job.check.all_urls().nth(plan.index).unwrap_or_default();
+            let mut probe = Box::new(Probe::new(plan.job.clone(), url));
+            earlier.take().into_iter().for_each(|earlier: Box<Probe>| probe.resume(*earlier));
             tokio::select! {
                 biased;
                 changed = plans.changed() => is_open = changed.is_ok(),
-                () = self.repeat(&plan, &current) => {}
+                () = self.repeat(&mut probe, &plan, &current) => {}
             }
+            earlier = Some(probe);
         }
     }
 
-    async fn repeat(&mut self, plan: &Plan, current: &watch::Receiver<Option<Plan>>) {
-        let url = plan.job.check.all_urls().nth(plan.index).unwrap_or_default();
-        let (mut probe, id) = (Probe::new(plan.job.clone(), url), plan.job.report_id(plan.index));
+    async fn repeat(&mut self, probe: &mut Probe, plan: &Plan, current: &watch::Receiver<Option<Plan>>) {
+        let id = plan.job.report_id(plan.index);
         let (interval, seed) = (plan.job.check.interval, RandomState::new().hash_one(&id));
         probe.report.runs = self.runs;
         let mut delay = plan.first_delay;
@@ -157,12 +161,12 @@ impl Task {
             tokio::time::sleep(delay).await;
             probe.run(&self.shared.paths, &*self.shared.clock).await;
             self.runs = probe.report.runs;
-            self.store(&mut probe, plan);
+            self.store(probe, plan);
             {
                 // The borrow keeps the runner from replacing the plan until the report is written.
                 let latest = current.borrow();
                 if !latest.has_changed() {
-                    self.publish(&id, &probe);
+                    self.publish(&id, probe);
                 }
             }
             delay = until_next_run(SystemClock.now().boot.0 / 1_000_000, interval, seed);

@@ -183,12 +183,21 @@ impl Driver {
         let checks = here().filter_map(|(request, running)| {
             let check = check(&request.target, probes)?;
             let interval = if running.is_denied { DENIED_INTERVAL } else { check.interval };
-            Some((&running.id, AssignedCheck { check: Check { interval, ..check }, store_series: false }))
+            Some((
+                request,
+                &running.id,
+                AssignedCheck { check: Check { interval, ..check }, store_series: false },
+            ))
         });
-        let checks: Vec<(&String, AssignedCheck)> = checks.collect();
+        let checks: Vec<(&Request, &String, AssignedCheck)> = checks.collect();
         let Some(node) = location else {
-            let job = |(id, assigned): (&String, AssignedCheck)| {
+            let job = |(request, id, assigned): (&Request, &String, AssignedCheck)| {
+                let dialer = match &request.target {
+                    Target::Member { quorum, .. } => probes.services.dialer(quorum),
+                    _ => None,
+                };
                 Job::local(Check { name: id.clone(), ..assigned.check })
+                    .with_dialer(dialer.unwrap_or_default())
             };
             return self.runner.set(checks.into_iter().map(job));
         };
@@ -196,7 +205,7 @@ impl Driver {
             let records = self.fleet.node(node);
             Agent { reports: Reports::new(&records.reported), assigned: records.assigned }
         });
-        agent.assigned.replace(PREFIX, checks.iter().map(|(id, check)| (id.as_str(), check)));
+        agent.assigned.replace(PREFIX, checks.iter().map(|(_, id, check)| (id.as_str(), check)));
         if here().next().is_none() {
             self.agents.remove(&node);
         }

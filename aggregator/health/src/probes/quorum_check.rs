@@ -10,7 +10,7 @@ use super::patroni;
 use preset::Preset;
 use quorate_common::model::node::NodeName;
 use quorate_common::quantity::{Period, Size};
-use quorate_probe::{Check, HttpOptions, JsonCondition, SecretText, TcpOptions, TlsOptions};
+use quorate_probe::{AllowList, Check, HttpOptions, JsonCondition, SecretText, TcpOptions, TlsOptions};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
@@ -25,6 +25,7 @@ const INTERVAL_DEFAULT: Period = Period::from_secs(1);
 const SAMPLE_INTERVAL_DEFAULT: Period = Period::from_secs(15);
 /// A Consul server passes its health check before autopilot gives it a vote, which takes up to 20 s by default.
 const CONSUL_PROMOTION: Duration = Duration::from_secs(30);
+const GRACE_DEFAULT: Duration = Duration::from_secs(5);
 const TIMEOUT_DEFAULT: Period = Period::from_secs(2);
 
 /// One quorum check. Its serialised form has no secrets, because reloads write it to the audit log.
@@ -78,6 +79,9 @@ pub struct QuorumCheck {
     redis_password_file: Option<PathBuf>,
     #[serde(skip_serializing)]
     redis_password: Option<SecretText>,
+    /// What the aggregator may contact for it, if it comes from the API.
+    #[serde(skip)]
+    allow: Option<AllowList>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -221,6 +225,11 @@ impl QuorumCheck {
         Some(format!("{}://{ADDRESS}:{PORT}{path}", if self.is_secure() { "https" } else { "http" }))
     }
 
+    fn grace(&self) -> Duration {
+        let default = self.preset.and_then(Preset::adapter).map_or(GRACE_DEFAULT, |adapter| adapter.grace);
+        self.grace.map_or(default, Period::duration)
+    }
+
     fn is_secure(&self) -> bool {
         self.scheme.map_or(self.tls != TlsOptions::default(), |scheme| scheme == Scheme::Https)
     }
@@ -238,13 +247,9 @@ impl QuorumCheck {
 
 impl Definition {
     pub(super) fn new(config: &QuorumCheck) -> Definition {
-        // The grace outlasts an election or a switchover with the service's default timings.
-        let (name, availability, grace_s) = match config.preset {
-            Some(Preset::Etcd) => ("etcd", Availability::Consensus, 5),
-            Some(Preset::Consul) => ("consul", Availability::Consensus, 20),
-            Some(Preset::Patroni) => ("patroni", Availability::Leader, 15),
-            _ => (config.agent_check.as_deref().unwrap_or("service"), Availability::Majority, 5),
-        };
+        let name = config.preset.map(Preset::kind).or(config.agent_check.as_deref()).unwrap_or("service");
+        let availability =
+            if config.preset.is_some() { Availability::Consensus } else { Availability::Majority };
         let urls =
             [false, true].map(|is_leader_check| config.template(is_leader_check).as_deref().map(redact));
         let endpoints = serde_json::json!([
@@ -258,7 +263,7 @@ impl Definition {
             config: config.clone(),
             name: config.name.clone().unwrap_or_else(|| name.to_owned()),
             availability: if config.has_leader() { Availability::Leader } else { availability },
-            grace: config.grace.unwrap_or(Period::from_secs(grace_s)).duration(),
+            grace: config.grace(),
             fingerprint: digest(&endpoints.to_string()).into(),
             is_assignable: false,
         };

@@ -4,7 +4,7 @@ use crate::EvaluatedNode;
 use quorate_common::model::cluster::{Quorum, QuorumStatus};
 use quorate_common::model::findings::{LinkState, Side, VoteState};
 use quorate_common::model::node::NodeName;
-use quorate_common::model::service_quorum::ServiceQuorum;
+use quorate_common::model::service_quorum::{QuorumMember, ServiceQuorum};
 use std::collections::BTreeSet;
 
 /// One line for a partition or else for each broken link, and one for each vote that is not certain to count.
@@ -38,10 +38,12 @@ pub(crate) fn service_reasons(service: &ServiceQuorum) -> Vec<String> {
         lines.push(format!("quorum {title} is {}: {cause}", status.as_str().replace('_', " ")));
     }
     lines.extend(reasons.map(|reason| format!("quorum {title}: {reason}")));
-    for member in service.failed() {
-        lines.push(format!("{} on {} is {}: {}", service.kind, member.name, member.state, member.detail));
-    }
+    lines.extend(service.failed().map(|member| describe_member(service, member)));
     lines
+}
+
+pub(crate) fn describe_member(service: &ServiceQuorum, member: &QuorumMember) -> String {
+    format!("{} on {} is {}: {}", service.kind, member.name, member.state, member.detail)
 }
 
 fn side(side: &Side) -> String {

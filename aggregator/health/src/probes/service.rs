@@ -28,7 +28,7 @@ use quorate_common::model::findings::{CheckedVote, VoteState};
 use quorate_common::model::node::{Member, MemberRole};
 use quorate_common::model::service_quorum::ServiceQuorum;
 use quorate_common::model::time::BootTime;
-use quorate_probe::Check;
+use quorate_probe::{Check, Dialer};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -119,10 +119,18 @@ impl Services {
 
     /// The check that reads one member of a quorum.
     pub(super) fn check(&self, quorum: &str, endpoint: &Endpoint, has_own_login: bool) -> Option<Check> {
-        let mut trials = self.trials.iter().map(|(tracker, _)| tracker);
-        let tracker =
-            self.trackers.get(quorum).or_else(|| trials.find(|trial| *trial.definition.name == *quorum))?;
+        let tracker = self.tracker(quorum)?;
         tracker.definition.check(endpoint, has_own_login, tracker.refresh())
+    }
+
+    /// What the aggregator may contact for a quorum.
+    pub(super) fn dialer(&self, quorum: &str) -> Option<Dialer> {
+        self.tracker(quorum).map(|tracker| tracker.definition.dialer())
+    }
+
+    fn tracker(&self, quorum: &str) -> Option<&Tracker> {
+        let mut trials = self.trials.iter().map(|(tracker, _)| tracker);
+        self.trackers.get(quorum).or_else(|| trials.find(|trial| *trial.definition.name == *quorum))
     }
 
     /// Whether the section of this name is read from its service, and so counts no passes.

@@ -1,6 +1,7 @@
 //! Decides whether a service keeps committing writes if some nodes stop. Pure.
 
 use super::{NAMED_MAX, Safety, SafetyCheck};
+use crate::probes::describe_member;
 use quorate_common::model::findings::{LinkState, VoteState};
 use quorate_common::model::node::{Liveness, Member};
 use quorate_common::model::service_quorum::{QuorumMember, Requirement, ServiceQuorum};
@@ -40,7 +41,9 @@ impl<'a> SafetyCheck<'a> {
         let line = |text: &str| format!("quorum {}: {text}", quorum.title());
         if let Some(blocker) = &quorum.rules.blocker {
             safety.reasons.push(line(blocker));
-            safety.reasons.extend(quorum.failed().take(NAMED_MAX).map(|member| describe(quorum, member)));
+            safety
+                .reasons
+                .extend(quorum.failed().take(NAMED_MAX).map(|member| describe_member(quorum, member)));
             return;
         }
         let is_stopping =
@@ -72,6 +75,14 @@ impl<'a> SafetyCheck<'a> {
                     .map(|leader| line(&format!("{} leads, so stopping it causes a failover", leader.name))),
             );
             safety.notes.extend(quorum.notes.iter().take(NAMED_MAX).map(|note| line(note)));
+            let mut all = self.snapshot.service_quorums();
+            if quorum.kind == "patroni"
+                && !all.any(|other| ["etcd", "consul", "zookeeper"].contains(&&*other.kind))
+            {
+                safety
+                    .notes
+                    .push(line("its DCS is not checked: add a quorum for its etcd, Consul or ZooKeeper"));
+            }
             return;
         }
         let stays = |id: &str| others.iter().any(|(member, _)| member.id == id);
@@ -100,7 +111,7 @@ impl<'a> SafetyCheck<'a> {
         if self.is_in_maintenance(node) {
             Some(format!("{node} is in maintenance"))
         } else if member.state != VoteState::Voting {
-            Some(describe(quorum, member))
+            Some(describe_member(quorum, member))
         } else if let Some(agent) = agent {
             // Its host may be shutting down.
             Some(format!("{node} is {}", agent.liveness_detail()))
@@ -125,7 +136,7 @@ impl<'a> SafetyCheck<'a> {
                 .find(|member| member.node == node && member.is_needed && !member.is_stable)?;
             Some(match member.state {
                 VoteState::Voting => format!("{} on {} is not stable yet", quorum.kind, member.name),
-                _ => describe(quorum, member),
+                _ => describe_member(quorum, member),
             })
         })
     }
@@ -151,10 +162,6 @@ fn may_host_unplaced(quorum: &ServiceQuorum, node: &Member) -> bool {
     quorum.clusters.contains(&*node.cluster)
         && listed.clone().any(|member| member.node.is_empty() && member.state != VoteState::Dead)
         && listed.all(|member| member.node != node.name.as_str())
-}
-
-fn describe(quorum: &ServiceQuorum, member: &QuorumMember) -> String {
-    format!("{} on {} is {}: {}", quorum.kind, member.name, member.state, member.detail)
 }
 
 fn tally(requirement: &Requirement, left: u64) -> String {

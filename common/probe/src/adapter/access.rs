@@ -19,6 +19,8 @@ pub(super) struct Access {
     pub check: Check,
     pub tls: Option<TlsOptions>,
     pub dialer: Dialer,
+    /// When fresh answers were last asked for.
+    pub refreshed_at: BootTime,
 }
 
 impl Access {
@@ -54,9 +56,14 @@ impl Access {
         self.check.effective_timeout().duration() / 2
     }
 
-    /// Whether a costly answer from `read_at` may be used again. Before a stop is allowed, a new reader asks for all.
+    /// Whether a costly answer from `read_at` may be used again.
     pub(super) fn may_reuse(&self, read_at: BootTime) -> bool {
-        self.check.labels.contains_key(super::REFRESH_LABEL) && now().since(read_at) < REUSE_MAX
+        !self.wants_newer_than(read_at) && now().since(read_at) < REUSE_MAX
+    }
+
+    /// Whether a stop may be waiting for an answer from after `read_at`. An agent's own check is never told.
+    pub(super) fn wants_newer_than(&self, read_at: BootTime) -> bool {
+        read_at < self.refreshed_at || !self.check.labels.contains_key(super::REFRESH_LABEL)
     }
 }
 

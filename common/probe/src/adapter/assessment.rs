@@ -12,6 +12,8 @@ pub struct Survey<'a> {
     pub views: &'a [&'a View],
     /// The membership of the most trusted view, or else the last known one.
     pub members: &'a [Peer],
+    /// The number of declared nodes; 0 if there are none.
+    pub declared: usize,
 }
 
 /// Whether a client's write commits.
@@ -65,7 +67,7 @@ pub struct Assessment {
 impl<'a> Survey<'a> {
     /// A survey.
     pub fn new(views: &'a [&'a View], members: &'a [Peer]) -> Survey<'a> {
-        Survey { views, members }
+        Survey { views, members, declared: 0 }
     }
 
     /// One member's view.

@@ -33,8 +33,18 @@ impl MemberProbe {
             return Err(format!("`http`: only `headers` applies to {}", adapter.kind));
         }
         let tls = endpoint.url.scheme().ends_with(TLS_SUFFIX).then(|| check.tls.clone());
-        let access = Access { endpoint, check: check.clone(), tls, dialer: dialer.clone() };
+        let access =
+            Access { endpoint, check: check.clone(), tls, dialer: dialer.clone(), refreshed_at: now() };
         Ok(MemberProbe { adapter, access, idle: None, rejection: None })
+    }
+
+    /// Takes over the connection and history of a probe whose check differs only in its labels.
+    pub(crate) fn resume(&mut self, earlier: MemberProbe) {
+        let relabelled = Check { labels: self.access.check.labels.clone(), ..earlier.access.check };
+        if relabelled == self.access.check && earlier.access.dialer == self.access.dialer {
+            self.idle = earlier.idle;
+            self.rejection = earlier.rejection;
+        }
     }
 
     pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {

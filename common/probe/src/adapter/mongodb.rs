@@ -119,7 +119,7 @@ impl ReplicaSet<'_> {
     }
 
     fn require_election(&self, assessment: &mut Assessment) {
-        let Survey { members, views } = self.survey;
+        let Survey { members, views, .. } = self.survey;
         // A member with an older configuration counts votes by that.
         for view in
             views.iter().filter(|view| !view.members.is_empty() && self.primary.states.contains_key(&view.id))

@@ -26,6 +26,10 @@ pub(super) fn outcome(
             "the agent's check gives no view: start its URL with the preset, as in etcd://".into();
     } else if cause == reason::UNSUPPORTED && report.address.is_none() {
         outcome.error = "the agent is too old to read it".into();
+    } else if cause == reason::NOT_ALLOWED && request.from.is_none() {
+        cause = reason::CONFIG;
+        outcome.error =
+            format!("the aggregator may not contact {}: add it to `api_checks.allow`", report.host).into();
     } else if [reason::BODY_TOO_LARGE, reason::STATUS].contains(&cause) {
         outcome.status = Status::Inconclusive;
     }

@@ -3,13 +3,10 @@
 use super::{INTERVAL_DEFAULT, Preset, QuorumCheck, TIMEOUT_DEFAULT, digest};
 use crate::probes::address::{Endpoint, Host};
 use quorate_common::model::node::{Member, MemberRole, is_name};
-use quorate_common::quantity::Period;
 use quorate_probe::adapter::{Adapter, REFRESH_LABEL, TLS_SUFFIX};
-use quorate_probe::{Check, HttpOptions, TlsOptions};
+use quorate_probe::{AllowList, Check, Dialer, HttpOptions, TlsOptions};
 use std::sync::Arc;
 use std::time::Duration;
-
-const EXPRESSION_GRACE: Duration = Duration::from_secs(5);
 
 /// A service quorum with its defaults applied.
 #[derive(Debug)]
@@ -19,7 +16,7 @@ pub(in crate::probes) struct ServiceDefinition {
     /// `None` if it follows an expression.
     pub adapter: Option<&'static Adapter>,
     pub grace: Duration,
-    /// Changes with the service and its declared nodes, but not with timings or credentials.
+    /// Changes with the service, but not with its nodes, timings or credentials.
     pub fingerprint: Arc<str>,
     /// Whether agents may read it: it names no file and holds no secret.
     pub is_assignable: bool,
@@ -38,6 +35,12 @@ impl QuorumCheck {
     /// The nodes that it lists.
     pub fn nodes(&self) -> &[String] {
         &self.nodes
+    }
+
+    /// Limits what the aggregator contacts for it, also among the members that the service lists.
+    #[must_use]
+    pub fn restricted(self, allow: AllowList) -> QuorumCheck {
+        QuorumCheck { allow: Some(allow), ..self }
     }
 
     /// Its PromQL expressions.
@@ -125,17 +128,13 @@ impl ServiceDefinition {
         if adapter.is_none() && config.expr.is_none() {
             return None;
         }
-        let QuorumCheck { preset, cluster, nodes, addresses, master_name, agent_check, .. } = config;
-        let identity =
-            serde_json::json!([preset, config.port(), cluster, nodes, addresses, master_name, agent_check]);
+        let identity = serde_json::json!([config.preset, config.port(), config.master_name]);
         let lag = "`maximum_lag_on_failover` is not used, because Patroni reports its own";
         let mut definition = ServiceDefinition {
             name: name.into(),
             config: config.clone(),
             adapter,
-            grace: config
-                .grace
-                .map_or(adapter.map_or(EXPRESSION_GRACE, |adapter| adapter.grace), Period::duration),
+            grace: config.grace(),
             fingerprint: digest(&identity.to_string()).into(),
             is_assignable: false,
             start: None,
@@ -145,6 +144,15 @@ impl ServiceDefinition {
             definition.examples().all(|check| check.files().next().is_none() && check.redacted() == check);
         definition.is_assignable = is_public;
         Some(definition)
+    }
+
+    pub(in crate::probes) fn dialer(&self) -> Dialer {
+        self.config.allow.clone().map(Dialer::restricted).unwrap_or_default()
+    }
+
+    pub(in crate::probes) fn has_login(&self) -> bool {
+        let config = &self.config;
+        config.username.is_some() || config.bearer_token.is_some() || config.bearer_token_file.is_some()
     }
 
     /// Its name in a node's vote.

@@ -21,6 +21,7 @@ pub(super) fn observe(
         .get(1)
         .map(|result| result.iter().flatten().map(|(_, value)| *value).filter(|need| *need >= 1.0));
     let need = needs.map(|needs| needs.reduce(f64::max));
+    let majority = votes.need;
     if let Some(Some(need)) = need {
         votes.need = need.ceil() as u32;
     }
@@ -41,6 +42,11 @@ pub(super) fn observe(
     };
     let mut observation = Observation::new(definition, writes);
     observation.quorum.quorum.need = votes.need;
+    if votes.need > majority {
+        observation
+            .warnings
+            .push(format!("it needs {} votes, so it expects more than its declared nodes have", votes.need));
+    }
     observation.quorum.members = members;
     observation.quorum.rules.requirements.push(votes);
     let age = definition.config.period();

@@ -221,6 +221,10 @@ impl Reading<'_> {
         self.view.as_ref().is_some_and(|view| view.id == id)
     }
 
+    pub(super) fn is_at_port_of(&self, peer: &Peer) -> bool {
+        self.endpoint.as_ref().zip(peer.port).is_none_or(|(endpoint, port)| endpoint.port == port)
+    }
+
     pub(super) fn node_name(&self) -> Option<&str> {
         self.node.map(|node| node.verdict.member.name.as_str())
     }

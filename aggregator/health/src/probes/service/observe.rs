@@ -97,7 +97,9 @@ pub(super) fn observe<'a>(
     views.dedup_by_key(|view| (&view.id, &view.cluster_id));
     let sides = compare(&views, memory, gatherer.declared.len());
     let listed = View::most_trusted(sides.main.iter().copied()).map_or(&memory.peers, |view| &view.members);
-    let mut assessment = adapter.assess(&Survey::new(&sides.main, listed));
+    let mut survey = Survey::new(&sides.main, listed);
+    survey.declared = gatherer.declared.len();
+    let mut assessment = adapter.assess(&survey);
     assessment.members.truncate(View::MEMBERS_MAX);
     memory.cluster_id.clone_from(&sides.cluster_id);
     memory.peers = assessment.members.iter().map(|standing| standing.peer.clone()).collect();

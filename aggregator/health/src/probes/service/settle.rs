@@ -196,16 +196,24 @@ fn is_unplanned(
 ) -> bool {
     let mut others = quorum.failed().filter(|member| !planned.contains(&*member.node));
     let is_gone = |member: &QuorumMember| matches!(member.state, VoteState::Dead | VoteState::Unreachable);
+    let has_stopped = quorum.failed().any(|member| planned.contains(&*member.node));
     match quorum.quorum.status {
         _ if !planned.is_empty() && planned.len() == quorum.nodes.len() => false,
         QuorumStatus::Lost if !is_out => false,
         QuorumStatus::Lost => {
-            let has_stopped = quorum.failed().any(|member| planned.contains(&*member.node));
-            let is_expected = has_stopped && (is_failing_over || quorum.members.len() <= 2);
+            let needs_all = quorum.members.len() <= 2 && quorum.quorum.need as usize >= quorum.members.len();
+            let is_expected = has_stopped && (is_failing_over || needs_all);
             !is_expected || others.any(is_gone)
         }
-        QuorumStatus::Unknown => true,
+        QuorumStatus::Unknown => !(has_stopped && is_failing_over),
         _ if others.any(|member| member.state != VoteState::Suspect) => true,
-        _ => planned.is_empty() && !is_out && !quorum.reasons.is_empty(),
+        _ => {
+            let is_planned = |id: &String| {
+                quorum.members.iter().any(|member| member.id == *id && planned.contains(&*member.node))
+            };
+            let has_broken_link =
+                quorum.rules.broken_links.iter().any(|(from, to)| !is_planned(from) && !is_planned(to));
+            !is_out && (has_broken_link || planned.is_empty() && !quorum.reasons.is_empty())
+        }
     }
 }

@@ -215,6 +215,10 @@ fn a_stray_member_hides_no_outage_even_after_a_restart() {
         assert_eq!(world.run(8), [QuorumStatus::Lost, QuorumStatus::Unknown].into());
         world.expect(QuorumStatus::Lost, "n1, n2 (accepts no writes)");
 
+        let edited = json!({"quorum": {"a": {"preset": "etcd", "nodes": ["n1", "n2", "n3"]}}});
+        world.evaluator.configure(serde_json::from_value(edited).unwrap());
+        assert_eq!(world.run(8), [QuorumStatus::Lost].into());
+
         world.errors.clear();
         world.strays.clear();
         world.run(8);
@@ -279,6 +283,14 @@ fn a_stop_must_be_safe_for_every_quorum() {
     assert!(world.refusal(&[1]).starts_with("quorum ring: 1 of 3 votes"));
     world.run(8);
     world.expect(QuorumStatus::Unknown, "quorum ring is unknown");
+}
+
+#[test]
+fn one_old_agent_does_not_discard_the_other_views() {
+    let mut world = World::new(3);
+    world.errors.insert(3, (Status::Denied, reason::UNSUPPORTED));
+    world.run(8);
+    assert!(world.refusal(&[1]).starts_with("quorum a (etcd): 1 of 3 votes"));
 }
 
 #[test]

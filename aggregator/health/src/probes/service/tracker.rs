@@ -5,10 +5,10 @@ use super::fleet::Fleet;
 use super::gather::{Gatherer, Reading};
 use super::observe::{Observation, observe, spans_shards};
 use super::settle::Timers;
-use crate::ExpressionResult;
 use crate::probes::Sweep;
 use crate::probes::exchange::Request;
 use crate::probes::quorum_check::ServiceDefinition;
+use crate::{EvaluatedNode, ExpressionResult};
 use quorate_common::model::cluster::{QuorumStatus, Snapshot};
 use quorate_common::model::findings::VoteState;
 use quorate_common::model::service_quorum::{QuorumMemory, ServiceQuorum, basis};
@@ -42,12 +42,19 @@ pub(super) struct Tracker {
     is_started: bool,
     /// Whether its votes last followed the preset's health check, in this run or the previous one.
     counts_passes: bool,
+    /// Whether views have decided it. It then never returns to the health check, which would hide what they show.
+    has_used_views: bool,
+}
+
+fn new_memory(definition: &ServiceDefinition) -> QuorumMemory {
+    let mut memory = QuorumMemory::default();
+    memory.fingerprint = definition.fingerprint.to_string();
+    memory
 }
 
 impl Tracker {
     pub(super) fn new(definition: ServiceDefinition) -> Tracker {
-        let mut memory = QuorumMemory::default();
-        memory.fingerprint = definition.fingerprint.to_string();
+        let memory = new_memory(&definition);
         Tracker {
             definition,
             published: None,
@@ -61,6 +68,7 @@ impl Tracker {
             began: None,
             is_started: false,
             counts_passes: false,
+            has_used_views: false,
         }
     }
 
@@ -80,6 +88,7 @@ impl Tracker {
         };
         if let Some(stored) = snapshot.service_quorums().find(is_same) {
             self.memory = stored.memory.clone();
+            self.has_used_views = !self.memory.peers.is_empty();
             let mut known = ServiceQuorum::default();
             known.sides.clone_from(&stored.sides);
             self.published = Some(Arc::new(known));
@@ -169,6 +178,13 @@ impl Tracker {
         let definition = &self.definition;
         let adapter = definition.adapter?;
         let declared = fleet.declared(definition);
+        let has_responded = |node: &&EvaluatedNode| {
+            self.memory.nodes.values().any(|name| name == node.verdict.member.name.as_str())
+        };
+        // With none of its earlier nodes, the section means another cluster, or none.
+        if !self.memory.nodes.is_empty() && !declared.iter().any(has_responded) {
+            self.memory = new_memory(definition);
+        }
         let mut gatherer = Gatherer { definition, fleet, sweep, declared, requests: Vec::new() };
         let mut readings = gatherer.gather(&self.memory);
         let with_view = readings.iter().filter(|reading| reading.view.is_some());
@@ -189,7 +205,8 @@ impl Tracker {
             observation.writes = Writes::Unknown("its members have not been read yet".into());
         }
         self.requests = gatherer.requests;
-        self.counts_passes = self.must_count_passes(&readings);
+        self.counts_passes = !self.has_used_views && self.must_count_passes(&readings);
+        self.has_used_views |= self.is_started && !self.counts_passes && !self.memory.peers.is_empty();
         self.follow_refresh(&readings, &mut observation);
         Some(observation)
     }
@@ -206,7 +223,9 @@ impl Tracker {
         let is_refused =
             config.agent_check().is_none() && failures.iter().any(|(_, failure)| failure.is_unreadable);
         let has_never_read = self.counts_passes && self.memory.answered_from.is_empty();
-        config.can_count_passes() && !is_refused && (is_blind || has_never_read)
+        // A section that worked without a login before an upgrade keeps working.
+        let is_upgraded = has_never_read && !self.definition.has_login();
+        config.can_count_passes() && (is_upgraded || !is_refused && (is_blind || has_never_read))
     }
 
     fn follow_refresh(&mut self, readings: &[Reading<'_>], observation: &mut Observation) {

@@ -13,8 +13,8 @@ use quorate_fetch::{FetchError, Trace};
 use std::net::IpAddr;
 use tokio::time::timeout;
 
-/// What an attempt at gRPC gets from a port that serves only HTTP.
-const NOT_GRPC: [&str; 4] = [reason::PROTOCOL, reason::CONNECTION_CLOSED, reason::STATUS, reason::TLS];
+/// What an attempt at gRPC gets from a port that serves only HTTP, and the reverse.
+const OTHER_PROTOCOL: [&str; 4] = [reason::PROTOCOL, reason::CONNECTION_CLOSED, reason::STATUS, reason::TLS];
 
 #[derive(Default)]
 pub(super) struct EtcdReader {
@@ -37,7 +37,8 @@ impl Reader for EtcdReader {
         Box::pin(async move {
             match self.view(access, trace).await {
                 Err(error)
-                    if NOT_GRPC.contains(&error.reason) && self.is_metrics_port(access, trace).await =>
+                    if OTHER_PROTOCOL.contains(&error.reason)
+                        && self.is_metrics_port(access, trace).await =>
                 {
                     Err(FetchError::new(
                         reason::UNSUPPORTED,
@@ -125,7 +126,7 @@ impl EtcdReader {
             listed => listed?,
         };
         let members: Vec<Peer> = listed.iter().map(peer).collect();
-        let unreachable = self.metrics(access, trace).await.map(|text| {
+        let unreachable = self.metrics(access, trace).await?.map(|text| {
             let active = active_peers(&text);
             let others = members.iter().map(|peer| &peer.id).filter(|id| **id != view.id);
             others.filter(|id| !active.contains(&id.as_str())).cloned().collect()
@@ -133,15 +134,22 @@ impl EtcdReader {
         Ok(Membership { read_at: now(), term: view.term, members, unreachable })
     }
 
-    async fn metrics(&mut self, access: &Access, trace: &mut Trace) -> Option<Vec<u8>> {
-        let body = self.http.get(access, "/metrics", trace).await.ok()?.body;
-        memmem::find(&body, b"\netcd_server_has_leader ").map(|_| body)
+    /// `None` if the port does not serve them.
+    async fn metrics(&mut self, access: &Access, trace: &mut Trace) -> Result<Option<Vec<u8>>, FetchError> {
+        match self.http.get(access, "/metrics", trace).await {
+            Ok(answer) if answer.status >= 500 => {
+                Err(FetchError::new(reason::SERVER_ERROR, format!("/metrics answers HTTP {}", answer.status)))
+            }
+            Ok(answer) => Ok(memmem::find(&answer.body, b"\netcd_server_has_leader ").map(|_| answer.body)),
+            Err(error) if OTHER_PROTOCOL.contains(&error.reason) => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 
     /// A client port also has `/version`.
     async fn is_metrics_port(&mut self, access: &Access, trace: &mut Trace) -> bool {
         self.http.get(access, "/version", trace).await.is_ok_and(|answer| answer.status == 404)
-            && self.metrics(access, trace).await.is_some()
+            && self.metrics(access, trace).await.is_ok_and(|metrics| metrics.is_some())
     }
 }
 

@@ -18,6 +18,8 @@ use tokio::time::timeout;
 const LOGIN: &str = "set `username` and `password`, or a client certificate";
 /// Without its DCS, Patroni spends one of its few API threads on each such request until its own `retry_timeout`.
 const DCS_RETRY: Duration = Duration::from_secs(15);
+/// One slow answer may only be an election in the DCS.
+const DCS_FIRST_RETRY: Duration = Duration::from_secs(2);
 /// How much later than after `loop_wait` a member may see its DCS again.
 const DCS_LATE_S: u64 = 5;
 /// The age of [`Details::earlier_wal_end`].
@@ -27,7 +29,7 @@ const EARLIER: Duration = Duration::from_secs(4);
 pub(super) struct PatroniReader {
     http: HttpApi,
     dcs: Option<DcsState>,
-    dcs_failed_at: Option<BootTime>,
+    dcs_retry_at: Option<BootTime>,
     wal_ends: VecDeque<(BootTime, u64)>,
 }
 
@@ -147,15 +149,15 @@ impl PatroniReader {
         access: &Access,
         trace: &mut Trace,
     ) -> Result<bool, FetchError> {
-        if self.dcs_failed_at.is_some_and(|at| now().since(at) < DCS_RETRY) {
+        if self.dcs_retry_at.is_some_and(|at| now() < at) {
             return Ok(false);
         }
         if let Some(known) = &self.dcs {
             if age_s > u64::from(known.settings.loop_wait_s) + DCS_LATE_S {
                 return Ok(false);
             }
-            // Reading `/cluster` itself advances `dcs_last_seen`.
-            if status.dcs_last_seen <= known.last_seen + 1 && access.may_reuse(known.read_at) {
+            // Reading `/cluster` itself advances `dcs_last_seen`, so doing that on a timer would hide a hung member.
+            if status.dcs_last_seen <= known.last_seen + 1 && !access.wants_newer_than(known.read_at) {
                 return Ok(true);
             }
         }
@@ -163,10 +165,12 @@ impl PatroniReader {
             Ok(Ok(dcs)) => self.dcs = Some(dcs),
             Ok(Err(error)) if [reason::AUTH, reason::PROTOCOL].contains(&error.reason) => return Err(error),
             _ => {
-                self.dcs_failed_at = Some(now());
+                let pause = if self.dcs_retry_at.is_some() { DCS_RETRY } else { DCS_FIRST_RETRY };
+                self.dcs_retry_at = Some(now() + pause);
                 return Ok(false);
             }
         }
+        self.dcs_retry_at = None;
         Ok(true)
     }
 

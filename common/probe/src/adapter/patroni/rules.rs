@@ -208,6 +208,11 @@ impl Cluster<'_> {
         configured.max(count(self.standbys(&["sync"]))).max(self.settings.is_strict.into())
     }
 
+    /// Whether a synchronous standby is no member, such as a WAL archiver. It does not follow a new primary by itself.
+    fn is_outsider(&self, standby: &Standby) -> bool {
+        !self.settings.is_synchronous && self.survey.members.iter().all(|peer| !standby.is(&peer.id))
+    }
+
     fn commits(&self) -> Writes {
         let mut working = 0;
         let mut unread = 0;
@@ -216,12 +221,7 @@ impl Cluster<'_> {
                 Some(replica) if replica.view.position.is_some() => {
                     working += u32::from(!self.is_stalled(replica))
                 }
-                // Such as a WAL archiver.
-                None if !self.settings.is_synchronous
-                    && self.survey.members.iter().all(|peer| !standby.is(&peer.id)) =>
-                {
-                    working += 1;
-                }
+                None if self.is_outsider(standby) => working += 1,
                 _ => unread += 1,
             }
         }
@@ -244,7 +244,8 @@ impl Cluster<'_> {
             let reason = if is_synchronous { "no synchronous standby can be promoted" } else { NO_CANDIDATE };
             let mut requirement = Requirement::keep(primary, reason);
             requirement.is_fixed = self.survey.members.len() == 1;
-            assessment.warnings.extend((!self.replicas.is_empty()).then(|| reason.to_owned()));
+            let is_expected = !self.replicas.is_empty() && self.survey.declared != 1;
+            assessment.warnings.extend(is_expected.then(|| reason.to_owned()));
             return assessment.requirements.push(requirement);
         }
         // With quorum commit, the candidate must reach enough standbys to include one that has every commit.
@@ -278,13 +279,20 @@ impl Cluster<'_> {
         if need == 0 {
             return;
         }
-        let remaining =
-            Requirement::count("replicas that can be synchronous standbys", need, standbys.clone());
+        let outsiders = count(self.standbys(&["sync", "quorum"]).filter(|standby| self.is_outsider(standby)));
+        let remaining = Requirement::count(
+            "replicas that can be synchronous standbys",
+            need.saturating_sub(outsiders),
+            standbys.clone(),
+        );
         let promoted =
             Requirement::count("replicas for a new primary and its synchronous standbys", need + 1, standbys);
         for mut requirement in [remaining, promoted.when_stopping(&self.primary.view.id)] {
             requirement.is_fixed = true;
-            assessment.requirements.push(requirement);
+            if requirement.providers.is_empty() {
+                requirement.what = "no replica can be a synchronous standby".into();
+            }
+            assessment.requirements.extend((requirement.need > 0).then_some(requirement));
         }
     }
 }

@@ -22,10 +22,7 @@ pub(super) fn identify(readings: &mut [Reading<'_>], memory: &QuorumMemory, gath
         let reading = &readings[at];
         let Some(view) = reading.view.as_ref().filter(|view| view.id.is_empty()) else { continue };
         let is_here = |peer: &&Peer| {
-            let is_at_port = reading
-                .endpoint
-                .as_ref()
-                .is_none_or(|endpoint| peer.port.is_none_or(|port| port == endpoint.port));
+            let is_at_port = reading.is_at_port_of(peer);
             let is_at_host =
                 reading.endpoint.as_ref().is_some_and(|endpoint| endpoint.host.to_string() == peer.host);
             let node = || node_of(peer, readings, memory, gatherer);
@@ -165,10 +162,7 @@ impl<'a> Matcher<'a, '_> {
         if reading.is_from(&peer.id) {
             return true;
         }
-        let is_at_port = reading
-            .endpoint
-            .as_ref()
-            .is_none_or(|endpoint| peer.port.is_none_or(|port| port == endpoint.port));
+        let is_at_port = reading.is_at_port_of(peer);
         let is_from_other = || self.memory.peers.iter().any(|other| reading.is_from(&other.id));
         let is_on_node = node.is_some() && reading.node_name() == node;
         is_on_node && (is_at_port || self.memory.nodes.contains_key(&peer.id)) && !is_from_other()
@@ -229,7 +223,7 @@ impl<'a> Matcher<'a, '_> {
                     Some(cluster) => {
                         format!("make it a voter of cluster {cluster}, or list the quorum's `nodes`")
                     }
-                    None => "add it to the quorum's `nodes`, or repeat `quorate quorum add` with `--replace`"
+                    None => "add it to the quorum's `nodes`, or repeat `quorate quorum add` with its `--name` and `--replace`"
                         .into(),
                 };
                 observation.differences.push(format!("{} votes, but is not declared: {fix}", member.name));
