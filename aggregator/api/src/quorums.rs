@@ -80,7 +80,7 @@ impl Quorums {
         self.update(|defined| {
             defined.file = file;
             defined.allow = api.allow_list().unwrap_or_default();
-            defined.warn_of_hidden();
+            defined.warn_of_shared_names();
         });
     }
 
@@ -137,7 +137,7 @@ impl Quorums {
         let stored = rows.iter().map(|row| (row.name.clone(), decode(row))).collect();
         self.update(|defined| {
             defined.stored = stored;
-            defined.warn_of_hidden();
+            defined.warn_of_shared_names();
         });
         Ok(())
     }
@@ -148,7 +148,7 @@ impl Quorums {
         change(&mut defined);
         let roster = self.roster();
         let own = defined.active().filter(|(name, check)| is_own(name, check, &roster));
-        let quorum = own.map(|(name, check)| (name.clone(), check.clone())).collect();
+        let quorum = own.collect();
         let merged = Config { quorum, ..defined.file.clone() };
         if *self.merged.borrow() != merged {
             self.merged.send_replace(merged);
@@ -165,17 +165,22 @@ impl Quorums {
 }
 
 impl Defined {
-    fn active(&self) -> impl Iterator<Item = (&String, &QuorumCheck)> {
-        let stored = self.stored.iter().filter(|(name, _)| !self.file.quorum.contains_key(*name));
-        self.file.quorum.iter().chain(stored)
+    /// A stored check that shares its name with a section may be of other nodes, so it stays in effect.
+    fn active(&self) -> impl Iterator<Item = (String, QuorumCheck)> {
+        let stored = self.stored.iter().map(|(name, check)| {
+            let name =
+                if self.file.quorum.contains_key(name) { format!("{name}.added") } else { name.clone() };
+            (name, check.clone().restricted(self.allow.clone()))
+        });
+        self.file.quorum.clone().into_iter().chain(stored)
     }
 
-    fn warn_of_hidden(&self) {
+    fn warn_of_shared_names(&self) {
         for quorum in self.stored.keys().filter(|name| self.file.quorum.contains_key(*name)) {
             tracing::warn!(
                 class = "health",
                 quorum,
-                "the configuration overrides an added quorum check: rename its section, or run `quorate quorum remove`"
+                "a section has the name of an added quorum check, which is shown with the suffix `.added`: rename the section, or run `quorate quorum remove`"
             );
         }
     }

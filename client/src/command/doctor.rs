@@ -157,7 +157,7 @@ fn cluster(cluster: &ClusterHealth, firing: &Firing) -> Finding {
 /// The cluster's finding has the errors of the members.
 fn unknown_quorum(quorum: &ServiceQuorum) -> Option<Finding> {
     let advice = format!(
-        "`quorate quorum show {}` has each error; correct the check in `[health.quorum]`, or with `quorate quorum add --replace`",
+        "`quorate quorum show {0}` has each error; correct the check in `[health.quorum]`, or with `quorate quorum add --name {0} --replace`",
         quorum.name
     );
     let finding =

@@ -212,6 +212,16 @@ def two_quorums(lab: Lab, patroni: Patroni) -> None:
 
 
 @scenario(Patroni, start=False)
+def unchecked_etcd(lab: Lab, patroni: Patroni) -> None:
+    patroni.dcs = lab.add(Etcd)
+    lab.start(quorum_add=True)
+    lab.monitor.quorate("quorum", "remove", "etcd")
+    replicas = patroni.others(patroni.leader())
+    lab.expect_unsafe(*replicas, reason="etcd has no quorum check")
+    lab.expect_safe(replicas[0])
+
+
+@scenario(Patroni, start=False)
 def rolling_with_etcd(lab: Lab, patroni: Patroni) -> None:
     patroni.dcs = lab.add(Etcd)
     lab.start()

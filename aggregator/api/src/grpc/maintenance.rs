@@ -82,6 +82,36 @@ impl MaintenanceHandler {
         check.iter().flat_map(|check| check.quorums_of(stopping)).map(|quorum| quorum.name.clone()).collect()
     }
 
+    /// A service quorum replaces the count of heartbeats. A service without one on its nodes, such as Patroni's etcd,
+    /// still needs a majority of its hosts.
+    fn unchecked_reasons(
+        &self,
+        check: &SafetyCheck<'_>,
+        members: &[Member],
+        stopping: &[&Member],
+    ) -> Vec<String> {
+        let checked = check.quorums_of(stopping);
+        let related = members
+            .iter()
+            .filter(|node| checked.iter().any(|quorum| quorum.clusters.contains(&*node.cluster)));
+        let services = self.quorums.as_ref().map(|quorums| quorums.unchecked(related)).unwrap_or_default();
+        let is_stopping = |name: &String| stopping.iter().any(|node| node.name.as_str() == name);
+        let stays = |name: &&String| {
+            !is_stopping(name) && !check.is_in_maintenance(name) && check.results_valid_after(name).is_some()
+        };
+        let endangered = services.iter().filter(|service| {
+            service.nodes.iter().any(is_stopping)
+                && service.nodes.iter().filter(stays).count() * 2 <= service.nodes.len()
+        });
+        let reasons = endangered.map(|service| {
+            format!(
+                "{} has no quorum check, and may lose the majority of its hosts: run `{}`",
+                service.kind, service.command
+            )
+        });
+        reasons.collect()
+    }
+
     fn unchecked_notes(&self, stopping: &[&Member]) -> Vec<String> {
         let services = self.quorums.iter().flat_map(|quorums| quorums.unchecked(stopping.iter().copied()));
         let notes = services.map(|service| {
@@ -135,6 +165,7 @@ impl MaintenanceHandler {
                     format!("quorum {}: its members gave no fresh views in time", quorum.title())
                 }));
             }
+            safety.reasons.extend(self.unchecked_reasons(check, members, stopping));
             safety.notes.extend(unchecked);
             let valid_after =
                 |name: &str| check.results_valid_after(name).filter(|_| !check.is_in_maintenance(name));

@@ -28,9 +28,9 @@ impl QuorumService for Quorums {
         let mut response = current::ListQuorumChecksResponse::default();
         for (name, check) in defined.active() {
             let mut entry = current::QuorumCheck::default();
-            entry.name.clone_from(name);
-            entry.origin = if defined.file.quorum.contains_key(name) { "config" } else { "api" }.to_owned();
-            entry.cluster = check.cluster(name).unwrap_or_default().to_owned();
+            entry.name.clone_from(&name);
+            entry.origin = if defined.file.quorum.contains_key(&name) { "config" } else { "api" }.to_owned();
+            entry.cluster = check.cluster(&name).unwrap_or_default().to_owned();
             entry.nodes = check.nodes().to_vec();
             response.checks.push(entry);
         }
@@ -62,7 +62,7 @@ impl QuorumService for Quorums {
             row.name = name.to_owned();
             row.definition = definition.keys().to_string();
             row.nodes = check.nodes().to_vec();
-            to_completion(self.clone().save(user, row, check, request.replace)).await?;
+            self.complete(self.clone().save(user, row, check, request.replace)).await?;
             self.wait_for(name, |found| {
                 found.is_some_and(|found| found.quorum.status != QuorumStatus::Unknown)
             })
@@ -80,7 +80,7 @@ impl QuorumService for Quorums {
     ) -> Result<Response<current::RemoveQuorumResponse>, Status> {
         let user = actor(&request)?;
         let name = valid_name(&request.get_ref().name)?;
-        to_completion(self.clone().delete(user, name.to_owned())).await?;
+        self.complete(self.clone().delete(user, name.to_owned())).await?;
         self.wait_for(name, |found| found.is_none()).await;
         Ok(Response::new(current::RemoveQuorumResponse::default()))
     }
@@ -108,6 +108,13 @@ impl Quorums {
     ) -> Result<(), Status> {
         let _turn = self.changing.lock().await;
         self.require_room(&row.name, may_replace)?;
+        let is_unrelated = |stored: &QuorumCheck| stored.nodes().iter().all(|node| !row.nodes.contains(node));
+        if self.defined().stored.get(&row.name).is_some_and(is_unrelated) {
+            return Err(Status::failed_precondition(format!(
+                "quorum `{}` is that of other nodes: choose another --name, or remove it first",
+                row.name
+            )));
+        }
         let mut redacted = serde_json::json!(check);
         redacted.as_object_mut().into_iter().for_each(|keys| keys.retain(|_, value| !value.is_null()));
         let write =
@@ -132,6 +139,22 @@ impl Quorums {
         Ok(())
     }
 
+    /// A change that is stored must be applied, even if the caller disconnects or an error follows the commit.
+    async fn complete(
+        &self,
+        change: impl Future<Output = Result<(), Status>> + Send + 'static,
+    ) -> Result<(), Status> {
+        let quorums = self.clone();
+        let task = tokio::spawn(async move {
+            let result = change.await;
+            if result.is_err() {
+                quorums.load().await.ok();
+            }
+            result
+        });
+        task.await.map_err(|_| Status::unavailable("the aggregator is shutting down"))?
+    }
+
     async fn wait_for(&self, name: &str, is_shown: fn(Option<&ServiceQuorum>) -> bool) {
         let mut snapshots = self.snapshots.clone();
         // The current snapshot may have the check that was replaced.
@@ -145,13 +168,6 @@ impl Quorums {
         };
         tokio::time::timeout(PATIENCE, shown).await.ok();
     }
-}
-
-/// A change that is stored must be applied, even if the caller disconnects.
-async fn to_completion(
-    change: impl Future<Output = Result<(), Status>> + Send + 'static,
-) -> Result<(), Status> {
-    tokio::spawn(change).await.map_err(|_| Status::unavailable("the aggregator is shutting down"))?
 }
 
 fn valid_name(name: &str) -> Result<&str, Status> {

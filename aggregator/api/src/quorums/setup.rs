@@ -13,13 +13,11 @@ use quorate_probe::adapter::Adapter;
 use quorate_proto::current::AddQuorumRequest;
 use quorate_proto::status;
 use std::collections::BTreeMap;
-use std::time::Duration;
 use tonic::Status;
 
 /// The members that a refusal names.
 const NAMED_MAX: usize = 5;
 const ADDRESSES_MAX: usize = 100;
-const DNS_TIMEOUT: Duration = Duration::from_secs(2);
 const MATCH_FIX: &str = "enrol an agent on each member's host, or pass --node-address NODE=HOST";
 
 impl Quorums {
@@ -50,6 +48,7 @@ impl Quorums {
         }
         first.nodes.iter().try_for_each(|node| self.require_own(node))?;
         let usual_hosts = self.usual_hosts();
+        require_own_addresses(&first, &usual_hosts)?;
         let found = self.try_check(&first, start).await?;
         if listed(&found).next().is_none() {
             return Err(unreadable(&found));
@@ -80,33 +79,11 @@ impl Quorums {
         definition: &Definition<'_>,
         start: Option<&str>,
     ) -> Result<ServiceQuorum, Status> {
-        let check = definition.check()?;
-        let usual_hosts = self.usual_hosts();
-        let declared = definition
-            .nodes
-            .iter()
-            .filter_map(|node| definition.addresses.get(node).or(usual_hosts.get(node)));
-        let addresses: Vec<_> = declared.map(String::as_str).chain(start).filter_map(split).collect();
-        for (host, port) in addresses {
-            self.require_allowed(&host, port.unwrap_or(definition.port)).await?;
-        }
+        let check = definition.check()?.restricted(self.defined().allow.clone());
         self.control.trial(check, start).await.map_err(|error| match error {
             TrialError::Busy => Status::resource_exhausted(error.to_string()),
             _ => Status::invalid_argument(error.to_string()),
         })
-    }
-
-    /// The trial reports a name that does not resolve.
-    async fn require_allowed(&self, host: &str, port: u16) -> Result<(), Status> {
-        let resolved = tokio::time::timeout(DNS_TIMEOUT, tokio::net::lookup_host((host, port))).await;
-        let resolved = resolved
-            .map_err(|_| Status::failed_precondition(format!("the DNS lookup of {host} timed out")))?;
-        match resolved.into_iter().flatten().find(|address| !self.defined().allow.allows(host, *address)) {
-            Some(address) => Err(Status::failed_precondition(format!(
-                "the aggregator may not contact {address}: add it to `api_checks.allow` in its configuration"
-            ))),
-            None => Ok(()),
-        }
     }
 
     fn require_own(&self, node: &str) -> Result<(), Status> {
@@ -136,6 +113,22 @@ impl Quorums {
     }
 }
 
+/// With another node's address, that node's member would not be protected.
+fn require_own_addresses(
+    definition: &Definition<'_>,
+    usual_hosts: &BTreeMap<String, String>,
+) -> Result<(), Status> {
+    for (node, address) in &definition.addresses {
+        let host = split(address).map(|(host, _)| host).filter(|host| usual_hosts.get(node) != Some(host));
+        if let Some((owner, host)) = usual_hosts.iter().find(|(_, usual)| Some(*usual) == host.as_ref()) {
+            return Err(Status::invalid_argument(format!(
+                "{host} is the address of node {owner}, not of {node}"
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// The ID and node of each member that works.
 fn working(quorum: &ServiceQuorum) -> impl Iterator<Item = (&String, &String)> {
     listed(quorum).filter(|member| member.state == VoteState::Voting).map(|member| (&member.id, &member.node))
@@ -162,7 +155,7 @@ fn unreadable(quorum: &ServiceQuorum) -> Status {
     let fix = match listed(quorum).next() {
         Some(_) => "",
         None => {
-            ". Check the address, --tls and the credentials; a service that listens only on loopback needs --node"
+            ". Check the address, --tls and the credentials; a service that listens only on loopback, or that only another shard reaches, needs --node"
         }
     };
     Status::failed_precondition(format!("the check does not work: {}{fix}", causes.join("; ")))

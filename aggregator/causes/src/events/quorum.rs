@@ -100,6 +100,7 @@ impl Tracked {
         let same = self.latest.take().filter(|(latest, _)| latest.keys().eq(names.keys()));
         let at = same.map_or(now, |(_, since)| since);
         let (names, _) = &*self.latest.insert((names, at));
+        self.settled.get_or_insert_with(|| names.clone());
         if now.0 - at.0 < SETTLE_NS {
             return None;
         }
