@@ -2,6 +2,7 @@
 
 import shutil
 import time
+from contextlib import suppress
 
 import pytest
 
@@ -54,17 +55,22 @@ def history(deployment, end):
 def fill_spools(deployment, node):
     """Waits, during an outage, until an agent has written new samples and log lines to its disk."""
 
-    def size(directory):
-        return sum(file.stat().st_size for file in (deployment.root / node / directory).glob("*.qj1"))
+    def sizes(directory):
+        found = set()
+        for file in (deployment.root / node / directory).glob("*.qj1"):
+            with suppress(FileNotFoundError):
+                found.add((file.name, file.stat().st_size))
+        return found
 
-    def await_growth(directory, before):
-        eventually(f"{node} to write to {directory}", lambda: size(directory) > before)
+    # The sum need not grow, because the agent also deletes its acknowledged files.
+    def await_write(directory, before):
+        eventually(f"{node} to write to {directory}", lambda: sizes(directory) - before)
 
-    logs_size = size("logs")
+    log_sizes = sizes("logs")
     write_lines(deployment, "during the outage", *NODES)
-    await_growth("logs", logs_size)
+    await_write("logs", log_sizes)
     for _ in range(5):
-        await_growth("spool", size("spool"))
+        await_write("spool", sizes("spool"))
 
 
 def assert_nothing_was_dropped(deployment):
