@@ -30,6 +30,7 @@ pub(crate) enum Scheme {
 }
 
 /// A parsed network URL.
+#[derive(Clone)]
 pub(crate) struct Endpoint {
     pub url: Url,
     pub host: String,

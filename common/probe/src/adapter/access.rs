@@ -14,6 +14,7 @@ use std::time::Duration;
 const REUSE_MAX: Duration = Duration::from_secs(10);
 
 /// A member's address, credentials and limits.
+#[derive(Clone)]
 pub(super) struct Access {
     pub endpoint: Endpoint,
     pub check: Check,

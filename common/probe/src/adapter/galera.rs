@@ -110,8 +110,9 @@ fn require_weight(component: &Details, members: &[Member<'_>], assessment: &mut 
     let total = component.cluster_weight.max(known);
     votes.need = total / 2 + 1;
     if component.arbitrators > 0 {
-        // The rest of the weight is garbd's only if all servers have reported theirs.
-        if members.len() == assessment.members.len() {
+        // The rest of the weight is garbd's only if all servers have reported theirs. If they are no
+        // majority by themselves, no host may stop, because it could be garbd's.
+        if members.len() == assessment.members.len() && known >= votes.need {
             votes.need = votes.need.saturating_sub(total - known).max(1);
             votes.what = "votes besides garbd's".into();
         }

@@ -89,6 +89,10 @@ fn writes(nodes: &[(&View, Details)]) -> Writes {
     if let Some(alarm) = deciding().find_map(|details| details.alarm.clone()) {
         return Writes::Refused(alarm);
     }
+    if !has_majority && deciding().any(|details| details.is_partitioned) {
+        // Queues and streams reconnect without Mnesia, which the API relies on.
+        return Writes::Unknown("no side of the partition has a majority of the nodes".into());
+    }
     let through_node = |details: &Details| {
         let Some(queues) = &details.queues else { return Writes::Unknown(STALLED.into()) };
         match queues.groups.iter().map(Group::writes).min_by_key(rank).unwrap_or(Writes::Accepted) {

@@ -1,7 +1,7 @@
 //! Reads one Galera member: its status, its settings and a causal read. None of them needs a privilege.
 
 use super::{ADAPTER, Details, State};
-use crate::adapter::access::{Access, host_and_port, unreadable, verify_version};
+use crate::adapter::access::{Access, host_and_port, now, unreadable, verify_version};
 use crate::adapter::{Reader, Reading, View};
 use crate::protocol::excerpt;
 use crate::protocol::mysql::connection::Connection;
@@ -12,6 +12,7 @@ use quorate_fetch::{FetchError, Trace};
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::str::FromStr;
+use std::time::Duration;
 use tokio::time::timeout;
 
 const STATUS: &str = "SHOW GLOBAL STATUS LIKE 'wsrep%'";
@@ -19,6 +20,8 @@ const SETTINGS: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version',
     'wsrep_on', 'wsrep_desync', 'wsrep_reject_queries', 'wsrep_cluster_address', 'wsrep_provider_options')";
 /// What a member lists if it could not find its address.
 const PLACEHOLDERS: [&str; 6] = ["", "auto", "undefined", "unspecified", "0.0.0.0", "::"];
+/// A slower causal read may have waited for a change of membership.
+const STATUS_AGE_MAX: Duration = Duration::from_millis(100);
 
 type CausalRead = Pin<Box<dyn Future<Output = (Connection, Result<(), FetchError>)> + Send>>;
 
@@ -41,11 +44,11 @@ impl Reader for GaleraReader {
 
 impl GaleraReader {
     async fn view(&mut self, access: &Access, trace: &mut Trace) -> Result<View, FetchError> {
-        let connection = match self.connection.take() {
+        let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => connect(access, "SET SESSION wsrep_sync_wait = 0", trace).await?,
         };
-        let variables = Variables::read(self.connection.insert(connection)).await?;
+        let mut variables = Variables::read(&mut connection).await?;
         if variables.text("wsrep_provider_version").is_empty() {
             return Err(FetchError::new(
                 reason::CONFIG,
@@ -56,6 +59,13 @@ impl GaleraReader {
         // Some builds put the version of the wsrep API first.
         let release = release.strip_prefix("26.").or(release.strip_prefix("25.")).unwrap_or(release);
         verify_version("Galera", release, (4, 0)..=(4, u32::MAX))?;
+        let started = now();
+        let is_ready = variables.view(variables.details()?.state)?.problem.is_none();
+        let is_replicating = is_ready && self.completes_causal_read(access, trace).await?;
+        if now().since(started) > STATUS_AGE_MAX {
+            variables = Variables::read(&mut connection).await?;
+        }
+        self.connection = Some(connection);
         let mut details = variables.details()?;
         let mut view = variables.view(details.state)?;
         let previous = std::mem::replace(&mut self.position, view.position);
@@ -63,7 +73,7 @@ impl GaleraReader {
         if view.problem.is_some() {
             return Ok(view.with_details(&details));
         }
-        if self.completes_causal_read(access, trace).await? {
+        if is_replicating {
             view.side = Some(view.members.iter().map(|peer| &*peer.id).collect::<Vec<_>>().join(","));
         } else if variables.is_on("wsrep_flow_control_requested") {
             view.problem = Some("it lags, and holds the others back with flow control".into());

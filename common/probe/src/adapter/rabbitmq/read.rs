@@ -4,7 +4,7 @@
 
 use super::queues::{self, Queue};
 use super::{Details, Queues, STALLED};
-use crate::adapter::access::{Access, now, verify_version};
+use crate::adapter::access::{Access, now, unreadable, verify_version};
 use crate::adapter::http_api::HttpApi;
 use crate::adapter::{Reader, Reading, View, Writes};
 use crate::report::reason;
@@ -16,6 +16,7 @@ use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 use std::collections::BTreeSet;
+use std::pin::Pin;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -26,15 +27,25 @@ const QUEUES: &str = "queues?columns=name,vhost,type,durable,leader,node,members
 const GROUPS_MAX: usize = 256;
 /// How long the queues are reused while they are recovering.
 const UNSETTLED_REUSE_MAX: Duration = Duration::from_secs(3);
+/// How long they are reused while the next listing is slow.
+const LISTING_AGE_MAX: Duration = Duration::from_secs(45);
+const LISTING_TIME_MAX: Duration = Duration::from_secs(120);
+
+type Listing = Pin<Box<dyn Future<Output = (Api, Result<Option<Queues>, FetchError>)> + Send>>;
+
+#[derive(Default)]
+struct Api(HttpApi);
 
 #[derive(Default)]
 pub(super) struct RabbitmqReader {
-    http: HttpApi,
+    api: Api,
     overview: Overview,
     nodes: Vec<Node>,
-    /// `None` if the last attempt timed out.
     queues: Option<Queues>,
-    queues_read_at: Option<BootTime>,
+    listed_at: BootTime,
+    /// It outlasts a read, on its own connection: older versions wait a second for each replica on a lost host.
+    listing: Option<Listing>,
+    listing_api: Api,
 }
 
 #[derive(Default, Deserialize)]
@@ -82,11 +93,13 @@ impl Reader for RabbitmqReader {
 
 impl RabbitmqReader {
     async fn view(&mut self, access: &Access, trace: &mut Trace) -> Result<View, FetchError> {
-        let alarms = self.check(access, "alarms", trace).await?.unwrap_or_default().alarms;
+        let alarms = self.api.check(access, "alarms", trace).await?.unwrap_or_default().alarms;
         let alarm = alarms.iter().find(|alarm| ["memory", "disk"].contains(&&*alarm.resource));
         let mut problem = self.local_problem(access, trace).await?;
+        let started = now();
         let is_current =
             timeout(access.patience(), self.refresh(access, trace)).await.ok().transpose()?.is_some();
+        self.await_listing(access.patience().saturating_sub(now().since(started))).await?;
         let id = &self.overview.node;
         if self.nodes.iter().any(|node| node.name == *id && node.being_drained) {
             problem = Some("it is in maintenance mode");
@@ -132,39 +145,52 @@ impl RabbitmqReader {
         let is_internal =
             |protocol: &String| protocol.starts_with("clustering") || protocol.starts_with("http");
         // The listeners are the last step of a boot.
-        let listeners = self.check(access, "protocol-listener/amqp", trace).await?;
+        let listeners = self.api.check(access, "protocol-listener/amqp", trace).await?;
         if listeners.is_some_and(|failed| failed.protocols.iter().all(is_internal)) {
             return Ok(Some("it does not listen for clients"));
         }
-        Ok(self.check(access, "virtual-hosts", trace).await?.map(|_| "a virtual host is down"))
+        Ok(self.api.check(access, "virtual-hosts", trace).await?.map(|_| "a virtual host is down"))
     }
 
+    /// Reads the nodes, and starts a listing if one is due.
     async fn refresh(&mut self, access: &Access, trace: &mut Trace) -> Result<(), FetchError> {
-        let mut nodes: Vec<Node> = self.get(access, NODES, trace).await?;
+        let mut nodes: Vec<Node> = self.api.get(access, NODES, trace).await?;
         nodes.sort();
-        let is_fresh =
-            |at| access.may_reuse(at) && (self.is_settled() || now().since(at) < UNSETTLED_REUSE_MAX);
-        if nodes == self.nodes && self.queues_read_at.is_some_and(is_fresh) {
+        if nodes != self.nodes {
+            self.nodes = nodes;
+            self.queues = None;
+            self.listing = None;
+        }
+        let age = now().since(self.listed_at);
+        if age > LISTING_AGE_MAX || !access.may_reuse(now()) {
+            self.queues = None;
+        }
+        let is_fresh = access.may_reuse(self.listed_at) && (self.is_settled() || age < UNSETTLED_REUSE_MAX);
+        if self.listing.is_some() || self.queues.is_some() && is_fresh {
             return Ok(());
         }
-        self.nodes = nodes;
-        // Set first, so that a listing that times out is not repeated at once.
-        self.queues_read_at = Some(now());
-        self.queues = None;
-        self.overview = self.get(access, "overview?disable_stats=true", trace).await?;
+        self.overview = self.api.get(access, "overview?disable_stats=true", trace).await?;
         verify_version("RabbitMQ", &self.overview.rabbitmq_version, (3, 9)..=(4, u32::MAX))?;
-        let listed = self.list_queues(access, trace).await?;
-        let groups = queues::group(&listed, &self.running().collect());
-        if groups.len() > GROUPS_MAX {
-            let message = format!(
-                "its queues have {} distinct memberships, and the limit is {GROUPS_MAX}",
-                groups.len()
-            );
-            return Err(FetchError::new(reason::CONFIG, message));
-        }
-        let is_critical = self.check(access, "node-is-quorum-critical", trace).await?.is_some();
-        self.queues =
-            Some(Queues { groups, is_critical, has_classic: listed.iter().any(Queue::is_durable_classic) });
+        let running: Vec<String> = self.running().map(str::to_owned).collect();
+        let total = self.overview.object_totals["queues"].as_u64();
+        let mut api = std::mem::take(&mut self.listing_api);
+        let access = access.clone();
+        self.listing = Some(Box::pin(async move {
+            let mut trace = Trace::default();
+            let outcome =
+                timeout(LISTING_TIME_MAX, api.read_queues(&access, &running, total, &mut trace)).await;
+            (api, outcome.ok().transpose())
+        }));
+        Ok(())
+    }
+
+    async fn await_listing(&mut self, patience: Duration) -> Result<(), FetchError> {
+        let Some(listing) = self.listing.as_mut() else { return Ok(()) };
+        let Ok((api, outcome)) = timeout(patience, listing).await else { return Ok(()) };
+        self.listing = None;
+        self.listing_api = api;
+        self.listed_at = now();
+        self.queues = outcome?;
         Ok(())
     }
 
@@ -178,11 +204,39 @@ impl RabbitmqReader {
         };
         self.queues.as_ref().is_some_and(|queues| queues.groups.iter().all(is_whole))
     }
+}
 
-    async fn list_queues(&mut self, access: &Access, trace: &mut Trace) -> Result<Vec<Queue>, FetchError> {
+impl Api {
+    async fn read_queues(
+        &mut self,
+        access: &Access,
+        running: &[String],
+        total: Option<u64>,
+        trace: &mut Trace,
+    ) -> Result<Queues, FetchError> {
+        let listed = self.list_queues(access, total, trace).await?;
+        let running: BTreeSet<&str> = running.iter().map(String::as_str).collect();
+        let groups = queues::group(&listed, &running);
+        if groups.len() > GROUPS_MAX {
+            let message = format!(
+                "its queues have {} distinct memberships, and the limit is {GROUPS_MAX}",
+                groups.len()
+            );
+            return Err(FetchError::new(reason::CONFIG, message));
+        }
+        let is_critical = self.check(access, "node-is-quorum-critical", trace).await?.is_some();
+        Ok(Queues { groups, is_critical, has_classic: listed.iter().any(Queue::is_durable_classic) })
+    }
+
+    async fn list_queues(
+        &mut self,
+        access: &Access,
+        total: Option<u64>,
+        trace: &mut Trace,
+    ) -> Result<Vec<Queue>, FetchError> {
         let mut listed: Vec<Queue> = self.get(access, &format!("{QUEUES}&disable_stats=true"), trace).await?;
         // The list silently lacks the virtual hosts that the user cannot access. Asking for one of those is denied.
-        if self.overview.object_totals["queues"] != listed.len() {
+        if total != Some(listed.len() as u64) {
             let seen: BTreeSet<&String> = listed.iter().map(|queue| &queue.vhost).collect();
             let all: Vec<VirtualHost> =
                 self.get(access, "vhosts?disable_stats=true&columns=name", trace).await?;
@@ -209,7 +263,10 @@ impl RabbitmqReader {
         path: &str,
         trace: &mut Trace,
     ) -> Result<T, FetchError> {
-        self.http.get(access, &format!("/api/{path}"), trace).await?.json(LOGIN)
+        let path = format!("/api/{path}");
+        // A key is repeated while its statistic differs from its present value, which a struct would reject.
+        let answer: Value = self.0.get(access, &path, trace).await?.json(LOGIN)?;
+        serde_json::from_value(answer).map_err(|error| unreadable(&path, error))
     }
 
     /// `None` if the health check passes.
@@ -219,7 +276,7 @@ impl RabbitmqReader {
         name: &str,
         trace: &mut Trace,
     ) -> Result<Option<FailedCheck>, FetchError> {
-        let answer = self.http.get(access, &format!("/api/health/checks/{name}"), trace).await?;
+        let answer = self.0.get(access, &format!("/api/health/checks/{name}"), trace).await?;
         if answer.status == 503 {
             answer.decode().map(Some)
         } else {

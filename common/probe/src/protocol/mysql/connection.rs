@@ -124,6 +124,7 @@ fn server_error(code: u16, text: &[u8]) -> Failure {
         1129 | 1044 | 1142 | 1227 | 1251 | 1524 | 1820 | 1862 | 3118 | 3955 | 4150 | 4151 => {
             (reason::AUTH, "")
         }
+        1193 => (reason::CONFIG, ": it is another kind or version of server than the check expects"),
         3159 => (reason::TLS, " Use mysql+tls://, or `tls` in a quorum check"),
         _ => (reason::SERVER_ERROR, ""),
     };
