@@ -57,7 +57,7 @@ impl Coverage<'_> {
     fn leads_to(&self, url: &Url, service: &Service) -> bool {
         let port = url.port_or_known_default().or(match url.scheme() {
             "postgres" | "postgresql" => Some(5432),
-            "mysql" => Some(3306),
+            "mysql" | "mysql+tls" => Some(3306),
             "redis" | "rediss" => Some(6379),
             _ => None,
         });

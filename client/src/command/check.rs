@@ -35,7 +35,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Args {
     /// Endpoints: http(s)://, tcp://, tls://, icmp://, dns://, grpc(s)://, postgres://, redis(s)://, smtp(s)://,
-    /// imap(s)://, pop3(s)://, process: or systemd: [default: those in SERVICE_ENDPOINTS]
+    /// mysql(+tls)://, imap(s)://, pop3(s)://, process: or systemd: [default: those in SERVICE_ENDPOINTS]
     #[arg(value_name = "URL")]
     urls: Vec<String>,
     /// Check once and exit (the default)

@@ -85,6 +85,10 @@ class ZooKeeper(Service):
 
         wait_for("the reconfiguration", attempt)
 
+    def agent_config(self, host: Host) -> str:
+        # Only the agents' probes show a blocked port between followers.
+        return f'remote_checks.allow = ["{SUBNET}.0/24"]'
+
     def membership_changes(self) -> Sequence[Change]:
         return (self.add_unstarted, self.make_observer)
 

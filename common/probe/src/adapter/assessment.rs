@@ -2,6 +2,8 @@
 
 use super::View;
 use quorate_common::model::service_quorum::{Peer, Requirement};
+use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// What is known about one cluster. Members that have split off have no view here.
@@ -62,6 +64,8 @@ pub struct Assessment {
     pub notes: Vec<String>,
     /// How long a failover may take with the service's own settings, if it reports them. A planned stop may use it.
     pub failover_time: Duration,
+    /// Whether nothing listens at [`Peer::link_port`], so that a refused connection has reached the member.
+    pub has_closed_link_ports: bool,
 }
 
 impl<'a> Survey<'a> {
@@ -73,6 +77,11 @@ impl<'a> Survey<'a> {
     /// One member's view.
     pub fn view(&self, id: &str) -> Option<&'a View> {
         self.views.iter().copied().find(|view| view.id == id)
+    }
+
+    /// The details of all views, by ID.
+    pub(super) fn details<T: DeserializeOwned>(&self) -> serde_json::Result<BTreeMap<&'a str, T>> {
+        self.views.iter().map(|view| Ok((&*view.id, view.details()?))).collect()
     }
 }
 
@@ -101,6 +110,7 @@ impl Assessment {
             warnings: Vec::new(),
             notes: Vec::new(),
             failover_time: Duration::ZERO,
+            has_closed_link_ports: false,
         }
     }
 
@@ -113,13 +123,19 @@ impl Assessment {
             standing.peer.role = if is_leader { "leader" } else { "follower" }.into();
         }
         for view in survey.views.iter().filter(|view| view.side.is_some() && !view.members.is_empty()) {
-            let votes =
-                Requirement::majority("votes", view.members.iter().map(|peer| (&*peer.id, peer.votes)));
-            if !assessment.requirements.contains(&votes) {
-                assessment.requirements.push(votes);
-            }
+            assessment.require_majority_of(view);
         }
         assessment
+    }
+
+    /// Requires a majority of the voters that a view lists. Returns the requirement if it is new.
+    pub(super) fn require_majority_of(&mut self, view: &View) -> Option<&mut Requirement> {
+        let votes = view.majority("votes");
+        if self.requirements.contains(&votes) {
+            return None;
+        }
+        self.requirements.push(votes);
+        self.requirements.last_mut()
     }
 
     /// Gives a member a problem, unless it has one.

@@ -41,7 +41,7 @@ struct Details {
     /// A member knows only its own weight and the sum.
     weight: u32,
     cluster_weight: u32,
-    /// garbd is listed without an address.
+    /// garbd is listed without an address, or not at all.
     arbitrators: u32,
     /// The entries of `wsrep_cluster_address`.
     configured_size: usize,

@@ -41,6 +41,7 @@ enum WriteConcern {
 struct Details {
     is_locked: bool,
     has_sync_source: bool,
+    election_timeout_ms: u64,
     primary: Option<Primary>,
 }
 
@@ -52,7 +53,6 @@ struct Primary {
     voters: usize,
     write_majority: u32,
     commit_lag_seconds: u64,
-    election_timeout_ms: u64,
     /// The states of the members that answer its heartbeats.
     states: BTreeMap<String, String>,
 }
@@ -65,11 +65,11 @@ struct ReplicaSet<'a> {
 }
 
 fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
-    let mut details = BTreeMap::new();
-    for view in survey.views {
-        details.insert(&*view.id, view.details::<Details>()?);
-    }
+    let details = survey.details::<Details>()?;
     let mut assessment = Assessment::majority(survey);
+    let election_timeout_ms =
+        details.values().map(|member| member.election_timeout_ms).max().unwrap_or_default();
+    assessment.failover_time = Duration::from_millis(election_timeout_ms).saturating_mul(3);
     let leader = assessment.leader.clone().unwrap_or_default();
     let Some(primary) = details.get(&*leader).and_then(|details| details.primary.as_ref()) else {
         let mut named = survey.views.iter().filter_map(|view| view.leader.as_ref());
@@ -86,7 +86,6 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     if details.get(&*leader).is_some_and(|details| details.is_locked) {
         assessment.writes = Writes::Refused("the primary is locked by fsyncLock".into());
     }
-    assessment.failover_time = Duration::from_millis(primary.election_timeout_ms).saturating_mul(3);
     Ok(assessment)
 }
 
@@ -124,11 +123,8 @@ impl ReplicaSet<'_> {
         for view in
             views.iter().filter(|view| !view.members.is_empty() && self.primary.states.contains_key(&view.id))
         {
-            let mut votes =
-                Requirement::majority("votes", view.members.iter().map(|peer| (&*peer.id, peer.votes)));
-            if !assessment.requirements.contains(&votes) {
+            if let Some(votes) = assessment.require_majority_of(view) {
                 votes.is_fixed = false;
-                assessment.requirements.push(votes);
             }
         }
         if members.iter().filter(|peer| peer.votes > 0).count() != self.primary.voters {

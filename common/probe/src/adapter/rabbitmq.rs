@@ -23,6 +23,8 @@ pub(super) const ADAPTER: Adapter = Adapter {
     assess,
 };
 
+/// A silent node is dropped after up to 75 s with the default `net_ticktime`.
+const FAILOVER_TIME: Duration = Duration::from_secs(90);
 const STALLED: &str =
     "its management API waits for a silent node, or needs a longer `timeout` to list the queues";
 
@@ -35,6 +37,8 @@ struct Details {
     is_partitioned: bool,
     /// `None` while the API is stalled.
     queues: Option<Queues>,
+    /// The queues were listed before a stop was asked for.
+    is_outdated: bool,
 }
 
 /// The costly part of a view.
@@ -43,6 +47,7 @@ struct Details {
 struct Queues {
     groups: Vec<Group>,
     has_classic: bool,
+    lacks_leader_check: bool,
     /// The answer of `node-is-quorum-critical`.
     is_critical: bool,
 }
@@ -54,6 +59,7 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     }
     let mut assessment = Assessment::majority(survey);
     assessment.writes = writes(&nodes);
+    assessment.failover_time = FAILOVER_TIME;
     assessment.notes.push("how far the replicas of its queues lag is not known".into());
     let mut groups = BTreeSet::new();
     for (view, details) in nodes.iter().filter(|(view, _)| view.side.is_some()) {
@@ -62,11 +68,20 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
         if queues.is_critical && view.problem.is_none() {
             let reason = format!("RabbitMQ reports {} as quorum critical", view.id);
             assessment.requirements.push(Requirement::keep(&view.id, &reason));
+            let mut own = queues.groups.iter().filter(|group| group.members.contains(&view.id));
+            // Khepri and the stream coordinator also make one of two nodes critical.
+            if view.members.len() >= 3
+                && own.all(|group| group.members.len() >= 3 && group.online == group.members)
+            {
+                assessment
+                    .warnings
+                    .push(format!("{reason}: a replica on another node is down or has no vote"));
+            }
         }
     }
     assessment.requirements.extend(groups.into_iter().map(Group::requirement));
     let all = || nodes.iter().map(|(_, details)| details);
-    if all().any(|details| details.queues.is_none() && details.accepts_clients) {
+    if all().any(|details| (details.queues.is_none() || details.is_outdated) && details.accepts_clients) {
         assessment.requirements.push(Requirement::count(STALLED, 1, []));
     }
     if all().any(|details| details.is_partitioned) {
@@ -78,6 +93,11 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
         assessment
             .notes
             .push("its durable classic queues are not checked, and may stop with their node".into());
+    }
+    if all().filter_map(|details| details.queues.as_ref()).any(|queues| queues.lacks_leader_check) {
+        assessment
+            .notes
+            .push("a node has no health check for leaders, so a queue may have lost its own".into());
     }
     Ok(assessment)
 }
@@ -93,9 +113,18 @@ fn writes(nodes: &[(&View, Details)]) -> Writes {
         // Queues and streams reconnect without Mnesia, which the API relies on.
         return Writes::Unknown("no side of the partition has a majority of the nodes".into());
     }
+    // A node without a replica has only the stored record of the leader, so a member must confirm it.
+    let of_group = |group: &Group| {
+        let members = nodes.iter().filter(|(view, _)| group.online.contains(&view.id));
+        let reports = members.filter_map(|(_, details)| {
+            let alike = details.queues.as_ref()?.groups.iter().filter(|other| other.members == group.members);
+            alike.map(Group::writes).min_by_key(rank)
+        });
+        std::cmp::min_by_key(group.writes(), reports.max_by_key(rank).unwrap_or(Writes::Accepted), rank)
+    };
     let through_node = |details: &Details| {
         let Some(queues) = &details.queues else { return Writes::Unknown(STALLED.into()) };
-        match queues.groups.iter().map(Group::writes).min_by_key(rank).unwrap_or(Writes::Accepted) {
+        match queues.groups.iter().map(of_group).min_by_key(rank).unwrap_or(Writes::Accepted) {
             Writes::Accepted if !has_majority => Writes::Unknown(
                 "no node reaches a majority of the nodes, which Khepri and pause_minority need".into(),
             ),

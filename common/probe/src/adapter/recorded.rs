@@ -1,4 +1,5 @@
 //! Views that were recorded from real servers, with what a writing client saw at the time.
+//! Some `stops` follow the service's documented rules, and not a real stop.
 //!
 //! Each file in `tests/views` has the cases of one kind, one on each line. `examples/views.rs` prints the views.
 
@@ -12,6 +13,8 @@ struct Case {
     name: String,
     /// Empty if writes commit; otherwise a part of the reason.
     refusal: String,
+    /// A part of the reason, if the views cannot show what the client saw.
+    unknown: Option<String>,
     /// Whether writes go on without these members, whose IDs are separated by spaces.
     stops: BTreeMap<String, bool>,
     views: Vec<View>,
@@ -36,6 +39,10 @@ fn verify(adapter: &Adapter, case: &Case) {
     let survey = Survey::new(&views, members);
     let assessment = adapter.assess(&survey);
     match &assessment.writes {
+        writes if case.unknown.is_some() => {
+            let expected = case.unknown.as_deref().unwrap();
+            assert!(matches!(writes, Writes::Unknown(why) if why.contains(expected)), "{name}: {writes:?}");
+        }
         Writes::Accepted => assert_eq!(case.refusal, "", "{name}"),
         Writes::Refused(why) => {
             assert!(!case.refusal.is_empty() && why.contains(&case.refusal), "{name}: {why}")

@@ -36,11 +36,7 @@ struct Details {
 type AllDetails<'a> = BTreeMap<&'a str, Details>;
 
 fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
-    let details: AllDetails<'_> = survey
-        .views
-        .iter()
-        .map(|view| Ok((&*view.id, view.details()?)))
-        .collect::<serde_json::Result<_>>()?;
+    let details: AllDetails<'_> = survey.details()?;
     let masters: Vec<&Peer> = survey.members.iter().filter(|peer| peer.votes > 0).collect();
     let voters: Vec<&View> = masters.iter().filter_map(|peer| survey.view(&peer.id)).collect();
     let mut assessment = Assessment::majority(survey);
@@ -86,6 +82,16 @@ fn writes(survey: &Survey<'_>, masters: &[&Peer], details: &AllDetails<'_>) -> W
         return Writes::Refused("some slots are unassigned: run `redis-cli --cluster fix`".into());
     }
     let mut writes = Writes::Accepted;
+    // A side covers only the first slot, so it does not show a rival for the others.
+    let working = survey.views.iter().filter(|view| view.problem.is_none());
+    let mut claims =
+        working.filter_map(|view| view.members.iter().find(|peer| peer.id == view.id && peer.votes > 0));
+    if let Some(rival) = claims.find(|claim| masters.iter().all(|master| master.id != claim.id)) {
+        return Writes::Unknown(format!(
+            "{} serves slots, but the cluster does not list it as their master",
+            rival.name
+        ));
+    }
     for master in masters.iter().filter(|master| survey.view(&master.id).is_none()) {
         let doubters = survey.views.iter().filter(|view| view.unreachable.contains(&master.id)).count();
         if doubters * 2 >= survey.views.len() {

@@ -1,17 +1,33 @@
 //! One Redis or Valkey server and its replication, as Sentinel and Redis Cluster share them.
 
-use super::access::{Access, unreadable, verify_version};
+use super::access::{Access, now, unreadable, verify_version};
 use super::{Assessment, View};
 use crate::protocol::redis::Connection;
 use crate::report::reason;
 use quorate_common::model::service_quorum::{Peer, Requirement};
+use quorate_common::model::time::BootTime;
 use quorate_fetch::{FetchError, Trace};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::str::FromStr;
+use std::time::Duration;
 
 /// A replica acknowledges every second, while its link stays `up` for a minute after a cut.
 const ACK_AGE_S_MAX: u64 = 4;
+/// How long an `OOM` error counts as a refusal.
+const OOM_AGE_MAX: Duration = Duration::from_secs(10);
+const LOADING: &str = "it is loading its data";
+const NO_PERSISTENCE: &str = "a master has no `appendonly`, and its `save` is off or unreadable: if it restarts empty \
+    before the failover, it erases its replicas";
+
+/// What a reader remembers about its server.
+#[derive(Default)]
+pub(super) struct History {
+    oom_count: Option<u64>,
+    oom_at: Option<BootTime>,
+    /// The setting `save`, unless it was denied, and when it was asked for.
+    save: Option<(BootTime, Option<String>)>,
+}
 
 /// The named values of a reply.
 pub(super) struct Fields(BTreeMap<String, String>);
@@ -25,6 +41,7 @@ pub(super) struct Server {
     pub refusal: Option<String>,
     /// Whether its own settings rule out a promotion.
     pub is_barred: bool,
+    may_restart_empty: bool,
     replication_id: String,
     offset: u64,
     min_replicas: u32,
@@ -70,6 +87,10 @@ impl Fields {
         format!("{}:{}", self.text("ip"), self.text("port"))
     }
 
+    pub(super) fn is_loading(&self) -> bool {
+        self.text("loading") == "1"
+    }
+
     pub(super) fn is_mode(&self, mode: &str) -> bool {
         self.text("redis_mode") == mode || self.text("server_mode") == mode
     }
@@ -87,6 +108,25 @@ impl Fields {
         let is_match = |name: &str| name.strip_prefix(prefix).is_some_and(|rest| rest.parse::<u32>().is_ok());
         let lines = self.0.iter().filter(|(name, _)| is_match(name));
         lines.map(|(_, line)| Fields::split(line.split(','), '=')).collect()
+    }
+}
+
+impl History {
+    /// A write's own buffers count towards the limit, so a full server can report a little less than that.
+    fn has_recent_oom(&mut self, info: &Fields, read_at: BootTime) -> bool {
+        let count = Fields::split(info.text("errorstat_OOM").split(','), '=').number("count").unwrap_or(0);
+        if self.oom_count.replace(count).is_some_and(|before| count > before) {
+            self.oom_at = Some(read_at);
+        }
+        self.oom_at.is_some_and(|at| read_at.since(at) < OOM_AGE_MAX)
+    }
+
+    /// The server counts each denial as an error, so it is not asked again after one.
+    async fn has_snapshots(&mut self, connection: &mut Connection, access: &Access) -> bool {
+        if self.save.as_ref().is_none_or(|(at, save)| save.is_some() && !access.may_reuse(*at)) {
+            self.save = Some((now(), read_setting(connection, "save").await.ok()));
+        }
+        matches!(&self.save, Some((_, Some(save))) if !save.is_empty())
     }
 }
 
@@ -132,16 +172,27 @@ pub(super) async fn read_setting<T: FromStr>(
 pub(super) async fn read_server(
     connection: &mut Connection,
     info: &Fields,
+    history: &mut History,
+    access: &Access,
 ) -> Result<(View, Server), FetchError> {
     let version = info.version()?;
-    if info.text("loading") == "1" {
-        return Err(FetchError::new(reason::NOT_READY, "it is loading its data"));
+    let is_master = info.text("role") == "master";
+    if info.is_loading() {
+        if !is_master || info.is_mode("cluster") {
+            return Err(FetchError::new(reason::NOT_READY, LOADING));
+        }
+        // Sentinel takes `LOADING` for a valid reply, and starts no failover.
+        let server = Server { is_master, refusal: Some(LOADING.into()), ..Server::default() };
+        return Ok((View { version, problem: Some(LOADING.into()), ..View::default() }, server));
     }
     let is_silent = |replica: &&Fields| {
         replica.text("state") != "online" || replica.number("lag").is_ok_and(|lag: u64| lag > ACK_AGE_S_MAX)
     };
     let mut server = Server {
-        is_master: info.text("role") == "master",
+        is_master,
+        may_restart_empty: is_master
+            && info.text("aof_enabled") != "1"
+            && !history.has_snapshots(connection, access).await,
         replication_id: info.text("master_replid").into(),
         offset: info.number("master_repl_offset")?,
         silent_replicas: info.numbered("slave").iter().filter(is_silent).map(Fields::address).collect(),
@@ -155,7 +206,7 @@ pub(super) async fn read_server(
                 Some("it has fewer good replicas than min-replicas-to-write (NOREPLICAS)".into());
         }
     }
-    if is_full(info)? {
+    if history.has_recent_oom(info, now()) || is_full(info)? {
         server.refusal = Some("its memory is full (OOM): raise maxmemory, or delete keys".into());
     }
     if matches!(info.text("paused_actions"), "write" | "all") {
@@ -207,6 +258,12 @@ pub(super) fn assess_replicas(
             standing.lag = Some(master.offset.saturating_sub(replica.server.offset));
         }
     }
+    if master.may_restart_empty
+        && !replicas.is_empty()
+        && !assessment.notes.iter().any(|note| note == NO_PERSISTENCE)
+    {
+        assessment.notes.push(NO_PERSISTENCE.into());
+    }
     let name = &peer.name;
     let requirements = &mut assessment.requirements;
     let candidates = || replicas.iter().filter(|replica| !replica.server.is_barred);
@@ -234,5 +291,22 @@ pub(super) fn assess_replicas(
         let mut after_failover = enough(need.saturating_add(1)).when_stopping(&peer.id);
         after_failover.needs_links = true;
         requirements.push(after_failover);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_recent_oom_error_is_a_refusal() {
+        let mut history = History::default();
+        for (second, count, expected) in
+            [(0, 5, false), (1, 6, true), (9, 6, true), (12, 6, false), (13, 0, false)]
+        {
+            let info = Fields::of_lines(&format!("errorstat_OOM:count={count}"));
+            let read_at = BootTime::default() + Duration::from_secs(second);
+            assert_eq!(history.has_recent_oom(&info, read_at), expected, "{second}");
+        }
     }
 }

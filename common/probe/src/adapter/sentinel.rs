@@ -116,8 +116,7 @@ fn assess_sentinels(assessment: &mut Assessment, sentinels: &[(&View, Sentinel)]
         if view.leader.as_ref() != Some(&master.id) {
             assessment.fail(&view.id, "it names an outdated master");
         } else if view.problem.is_none() {
-            let mut known =
-                Requirement::majority("Sentinels", view.members.iter().map(|peer| (&*peer.id, peer.votes)));
+            let mut known = view.majority("Sentinels");
             known.need = sentinel.need;
             if !requirements.contains(&known) {
                 requirements.push(known);

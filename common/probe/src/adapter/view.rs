@@ -1,6 +1,6 @@
 //! What one member says about itself and its cluster.
 
-use quorate_common::model::service_quorum::Peer;
+use quorate_common::model::service_quorum::{Peer, Requirement};
 use quorate_common::records::Record;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -53,6 +53,10 @@ impl View {
     pub fn most_trusted<'a>(views: impl IntoIterator<Item = &'a View>) -> Option<&'a View> {
         let listing = views.into_iter().filter(|view| !view.members.is_empty());
         listing.max_by_key(|view| (view.side.is_some(), view.term, view.is_leader(), view.position))
+    }
+
+    pub(super) fn majority(&self, what: &str) -> Requirement {
+        Requirement::majority(what, self.members.iter().map(|peer| (&*peer.id, peer.votes)))
     }
 
     pub(super) fn details<T: DeserializeOwned>(&self) -> serde_json::Result<T> {

@@ -43,9 +43,13 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     }
     assessment.leader = leaders.first().map(|view| view.id.clone());
     let head = leaders.first().and_then(|view| view.position);
+    assessment.has_closed_link_ports = true;
     for standing in &mut assessment.members {
         let peer = &mut standing.peer;
         standing.lag = survey.view(&peer.id).and_then(|view| Some(head?.saturating_sub(view.position?)));
+        // Only a leader listens at its quorum port, and it logs an error for a bare connection.
+        let follows = leaders.len() == 1 && working().any(|view| view.id == peer.id && !view.is_leader());
+        peer.link_port = peer.link_port.filter(|_| follows && peer.votes > 0);
         if peer.role == STANDALONE {
             assessment.modes = vec![STANDALONE.into()];
         } else if peer.votes > 0 {
@@ -72,7 +76,7 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     if survey.members.len() > 2 {
         assessment
             .notes
-            .push("the links between its followers, which an election needs, are not checked".into());
+            .push("its election port is not checked, nor a firewall that rejects connections".into());
     }
     Ok(assessment)
 }

@@ -19,7 +19,7 @@ pub(crate) struct RedisProbe {
     tls: Option<TlsOptions>,
     username: Option<String>,
     password: Option<Credential>,
-    /// A server counts each unknown command as an error, so it is asked only once.
+    /// A server counts each unknown command as an error, and twemproxy closes the connection, so it is asked only once.
     lacks_hello: bool,
 }
 
@@ -41,9 +41,12 @@ impl RedisProbe {
     }
 
     pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
+        // A restart also closes the connection, so a failed run forgets it.
+        let lacks_hello = std::mem::take(&mut self.lacks_hello);
         let mut connection = self.connect(run.dialer, &mut run.trace).await?;
         let line = connection.ask(&["PING"]).await?;
         connection.verify(&line, "+PONG")?;
+        self.lacks_hello = lacks_hello;
         let has_failed = self.has_failed_cluster(&mut connection).await;
         connection.stream.shutdown().await.ok();
         if has_failed {
@@ -58,7 +61,9 @@ impl RedisProbe {
             return false;
         }
         let hello = connection.rows(&["HELLO", "2"]).await;
-        self.lacks_hello = hello.as_ref().is_err_and(|error| error.reason == reason::SERVER_ERROR);
+        self.lacks_hello = hello
+            .as_ref()
+            .is_err_and(|error| [reason::SERVER_ERROR, reason::CONNECTION_CLOSED].contains(&error.reason));
         hello.unwrap_or_default().concat().windows(2).any(|pair| pair == ["mode", "cluster"])
             && connection
                 .text(&["CLUSTER", "INFO"])

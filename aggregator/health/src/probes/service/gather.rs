@@ -192,14 +192,19 @@ impl<'a> Gatherer<'a, '_> {
     }
 
     /// Whether a node's agent reaches the port on which a member hears from the others; `None` if it does not try.
-    pub(super) fn reaches(&mut self, from: &EvaluatedNode, peer: &Peer) -> Option<bool> {
+    pub(super) fn reaches(
+        &mut self,
+        from: &EvaluatedNode,
+        peer: &Peer,
+        is_port_closed: bool,
+    ) -> Option<bool> {
         let target = Target::Link(Endpoint { host: listed_host(peer, false)?, port: peer.link_port? });
         let request = Request { from: Some(from.verdict.member.id), target };
         let status = self.sweep.exchange.outcomes.get(&request).map(|outcome| outcome.status);
         self.requests.push(request);
         status
             .filter(|status| *status <= Status::Silent && from.has_contact())
-            .map(|status| status == Status::Passed)
+            .map(|status| status == Status::Passed || is_port_closed && status == Status::Refused)
     }
 }
 

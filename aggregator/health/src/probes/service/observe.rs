@@ -123,7 +123,7 @@ pub(super) fn observe<'a>(
     assessment.requirements.iter_mut().for_each(|requirement| requirement.what = text(&requirement.what));
     observation.quorum.rules.requirements = std::mem::take(&mut assessment.requirements);
     Matcher { readings, sides: &sides, memory, gatherer }.list_members(&assessment, &mut observation);
-    find_broken_links(&sides, &memory.peers, gatherer, &mut observation);
+    find_broken_links(&sides, &memory.peers, assessment.has_closed_link_ports, gatherer, &mut observation);
     describe_split(&sides, readings, &mut observation);
     observation.doubt_refusal(sides.main.iter().any(|view| view.side.is_some()));
     observation
@@ -133,6 +133,7 @@ pub(super) fn observe<'a>(
 fn find_broken_links(
     sides: &Sides<'_>,
     peers: &[Peer],
+    has_closed_ports: bool,
     gatherer: &mut Gatherer<'_, '_>,
     observation: &mut Observation,
 ) {
@@ -147,7 +148,7 @@ fn find_broken_links(
             let Some(to) = row(&peer.id).filter(|_| sides.main.iter().any(|view| view.id == peer.id)) else {
                 continue;
             };
-            let reaches = node.and_then(|node| gatherer.reaches(node, peer));
+            let reaches = node.and_then(|node| gatherer.reaches(node, peer, has_closed_ports));
             untried_port = untried_port.or(peer.link_port.filter(|_| reaches.is_none()));
             if reaches == Some(false) || view.unreachable.contains(&peer.id) {
                 quorum.rules.broken_links.insert((view.id.clone(), peer.id.clone()));

@@ -113,7 +113,7 @@ function parseFurtherKeys(text: string): object {
 /** The API omits a URL's credentials. As keys, the user name stays visible and the password gets its own field. */
 function splitCredentials(url: string, further: object): Partial<Definition> {
   const [, scheme, username, password, rest] =
-    /^((?:https?|postgres(?:ql)?|rediss?):\/\/)([^:/?#]*)(?::([^/?#]*))?@(.*)$/i.exec(url) ?? [];
+    /^((?:https?|postgres(?:ql)?|mysql(?:\+tls)?|rediss?):\/\/)([^:/?#]*)(?::([^/?#]*))?@(.*)$/i.exec(url) ?? [];
   if (!scheme || ["username", "password", "bearer_token"].some((key) => key in further)) return { url };
   try {
     const decode = (text?: string): string | undefined => (text ? decodeURIComponent(text) : undefined);

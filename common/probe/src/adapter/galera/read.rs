@@ -158,6 +158,12 @@ impl Variables {
         self.text("wsrep_incoming_addresses").split(',')
     }
 
+    /// Percona leaves garbd out of the list, which shifts the entries after it.
+    fn own_address(&self) -> Option<&str> {
+        let is_whole = self.number("wsrep_cluster_size").ok() == Some(self.addresses().count());
+        self.addresses().nth(self.number("wsrep_local_index").ok()?).filter(|_| is_whole)
+    }
+
     fn details(&self) -> Result<Details, FetchError> {
         let state = match self.text("wsrep_local_state") {
             _ if self.text("wsrep_cluster_status") != "Primary" => State::NonPrimary,
@@ -174,11 +180,12 @@ impl Variables {
             .filter(|name| self.is_on(name));
         // With TLS, a bare connection is logged as a failed handshake.
         let is_encrypted = self.is_on("socket.ssl") || self.is_on("socket.ssl_cert");
+        let servers = self.addresses().map(|address| u32::from(!address.is_empty())).sum();
         Ok(Details {
             state,
             weight: weight("pc.weight")?,
             cluster_weight: weight("wsrep_cluster_weight")?,
-            arbitrators: self.addresses().map(|address| u32::from(address.is_empty())).sum(),
+            arbitrators: self.number::<u32>("wsrep_cluster_size").unwrap_or_default().saturating_sub(servers),
             configured_size: self.text("wsrep_cluster_address").split_terminator(',').count(),
             receive_queue: self.number("wsrep_local_recv_queue").unwrap_or_default(),
             is_read_only: self.is_on("read_only"),
@@ -190,7 +197,7 @@ impl Variables {
     }
 
     fn view(&self, state: State) -> Result<View, FetchError> {
-        let own = self.number("wsrep_local_index").ok().and_then(|index| peer(self.addresses().nth(index)?));
+        let own = self.own_address().and_then(peer);
         let problem = match state {
             State::NonPrimary => Some("it is not in a primary component"),
             State::Joiner => Some("it is a joiner that has not caught up"),
@@ -224,6 +231,10 @@ impl Variables {
             );
             FetchError::new(reason::CONFIG, message)
         };
+        // A server without an address would pass for garbd.
+        if self.own_address() == Some("") || self.addresses().all(str::is_empty) {
+            return Err(ambiguous());
+        }
         let mut members = BTreeMap::new();
         for address in self.addresses().filter(|address| !address.is_empty()) {
             let peer = peer(address).ok_or_else(ambiguous)?;
@@ -244,4 +255,22 @@ fn peer(address: &str) -> Option<Peer> {
     let mut peer = Peer::new(id, id, &host, "member", 1);
     peer.port = port;
     (!PLACEHOLDERS.contains(&&*host.to_ascii_lowercase())).then_some(peer)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_local_index_applies_only_to_a_whole_list() {
+        let second_of = |list: &str| {
+            let values =
+                [("wsrep_incoming_addresses", list), ("wsrep_cluster_size", "3"), ("wsrep_local_index", "1")];
+            Variables(values.map(|(name, value)| (name.to_owned(), value.to_owned())).into())
+        };
+        assert_eq!(second_of(",a,b").own_address(), Some("a"));
+        assert_eq!(second_of("a,b").own_address(), None);
+        assert_eq!(second_of("a,b").details().unwrap().arbitrators, 1);
+        assert_eq!(second_of("a,,b").members().unwrap_err().reason, reason::CONFIG);
+    }
 }

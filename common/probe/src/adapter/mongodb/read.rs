@@ -171,6 +171,7 @@ async fn read_replication(connection: &mut Connection, mut view: View) -> Result
     let mut details = Details {
         is_locked: operations["fsyncLock"] == true,
         has_sync_source: reached.iter().any(|member| member.name == status.sync_source_host),
+        election_timeout_ms: config.settings.election_timeout_millis,
         primary: None,
     };
     if view.side.is_some() {
@@ -179,7 +180,6 @@ async fn read_replication(connection: &mut Connection, mut view: View) -> Result
             voters: status.voting_members_count,
             write_majority: status.write_majority_count,
             commit_lag_seconds: applied_ms.saturating_sub(status.optimes.last_committed_wall_time) / 1000,
-            election_timeout_ms: config.settings.election_timeout_millis,
             states: reached.into_iter().map(|member| (member.name, member.state_str)).collect(),
         });
     }

@@ -23,9 +23,15 @@ pub(super) struct NatsReader {
     http: HttpApi,
     varz: Option<Varz>,
     routes: BTreeMap<String, Route>,
-    placements: Option<(BootTime, Vec<Placement>)>,
+    streams: Option<Streams>,
     /// `/healthz` visits every stream and consumer, and logs each failure.
     health: Option<(BootTime, Option<String>)>,
+}
+
+struct Streams {
+    read_at: BootTime,
+    placements: Vec<Placement>,
+    detached: Option<String>,
 }
 
 impl Reader for NatsReader {
@@ -36,7 +42,7 @@ impl Reader for NatsReader {
 
 impl NatsReader {
     async fn view(&mut self, access: &Access, trace: &mut Trace) -> Result<View, FetchError> {
-        let known = self.placements.take().filter(|(read_at, _)| access.may_reuse(*read_at));
+        let known = self.streams.take().filter(|streams| access.may_reuse(streams.read_at));
         let path = if known.is_some() { "/jsz" } else { WITH_STREAMS };
         let jsz: Jsz = self.http.get(access, path, trace).await?.json(LOGIN)?;
         let varz = match self.varz.take().filter(|varz| varz.server_id == jsz.server_id) {
@@ -46,16 +52,14 @@ impl NatsReader {
         self.read_routes(access, trace).await?;
         let (mut view, mut details) = describe(&varz, &jsz);
         details.routes.clone_from(&self.routes);
-        let (read_at, placements) =
-            known.unwrap_or_else(|| (now(), place_streams(&jsz, &view.id, &mut details)));
-        details.placements = placements;
+        let streams = known.unwrap_or_else(|| place_streams(&jsz, &view.id, &details.name));
+        details.placements.clone_from(&streams.placements);
+        details.detached_stream.clone_from(&streams.detached);
         view.problem = problem(&jsz, &view, &details);
         if view.problem.is_none() {
             view.problem = self.read_health(access, trace).await?;
         }
-        if view.problem.is_none() && jsz.streams > CHEAP_STREAMS_MAX {
-            self.placements = Some((read_at, details.placements.clone()));
-        }
+        self.streams = (jsz.streams > CHEAP_STREAMS_MAX).then_some(streams);
         self.varz = Some(varz);
         Ok(view.with_details(&details))
     }
@@ -140,7 +144,8 @@ fn describe(varz: &Varz, jsz: &Jsz) -> (View, Details) {
     (view, details)
 }
 
-fn place_streams(jsz: &Jsz, own_id: &str, details: &mut Details) -> Vec<Placement> {
+fn place_streams(jsz: &Jsz, own_id: &str, own_name: &str) -> Streams {
+    let mut detached = None;
     let mut streams = BTreeMap::new();
     for account in &jsz.account_details {
         let suffix =
@@ -155,7 +160,7 @@ fn place_streams(jsz: &Jsz, own_id: &str, details: &mut Details) -> Vec<Placemen
             group.replicas.iter().map(|replica| replica.id()).chain([own_id.into()]).collect();
         let size = holders.len();
         if size == 1 && stream.config.num_replicas > 1 {
-            details.detached_stream.get_or_insert(name);
+            detached.get_or_insert(name);
             continue;
         }
         let placement = placements.entry(holders.clone()).or_insert_with(|| Placement {
@@ -163,7 +168,7 @@ fn place_streams(jsz: &Jsz, own_id: &str, details: &mut Details) -> Vec<Placemen
             stream: name.clone(),
             ..Placement::default()
         });
-        let has_leader = if size == 1 || group.leader == details.name {
+        let has_leader = if size == 1 || group.leader == own_name {
             placement.leads_any = true;
             for replica in
                 group.replicas.iter().filter(|replica| replica.id() != own_id && !replica.is_current())
@@ -178,7 +183,7 @@ fn place_streams(jsz: &Jsz, own_id: &str, details: &mut Details) -> Vec<Placemen
             placement.leaderless.get_or_insert(name);
         }
     }
-    placements.into_values().collect()
+    Streams { read_at: now(), placements: placements.into_values().collect(), detached }
 }
 
 fn problem(jsz: &Jsz, view: &View, details: &Details) -> Option<String> {

@@ -6,11 +6,7 @@ use quorate_common::model::service_quorum::{Peer, Requirement};
 use std::collections::BTreeMap;
 
 pub(super) fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
-    let servers: Servers<'_> = survey
-        .views
-        .iter()
-        .map(|view| Ok((&*view.id, view.details()?)))
-        .collect::<serde_json::Result<_>>()?;
+    let servers: Servers<'_> = survey.details()?;
     let leader_id = survey.views.iter().find(|view| view.is_leader()).map(|view| &*view.id);
     let members = members::derive(&servers, leader_id, survey.members);
     let mut assessment = Assessment::majority(&Survey::new(survey.views, &members));

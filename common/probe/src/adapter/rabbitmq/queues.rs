@@ -22,14 +22,28 @@ pub(super) struct Queue {
     online: Value,
 }
 
+/// A queue that a health check names.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+pub(super) struct QueueName {
+    virtual_host: String,
+    name: String,
+}
+
+/// The nodes, as the one that lists the queues sees them.
+pub(super) struct Nodes {
+    pub own: String,
+    pub running: BTreeSet<String>,
+    pub drained: BTreeSet<String>,
+}
+
 /// The queues that have the same members in the same state.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Group {
     /// Describes the first of them.
     pub example: String,
     /// Empty if they are not reported.
-    members: BTreeSet<String>,
-    online: BTreeSet<String>,
+    pub members: BTreeSet<String>,
+    pub online: BTreeSet<String>,
     has_leader: bool,
 }
 
@@ -47,7 +61,7 @@ impl Queue {
     }
 }
 
-pub(super) fn group(queues: &[Queue], running: &BTreeSet<&str>) -> Vec<Group> {
+pub(super) fn group(queues: &[Queue], nodes: &Nodes, leaderless: Option<&BTreeSet<QueueName>>) -> Vec<Group> {
     let names = |list: &Value| -> BTreeSet<String> {
         list.as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
     };
@@ -57,10 +71,17 @@ pub(super) fn group(queues: &[Queue], running: &BTreeSet<&str>) -> Vec<Group> {
         let mut online = &names(&queue.online) & &members;
         if queue.is_stream() {
             // A stream's list is a record that outlives its nodes.
-            online.retain(|node| running.contains(&**node));
+            online.retain(|node| nodes.running.contains(node));
+        } else {
+            // RabbitMQ 4 lists every member whose node runs, although a drain stops its replicas.
+            online.retain(|node| !nodes.drained.contains(node));
         }
-        let has_leader =
-            queue.leader.as_str().or(queue.node.as_str()).is_some_and(|node| online.contains(node));
+        // `leader` is a stored record. Only a node with a running replica knows the present one.
+        let name = QueueName { virtual_host: queue.vhost.clone(), name: queue.name.clone() };
+        let is_leaderless =
+            online.contains(&nodes.own) && leaderless.is_some_and(|names| names.contains(&name));
+        let has_leader = !is_leaderless
+            && queue.leader.as_str().or(queue.node.as_str()).is_some_and(|node| online.contains(node));
         let first = firsts.entry((members, online, has_leader)).or_insert(queue);
         *first = std::cmp::min_by_key(*first, queue, |queue| (&queue.vhost, &queue.name));
     }

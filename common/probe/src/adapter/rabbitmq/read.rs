@@ -2,7 +2,7 @@
 //!
 //! Only the local health checks answer while a peer is silent. The rest waits for the net tick, about a minute.
 
-use super::queues::{self, Queue};
+use super::queues::{self, Nodes, Queue, QueueName};
 use super::{Details, Queues, STALLED};
 use crate::adapter::access::{Access, now, unreadable, verify_version};
 use crate::adapter::http_api::HttpApi;
@@ -24,17 +24,30 @@ const LOGIN: &str =
     "set `username` and `password` to a user with the tag `monitoring` and access to every virtual host";
 const NODES: &str = "nodes?columns=name,running,being_drained,partitions";
 const QUEUES: &str = "queues?columns=name,vhost,type,durable,leader,node,members,online";
+const LEADERLESS: &str = "/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts/";
 const GROUPS_MAX: usize = 256;
 /// How long the queues are reused while they are recovering.
 const UNSETTLED_REUSE_MAX: Duration = Duration::from_secs(3);
 /// How long they are reused while the next listing is slow.
 const LISTING_AGE_MAX: Duration = Duration::from_secs(45);
+/// A listing is followed by a pause as long as itself, up to this.
+const LISTING_PAUSE_MAX: Duration = Duration::from_secs(10);
 const LISTING_TIME_MAX: Duration = Duration::from_secs(120);
 
 type Listing = Pin<Box<dyn Future<Output = (Api, Result<Option<Queues>, FetchError>)> + Send>>;
 
 #[derive(Default)]
-struct Api(HttpApi);
+struct Api {
+    http: HttpApi,
+    /// `None` if the node does not run that check.
+    leaderless: Option<BTreeSet<QueueName>>,
+    leaders_checked_at: Option<BootTime>,
+}
+
+#[derive(Deserialize)]
+struct Leaderless {
+    queues: BTreeSet<QueueName>,
+}
 
 #[derive(Default)]
 pub(super) struct RabbitmqReader {
@@ -43,6 +56,8 @@ pub(super) struct RabbitmqReader {
     nodes: Vec<Node>,
     queues: Option<Queues>,
     listed_at: BootTime,
+    listing_started_at: BootTime,
+    listing_pause: Duration,
     /// It outlasts a read, on its own connection: older versions wait a second for each replica on a lost host.
     listing: Option<Listing>,
     listing_api: Api,
@@ -110,6 +125,7 @@ impl RabbitmqReader {
             }),
             accepts_clients: problem.is_none(),
             is_partitioned: self.nodes.iter().any(|node| !node.partitions.is_empty()),
+            is_outdated: self.listed_at < access.refreshed_at,
             queues: self.queues.clone().filter(|_| is_current),
         };
         let mut view = View {
@@ -158,6 +174,8 @@ impl RabbitmqReader {
         nodes.sort();
         if nodes != self.nodes {
             self.nodes = nodes;
+            self.listing_pause = Duration::ZERO;
+            self.listing_api.leaders_checked_at = None;
             self.queues = None;
             self.listing = None;
         }
@@ -166,19 +184,32 @@ impl RabbitmqReader {
             self.queues = None;
         }
         let is_fresh = access.may_reuse(self.listed_at) && (self.is_settled() || age < UNSETTLED_REUSE_MAX);
-        if self.listing.is_some() || self.queues.is_some() && is_fresh {
+        let is_paused = age < self.listing_pause && !access.wants_newer_than(self.listed_at);
+        if self.listing.is_some() || is_paused || self.queues.is_some() && is_fresh {
             return Ok(());
         }
         self.overview = self.api.get(access, "overview?disable_stats=true", trace).await?;
         verify_version("RabbitMQ", &self.overview.rabbitmq_version, (3, 9)..=(4, u32::MAX))?;
-        let running: Vec<String> = self.running().map(str::to_owned).collect();
+        let names = |is_wanted: fn(&&Node) -> bool| {
+            self.nodes.iter().filter(is_wanted).map(|node| node.name.clone()).collect()
+        };
+        let nodes = Nodes {
+            own: self.overview.node.clone(),
+            running: names(|node| node.running),
+            drained: names(|node| node.being_drained),
+        };
+        let needs_leader_check = !self.overview.rabbitmq_version.starts_with("3.");
+        self.listing_started_at = now();
         let total = self.overview.object_totals["queues"].as_u64();
         let mut api = std::mem::take(&mut self.listing_api);
         let access = access.clone();
         self.listing = Some(Box::pin(async move {
             let mut trace = Trace::default();
-            let outcome =
-                timeout(LISTING_TIME_MAX, api.read_queues(&access, &running, total, &mut trace)).await;
+            let outcome = timeout(
+                LISTING_TIME_MAX,
+                api.read_queues(&access, &nodes, total, needs_leader_check, &mut trace),
+            )
+            .await;
             (api, outcome.ok().transpose())
         }));
         Ok(())
@@ -190,17 +221,18 @@ impl RabbitmqReader {
         self.listing = None;
         self.listing_api = api;
         self.listed_at = now();
+        self.listing_pause = self.listed_at.since(self.listing_started_at).min(LISTING_PAUSE_MAX);
         self.queues = outcome?;
         Ok(())
     }
 
-    fn running(&self) -> impl Iterator<Item = &str> {
-        self.nodes.iter().filter(|node| node.running).map(|node| &*node.name)
+    fn serving(&self) -> impl Iterator<Item = &str> {
+        self.nodes.iter().filter(|node| node.running && !node.being_drained).map(|node| &*node.name)
     }
 
     fn is_settled(&self) -> bool {
         let is_whole = |group: &queues::Group| {
-            group.writes() == Writes::Accepted && !self.running().any(|node| group.is_offline_on(node))
+            group.writes() == Writes::Accepted && !self.serving().any(|node| group.is_offline_on(node))
         };
         self.queues.as_ref().is_some_and(|queues| queues.groups.iter().all(is_whole))
     }
@@ -210,13 +242,16 @@ impl Api {
     async fn read_queues(
         &mut self,
         access: &Access,
-        running: &[String],
+        nodes: &Nodes,
         total: Option<u64>,
+        needs_leader_check: bool,
         trace: &mut Trace,
     ) -> Result<Queues, FetchError> {
         let listed = self.list_queues(access, total, trace).await?;
-        let running: BTreeSet<&str> = running.iter().map(String::as_str).collect();
-        let groups = queues::group(&listed, &running);
+        if needs_leader_check && !self.leaders_checked_at.is_some_and(|at| access.may_reuse(at)) {
+            self.check_leaders(access, trace).await?;
+        }
+        let groups = queues::group(&listed, nodes, self.leaderless.as_ref());
         if groups.len() > GROUPS_MAX {
             let message = format!(
                 "its queues have {} distinct memberships, and the limit is {GROUPS_MAX}",
@@ -225,7 +260,25 @@ impl Api {
             return Err(FetchError::new(reason::CONFIG, message));
         }
         let is_critical = self.check(access, "node-is-quorum-critical", trace).await?.is_some();
-        Ok(Queues { groups, is_critical, has_classic: listed.iter().any(Queue::is_durable_classic) })
+        Ok(Queues {
+            groups,
+            is_critical,
+            lacks_leader_check: needs_leader_check && self.leaderless.is_none(),
+            has_classic: listed.iter().any(Queue::is_durable_classic),
+        })
+    }
+
+    /// The node pings every leader, and logs a warning if one is missing.
+    async fn check_leaders(&mut self, access: &Access, trace: &mut Trace) -> Result<(), FetchError> {
+        let answer = self.http.get(access, LEADERLESS, trace).await?;
+        self.leaderless = match answer.status {
+            // Early versions lack the check, and a node with many processes declines it.
+            404 | 500 => None,
+            503 => Some(answer.decode::<Leaderless>()?.queues),
+            _ => answer.json::<IgnoredAny>(LOGIN).map(|_| Some(BTreeSet::new()))?,
+        };
+        self.leaders_checked_at = Some(now());
+        Ok(())
     }
 
     async fn list_queues(
@@ -265,7 +318,7 @@ impl Api {
     ) -> Result<T, FetchError> {
         let path = format!("/api/{path}");
         // A key is repeated while its statistic differs from its present value, which a struct would reject.
-        let answer: Value = self.0.get(access, &path, trace).await?.json(LOGIN)?;
+        let answer: Value = self.http.get(access, &path, trace).await?.json(LOGIN)?;
         serde_json::from_value(answer).map_err(|error| unreadable(&path, error))
     }
 
@@ -276,7 +329,7 @@ impl Api {
         name: &str,
         trace: &mut Trace,
     ) -> Result<Option<FailedCheck>, FetchError> {
-        let answer = self.0.get(access, &format!("/api/health/checks/{name}"), trace).await?;
+        let answer = self.http.get(access, &format!("/api/health/checks/{name}"), trace).await?;
         if answer.status == 503 {
             answer.decode().map(Some)
         } else {

@@ -2,7 +2,7 @@
 
 use super::{Details, REPLICA};
 use crate::adapter::access::{Access, unreadable};
-use crate::adapter::redis_server::{Fields, advise, read_info, read_server, read_setting};
+use crate::adapter::redis_server::{Fields, History, advise, read_info, read_server, read_setting};
 use crate::adapter::{Reader, Reading, View};
 use crate::protocol::redis::{CLUSTER_DOWN, Connection};
 use crate::report::reason;
@@ -17,6 +17,7 @@ const PING_AGE_MS_MAX: u64 = 3000;
 #[derive(Default)]
 pub(super) struct ClusterReader {
     idle: Option<Connection>,
+    history: History,
     node_timeout_ms: Option<u64>,
 }
 
@@ -48,7 +49,7 @@ impl ClusterReader {
             let message = "this server is not in cluster mode: check the port, or use the preset `sentinel`";
             return Err(FetchError::new(reason::CONFIG, message));
         }
-        let (mut view, mut server) = read_server(connection, &info).await?;
+        let (mut view, mut server) = read_server(connection, &info, &mut self.history, access).await?;
         if self.node_timeout_ms.is_none() {
             self.node_timeout_ms = Some(read_setting(connection, "cluster-node-timeout").await.unwrap_or(0));
         }

@@ -2,7 +2,7 @@
 
 use super::{Details, Sentinel};
 use crate::adapter::access::{Access, now};
-use crate::adapter::redis_server::{Fields, advise, read_info, read_server};
+use crate::adapter::redis_server::{Fields, History, advise, read_info, read_server};
 use crate::adapter::{Reader, Reading, View};
 use crate::protocol::redis::Connection;
 use crate::report::reason;
@@ -19,11 +19,14 @@ const LOGIN: &str = "`username` and `password` are for the Sentinels (INFO, and 
 const SILENCE_MS_MAX: u64 = 5000;
 const ELECTIONS_MAX: usize = 1000;
 
-/// When each fruitless election was first seen. Sentinel does not report its time, and a stop is judged by new readers.
+/// When each fruitless election was first seen. Sentinel does not report its time, and an error drops the reader.
 static ELECTIONS: Mutex<VecDeque<(String, BootTime)>> = Mutex::new(VecDeque::new());
 
 #[derive(Default)]
-pub(super) struct SentinelReader(Option<Connection>);
+pub(super) struct SentinelReader {
+    idle: Option<Connection>,
+    history: History,
+}
 
 impl Reader for SentinelReader {
     fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a> {
@@ -33,15 +36,15 @@ impl Reader for SentinelReader {
 
 impl SentinelReader {
     async fn view(&mut self, access: &Access, trace: &mut Trace) -> Result<View, FetchError> {
-        let (connection, info) = read_info(self.0.take(), access, trace).await?;
-        let connection = self.0.insert(connection);
+        let (connection, info) = read_info(self.idle.take(), access, trace).await?;
+        let connection = self.idle.insert(connection);
         if info.is_mode("sentinel") {
             return read_sentinel(connection, &info, access).await;
         }
         // The view has no ID, because a server does not know the address under which it is listed.
-        let (mut view, mut server) = read_server(connection, &info).await?;
+        let (mut view, mut server) = read_server(connection, &info, &mut self.history, access).await?;
         server.is_barred = info.text("slave_priority") == "0";
-        view.side = server.is_master.then(|| info.text("run_id").into());
+        view.side = (server.is_master && !info.is_loading()).then(|| info.text("run_id").into());
         Ok(view.with_details(&Details::Server(server)))
     }
 }

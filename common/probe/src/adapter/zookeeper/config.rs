@@ -14,8 +14,8 @@ pub(super) fn parse(text: &str) -> Option<(Vec<Peer>, Details)> {
     for (id, server) in entries("server.") {
         let (addresses, client) = server.split_once(';').unwrap_or((server, ""));
         let (addresses, kind) = addresses.rsplit_once(':')?;
-        let (host, _) = match addresses.strip_prefix('[') {
-            Some(bracketed) => bracketed.split_once(']')?,
+        let (host, ports) = match addresses.strip_prefix('[') {
+            Some(bracketed) => bracketed.split_once("]:")?,
             None => addresses.split_once(':')?,
         };
         let name = format!("server.{id}");
@@ -27,6 +27,7 @@ pub(super) fn parse(text: &str) -> Option<(Vec<Peer>, Details)> {
             _ => return None,
         };
         peer.port = client.split(';').next()?.rsplit(':').next()?.parse().ok();
+        peer.link_port = ports.split(':').next()?.parse().ok();
         members.push(peer);
     }
     let groups = entries("group.").values().map(|ids| ids.split(':').map(str::to_owned).collect()).collect();
@@ -44,6 +45,7 @@ mod tests {
         let (members, _) = parse(text).unwrap();
         let found: Vec<_> = members.iter().map(|peer| (&*peer.host, peer.port, peer.votes)).collect();
         assert_eq!(found, [("fd00::1", Some(2182), 3), ("a", None, 0)]);
+        assert_eq!(members[0].link_port, Some(2888));
         assert!(parse("server.1=a:1:2:witness").is_none());
     }
 }

@@ -7,6 +7,7 @@ use crate::adapter::{Reader, Reading, View};
 use crate::protocol::excerpt;
 use quorate_common::model::service_quorum::Peer;
 use quorate_fetch::{FetchError, Trace};
+use std::net::IpAddr;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
@@ -26,7 +27,9 @@ struct Status {
 impl Reader for ZooKeeperReader {
     fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a> {
         Box::pin(async move {
-            let (status, session) = match self.0.take() {
+            // A `sync` needs no quorum. A new session does, so one is opened before a stop.
+            let kept = self.0.take().filter(|(_, session)| session.opened_at >= access.refreshed_at);
+            let (status, session) = match kept {
                 Some((status, session)) => (status, Some(session)),
                 None => match read_status(access, trace).await? {
                     Some(status) => (status, None),
@@ -123,6 +126,11 @@ fn member(status: &Status, session: &Session, config: &str, access: &Access) -> 
         }
         // Its address identifies it.
         _ => {}
+    }
+    for peer in &mut members {
+        if is_own(&&*peer) && peer.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
+            peer.host.clone_from(&access.endpoint.host);
+        }
     }
     // A follower shows the old epoch until the first transaction of the new one. A local session is none.
     if status.mode == "leader" || session.zxid > status.zxid {

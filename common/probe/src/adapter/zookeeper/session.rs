@@ -1,8 +1,9 @@
 //! The part of ZooKeeper's client protocol that the reader uses. Opening and closing a session are logged transactions.
 
-use crate::adapter::access::{Access, unreadable};
+use crate::adapter::access::{Access, now, unreadable};
 use crate::report::reason;
 use bytes::{Buf, BufMut, Bytes};
+use quorate_common::model::time::BootTime;
 use quorate_common::net::Stream;
 use quorate_fetch::{FetchError, Trace};
 use std::time::Duration;
@@ -28,6 +29,7 @@ pub(super) struct Session {
     pub server_byte: u8,
     /// The last transaction that the server has applied.
     pub zxid: u64,
+    pub opened_at: BootTime,
 }
 
 impl Session {
@@ -43,7 +45,8 @@ impl Session {
         request.put_u8(0); // Not read-only
         let reply = exchange(&mut stream, &request).await?;
         let server_byte = *reply.get(8).ok_or_else(too_short)?;
-        let mut session = Session { stream: Some(stream), request_id: 0, server_byte, zxid: 0 };
+        let mut session =
+            Session { stream: Some(stream), request_id: 0, server_byte, zxid: 0, opened_at: now() };
         if let Some(username) = access.username() {
             let login = format!("{username}:{}", password.expose());
             session.call(AUTH, &[vec![0; 4], sized(b"digest"), sized(login.as_bytes())].concat()).await?;
