@@ -118,8 +118,7 @@ impl Timers {
 
         let planned: BTreeSet<&str> =
             quorum.nodes.iter().map(String::as_str).filter(|node| in_maintenance(node)).collect();
-        let is_failing_over = self.outage.lasted < failover_time;
-        quorum.is_unplanned = is_unplanned(&quorum, &planned, is_failing_over, self.outage.is_present);
+        quorum.is_unplanned = is_unplanned(&quorum, &planned, self.outage, failover_time, definition.grace);
         quorum
     }
 
@@ -191,9 +190,12 @@ fn split_reason(quorum: &ServiceQuorum) -> Option<String> {
 fn is_unplanned(
     quorum: &ServiceQuorum,
     planned: &BTreeSet<&str>,
-    is_failing_over: bool,
-    is_out: bool,
+    outage: Episode,
+    failover_time: Duration,
+    grace: Duration,
 ) -> bool {
+    let is_out = outage.is_present;
+    let is_failing_over = outage.lasted < failover_time;
     let mut others = quorum.failed().filter(|member| !planned.contains(&*member.node));
     let is_gone = |member: &QuorumMember| matches!(member.state, VoteState::Dead | VoteState::Unreachable);
     let has_stopped = quorum.failed().any(|member| planned.contains(&*member.node));
@@ -206,6 +208,8 @@ fn is_unplanned(
             !is_expected || others.any(is_gone)
         }
         QuorumStatus::Unknown => !(has_stopped && is_failing_over),
+        // The other members fail with their leader, and need time to follow the next one.
+        _ if has_stopped && outage.absent_for < grace => others.any(is_gone),
         _ if others.any(|member| member.state != VoteState::Suspect) => true,
         _ => {
             let is_planned = |id: &String| {

@@ -25,6 +25,7 @@ const PROTOCOLS = [
   ["DNS", "dns://server/name?type=A", "Passes if the answer has a record of the type."],
   ["gRPC", "grpc://host:50051/service", "Passes if the health service reports SERVING."],
   ["PostgreSQL", "postgres://user:password@host/database", "Passes if SELECT 1 succeeds. Credentials are optional."],
+  ["MySQL", "mysql://user:password@host/database", "Passes if SELECT 1 succeeds. Credentials are optional."],
   ["Redis", "redis://host:6379", "Passes if PING returns PONG."],
   ["SMTP", "smtp://host:25", "Passes if the server greets and TLS succeeds. imap:// and pop3:// work the same way."],
   ["Process", "process:nginx", "Passes if the process runs. Set Locations to its nodes."],
