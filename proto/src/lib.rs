@@ -4,7 +4,6 @@
 //! [`codec`] encodes them. [`connect`] opens the channel. [`enrol`] obtains the [`identity`] presented on it, and
 //! [`renew`] replaces that. [`probe`] tests the connection for `doctor`.
 
-pub mod clustered;
 pub mod codec;
 pub mod connect;
 pub mod convert;

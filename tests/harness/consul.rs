@@ -69,7 +69,7 @@ impl State {
         let body = match head.split([' ', '?']).nth(1).unwrap_or_default() {
             "/v1/agent/self" => json!({
                 "Config": {"Datacenter": "dc1", "NodeID": server, "Version": "1.20.0"},
-                "Stats": {"raft": {"term": "2", "applied_index": "100"}},
+                "Stats": {"raft": {"term": "2", "applied_index": "100", "commit_index": "100", "last_log_index": "100"}},
             }),
             "/v1/status/leader" if self.cut_off.as_deref() == Some(server) => json!(""),
             "/v1/status/leader" => {

@@ -73,6 +73,13 @@ class Host:
     def __repr__(self) -> str:
         return self.name
 
+    def mount_disk(self, name: str) -> None:
+        """Puts a directory on a small filesystem of its own."""
+        self.run("mount", "-t", "tmpfs", "-o", "size=24m", "tmpfs", self.mkdir(name))
+
+    def fill_disk(self, name: str) -> None:
+        self.run("sh", "-c", '! head -c 25M /dev/zero > "$0/fill"', name)
+
     def mkdir(self, name: str, user: str = "root") -> Path:
         path = self.directory / name
         path.mkdir(parents=True, exist_ok=True)

@@ -13,7 +13,7 @@ use quorate_common::shutdown::Shutdown;
 use quorate_common::terminal::text::{clean, quoted};
 use quorate_common::{account, atomic_file, service};
 use quorate_probe::ListeningService;
-use quorate_proto::clustered;
+use quorate_probe::adapter::clustered;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::Duration;

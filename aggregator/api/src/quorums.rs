@@ -20,7 +20,7 @@ use quorate_identity::registry::{QuorumRow, Registry, RegistryError};
 use quorate_probe::AllowList;
 use quorate_tsdb::Select;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -37,6 +37,7 @@ pub struct Quorums {
     control: QuorumControl,
     merged: watch::Sender<Config>,
     defined: Arc<Mutex<Defined>>,
+    store: Arc<OnceLock<Arc<dyn Select>>>,
     /// Held from a read or write of the registry until it is applied.
     changing: Arc<tokio::sync::Mutex<()>>,
 }
@@ -66,6 +67,7 @@ impl Quorums {
             control: QuorumControl::default(),
             merged,
             defined: Arc::default(),
+            store: Arc::default(),
             changing: Arc::default(),
         }
     }
@@ -90,6 +92,7 @@ impl Quorums {
     /// The registry cannot be read.
     pub async fn start(&self, store: Arc<dyn Select>, shutdown: &Shutdown) -> Result<(), RegistryError> {
         let roster = self.registry.auth_cache();
+        self.store.get_or_init(|| store.clone());
         self.load().await?;
         let quorums = self.clone();
         let stop = shutdown.clone();

@@ -47,6 +47,7 @@ pub struct SafetyCheck<'a> {
     config: &'a Config,
     members: &'a [Member],
     agent_results: AgentResults<'a>,
+    full_nodes: &'a [String],
 }
 
 impl<'a> SafetyCheck<'a> {
@@ -65,7 +66,16 @@ impl<'a> SafetyCheck<'a> {
         if stability.uptime() < SETTLE {
             return Err("the aggregator has only just started or resumed its health evaluation");
         }
-        Ok(SafetyCheck { stability, snapshot, config, members, agent_results })
+        Ok(SafetyCheck { stability, snapshot, config, members, agent_results, full_nodes: &[] })
+    }
+
+    /// Names the nodes that have a full filesystem. Their members may work until an election makes them write.
+    #[must_use]
+    pub fn with_full_filesystems<'b>(&self, full_nodes: &'b [String]) -> SafetyCheck<'b>
+    where
+        'a: 'b,
+    {
+        SafetyCheck { full_nodes, ..*self }
     }
 
     /// Whether the services and clusters of these nodes keep their quorums without them.

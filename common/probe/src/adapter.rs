@@ -8,9 +8,11 @@
 
 mod access;
 mod assessment;
+pub mod clustered;
 mod consul;
 mod etcd;
 mod galera;
+mod history;
 mod http_api;
 pub(crate) mod member;
 mod mongodb;

@@ -137,3 +137,18 @@ def tls_and_acls(lab: Lab, consul: Consul) -> None:
     lab.expect_unsafe(lab.hosts[0])
     lab.configure(consul, bearer_token_file=token_file)
     lab.expect_safe(lab.hosts[0])
+
+
+@scenario(Consul, start=False)
+def full_disk(lab: Lab, consul: Consul) -> None:
+    for host in lab.hosts:
+        host.mount_disk("consul/raft")
+    lab.start()
+    leader = consul.leader()
+    followers = consul.others(leader)
+    followers[0].fill_disk("consul/raft")
+    consul.call(leader, "kv/large", "PUT", "x" * 400_000)
+    lab.expect_status("at_risk", reason="applies no new entries")
+    lab.expect_unsafe(followers[1])
+    lab.kill(followers[1])
+    lab.expect_outage("commits hang")

@@ -64,7 +64,7 @@ class Galera(Service):
         """
         if self.uses_tls:
             files = self.lab.certificates
-            text += f"ssl_cert = {files.cert}\nssl_key = {files.key}\n[sst]\nssl_mode = DISABLED\n"
+            text += f"ssl_ca = {files.ca}\nssl_cert = {files.cert}\nssl_key = {files.key}\n[sst]\nssl_mode = DISABLED\n"
         return f"--defaults-file={host.write('my.cnf', text)}"
 
     def create(self) -> None:

@@ -140,3 +140,10 @@ def tls_and_password(lab: Lab, sentinel: Sentinel) -> None:
     lab.expect_unsafe(lab.hosts[1])
     lab.configure(sentinel, password_file=lab.secret_file("secret"))
     lab.expect_safe(lab.hosts[1])
+
+
+@scenario(Sentinel)
+def denied_votes(lab: Lab, sentinel: Sentinel) -> None:
+    for host in lab.hosts:
+        sentinel.call(host.address, 26379, "ACL SETUSER default -sentinel|is-master-down-by-addr")
+    lab.expect_unsafe(sentinel.master(), reason="ACL")

@@ -178,3 +178,16 @@ def tls_and_password(lab: Lab, zookeeper: ZooKeeper) -> None:
     lab.expect_unsafe(lab.hosts[0])
     lab.configure(zookeeper, password_file=lab.secret_file("secret"))
     lab.expect_safe(lab.hosts[0])
+
+
+@scenario(ZooKeeper, start=False)
+def full_snapshot_disk(lab: Lab, zookeeper: ZooKeeper) -> None:
+    zookeeper.more_config = ("dataLogDir=./txlog",)
+    for host in lab.hosts:
+        host.mount_disk("zookeeper/version-2")
+    lab.start()
+    leader = zookeeper.leader()
+    zookeeper.others(leader)[0].fill_disk("zookeeper/version-2")
+    lab.step("fill a follower's disk")
+    lab.judge()
+    lab.expect_unsafe(leader, reason="full filesystem")

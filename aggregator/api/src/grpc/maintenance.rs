@@ -41,8 +41,15 @@ pub struct MaintenanceHandler {
 enum Views<'a> {
     /// The latest ones. Only a refusal is final.
     Latest,
-    /// Those of these quorums, which were read during the call.
-    Fresh(&'a [String]),
+    /// Those that were read during the call.
+    Fresh(&'a Refreshed),
+}
+
+struct Refreshed {
+    /// The quorums whose views arrived in time.
+    quorums: Vec<String>,
+    /// Their nodes with a full filesystem, or why that is not known.
+    full_nodes: Result<Vec<String>, String>,
 }
 
 impl MaintenanceHandler {
@@ -63,16 +70,19 @@ impl MaintenanceHandler {
         MaintenanceHandler { quorums: Some(quorums), ..self }
     }
 
-    /// Reads the services on these nodes again, and returns the quorums whose views arrived in time.
-    async fn refresh(&self, members: &[Member], stopping: &[&Member]) -> Vec<String> {
+    /// Reads the services on these nodes again.
+    async fn refresh(&self, members: &[Member], stopping: &[&Member]) -> Refreshed {
         let mut names = self.quorums_of(members, stopping);
-        let Some(quorums) = self.quorums.as_ref().filter(|_| !names.is_empty()) else { return Vec::new() };
+        let Some(quorums) = self.quorums.as_ref().filter(|_| !names.is_empty()) else {
+            return Refreshed { quorums: Vec::new(), full_nodes: Ok(Vec::new()) };
+        };
         let number = quorums.control().refresh(names.iter().map(String::as_str));
+        let full_nodes = quorums.full_nodes(&names).await;
         let mut stability = self.stability.clone();
         let refreshed = stability.wait_for(|stability| stability.has_refreshed(&names, number));
         drop(tokio::time::timeout(REFRESH_TIMEOUT, refreshed).await);
         names.retain(|name| stability.borrow().has_refreshed(std::slice::from_ref(name), number));
-        names
+        Refreshed { quorums: names, full_nodes }
     }
 
     fn quorums_of(&self, members: &[Member], stopping: &[&Member]) -> Vec<String> {
@@ -158,7 +168,13 @@ impl MaintenanceHandler {
         let unchecked = self.unchecked_notes(stopping);
         self.decide(members, |check, services| {
             let mut safety = check.without(stopping);
-            if let Views::Fresh(fresh) = views {
+            if let Views::Fresh(Refreshed { quorums: fresh, full_nodes }) = views {
+                match full_nodes {
+                    Ok(nodes) => safety = check.with_full_filesystems(nodes).without(stopping),
+                    Err(error) => {
+                        safety.reasons.push(format!("the nodes' filesystems cannot be checked: {error}"))
+                    }
+                }
                 let stale =
                     check.quorums_of(stopping).into_iter().filter(|quorum| !fresh.contains(&quorum.name));
                 safety.reasons.extend(stale.map(|quorum| {

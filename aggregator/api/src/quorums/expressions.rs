@@ -14,6 +14,9 @@ const EVERY: Duration = Duration::from_secs(1);
 /// For each expression, so that a slow one does not outdate the results of the others.
 const TIMEOUT: Duration = Duration::from_secs(1);
 const LIMITS: Limits = Limits { samples_max: 1_000_000, series_max: 50_000, bytes_max: 64 << 20 };
+/// No service keeps its data below `/boot`, which is often full.
+const FULL_FILESYSTEMS: &str = r#"node_filesystem_avail_bytes{node=~"NODES",mountpoint!~"/boot(/.*)?"} == 0
+    and node_filesystem_readonly{node=~"NODES"} == 0 and node_filesystem_size_bytes{node=~"NODES"} > 0"#;
 const WRONG_TYPE: &str = "it must return an instant vector or a scalar";
 pub(super) const UNDECODABLE: &str = "this version cannot decode the stored quorum check: upgrade the aggregator, or repeat \
     `quorate quorum add` with `--replace`";
@@ -50,6 +53,22 @@ impl Quorums {
             }
             tokio::time::sleep(EVERY).await;
         }
+    }
+
+    /// The nodes of these quorums that have a full, writable filesystem.
+    pub(crate) async fn full_nodes(&self, names: &[String]) -> Result<Vec<String>, String> {
+        let snapshot = self.snapshots.borrow().clone();
+        let named = snapshot.service_quorums().filter(|quorum| names.contains(&quorum.name));
+        let nodes: Vec<&str> = named.flat_map(|quorum| &quorum.nodes).map(String::as_str).collect();
+        let text = FULL_FILESYSTEMS.replace("NODES", &nodes.join("|"));
+        let store = self.store.get().ok_or("the aggregator is starting")?.clone();
+        let roster = self.roster();
+        let clock = self.clock.clone();
+        let rows = tokio::task::spawn_blocking(move || {
+            let source = TsdbSource { members: roster.members(), store: &*store };
+            result(&text, &source, Options::instant(clock.now().wall.as_millis()), &*clock)
+        });
+        Ok(rows.await.map_err(|error| error.to_string())??.into_iter().map(|(node, _)| node).collect())
     }
 
     fn with_expressions(&self) -> Vec<(String, QuorumCheck)> {

@@ -3,7 +3,7 @@
 use super::Quorums;
 use quorate_common::model::node::Member;
 use quorate_probe::ListeningService;
-use quorate_proto::clustered;
+use quorate_probe::adapter::clustered;
 use quorate_proto::current::UncheckedService;
 use std::collections::{BTreeMap, BTreeSet};
 

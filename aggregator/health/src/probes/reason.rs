@@ -33,8 +33,13 @@ pub(crate) fn service_reasons(service: &ServiceQuorum) -> Vec<String> {
     let mut reasons = service.reasons.iter();
     let mut lines = Vec::new();
     if status != QuorumStatus::Available {
-        let cause =
-            reasons.next().cloned().unwrap_or_else(|| format!("{alive} of {total} votes, {need} needed"));
+        // A rule besides the count of votes may have used up the margin.
+        let count = if alive == need {
+            format!("{alive} of {total} votes, {need} needed")
+        } else {
+            "one more failure can end its writes".into()
+        };
+        let cause = reasons.next().cloned().unwrap_or(count);
         lines.push(format!("quorum {title} is {}: {cause}", status.as_str().replace('_', " ")));
     }
     lines.extend(reasons.map(|reason| format!("quorum {title}: {reason}")));

@@ -94,6 +94,7 @@ impl<'a> SafetyCheck<'a> {
         safety.is_permanent |= is_whole && unmet.iter().any(is_hopeless);
         safety.reasons.extend(unmet.into_iter().take(NAMED_MAX).map(tally));
         safety.reasons.extend(others.iter().filter_map(|(_, why)| why.clone()).take(NAMED_MAX));
+        safety.reasons.dedup();
         let name =
             |id: &str| quorum.members.iter().find(|member| member.id == id).map_or("", |member| &member.name);
         let cut = links.iter().filter(|(from, to)| works(from) && works(to)).take(NAMED_MAX);
@@ -115,6 +116,10 @@ impl<'a> SafetyCheck<'a> {
         } else if let Some(agent) = agent {
             // Its host may be shutting down.
             Some(format!("{node} is {}", agent.liveness_detail()))
+        } else if self.full_nodes.contains(node) {
+            Some(format!(
+                "{node} has a full filesystem, so it may fail in an election: see `quorate node {node}`"
+            ))
         } else if let Some(host) = possible_host.filter(|_| node.is_empty()) {
             Some(format!(
                 "{} is on no known node, and may be on {}: set its node's address",

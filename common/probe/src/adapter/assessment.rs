@@ -118,6 +118,17 @@ impl Assessment {
     /// under which it would count votes after an election.
     pub(super) fn raft(survey: &Survey<'_>) -> Assessment {
         let mut assessment = Assessment::majority(survey);
+        // A member whose disk is full may still answer heartbeats and forward reads.
+        let head = assessment.leader.as_ref().and_then(|id| survey.view(id)?.earlier_position);
+        for view in survey
+            .views
+            .iter()
+            .filter(|view| view.position.is_some() && view.position == view.earlier_position)
+        {
+            if view.position < head {
+                assessment.fail(&view.id, "it applies no new entries: check its disk");
+            }
+        }
         for standing in assessment.members.iter_mut().filter(|standing| standing.peer.votes > 0) {
             let is_leader = assessment.leader.as_ref() == Some(&standing.peer.id);
             standing.peer.role = if is_leader { "leader" } else { "follower" }.into();

@@ -3,7 +3,7 @@
 
 mod read;
 
-use super::{Adapter, Assessment, Survey};
+use super::{Adapter, Assessment, Survey, Writes};
 use quorate_common::model::service_quorum::Requirement;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -42,6 +42,9 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
         assessment.fail(&peer.id, "it has no vote until autopilot promotes it");
     }
     let leader = assessment.leader.as_ref().and_then(|id| survey.view(id));
+    if let Some(problem) = leader.filter(|view| view.side.is_some()).and_then(|view| view.problem.clone()) {
+        assessment.writes = Writes::Refused(problem);
+    }
     let Some(autopilot) = leader.map_or(Ok(None), |view| view.details::<Option<Autopilot>>())? else {
         assessment.requirements.push(Requirement::count(
             "autopilot's health cannot be read from the leader",

@@ -1,6 +1,7 @@
 //! Runs a reader as a check, which passes while the member reports no problem.
 
 use super::access::{Access, now};
+use super::history::History;
 use super::{Adapter, Reader, TLS_SUFFIX, View};
 use crate::check::Check;
 use crate::endpoint::Endpoint;
@@ -23,6 +24,7 @@ pub(crate) struct MemberProbe {
     /// The reader of the last run, if that succeeded, and the address that it is connected to.
     idle: Option<(Box<dyn Reader>, Option<SocketAddr>)>,
     rejection: Option<(BootTime, Failure)>,
+    positions: History,
 }
 
 impl MemberProbe {
@@ -35,7 +37,7 @@ impl MemberProbe {
         let tls = endpoint.url.scheme().ends_with(TLS_SUFFIX).then(|| check.tls.clone());
         let access =
             Access { endpoint, check: check.clone(), tls, dialer: dialer.clone(), refreshed_at: now() };
-        Ok(MemberProbe { adapter, access, idle: None, rejection: None })
+        Ok(MemberProbe { adapter, access, idle: None, rejection: None, positions: History::default() })
     }
 
     /// Takes over the connection and history of a probe whose check differs only in its labels.
@@ -44,6 +46,7 @@ impl MemberProbe {
         if relabelled == self.access.check && earlier.access.dialer == self.access.dialer {
             self.idle = earlier.idle;
             self.rejection = earlier.rejection;
+            self.positions = earlier.positions;
         }
     }
 
@@ -53,7 +56,7 @@ impl MemberProbe {
         {
             return Err(failure.clone());
         }
-        let view = self.read(&mut run.trace).await.inspect_err(|failure| {
+        let mut view = self.read(&mut run.trace).await.inspect_err(|failure| {
             self.rejection = REJECTIONS.contains(&failure.reason).then(|| (now(), failure.clone()));
         })?;
         if view.members.len() > View::MEMBERS_MAX {
@@ -61,6 +64,7 @@ impl MemberProbe {
                 format!("it has {} members, and the limit is {}", view.members.len(), View::MEMBERS_MAX);
             return Err(Failure::new(reason::CONFIG, message));
         }
+        view.earlier_position = view.position.and_then(|position| self.positions.earlier(position));
         let failure = view.problem.as_ref().map(|problem| Failure::new(reason::NOT_SERVING, problem));
         run.view = Some(Box::new(view));
         failure.map_or(Ok(()), Err)

@@ -38,7 +38,7 @@ struct Details {
     standbys: Vec<Standby>,
     /// The end of its WAL: written on a primary, received on a replica.
     wal_end: u64,
-    /// The same some seconds ago. Members are read at different times, so their present values do not compare.
+    /// The same some seconds ago.
     earlier_wal_end: Option<u64>,
 }
 

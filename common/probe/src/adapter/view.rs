@@ -27,6 +27,8 @@ pub struct View {
     pub side: Option<String>,
     /// Its position in the replicated log.
     pub position: Option<u64>,
+    /// The same some seconds ago.
+    pub earlier_position: Option<u64>,
     /// The IDs of the members that it cannot reach.
     pub unreachable: Vec<String>,
     /// Why it does not work, in the service's terms and without figures that keep changing.

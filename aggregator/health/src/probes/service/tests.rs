@@ -270,6 +270,21 @@ fn maintenance_accounts_for_a_member_but_not_for_an_outage() {
 }
 
 #[test]
+fn a_member_that_has_just_returned_does_not_page_in_the_next_planned_election() {
+    let mut world = World::new(3);
+    world.kill(&[3]);
+    world.run(8);
+    world.errors.clear();
+    world.run(4);
+    world.nodes[0].maintenance = Some(Maintenance::default());
+    world.kill(&[1]);
+    world.cuts.insert((2, 3));
+    world.run(3);
+    world.expect(QuorumStatus::AtRisk, "n3 is failing");
+    assert!(!world.quorum().is_unplanned);
+}
+
+#[test]
 fn a_stop_must_be_safe_for_every_quorum() {
     let mut world = World::with(
         3,

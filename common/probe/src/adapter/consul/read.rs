@@ -2,6 +2,7 @@
 
 use super::Autopilot;
 use crate::adapter::access::{Access, host_and_port, verify_version};
+use crate::adapter::history::History;
 use crate::adapter::http_api::HttpApi;
 use crate::adapter::{Reader, Reading, View};
 use quorate_common::model::service_quorum::Peer;
@@ -16,6 +17,7 @@ const CONSISTENT_READ: &str = "/v1/catalog/node/quorate?consistent";
 #[derive(Default)]
 pub(super) struct ConsulReader {
     http: HttpApi,
+    log_ends: History,
 }
 
 #[derive(Deserialize)]
@@ -43,6 +45,8 @@ struct Stats {
 struct RaftStats {
     term: String,
     applied_index: String,
+    commit_index: String,
+    last_log_index: String,
 }
 
 #[derive(Deserialize)]
@@ -84,6 +88,7 @@ impl ConsulReader {
         };
         view.term = raft.term.parse().unwrap_or_default();
         view.position = raft.applied_index.parse().ok();
+        let earlier_log_end = raft.last_log_index.parse().ok().and_then(|index| self.log_ends.earlier(index));
         // Without a leader, the other requests would wait for one and log an error.
         let leader: String = self.http.get(access, "/v1/status/leader", trace).await?.json(LOGIN)?;
         if leader.is_empty() {
@@ -105,6 +110,10 @@ impl ConsulReader {
         }
         if !view.is_leader() {
             return Ok(view);
+        }
+        // A consistent read needs only the followers' heartbeats.
+        if raft.commit_index.parse().ok() < earlier_log_end {
+            view.problem = Some("commits hang: too few servers store the leader's entries".into());
         }
         let health = self.http.get(access, "/v1/operator/autopilot/health", trace).await?;
         let autopilot: Option<Autopilot> = match health.status {

@@ -3,6 +3,7 @@
 use super::settings::{Settings, has_tag};
 use super::{Details, Standby};
 use crate::adapter::access::{Access, host_and_port, now, verify_version};
+use crate::adapter::history::History;
 use crate::adapter::http_api::{Answer, HttpApi};
 use crate::adapter::{Reader, Reading, View};
 use crate::report::reason;
@@ -11,7 +12,6 @@ use quorate_common::model::time::BootTime;
 use quorate_fetch::{FetchError, Trace};
 use serde::Deserialize;
 use serde_json::{Map, Value};
-use std::collections::VecDeque;
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::time::timeout;
 
@@ -22,15 +22,13 @@ const DCS_RETRY: Duration = Duration::from_secs(15);
 const DCS_FIRST_RETRY: Duration = Duration::from_secs(2);
 /// How much later than after `loop_wait` a member may see its DCS again.
 const DCS_LATE_S: u64 = 5;
-/// The age of [`Details::earlier_wal_end`].
-const EARLIER: Duration = Duration::from_secs(4);
 
 #[derive(Default)]
 pub(super) struct PatroniReader {
     http: HttpApi,
     dcs: Option<DcsState>,
     dcs_retry_at: Option<BootTime>,
-    wal_ends: VecDeque<(BootTime, u64)>,
+    wal_ends: History,
 }
 
 struct DcsState {
@@ -117,7 +115,7 @@ impl PatroniReader {
             has_failed_watchdog: status.watchdog_failed,
             standbys: status.replication,
             wal_end,
-            earlier_wal_end: self.earlier_wal_end(wal_end),
+            earlier_wal_end: self.wal_ends.earlier(wal_end),
         };
         let is_running = status.state == "running";
         let is_primary = is_running && (location.is_some() || details.is_standby_leader);
@@ -188,16 +186,6 @@ impl PatroniReader {
             settings.failsafe_members = listed.unwrap_or_default().keys().cloned().collect();
         }
         Ok(DcsState { read_at: now(), last_seen, members, settings })
-    }
-
-    fn earlier_wal_end(&mut self, wal_end: u64) -> Option<u64> {
-        let read_at = now();
-        let is_old = |(at, _): &&(BootTime, u64)| read_at.since(*at) >= EARLIER;
-        self.wal_ends.push_back((read_at, wal_end));
-        while self.wal_ends.get(1).filter(is_old).is_some() {
-            self.wal_ends.pop_front();
-        }
-        self.wal_ends.front().filter(is_old).map(|(_, wal_end)| *wal_end)
     }
 }
 

@@ -62,6 +62,11 @@ pub(super) fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     let cluster = Cluster { survey, primary, replicas, settings };
     cluster.describe_members(&mut assessment);
     cluster.require_candidate(&mut assessment);
+    if settings.has_pre_promote {
+        assessment.notes.push(
+            "its `pre_promote` script can refuse a failover: switch over before you stop the leader".into(),
+        );
+    }
     if settings.commits_wait && !primary.details.is_standby_leader {
         assessment.writes = cluster.commits();
         cluster.require_standbys(&mut assessment);

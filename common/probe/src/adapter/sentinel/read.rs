@@ -26,6 +26,8 @@ static ELECTIONS: Mutex<VecDeque<(String, BootTime)>> = Mutex::new(VecDeque::new
 pub(super) struct SentinelReader {
     idle: Option<Connection>,
     history: History,
+    /// When the ACL was last found to allow votes, or to be unreadable.
+    acl_read_at: Option<BootTime>,
 }
 
 impl Reader for SentinelReader {
@@ -39,7 +41,16 @@ impl SentinelReader {
         let (connection, info) = read_info(self.idle.take(), access, trace).await?;
         let connection = self.idle.insert(connection);
         if info.is_mode("sentinel") {
-            return read_sentinel(connection, &info, access).await;
+            let mut view = read_sentinel(connection, &info, access).await?;
+            if !self.acl_read_at.is_some_and(|read_at| access.may_reuse(read_at)) {
+                if denies_votes(connection).await {
+                    view.problem =
+                        Some("its ACL denies SENTINEL IS-MASTER-DOWN-BY-ADDR, so it gives no vote".into());
+                } else {
+                    self.acl_read_at = Some(now());
+                }
+            }
+            return Ok(view);
         }
         // The view has no ID, because a server does not know the address under which it is listed.
         let (mut view, mut server) = read_server(connection, &info, &mut self.history, access).await?;
@@ -104,6 +115,16 @@ async fn read_sentinel(
         view.problem = Some("it reaches too few Sentinels for a failover (NOQUORUM)".into());
     }
     Ok(view.with_details(&Details::Sentinel(sentinel)))
+}
+
+/// Sentinels ask each other for votes only in a failover. Both commands need permissions that are optional.
+async fn denies_votes(connection: &mut Connection) -> bool {
+    let Ok(rows) = connection.rows(&["SENTINEL", "CONFIG", "GET", "sentinel-user"]).await else {
+        return false;
+    };
+    let user = rows.iter().flatten().nth(1).filter(|user| !user.is_empty()).map_or("default", String::as_str);
+    let trial = ["ACL", "DRYRUN", user, "SENTINEL", "IS-MASTER-DOWN-BY-ADDR", "host", "1", "0", "*"];
+    connection.text(&trial).await.is_ok_and(|answer| answer.contains("no permissions"))
 }
 
 async fn list(connection: &mut Connection, words: &[&str]) -> Result<Vec<Fields>, FetchError> {
