@@ -31,6 +31,7 @@ use quorate_common::model::time::BootTime;
 use quorate_probe::{Check, Dialer};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -41,11 +42,14 @@ use tracker::Tracker;
 const ROUTINE_INTERVAL: Duration = Duration::from_secs(3);
 const TRIALS_MAX: usize = 16;
 
+/// `HealthEvaluator` was released as unwind safe. A panic only drops this sender.
+type Reply = AssertUnwindSafe<oneshot::Sender<Result<ServiceQuorum, TrialError>>>;
+
 /// The state of all service quorums between sweeps.
 #[derive(Debug, Default)]
 pub(crate) struct Services {
     trackers: BTreeMap<Arc<str>, Tracker>,
-    trials: Vec<(Tracker, oneshot::Sender<Result<ServiceQuorum, TrialError>>)>,
+    trials: Vec<(Tracker, Reply)>,
     trial_count: u64,
     /// The nodes of other shards.
     foreign: Vec<Member>,
@@ -96,7 +100,9 @@ impl Services {
         }
         for request in inbox.trials {
             match self.define_trial(&request) {
-                Ok(definition) => self.trials.push((Tracker::new(definition), request.reply)),
+                Ok(definition) => {
+                    self.trials.push((Tracker::new(definition), AssertUnwindSafe(request.reply)))
+                }
                 Err(error) => drop(request.reply.send(Err(error))),
             }
         }
@@ -163,7 +169,7 @@ impl Services {
         }
         for (mut tracker, reply) in std::mem::take(&mut self.trials) {
             if let Some(quorum) = tracker.try_once(fleet(sweep), sweep) {
-                reply.send(Ok(quorum)).ok();
+                reply.0.send(Ok(quorum)).ok();
             } else if !reply.is_closed() {
                 sweep.exchange.requests.extend(tracker.requests.iter().cloned());
                 self.trials.push((tracker, reply));
