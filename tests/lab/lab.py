@@ -20,6 +20,8 @@ S = TypeVar("S", bound=Service)
 WRITABLE = ("available", "at_risk")
 # How long Quorate's status may trail the writer, beyond the service's own delays.
 LAG_S_MAX = 15
+# How long members may take to rejoin by themselves.
+STRAY_S = 45
 
 
 class Lab:
@@ -162,8 +164,14 @@ class Lab:
         while self._undos:
             self._undos.pop()()
         self.step("repair")
-        if wait:
-            self.wait_until_sound()
+        if not wait:
+            return
+        for service in self.services:
+            try:
+                wait_for(f"{service.kind} to be sound", service.is_sound, STRAY_S)
+            except AssertionError:
+                service.rejoin_strays()
+        self.wait_until_sound()
 
     def wait_until_sound(self) -> None:
         for service in self.services:

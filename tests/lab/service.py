@@ -66,6 +66,9 @@ class Service(ABC):
         for host in self.members():
             self.start(host)
 
+    def rejoin_strays(self) -> None:  # noqa: B027 - most services do that by themselves
+        """Does what an operator must do about members that stay apart after a repair."""
+
     def stop(self, host: Host) -> None:
         for name in self.processes:
             host.stop(name)

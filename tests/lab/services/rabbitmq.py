@@ -3,6 +3,7 @@
 import base64
 import os
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Any
 
 import pika
@@ -111,6 +112,13 @@ class Rabbitmq(Service):
             assert sum(node["running"] and not node.get("partitions") for node in nodes) == len(self.hosts), host
         queues = self.call(self.hosts[0], "GET", "queues")
         return all(len(queue["online"]) == len(self.hosts) for queue in queues)
+
+    def rejoin_strays(self) -> None:
+        for host in self.hosts:
+            with suppress(OSError):
+                if sum(node["running"] for node in self.call(host, "GET", "nodes")) * 2 < len(self.hosts):
+                    self.kill(host)
+                    self.start(host)
 
     def version(self) -> str:
         return str(self.call(self.hosts[0], "GET", "overview")["rabbitmq_version"])

@@ -48,6 +48,11 @@ class Sentinel(RedisService):
             assert "sentinel_tilt:0" in self.call(host.address, PORT, "INFO")
         return all("master_link_status:up" in self.call(host.address, 6379, "INFO") for host in self.others(master))
 
+    def rejoin_strays(self) -> None:
+        master = self.master()
+        for host in self.others(master):
+            self.admin(host, 6379, f"REPLICAOF {master.address} 6379")
+
     def membership_changes(self) -> Sequence[Change]:
         return (self.raise_quorum, self.bar_replicas)
 
