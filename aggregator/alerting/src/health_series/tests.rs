@@ -76,7 +76,13 @@ fn derives_series_from_probes() {
 
 #[test]
 fn every_name_has_series() {
-    let snapshot = split_cluster();
+    let mut snapshot = split_cluster();
+    let quorum = serde_json::json!({"name": "etcd", "clusters": ["c"], "members": [{"name": "a", "lag": 0}]});
+    let mut quorum: ServiceQuorum = serde_json::from_value(quorum).unwrap();
+    quorum.quorum.margin = Some(0);
+    let mut findings = snapshot.nodes[0].findings().clone();
+    findings.quorums.push(quorum.into());
+    snapshot.nodes[0].set_findings(findings);
     for def in catalog::CATALOG {
         assert_eq!(is_present(def.name), !series(&snapshot, def.name).is_empty(), "{}", def.name);
     }
