@@ -23,7 +23,7 @@ export function chartsOf(alert: Alert, rule?: AlertRule & { tree: Tree | null })
   const reads = (prefix: RegExp): boolean => prefix.test(rule?.expr ?? "");
   if (service && reads(/^quorate_service_problem\b/)) return serviceCharts(service);
   if (cluster && reads(/^quorate_mass_loss\b/)) return [nodesUp(cluster), votes(cluster)];
-  if (cluster && reads(/^quorate_quorum_status\b|\bquorate_quorum_vote_info\b/))
+  if (cluster && reads(/^quorate_(service_)?quorum_status\b|\bquorate_quorum_vote_info\b/))
     return [votes(cluster), nodesUp(cluster)];
   if (node && reads(/^quorate_node_(up|left) == /)) return [nodeUp(node), usage(node)];
   if (!rule) return node ? [usage(node)] : [];
