@@ -175,7 +175,8 @@ fn counts_only_certain_votes() {
         (
             "|||cluster=b|cluster=b|cluster=b",
             "n1 n4",
-            "yes cluster a: 2 of 3 votes would remain, 2 needed; cluster a: this counts only heartbeats",
+            "yes cluster a: 2 of 3 votes would remain, 2 needed; cluster a: this counts only heartbeats; \
+             `quorate quorum add` asks the service itself; cluster b",
         ),
         ("|||cluster=b|cluster=b|cluster=b down", "n1 n4", "no cluster b: 1 of 3"),
         ("|broken=n3|", "n1", "no n3 has a broken link"),
