@@ -458,7 +458,7 @@ catalog! {
     COMPONENT_TRACE = Gauge "quorate_component_trace" FLOAT "" Other "A numeric `field` of a component's latest debug trace, such as `function_calls`.";
     COMPONENT_SCORE = Gauge "quorate_component_performance_score" FLOAT "" Other "The score in a component's latest performance analysis, by `analysis_type`.";
     COMPONENT_REQUIRED = Gauge "quorate_component_required" COUNT "" Other "Set to 1 for each component in `required_components`; in history only.";
-    QUORUM_CHECK_CONFIGURED = Gauge "quorate_quorum_check_configured" COUNT "" System "Is 1 for each cluster that has a quorum check in the configuration.";
+    QUORUM_CHECK_CONFIGURED = Gauge "quorate_quorum_check_configured" COUNT "" System "Is 1 for each cluster that has a quorum check, and for each quorum that lists no enrolled node.";
     SERVICE_QUORUM_STATUS = Gauge "quorate_service_quorum_status" COUNT "" System "Is 1 for the current status of a service's quorum, 0 for the others.";
     SERVICE_QUORUM_INFO = Gauge "quorate_service_quorum_info" COUNT "" System "The kind, basis, leader and modes of a service's quorum, and what is wrong with it.";
     SERVICE_QUORUM_MARGIN = Gauge "quorate_service_quorum_margin" COUNT "hosts" System "How many more hosts of a service may fail without ending its writes; absent without a quorum.";

@@ -186,9 +186,8 @@ fn unplanned_outages(snapshot: &Snapshot) -> Vec<(LabelSet, f64)> {
         faulty.flat_map(|quorum| &quorum.clusters).map(String::as_str).collect();
     let one = |cluster: &ClusterVerdict| {
         let voters = voters.get(&*cluster.name).map(Vec::as_slice).unwrap_or_default();
-        let is_read = |node: &&NodeVerdict| {
-            node.findings().vote.as_ref().is_some_and(|vote| vote.fingerprint.is_empty())
-        };
+        let is_read =
+            |node: &&NodeVerdict| node.findings().vote.as_ref().is_some_and(|vote| vote.is_from_service());
         let is_covered = voters.iter().all(is_read);
         let failed: Vec<_> = voters.iter().filter(|node| !is_covered && has_failed(snapshot, node)).collect();
         let is_overdone = failed.len() > 1

@@ -122,7 +122,7 @@ impl EvaluatedNode {
 
     /// Whether its vote is that of a member of a service quorum.
     fn is_service_voter(&self) -> bool {
-        self.findings.vote.as_ref().is_some_and(|vote| vote.fingerprint.is_empty())
+        self.findings.vote.as_ref().is_some_and(|vote| vote.is_from_service())
     }
 
     fn into_verdict(mut self) -> NodeVerdict {

@@ -102,7 +102,7 @@ impl<'a> SafetyCheck<'a> {
         let found = self.snapshot.node(name).and_then(|it| Some((it, self.stability.timer(it.member.id)?)));
         let Some((node, timer)) = found else { return Some(format!("{name} has not been evaluated yet")) };
         let vote = node.findings().vote.as_ref();
-        let is_read = vote.is_some_and(|vote| vote.fingerprint.is_empty());
+        let is_read = vote.is_some_and(|vote| vote.is_from_service());
         let check = self
             .config
             .check_of(&node.member.cluster)

@@ -46,7 +46,7 @@ pub struct ServiceQuorum {
     pub notes: Vec<String>,
     /// Its members, and the declared nodes that have none, by name.
     pub members: Vec<QuorumMember>,
-    /// The unit of the members' lag: `entries`, `bytes` or `seconds`.
+    /// The unit of the members' lag: `entries`, `bytes`, `seconds` or `write sets`; empty if they report none.
     pub lag_unit: String,
     /// Empty unless it has a split brain. The first side is the monitored cluster.
     pub sides: Vec<QuorumSide>,
@@ -127,6 +127,10 @@ pub struct Peer {
     pub role: String,
     /// Whether it is a Redis server behind Sentinel, which has its own credentials.
     pub has_own_login: bool,
+    /// Whether commits wait for it, as for a synchronous standby.
+    pub is_synchronous: bool,
+    /// Whether it has the only copy of some data, which no other member shows while it is down.
+    pub is_sole_holder: bool,
 }
 
 /// What a quorum keeps between evaluations and across restarts.
@@ -274,9 +278,8 @@ impl Snapshot {
     /// The [`basis`] of the count of a cluster's declared voters. `None` if it has none, or if service quorums cover
     /// them all and replace that count.
     pub fn declared_basis(&self, cluster: &str) -> Option<&'static str> {
-        let is_checked = |node: &NodeVerdict| {
-            node.findings().vote.as_ref().is_some_and(|vote| !vote.fingerprint.is_empty())
-        };
+        let is_checked =
+            |node: &NodeVerdict| node.findings().vote.as_ref().is_some_and(|vote| !vote.is_from_service());
         if self.voters(cluster).any(is_checked) {
             return Some(basis::CHECK);
         }

@@ -133,9 +133,25 @@ pub fn quoted(path: &Path) -> String {
     }
 }
 
+/// The first `max` items, followed by the number of the others.
+pub fn abridge(items: impl IntoIterator<Item = String>, max: usize) -> Vec<String> {
+    let mut items = items.into_iter();
+    let mut shown: Vec<String> = items.by_ref().take(max).collect();
+    let more = items.count();
+    shown.extend((more > 0).then(|| format!("and {more} more")));
+    shown
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn abridge_counts_what_it_omits() {
+        let items = || ["a", "b", "c"].map(String::from);
+        assert_eq!(abridge(items(), 1), ["a", "and 2 more"]);
+        assert_eq!(abridge(items(), 3), items());
+    }
 
     #[test]
     fn escapes_control_characters() {

@@ -34,7 +34,7 @@ pub(crate) struct ServiceQuorum {
     reasons: Vec<String>,
     /// What the verdict does not cover.
     notes: Vec<String>,
-    /// The unit of the members' lag: `entries`, `bytes` or `seconds`.
+    /// The unit of the members' lag: `entries`, `bytes`, `seconds` or `write sets`; empty if they report none.
     lag_unit: String,
     /// Its members, and the declared nodes that have none.
     members: Vec<QuorumMember>,
