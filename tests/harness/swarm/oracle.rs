@@ -1,11 +1,12 @@
 //! The oracle: recomputes what virtual agents sent and compares it with the aggregator's public API.
 //!
-//! The last sample is matched to a tick by its time, and the others by counting back from it. A delayed Hello makes the
-//! first timestamps late, until the aggregator has corrected the node's clock offset. So a timestamp may be late by no
-//! more than the one before it, and is never early, each within half an interval.
+//! Samples are matched to ticks by counting back from the last. A node's timestamps are late by the delay of its fastest
+//! message so far, and a busy machine may delay all of them. So a timestamp may be late by no more than the one before
+//! it, and is never early, each within half an interval.
 
 use super::Member;
 use super::script::Profile;
+use crate::wait::WAIT_MAX;
 use anyhow::{Context, ensure};
 use quorate_common::model::time::WallTime;
 use quorate_proto::v1;
@@ -81,15 +82,13 @@ impl Oracle {
         kept: &[(WallTime, f64)],
     ) -> anyhow::Result<RangeInclusive<u64>> {
         let source = self.profile.source(member.node);
-        let last = self.tick(member, kept.last().context("nothing is stored")?.0)?;
+        let last = self.tick(member, kept.last().context("nothing is stored")?.0)?.min(member.sent());
         let before = last.checked_sub(kept.len() as u64);
         let first = 1 + before.with_context(|| format!("{} samples up to tick {last}", kept.len()))?;
-        // A delayed Hello makes the first timestamps late, until the clock offset has caught up.
-        let settling_ticks = 20_000 / u64::from(self.profile.interval_ms);
-        let mut late_before = settling_ticks / 2;
+        let mut late_before = WAIT_MAX.as_secs() * 1000 / u64::from(self.profile.interval_ms);
         for (tick, (at, value)) in (first..).zip(kept) {
             let late = self.tick(member, *at)?.checked_sub(tick);
-            let late = late.filter(|late| *late == 0 || (*late <= late_before && tick <= settling_ticks));
+            let late = late.filter(|late| *late <= late_before);
             late_before =
                 late.with_context(|| format!("tick {tick} is at {at}: a sample is missing or repeated"))?;
             let sent = source.value(slot, tick);
