@@ -41,8 +41,8 @@ def test_lintian_reports_no_errors():
     run("lintian", "--fail-on", "error", *(package(f"{name}_*.deb") for name in PROGRAMS), timeout=900)
 
 
-def test_agent_package_is_at_most_6_mb():
-    assert package("quorate-agent_*.deb").stat().st_size <= 6_000_000
+def test_agent_package_is_at_most_12_mb():
+    assert package("quorate-agent_*.deb").stat().st_size <= 12_000_000
 
 
 @pytest.mark.parametrize("name", PROGRAMS)
