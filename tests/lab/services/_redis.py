@@ -56,6 +56,14 @@ class RedisService(Service):
     def fill_memory(self, host: Host) -> Undo:
         return self.set([host], "maxmemory", 1, 0)
 
+    def deny(self, host: Host, command: str = "@write") -> Undo:
+        self.admin(host, 6379, f"ACL SETUSER default -{command}")
+        return lambda: self.admin(host, 6379, "ACL SETUSER default +@all")
+
+    def pause_writes(self, host: Host) -> Undo:
+        self.admin(host, 6379, "CLIENT PAUSE 600000 WRITE")
+        return lambda: self.admin(host, 6379, "CLIENT UNPAUSE")
+
 
 def read_reply(replies: BinaryIO) -> Any:
     line = replies.readline().decode().rstrip()

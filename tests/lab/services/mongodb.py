@@ -141,6 +141,25 @@ class Mongodb(Service):
         self.call(host, "fsync", lock=True)
         return lambda: wait_for("the unlock", unlock)
 
+    def bar_election(self, host: Host) -> Undo:
+        self.call(host, "replSetFreeze", 600)
+        return lambda: self.call(host, "replSetFreeze", 0)
+
+    def enter_maintenance(self, host: Host) -> Undo:
+        self.call(host, "replSetMaintenance", True)
+        return lambda: self.call(host, "replSetMaintenance", False)
+
+    def block_writes(self, _: Host) -> Undo:
+        def lift() -> None:
+            self.call(self.primary(), "updateUser", "admin", roles=["root"])
+            self.call(self.primary(), "setUserWriteBlockMode", **{"global": False})
+
+        self.call(self.primary(), "setUserWriteBlockMode", **{"global": True})
+        # The role root bypasses the block.
+        roles = ["clusterAdmin", "readWriteAnyDatabase", "userAdminAnyDatabase"]
+        self.call(self.primary(), "updateUser", "admin", roles=roles)
+        return lift
+
 
 def without(members: Members, number: int) -> Members:
     return [member for member in members if member["_id"] != number]
@@ -152,7 +171,7 @@ def blocked_peer_port(lab: Lab, mongodb: Mongodb) -> None:
     secondaries = mongodb.others(primary)
     lab.partition(secondaries[:1], secondaries[1:])
     lab.expect_status(reason="cannot reach")
-    lab.expect_unsafe(primary)
+    lab.expect_unsafe(primary, reason="cannot reach")
     lab.partition([primary], secondaries)
     lab.expect_outage("no primary")
 
@@ -161,7 +180,7 @@ def blocked_peer_port(lab: Lab, mongodb: Mongodb) -> None:
 def arbiter(lab: Lab, mongodb: Mongodb) -> None:
     mongodb.arbiter = lab.hosts[2]
     lab.start()
-    lab.expect_unsafe(lab.hosts[1])
+    lab.expect_unsafe(lab.hosts[1], reason="w:majority")
     lab.expect_safe(lab.hosts[2], clean=False)
     lab.repair()
     lab.kill(lab.hosts[1])
@@ -173,9 +192,9 @@ def hidden_and_non_voting(lab: Lab, mongodb: Mongodb) -> None:
     primary = mongodb.primary()
     secondaries = mongodb.others(primary)
     lab.apply(mongodb.hide_secondaries)
-    lab.expect_unsafe(primary)
+    lab.expect_unsafe(primary, reason="electable")
     lab.apply(mongodb.take_vote, secondaries[0])
-    lab.expect_unsafe(secondaries[1])
+    lab.expect_unsafe(secondaries[1], reason="1 of 2 votes")
     lab.expect_safe(secondaries[0], clean=False)
 
 
@@ -184,7 +203,7 @@ def fsync_lock(lab: Lab, mongodb: Mongodb) -> None:
     primary = mongodb.primary()
     secondaries = mongodb.others(primary)
     lab.apply(mongodb.fsync_lock, secondaries[0])
-    lab.expect_unsafe(secondaries[1])
+    lab.expect_unsafe(secondaries[1], reason="fsyncLock")
     lab.apply(mongodb.fsync_lock, primary)
     lab.expect_outage("fsyncLock")
 
@@ -198,7 +217,7 @@ def split_brain(lab: Lab, mongodb: Mongodb) -> None:
     mongodb.call(stray, "replSetReconfig", config, force=True)
     lab.expect_status(reason="split brain")
     lab.expect_page("QuorumSplitBrain")
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="split brain")
 
 
 @scenario(Mongodb, start=False)
@@ -208,4 +227,18 @@ def tls_and_password(lab: Lab, mongodb: Mongodb) -> None:
     lab.start()
     lab.configure(mongodb, password_file=lab.secret_file("wrong"))
     lab.expect_status("unknown")
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="`password`")
+
+
+@scenario(Mongodb)
+def latent_faults(lab: Lab, mongodb: Mongodb) -> None:
+    primary = mongodb.primary()
+    for host in mongodb.others(primary):
+        lab.apply(mongodb.bar_election, host)
+    lab.expect_unsafe(primary, reason="replSetFreeze")
+    lab.repair()
+    lab.apply(mongodb.enter_maintenance, mongodb.others(primary)[0])
+    lab.expect_unsafe(primary, reason="RECOVERING")
+    lab.repair()
+    lab.apply(mongodb.block_writes)
+    lab.expect_outage("setUserWriteBlockMode")

@@ -24,6 +24,7 @@ class Nats(Service):
     election_s = 30
     lost_after_s = 20
     uses_tls = False
+    stream_config = STREAM
     storage_bytes = 2 << 20
     streams: Sequence[str] = ("lab",)
 
@@ -65,7 +66,7 @@ class Nats(Service):
     def write(self, host: Host) -> None:
         for stream in self.streams:
             self.request(host, stream, 1)
-        self.request(host, "$JS.API.STREAM.UPDATE.lab", STREAM)
+        self.request(host, "$JS.API.STREAM.UPDATE.lab", self.stream_config)
 
     def is_sound(self) -> bool:
         replicas = self.request(self.hosts[0], "$JS.API.STREAM.INFO.lab")["cluster"]["replicas"]
@@ -110,6 +111,11 @@ class Nats(Service):
         wait_for("the storage to fill", is_refused, interval_s=0)
         return self.enlarge_storage
 
+    def restrict_stream(self, **settings: object) -> None:
+        self.stream_config = STREAM | settings
+        self.admin("STREAM.UPDATE.lab", self.stream_config)
+        self.lab.step(f"update the stream with {settings}")
+
     def enlarge_storage(self) -> None:
         """A full stream loses its leader, and cannot be purged."""
         self.storage_bytes += 2 << 20
@@ -123,7 +129,7 @@ def blocked_routes(lab: Lab, nats: Nats) -> None:
     leader, first, second = nats.stream_hosts()
     lab.partition([first], [second])
     lab.expect_status(reason="cannot reach")
-    lab.expect_unsafe(leader)
+    lab.expect_unsafe(leader, reason="meta group")
     lab.partition([leader], [first, second])
     lab.expect_outage("no leader")
 
@@ -131,7 +137,7 @@ def blocked_routes(lab: Lab, nats: Nats) -> None:
 @scenario(Nats)
 def unreplicated_stream(lab: Lab, nats: Nats) -> None:
     lab.apply(nats.add_unreplicated_stream, lab.hosts[0])
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="stream single")
     lab.kill(lab.hosts[0])
     lab.expect_outage("stream")
 
@@ -140,7 +146,7 @@ def unreplicated_stream(lab: Lab, nats: Nats) -> None:
 def stream_quorum(lab: Lab, nats: Nats) -> None:
     hosts = nats.stream_hosts()
     lab.expect_safe(hosts[0])
-    lab.expect_unsafe(hosts[1])
+    lab.expect_unsafe(hosts[1], reason="stream lab")
     lab.kill(hosts[1])
     lab.expect_outage("stream lab")
 
@@ -158,7 +164,7 @@ def lame_duck(lab: Lab, _: Nats) -> None:
         client.recv(4096)
         lab.hosts[0].send_signal("nats", signal.SIGUSR2)
         lab.step("lame duck mode on n1")
-        lab.expect_unsafe(lab.hosts[1], for_s=12)
+        lab.expect_unsafe(lab.hosts[1], for_s=12, reason="1 of 3 votes")
 
 
 @scenario(Nats)
@@ -169,3 +175,14 @@ def moved_to_tls(lab: Lab, nats: Nats) -> None:
     lab.expect_status("unknown")
     lab.configure(nats, tls=lab.certificates.settings)
     lab.expect_status("available")
+
+
+@scenario(Nats)
+def latent_faults(lab: Lab, nats: Nats) -> None:
+    for limit, value in (("max_msgs", 1), ("max_bytes", 35)):
+        nats.restrict_stream(discard="new", **{limit: value})
+        lab.expect_outage(limit)
+    nats.restrict_stream()
+    lab.expect_status("available")
+    nats.restrict_stream(sealed=True)
+    lab.expect_outage("sealed")

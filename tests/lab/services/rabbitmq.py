@@ -149,6 +149,24 @@ class Rabbitmq(Service):
         self.control(host, "rabbitmqctl", "set_vm_memory_high_watermark", "0.0001")
         return lambda: self.control(host, "rabbitmqctl", "set_vm_memory_high_watermark", "0.4")
 
+    def limit_length(self, host: Host) -> Undo:
+        def lift() -> None:
+            self.call(host, "DELETE", "policies/%2F/limit")
+            self.call(host, "DELETE", "queues/%2F/orders/contents")
+
+        definition = {"max-length": 1, "overflow": "reject-publish"}
+        self.call(host, "PUT", "policies/%2F/limit", pattern="orders", definition=definition)
+        return lift
+
+    def limit_connections(self, host: Host) -> Undo:
+        self.call(host, "PUT", "vhost-limits/%2F/max-connections", value=0)
+        self.control(host, "rabbitmqctl", "close_all_user_connections", "admin", "lab")
+        return lambda: self.call(host, "DELETE", "vhost-limits/%2F/max-connections")
+
+    def suspend_listeners(self, host: Host) -> Undo:
+        self.control(host, "rabbitmqctl", "suspend_listeners")
+        return lambda: self.control(host, "rabbitmqctl", "resume_listeners")
+
 
 def time_out() -> None:
     raise TimeoutError("the publish was not confirmed")
@@ -162,13 +180,13 @@ def blocked_peer_port(lab: Lab, rabbitmq: Rabbitmq) -> None:
     for host in lab.hosts[:2]:
         lab.partition([host], rabbitmq.others(host))
     lab.expect_outage()
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="majority")
 
 
 @scenario(Rabbitmq)
 def queue_membership(lab: Lab, rabbitmq: Rabbitmq) -> None:
     lab.apply(rabbitmq.shrink_queue, lab.hosts[2])
-    lab.expect_unsafe(lab.hosts[1])
+    lab.expect_unsafe(lab.hosts[1], reason="orders")
     lab.kill(lab.hosts[1])
     lab.expect_outage("orders")
 
@@ -176,7 +194,7 @@ def queue_membership(lab: Lab, rabbitmq: Rabbitmq) -> None:
 @scenario(Rabbitmq)
 def maintenance_mode(lab: Lab, rabbitmq: Rabbitmq) -> None:
     lab.apply(rabbitmq.drain, lab.hosts[2])
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="1 of 3 votes")
     lab.expect_safe(lab.hosts[2])
 
 
@@ -195,4 +213,14 @@ def tls_and_password(lab: Lab, rabbitmq: Rabbitmq) -> None:
     lab.start()
     lab.configure(rabbitmq, password_file=lab.secret_file("wrong"))
     lab.expect_status("unknown")
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="`password`")
+
+
+@scenario(Rabbitmq)
+def latent_faults(lab: Lab, rabbitmq: Rabbitmq) -> None:
+    lab.apply(rabbitmq.suspend_listeners)
+    lab.expect_unsafe(lab.hosts[0], reason="rabbitmq on n3")
+    for change, reason in ((rabbitmq.limit_connections, "max-connections"), (rabbitmq.limit_length, "max-length")):
+        lab.repair()
+        lab.apply(change)
+        lab.expect_outage(reason)

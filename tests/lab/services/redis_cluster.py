@@ -86,6 +86,12 @@ class RedisCluster(RedisService):
     def allow_partial_coverage(self, _: Host) -> Undo:
         return self.set(self.hosts, "cluster-require-full-coverage", "no", "yes")
 
+    def announce_wrong_port(self, host: Host) -> Undo:
+        return self.set([host], "cluster-announce-port", 6390, 0)
+
+    def delay_detection(self, host: Host) -> Undo:
+        return self.set([host], "cluster-node-timeout", 3600000, 15000)
+
     def unassign_slot(self, _: Host) -> Undo:
         slot = self.ask(self.hosts[0], "CLUSTER KEYSLOT b")
         self.ask(self.hosts[0], f"CLUSTER DELSLOTS {slot}")
@@ -96,7 +102,7 @@ class RedisCluster(RedisService):
 def master_without_replica(lab: Lab, cluster: RedisCluster) -> None:
     lab.apply(cluster.allow_partial_coverage)
     lab.expect_safe(lab.hosts[5])
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="no replica")
     lab.kill(lab.hosts[0])
     lab.expect_outage("no replica")
 
@@ -105,7 +111,7 @@ def master_without_replica(lab: Lab, cluster: RedisCluster) -> None:
 def masters_on_one_host(lab: Lab, cluster: RedisCluster) -> None:
     lab.expect_safe(lab.hosts[0])
     lab.repair()
-    lab.expect_unsafe(lab.hosts[2], for_s=12)
+    lab.expect_unsafe(lab.hosts[2], for_s=12, reason="too many of the masters")
     lab.apply(cluster.promote, lab.hosts[0])
     lab.expect_safe(lab.hosts[2])
 
@@ -113,14 +119,14 @@ def masters_on_one_host(lab: Lab, cluster: RedisCluster) -> None:
 @scenario(RedisCluster)
 def no_failover(lab: Lab, cluster: RedisCluster) -> None:
     lab.apply(cluster.bar_replicas)
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="no replica")
 
 
 @scenario(RedisCluster)
 def blocked_bus(lab: Lab, _: RedisCluster) -> None:
     lab.partition([lab.hosts[5]], [lab.hosts[1]])
     lab.expect_status(reason="cannot reach")
-    lab.expect_unsafe(lab.hosts[0], for_s=20)
+    lab.expect_unsafe(lab.hosts[0], for_s=20, reason="no replica")
 
 
 @scenario(RedisCluster)
@@ -135,6 +141,20 @@ def tls_and_password(lab: Lab, cluster: RedisCluster) -> None:
     add_monitor_user(cluster, 6379, "+cluster|info +cluster|nodes")
     lab.configure(cluster, username="monitor", password_file=lab.secret_file("wrong"))
     lab.expect_status("unknown")
-    lab.expect_unsafe(lab.hosts[5])
+    lab.expect_unsafe(lab.hosts[5], reason="`password`")
     lab.configure(cluster, password_file=lab.secret_file("secret"))
     lab.expect_safe(lab.hosts[5])
+
+
+@scenario(RedisCluster)
+def latent_faults(lab: Lab, cluster: RedisCluster) -> None:
+    for change, host, reason in (
+        (cluster.deny, lab.hosts[5], "its ACL"),
+        (cluster.announce_wrong_port, lab.hosts[5], "cluster-announce-port"),
+        (cluster.delay_detection, lab.hosts[1], "cluster-node-timeout"),
+    ):
+        lab.apply(change, host)
+        lab.expect_unsafe(lab.hosts[0], reason=reason)
+        lab.repair()
+    lab.apply(cluster.pause_writes, lab.hosts[0])
+    lab.expect_outage("paused")

@@ -8,6 +8,7 @@ from ..hosts import Host
 from ..lab import Lab
 from ..scenarios import register, scenario
 from ..service import Change, Undo
+from ..tools import wait_for
 from ._redis import RedisService, add_monitor_user, start_with_tls
 
 PORT = 26379
@@ -70,6 +71,22 @@ class Sentinel(RedisService):
     def bar_replicas(self, _: Host) -> Undo:
         return self.set(self.hosts, "replica-priority", 0, 100)
 
+    def deny_promotion(self, host: Host) -> Undo:
+        return self.deny(host, "slaveof")
+
+    def delay_detection(self, host: Host) -> Undo:
+        self.admin(host, PORT, "SENTINEL SET lab down-after-milliseconds 3600000")
+        return lambda: self.admin(host, PORT, "SENTINEL SET lab down-after-milliseconds 30000")
+
+    def disable_config(self, host: Host) -> Undo:
+        def restart(*flags: str) -> None:
+            host.kill("redis")
+            self.spawn(host, "redis", 6379, [], *flags)
+            wait_for("the replica", self.is_sound)
+
+        restart("--rename-command", "CONFIG", "")
+        return restart
+
     def break_disk(self, host: Host) -> Undo:
         dump = host.directory / "redis/dump.rdb"
         dump.unlink(missing_ok=True)
@@ -94,9 +111,9 @@ def dead_servers(lab: Lab, _: Sentinel) -> None:
 
 @scenario(Sentinel)
 def no_failover(lab: Lab, sentinel: Sentinel) -> None:
-    for change in sentinel.membership_changes():
+    for change, reason in ((sentinel.raise_quorum, "3 needed"), (sentinel.bar_replicas, "no replica")):
         lab.apply(change)
-        lab.expect_unsafe(sentinel.master())
+        lab.expect_unsafe(sentinel.master(), reason=reason)
         lab.repair()
     lab.expect_safe(sentinel.master())
 
@@ -106,8 +123,8 @@ def min_replicas(lab: Lab, sentinel: Sentinel) -> None:
     master, first, second = lab.hosts
     lab.apply(sentinel.require_replica)
     first.kill("redis")
-    lab.expect_unsafe(master)
-    lab.expect_unsafe(second)
+    lab.expect_unsafe(master, reason="min-replicas-to-write")
+    lab.expect_unsafe(second, reason="min-replicas-to-write")
     lab.kill(second)
     lab.expect_outage("NOREPLICAS")
 
@@ -117,7 +134,7 @@ def tilt(lab: Lab, sentinel: Sentinel) -> None:
     lab.freeze(lab.hosts[1])
     time.sleep(3)
     lab.repair(wait=False)
-    lab.expect_unsafe(sentinel.master(), for_s=15)
+    lab.expect_unsafe(sentinel.master(), for_s=15, reason="TILT")
 
 
 @scenario(Sentinel)
@@ -126,14 +143,14 @@ def aborted_failover(lab: Lab, sentinel: Sentinel) -> None:
     lab.kill(sentinel.master())
     lab.expect_outage("is down")
     lab.repair()
-    lab.expect_unsafe(sentinel.master(), for_s=20)
+    lab.expect_unsafe(sentinel.master(), for_s=20, reason="aborted")
 
 
 @scenario(Sentinel)
 def two_masters(lab: Lab, _: Sentinel) -> None:
     lab.partition(lab.hosts[:1], lab.hosts[1:])
     lab.expect_status(reason="split brain")
-    lab.expect_unsafe(lab.hosts[1])
+    lab.expect_unsafe(lab.hosts[1], reason="split brain")
 
 
 @scenario(Sentinel, start=False)
@@ -142,7 +159,7 @@ def tls_and_password(lab: Lab, sentinel: Sentinel) -> None:
     add_monitor_user(sentinel, PORT, "+sentinel|masters +sentinel|replicas +sentinel|sentinels +sentinel|myid")
     lab.configure(sentinel, username="monitor", password_file=lab.secret_file("wrong"))
     lab.expect_status("unknown")
-    lab.expect_unsafe(lab.hosts[1])
+    lab.expect_unsafe(lab.hosts[1], reason="`password`")
     lab.configure(sentinel, password_file=lab.secret_file("secret"))
     lab.expect_safe(lab.hosts[1])
 
@@ -152,3 +169,18 @@ def denied_votes(lab: Lab, sentinel: Sentinel) -> None:
     for host in lab.hosts:
         sentinel.call(host.address, 26379, "ACL SETUSER default -sentinel|is-master-down-by-addr")
     lab.expect_unsafe(sentinel.master(), reason="ACL")
+
+
+@scenario(Sentinel)
+def latent_faults(lab: Lab, sentinel: Sentinel) -> None:
+    for change, reason in (
+        (sentinel.deny_promotion, "denies SLAVEOF"),
+        (sentinel.deny, "its ACL"),
+        (sentinel.fill_memory, "OOM"),
+        (sentinel.delay_detection, "down-after-milliseconds"),
+        (sentinel.disable_config, "CONFIG is renamed"),
+    ):
+        lab.apply(change)
+        lab.expect_unsafe(sentinel.master(), reason=reason)
+        lab.repair()
+    lab.expect_safe(sentinel.master())

@@ -60,8 +60,11 @@ impl MemberProbe {
             self.rejection = REJECTIONS.contains(&failure.reason).then(|| (now(), failure.clone()));
         })?;
         if view.members.len() > View::MEMBERS_MAX {
-            let message =
-                format!("it has {} members, and the limit is {}", view.members.len(), View::MEMBERS_MAX);
+            let message = format!(
+                "it has {} members, and the limit is {}: remove those that are gone, or let the votes follow `url` or `expr`",
+                view.members.len(),
+                View::MEMBERS_MAX
+            );
             return Err(Failure::new(reason::CONFIG, message));
         }
         view.earlier_position = view.position.and_then(|position| self.positions.earlier(position));

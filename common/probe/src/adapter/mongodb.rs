@@ -2,6 +2,7 @@
 
 mod bson;
 mod connection;
+mod latent;
 mod read;
 mod scram;
 
@@ -40,6 +41,11 @@ enum WriteConcern {
 #[serde(default)]
 struct Details {
     is_locked: bool,
+    /// Why it refuses clients' writes as a primary.
+    refusal: Option<String>,
+    /// Whether it votes, but stands for no election.
+    is_frozen: bool,
+    is_partly_denied: bool,
     has_sync_source: bool,
     election_timeout_ms: u64,
     primary: Option<Primary>,
@@ -83,6 +89,14 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     set.describe_members(&mut assessment);
     set.require_election(&mut assessment);
     set.require_write_concern(&mut assessment);
+    if details.values().any(|member| member.is_partly_denied) {
+        assessment
+            .notes
+            .push("freezes and write blocks are not checked: give the user the role clusterMonitor".into());
+    }
+    if let Some(why) = details.get(&*leader).and_then(|details| details.refusal.as_ref()) {
+        assessment.writes = Writes::Refused(format!("the primary refuses writes: {why}"));
+    }
     if details.get(&*leader).is_some_and(|details| details.is_locked) {
         assessment.writes = Writes::Refused("the primary is locked by fsyncLock".into());
     }
@@ -141,9 +155,23 @@ impl ReplicaSet<'_> {
         };
         let is_ready = |view: &View| self.replicates(&view.id) && !view.unreachable.iter().any(works);
         let electable = || members.iter().filter(|peer| peer.role == SECONDARY).map(|peer| &*peer.id);
-        let ready: Vec<&str> = electable().filter(|id| self.survey.view(id).is_some_and(is_ready)).collect();
-        let what =
-            if ready.is_empty() { "no electable member reaches all others" } else { "electable members" };
+        let is_frozen = |id: &str| self.details.get(id).is_some_and(|member| member.is_frozen);
+        let ready: Vec<&str> =
+            electable().filter(|id| !is_frozen(id) && self.survey.view(id).is_some_and(is_ready)).collect();
+        for id in &ready {
+            if let Some(why) = self.details.get(id).and_then(|member| member.refusal.as_ref()) {
+                assessment
+                    .requirements
+                    .push(Requirement::keep(self.leader, &format!("{id} could be elected, but {why}")));
+            }
+        }
+        let what = if ready.is_empty() {
+            "no electable member reaches all others"
+        } else if electable().any(is_frozen) {
+            "electable members that replSetFreeze or replSetStepDown does not hold back"
+        } else {
+            "electable members"
+        };
         let mut requirement = Requirement::count(what, 1, ready);
         requirement.is_fixed = requirement.providers.len() == electable().count();
         assessment.requirements.push(requirement);

@@ -41,6 +41,7 @@ struct Details {
     /// A replicated stream whose Raft group does not run here.
     detached_stream: Option<String>,
     is_full: bool,
+    refuses_clients: bool,
     /// By the other end's `server_id`.
     routes: BTreeMap<String, Route>,
 }
@@ -64,6 +65,13 @@ struct Placement {
     /// The first for which this server has no working leader.
     leaderless: Option<String>,
     leads_any: bool,
+    /// Why one that this server leads rejects messages.
+    refusal: Option<String>,
+    /// Why one would reject messages if this server led it.
+    latent_refusal: Option<String>,
+    /// The first that is sealed.
+    sealed: Option<String>,
+    has_unsealed: bool,
     /// The holders that trail this server, each with a stream.
     behind: BTreeMap<String, String>,
 }

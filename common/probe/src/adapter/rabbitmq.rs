@@ -3,6 +3,7 @@
 //! Khepri, the stream coordinator and `pause_minority` also need a majority of the nodes. The API does not show which
 //! of them are in use, so a stop must always leave that majority.
 
+mod limits;
 mod queues;
 mod read;
 
@@ -37,7 +38,7 @@ struct Details {
     is_partitioned: bool,
     /// `None` while the API is stalled.
     queues: Option<Queues>,
-    /// The queues were listed before a stop was asked for.
+    /// The listing of the queues began before a stop was asked for.
     is_outdated: bool,
 }
 
@@ -47,6 +48,9 @@ struct Details {
 struct Queues {
     groups: Vec<Group>,
     has_classic: bool,
+    /// The limit that turns publishers away.
+    refusal: Option<String>,
+    has_unread_limits: bool,
     lacks_leader_check: bool,
     /// The answer of `node-is-quorum-critical`.
     is_critical: bool,
@@ -99,6 +103,11 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
             .notes
             .push("a node has no health check for leaders, so a queue may have lost its own".into());
     }
+    if all().filter_map(|details| details.queues.as_ref()).any(|queues| queues.has_unread_limits) {
+        assessment
+            .notes
+            .push("some limits are not checked: let the user list policies, limits and connections".into());
+    }
     Ok(assessment)
 }
 
@@ -124,6 +133,9 @@ fn writes(nodes: &[(&View, Details)]) -> Writes {
     };
     let through_node = |details: &Details| {
         let Some(queues) = &details.queues else { return Writes::Unknown(STALLED.into()) };
+        if let Some(why) = &queues.refusal {
+            return Writes::Refused(why.clone());
+        }
         match queues.groups.iter().map(of_group).min_by_key(rank).unwrap_or(Writes::Accepted) {
             Writes::Accepted if !has_majority => Writes::Unknown(
                 "no node reaches a majority of the nodes, which Khepri and pause_minority need".into(),

@@ -3,7 +3,7 @@
 
 mod read;
 
-use super::redis_server::{Replica, Server, assess_replicas};
+use super::redis_server::{DETECTION_SPREAD_MS_MAX, Replica, Server, assess_replicas};
 use super::{Adapter, Assessment, Survey, View, Writes};
 use quorate_common::model::service_quorum::{Peer, Requirement};
 use serde::{Deserialize, Serialize};
@@ -45,8 +45,13 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
         vec![Requirement::majority("masters", masters.iter().map(|peer| (&*peer.id, 1)))];
     let node_timeout_ms = details.values().map(|member| member.node_timeout_ms).max().unwrap_or_default();
     assessment.failover_time = Duration::from_millis(node_timeout_ms).saturating_mul(2);
+    let quickest_ms =
+        details.values().map(|member| member.node_timeout_ms).filter(|ms| *ms > 0).min().unwrap_or_default();
     for master in &masters {
         let Some(own) = details.get(&*master.id) else { continue };
+        if own.node_timeout_ms.saturating_sub(quickest_ms) > DETECTION_SPREAD_MS_MAX {
+            assessment.fail(&master.id, "its cluster-node-timeout is far above that of another member");
+        }
         let replicas = survey.members.iter().filter_map(|peer| {
             let member =
                 details.get(&*peer.id).filter(|member| member.master.as_ref() == Some(&master.id))?;

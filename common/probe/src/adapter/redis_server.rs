@@ -1,14 +1,17 @@
 //! One Redis or Valkey server and its replication, as Sentinel and Redis Cluster share them.
 
+mod latent;
+
 use super::access::{Access, now, unreadable, verify_version};
 use super::{Assessment, View};
 use crate::protocol::redis::Connection;
 use crate::report::reason;
+use latent::{Latent, Settings};
 use quorate_common::model::service_quorum::{Peer, Requirement};
 use quorate_common::model::time::BootTime;
 use quorate_fetch::{FetchError, Trace};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -16,6 +19,8 @@ use std::time::Duration;
 const ACK_AGE_S_MAX: u64 = 4;
 /// How long an `OOM` error counts as a refusal.
 const OOM_AGE_MAX: Duration = Duration::from_secs(10);
+/// How much longer than the quickest voter another may take to notice a failure.
+pub(super) const DETECTION_SPREAD_MS_MAX: u64 = 30_000;
 const LOADING: &str = "it is loading its data";
 const NO_PERSISTENCE: &str = "a master has no `appendonly`, and its `save` is off or unreadable: if it restarts empty \
     before the failover, it erases its replicas";
@@ -25,8 +30,7 @@ const NO_PERSISTENCE: &str = "a master has no `appendonly`, and its `save` is of
 pub(super) struct History {
     oom_count: Option<u64>,
     oom_at: Option<BootTime>,
-    /// The setting `save`, unless it was denied, and when it was asked for.
-    save: Option<(BootTime, Option<String>)>,
+    pub latent: Latent,
 }
 
 /// The named values of a reply.
@@ -42,6 +46,7 @@ pub(super) struct Server {
     /// Whether its own settings rule out a promotion.
     pub is_barred: bool,
     may_restart_empty: bool,
+    settings: Settings,
     replication_id: String,
     offset: u64,
     min_replicas: u32,
@@ -120,24 +125,28 @@ impl History {
         }
         self.oom_at.is_some_and(|at| read_at.since(at) < OOM_AGE_MAX)
     }
+}
 
-    /// The server counts each denial as an error, so it is not asked again after one.
-    async fn has_snapshots(&mut self, connection: &mut Connection, access: &Access) -> bool {
-        if self.save.as_ref().is_none_or(|(at, save)| save.is_some() && !access.may_reuse(*at)) {
-            self.save = Some((now(), read_setting(connection, "save").await.ok()));
-        }
-        matches!(&self.save, Some((_, Some(save))) if !save.is_empty())
+impl Server {
+    /// Why writes would not resume if it were chosen to replace `master`.
+    fn why_unfit(&self, master: &Server) -> Option<String> {
+        self.refusal.clone().or_else(|| self.settings.obstacle.clone()).or_else(|| {
+            let user =
+                master.settings.writers.as_ref()?.difference(self.settings.writers.as_ref()?).next()?;
+            Some(format!("its ACL does not let the user {user} write"))
+        })
     }
 }
 
-/// Reads `INFO`, over a new connection unless one is idle.
+/// Reads `INFO`, over a new connection unless one is idle. Before a stop, only a new one shows that clients get in.
 pub(super) async fn read_info(
     idle: Option<Connection>,
+    history: &History,
     access: &Access,
     trace: &mut Trace,
 ) -> Result<(Connection, Fields), FetchError> {
     let mut rejection = None;
-    let mut connection = match idle {
+    let mut connection = match idle.filter(|_| !history.latent.precedes_refresh(access)) {
         Some(connection) => connection,
         None => {
             let password = access.password()?;
@@ -161,10 +170,7 @@ pub(super) fn advise(error: FetchError, login: &str) -> FetchError {
     FetchError::new(reason, format!("{}; {login}", error.message.trim_end_matches('.')))
 }
 
-pub(super) async fn read_setting<T: FromStr>(
-    connection: &mut Connection,
-    name: &str,
-) -> Result<T, FetchError> {
+async fn read_setting<T: FromStr>(connection: &mut Connection, name: &str) -> Result<T, FetchError> {
     Fields::of_row(connection.rows(&["CONFIG", "GET", name]).await?.concat()).number(name)
 }
 
@@ -188,11 +194,13 @@ pub(super) async fn read_server(
     let is_silent = |replica: &&Fields| {
         replica.text("state") != "online" || replica.number("lag").is_ok_and(|lag: u64| lag > ACK_AGE_S_MAX)
     };
+    history.latent.refresh(connection, info, access).await?;
     let mut server = Server {
         is_master,
         may_restart_empty: is_master
             && info.text("aof_enabled") != "1"
-            && !history.has_snapshots(connection, access).await,
+            && !history.latent.settings.has_snapshots,
+        settings: history.latent.settings.clone(),
         replication_id: info.text("master_replid").into(),
         offset: info.number("master_repl_offset")?,
         silent_replicas: info.numbered("slave").iter().filter(is_silent).map(Fields::address).collect(),
@@ -209,7 +217,19 @@ pub(super) async fn read_server(
     if history.has_recent_oom(info, now()) || is_full(info)? {
         server.refusal = Some("its memory is full (OOM): raise maxmemory, or delete keys".into());
     }
-    if matches!(info.text("paused_actions"), "write" | "all") {
+    let clients = ["connected_clients", "connected_slaves", "cluster_connections"];
+    let clients = clients.iter().flat_map(|name| info.number(name)).fold(0, u64::saturating_add);
+    if info.number("maxclients").is_ok_and(|limit: u64| clients >= limit) {
+        server.refusal = Some("it accepts no more clients: raise maxclients".into());
+    }
+    if server.settings.writers.as_ref().is_some_and(BTreeSet::is_empty)
+        && !info.text("errorstat_NOPERM").is_empty()
+    {
+        server.refusal = Some("its ACL lets no user write (NOPERM)".into());
+    }
+    if info.text("master_failover_state") == "waiting-for-sync"
+        || history.latent.is_paused(connection, info, access).await?
+    {
         server.refusal = Some("its writes are paused".into());
     }
     // `PING` fails exactly if a disk error stops writes.
@@ -235,7 +255,8 @@ fn is_full(info: &Fields) -> Result<bool, FetchError> {
     let policy = info.text("maxmemory_policy");
     let can_evict = policy.starts_with("allkeys")
         || policy.starts_with("volatile") && info.numbered("db").iter().any(|db| db.text("expires") != "0");
-    Ok(limit > 0 && used > limit && !can_evict)
+    let least = if can_evict { info.number("used_memory_startup").unwrap_or(0) } else { used };
+    Ok(limit > 0 && least > limit)
 }
 
 /// Judges the replicas of one master, and adds what its writes and its failover need.
@@ -258,11 +279,19 @@ pub(super) fn assess_replicas(
             standing.lag = Some(master.offset.saturating_sub(replica.server.offset));
         }
     }
-    if master.may_restart_empty
-        && !replicas.is_empty()
-        && !assessment.notes.iter().any(|note| note == NO_PERSISTENCE)
+    let unread =
+        replicas.iter().map(|replica| replica.server).chain([master]).map(|server| &server.settings.unread);
+    let notes = unread.filter(|commands| !commands.is_empty()).map(|commands| {
+        format!(
+            "a server's own settings may break a failover unseen: let Quorate's user run {}",
+            commands.join(", ")
+        )
+    });
+    for note in notes.chain((master.may_restart_empty && !replicas.is_empty()).then(|| NO_PERSISTENCE.into()))
     {
-        assessment.notes.push(NO_PERSISTENCE.into());
+        if !assessment.notes.contains(&note) {
+            assessment.notes.push(note);
+        }
     }
     let name = &peer.name;
     let requirements = &mut assessment.requirements;
@@ -277,8 +306,9 @@ pub(super) fn assess_replicas(
     let mut failover = Requirement::count(&what, 1, electable).when_stopping(&peer.id);
     failover.is_fixed = candidates().next().is_none();
     requirements.push(failover);
-    if let Some(unfit) = candidates().find(|replica| replica.server.refusal.is_some()) {
-        let why = format!("{} could be promoted, and would refuse writes", unfit.peer.name);
+    for replica in candidates() {
+        let Some(why) = replica.server.why_unfit(master) else { continue };
+        let why = format!("{} could be chosen as the master, but {why}", replica.peer.name);
         requirements.push(Requirement::keep(&peer.id, &why));
     }
     let what = format!("replicas of {name} for min-replicas-to-write");
@@ -290,6 +320,10 @@ pub(super) fn assess_replicas(
     if let Some(need @ 1..) = candidates().map(|replica| replica.server.min_replicas).max() {
         let mut after_failover = enough(need.saturating_add(1)).when_stopping(&peer.id);
         after_failover.needs_links = true;
+        for replica in replicas.iter().filter(|replica| replica.server.settings.lacks_masterauth) {
+            after_failover.providers.retain(|(id, _)| *id != replica.peer.id);
+            after_failover.what = format!("{what} that have masterauth");
+        }
         requirements.push(after_failover);
     }
 }

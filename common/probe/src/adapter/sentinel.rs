@@ -3,7 +3,7 @@
 
 mod read;
 
-use super::redis_server::{Replica, Server, assess_replicas};
+use super::redis_server::{DETECTION_SPREAD_MS_MAX, Replica, Server, assess_replicas};
 use super::{Adapter, Assessment, Survey, View, Writes};
 use quorate_common::model::service_quorum::{Peer, Requirement};
 use serde::{Deserialize, Serialize};
@@ -112,7 +112,12 @@ fn assess_sentinels(assessment: &mut Assessment, sentinels: &[(&View, Sentinel)]
     votes.need = sentinels.iter().map(|(_, sentinel)| sentinel.need).fold(votes.need, u32::max);
     assessment.need = votes.need;
     requirements.push(votes);
+    let quickest_ms = sentinels.iter().map(|(_, sentinel)| sentinel.down_after_ms).min().unwrap_or_default();
     for (view, sentinel) in sentinels {
+        if sentinel.down_after_ms - quickest_ms > DETECTION_SPREAD_MS_MAX {
+            assessment.fail(&view.id, "its down-after-milliseconds is far above that of another Sentinel");
+            continue;
+        }
         if view.leader.as_ref() != Some(&master.id) {
             assessment.fail(&view.id, "it names an outdated master");
         } else if view.problem.is_none() {

@@ -2,7 +2,7 @@
 
 use crate::check::Check;
 use crate::protocol::Failure;
-use crate::protocol::redis::{Connection, RedisProbe};
+use crate::protocol::redis::{Connection, OptionalCommands, RedisProbe};
 use crate::report::reason;
 use quorate_fetch::{Dialer, Trace};
 
@@ -10,6 +10,7 @@ use quorate_fetch::{Dialer, Trace};
 pub struct RedisClient {
     probe: RedisProbe,
     idle: Option<Connection>,
+    optional: OptionalCommands,
 }
 
 impl RedisClient {
@@ -21,6 +22,7 @@ impl RedisClient {
         Ok(RedisClient {
             probe: RedisProbe::new(check.url.as_deref().unwrap_or_default(), check)?,
             idle: None,
+            optional: OptionalCommands::default(),
         })
     }
 
@@ -31,26 +33,25 @@ impl RedisClient {
     pub async fn info(&mut self, trace: &mut Trace) -> Result<String, Failure> {
         // The server may have closed an idle connection, so a failure is retried on a new one.
         if let Some(mut connection) = self.idle.take()
-            && let Ok(text) = info(&mut connection).await
+            && let Ok(text) = info(&mut connection, &mut self.optional).await
         {
             self.idle = Some(connection);
             return Ok(text);
         }
         let mut connection = self.probe.connect(&Dialer::default(), trace).await?;
-        let text = info(&mut connection).await?;
+        let text = info(&mut connection, &mut self.optional).await?;
         self.idle = Some(connection);
         Ok(text)
     }
 }
 
-async fn info(connection: &mut Connection) -> Result<String, Failure> {
+async fn info(connection: &mut Connection, optional: &mut OptionalCommands) -> Result<String, Failure> {
     let mut text = connection.text(&["INFO", "ALL"]).await?;
     if text.lines().any(|line| line == "cluster_enabled:1") {
-        match connection.text(&["CLUSTER", "INFO"]).await {
+        match optional.run(connection, "CLUSTER INFO", &[]).await {
             // A refusal must not cost the other metrics.
-            Err(error) if [reason::AUTH, reason::NOT_READY, reason::SERVER_ERROR].contains(&error.reason) => {
-            }
-            cluster => text.push_str(&cluster?),
+            Err(error) if error.reason == reason::NOT_READY => {}
+            cluster => text.extend(cluster?.unwrap_or_default()),
         }
     }
     Ok(text)

@@ -4,8 +4,12 @@ use super::{Failure, Run, excerpt};
 use crate::check::Check;
 use crate::endpoint::Endpoint;
 use crate::report::reason;
+use quorate_common::clock::{Clock, SystemClock};
+use quorate_common::model::time::BootTime;
 use quorate_common::net::Stream;
 use quorate_fetch::{Credential, Dialer, SecretText, TlsOptions, Trace};
+use std::collections::BTreeMap;
+use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
 pub(crate) const CLUSTER_DOWN: &str =
@@ -13,6 +17,7 @@ pub(crate) const CLUSTER_DOWN: &str =
 const LINE_BYTES_MAX: usize = 4096;
 const REPLY_BYTES_MAX: usize = 16 << 20;
 const REPLY_ITEMS_MAX: usize = 200_000;
+const REFUSAL_PAUSE: Duration = Duration::from_secs(600);
 
 pub(crate) struct RedisProbe {
     endpoint: Endpoint,
@@ -21,7 +26,12 @@ pub(crate) struct RedisProbe {
     password: Option<Credential>,
     /// A server counts each unknown command as an error, and twemproxy closes the connection, so it is asked only once.
     lacks_hello: bool,
+    optional: OptionalCommands,
 }
+
+/// Runs commands that may be denied or unknown. The server records each refusal, so those are rarely repeated.
+#[derive(Default)]
+pub(crate) struct OptionalCommands(BTreeMap<&'static str, BootTime>);
 
 pub(crate) struct Connection {
     stream: BufReader<Box<dyn Stream>>,
@@ -36,6 +46,7 @@ impl RedisProbe {
             username: endpoint.username(check),
             password: endpoint.password(check),
             lacks_hello: false,
+            optional: OptionalCommands::default(),
             endpoint,
         })
     }
@@ -65,10 +76,11 @@ impl RedisProbe {
             .as_ref()
             .is_err_and(|error| [reason::SERVER_ERROR, reason::CONNECTION_CLOSED].contains(&error.reason));
         hello.unwrap_or_default().concat().windows(2).any(|pair| pair == ["mode", "cluster"])
-            && connection
-                .text(&["CLUSTER", "INFO"])
+            && self
+                .optional
+                .run(connection, "CLUSTER INFO", &[])
                 .await
-                .is_ok_and(|info| info.contains("cluster_state:fail"))
+                .is_ok_and(|info| info.unwrap_or_default().concat().contains("cluster_state:fail"))
     }
 
     /// Connects and logs in.
@@ -78,6 +90,34 @@ impl RedisProbe {
             Connection::new(self.endpoint.connect(dialer, self.tls.as_ref(), None, trace).await?);
         connection.log_in(self.username.as_deref(), password).await?;
         Ok(connection)
+    }
+}
+
+impl OptionalCommands {
+    /// The strings of the reply, or `None` if the server refuses the command.
+    pub(crate) async fn run(
+        &mut self,
+        connection: &mut Connection,
+        command: &'static str,
+        arguments: &[&str],
+    ) -> Result<Option<Vec<String>>, Failure> {
+        let now = SystemClock.now().boot;
+        self.0.retain(|_, refused_at| now.since(*refused_at) < REFUSAL_PAUSE);
+        if self.0.contains_key(command) {
+            return Ok(None);
+        }
+        let words: Vec<&str> = command.split(' ').chain(arguments.iter().copied()).collect();
+        match connection.rows(&words).await {
+            Err(error) if [reason::AUTH, reason::SERVER_ERROR].contains(&error.reason) => {
+                self.0.insert(command, now);
+                Ok(None)
+            }
+            rows => Ok(Some(rows?.concat())),
+        }
+    }
+
+    pub(crate) fn refused(&self) -> impl Iterator<Item = &'static str> {
+        self.0.keys().copied()
     }
 }
 
@@ -129,6 +169,11 @@ impl Connection {
                     rows.push(std::mem::take(&mut row));
                 }
                 (Some(b':'), Some(number)) => row.push(number.to_string()),
+                // Any other status outside an array is the greeting of another protocol.
+                (Some(b'+'), _) if (!rows.is_empty() || line == b"+OK\r\n") && line.len() <= bytes_left => {
+                    bytes_left -= line.len();
+                    row.push(String::from_utf8_lossy(&line[1..]).trim_end().to_owned());
+                }
                 (Some(b'$'), Some(-1)) => row.push(String::new()),
                 (Some(b'$'), Some(0..)) if length <= bytes_left => {
                     bytes_left -= length;
@@ -224,5 +269,20 @@ mod tests {
             let failure = verify_reply(line.as_bytes(), "+PONG", "hunter2").unwrap_err();
             assert_eq!((failure.reason, failure.message.contains("hunter")), (expect, false), "{line}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_denied_command_is_sent_once() {
+        let (client, mut server) = tokio::io::duplex(1024);
+        server.write_all(b"-NOPERM no\r\n-NOPERM no\r\n").await.unwrap();
+        let mut connection = Connection::new(Box::new(client));
+        let mut commands = OptionalCommands::default();
+        for _ in 0..2 {
+            assert_eq!(commands.run(&mut connection, "CLUSTER INFO", &[]).await.unwrap(), None);
+        }
+        drop(connection);
+        let mut sent = String::new();
+        server.read_to_string(&mut sent).await.unwrap();
+        assert_eq!(sent, command(&["CLUSTER", "INFO"]));
     }
 }

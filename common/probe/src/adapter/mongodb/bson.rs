@@ -53,6 +53,8 @@ fn value(kind: u8, input: &mut &[u8], depth: usize) -> Option<Value> {
         // A date, a timestamp and an integer.
         0x09 | 0x11 | 0x12 => input.try_get_i64_le().ok()?.into(),
         0x10 => input.try_get_i32_le().ok()?.into(),
+        // No rule reads a decimal.
+        0x13 => input.split_off(..16).map(|_| Value::Null)?,
         // Undefined, null, and the greatest and the least key.
         0x06 | 0x0a | 0x7f | 0xff => Value::Null,
         _ => return None,
@@ -80,6 +82,7 @@ fn sized<'a>(input: &mut &'a [u8], extra: i32) -> Option<&'a [u8]> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_common::rng::{Rng, SeededRng};
 
     #[test]
     fn truncated_and_deeply_nested_documents_are_rejected() {
@@ -90,5 +93,30 @@ mod tests {
             document = [&length(document.len() + 8)[..], b"\x03a\0", &document, &[0]].concat();
             assert_eq!(decode(&document).is_some(), depth < DEPTH_MAX);
         }
+    }
+
+    #[test]
+    fn damaged_documents_are_read_within_their_length() {
+        let mut rng = SeededRng::new(1);
+        let inner = encode(&[
+            ("a", Argument::Text("text")),
+            ("b", Argument::Binary("y")),
+            ("c", Argument::Number(7)),
+        ]);
+        let sound = [&length(inner.len() + 8)[..], b"\x03a\0", &inner, &[0]].concat();
+        let mut accepted = 0;
+        for round in 0..20_000 {
+            let mut bytes = sound.clone();
+            for _ in 0..=round % sound.len() {
+                // Small values are types and plausible lengths.
+                bytes[rng.below(sound.len() as u64) as usize] = rng.below([20, 20, 256][round % 3]) as u8;
+            }
+            let Some(document) = decode(&bytes) else { continue };
+            let end = (&bytes[..]).get_u32_le() as usize;
+            assert_eq!(decode(&bytes[..end]), Some(document), "{bytes:?}");
+            assert_eq!(decode(&bytes[..end - 1]), None, "{bytes:?}");
+            accepted += 1;
+        }
+        assert!(accepted > 100, "{accepted}");
     }
 }

@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 const OP_MSG: [u8; 4] = 2013_u32.to_le_bytes();
 /// The header, the flags and the kind of the only section.
 const PREFIX_BYTES: usize = 21;
-const MESSAGE_BYTES_MAX: usize = 1 << 20;
+const MESSAGE_BYTES_MAX: usize = 4 << 20;
 const LOGIN: &str = ": set `username` and `password` to a user in `admin` with the role clusterMonitor";
 
 pub(super) struct Connection(pub Box<dyn Stream>);
@@ -25,8 +25,17 @@ impl Connection {
         command: &str,
         arguments: &[(&str, Argument<'_>)],
     ) -> Result<T, FetchError> {
-        let fields =
-            [&[(command, Argument::Number(1))], arguments, &[("$db", Argument::Text("admin"))]].concat();
+        self.run_with(command, Argument::Number(1), arguments).await
+    }
+
+    /// As [`Connection::run`], for a command that has a value.
+    pub(super) async fn run_with<T: DeserializeOwned>(
+        &mut self,
+        command: &str,
+        value: Argument<'_>,
+        arguments: &[(&str, Argument<'_>)],
+    ) -> Result<T, FetchError> {
+        let fields = [&[(command, value)], arguments, &[("$db", Argument::Text("admin"))]].concat();
         let reply = self.exchange(&bson::encode(&fields)).await?;
         if reply["ok"] == 1 {
             return serde_json::from_value(reply).map_err(|error| unreadable(command, error));

@@ -2,6 +2,7 @@
 
 use super::bson::Argument::{Number, True};
 use super::connection::Connection;
+use super::latent::Latent;
 use super::{ARBITER, DELAYED, Details, Primary, SECONDARY, WriteConcern, scram};
 use crate::adapter::access::{Access, host_and_port, verify_version};
 use crate::adapter::{Reader, Reading, View};
@@ -19,6 +20,7 @@ pub(super) struct MongodbReader {
     connection: Option<Connection>,
     /// Empty before the login.
     version: String,
+    latent: Latent,
 }
 
 #[derive(Default, Deserialize)]
@@ -141,7 +143,8 @@ impl MongodbReader {
         }
         view.version.clone_from(&self.version);
         view.side = hello.ismaster.then(|| view.id.clone());
-        read_replication(connection, view).await
+        self.latent.refresh(connection, access).await?;
+        read_replication(connection, view, &self.latent).await
     }
 }
 
@@ -156,7 +159,11 @@ async fn log_in(connection: &mut Connection, access: &Access) -> Result<String, 
     Ok(version.to_owned())
 }
 
-async fn read_replication(connection: &mut Connection, mut view: View) -> Result<View, FetchError> {
+async fn read_replication(
+    connection: &mut Connection,
+    mut view: View,
+    latent: &Latent,
+) -> Result<View, FetchError> {
     let status: Status = connection.run("replSetGetStatus", &[]).await?;
     let ConfigReply { config } = connection.run("replSetGetConfig", &[]).await?;
     // The filter matches no operation, so the reply has only the lock.
@@ -172,6 +179,9 @@ async fn read_replication(connection: &mut Connection, mut view: View) -> Result
         is_locked: operations["fsyncLock"] == true,
         has_sync_source: reached.iter().any(|member| member.name == status.sync_source_host),
         election_timeout_ms: config.settings.election_timeout_millis,
+        refusal: latent.refusal.map(str::to_owned),
+        is_frozen: view.side.is_none() && latent.frozen_until_ms > status.date.into(),
+        is_partly_denied: latent.is_denied,
         primary: None,
     };
     if view.side.is_some() {

@@ -7,12 +7,18 @@ use sha2::{Digest, Sha256};
 const SILENCE_NS_MAX: u64 = 4_000_000_000;
 /// Under load, a sound follower is often some entries behind.
 const LAG_MAX: u64 = 1000;
+/// About what an empty message takes in a store.
+const MESSAGE_BYTES_MIN: u64 = 32;
 
 #[derive(Deserialize)]
 pub(super) struct Varz {
     pub server_id: String,
     pub server_name: String,
     pub version: String,
+    #[serde(default)]
+    pub connections: i64,
+    #[serde(default)]
+    pub max_connections: i64,
     #[serde(default)]
     pub cluster: Named,
     #[serde(default)]
@@ -45,10 +51,16 @@ pub(super) struct Limits {
     pub max_storage: i128,
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
+#[serde(default)]
 pub(super) struct Account {
     pub name: String,
-    #[serde(default)]
+    /// Its usage on all servers.
+    memory: u64,
+    storage: u64,
+    /// Its limits on this server; 0 if they have tiers.
+    reserved_memory: i128,
+    reserved_storage: i128,
     pub stream_detail: Vec<Stream>,
 }
 
@@ -58,11 +70,26 @@ pub(super) struct Stream {
     #[serde(default)]
     pub cluster: Group,
     pub config: StreamConfig,
+    #[serde(default)]
+    state: StreamState,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct StreamState {
+    messages: u64,
+    bytes: u64,
 }
 
 #[derive(Deserialize)]
 pub(super) struct StreamConfig {
     pub num_replicas: usize,
+    #[serde(default)]
+    pub sealed: bool,
+    discard: String,
+    storage: String,
+    max_msgs: i128,
+    max_bytes: i128,
 }
 
 #[derive(Default, Deserialize)]
@@ -103,6 +130,33 @@ pub(super) struct RouteConnection {
 pub(super) struct Healthz {
     pub status: String,
     pub error: Option<String>,
+}
+
+impl Stream {
+    /// The limit that leaves no room for another message of its average size.
+    pub(super) fn reached_limit(&self, account: &Account, version: &str) -> Option<&'static str> {
+        let Stream { config, state, .. } = self;
+        let exceeds =
+            |used: u64, more: u64, limit: i128| limit > 0 && i128::from(used.saturating_add(more)) > limit;
+        let size = state.bytes.checked_div(state.messages).unwrap_or(MESSAGE_BYTES_MIN);
+        let copies = size.saturating_mul(config.num_replicas as u64);
+        // Version 2.9 compares only the payload, and drops old messages for the rest.
+        let compared =
+            if version.starts_with("2.9.") { size.saturating_sub(MESSAGE_BYTES_MIN) } else { size };
+        if config.sealed {
+            None
+        } else if config.discard == "new" && exceeds(state.messages, 1, config.max_msgs) {
+            Some("its max_msgs")
+        } else if config.discard == "new"
+            && exceeds(state.bytes, compared.saturating_add(1), config.max_bytes)
+        {
+            Some("its max_bytes")
+        } else if config.storage == "memory" {
+            exceeds(account.memory, copies, account.reserved_memory).then_some("its account's max_memory")
+        } else {
+            exceeds(account.storage, copies, account.reserved_storage).then_some("its account's max_file")
+        }
+    }
 }
 
 impl Group {

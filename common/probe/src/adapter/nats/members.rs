@@ -4,13 +4,6 @@ use super::Servers;
 use quorate_common::model::service_quorum::Peer;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Ends the role of a server that has the only copy of a stream. Once it is down, no other server shows that stream.
-const SOLE_HOLDER: &str = " with R1 streams";
-
-pub(super) fn is_sole_holder(peer: &Peer) -> bool {
-    peer.role.ends_with(SOLE_HOLDER)
-}
-
 /// `leader` is the ID of the meta leader, if that responds.
 pub(super) fn derive(servers: &Servers<'_>, leader: Option<&str>, known: &[Peer]) -> Vec<Peer> {
     let followers = leader.and_then(|id| servers.get(id)).map(|server| &server.followers);
@@ -33,12 +26,11 @@ pub(super) fn derive(servers: &Servers<'_>, leader: Option<&str>, known: &[Peer]
         if let Some(route) = server.and_then(|server| routes.remove(&server.server_id)) {
             peer.host.clone_from(&route.ip);
         }
-        let has_sole_copy = match server.filter(|server| server.size > 0) {
-            Some(server) => server.placements.iter().any(|placement| placement.holders.len() == 1),
-            None => is_sole_holder(&peer),
-        };
+        if let Some(server) = server.filter(|server| server.size > 0) {
+            peer.is_sole_holder = server.placements.iter().any(|placement| placement.holders.len() == 1);
+        }
         let role = if leader == Some(id) { "leader" } else { "follower" };
-        peer.role = format!("{role}{}", if has_sole_copy { SOLE_HOLDER } else { "" });
+        peer.role = format!("{role}{}", if peer.is_sole_holder { " with R1 streams" } else { "" });
         members.push(peer);
     }
     // A route may not name its other end. That is listed without a vote, so that it is read and names itself.

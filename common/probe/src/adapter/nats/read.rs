@@ -22,6 +22,7 @@ const ROUTE_PAUSE: Duration = Duration::from_millis(200);
 pub(super) struct NatsReader {
     http: HttpApi,
     varz: Option<Varz>,
+    varz_read_at: BootTime,
     routes: BTreeMap<String, Route>,
     streams: Option<Streams>,
     /// `/healthz` visits every stream and consumer, and logs each failure.
@@ -46,13 +47,14 @@ impl NatsReader {
         let path = if known.is_some() { "/jsz" } else { WITH_STREAMS };
         let jsz: Jsz = self.http.get(access, path, trace).await?.json(LOGIN)?;
         let varz = match self.varz.take().filter(|varz| varz.server_id == jsz.server_id) {
-            Some(varz) => varz,
+            Some(varz) if access.may_reuse(self.varz_read_at) => varz,
+            Some(_) => self.read_varz(access, trace).await?,
             None => self.meet_server(access, trace).await?,
         };
         self.read_routes(access, trace).await?;
         let (mut view, mut details) = describe(&varz, &jsz);
         details.routes.clone_from(&self.routes);
-        let streams = known.unwrap_or_else(|| place_streams(&jsz, &view.id, &details.name));
+        let streams = known.unwrap_or_else(|| place_streams(&jsz, &view.id, &varz));
         details.placements.clone_from(&streams.placements);
         details.detached_stream.clone_from(&streams.detached);
         view.problem = problem(&jsz, &view, &details);
@@ -66,12 +68,17 @@ impl NatsReader {
 
     /// Starts over with a server that is new, or has restarted.
     async fn meet_server(&mut self, access: &Access, trace: &mut Trace) -> Result<Varz, FetchError> {
-        let varz: Varz = self.http.get(access, "/varz", trace).await?.json(LOGIN)?;
+        let varz = self.read_varz(access, trace).await?;
         verify_version("NATS", &varz.version, (2, 9)..=(2, u32::MAX))?;
         self.health = None;
         self.read_routes(access, trace).await?;
         tokio::time::sleep(ROUTE_PAUSE.min(access.patience() / 2)).await;
         Ok(varz)
+    }
+
+    async fn read_varz(&mut self, access: &Access, trace: &mut Trace) -> Result<Varz, FetchError> {
+        self.varz_read_at = now();
+        self.http.get(access, "/varz", trace).await?.json(LOGIN)
     }
 
     async fn read_routes(&mut self, access: &Access, trace: &mut Trace) -> Result<(), FetchError> {
@@ -117,6 +124,7 @@ fn describe(varz: &Varz, jsz: &Jsz) -> (View, Details) {
         cluster: varz.cluster.name.clone(),
         server_id: varz.server_id.clone(),
         is_full: usage.iter().any(|(used, limit)| *limit > 0 && used >= limit),
+        refuses_clients: varz.max_connections != 0 && varz.connections >= varz.max_connections,
         ..Details::default()
     };
     // The clusters of a supercluster share one meta group.
@@ -144,17 +152,21 @@ fn describe(varz: &Varz, jsz: &Jsz) -> (View, Details) {
     (view, details)
 }
 
-fn place_streams(jsz: &Jsz, own_id: &str, own_name: &str) -> Streams {
+fn place_streams(jsz: &Jsz, own_id: &str, varz: &Varz) -> Streams {
     let mut detached = None;
     let mut streams = BTreeMap::new();
     for account in &jsz.account_details {
         let suffix =
             if account.name == "$G" { String::new() } else { format!(" of account {}", account.name) };
-        streams
-            .extend(account.stream_detail.iter().map(|stream| (format!("{}{suffix}", stream.name), stream)));
+        streams.extend(
+            account
+                .stream_detail
+                .iter()
+                .map(|stream| (format!("{}{suffix}", stream.name), (account, stream))),
+        );
     }
     let mut placements = BTreeMap::new();
-    for (name, stream) in streams {
+    for (name, (account, stream)) in streams {
         let group = &stream.cluster;
         let holders: BTreeSet<String> =
             group.replicas.iter().map(|replica| replica.id()).chain([own_id.into()]).collect();
@@ -168,7 +180,18 @@ fn place_streams(jsz: &Jsz, own_id: &str, own_name: &str) -> Streams {
             stream: name.clone(),
             ..Placement::default()
         });
-        let has_leader = if size == 1 || group.leader == own_name {
+        let leads = size == 1 || group.leader == varz.server_name;
+        if let Some(limit) = stream.reached_limit(account, &varz.version) {
+            let refusal = if leads { &mut placement.refusal } else { &mut placement.latent_refusal };
+            refusal
+                .get_or_insert_with(|| format!("stream {name} is full: raise {limit}, or remove messages"));
+        }
+        if stream.config.sealed {
+            placement.sealed.get_or_insert_with(|| name.clone());
+        } else {
+            placement.has_unsealed = true;
+        }
+        let has_leader = if leads {
             placement.leads_any = true;
             for replica in
                 group.replicas.iter().filter(|replica| replica.id() != own_id && !replica.is_current())
@@ -194,6 +217,9 @@ fn problem(jsz: &Jsz, view: &View, details: &Details) -> Option<String> {
         )
     } else if view.leader.is_none() {
         Some("it has no leader for the meta group".into())
+    } else if let Some(why) = details.placements.iter().find_map(|placement| placement.latent_refusal.clone())
+    {
+        Some(why)
     } else if details.is_full {
         Some("its JetStream storage is full".into())
     } else {

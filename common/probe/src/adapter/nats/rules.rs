@@ -17,9 +17,7 @@ pub(super) fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     votes.need = voters.map(|server| server.size / 2 + 1).fold(votes.need, u32::max);
     assessment.need = votes.need;
     assessment.requirements = vec![votes];
-    assessment
-        .notes
-        .push("the limits of accounts and streams, and the Raft groups of consumers, are not checked".into());
+    assessment.notes.push("the Raft groups of consumers are not checked".into());
     let Some(leader) = leader_id.and_then(|id| servers.get(id)) else {
         assessment.writes = if assessment.leader.is_some() {
             Writes::Unknown("the leader of the meta group cannot be read".into())
@@ -39,6 +37,7 @@ pub(super) fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     }
     assess_streams(&mut assessment, &servers);
     assess_routes(&mut assessment, &servers);
+    assess_limits(&mut assessment, &servers);
     for peer in &members {
         assess_holder(&mut assessment, peer, &servers, leader);
     }
@@ -67,6 +66,38 @@ fn assess_streams(assessment: &mut Assessment, servers: &Servers<'_>) {
     }
 }
 
+fn assess_limits(assessment: &mut Assessment, servers: &Servers<'_>) {
+    let placements = || servers.values().flat_map(|server| &server.placements);
+    // Sealing cannot be undone, so an archive beside other streams is no outage.
+    if let Some(stream) = placements().find_map(|placement| placement.sealed.as_ref()) {
+        let why = format!("stream {stream} is sealed, and accepts no messages");
+        if placements().any(|placement| placement.has_unsealed) {
+            assessment.notes.push(why);
+        } else {
+            assessment.writes = Writes::Refused(why);
+        }
+    }
+    if let Some(why) = placements().find_map(|placement| placement.refusal.clone()) {
+        assessment.writes = Writes::Refused(why);
+    }
+    // A follower may win the election even if enough others remain.
+    for (id, server) in servers {
+        for placement in &server.placements {
+            let Some(why) = &placement.latent_refusal else { continue };
+            let why = format!("{} could be elected, and there {why}", server.name);
+            let others = placement.holders.iter().filter(|holder| holder != id);
+            assessment.requirements.extend(others.map(|holder| Requirement::keep(holder, &why)));
+        }
+    }
+    let open: Vec<&str> =
+        servers.iter().filter(|(_, server)| !server.refuses_clients).map(|(id, _)| *id).collect();
+    if open.is_empty() {
+        assessment.writes = Writes::Refused("no server accepts more clients: raise max_connections".into());
+    } else if open.len() < servers.len() {
+        assessment.requirements.push(Requirement::count("servers below max_connections", 1, open));
+    }
+}
+
 /// What the reports on streams do not show about one server.
 fn assess_holder(assessment: &mut Assessment, peer: &Peer, servers: &Servers<'_>, leader: &Details) {
     let name = if peer.name.is_empty() { &peer.id } else { &peer.name };
@@ -74,7 +105,7 @@ fn assess_holder(assessment: &mut Assessment, peer: &Peer, servers: &Servers<'_>
         if leader.followers.get(&peer.id).is_some_and(|follower| follower.is_current) {
             let why = format!("{name} cannot be read, so its streams are not known");
             assessment.requirements.push(Requirement::keep(&peer.id, &why));
-        } else if members::is_sole_holder(peer) {
+        } else if peer.is_sole_holder {
             assessment.writes =
                 Writes::Refused(format!("{name} is down, and has the only replica of a stream"));
         }

@@ -16,6 +16,7 @@ pub(super) struct Queue {
     #[serde(rename = "type")]
     kind: String,
     durable: bool,
+    pub arguments: Value,
     leader: Value,
     node: Value,
     members: Value,
@@ -52,6 +53,10 @@ impl Queue {
         self.durable && self.kind == "classic"
     }
 
+    pub(super) fn is_quorum(&self) -> bool {
+        self.kind == "quorum"
+    }
+
     pub(super) fn is_stream(&self) -> bool {
         self.kind == "stream"
     }
@@ -66,7 +71,7 @@ pub(super) fn group(queues: &[Queue], nodes: &Nodes, leaderless: Option<&BTreeSe
         list.as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
     };
     let mut firsts: BTreeMap<_, &Queue> = BTreeMap::new();
-    for queue in queues.iter().filter(|queue| queue.is_stream() || queue.kind == "quorum") {
+    for queue in queues.iter().filter(|queue| queue.is_stream() || queue.is_quorum()) {
         let members = names(&queue.members);
         let mut online = &names(&queue.online) & &members;
         if queue.is_stream() {

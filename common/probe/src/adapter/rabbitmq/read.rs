@@ -2,6 +2,7 @@
 //!
 //! Only the local health checks answer while a peer is silent. The rest waits for the net tick, about a minute.
 
+use super::limits::Limits;
 use super::queues::{self, Nodes, Queue, QueueName};
 use super::{Details, Queues, STALLED};
 use crate::adapter::access::{Access, now, unreadable, verify_version};
@@ -23,7 +24,7 @@ use tokio::time::timeout;
 const LOGIN: &str =
     "set `username` and `password` to a user with the tag `monitoring` and access to every virtual host";
 const NODES: &str = "nodes?columns=name,running,being_drained,partitions";
-const QUEUES: &str = "queues?columns=name,vhost,type,durable,leader,node,members,online";
+const QUEUES: &str = "queues?columns=name,vhost,type,durable,leader,node,members,online,arguments";
 const LEADERLESS: &str = "/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts/";
 const GROUPS_MAX: usize = 256;
 /// How long the queues are reused while they are recovering.
@@ -56,6 +57,8 @@ pub(super) struct RabbitmqReader {
     nodes: Vec<Node>,
     queues: Option<Queues>,
     listed_at: BootTime,
+    /// When the listing that gave `queues` began.
+    queues_as_of: BootTime,
     listing_started_at: BootTime,
     listing_pause: Duration,
     /// It outlasts a read, on its own connection: older versions wait a second for each replica on a lost host.
@@ -125,7 +128,7 @@ impl RabbitmqReader {
             }),
             accepts_clients: problem.is_none(),
             is_partitioned: self.nodes.iter().any(|node| !node.partitions.is_empty()),
-            is_outdated: self.listed_at < access.refreshed_at,
+            is_outdated: self.queues_as_of < access.refreshed_at,
             queues: self.queues.clone().filter(|_| is_current),
         };
         let mut view = View {
@@ -184,10 +187,12 @@ impl RabbitmqReader {
             self.queues = None;
         }
         let is_fresh = access.may_reuse(self.listed_at) && (self.is_settled() || age < UNSETTLED_REUSE_MAX);
-        let is_paused = age < self.listing_pause && !access.wants_newer_than(self.listed_at);
-        if self.listing.is_some() || is_paused || self.queues.is_some() && is_fresh {
+        let may_wait = age < self.listing_pause || self.queues.is_some() && is_fresh;
+        if self.listing.is_some() || may_wait && !access.wants_newer_than(self.queues_as_of) {
             return Ok(());
         }
+        // `suspend_listeners` closes this port too, but keeps its connections and passes the health checks.
+        self.api = Api::default();
         self.overview = self.api.get(access, "overview?disable_stats=true", trace).await?;
         verify_version("RabbitMQ", &self.overview.rabbitmq_version, (3, 9)..=(4, u32::MAX))?;
         let names = |is_wanted: fn(&&Node) -> bool| {
@@ -221,6 +226,7 @@ impl RabbitmqReader {
         self.listing = None;
         self.listing_api = api;
         self.listed_at = now();
+        self.queues_as_of = self.listing_started_at;
         self.listing_pause = self.listed_at.since(self.listing_started_at).min(LISTING_PAUSE_MAX);
         self.queues = outcome?;
         Ok(())
@@ -254,13 +260,17 @@ impl Api {
         let groups = queues::group(&listed, nodes, self.leaderless.as_ref());
         if groups.len() > GROUPS_MAX {
             let message = format!(
-                "its queues have {} distinct memberships, and the limit is {GROUPS_MAX}",
+                "its queues have {} distinct memberships, and the limit is {GROUPS_MAX}: place them on fewer sets of nodes, \
+                 or let the votes follow `url` or `expr`",
                 groups.len()
             );
             return Err(FetchError::new(reason::CONFIG, message));
         }
         let is_critical = self.check(access, "node-is-quorum-critical", trace).await?.is_some();
+        let mut limits = Limits { http: &mut self.http, access, trace, is_incomplete: false };
         Ok(Queues {
+            refusal: limits.refusal(&listed).await?,
+            has_unread_limits: limits.is_incomplete,
             groups,
             is_critical,
             lacks_leader_check: needs_leader_check && self.leaderless.is_none(),
@@ -270,6 +280,7 @@ impl Api {
 
     /// The node pings every leader, and logs a warning if one is missing.
     async fn check_leaders(&mut self, access: &Access, trace: &mut Trace) -> Result<(), FetchError> {
+        let started_at = now();
         let answer = self.http.get(access, LEADERLESS, trace).await?;
         self.leaderless = match answer.status {
             // Early versions lack the check, and a node with many processes declines it.
@@ -277,7 +288,7 @@ impl Api {
             503 => Some(answer.decode::<Leaderless>()?.queues),
             _ => answer.json::<IgnoredAny>(LOGIN).map(|_| Some(BTreeSet::new()))?,
         };
-        self.leaders_checked_at = Some(now());
+        self.leaders_checked_at = Some(started_at);
         Ok(())
     }
 

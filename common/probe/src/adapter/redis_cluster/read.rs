@@ -2,7 +2,7 @@
 
 use super::{Details, REPLICA};
 use crate::adapter::access::{Access, unreadable};
-use crate::adapter::redis_server::{Fields, History, advise, read_info, read_server, read_setting};
+use crate::adapter::redis_server::{Fields, History, advise, read_info, read_server};
 use crate::adapter::{Reader, Reading, View};
 use crate::protocol::redis::{CLUSTER_DOWN, Connection};
 use crate::report::reason;
@@ -18,7 +18,6 @@ const PING_AGE_MS_MAX: u64 = 3000;
 pub(super) struct ClusterReader {
     idle: Option<Connection>,
     history: History,
-    node_timeout_ms: Option<u64>,
 }
 
 /// A line of `CLUSTER NODES`.
@@ -43,16 +42,13 @@ impl Reader for ClusterReader {
 
 impl ClusterReader {
     async fn view(&mut self, access: &Access, trace: &mut Trace) -> Result<View, FetchError> {
-        let (connection, info) = read_info(self.idle.take(), access, trace).await?;
+        let (connection, info) = read_info(self.idle.take(), &self.history, access, trace).await?;
         let connection = self.idle.insert(connection);
         if !info.is_mode("cluster") {
             let message = "this server is not in cluster mode: check the port, or use the preset `sentinel`";
             return Err(FetchError::new(reason::CONFIG, message));
         }
         let (mut view, mut server) = read_server(connection, &info, &mut self.history, access).await?;
-        if self.node_timeout_ms.is_none() {
-            self.node_timeout_ms = Some(read_setting(connection, "cluster-node-timeout").await.unwrap_or(0));
-        }
         let state = Fields::of_lines(&connection.text(&["CLUSTER", "INFO"]).await?);
         let table = connection.text(&["CLUSTER", "NODES"]).await?;
         let nodes: Option<Vec<Node<'_>>> = table.lines().map(Node::parse).collect();
@@ -76,12 +72,25 @@ impl ClusterReader {
         } else {
             view.problem = Some(CLUSTER_DOWN.into());
         }
+        // Behind NAT, the announced host differs too.
+        if trace
+            .address
+            .is_some_and(|address| own.host.parse() == Ok(address.ip()) && own.port != address.port())
+            && info.number("tcp_port").is_ok_and(|port: u16| port != own.port)
+        {
+            let why = format!(
+                "it sends clients to port {}: correct cluster-announce-port, or read it there",
+                own.port
+            );
+            view.problem.get_or_insert_with(|| why.clone());
+            server.refusal = Some(why);
+        }
         server.is_barred = own.flags.contains(&"nofailover");
         Ok(view.with_details(&Details {
             server,
             master: own.master.map(str::to_owned),
             has_unassigned_slots: state.number::<u32>("cluster_slots_assigned")? < SLOTS,
-            node_timeout_ms: self.node_timeout_ms.unwrap_or_default(),
+            node_timeout_ms: self.history.latent.node_timeout_ms,
         }))
     }
 }

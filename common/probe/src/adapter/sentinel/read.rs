@@ -38,7 +38,7 @@ impl Reader for SentinelReader {
 
 impl SentinelReader {
     async fn view(&mut self, access: &Access, trace: &mut Trace) -> Result<View, FetchError> {
-        let (connection, info) = read_info(self.idle.take(), access, trace).await?;
+        let (connection, info) = read_info(self.idle.take(), &self.history, access, trace).await?;
         let connection = self.idle.insert(connection);
         if info.is_mode("sentinel") {
             let mut view = read_sentinel(connection, &info, access).await?;

@@ -138,6 +138,7 @@ pub(super) fn not_mysql() -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_common::rng::{Rng, SeededRng};
 
     #[tokio::test]
     async fn an_error_greeting_or_another_protocol_fails() {
@@ -156,5 +157,23 @@ mod tests {
     fn a_truncated_row_is_rejected() {
         assert_eq!(row(b"\x01a\xfb\xfc\x02\0bc").unwrap(), ["a", "", "bc"]);
         assert_eq!(row(b"\x01a\xfc\x02\0b"), None);
+    }
+
+    #[tokio::test]
+    async fn arbitrary_packets_are_read_within_their_length() {
+        let mut rng = SeededRng::new(1);
+        for _ in 0..20_000 {
+            let length = rng.below(12) as usize;
+            let mut input = vec![length as u8, 0, 0, rng.u64() as u8];
+            for _ in 0..rng.below(16) {
+                input.push([0, 1, b'#', NULL, 0xfc, EOF, ERROR, rng.u64() as u8][rng.below(8) as usize]);
+            }
+            let expected =
+                input.get(4..4 + length).filter(|payload| !matches!(payload, [] | [ERROR, _, _, ..]));
+            let mut packets = Packets { stream: std::io::Cursor::new(input.clone()), sequence: 0 };
+            assert_eq!(packets.receive().await.ok().as_deref(), expected, "{input:?}");
+            let values = row(&input[4..]).unwrap_or_default();
+            assert!(values.len() + values.concat().chars().count() <= input.len() - 4, "{input:?}");
+        }
     }
 }

@@ -208,3 +208,21 @@ fn preamble(uses_tls: bool) -> Vec<u8> {
 fn split_string(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     memchr::memchr(0, bytes).map(|end| (&bytes[..end], &bytes[end + 1..]))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_common::rng::{Rng, SeededRng};
+
+    #[test]
+    fn an_arbitrary_greeting_has_a_whole_nonce_or_is_rejected() {
+        let mut rng = SeededRng::new(1);
+        let mut nonce_lengths = std::collections::BTreeSet::new();
+        for length in (1..100).cycle().take(10_000) {
+            let mut packet = vec![10; length];
+            rng.fill(&mut packet[1..]);
+            nonce_lengths.insert(Greeting::parse(&packet).map(|greeting| greeting.nonce.len()));
+        }
+        assert_eq!(nonce_lengths, [None, Some(NONCE_BYTES)].into());
+    }
+}
