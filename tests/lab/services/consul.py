@@ -23,7 +23,7 @@ class Consul(Service):
     uses_tls = False
     token = ""
 
-    def start(self, host: Host) -> None:
+    def start(self, host: Host, **settings: object) -> None:
         config: dict[str, object] = {
             "server": True,
             "bootstrap_expect": len(self.hosts),
@@ -32,6 +32,7 @@ class Consul(Service):
             "client_addr": "127.0.0.1" if self.on_loopback else "0.0.0.0",
             "retry_join": [peer.address for peer in self.others(host)],
             "disable_update_check": True,
+            **settings,
         }
         if self.token:
             tokens = {"master": self.token, "agent": self.token}
@@ -40,6 +41,12 @@ class Consul(Service):
         if self.uses_tls:
             config |= {**self.lab.certificates.settings, "ports": {"https": 8501}, "verify_incoming_https": True}
         host.spawn("consul", "consul", "agent", "-config-file", host.write("consul.json", json.dumps(config)))
+
+    def restart(self, host: Host, **settings: object) -> None:
+        self.kill(host)
+        self.start(host, **settings)
+        wait_for(f"{host} to rejoin", self.is_sound)
+        self.lab.step(f"restart {host} with {settings}")
 
     def call(self, host: Host, path: str, method: str = "GET", body: object = None, timeout_s: float = 3) -> Any:
         with host.network():
@@ -120,7 +127,7 @@ def loopback(lab: Lab, consul: Consul) -> None:
     consul.on_loopback = True
     lab.start()
     lab.expect_safe(lab.hosts[0])
-    lab.expect_unsafe(lab.hosts[1])
+    lab.expect_unsafe(lab.hosts[1], reason="votes would remain")
     lab.kill(lab.hosts[1])
     lab.expect_outage()
 
@@ -134,7 +141,7 @@ def tls_and_acls(lab: Lab, consul: Consul) -> None:
     lab.start()
     lab.configure(consul, bearer_token_file=lab.secret_file(consul.token.replace("1", "2")))
     lab.expect_status("unknown")
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="be read")
     lab.configure(consul, bearer_token_file=token_file)
     lab.expect_safe(lab.hosts[0])
 
@@ -149,6 +156,18 @@ def full_disk(lab: Lab, consul: Consul) -> None:
     followers[0].fill_disk("consul/raft")
     consul.call(leader, "kv/large", "PUT", "x" * 400_000)
     lab.expect_status("at_risk", reason="applies no new entries")
-    lab.expect_unsafe(followers[1])
+    lab.expect_unsafe(followers[1], reason="applies no new entries")
     lab.kill(followers[1])
     lab.expect_outage("commits hang")
+
+
+@scenario(Consul)
+def latent_faults(lab: Lab, consul: Consul) -> None:
+    lab.apply(consul.keep_dead_servers)
+    followers = consul.others(consul.leader())
+    for host in followers:
+        consul.restart(host, bootstrap=True, bootstrap_expect=0)
+    lab.expect_unsafe(followers[0], reason="bootstrap mode")
+    for host in consul.others(consul.leader()):
+        consul.restart(host, limits={"rpc_max_conns_per_client": 2})
+    lab.expect_unsafe(consul.leader(), reason="rpc_max_conns_per_client")

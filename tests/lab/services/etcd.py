@@ -25,7 +25,7 @@ class Etcd(Service):
     uses_tls = False
     token = ""
 
-    def start(self, host: Host, state: str = "new") -> None:
+    def start(self, host: Host, state: str = "new", more_flags: Sequence[str] = ()) -> None:
         peers = [host] if host in self.removed else self.members()
         scheme = "https" if self.uses_tls else "http"
         flags = [
@@ -42,7 +42,15 @@ class Etcd(Service):
             files = self.lab.certificates
             flags += [f"--cert-file={files.cert}", f"--key-file={files.key}"]
             flags += [f"--trusted-ca-file={files.ca}", "--client-cert-auth"]
-        host.spawn("etcd", "etcd", *flags)
+        host.spawn("etcd", "etcd", *flags, *more_flags)
+
+    def restart_follower(self, *flags: str) -> Host:
+        host = self.others(self.leader())[0]
+        self.kill(host)
+        self.start(host, more_flags=flags)
+        wait_for(f"{host} to serve", lambda: self.call(host, "kv/range", key=KEY))
+        self.lab.step(f"restart {host} with {flags}")
+        return host
 
     def call(self, host: Host, path: str, **body: object) -> Any:
         headers = {"Authorization": self.token} if self.token else {}
@@ -123,7 +131,7 @@ def peer_url(host: Host) -> str:
 def outage(lab: Lab, etcd: Etcd) -> None:
     lab.expect_safe(etcd.leader())
     lab.expect_status("at_risk", margin=0)
-    lab.expect_unsafe(etcd.running()[0])
+    lab.expect_unsafe(etcd.running()[0], reason="1 of 3 votes")
     lab.kill(etcd.running()[0])
     lab.expect_outage("no leader")
     lab.expect_page("QuorumLost")
@@ -143,7 +151,7 @@ def undeclared_members(lab: Lab, _: Etcd) -> None:
     lab.start(nodes=lab.hosts[:3])
     lab.kill(*lab.hosts[3:])
     lab.judge()
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="2 of 5 votes")
 
 
 @scenario(Etcd)
@@ -162,7 +170,7 @@ def split_brain(lab: Lab, etcd: Etcd) -> None:
     wait_for("the stray member to commit", lambda: etcd.call(stray, "kv/put", key=KEY))
     lab.expect_status(reason="split brain")
     lab.expect_page("QuorumSplitBrain", within_s=20)
-    lab.expect_unsafe(lab.hosts[1])
+    lab.expect_unsafe(lab.hosts[1], reason="split brain")
     lab.kill(lab.hosts[1])
     lab.expect_outage()
 
@@ -173,8 +181,10 @@ def blocked_peer_port(lab: Lab, etcd: Etcd) -> None:
     followers = etcd.others(leader)
     lab.partition(followers[:1], followers[1:])
     lab.expect_writes()
-    lab.expect_status(reason="cannot reach")
+    # etcd takes up to 10 s to notice. The question then refreshes the metrics.
+    time.sleep(10)
     lab.expect_unsafe(leader, reason="cannot reach")
+    lab.expect_status(reason="cannot reach")
 
 
 @scenario(Etcd)
@@ -195,7 +205,7 @@ def moved_to_tls(lab: Lab, etcd: Etcd) -> None:
     lab.expect_status("available")
     lab.configure(etcd, tls={"ca_file": lab.certificates.ca})
     lab.expect_status("unknown")
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="be read")
 
 
 @scenario(Etcd)
@@ -207,7 +217,7 @@ def password(lab: Lab, etcd: Etcd) -> None:
     etcd.token = etcd.call(lab.hosts[0], "auth/authenticate", name="root", password="secret")["token"]
     lab.configure(etcd, username="root", password_file=lab.secret_file("wrong"))
     lab.expect_status("unknown")
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="be read")
     lab.configure(etcd, password_file=lab.secret_file("secret"))
     lab.expect_safe(lab.hosts[0])
 
@@ -222,7 +232,7 @@ def aggregator_restart(lab: Lab, _: Etcd) -> None:
         assert lab.monitor.cluster()["quorum_status"] in ("lost", "unknown"), "the dead cluster has a quorum"
         time.sleep(1)
     lab.expect_outage()
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="no member responds")
     assert lab.monitor.pages().count("QuorumLost") == 1, lab.monitor.pages()
     assert '"resolved"' not in str(lab.monitor.receiver.bodies), "an alert resolved during the outage"
 
@@ -231,3 +241,13 @@ def aggregator_restart(lab: Lab, _: Etcd) -> None:
 def rolling_with_failover(lab: Lab, etcd: Etcd) -> None:
     lab.start(pair=True)
     rolling(lab, etcd)
+
+
+@scenario(Etcd)
+def latent_faults(lab: Lab, etcd: Etcd) -> None:
+    etcd.restart_follower("--max-request-bytes=100")
+    lab.expect_unsafe(etcd.leader(), reason="--max-request-bytes")
+    etcd.restart_follower("--election-timeout", "50000")
+    lab.expect_unsafe(etcd.leader(), reason="--election-timeout")
+    etcd.restart_follower("--quota-backend-bytes=8192")
+    lab.expect_outage("database full")

@@ -4,7 +4,7 @@ import shutil
 import socket
 import subprocess
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from typing import Any
 
 import pymysql
@@ -173,23 +173,23 @@ class Galera(Service):
 def blocked_peer_port(lab: Lab, galera: Galera) -> None:
     lab.partition(lab.hosts[1:2], lab.hosts[2:])
     lab.expect_status(reason="cannot reach")
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="1 of 3 votes")
     lab.partition(lab.hosts[:1], galera.others(lab.hosts[0]))
     lab.expect_outage("no primary component")
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="no primary component")
 
 
 @scenario(Galera)
 def dropped_member(lab: Lab, _: Galera) -> None:
     lab.expect_safe(lab.hosts[2])
     lab.expect_status("at_risk", margin=0)
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="1 of 2 votes")
 
 
 @scenario(Galera)
 def weights(lab: Lab, galera: Galera) -> None:
     lab.apply(galera.outweigh, lab.hosts[0])
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="2 of 5 votes")
     lab.expect_safe(*lab.hosts[1:], clean=False)
 
 
@@ -199,13 +199,13 @@ def arbitrator(lab: Lab, galera: Galera) -> None:
     lab.start(nodes=lab.hosts[:2])
     lab.expect_status("available")
     lab.kill(lab.hosts[2])
-    lab.expect_unsafe(lab.hosts[0], for_s=12)
+    lab.expect_unsafe(lab.hosts[0], for_s=12, reason="1 of 2 votes")
 
 
 @scenario(Galera)
 def read_only(lab: Lab, galera: Galera) -> None:
     lab.apply(galera.read_only_elsewhere, lab.hosts[0])
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="synced, writable members")
     lab.kill(lab.hosts[0])
     lab.expect_outage("read_only")
 
@@ -224,7 +224,7 @@ def split_brain(lab: Lab, galera: Galera) -> None:
     galera.query(stray, "SET GLOBAL wsrep_provider_options = 'pc.bootstrap=YES'")
     lab.expect_status(reason="split brain")
     lab.expect_page("QuorumSplitBrain")
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="split brain")
 
 
 @scenario(Galera, start=False)
@@ -234,7 +234,7 @@ def tls_and_password(lab: Lab, galera: Galera) -> None:
     lab.start()
     lab.configure(galera, password_file=lab.secret_file("wrong"))
     lab.expect_status("unknown")
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="be read")
 
 
 @scenario(Galera, size=1, start=False)
@@ -261,3 +261,40 @@ def mysql_check(lab: Lab, galera: Galera) -> None:
 
     wait_for("bare connections to block the host", is_blocked, interval_s=0.1)
     expect("mysql://", "error 1129")
+
+
+@scenario(Galera)
+def latent_faults(lab: Lab, galera: Galera) -> None:
+    first, *others = lab.hosts
+    for name, value, default, reason in (
+        ("tx_read_only", "ON", "OFF", "writable members"),
+        ("wsrep_provider_options", "'repl.max_ws_size=100'", "'repl.max_ws_size=2147483647'", "writable members"),
+        ("wsrep_reject_queries", "'ALL'", "NONE", "votes would remain"),
+        ("wsrep_provider_options", "'evs.suspect_timeout=PT2M'", "'evs.suspect_timeout=PT5S'", "evs.suspect_timeout"),
+    ):
+        # A member that rejects queries may also reject those of a login.
+        with galera.connect(others[0]) as second, galera.connect(others[1]) as third:
+            for connection in (second, third):
+                connection.query(f"SET GLOBAL {name} = {value}")
+            lab.step(f"set {name} to {value}")
+            lab.expect_unsafe(first, reason=reason)
+            for connection in (second, third):
+                connection.query(f"SET GLOBAL {name} = {default}")
+        lab.repair()
+    with ExitStack() as clients:
+        for host in others * 12:
+            clients.enter_context(galera.connect(host, "writer"))
+        reset = galera.set_global(others, "max_connections", "10", "DEFAULT")
+        lab.expect_unsafe(first, reason="writable members")
+    reset()
+    galera.query(first, "CREATE TABLE lab.locked (id INT PRIMARY KEY, copy INT)")
+    # Schema changes run in total order, so one that waits for a lock holds up every later write.
+    with ExitStack() as clients:
+        for host in lab.hosts:
+            holder = clients.enter_context(galera.connect(host))
+            holder.query("SET SESSION wsrep_sync_wait = 1")
+            holder.query("SELECT 1")
+            holder.query("LOCK TABLES lab.locked WRITE")
+        with suppress(pymysql.OperationalError):
+            galera.query(first, "ALTER TABLE lab.locked ADD INDEX (copy)")
+        lab.expect_outage("stalled")

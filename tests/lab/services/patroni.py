@@ -226,3 +226,26 @@ def rolling_with_etcd(lab: Lab, patroni: Patroni) -> None:
     patroni.dcs = lab.add(Etcd)
     lab.start()
     rolling(lab, patroni)
+
+
+@scenario(Patroni)
+def latent_faults(lab: Lab, patroni: Patroni) -> None:
+    leader = patroni.leader()
+    lab.apply(patroni.synchronous)
+    standby = patroni.with_role("sync_standby")[0]
+    delay = {"recovery_min_apply_delay": "1h"}
+    patroni.patch(postgresql={"parameters": {"synchronous_commit": "remote_apply"}, "recovery_conf": delay})
+    lab.expect_outage("commits hang")
+    patroni.patch(postgresql={"parameters": {"default_transaction_read_only": "on"}, "recovery_conf": None})
+    wait_for("a refused write", lambda: "ReadOnly" in lab.writers[0].errors[leader.name])
+    lab.expect_outage("default_transaction_read_only")
+    patroni.patch(postgresql={"parameters": None})
+    lab.step("reset the parameters")
+    lab.wait_until_sound()
+    switchover = {"leader": leader.name, "candidate": standby.name, "scheduled_at": "2099-01-01T00:00:00+00:00"}
+    http("POST", f"{leader.address}:8008", "/switchover", switchover)
+    patroni.tags[standby] = {"nosync": True}
+    patroni.configure(standby)
+    http("POST", f"{standby.address}:8008", "/reload")
+    wait_for("another standby", lambda: patroni.with_role("sync_standby") == patroni.others(leader, standby))
+    lab.expect_unsafe(leader, reason="scheduled switchover")

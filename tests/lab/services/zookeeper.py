@@ -136,7 +136,7 @@ def entry(number: int, role: str = "participant") -> str:
 @scenario(ZooKeeper)
 def read_only(lab: Lab, zookeeper: ZooKeeper) -> None:
     lab.expect_safe(zookeeper.leader())
-    lab.expect_unsafe(zookeeper.running()[0])
+    lab.expect_unsafe(zookeeper.running()[0], reason="1 of 3 votes")
     lab.kill(zookeeper.running()[0])
     lab.expect_outage("no leader")
 
@@ -145,7 +145,7 @@ def read_only(lab: Lab, zookeeper: ZooKeeper) -> None:
 def reconfiguration(lab: Lab, zookeeper: ZooKeeper) -> None:
     for change in zookeeper.membership_changes():
         lab.apply(change, lab.hosts[0])
-        lab.expect_unsafe(lab.hosts[1])
+        lab.expect_unsafe(lab.hosts[1], reason="votes would remain")
         lab.repair()
     lab.expect_safe(lab.hosts[1])
 
@@ -154,7 +154,7 @@ def reconfiguration(lab: Lab, zookeeper: ZooKeeper) -> None:
 def weights(lab: Lab, zookeeper: ZooKeeper) -> None:
     zookeeper.more_config = ("group.1=1:2:3", "weight.1=2")
     lab.start()
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="2 of 4 votes")
     lab.expect_safe(lab.hosts[1])
 
 
@@ -162,7 +162,7 @@ def weights(lab: Lab, zookeeper: ZooKeeper) -> None:
 def standalone(lab: Lab, zookeeper: ZooKeeper) -> None:
     zookeeper.make_standalone(lab.hosts[0])
     lab.expect_status(reason="split brain")
-    lab.expect_unsafe(lab.hosts[1])
+    lab.expect_unsafe(lab.hosts[1], reason="split brain")
     lab.kill(lab.hosts[1])
     lab.expect_outage()
 
@@ -175,7 +175,7 @@ def tls_and_password(lab: Lab, zookeeper: ZooKeeper) -> None:
     zookeeper.protect_config()
     lab.configure(zookeeper, username="monitor", password_file=lab.secret_file("wrong"))
     lab.expect_status("unknown")
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="be read")
     lab.configure(zookeeper, password_file=lab.secret_file("secret"))
     lab.expect_safe(lab.hosts[0])
 
@@ -191,3 +191,22 @@ def full_snapshot_disk(lab: Lab, zookeeper: ZooKeeper) -> None:
     lab.step("fill a follower's disk")
     lab.judge()
     lab.expect_unsafe(leader, reason="full filesystem")
+
+
+@scenario(ZooKeeper)
+def latent_faults(lab: Lab, zookeeper: ZooKeeper) -> None:
+    leader = zookeeper.leader()
+    first, second = zookeeper.others(leader)
+    with second.network():
+        squatter = socket.create_server((second.address, 2888))
+    with squatter:
+        lab.expect_unsafe(leader, reason="quorum port is in use")
+    first.block(second, [3888])
+    first.run("nft", "add rule ip lab input tcp dport 3888 drop")
+    lab.expect_unsafe(leader, reason="open election port")
+    first.unblock()
+    lab.kill(first)
+    for config in first.directory.glob("zoo.cfg*"):
+        config.write_text(config.read_text().replace(f"{second.address}:2888", f"{second.address}:2889"))
+    lab.repair()
+    lab.expect_unsafe(leader, reason="another address or port")

@@ -149,6 +149,24 @@ impl Assessment {
         self.requirements.last_mut()
     }
 
+    /// Forbids the stop of the leader.
+    pub(super) fn keep_leader(&mut self, reason: &str) {
+        self.requirements.extend(self.leader.as_ref().map(|id| Requirement::keep(id, reason)));
+    }
+
+    /// Requires that the leader's stop leaves a majority without the members that cannot take part in an election.
+    pub(super) fn require_electors(&mut self, what: &str, is_unable: impl Fn(&str) -> bool) {
+        let voters = self.members.iter().map(|standing| (&*standing.peer.id, standing.peer.votes));
+        let mut votes = Requirement::majority(what, voters);
+        if let Some(leader) = &self.leader
+            && votes.providers.iter().any(|(id, _)| id != leader && is_unable(id))
+        {
+            votes.providers.retain(|(id, _)| id == leader || !is_unable(id));
+            votes.is_fixed = false;
+            self.requirements.push(votes.when_stopping(leader));
+        }
+    }
+
     /// Gives a member a problem, unless it has one.
     pub(super) fn fail(&mut self, id: &str, problem: impl Into<String>) {
         if let Some(standing) = self.members.iter_mut().find(|standing| standing.peer.id == id) {

@@ -2,6 +2,7 @@
 //! healthy. Autopilot's own failure tolerance must also allow a stop.
 
 mod read;
+mod settings;
 
 use super::{Adapter, Assessment, Survey, Writes};
 use quorate_common::model::service_quorum::Requirement;
@@ -17,6 +18,14 @@ pub(super) const ADAPTER: Adapter = Adapter {
     reader: || Box::<read::ConsulReader>::default(),
     assess,
 };
+
+#[derive(Default, Serialize, Deserialize)]
+struct Details {
+    #[serde(flatten)]
+    autopilot: Option<Autopilot>,
+    #[serde(default)]
+    settings: settings::Settings,
+}
 
 /// `/v1/operator/autopilot/health`, in the leader's view.
 #[derive(Serialize, Deserialize)]
@@ -45,7 +54,11 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     if let Some(problem) = leader.filter(|view| view.side.is_some()).and_then(|view| view.problem.clone()) {
         assessment.writes = Writes::Refused(problem);
     }
-    let Some(autopilot) = leader.map_or(Ok(None), |view| view.details::<Option<Autopilot>>())? else {
+    let mut all = survey.details::<Option<Details>>()?;
+    let autopilot = leader.and_then(|view| all.get_mut(&*view.id)?.as_mut()?.autopilot.take());
+    let configured = survey.members.iter().filter_map(|peer| Some((peer, all.remove(&*peer.id)??.settings)));
+    settings::apply(&configured.collect::<Vec<_>>(), &mut assessment);
+    let Some(autopilot) = autopilot else {
         assessment.requirements.push(Requirement::count(
             "autopilot's health cannot be read from the leader",
             1,

@@ -46,7 +46,10 @@ struct Details {
     /// The entries of `wsrep_cluster_address`.
     configured_size: usize,
     receive_queue: u64,
-    is_read_only: bool,
+    /// Why it refuses a client's write, although it replicates.
+    refusal: Option<String>,
+    /// Writes stall after a crash until all members suspect the one that has gone.
+    suspects_slowly: bool,
     /// `pxc_maint_mode`, in which proxies avoid it.
     is_in_maintenance: bool,
     /// Flow control is on, and nothing commits.
@@ -84,7 +87,7 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
         require_weight(&heaviest.details, &members, &mut assessment);
     }
     let is_writable = |Member { details, .. }: &&Member<'_>| {
-        details.state == State::Synced && !details.is_read_only && !details.is_in_maintenance
+        details.state == State::Synced && details.refusal.is_none() && !details.is_in_maintenance
     };
     let writable: Vec<&str> = members.iter().filter(is_writable).map(|member| &*member.view.id).collect();
     let what =
@@ -93,6 +96,17 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     for donor in members.iter().filter(|member| member.details.state == State::Donor) {
         let reason = "a donor must finish its state transfer or backup";
         assessment.requirements.push(Requirement::keep(&donor.view.id, reason));
+    }
+    for peer in survey.members {
+        if let Some(slow) =
+            members.iter().find(|other| other.details.suspects_slowly && other.view.id != peer.id)
+        {
+            let reason = format!(
+                "a crash would stall writes: set evs.suspect_timeout on {} below a minute",
+                slow.view.id
+            );
+            assessment.requirements.push(Requirement::keep(&peer.id, &reason));
+        }
     }
     if members.iter().any(|member| member.details.link_port.is_none()) {
         assessment
@@ -134,7 +148,7 @@ fn require_weight(component: &Details, members: &[Member<'_>], assessment: &mut 
 
 fn writes(members: &[Member<'_>]) -> Writes {
     let serving = || members.iter().filter(|member| member.view.side.is_some()).map(|member| &member.details);
-    let writable = || serving().filter(|details| !details.is_read_only);
+    let writable = || serving().filter(|details| details.refusal.is_none());
     let refusal = if members.iter().all(|member| member.details.state == State::NonPrimary) {
         "no primary component"
     } else if serving().any(|details| details.is_paused) {
@@ -146,7 +160,8 @@ fn writes(members: &[Member<'_>]) -> Writes {
             "only a donor is writable, and its state transfer or backup may block writes".into(),
         );
     } else if serving().next().is_some() {
-        "every working member has read_only set"
+        let causes: BTreeSet<&str> = serving().filter_map(|details| details.refusal.as_deref()).collect();
+        &format!("no working member is writable: {}", Vec::from_iter(causes).join(", "))
     } else {
         "replication is stalled: no member of the primary component completes a causal read"
     };
@@ -160,7 +175,7 @@ impl Details {
             State::Joiner => "joiner",
             State::Donor => "donor",
             State::Desynced => "desynced",
-            State::Synced if self.is_read_only => "read-only",
+            State::Synced if self.refusal.is_some() => "read-only",
             State::Synced => "synced",
         }
     }

@@ -34,6 +34,8 @@ struct Details {
     is_nosync: bool,
     is_nostream: bool,
     has_failed_watchdog: bool,
+    is_replay_paused: bool,
+    has_pending_restart: bool,
     /// The standbys that are connected to it.
     standbys: Vec<Standby>,
     /// The end of its WAL: written on a primary, received on a replica.

@@ -2,12 +2,14 @@
 //! resigns within `syncLimit`.
 
 mod config;
+mod election;
 mod read;
 mod session;
 
 use super::{Adapter, Assessment, Survey, View, Writes};
 use quorate_common::model::service_quorum::Requirement;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// With more groups than this, each must keep its majority.
@@ -29,6 +31,8 @@ pub(super) const ADAPTER: Adapter = Adapter {
 struct Details {
     /// The IDs in each group of a hierarchical quorum.
     groups: Vec<Vec<String>>,
+    election_ports: BTreeMap<String, u16>,
+    open_ports: election::OpenPorts,
 }
 
 fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
@@ -60,7 +64,7 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     // Without dynamic reconfiguration, each server counts votes by its own file.
     let mut requirements = Vec::new();
     for view in working() {
-        let Details { groups } = view.details()?;
+        let Details { groups, .. } = view.details()?;
         if groups.len() > 1 {
             assessment.modes = vec!["hierarchical quorum".into()];
         }
@@ -73,10 +77,12 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     if !requirements.is_empty() {
         assessment.requirements = requirements;
     }
+    election::require(survey, &mut assessment)?;
     if survey.members.len() > 2 {
-        assessment
-            .notes
-            .push("its election port is not checked, nor a firewall that rejects connections".into());
+        assessment.notes.push(
+            "its election port is not checked between its servers, nor a firewall that rejects connections"
+                .into(),
+        );
     }
     Ok(assessment)
 }

@@ -1,6 +1,7 @@
 //! Reads one Consul server: its Raft state and configuration, a consistent read and, on the leader, autopilot's health.
 
-use super::Autopilot;
+use super::Details;
+use super::settings::Settings;
 use crate::adapter::access::{Access, host_and_port, verify_version};
 use crate::adapter::history::History;
 use crate::adapter::http_api::HttpApi;
@@ -24,6 +25,8 @@ pub(super) struct ConsulReader {
 #[serde(rename_all = "PascalCase")]
 struct Agent {
     config: AgentConfig,
+    #[serde(default)]
+    debug_config: Settings,
     stats: Stats,
 }
 
@@ -74,14 +77,17 @@ impl Reader for ConsulReader {
 
 impl ConsulReader {
     async fn view(&mut self, access: &Access, trace: &mut Trace) -> Result<View, FetchError> {
-        let Agent { config, stats } = self.http.get(access, "/v1/agent/self", trace).await?.json(LOGIN)?;
+        let Agent { config, debug_config, stats } =
+            self.http.get(access, "/v1/agent/self", trace).await?.json(LOGIN)?;
         verify_version("Consul", &config.version, (1, 0)..=(2, u32::MAX))?;
+        let mut details = Details { autopilot: None, settings: debug_config };
         let mut view = View {
             version: config.version,
             cluster_id: config.datacenter,
             id: config.node_id,
             ..View::default()
-        };
+        }
+        .with_details(&details);
         let Some(raft) = stats.raft else {
             view.problem = Some("it is a Consul client, not a server".into());
             return Ok(view);
@@ -116,13 +122,13 @@ impl ConsulReader {
             view.problem = Some("commits hang: too few servers store the leader's entries".into());
         }
         let health = self.http.get(access, "/v1/operator/autopilot/health", trace).await?;
-        let autopilot: Option<Autopilot> = match health.status {
+        details.autopilot = match health.status {
             // The status of an unhealthy cluster.
             429 => health.decode()?,
             500.. => None,
             _ => health.json(LOGIN)?,
         };
-        Ok(view.with_details(&autopilot))
+        Ok(view.with_details(&details))
     }
 }
 

@@ -31,6 +31,8 @@ pub(super) struct Status {
     pub header: Header,
     #[prost(string, tag = "2")]
     pub version: String,
+    #[prost(uint64, tag = "3")]
+    pub database_bytes: u64,
     #[prost(uint64, tag = "4")]
     pub leader: u64,
     #[prost(uint64, tag = "6")]
@@ -39,6 +41,8 @@ pub(super) struct Status {
     pub applied_index: u64,
     #[prost(string, repeated, tag = "8")]
     pub errors: Vec<String>,
+    #[prost(uint64, tag = "9")]
+    pub used_bytes: u64,
     #[prost(bool, tag = "10")]
     pub is_learner: bool,
 }

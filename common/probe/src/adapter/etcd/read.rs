@@ -1,7 +1,8 @@
-//! Reads one etcd member: its status, a linearizable read, the member list and its peer connections.
+//! Reads one etcd member: its status, a linearizable read, the member list, its metrics and its flags.
 
 use super::Details;
 use super::api::{Client, Member, Status};
+use super::flags::{Flags, Variables};
 use crate::adapter::access::{Access, host_and_port, now, verify_version};
 use crate::adapter::http_api::HttpApi;
 use crate::adapter::{Reader, Reading, View};
@@ -11,10 +12,16 @@ use quorate_common::model::service_quorum::Peer;
 use quorate_common::model::time::BootTime;
 use quorate_fetch::{FetchError, Trace};
 use std::net::IpAddr;
+use std::time::Duration;
 use tokio::time::timeout;
 
 /// What an attempt at gRPC gets from a port that serves only HTTP, and the reverse.
 const OTHER_PROTOCOL: [&str; 4] = [reason::PROTOCOL, reason::CONNECTION_CLOSED, reason::STATUS, reason::TLS];
+/// The metrics are a thousand times the size of the other answers.
+const METRICS_REUSE_MAX: Duration = Duration::from_secs(60);
+const NEARLY_FULL: f64 = 0.9;
+const OVER_QUOTA: &str =
+    "database full: a member is at its --quota-backend-bytes, so the next write raises NOSPACE";
 
 #[derive(Default)]
 pub(super) struct EtcdReader {
@@ -22,12 +29,17 @@ pub(super) struct EtcdReader {
     is_logged_in: bool,
     http: HttpApi,
     membership: Option<Membership>,
+    was_serving: bool,
+    /// They hold for as long as the connection.
+    flags: Option<Flags>,
 }
 
 struct Membership {
     read_at: BootTime,
     term: u64,
     members: Vec<Peer>,
+    metrics_read_at: BootTime,
+    quota_bytes: Option<f64>,
     /// `None` without metrics.
     unreachable: Option<Vec<String>>,
 }
@@ -57,7 +69,13 @@ impl EtcdReader {
             Some(client) => client,
             None => Client::connect(access, trace).await?,
         };
-        let status = self.status(&mut client, access).await?;
+        let (status, early_read) = if self.was_serving {
+            // Both calls share one round trip.
+            let (status, read) = tokio::join!(client.status(), reads(&client, access));
+            (status?, Some(read?))
+        } else {
+            (self.status(&mut client, access).await?, None)
+        };
         verify_version("etcd", &status.version, (3, 4)..=(3, u32::MAX))?;
         let mut view = View {
             version: status.version,
@@ -68,16 +86,21 @@ impl EtcdReader {
             position: Some(status.applied_index),
             ..View::default()
         };
-        let mut details = Details { alarm: alarm(&status.errors), lacks_metrics: false };
+        let mut details = Details { alarm: alarm(&status.errors), ..Details::default() };
         if status.is_learner {
             // It refuses the other calls.
             view.problem = Some("it is a learner, which has no vote until it is promoted".into());
             self.client = Some(client);
             return Ok(view.with_details(&details));
         }
+        self.was_serving = match early_read {
+            _ if view.leader.is_none() => false,
+            Some(is_complete) => is_complete,
+            None => reads(&client, access).await?,
+        };
         if view.leader.is_none() {
             view.problem = Some("it has no leader".into());
-        } else if timeout(access.patience(), client.reads()).await.unwrap_or(Ok(false))? {
+        } else if self.was_serving {
             view.side.clone_from(&view.leader);
             view.problem.clone_from(&details.alarm);
         } else {
@@ -85,15 +108,29 @@ impl EtcdReader {
         }
         let is_current = |known: &Membership| {
             let is_whole = known.unreachable.as_ref().is_none_or(Vec::is_empty);
-            is_whole && view.problem.is_none() && known.term == view.term && access.may_reuse(known.read_at)
+            is_whole
+                && view.problem.is_none()
+                && known.term == view.term
+                && !access.wants_newer_than(known.metrics_read_at)
         };
         let membership = match self.membership.take().filter(is_current) {
-            Some(known) => known,
-            None => self.read_membership(&client, &view, access, trace).await?,
+            Some(known) if access.may_reuse(known.read_at) => known,
+            known => self.read_membership(known, &client, &view, access, trace).await?,
         };
         view.members.clone_from(&membership.members);
         view.unreachable = membership.unreachable.clone().unwrap_or_default();
         details.lacks_metrics = membership.unreachable.is_none();
+        if let Some(quota) = membership.quota_bytes {
+            details.is_nearly_full = status.used_bytes as f64 >= quota * NEARLY_FULL;
+            if status.database_bytes as f64 >= quota {
+                details.alarm.get_or_insert_with(|| OVER_QUOTA.into());
+            }
+        }
+        if self.flags.is_none() && !details.lacks_metrics {
+            let answer = self.http.get(access, "/debug/vars", trace).await?;
+            self.flags = Some(answer.decode::<Variables>().unwrap_or_default().flags());
+        }
+        details.flags = self.flags.unwrap_or_default();
         self.membership = Some(membership);
         self.client = Some(client);
         Ok(view.with_details(&details))
@@ -116,6 +153,7 @@ impl EtcdReader {
 
     async fn read_membership(
         &mut self,
+        known: Option<Membership>,
         client: &Client,
         view: &View,
         access: &Access,
@@ -126,20 +164,39 @@ impl EtcdReader {
             listed => listed?,
         };
         let members: Vec<Peer> = listed.iter().map(peer).collect();
-        let unreachable = self.metrics(access, trace).await?.map(|text| {
+        if let Some(known) = known
+            && known.members == members
+            && now().since(known.metrics_read_at) < METRICS_REUSE_MAX
+        {
+            return Ok(Membership { read_at: now(), ..known });
+        }
+        let metrics = self.metrics(access, trace).await?;
+        let quota_bytes = metrics.as_deref().and_then(quota_bytes);
+        let unreachable = metrics.map(|text| {
             let active = active_peers(&text);
             let others = members.iter().map(|peer| &peer.id).filter(|id| **id != view.id);
             others.filter(|id| !active.contains(&id.as_str())).cloned().collect()
         });
-        Ok(Membership { read_at: now(), term: view.term, members, unreachable })
+        Ok(Membership {
+            read_at: now(),
+            term: view.term,
+            members,
+            metrics_read_at: now(),
+            quota_bytes,
+            unreachable,
+        })
     }
 
     /// `None` if the port does not serve them.
     async fn metrics(&mut self, access: &Access, trace: &mut Trace) -> Result<Option<Vec<u8>>, FetchError> {
         match self.http.get(access, "/metrics", trace).await {
-            Ok(answer) if answer.status >= 500 => {
-                Err(FetchError::new(reason::SERVER_ERROR, format!("/metrics answers HTTP {}", answer.status)))
-            }
+            Ok(answer) if answer.status >= 500 => Err(FetchError::new(
+                reason::CONFIG,
+                format!(
+                    "/metrics answers HTTP {}: see the log of etcd, or of a proxy in front of it",
+                    answer.status
+                ),
+            )),
             Ok(answer) => Ok(memmem::find(&answer.body, b"\netcd_server_has_leader ").map(|_| answer.body)),
             Err(error) if OTHER_PROTOCOL.contains(&error.reason) => Ok(None),
             Err(error) => Err(error),
@@ -151,6 +208,17 @@ impl EtcdReader {
         self.http.get(access, "/version", trace).await.is_ok_and(|answer| answer.status == 404)
             && self.metrics(access, trace).await.is_ok_and(|metrics| metrics.is_some())
     }
+}
+
+async fn reads(client: &Client, access: &Access) -> Result<bool, FetchError> {
+    timeout(access.patience(), client.reads()).await.unwrap_or(Ok(false))
+}
+
+/// `None` if the quota is off.
+fn quota_bytes(metrics: &[u8]) -> Option<f64> {
+    let name = b"\netcd_server_quota_backend_bytes ";
+    let value = metrics[memmem::find(metrics, name)? + name.len()..].split(|byte| *byte == b'\n').next()?;
+    str::from_utf8(value).ok()?.parse().ok().filter(|bytes| *bytes > 0.0)
 }
 
 fn hex(id: u64) -> String {

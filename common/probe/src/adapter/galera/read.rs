@@ -15,9 +15,22 @@ use std::str::FromStr;
 use std::time::Duration;
 use tokio::time::timeout;
 
-const STATUS: &str = "SHOW GLOBAL STATUS LIKE 'wsrep%'";
+const STATUS: &str =
+    "SHOW GLOBAL STATUS WHERE Variable_name LIKE 'wsrep%' OR Variable_name = 'Threads_connected'";
 const SETTINGS: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'read_only', 'pxc_maint_mode', \
+    'tx_read_only', 'transaction_read_only', 'innodb_read_only', 'offline_mode', 'innodb_force_recovery', \
+    'max_connections', 'max_user_connections', \
     'wsrep_on', 'wsrep_desync', 'wsrep_reject_queries', 'wsrep_cluster_address', 'wsrep_provider_options')";
+const READ_ONLY: [&str; 6] = [
+    "read_only",
+    "transaction_read_only",
+    "tx_read_only",
+    "innodb_read_only",
+    "offline_mode",
+    "innodb_force_recovery",
+];
+const WRITE_SET_BYTES_MIN: u64 = 1024;
+const SLOW_SUSPICION_S: f64 = 60.0;
 /// What a member lists if it could not find its address.
 const PLACEHOLDERS: [&str; 6] = ["", "auto", "undefined", "unspecified", "0.0.0.0", "::"];
 /// A slower causal read may have waited for a change of membership.
@@ -164,6 +177,19 @@ impl Variables {
         self.addresses().nth(self.number("wsrep_local_index").ok()?).filter(|_| is_whole)
     }
 
+    fn refusal(&self) -> Option<String> {
+        let count = |name| self.text(name).parse::<u64>().ok();
+        if let Some(name) = READ_ONLY.iter().find(|name| self.is_on(name)) {
+            Some(format!("{name} is set"))
+        } else if count("max_connections").is_some_and(|max| count("Threads_connected") >= Some(max)) {
+            Some("max_connections is reached".into())
+        } else if self.text("max_user_connections") == "-1" {
+            Some("max_user_connections is -1".into())
+        } else {
+            (count("repl.max_ws_size")? < WRITE_SET_BYTES_MIN).then(|| "repl.max_ws_size is too low".into())
+        }
+    }
+
     fn details(&self) -> Result<Details, FetchError> {
         let state = match self.text("wsrep_local_state") {
             _ if self.text("wsrep_cluster_status") != "Primary" => State::NonPrimary,
@@ -188,7 +214,8 @@ impl Variables {
             arbitrators: self.number::<u32>("wsrep_cluster_size").unwrap_or_default().saturating_sub(servers),
             configured_size: self.text("wsrep_cluster_address").split_terminator(',').count(),
             receive_queue: self.number("wsrep_local_recv_queue").unwrap_or_default(),
-            is_read_only: self.is_on("read_only"),
+            refusal: self.refusal(),
+            suspects_slowly: seconds(self.text("evs.suspect_timeout")) >= SLOW_SUSPICION_S,
             is_in_maintenance: self.is_on("pxc_maint_mode"),
             is_paused: self.is_on("wsrep_flow_control_active") || self.is_on("wsrep_flow_control_status"),
             modes: modes.map(str::to_owned).collect(),
@@ -244,6 +271,15 @@ impl Variables {
         }
         Ok(members.into_values().collect())
     }
+}
+
+/// The length of a period such as `PT1M30S`.
+fn seconds(period: &str) -> f64 {
+    let units = [('D', 86400.0), ('H', 3600.0), ('M', 60.0), ('S', 1.0)];
+    let length = |part: &str| {
+        units.iter().find_map(|(unit, factor)| Some(part.strip_suffix(*unit)?.parse::<f64>().ok()? * factor))
+    };
+    period.split_inclusive(char::is_alphabetic).filter_map(length).sum()
 }
 
 /// The address is the ID, because a member's UUID changes when it restarts.

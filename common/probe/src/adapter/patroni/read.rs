@@ -55,6 +55,7 @@ struct Status {
     cluster_unlocked: bool,
     failsafe_mode_is_active: bool,
     watchdog_failed: bool,
+    pending_restart: bool,
     dcs_last_seen: u64,
 }
 
@@ -72,10 +73,13 @@ struct Positions {
     location: Option<u64>,
     received_location: Option<u64>,
     replayed_location: Option<u64>,
+    paused: Option<bool>,
 }
 
 #[derive(Deserialize)]
 struct Cluster {
+    #[serde(default)]
+    scheduled_switchover: Value,
     members: Vec<ClusterMember>,
 }
 
@@ -100,7 +104,7 @@ impl PatroniReader {
         let status: Status = answer.json(LOGIN)?;
         verify_version("Patroni", &status.patroni.version, (2, 1)..=(4, u32::MAX))?;
         let has_dcs = self.follow_dcs(&status, dcs_age_s(&answer, &status), access, trace).await?;
-        let Positions { location, received_location, replayed_location } = status.xlog;
+        let Positions { location, received_location, replayed_location, paused } = status.xlog;
         let wal_end = location.or(received_location.max(replayed_location)).unwrap_or_default();
         let details = Details {
             settings: self.dcs.as_ref().map(|dcs| dcs.settings.clone()),
@@ -113,6 +117,8 @@ impl PatroniReader {
             is_nosync: has_tag(&status.tags, "nosync", "sync_priority"),
             is_nostream: has_tag(&status.tags, "nostream", ""),
             has_failed_watchdog: status.watchdog_failed,
+            is_replay_paused: paused.unwrap_or_default(),
+            has_pending_restart: status.pending_restart,
             standbys: status.replication,
             wal_end,
             earlier_wal_end: self.wal_ends.earlier(wal_end),
@@ -178,8 +184,10 @@ impl PatroniReader {
         access: &Access,
         trace: &mut Trace,
     ) -> Result<DcsState, FetchError> {
-        let Cluster { members } = self.http.get(access, "/cluster", trace).await?.json(LOGIN)?;
+        let Cluster { members, scheduled_switchover } =
+            self.http.get(access, "/cluster", trace).await?.json(LOGIN)?;
         let mut settings = Settings::new(&self.http.get(access, "/config", trace).await?.json(LOGIN)?);
+        settings.successor = scheduled_switchover["to"].as_str().map(str::to_owned);
         if settings.has_failsafe {
             // The key is missing until the leader has written it.
             let listed = self.http.get(access, "/failsafe", trace).await?.json::<Map<String, Value>>(LOGIN);
@@ -204,5 +212,6 @@ fn peer(member: &ClusterMember) -> Peer {
     let votes = u32::from(!has_tag(&member.tags, "nofailover", "failover_priority"));
     let mut peer = Peer::new(&member.name, &member.name, &host, &member.role.replace('_', " "), votes);
     peer.port = port;
+    peer.is_synchronous = ["sync_standby", "quorum_standby"].contains(&&*member.role);
     peer
 }

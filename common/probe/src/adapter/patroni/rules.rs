@@ -11,7 +11,7 @@ const FAILSAFE: &str =
     "failsafe mode is active: the DCS is unavailable, and the primary steps down if any member stops";
 const NO_DCS: &str = "the primary cannot reach the DCS or does not hold the leader lock";
 const NO_CANDIDATE: &str = "no replica can be promoted";
-const HANGING: &str = "commits hang: a synchronous standby is missing";
+const HANGING: &str = "commits hang: a synchronous standby is missing or stalled";
 
 struct Member<'a> {
     view: &'a View,
@@ -71,6 +71,12 @@ pub(super) fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
         assessment.writes = cluster.commits();
         cluster.require_standbys(&mut assessment);
     }
+    if settings.is_read_only {
+        assessment.writes = Writes::Refused("default_transaction_read_only is on".into());
+    }
+    if members.iter().any(|member| member.details.has_pending_restart) {
+        assessment.notes.push("a restart is pending: PostgreSQL will start with changed settings".into());
+    }
     Ok(assessment)
 }
 
@@ -125,10 +131,12 @@ impl Cluster<'_> {
                 standing.peer.role =
                     if self.primary.details.is_standby_leader { "standby leader" } else { "leader" }.into();
                 standing.peer.votes = 1;
+                standing.peer.is_synchronous = false;
             } else if let Some(replica) =
                 self.replicas.iter().find(|replica| replica.view.id == standing.peer.id)
             {
-                let role = if self.is_synchronous(replica) { "sync standby" } else { "replica" };
+                standing.peer.is_synchronous = self.is_synchronous(replica);
+                let role = if standing.peer.is_synchronous { "sync standby" } else { "replica" };
                 standing.peer.role =
                     if replica.details.is_nofailover { format!("{role}, nofailover") } else { role.into() };
                 standing.peer.votes = u32::from(!replica.details.is_nofailover);
@@ -149,6 +157,9 @@ impl Cluster<'_> {
         if !details.is_nostream && self.is_stalled(replica) {
             return Some("it is connected, but receives no WAL".into());
         }
+        if !details.is_nosync && self.delays_commits(replica) {
+            return Some("its replay is paused or delayed, and synchronous_commit is remote_apply".into());
+        }
         if details.is_nofailover {
             return None;
         }
@@ -156,6 +167,8 @@ impl Cluster<'_> {
         let failsafe = &self.settings.failsafe_members;
         let bar = if head.saturating_sub(view.position.unwrap_or_default()) > self.settings.maximum_lag {
             &format!("it lags by more than {}", Size::from_bytes(self.settings.maximum_lag))
+        } else if details.is_replay_paused {
+            "its replay is paused"
         } else if details.has_failed_watchdog {
             "its watchdog has failed"
         } else if !details.has_dcs {
@@ -176,6 +189,11 @@ impl Cluster<'_> {
         replica.details.earlier_wal_end == received && received < self.primary.details.earlier_wal_end
     }
 
+    fn delays_commits(&self, replica: &Member<'_>) -> bool {
+        let is_late = replica.view.position < replica.details.earlier_wal_end;
+        self.settings.commits_await_replay && (replica.details.is_replay_paused || is_late)
+    }
+
     /// Whether the DCS and the primary both count a replica as synchronous.
     fn is_synchronous(&self, replica: &Member<'_>) -> bool {
         self.listed_synchronous().any(|id| id == replica.view.id)
@@ -183,12 +201,7 @@ impl Cluster<'_> {
     }
 
     fn listed_synchronous(&self) -> impl Iterator<Item = &str> {
-        let roles = ["sync standby", "quorum standby"];
-        let listed = self
-            .survey
-            .members
-            .iter()
-            .filter(move |peer| roles.iter().any(|role| peer.role.starts_with(role)));
+        let listed = self.survey.members.iter().filter(|peer| peer.is_synchronous);
         listed.map(|peer| &*peer.id).filter(|id| *id != self.primary.view.id)
     }
 
@@ -224,7 +237,7 @@ impl Cluster<'_> {
         for standby in self.standbys(&["sync", "quorum"]) {
             match self.replicas.iter().find(|replica| standby.is(&replica.view.id)) {
                 Some(replica) if replica.view.position.is_some() => {
-                    working += u32::from(!self.is_stalled(replica))
+                    working += u32::from(!self.is_stalled(replica) && !self.delays_commits(replica))
                 }
                 None if self.is_outsider(standby) => working += 1,
                 _ => unread += 1,
@@ -252,6 +265,15 @@ impl Cluster<'_> {
             let is_expected = !self.replicas.is_empty() && self.survey.declared != 1;
             assessment.warnings.extend(is_expected.then(|| reason.to_owned()));
             return assessment.requirements.push(requirement);
+        }
+        // Patroni compares received WAL. A replica that has paused over too low a setting exits when it is promoted.
+        if self.ids(|replica| replica.details.is_replay_paused).iter().any(|id| candidates.contains(id)) {
+            assessment.keep_leader("a replica whose replay is paused could win the election");
+        }
+        // The others leave the election to it.
+        if is_synchronous && self.settings.successor.as_deref().is_some_and(|id| !candidates.contains(&id)) {
+            assessment
+                .keep_leader("a scheduled switchover names an asynchronous replica: run `patronictl flush`");
         }
         // With quorum commit, the candidate must reach enough standbys to include one that has every commit.
         let others = if self.settings.is_quorum_commit {
@@ -281,6 +303,14 @@ impl Cluster<'_> {
                 self.ids(|replica| self.standbys(&states).any(|standby| standby.is(&replica.view.id))),
             )
         };
+        // Patroni and PostgreSQL may choose a replacement that does not replay.
+        if self.ids(|replica| self.delays_commits(replica)).iter().any(|id| standbys.contains(id)) {
+            let reason = "a replica whose replay is paused or delayed could become a synchronous standby";
+            assessment.keep_leader(reason);
+            let confirming =
+                self.ids(|replica| self.standbys(&["sync"]).any(|standby| standby.is(&replica.view.id)));
+            assessment.requirements.extend(confirming.iter().map(|id| Requirement::keep(id, reason)));
+        }
         if need == 0 {
             return;
         }

@@ -15,6 +15,11 @@ pub(super) struct Settings {
     pub unmanaged_count: Option<u32>,
     /// False if `synchronous_commit` is `off` or `local`.
     pub commits_wait: bool,
+    /// Whether `synchronous_commit` is `remote_apply`.
+    pub commits_await_replay: bool,
+    pub is_read_only: bool,
+    /// The candidate of a scheduled switchover.
+    pub successor: Option<String>,
     pub has_failsafe: bool,
     /// With `failsafe_mode`, only these members are promoted.
     pub failsafe_members: Vec<String>,
@@ -45,6 +50,9 @@ impl Settings {
             unmanaged_count: names.filter(|_| !is_synchronous && !is_standby).map(standby_count),
             commits_wait: !["off", "local", "false", "no", "0"]
                 .contains(&&*word(&parameters["synchronous_commit"])),
+            commits_await_replay: word(&parameters["synchronous_commit"]) == "remote_apply",
+            is_read_only: is_on(&parameters["default_transaction_read_only"]) && !is_standby,
+            successor: None,
             has_failsafe: is_on(&config["failsafe_mode"]),
             failsafe_members: Vec::new(),
             has_pre_promote: config["postgresql"]["pre_promote"].is_string(),

@@ -11,6 +11,7 @@ pub(super) fn parse(text: &str) -> Option<(Vec<Peer>, Details)> {
     };
     let weights = entries("weight.");
     let mut members = Vec::new();
+    let mut election_ports = BTreeMap::new();
     for (id, server) in entries("server.") {
         let (addresses, client) = server.split_once(';').unwrap_or((server, ""));
         let (addresses, kind) = addresses.rsplit_once(':')?;
@@ -28,10 +29,11 @@ pub(super) fn parse(text: &str) -> Option<(Vec<Peer>, Details)> {
         };
         peer.port = client.split(';').next()?.rsplit(':').next()?.parse().ok();
         peer.link_port = ports.split(':').next()?.parse().ok();
+        election_ports.insert(id.to_owned(), ports.split([':', '|']).nth(1)?.parse().ok()?);
         members.push(peer);
     }
     let groups = entries("group.").values().map(|ids| ids.split(':').map(str::to_owned).collect()).collect();
-    (!members.is_empty()).then_some((members, Details { groups }))
+    (!members.is_empty()).then_some((members, Details { groups, election_ports, ..Details::default() }))
 }
 
 #[cfg(test)]

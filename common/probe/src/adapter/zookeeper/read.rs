@@ -1,5 +1,6 @@
 //! Reads one ZooKeeper server: its mode from `srvr`, and the membership over a session that stays open.
 
+use super::election::OpenPorts;
 use super::session::Session;
 use super::{Details, STANDALONE, config};
 use crate::adapter::access::{Access, unreadable, verify_version};
@@ -17,11 +18,12 @@ const STATUS_BYTES_MAX: u64 = 16 << 10;
 #[derive(Default)]
 pub(super) struct ZooKeeperReader(Option<(Status, Session)>);
 
-/// The answer to `srvr`.
+/// The answer to `srvr`, and what else is read once for each session.
 struct Status {
     version: String,
     mode: String,
     zxid: u64,
+    open_ports: Option<OpenPorts>,
 }
 
 impl Reader for ZooKeeperReader {
@@ -29,7 +31,7 @@ impl Reader for ZooKeeperReader {
         Box::pin(async move {
             // A `sync` needs no quorum. A new session does, so one is opened before a stop.
             let kept = self.0.take().filter(|(_, session)| session.opened_at >= access.refreshed_at);
-            let (status, session) = match kept {
+            let (mut status, session) = match kept {
                 Some((status, session)) => (status, Some(session)),
                 None => match read_status(access, trace).await? {
                     Some(status) => (status, None),
@@ -53,10 +55,10 @@ impl Reader for ZooKeeperReader {
             let Ok(read) = timeout(access.patience(), reading).await else {
                 return Ok(failing("it completes no request that needs the leader"));
             };
-            let (session, config) = read?;
+            let (mut session, config) = read?;
             let view = match &*status.mode {
                 STANDALONE => standalone(access),
-                _ => member(&status, &session, &config, access)?,
+                _ => member(&mut status, &mut session, &config, access).await?,
             };
             let version = status.version.clone();
             self.0 = Some((status, session));
@@ -86,6 +88,7 @@ async fn read_status(access: &Access, trace: &mut Trace) -> Result<Option<Status
             version: field("Zookeeper version: ")?.split(['-', ',']).next()?.into(),
             mode: field("Mode: ")?.into(),
             zxid: u64::from_str_radix(field("Zxid: 0x")?, 16).ok()?,
+            open_ports: None,
         })
     };
     let status = parse().ok_or_else(|| unreadable("srvr", excerpt(&reply)))?;
@@ -104,17 +107,22 @@ fn standalone(access: &Access) -> View {
         .with_details(&Details::default())
 }
 
-fn member(status: &Status, session: &Session, config: &str, access: &Access) -> Result<View, FetchError> {
+async fn member(
+    status: &mut Status,
+    session: &mut Session,
+    config: &str,
+    access: &Access,
+) -> Result<View, FetchError> {
     let malformed = || unreadable("a read of /zookeeper/config", excerpt(config.as_bytes()));
-    let (mut members, details) = config::parse(config).ok_or_else(malformed)?;
+    let (mut members, mut details) = config::parse(config).ok_or_else(malformed)?;
     if access.tls.is_some() {
         // The listed ports are those without TLS.
         members.iter_mut().for_each(|peer| peer.port = None);
     }
     let zxid = session.zxid.max(status.zxid);
     let mut view = View { term: zxid >> 32, ..View::default() };
-    let is_own =
-        |peer: &&Peer| peer.id.parse().is_ok_and(|id: u64| id % 256 == u64::from(session.server_byte));
+    let server_byte = u64::from(session.server_byte);
+    let is_own = |peer: &&Peer| peer.id.parse().is_ok_and(|id: u64| id % 256 == server_byte);
     match members.iter().filter(is_own).collect::<Vec<_>>()[..] {
         [] => return Ok(failing("it has been removed from the ensemble")),
         [own] => {
@@ -139,5 +147,10 @@ fn member(status: &Status, session: &Session, config: &str, access: &Access) -> 
             Some(if is_alone { format!("server {}", view.id) } else { format!("epoch {}", view.term) });
         view.position = Some(zxid);
     }
-    Ok(View { members, ..view }.with_details(&details))
+    view.members = members;
+    if status.open_ports.is_none() {
+        status.open_ports = Some(OpenPorts::probe(&view, &details, access).await);
+    }
+    details.open_ports = status.open_ports.unwrap_or_default();
+    Ok(view.with_details(&details))
 }
