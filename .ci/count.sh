@@ -47,8 +47,8 @@ counted() {
 summarise() {
   local report
   for report in "${failed_reports[@]}"; do
-    awk '/<testcase / { name = $0 } /<failure / { print name; left = 30 } left-- > 0 { print substr($0, 1, 600) }
-      /<\/failure>/ { left = 0 }' "$report"
+    awk '/<testcase / { name = $0 } /<failure / { print name; left = 30 } /^stack backtrace:/ { left = 0 }
+      left-- > 0 { print substr($0, 1, 600) } /<\/failure>/ { left = 0 }' "$report"
   done
   [ "$1" = 0 ] || failed=$((failed + 1))
   echo "$passed passed, $failed failed, $skipped skipped" | tee "$2"

@@ -12,9 +12,11 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output};
 
-/// Runs a user instance, which behaves like PID 1 on the bus, in the cgroup `$1`.
+/// Runs a user instance, which behaves like PID 1 on the bus, in the cgroup `$1`. The network namespaces of other
+/// tests are detached, because each would be a mount unit that can vanish at any time.
 const BOOT: &str = r#"echo $$ > "$1/cgroup.procs"
 exec unshare --mount --cgroup --net --pid --fork --mount-proc --kill-child sh -ec '
+while mountpoint -q /run/netns; do umount --no-mtab --lazy /run/netns; done
 mount -t tmpfs tmpfs /run
 mkdir -p /run/systemd/system
 mount -t cgroup2 cgroup2 /sys/fs/cgroup
