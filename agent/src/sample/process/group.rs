@@ -16,6 +16,10 @@ use std::collections::{BTreeMap, HashMap};
 /// The group for all processes without their own series. A program with this name always belongs to it.
 pub(super) const OTHER: &str = "other";
 
+/// The consecutive rounds that a group of young processes must be seen in. Two rounds that lie far apart may only
+/// have caught two short runs of one program.
+const SIGHTINGS_MIN: u32 = 5;
+
 /// States of processes as process-exporter names them, in the order of [`Level::states`].
 pub(super) const STATES: [&str; 5] = ["Running", "Sleeping", "Waiting", "Zombie", "Other"];
 
@@ -89,6 +93,7 @@ pub(super) struct Group {
     alive_since_ms: Option<u64>,
     top_since_ms: Option<u64>,
     seen_ms: u64,
+    sightings: u32,
 }
 
 #[derive(Debug)]
@@ -180,12 +185,18 @@ impl Groups {
         for group in self.groups.values_mut() {
             if group.level.processes == 0 {
                 (group.alive_since_ms, group.top_since_ms) = (None, None);
+                group.sightings = 0;
                 continue;
             }
+            group.sightings = group.sightings.saturating_add(1);
+            let age_ms =
+                group.level.oldest_centis.map_or(0, |start| now_ms.saturating_sub(start.saturating_mul(10)));
             let is_top = RANKS.iter().zip(bars).any(|(rank, bar)| rank(group) >= bar);
             group.top_since_ms = if is_top { group.top_since_ms.or(Some(now_ms)) } else { None };
             let lasted = |since: Option<u64>, least_ms: u32| {
-                since.is_some_and(|since| now_ms.saturating_sub(since) >= u64::from(least_ms))
+                let least_ms = u64::from(least_ms);
+                let is_continuous = age_ms >= least_ms || group.sightings >= SIGHTINGS_MIN;
+                is_continuous && since.is_some_and(|since| now_ms.saturating_sub(since) >= least_ms)
             };
             let is_due = lasted(group.alive_since_ms, self.config.enter_life_ms)
                 || lasted(group.top_since_ms, self.config.enter_top_ms);
@@ -344,6 +355,20 @@ mod tests {
         }
         let table = [(1, 1, "busy", 11, 5), (2, 1, "fat", 0, 9)];
         assert_eq!(round(&mut groups, 111, &table), "busy 1 1, fat 1 0, other 0 10");
+    }
+
+    #[test]
+    fn sparse_rounds_do_not_join_short_runs() {
+        let mut groups = Groups::new(ProcessConfig::default());
+        let mut minute = |minute: u64| {
+            let job = (minute as u32 + 10, minute * 6000 - 50, "job", 0, 1);
+            round(&mut groups, minute * 60, &[(7, 1, "db", 0, 1), job])
+        };
+        assert_eq!(minute(1), "other 2 0");
+        for later in 2..5 {
+            assert_eq!(minute(later), "db 1 0, other 1 0");
+        }
+        assert_eq!(minute(5), "db 1 0, job 1 0, other 0 0");
     }
 
     #[test]
