@@ -59,6 +59,8 @@ class Host:
             hostname {name}
             mount -t tmpfs tmpfs /run
             mount -t tmpfs tmpfs /dev/shm
+            # The agent lists the mounts of PID 1.
+            mount --bind /proc/$$/mounts /proc/1/mounts
             ip link add eth0 type veth peer name {name} netns {os.getpid()}
             ip address add {self.address}/24 dev eth0
             ip link set lo up

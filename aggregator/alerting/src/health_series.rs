@@ -15,7 +15,7 @@ use quorate_common::model::service_quorum::ServiceQuorum;
 use quorate_promql::labels::NAME;
 use quorate_promql::{LabelSet, Query, Selection};
 use quorate_query::host_job;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 /// Prometheus' name for a target's liveness. Remote writers send it too, so rules on it also read stored series.
 pub const UP: &str = "up";
@@ -96,15 +96,20 @@ pub(crate) fn has_failed(snapshot: &Snapshot, voter: &NodeVerdict) -> bool {
     voter.findings().is_failed_voter.unwrap_or_else(is_out)
 }
 
-/// The series of a metric that a selection may match. A template selects its own node for each alert, and must not
-/// build the whole fleet's series every time.
+/// The series of a metric that a selection may match. A template selects its own node or quorum for each alert,
+/// and must not build the whole fleet's series every time.
 pub(crate) fn candidates(snapshot: &Snapshot, selection: &Selection, name: &str) -> Vec<(LabelSet, f64)> {
     let exact = selection.exact();
-    match exact.iter().find(|(label, _)| *label == "node").map(|(_, values)| values.as_slice()) {
-        Some([node]) if !node.is_empty() => {
-            snapshot.node(node).map(|node| node_series(node, name)).unwrap_or_default()
-        }
-        _ => series(snapshot, name),
+    let selected = |wanted: &str| match exact.iter().find(|(label, _)| *label == wanted)?.1.as_slice() {
+        [value] if !value.is_empty() => Some(value),
+        _ => None,
+    };
+    if let Some(node) = selected("node") {
+        snapshot.node(node).map(|node| node_series(node, name)).unwrap_or_default()
+    } else if let Some(own) = selected("quorum").filter(|_| name.starts_with(service_quorum::PREFIX)) {
+        service_quorum::series(snapshot.service_quorums().filter(|quorum| quorum.name == *own), name)
+    } else {
+        series(snapshot, name)
     }
 }
 
@@ -114,7 +119,7 @@ pub fn series(snapshot: &Snapshot, name: &str) -> Vec<(LabelSet, f64)> {
         return unplanned_outages(snapshot);
     }
     if name.starts_with(service_quorum::PREFIX) {
-        return service_quorum::series(snapshot, name);
+        return service_quorum::series(snapshot.service_quorums(), name);
     }
     if name == catalog::QUORUM_SIDE_VOTES.name {
         return probes::sides(snapshot);
@@ -181,9 +186,13 @@ fn unplanned_outages(snapshot: &Snapshot) -> Vec<(LabelSet, f64)> {
     }
     let is_short =
         |quorum: &&ServiceQuorum| matches!(quorum.quorum.status, QuorumStatus::Lost | QuorumStatus::AtRisk);
-    let faulty = snapshot.service_quorums().filter(is_short).filter(|quorum| quorum.is_unplanned);
-    let with_service_fault: HashSet<&str> =
-        faulty.flat_map(|quorum| &quorum.clusters).map(String::as_str).collect();
+    // By cluster and status: whether some service quorum has it unplanned.
+    let mut services: HashMap<(&str, &str), bool> = HashMap::new();
+    for quorum in snapshot.service_quorums().filter(is_short) {
+        for cluster in &quorum.clusters {
+            *services.entry((cluster, quorum.quorum.status.as_str())).or_default() |= quorum.is_unplanned;
+        }
+    }
     let one = |cluster: &ClusterVerdict| {
         let voters = voters.get(&*cluster.name).map(Vec::as_slice).unwrap_or_default();
         let is_read =
@@ -193,9 +202,15 @@ fn unplanned_outages(snapshot: &Snapshot) -> Vec<(LabelSet, f64)> {
         let is_overdone = failed.len() > 1
             && cluster.quorum.status == QuorumStatus::Lost
             && voters.iter().any(|node| node.member.maintenance.is_none());
-        let is_unplanned = is_overdone
-            || failed.iter().any(|node| node.member.maintenance.is_none())
-            || with_service_fault.contains(&*cluster.name);
+        let weigh = |node: &NodeVerdict| u64::from(node.member.weight);
+        let failed_weight: u64 = failed.iter().map(|node| weigh(node)).sum();
+        let has_majority = failed_weight * 2 < voters.iter().map(|node| weigh(node)).sum();
+        let is_unplanned = match services.get(&(&*cluster.name, cluster.quorum.status.as_str())) {
+            Some(true) => true,
+            // Only a planned failover makes it lost.
+            Some(false) if cluster.quorum.status == QuorumStatus::Lost && has_majority => false,
+            _ => is_overdone || failed.iter().any(|node| node.member.maintenance.is_none()),
+        };
         (
             LabelSet::new([(NAME, catalog::QUORUM_UNPLANNED.name), ("cluster", &*cluster.name)]),
             yes(is_unplanned),

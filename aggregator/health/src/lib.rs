@@ -41,7 +41,7 @@ pub use config::Config;
 pub use control::{ExpressionResult, QuorumControl, TrialError};
 pub use expiry::Expiry;
 pub use node::NodeFacts;
-pub use probes::QuorumCheck;
+pub use probes::{QuorumCheck, split_address};
 pub use quorum::{Vote, quorum};
 pub use required_services::apply_required_services;
 pub use restored_state::{PreviousState, previous_states};

@@ -18,6 +18,7 @@ mod vote;
 #[cfg(test)]
 mod tests;
 
+pub use address::split_address;
 pub(crate) use driver::Driver;
 pub use quorum_check::QuorumCheck;
 pub(crate) use reason::{describe_member, reasons, service_reasons};

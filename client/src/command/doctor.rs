@@ -123,8 +123,12 @@ async fn ask(conn: &Connection, format: Format) -> Vec<Finding> {
     findings.extend(health.iter().flat_map(|report| &report.clusters).map(|one| cluster(one, &firing)));
     findings
         .extend(health.iter().flat_map(HealthReport::quorums).filter_map(|quorum| unknown_quorum(&quorum)));
-    // An older aggregator cannot tell.
-    findings.extend(conn.unchecked_services().await.iter().flatten().map(unchecked));
+    match conn.unchecked_services().await {
+        Ok(services) => findings.extend(services.iter().map(unchecked)),
+        // An older aggregator cannot tell, and a general failure has its own finding.
+        Err(error) if error.is_unimplemented() || health.is_err() => {}
+        Err(error) => findings.push(Finding::warning("services without a quorum check", error.to_string())),
+    }
     let nodes = nodes.map(|list| list.nodes).unwrap_or_default();
     for (number, one) in nodes.iter().enumerate() {
         let detail = if number < ASKED_MAX { conn.node(&one.name).await.ok() } else { None };
@@ -157,7 +161,7 @@ fn cluster(cluster: &ClusterHealth, firing: &Firing) -> Finding {
 /// The cluster's finding has the errors of the members.
 fn unknown_quorum(quorum: &ServiceQuorum) -> Option<Finding> {
     let advice = format!(
-        "`quorate quorum show {0}` has each error; correct the check in `[health.quorum]`, or with `quorate quorum add --name {0} --replace`",
+        "`quorate quorum show {0}` has each error; correct the check in `[health.quorum]`, or with `quorate quorum add KIND HOST --name {0} --replace`",
         quorum.name
     );
     let finding =

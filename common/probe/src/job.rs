@@ -45,6 +45,12 @@ impl Job {
         Job::from_definition(check.into())
     }
 
+    /// Makes it report its state, and build no series.
+    #[must_use]
+    pub fn without_series(self) -> Job {
+        Job { store_series: false, ..self }
+    }
+
     /// As [`Job::local`], with the options of the HTTP client.
     pub fn from_definition(check: CheckDefinition) -> Job {
         Job { check, assignment: None, store_series: true, dialer: Dialer::default(), refusal: None }

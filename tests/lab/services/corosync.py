@@ -14,10 +14,12 @@ from . import _corosync_client
 
 EXPORTER = """
     while sleep 1; do
-      timeout 1 corosync-quorumtool -s -i | awk '
+      timeout 1 sh -c 'corosync-quorumtool -s -i; corosync-cmapctl -m stats stats.srp' | awk '
+        /operational_entered/ { rings = $NF }
         /^Quorate:/ { quorate = $2 == "Yes" }
         /^Quorum:/ { print "corosync_quorum_votes", $2 }
-        END { print "corosync_quorate", quorate + 0 }' > textfile/corosync.tmp
+        END { print "corosync_quorate", quorate + 0
+          if (rings || !quorate) print "corosync_rings_total", rings + 0 }' > textfile/corosync.tmp
       mv textfile/corosync.tmp textfile/corosync.prom
     done
 """
@@ -36,7 +38,7 @@ class Corosync(Service):
         super().__init__(lab)
         # The interval covers the exporter's loop and the collector.
         is_fresh = 'time() - node_textfile_mtime_seconds{file=~".*corosync.prom"} < 30'
-        expr = f"corosync_quorate and on (node) {is_fresh}"
+        expr = f"corosync_quorate * (changes(corosync_rings_total[20s]) < bool 3) and on (node) {is_fresh}"
         self.settings = {"expr": expr, "need_expr": "max(corosync_quorum_votes)", "interval": "3s"}
 
     def start(self, host: Host) -> None:
@@ -88,7 +90,7 @@ class Corosync(Service):
 def blocked_ring(lab: Lab, _: Corosync) -> None:
     lab.partition(lab.hosts[:1], lab.hosts[1:])
     lab.expect_status("at_risk", margin=0)
-    lab.expect_unsafe(lab.hosts[1])
+    lab.expect_unsafe(lab.hosts[1], reason="quorum corosync")
     lab.partition(lab.hosts[1:2], lab.hosts[2:])
     lab.expect_outage()
     lab.expect_page("QuorumLost")
@@ -98,4 +100,4 @@ def blocked_ring(lab: Lab, _: Corosync) -> None:
 def expected_votes(lab: Lab, corosync: Corosync) -> None:
     lab.apply(corosync.expect_another_node)
     lab.expect_status("at_risk", margin=0)
-    lab.expect_unsafe(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="3 needed")

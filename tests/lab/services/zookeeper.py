@@ -2,6 +2,7 @@
 
 import logging
 import socket
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
@@ -201,6 +202,8 @@ def latent_faults(lab: Lab, zookeeper: ZooKeeper) -> None:
         squatter = socket.create_server((second.address, 2888))
     with squatter:
         lab.expect_unsafe(leader, reason="quorum port is in use")
+    # A port that failed is tried again after 10 s.
+    time.sleep(11)
     first.block(second, [3888])
     first.run("nft", "add rule ip lab input tcp dport 3888 drop")
     lab.expect_unsafe(leader, reason="open election port")

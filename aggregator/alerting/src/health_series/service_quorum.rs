@@ -2,7 +2,7 @@
 
 use super::yes;
 use quorate_common::catalog;
-use quorate_common::model::cluster::{QuorumStatus, Snapshot};
+use quorate_common::model::cluster::QuorumStatus;
 use quorate_common::model::service_quorum::{QuorumMember, ServiceQuorum};
 use quorate_promql::LabelSet;
 use quorate_promql::labels::NAME;
@@ -12,10 +12,11 @@ pub(super) const PREFIX: &str = "quorate_service_quorum_";
 /// The maximum length of the label `reason`.
 const REASON_BYTES_MAX: usize = 500;
 
-pub(super) fn series(snapshot: &Snapshot, name: &str) -> Vec<(LabelSet, f64)> {
-    let in_clusters = snapshot
-        .service_quorums()
-        .flat_map(|quorum| quorum.clusters.iter().map(move |cluster| (quorum, cluster)));
+pub(super) fn series<'a>(
+    quorums: impl Iterator<Item = &'a ServiceQuorum>,
+    name: &str,
+) -> Vec<(LabelSet, f64)> {
+    let in_clusters = quorums.flat_map(|quorum| quorum.clusters.iter().map(move |cluster| (quorum, cluster)));
     in_clusters.flat_map(|(quorum, cluster)| of_quorum(quorum, cluster, name)).collect()
 }
 

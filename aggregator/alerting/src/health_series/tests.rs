@@ -87,3 +87,23 @@ fn every_name_has_series() {
         assert_eq!(is_present(def.name), !series(&snapshot, def.name).is_empty(), "{}", def.name);
     }
 }
+
+#[test]
+fn a_lesser_fault_leaves_a_planned_failover_planned() {
+    for (nodes, expected) in
+        [("a up, b up, d up", 0.0), ("a up, b up, d down", 0.0), ("a up, b down, d down", 1.0)]
+    {
+        let mut snapshot = Snapshot::clone(&snapshot(1, nodes, None));
+        snapshot.clusters[0].quorum.status = QuorumStatus::Lost;
+        let mut findings = snapshot.nodes[0].findings().clone();
+        for (status, is_unplanned) in [(QuorumStatus::Lost, false), (QuorumStatus::AtRisk, true)] {
+            let mut quorum = ServiceQuorum::default();
+            quorum.clusters.insert("c".into());
+            quorum.quorum.status = status;
+            quorum.is_unplanned = is_unplanned;
+            findings.quorums.push(quorum.into());
+        }
+        snapshot.nodes[0].set_findings(findings);
+        assert_eq!(unplanned_outages(&snapshot)[0].1, expected, "{nodes}");
+    }
+}

@@ -36,20 +36,14 @@ pub struct MaintenanceHandler {
     quorums: Option<Quorums>,
 }
 
-/// The views of services that a decision may rest on.
-#[derive(Clone, Copy)]
-enum Views<'a> {
-    /// The latest ones. Only a refusal is final.
-    Latest,
-    /// Those that were read during the call.
-    Fresh(&'a Refreshed),
-}
-
-struct Refreshed {
-    /// The quorums whose views arrived in time.
+/// What a decision rests on, besides the snapshot.
+struct Evidence {
+    /// The quorums on the stopping nodes.
     quorums: Vec<String>,
     /// Their nodes with a full filesystem, or why that is not known.
     full_nodes: Result<Vec<String>, String>,
+    /// Those whose views were read during the call. While it is `None`, only a refusal is final.
+    fresh: Option<Vec<String>>,
 }
 
 impl MaintenanceHandler {
@@ -70,19 +64,24 @@ impl MaintenanceHandler {
         MaintenanceHandler { quorums: Some(quorums), ..self }
     }
 
-    /// Reads the services on these nodes again.
-    async fn refresh(&self, members: &[Member], stopping: &[&Member]) -> Refreshed {
-        let mut names = self.quorums_of(members, stopping);
-        let Some(quorums) = self.quorums.as_ref().filter(|_| !names.is_empty()) else {
-            return Refreshed { quorums: Vec::new(), full_nodes: Ok(Vec::new()) };
+    async fn evidence(&self, members: &[Member], stopping: &[&Member]) -> Evidence {
+        let names = self.quorums_of(members, stopping);
+        let full_nodes = match self.quorums.as_ref().filter(|_| !names.is_empty()) {
+            Some(quorums) => quorums.full_nodes(&names).await,
+            None => Ok(Vec::new()),
         };
+        Evidence { quorums: names, full_nodes, fresh: None }
+    }
+
+    /// Reads these quorums again, and returns those whose views arrive in time.
+    async fn refresh(&self, names: &[String]) -> Vec<String> {
+        let Some(quorums) = self.quorums.as_ref().filter(|_| !names.is_empty()) else { return Vec::new() };
         let number = quorums.control().refresh(names.iter().map(String::as_str));
-        let full_nodes = quorums.full_nodes(&names).await;
         let mut stability = self.stability.clone();
-        let refreshed = stability.wait_for(|stability| stability.has_refreshed(&names, number));
+        let refreshed = stability.wait_for(|stability| stability.has_refreshed(names, number));
         drop(tokio::time::timeout(REFRESH_TIMEOUT, refreshed).await);
-        names.retain(|name| stability.borrow().has_refreshed(std::slice::from_ref(name), number));
-        Refreshed { quorums: names, full_nodes }
+        let is_fresh = |name: &&String| stability.borrow().has_refreshed(std::slice::from_ref(name), number);
+        names.iter().filter(is_fresh).cloned().collect()
     }
 
     fn quorums_of(&self, members: &[Member], stopping: &[&Member]) -> Vec<String> {
@@ -90,36 +89,6 @@ impl MaintenanceHandler {
         let stability = self.stability.borrow();
         let check = SafetyCheck::new(&stability, &config, members, &|_, _| None, self.clock.now().boot);
         check.iter().flat_map(|check| check.quorums_of(stopping)).map(|quorum| quorum.name.clone()).collect()
-    }
-
-    /// A service quorum replaces the count of heartbeats. A service without one on its nodes, such as Patroni's etcd,
-    /// still needs a majority of its hosts.
-    fn unchecked_reasons(
-        &self,
-        check: &SafetyCheck<'_>,
-        members: &[Member],
-        stopping: &[&Member],
-    ) -> Vec<String> {
-        let checked = check.quorums_of(stopping);
-        let related = members
-            .iter()
-            .filter(|node| checked.iter().any(|quorum| quorum.clusters.contains(&*node.cluster)));
-        let services = self.quorums.as_ref().map(|quorums| quorums.unchecked(related)).unwrap_or_default();
-        let is_stopping = |name: &String| stopping.iter().any(|node| node.name.as_str() == name);
-        let stays = |name: &&String| {
-            !is_stopping(name) && !check.is_in_maintenance(name) && check.results_valid_after(name).is_some()
-        };
-        let endangered = services.iter().filter(|service| {
-            service.nodes.iter().any(is_stopping)
-                && service.nodes.iter().filter(stays).count() * 2 <= service.nodes.len()
-        });
-        let reasons = endangered.map(|service| {
-            format!(
-                "{} has no quorum check, and may lose the majority of its hosts: run `{}`",
-                service.kind, service.command
-            )
-        });
-        reasons.collect()
     }
 
     fn unchecked_notes(&self, stopping: &[&Member]) -> Vec<String> {
@@ -164,24 +133,24 @@ impl MaintenanceHandler {
         }
     }
 
-    fn can_stop(&self, members: &[Member], stopping: &[&Member], views: Views<'_>) -> v1::Safety {
+    fn can_stop(&self, members: &[Member], stopping: &[&Member], evidence: &Evidence) -> v1::Safety {
         let unchecked = self.unchecked_notes(stopping);
         self.decide(members, |check, services| {
-            let mut safety = check.without(stopping);
-            if let Views::Fresh(Refreshed { quorums: fresh, full_nodes }) = views {
-                match full_nodes {
-                    Ok(nodes) => safety = check.with_full_filesystems(nodes).without(stopping),
-                    Err(error) => {
-                        safety.reasons.push(format!("the nodes' filesystems cannot be checked: {error}"))
-                    }
-                }
+            let full_nodes = evidence.full_nodes.as_deref().unwrap_or_default();
+            let mut safety = check.with_full_filesystems(full_nodes).without(stopping);
+            if let Err(error) = &evidence.full_nodes {
+                safety.reasons.push(format!("the nodes' filesystems cannot be checked: {error}"));
+            }
+            if let Some(fresh) = &evidence.fresh {
                 let stale =
                     check.quorums_of(stopping).into_iter().filter(|quorum| !fresh.contains(&quorum.name));
                 safety.reasons.extend(stale.map(|quorum| {
                     format!("quorum {}: its members gave no fresh views in time", quorum.title())
                 }));
             }
-            safety.reasons.extend(self.unchecked_reasons(check, members, stopping));
+            safety.reasons.extend(
+                self.quorums.iter().flat_map(|quorums| quorums.unchecked_reasons(check, members, stopping)),
+            );
             safety.notes.extend(unchecked);
             let valid_after =
                 |name: &str| check.results_valid_after(name).filter(|_| !check.is_in_maintenance(name));
@@ -218,13 +187,13 @@ impl MaintenanceHandler {
         members: &[Member],
         name: &str,
         by: Reservation<'_>,
-        views: Views<'_>,
+        evidence: &Evidence,
     ) -> Result<v1::ReserveNodeResponse, Status> {
         let (node, mut response) = (find(members, name)?, v1::ReserveNodeResponse::default());
         response.held = node.maintenance.as_ref().and_then(Reservation::of) == Some(by);
         response.safety = Some(match node.maintenance.as_ref().filter(|_| !response.held) {
             Some(other) => with_reasons(vec![format!("{name} is already in {}", describe(other))]),
-            None => self.can_stop(members, &[node], views),
+            None => self.can_stop(members, &[node], evidence),
         });
         Ok(response)
     }
@@ -266,12 +235,12 @@ impl MaintenanceService for MaintenanceHandler {
         check_count(&names)?;
         let current = self.current().await?;
         let stopping = find_all(current.members(), &names)?;
-        let mut safety = self.can_stop(current.members(), &stopping, Views::Latest);
+        let mut evidence = self.evidence(current.members(), &stopping).await;
+        let mut safety = self.can_stop(current.members(), &stopping, &evidence);
         if safety.safe {
-            let fresh = self.refresh(current.members(), &stopping).await;
+            evidence.fresh = Some(self.refresh(&evidence.quorums).await);
             let current = self.current().await?;
-            safety =
-                self.can_stop(current.members(), &find_all(current.members(), &names)?, Views::Fresh(&fresh));
+            safety = self.can_stop(current.members(), &find_all(current.members(), &names)?, &evidence);
         }
         let mut response = v1::CheckStopResponse::default();
         response.safety = Some(safety);
@@ -296,11 +265,12 @@ impl MaintenanceService for MaintenanceHandler {
         };
         let wanted = maintenance(&wanted, now)?;
         let is_safe = |response: &v1::ReserveNodeResponse| response.safety.as_ref().is_some_and(|it| it.safe);
-        let mut response = self.can_reserve(current.members(), &node, by, Views::Latest)?;
+        let mut evidence = self.evidence(current.members(), &[member]).await;
+        let mut response = self.can_reserve(current.members(), &node, by, &evidence)?;
         if is_safe(&response) {
-            let fresh = self.refresh(current.members(), &[member]).await;
+            evidence.fresh = Some(self.refresh(&evidence.quorums).await);
             let lock = self.registry.lock_members().await.map_err(|error| refused(&error))?;
-            response = self.can_reserve(lock.members(), &node, by, Views::Fresh(&fresh))?;
+            response = self.can_reserve(lock.members(), &node, by, &evidence)?;
             if is_safe(&response) {
                 let stored = lock.set_maintenance((&user, &reason), &node, wanted.as_ref(), now).await;
                 stored.map_err(|error| refused(&error))?;

@@ -1,13 +1,11 @@
 //! Builds the keys of a quorum check from a request and from the members that a trial has found. Pure.
 
 use quorate_common::model::findings::VoteState;
-use quorate_common::model::node::is_name;
 use quorate_common::model::service_quorum::{QuorumMember, ServiceQuorum};
-use quorate_health::QuorumCheck;
+use quorate_health::{QuorumCheck, split_address};
 use quorate_proto::current::AddQuorumRequest;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
 use tonic::Status;
 
 /// A check that is being set up.
@@ -17,21 +15,6 @@ pub(super) struct Definition<'a> {
     pub port: u16,
     pub nodes: BTreeSet<String>,
     pub addresses: BTreeMap<String, String>,
-}
-
-/// Splits `HOST` or `HOST:PORT`. An IPv6 address loses its brackets.
-pub(super) fn split(address: &str) -> Option<(String, Option<u16>)> {
-    if let Ok(socket) = address.parse::<SocketAddr>() {
-        return Some((socket.ip().to_string(), Some(socket.port())));
-    }
-    if let Ok(ip) = address.trim_matches(['[', ']']).parse::<IpAddr>() {
-        return Some((ip.to_string(), None));
-    }
-    let (host, port) = match address.split_once(':') {
-        Some((host, port)) => (host, Some(port.parse().ok()?)),
-        None => (address, None),
-    };
-    is_name(host).then(|| (host.to_owned(), port))
 }
 
 /// The members that the service itself lists.
@@ -57,7 +40,7 @@ impl<'a> Definition<'a> {
             !member.node.is_empty() && (member.votes > 0 || member.state == VoteState::Voting)
         };
         let mut members: Vec<_> =
-            listed(found).filter(is_wanted).map(|member| (member, split(&member.address))).collect();
+            listed(found).filter(is_wanted).map(|member| (member, split_address(&member.address))).collect();
         members.sort_by_key(|(member, address)| {
             (address.as_ref().and_then(|(_, port)| *port) != Some(self.port), member.votes == 0)
         });

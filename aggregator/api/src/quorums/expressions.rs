@@ -14,9 +14,13 @@ const EVERY: Duration = Duration::from_secs(1);
 /// For each expression, so that a slow one does not outdate the results of the others.
 const TIMEOUT: Duration = Duration::from_secs(1);
 const LIMITS: Limits = Limits { samples_max: 1_000_000, series_max: 50_000, bytes_max: 64 << 20 };
-/// No service keeps its data below `/boot`, which is often full.
-const FULL_FILESYSTEMS: &str = r#"node_filesystem_avail_bytes{node=~"NODES",mountpoint!~"/boot(/.*)?"} == 0
-    and node_filesystem_readonly{node=~"NODES"} == 0 and node_filesystem_size_bytes{node=~"NODES"} > 0"#;
+/// No service keeps its data below `/boot`, on a network mount or on a tiny one, which are often full.
+const DATA_FILESYSTEMS: &str = r#"mountpoint!~"/boot(/.*)?",fstype!~"nfs.*|cifs|smb3|fuse.*""#;
+/// Writes fail before the last block is used.
+const FULL_FILESYSTEMS: &str = "(node_filesystem_avail_bytes{DATA} < 2^20
+    or node_filesystem_files_free{DATA} == 0 and node_filesystem_files{DATA} > 0)
+    and node_filesystem_readonly{DATA} == 0 and node_filesystem_size_bytes{DATA} > 2^24
+    or quorate_filesystem_forced_readonly{DATA} == 1";
 const WRONG_TYPE: &str = "it must return an instant vector or a scalar";
 pub(super) const UNDECODABLE: &str = "this version cannot decode the stored quorum check: upgrade the aggregator, or repeat \
     `quorate quorum add` with `--replace`";
@@ -55,12 +59,13 @@ impl Quorums {
         }
     }
 
-    /// The nodes of these quorums that have a full, writable filesystem.
+    /// The nodes of these quorums that have a full filesystem, or one that has turned read-only.
     pub(crate) async fn full_nodes(&self, names: &[String]) -> Result<Vec<String>, String> {
         let snapshot = self.snapshots.borrow().clone();
         let named = snapshot.service_quorums().filter(|quorum| names.contains(&quorum.name));
         let nodes: Vec<&str> = named.flat_map(|quorum| &quorum.nodes).map(String::as_str).collect();
-        let text = FULL_FILESYSTEMS.replace("NODES", &nodes.join("|"));
+        let matchers = format!("node=~{:?},{DATA_FILESYSTEMS}", nodes.join("|"));
+        let text = FULL_FILESYSTEMS.replace("DATA", &matchers);
         let store = self.store.get().ok_or("the aggregator is starting")?.clone();
         let roster = self.roster();
         let clock = self.clock.clone();

@@ -3,12 +3,13 @@
 //! `NOT_FOUND` means that the nodes are not on this shard, so the other shards get the request next.
 
 use super::Quorums;
-use super::definition::{Definition, listed, split};
+use super::definition::{Definition, listed};
 use quorate_common::model::cluster::QuorumStatus;
 use quorate_common::model::findings::VoteState;
 use quorate_common::model::node::Member;
 use quorate_common::model::service_quorum::{QuorumMember, ServiceQuorum};
-use quorate_health::TrialError;
+use quorate_common::terminal::text::abridge;
+use quorate_health::{TrialError, split_address};
 use quorate_probe::adapter::Adapter;
 use quorate_proto::current::AddQuorumRequest;
 use quorate_proto::status;
@@ -30,7 +31,7 @@ impl Quorums {
         let invalid =
             || status::field("address", "field `address`: expected HOST or HOST:PORT, without a scheme");
         let (host, port) =
-            split(&request.address).filter(|(_, port)| *port != Some(0)).ok_or_else(invalid)?;
+            split_address(&request.address).filter(|(_, port)| *port != Some(0)).ok_or_else(invalid)?;
         if request.addresses.len() > ADDRESSES_MAX {
             return Err(status::field(
                 "addresses",
@@ -119,7 +120,8 @@ fn require_own_addresses(
     usual_hosts: &BTreeMap<String, String>,
 ) -> Result<(), Status> {
     for (node, address) in &definition.addresses {
-        let host = split(address).map(|(host, _)| host).filter(|host| usual_hosts.get(node) != Some(host));
+        let host =
+            split_address(address).map(|(host, _)| host).filter(|host| usual_hosts.get(node) != Some(host));
         if let Some((owner, host)) = usual_hosts.iter().find(|(_, usual)| Some(*usual) == host.as_ref()) {
             return Err(Status::invalid_argument(format!(
                 "{host} is the address of node {owner}, not of {node}"
@@ -150,18 +152,19 @@ fn require_usable(quorum: &ServiceQuorum, allows_unmatched: bool) -> Result<(), 
 }
 
 fn unreadable(quorum: &ServiceQuorum) -> Status {
-    let members = quorum.failed().take(NAMED_MAX).map(|member| format!("{}: {}", member.name, member.detail));
-    let causes: Vec<String> = quorum.reasons.iter().take(1).cloned().chain(members).collect();
+    let members = quorum.failed().map(|member| format!("{}: {}", member.name, member.detail));
+    let causes: Vec<String> =
+        quorum.reasons.iter().take(1).cloned().chain(abridge(members, NAMED_MAX)).collect();
     let fix = match listed(quorum).next() {
-        Some(_) => "",
+        Some(_) => ". `quorate quorum add --help` has the flags for these settings",
         None => {
-            ". Check the address, --tls and the credentials; a service that listens only on loopback, or that only another shard reaches, needs --node"
+            ". Check the address, --tls, and --username with --password-file or else --token-file; a service that listens only on loopback, or that only another shard reaches, needs --node"
         }
     };
     Status::failed_precondition(format!("the check does not work: {}{fix}", causes.join("; ")))
 }
 
 fn names<'a>(members: impl Iterator<Item = &'a QuorumMember>) -> String {
-    let names = members.take(NAMED_MAX).map(|member| format!("{} ({})", member.name, member.address));
-    names.collect::<Vec<_>>().join(", ")
+    let names = members.map(|member| format!("{} ({})", member.name, member.address));
+    abridge(names, NAMED_MAX).join(", ")
 }

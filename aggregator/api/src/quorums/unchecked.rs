@@ -1,7 +1,8 @@
 //! Finds the clustered services among the nodes' listeners that no quorum covers.
 
 use super::Quorums;
-use quorate_common::model::node::Member;
+use quorate_common::model::node::{Member, MemberRole};
+use quorate_health::SafetyCheck;
 use quorate_probe::ListeningService;
 use quorate_probe::adapter::clustered;
 use quorate_proto::current::UncheckedService;
@@ -30,6 +31,48 @@ impl Quorums {
             }
         }
         services.into_values().collect()
+    }
+
+    /// A service quorum replaces the count of heartbeats, but an unchecked service beside it still needs a majority of its
+    /// hosts.
+    pub(crate) fn unchecked_reasons(
+        &self,
+        check: &SafetyCheck<'_>,
+        members: &[Member],
+        stopping: &[&Member],
+    ) -> BTreeSet<String> {
+        let snapshot = self.snapshots.borrow().clone();
+        let is_stopping = |name: &String| stopping.iter().any(|node| node.name.as_str() == name);
+        let stays = |name: &&String| {
+            !is_stopping(name) && !check.is_in_maintenance(name) && check.results_valid_after(name).is_some()
+        };
+        let mut reasons = BTreeSet::new();
+        for quorum in snapshot.service_quorums() {
+            let is_related = |node: &&Member| quorum.clusters.contains(&*node.cluster);
+            if !stopping.iter().any(is_related) {
+                continue;
+            }
+            let related = members.iter().filter(is_related);
+            for UncheckedService { kind, nodes, command, .. } in self.unchecked(related.clone()) {
+                let mut hosts: BTreeSet<&str> = nodes.iter().map(String::as_str).collect();
+                if quorum.kind == "patroni" && clustered::is_dcs(&kind) {
+                    // A dead member has no listener, so every voter and Patroni node is assumed to have one.
+                    let voters = related.clone().filter(|node| node.role == MemberRole::Voter);
+                    hosts.extend(voters.map(|node| node.name.as_str()));
+                    hosts.extend(quorum.nodes.iter().map(String::as_str));
+                } else if hosts.len() < 3 {
+                    // No order of stops keeps its majority.
+                    continue;
+                }
+                let keeps_majority = nodes.iter().filter(stays).count() * 2 > hosts.len();
+                if nodes.iter().any(is_stopping) && !keeps_majority {
+                    reasons.insert(format!(
+                        "{kind} has no quorum check, and may lose the majority of its hosts: run `{command}`"
+                    ));
+                }
+            }
+        }
+        reasons
     }
 
     fn kinds_on(&self, node: &Member) -> BTreeSet<&'static str> {

@@ -48,6 +48,11 @@ impl Host {
     }
 }
 
+/// Splits `HOST` or `HOST:PORT`. An IPv6 address loses its brackets.
+pub fn split_address(address: &str) -> Option<(String, Option<u16>)> {
+    Host::parse(address).map(|(host, port)| (host.to_string().replace(['[', ']'], ""), port))
+}
+
 /// The form used in URLs.
 impl fmt::Display for Host {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

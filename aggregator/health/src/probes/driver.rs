@@ -197,6 +197,7 @@ impl Driver {
                     _ => None,
                 };
                 Job::local(Check { name: id.clone(), ..assigned.check })
+                    .without_series()
                     .with_dialer(dialer.unwrap_or_default())
             };
             return self.runner.set(checks.into_iter().map(job));

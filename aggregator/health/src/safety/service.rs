@@ -5,6 +5,8 @@ use crate::probes::describe_member;
 use quorate_common::model::findings::{LinkState, VoteState};
 use quorate_common::model::node::{Liveness, Member};
 use quorate_common::model::service_quorum::{QuorumMember, Requirement, ServiceQuorum};
+use quorate_common::terminal::text::abridge;
+use quorate_probe::adapter::clustered::is_dcs;
 use std::collections::{BTreeMap, BTreeSet};
 
 impl<'a> SafetyCheck<'a> {
@@ -43,7 +45,7 @@ impl<'a> SafetyCheck<'a> {
             safety.reasons.push(line(blocker));
             safety
                 .reasons
-                .extend(quorum.failed().take(NAMED_MAX).map(|member| describe_member(quorum, member)));
+                .extend(abridge(quorum.failed().map(|member| describe_member(quorum, member)), NAMED_MAX));
             return;
         }
         let is_stopping =
@@ -74,11 +76,9 @@ impl<'a> SafetyCheck<'a> {
                 leader
                     .map(|leader| line(&format!("{} leads, so stopping it causes a failover", leader.name))),
             );
-            safety.notes.extend(quorum.notes.iter().take(NAMED_MAX).map(|note| line(note)));
+            safety.notes.extend(abridge(quorum.notes.iter().map(|note| line(note)), NAMED_MAX));
             let mut all = self.snapshot.service_quorums();
-            if quorum.kind == "patroni"
-                && !all.any(|other| ["etcd", "consul", "zookeeper"].contains(&&*other.kind))
-            {
+            if quorum.kind == "patroni" && !all.any(|other| is_dcs(&other.kind)) {
                 safety
                     .notes
                     .push(line("its DCS is not checked: add a quorum for its etcd, Consul or ZooKeeper"));
@@ -92,13 +92,14 @@ impl<'a> SafetyCheck<'a> {
         // A service may have dropped a member that is going to return.
         let is_whole = quorum.is_sound() && others.iter().all(|(member, _)| member.is_stable);
         safety.is_permanent |= is_whole && unmet.iter().any(is_hopeless);
-        safety.reasons.extend(unmet.into_iter().take(NAMED_MAX).map(tally));
-        safety.reasons.extend(others.iter().filter_map(|(_, why)| why.clone()).take(NAMED_MAX));
+        safety.reasons.extend(abridge(unmet.into_iter().map(tally), NAMED_MAX));
+        safety.reasons.extend(abridge(others.iter().filter_map(|(_, why)| why.clone()), NAMED_MAX));
         safety.reasons.dedup();
         let name =
             |id: &str| quorum.members.iter().find(|member| member.id == id).map_or("", |member| &member.name);
-        let cut = links.iter().filter(|(from, to)| works(from) && works(to)).take(NAMED_MAX);
-        safety.reasons.extend(cut.map(|(from, to)| format!("{} cannot reach {}", name(from), name(to))));
+        let cut = links.iter().filter(|(from, to)| works(from) && works(to));
+        let cut = cut.map(|(from, to)| format!("{} cannot reach {}", name(from), name(to)));
+        safety.reasons.extend(abridge(cut, NAMED_MAX));
     }
 
     fn why_not_counted(
@@ -118,7 +119,7 @@ impl<'a> SafetyCheck<'a> {
             Some(format!("{node} is {}", agent.liveness_detail()))
         } else if self.full_nodes.contains(node) {
             Some(format!(
-                "{node} has a full filesystem, so it may fail in an election: see `quorate node {node}`"
+                "{node} has a failed or full filesystem, so it may fail in an election: see `quorate node {node}`"
             ))
         } else if let Some(host) = possible_host.filter(|_| node.is_empty()) {
             Some(format!(

@@ -25,6 +25,11 @@ pub fn kind(program: &str, addresses: &[String]) -> Option<&'static str> {
         .map(|(kind, ..)| *kind)
 }
 
+/// Whether Patroni can keep its state in this kind of service.
+pub fn is_dcs(kind: &str) -> bool {
+    ["etcd", "consul", "zookeeper"].contains(&kind)
+}
+
 /// The command that adds a quorum check for the service on a node.
 pub fn add_command(kind: &str, node: &str) -> String {
     format!("quorate quorum add {kind} localhost --node {node}")

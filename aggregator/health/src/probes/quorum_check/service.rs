@@ -5,6 +5,7 @@ use crate::probes::address::{Endpoint, Host};
 use quorate_common::model::node::{Member, MemberRole, is_name};
 use quorate_probe::adapter::{Adapter, REFRESH_LABEL, TLS_SUFFIX};
 use quorate_probe::{AllowList, Check, Dialer, HttpOptions, TlsOptions};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -128,7 +129,10 @@ impl ServiceDefinition {
         if adapter.is_none() && config.expr.is_none() {
             return None;
         }
-        let identity = serde_json::json!([config.preset, config.port(), config.master_name]);
+        let mut ports: BTreeSet<u16> =
+            config.addresses.keys().map(|node| config.address_of(node).1).collect();
+        ports.remove(&config.port());
+        let identity = serde_json::json!([config.preset, config.port(), ports, config.master_name]);
         let lag = "`maximum_lag_on_failover` is not used, because Patroni reports its own";
         let mut definition = ServiceDefinition {
             name: name.into(),

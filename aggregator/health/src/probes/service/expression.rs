@@ -42,7 +42,9 @@ pub(super) fn observe(
     };
     let mut observation = Observation::new(definition, writes);
     observation.quorum.quorum.need = votes.need;
-    if votes.need > majority {
+    let is_constant =
+        definition.config.expressions().nth(1).is_some_and(|need| need.trim().parse::<f64>().is_ok());
+    if votes.need > majority && !is_constant {
         observation
             .warnings
             .push(format!("it needs {} votes, so it expects more than its declared nodes have", votes.need));

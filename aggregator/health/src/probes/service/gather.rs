@@ -240,7 +240,10 @@ impl Reading<'_> {
 
     /// Why it has no view. `has_views` says whether other members respond to the same settings.
     pub(super) fn failure(&self, proven: &BTreeSet<Vantage>, has_views: bool) -> Failure {
+        let concluded = self.evidence.conclude(proven);
         let unreadable = |outcome: &Outcome| match outcome.reason() {
+            // Agents may read a member that the aggregator may not.
+            _ if outcome.status == Status::Denied && concluded.0.is_lost() => None,
             reason::DNS | reason::TIMEOUT | reason::LOCAL_RESOURCES => None,
             reason::AUTH | reason::CONFIG => Some(""),
             // What a port that has moved to TLS does, or one that wants a client certificate.
@@ -258,7 +261,7 @@ impl Reading<'_> {
         let is_host_down =
             self.node.and_then(|node| node.findings.host).is_some_and(|host| host.liveness == Liveness::Down);
         let unsupported = self.outcomes().find(|outcome| outcome.reason() == reason::UNSUPPORTED);
-        let (state, detail) = match self.evidence.conclude(proven) {
+        let (state, detail) = match concluded {
             (VoteState::Unknown, _) if is_host_down && !proven.is_empty() => {
                 (VoteState::Unreachable, "its host is down".into())
             }

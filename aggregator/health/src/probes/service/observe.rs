@@ -10,7 +10,7 @@ use crate::probes::quorum_check::ServiceDefinition;
 use members::Matcher;
 use quorate_common::model::findings::VoteState;
 use quorate_common::model::service_quorum::{Peer, QuorumMemory, QuorumSide, ServiceQuorum, basis};
-use quorate_common::terminal::text::clean;
+use quorate_common::terminal::text::{abridge, clean};
 use quorate_probe::adapter::{Adapter, Survey, View, Writes};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -79,8 +79,8 @@ pub(super) fn text(text: &str) -> String {
     clean(text.char_indices().nth(TEXT_CHARS_MAX).map_or(text, |(end, _)| &text[..end]))
 }
 
-fn texts(all: &[String]) -> impl Iterator<Item = String> {
-    all.iter().take(NAMED_MAX).map(|line| text(line))
+fn texts(all: &[String]) -> Vec<String> {
+    abridge(all.iter().map(|line| text(line)), NAMED_MAX)
 }
 
 /// Applies a service's rules to its readings, and updates what is known about it.
@@ -100,7 +100,12 @@ pub(super) fn observe<'a>(
     let mut survey = Survey::new(&sides.main, listed);
     survey.declared = gatherer.declared.len();
     let mut assessment = adapter.assess(&survey);
-    assessment.members.truncate(View::MEMBERS_MAX);
+    if assessment.members.len() > View::MEMBERS_MAX {
+        let limit = View::MEMBERS_MAX;
+        assessment.writes =
+            Writes::Unknown(format!("it has more than {limit} members: let its votes follow `expr`"));
+        assessment.members.truncate(limit);
+    }
     memory.cluster_id.clone_from(&sides.cluster_id);
     memory.peers = assessment.members.iter().map(|standing| standing.peer.clone()).collect();
     memory.peers.sort_by(|a, b| a.id.cmp(&b.id));
@@ -140,6 +145,7 @@ fn find_broken_links(
     let quorum = &mut observation.quorum;
     let row = |id: &str| quorum.members.iter().find(|member| member.id == id);
     let mut untried_port = None;
+    let mut broken = Vec::new();
     for view in &sides.main {
         let Some(from) = row(&view.id) else { continue };
         let node = gatherer.fleet.node(&from.node);
@@ -152,12 +158,11 @@ fn find_broken_links(
             untried_port = untried_port.or(peer.link_port.filter(|_| reaches.is_none()));
             if reaches == Some(false) || view.unreachable.contains(&peer.id) {
                 quorum.rules.broken_links.insert((view.id.clone(), peer.id.clone()));
-                if quorum.rules.broken_links.len() <= NAMED_MAX {
-                    observation.warnings.push(format!("{} cannot reach {}", from.name, to.name));
-                }
+                broken.push(format!("{} cannot reach {}", from.name, to.name));
             }
         }
     }
+    observation.warnings.extend(abridge(broken, NAMED_MAX));
     if let Some(port) = untried_port {
         quorum.notes.push(format!(
             "port {port} between its members is not checked: add their addresses to `[remote_checks] allow` on their agents"

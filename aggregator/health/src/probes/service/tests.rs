@@ -1,5 +1,7 @@
 //! A simulated etcd: the evaluator and the safety check run against a world that answers with views.
 
+mod settings;
+
 use crate::probes::address::Host;
 use crate::probes::exchange::{MemberRun, Outcome, Request, Status, Target};
 use crate::tests::{at, member};
@@ -31,6 +33,8 @@ struct World {
     cuts: BTreeSet<(u8, u8)>,
     /// The refresh that the readers have reached.
     refresh: u64,
+    /// Whether the agents may read the members, instead of the aggregator.
+    is_read_by_agents: bool,
 }
 
 impl World {
@@ -52,6 +56,7 @@ impl World {
             strays: BTreeMap::new(),
             cuts: BTreeSet::new(),
             refresh: 0,
+            is_read_by_agents: false,
         };
         world.run(8);
         world
@@ -91,12 +96,16 @@ impl World {
     }
 
     fn answer(&self, request: &Request) -> Outcome {
-        let (None, Target::Member { endpoint, .. }) = (request.from, &request.target) else {
+        let may_read = request.from.is_none() || self.is_read_by_agents;
+        let (true, Target::Member { endpoint, .. }) = (may_read, &request.target) else {
             return Outcome { status: Status::Denied, error: "".into(), run: None };
         };
         let Host::Ip(IpAddr::V4(ip)) = endpoint.host else { panic!("{endpoint}") };
-        let id = ip.octets()[3];
-        let (status, cause) = self.errors.get(&id).copied().unwrap_or((Status::Passed, ""));
+        let id = request.from.filter(|_| ip.is_loopback()).map_or(ip.octets()[3], |node| node.0 as u8);
+        let (status, cause) = match request.from {
+            None if self.is_read_by_agents => (Status::Denied, reason::CONFIG),
+            _ => self.errors.get(&id).copied().unwrap_or((Status::Passed, "")),
+        };
         let run = MemberRun {
             view: cause.is_empty().then(|| serde_json::from_value(self.view(id)).unwrap()),
             reason: cause.into(),

@@ -18,11 +18,13 @@ export interface ChartPlan extends ChartStyle {
 
 /** A LogQL rule has no syntax tree. */
 export function chartsOf(alert: Alert, rule?: AlertRule & { tree: Tree | null }): ChartPlan[] {
-  const { node, cluster, service } = alert.labels;
+  const { node, cluster, service, quorum } = alert.labels;
   // These built-in metrics are flags. The numbers behind them say more.
   const reads = (prefix: RegExp): boolean => prefix.test(rule?.expr ?? "");
   if (service && reads(/^quorate_service_problem\b/)) return serviceCharts(service);
   if (cluster && reads(/^quorate_mass_loss\b/)) return [nodesUp(cluster), votes(cluster)];
+  if (cluster && quorum && reads(/^quorate_service_quorum_(status|split_brain)\b/))
+    return [members(cluster, quorum), nodesUp(cluster)];
   if (cluster && reads(/^quorate_(service_)?quorum_status\b|\bquorate_quorum_vote_info\b/))
     return [votes(cluster), nodesUp(cluster)];
   if (node && reads(/^quorate_node_(up|left) == /)) return [nodeUp(node), usage(node)];
@@ -61,6 +63,17 @@ function votes(cluster: string): ChartPlan {
     { expr: `quorate_quorum_votes_needed${own}`, legend: "Needed for quorum" },
   ];
   return { label: "Votes", queries };
+}
+
+function members(cluster: string, quorum: string): ChartPlan {
+  const own = `cluster=${quote(cluster)},quorum=${quote(quorum)}`;
+  const count = (more: string): string =>
+    `count(group by (member) (quorate_service_quorum_member_info{${own}${more}}))`;
+  const queries = [
+    { expr: `${count(',state="voting"')} or 0 * ${count("")}`, legend: "Working" },
+    { expr: count(""), legend: "All" },
+  ];
+  return { label: `Members of ${quorum}`, queries };
 }
 
 function nodesUp(cluster: string): ChartPlan {
