@@ -6,7 +6,7 @@ use super::access::{Access, now, unreadable, verify_version};
 use super::{Assessment, View};
 use crate::protocol::redis::Connection;
 use crate::report::reason;
-use latent::{Latent, Settings};
+use latent::{DRY_RUN, Latent, Settings};
 use quorate_common::model::service_quorum::{Peer, Requirement};
 use quorate_common::model::time::BootTime;
 use quorate_fetch::{FetchError, Trace};
@@ -17,8 +17,8 @@ use std::time::Duration;
 
 /// A replica acknowledges every second, while its link stays `up` for a minute after a cut.
 const ACK_AGE_S_MAX: u64 = 4;
-/// How long an `OOM` error counts as a refusal.
-const OOM_AGE_MAX: Duration = Duration::from_secs(10);
+/// How long a client's error counts as a refusal.
+const ERROR_AGE_MAX: Duration = Duration::from_secs(10);
 /// How much longer than the quickest voter another may take to notice a failure.
 pub(super) const DETECTION_SPREAD_MS_MAX: u64 = 30_000;
 const LOADING: &str = "it is loading its data";
@@ -28,9 +28,16 @@ const NO_PERSISTENCE: &str = "a master has no `appendonly`, and its `save` is of
 /// What a reader remembers about its server.
 #[derive(Default)]
 pub(super) struct History {
-    oom_count: Option<u64>,
-    oom_at: Option<BootTime>,
+    oom: ErrorCounter,
+    denials: ErrorCounter,
     pub latent: Latent,
+}
+
+/// Follows one `errorstat_` field of `INFO`.
+#[derive(Default)]
+struct ErrorCounter {
+    count: Option<u64>,
+    rose_at: Option<BootTime>,
 }
 
 /// The named values of a reply.
@@ -116,14 +123,13 @@ impl Fields {
     }
 }
 
-impl History {
-    /// A write's own buffers count towards the limit, so a full server can report a little less than that.
-    fn has_recent_oom(&mut self, info: &Fields, read_at: BootTime) -> bool {
-        let count = Fields::split(info.text("errorstat_OOM").split(','), '=').number("count").unwrap_or(0);
-        if self.oom_count.replace(count).is_some_and(|before| count > before) {
-            self.oom_at = Some(read_at);
+impl ErrorCounter {
+    fn is_rising(&mut self, field: &str, read_at: BootTime) -> bool {
+        let count = Fields::split(field.split(','), '=').number("count").unwrap_or(0);
+        if self.count.replace(count).is_some_and(|before| count > before) {
+            self.rose_at = Some(read_at);
         }
-        self.oom_at.is_some_and(|at| read_at.since(at) < OOM_AGE_MAX)
+        self.rose_at.is_some_and(|at| read_at.since(at) < ERROR_AGE_MAX)
     }
 }
 
@@ -131,8 +137,12 @@ impl Server {
     /// Why writes would not resume if it were chosen to replace `master`.
     fn why_unfit(&self, master: &Server) -> Option<String> {
         self.refusal.clone().or_else(|| self.settings.obstacle.clone()).or_else(|| {
-            let user =
-                master.settings.writers.as_ref()?.difference(self.settings.writers.as_ref()?).next()?;
+            let writers = self.settings.writers.as_ref()?;
+            // A master without `ACL DRYRUN`, as in an upgrade from 6.2, lists its read-only users as writers.
+            let is_vague =
+                master.settings.unread.iter().any(|command| command == DRY_RUN) && !writers.is_empty();
+            let mut lacking = master.settings.writers.as_ref()?.difference(writers);
+            let user = lacking.find(|user| !is_vague || !self.settings.readers.contains(*user))?;
             Some(format!("its ACL does not let the user {user} write"))
         })
     }
@@ -214,7 +224,8 @@ pub(super) async fn read_server(
                 Some("it has fewer good replicas than min-replicas-to-write (NOREPLICAS)".into());
         }
     }
-    if history.has_recent_oom(info, now()) || is_full(info)? {
+    // A write's own buffers count towards the limit, so a full server can report a little less than that.
+    if history.oom.is_rising(info.text("errorstat_OOM"), now()) || is_full(info)? {
         server.refusal = Some("its memory is full (OOM): raise maxmemory, or delete keys".into());
     }
     let clients = ["connected_clients", "connected_slaves", "cluster_connections"];
@@ -222,8 +233,9 @@ pub(super) async fn read_server(
     if info.number("maxclients").is_ok_and(|limit: u64| clients >= limit) {
         server.refusal = Some("it accepts no more clients: raise maxclients".into());
     }
-    if server.settings.writers.as_ref().is_some_and(BTreeSet::is_empty)
-        && !info.text("errorstat_NOPERM").is_empty()
+    // Clients may write with other commands than `SET`.
+    if history.denials.is_rising(info.text("errorstat_NOPERM"), now())
+        && server.settings.writers.as_ref().is_some_and(BTreeSet::is_empty)
     {
         server.refusal = Some("its ACL lets no user write (NOPERM)".into());
     }
@@ -333,6 +345,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_read_only_user_is_no_fault_if_the_master_cannot_tell() {
+        let mut master = Server::default();
+        master.settings.writers = Some(["app", "monitor"].map(String::from).into());
+        let mut replica = Server::default();
+        replica.settings.writers = Some(["app".to_owned()].into());
+        replica.settings.readers.insert("monitor".into());
+        assert!(replica.why_unfit(&master).is_some());
+        master.settings.unread.push(DRY_RUN.into());
+        assert_eq!(replica.why_unfit(&master), None);
+        replica.settings.readers.clear();
+        assert!(replica.why_unfit(&master).is_some());
+    }
+
+    #[test]
     fn only_a_recent_oom_error_is_a_refusal() {
         let mut history = History::default();
         for (second, count, expected) in
@@ -340,7 +366,7 @@ mod tests {
         {
             let info = Fields::of_lines(&format!("errorstat_OOM:count={count}"));
             let read_at = BootTime::default() + Duration::from_secs(second);
-            assert_eq!(history.has_recent_oom(&info, read_at), expected, "{second}");
+            assert_eq!(history.oom.is_rising(info.text("errorstat_OOM"), read_at), expected, "{second}");
         }
     }
 }

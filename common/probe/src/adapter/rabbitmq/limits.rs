@@ -22,11 +22,12 @@ impl Limits<'_> {
     pub(super) async fn refusal(&mut self, queues: &[Queue]) -> Result<Option<String>, FetchError> {
         let may_reject =
             queues.iter().any(|queue| queue.is_quorum() && queue.arguments["x-overflow"] == REJECT)
-                || self
-                    .list("/api/policies")
-                    .await?
-                    .iter()
-                    .any(|policy| policy["definition"]["overflow"] == REJECT);
+                || queues.iter().any(Queue::is_quorum)
+                    && self
+                        .list("/api/policies")
+                        .await?
+                        .iter()
+                        .any(|policy| policy["definition"]["overflow"] == REJECT);
         if may_reject && let Some(full) = self.list(LENGTHS).await?.iter().filter_map(why_full).min() {
             return Ok(Some(full));
         }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+pub(super) const DRY_RUN: &str = "ACL DRYRUN";
 /// Sentinel promotes with one transaction, which fails as a whole. These are only named, and never run.
 const PROMOTION: [&[&str]; 5] = [
     &["MULTI"],
@@ -33,6 +34,8 @@ pub(in crate::adapter) struct Settings {
     pub lacks_masterauth: bool,
     /// The users who are not known to be denied `SET`.
     pub writers: Option<BTreeSet<String>>,
+    /// The other users.
+    pub readers: BTreeSet<String>,
     /// Why Sentinel cannot promote it.
     pub obstacle: Option<String>,
     /// The commands that the server refused.
@@ -80,6 +83,8 @@ impl Latent {
                     || !self.denies(connection, user, &["SET", "key", "1"]).await?
                 {
                     writers.insert(user.clone());
+                } else {
+                    self.settings.readers.insert(user.clone());
                 }
             }
             self.settings.writers = Some(writers);
@@ -171,7 +176,7 @@ impl Latent {
         user: &str,
         words: &[&str],
     ) -> Result<bool, FetchError> {
-        let answer = self.commands.run(connection, "ACL DRYRUN", &[&[user], words].concat()).await?;
+        let answer = self.commands.run(connection, DRY_RUN, &[&[user], words].concat()).await?;
         Ok(answer.unwrap_or_default().concat().contains("no permissions to run"))
     }
 

@@ -18,16 +18,16 @@ pub(super) struct OpenPorts {
 }
 
 impl OpenPorts {
-    /// The server logs a warning for this, so it is done once for each session.
-    pub(super) async fn probe(view: &View, details: &Details, access: &Access) -> OpenPorts {
+    /// The server logs a warning for each connection, so a port that was as it should be is not tried again.
+    pub(super) async fn probe(self, view: &View, details: &Details, access: &Access) -> OpenPorts {
         let Some(own) = entry(view, &view.id).filter(|own| own.votes > 0) else {
             return OpenPorts::default();
         };
-        let (election, quorum) = tokio::join!(
-            is_open(access, details.election_ports.get(&own.id).copied()),
-            is_open(access, own.link_port.filter(|_| !view.is_leader())),
-        );
-        OpenPorts { election, quorum }
+        let election_port =
+            details.election_ports.get(&own.id).copied().filter(|_| self.election != Some(true));
+        let quorum_port = own.link_port.filter(|_| !view.is_leader() && self.quorum != Some(false));
+        let (election, quorum) = tokio::join!(is_open(access, election_port), is_open(access, quorum_port));
+        OpenPorts { election: election.or(self.election), quorum: quorum.or(self.quorum) }
     }
 }
 

@@ -3,27 +3,32 @@
 use super::election::OpenPorts;
 use super::session::Session;
 use super::{Details, STANDALONE, config};
-use crate::adapter::access::{Access, unreadable, verify_version};
+use crate::adapter::access::{Access, now, unreadable, verify_version};
 use crate::adapter::{Reader, Reading, View};
 use crate::protocol::excerpt;
 use quorate_common::model::service_quorum::Peer;
+use quorate_common::model::time::BootTime;
 use quorate_fetch::{FetchError, Trace};
 use std::net::IpAddr;
+use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 const STATUS_BYTES_MAX: u64 = 16 << 10;
+/// A refused stop opens no new session, so a port's repair must be noticed without one.
+const PORT_RETRY_PAUSE: Duration = Duration::from_secs(10);
 
 /// A server closes its connections when its mode changes, so the status holds for as long as the session.
 #[derive(Default)]
 pub(super) struct ZooKeeperReader(Option<(Status, Session)>);
 
-/// The answer to `srvr`, and what else is read once for each session.
+/// The answer to `srvr`, and what else is kept for one session.
 struct Status {
     version: String,
     mode: String,
     zxid: u64,
-    open_ports: Option<OpenPorts>,
+    open_ports: OpenPorts,
+    ports_tried_at: Option<BootTime>,
 }
 
 impl Reader for ZooKeeperReader {
@@ -88,7 +93,8 @@ async fn read_status(access: &Access, trace: &mut Trace) -> Result<Option<Status
             version: field("Zookeeper version: ")?.split(['-', ',']).next()?.into(),
             mode: field("Mode: ")?.into(),
             zxid: u64::from_str_radix(field("Zxid: 0x")?, 16).ok()?,
-            open_ports: None,
+            open_ports: OpenPorts::default(),
+            ports_tried_at: None,
         })
     };
     let status = parse().ok_or_else(|| unreadable("srvr", excerpt(&reply)))?;
@@ -148,9 +154,10 @@ async fn member(
         view.position = Some(zxid);
     }
     view.members = members;
-    if status.open_ports.is_none() {
-        status.open_ports = Some(OpenPorts::probe(&view, &details, access).await);
+    if status.ports_tried_at.is_none_or(|at| now().since(at) >= PORT_RETRY_PAUSE) {
+        status.open_ports = status.open_ports.probe(&view, &details, access).await;
+        status.ports_tried_at = Some(now());
     }
-    details.open_ports = status.open_ports.unwrap_or_default();
+    details.open_ports = status.open_ports;
     Ok(view.with_details(&details))
 }
