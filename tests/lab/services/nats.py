@@ -84,6 +84,16 @@ class Nats(Service):
         names = [group["leader"], *(peer["name"] for peer in group["replicas"])]
         return [host for name in names for host in self.hosts if host.name == name]
 
+    def common_leader(self) -> Host:
+        """Holds elections until the leader of the main stream also leads the meta group."""
+        while (leader := wait_for("a leader", self.stream_hosts)[0]).name != self.meta_leader():
+            self.admin("STREAM.LEADER.STEPDOWN.lab")
+            self.lab.expect_writes()
+        return leader
+
+    def meta_leader(self) -> str:
+        return str(self.get(self.hosts[0], "/jsz")["meta_cluster"]["leader"])
+
     def membership_changes(self) -> Sequence[Change]:
         return (self.add_unreplicated_stream,)
 
@@ -126,7 +136,8 @@ class Nats(Service):
 
 @scenario(Nats)
 def blocked_routes(lab: Lab, nats: Nats) -> None:
-    leader, first, second = nats.stream_hosts()
+    leader = nats.common_leader()
+    first, second = nats.others(leader)
     lab.partition([first], [second])
     lab.expect_status(reason="cannot reach")
     lab.expect_unsafe(leader, reason="meta group")
@@ -186,3 +197,18 @@ def latent_faults(lab: Lab, nats: Nats) -> None:
     lab.expect_status("available")
     nats.restrict_stream(sealed=True)
     lab.expect_outage("sealed")
+
+
+@scenario(Nats)
+def renamed_server(lab: Lab, nats: Nats) -> None:
+    renamed, follower = nats.others(nats.common_leader())
+    lab.expect_safe(renamed)
+    config = json.loads((renamed.directory / "nats.conf").read_text())
+    config["server_name"] = "renamed"
+    renamed.spawn("nats", "nats-server", "-c", renamed.write("nats.conf", json.dumps(config, indent=1)))
+    lab.step(f"rename {renamed}")
+    lab.expect_status("at_risk", reason="another member responds")
+    lab.expect_unsafe(follower, reason="2 of 4 votes")
+    lab.stop(follower)
+    lab.expect_outage()
+    lab.expect_status("lost")

@@ -219,6 +219,7 @@ def unchecked_etcd(lab: Lab, patroni: Patroni) -> None:
     replicas = patroni.others(patroni.leader())
     lab.expect_unsafe(*replicas, reason="etcd has no quorum check")
     lab.expect_safe(replicas[0])
+    lab.expect_unsafe(replicas[1], reason="etcd has no quorum check")
 
 
 @scenario(Patroni, start=False)

@@ -43,8 +43,17 @@ impl Quorums {
     ) -> BTreeSet<String> {
         let snapshot = self.snapshots.borrow().clone();
         let is_stopping = |name: &String| stopping.iter().any(|node| node.name.as_str() == name);
+        // A node reports its listeners long after they close, so one with a failed member may have lost the others too.
+        let failed: BTreeSet<&str> = snapshot
+            .service_quorums()
+            .flat_map(|quorum| quorum.failed())
+            .map(|member| &*member.node)
+            .collect();
         let stays = |name: &&String| {
-            !is_stopping(name) && !check.is_in_maintenance(name) && check.results_valid_after(name).is_some()
+            !is_stopping(name)
+                && !failed.contains(name.as_str())
+                && !check.is_in_maintenance(name)
+                && check.results_valid_after(name).is_some()
         };
         let mut reasons = BTreeSet::new();
         for quorum in snapshot.service_quorums() {

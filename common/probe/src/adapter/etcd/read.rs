@@ -245,7 +245,9 @@ fn alarm(errors: &[String]) -> Option<String> {
         "NOSPACE" => {
             "database full (NOSPACE): compact and defragment it, then run `etcdctl alarm disarm`".into()
         }
-        "CORRUPT" => "data corrupt (CORRUPT): replace the member that `etcdctl alarm list` names".into(),
+        "CORRUPT" => {
+            "data corrupt (CORRUPT): compare the members with `etcdctl endpoint hashkv --cluster`".into()
+        }
         name => format!("the alarm {name} is raised"),
     })
 }

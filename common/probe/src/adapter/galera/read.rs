@@ -226,6 +226,9 @@ impl Variables {
     fn view(&self, state: State) -> Result<View, FetchError> {
         let own = self.own_address().and_then(peer);
         let problem = match state {
+            State::NonPrimary if self.text("wsrep_local_state_comment") == "Inconsistent" => {
+                Some("it was evicted as inconsistent, and needs a full state transfer")
+            }
             State::NonPrimary => Some("it is not in a primary component"),
             State::Joiner => Some("it is a joiner that has not caught up"),
             // Percona Server has it only for sessions.

@@ -19,6 +19,9 @@ pub(super) fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     assessment.requirements = vec![votes];
     assessment.notes.push("the Raft groups of consumers are not checked".into());
     let Some(leader) = leader_id.and_then(|id| servers.get(id)) else {
+        // A follower may keep naming a leader that has resigned.
+        assessment.leader =
+            survey.views.iter().filter_map(|view| view.side.clone()).find(|id| survey.view(id).is_none());
         assessment.writes = if assessment.leader.is_some() {
             Writes::Unknown("the leader of the meta group cannot be read".into())
         } else if !servers.is_empty() && members.is_empty() {

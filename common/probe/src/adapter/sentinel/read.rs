@@ -112,7 +112,7 @@ async fn read_sentinel(
         view.problem =
             Some("it is in TILT mode after a stall or a clock step, and takes no part in a failover".into());
     } else if others.iter().filter(|other| responds(other)).count() + 1 < sentinel.need as usize {
-        view.problem = Some("it reaches too few Sentinels for a failover (NOQUORUM)".into());
+        view.problem = Some("it reaches too few Sentinels for a failover (NOQUORUM): check their links, and that each has its own myid".into());
     }
     Ok(view.with_details(&Details::Sentinel(sentinel)))
 }

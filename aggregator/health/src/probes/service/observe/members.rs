@@ -201,7 +201,9 @@ impl<'a> Matcher<'a, '_> {
         } else if !self.sides.main.iter().any(is_same) {
             failing(&format!("it belongs to another cluster ({})", view.cluster_id))
         } else if self.memory.peers.iter().any(|peer| peer.id == view.id) {
-            failing("another member responds at its address")
+            failing(
+                "another member responds at its address: if it was renamed or replaced, remove it from the service",
+            )
         } else {
             failing(
                 view.problem.as_deref().unwrap_or("it runs, but the service does not list it as a member"),
