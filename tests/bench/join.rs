@@ -26,10 +26,8 @@ const SERIES: usize = 500;
 /// How long notifications are awaited afterwards; longer than failure detection and the default `group_wait`.
 const QUIET: Duration = Duration::from_secs(30);
 
-/// Reports the seconds until all nodes are connected, and the number of notifications.
-pub async fn measure(programs: Programs, nodes: u64, core: Option<usize>) -> anyhow::Result<Vec<Figure>> {
-    quorate_common::program::raise_descriptors();
-    let sink = Sink::web(None, always(Turn::status(200))).await;
+/// Starts an aggregator that notifies `sink`.
+pub async fn start_on(core: Option<usize>, programs: Programs, sink: &Sink) -> anyhow::Result<Cluster> {
     // The aggregator inherits this thread's affinity, and must not share the load generator's core.
     let own = sched_getaffinity(None)?;
     if let Some(core) = core {
@@ -39,6 +37,14 @@ pub async fn measure(programs: Programs, nodes: u64, core: Option<usize>) -> any
     }
     let cluster = Cluster::configured(programs, &[], Some(&sink.receiver())).await;
     sched_setaffinity(None, &own)?;
+    Ok(cluster)
+}
+
+/// Reports the seconds until all nodes are connected, and the number of notifications.
+pub async fn measure(programs: Programs, nodes: u64, core: Option<usize>) -> anyhow::Result<Vec<Figure>> {
+    quorate_common::program::raise_descriptors();
+    let sink = Sink::web(None, always(Turn::status(200))).await;
+    let cluster = start_on(core, programs, &sink).await?;
     let token = cluster.token(Subject::Join(JoinDeclaration::default())).await.token;
     // Real nodes each have their own disk, so their fsyncs must not queue up with the aggregator's.
     let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir())?;

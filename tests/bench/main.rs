@@ -259,7 +259,7 @@ async fn features(
         figures.extend(check::measure(programs.clone()).await.context("check benchmark failed")?);
     }
     if is_asked(Part::Quorum) {
-        figures.extend(quorum::measure(programs).await.context("quorum benchmark failed")?);
+        figures.extend(quorum::measure(programs, core).await.context("quorum benchmark failed")?);
     }
     if is_asked(Part::Scrape) {
         figures.extend(scrape::measure(programs, &flags.scrape).await.context("scrape benchmark failed")?);

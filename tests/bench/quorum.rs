@@ -4,6 +4,7 @@
 //! would not fit on the machine.
 
 use crate::full::connect;
+use crate::join::start_on;
 use crate::report::{Figure, with_command};
 use anyhow::ensure;
 use quorate_proto::v1::{self, MemberRole, QuorumStatus};
@@ -25,7 +26,10 @@ use std::time::Duration;
 const QUORUMS: usize = 100;
 const MEMBERS: usize = 5;
 const SETTLE: Duration = Duration::from_secs(10);
-const WINDOW: Duration = Duration::from_secs(30);
+/// Covers one reading of each member's metrics.
+const WINDOW: Duration = Duration::from_secs(60);
+/// The shared etcd cannot serve the first readings of all quorums at once.
+const ADDED_AT_ONCE: usize = 5;
 
 struct Fleet {
     etcd: Vec<(SocketAddr, Process)>,
@@ -36,31 +40,31 @@ struct Fleet {
 }
 
 /// Runs the benchmark.
-pub async fn measure(programs: &Programs) -> anyhow::Result<Vec<Figure>> {
+pub async fn measure(programs: &Programs, core: Option<usize>) -> anyhow::Result<Vec<Figure>> {
     ensure!(is_installed("etcd"), "etcd is not installed");
     let mut figures = Vec::new();
     for (name, signal) in
         [("quorum.kill_to_page_ms", Signal::KILL), ("quorum.freeze_to_page_ms", Signal::STOP)]
     {
-        let fleet = Fleet::start(programs, 1).await?;
+        let fleet = Fleet::start(programs, core, 1).await?;
         fleet.add_quorums().await;
         figures.push(Figure::ms(name, fleet.time_to_page(signal).await).goal(10_000.0));
     }
-    let fleet = Fleet::start(programs, QUORUMS).await?;
+    let fleet = Fleet::start(programs, core, QUORUMS).await?;
     tokio::time::sleep(SETTLE).await;
     let without = fleet.cores().await?;
     fleet.add_quorums().await;
     let with = fleet.cores().await?;
-    ensure!(fleet.is_read(&fleet.cluster.recorder.record()), "a quorum is no longer available");
+    ensure!(count_read(&fleet.cluster.recorder.record()) == QUORUMS, "a quorum is no longer available");
     println!("quorum: {without:.3} cores without the quorums, {with:.3} with them");
     figures.push(Figure::new("quorum.cores_100_quorums", with - without, "cores").goal(0.1));
     Ok(with_command("--part quorum", figures))
 }
 
 impl Fleet {
-    async fn start(programs: &Programs, quorums: usize) -> anyhow::Result<Fleet> {
+    async fn start(programs: &Programs, core: Option<usize>, quorums: usize) -> anyhow::Result<Fleet> {
         let sink = Sink::web(None, always(Turn::status(200))).await;
-        let cluster = Cluster::configured(programs.clone(), &[], Some(&sink.receiver())).await;
+        let cluster = start_on(core, programs.clone(), &sink).await?;
         let declare = |number: usize| v1::NodeDeclaration {
             name: format!("n{number}"),
             cluster: format!("c{}", number / MEMBERS),
@@ -85,18 +89,16 @@ impl Fleet {
             for (number, (address, _)) in (quorum * MEMBERS..).zip(&self.etcd) {
                 config += &format!("addresses.n{number} = '{address}'\n");
             }
+            let added = quorum + 1;
+            if added % ADDED_AT_ONCE == 0 || added == self.quorums {
+                self.cluster.configure(&config);
+                self.cluster.aggregator.signal(Signal::HUP);
+                self.cluster
+                    .until("the quorums are read", WAIT_MAX, |record| count_read(record) == added)
+                    .await;
+            }
         }
-        self.cluster.configure(&config);
-        self.cluster.aggregator.signal(Signal::HUP);
-        self.cluster.until("all quorums are read", WAIT_MAX, |record| self.is_read(record)).await;
         tokio::time::sleep(SETTLE).await;
-    }
-
-    fn is_read(&self, record: &Record) -> bool {
-        let is_read = |cluster: &&v1::ClusterHealth| {
-            cluster.quorum_status() == QuorumStatus::Available && cluster.votes.iter().any(|vote| vote.leader)
-        };
-        record.clusters.values().filter(is_read).count() == self.quorums
     }
 
     async fn time_to_page(&self, signal: Signal) -> Duration {
@@ -114,6 +116,13 @@ impl Fleet {
         tokio::time::sleep(WINDOW).await;
         Ok((usage::cpu(self.cluster.aggregator.pid)? - before).div_duration_f64(WINDOW))
     }
+}
+
+fn count_read(record: &Record) -> usize {
+    let is_read = |cluster: &&v1::ClusterHealth| {
+        cluster.quorum_status() == QuorumStatus::Available && cluster.votes.iter().any(|vote| vote.leader)
+    };
+    record.clusters.values().filter(is_read).count()
 }
 
 fn start_etcd(cluster: &Cluster) -> Vec<(SocketAddr, Process)> {
