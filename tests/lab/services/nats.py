@@ -116,6 +116,9 @@ class Nats(Service):
                 self.request(host, "lab", "x" * 500_000)
             except AssertionError as error:
                 return "insufficient" in str(error)
+            except TimeoutError:
+                # A full leader may resign without an answer.
+                return bool(self.get(host, "/jsz")["storage"] > self.storage_bytes)
             return False
 
         wait_for("the storage to fill", is_refused, interval_s=0)
