@@ -124,7 +124,12 @@ class Monitor(Deployment):
 
     def cluster(self) -> Any:
         """The cluster's health, as the REST API reports it."""
-        return next(cluster for cluster in self.api("/api/v1/clusters")["data"] if cluster["name"] == self.cluster_name)
+
+        def listed() -> list[Any]:
+            return [cluster for cluster in self.api("/api/v1/clusters")["data"] if cluster["name"] == self.cluster_name]
+
+        # A new cluster appears with the next evaluation.
+        return (listed() or wait_for("the cluster", listed))[0]
 
     def quorum(self, name: str) -> Any:
         """One quorum, as `quorate status` reports it."""

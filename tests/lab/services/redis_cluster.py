@@ -158,3 +158,19 @@ def latent_faults(lab: Lab, cluster: RedisCluster) -> None:
         lab.repair()
     lab.apply(cluster.pause_writes, lab.hosts[0])
     lab.expect_outage("paused")
+
+
+@scenario(RedisCluster)
+def interrupted_resharding(lab: Lab, cluster: RedisCluster) -> None:
+    source, target = lab.hosts[:2]
+    source_id = cluster.ask(source, "CLUSTER MYID")
+    target_id = cluster.ask(target, "CLUSTER MYID")
+    slot = cluster.ask(source, "CLUSTER KEYSLOT b")
+    cluster.ask(target, f"CLUSTER SETSLOT {slot} IMPORTING {source_id}")
+    cluster.ask(source, f"CLUSTER SETSLOT {slot} MIGRATING {target_id}")
+    cluster.ask(source, f"MIGRATE {target.address} 6379 b 0 1000")
+    cluster.ask(source, f"CLUSTER SETSLOT {slot} NODE {target_id}")
+    lab.step("tell only the source that the slot has moved")
+    lab.expect_outage("redirect a slot")
+    cluster.ask(target, f"CLUSTER SETSLOT {slot} NODE {target_id}")
+    lab.expect_status("available")

@@ -184,3 +184,16 @@ def latent_faults(lab: Lab, sentinel: Sentinel) -> None:
         lab.expect_unsafe(sentinel.master(), reason=reason)
         lab.repair()
     lab.expect_safe(sentinel.master())
+
+
+@scenario(Sentinel)
+def two_addresses(lab: Lab, sentinel: Sentinel) -> None:
+    master = sentinel.master()
+    replica = sentinel.others(master)[0]
+    alias = f"{replica.address}0"
+    replica.run("ip", "address", "add", f"{alias}/24", "dev", "eth0")
+    sentinel.admin(replica, 6379, f"CONFIG SET replica-announce-ip {alias}")
+    sentinel.admin(replica, 6379, "CLIENT KILL TYPE master")
+    lab.step(f"announce {replica} at a second address")
+    lab.expect_status(reason="two addresses")
+    lab.expect_unsafe(master, reason="two addresses")

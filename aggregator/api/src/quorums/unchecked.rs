@@ -49,12 +49,12 @@ impl Quorums {
             .flat_map(|quorum| quorum.failed())
             .map(|member| &*member.node)
             .collect();
-        let stays = |name: &&String| {
-            !is_stopping(name)
-                && !failed.contains(name.as_str())
+        let works = |name: &str| {
+            !failed.contains(name)
                 && !check.is_in_maintenance(name)
                 && check.results_valid_after(name).is_some()
         };
+        let stays = |name: &&String| !is_stopping(name) && works(name);
         let mut reasons = BTreeSet::new();
         for quorum in snapshot.service_quorums() {
             let is_related = |node: &&Member| quorum.clusters.contains(&*node.cluster);
@@ -70,8 +70,12 @@ impl Quorums {
                     hosts.extend(voters.map(|node| node.name.as_str()));
                     hosts.extend(quorum.nodes.iter().map(String::as_str));
                 } else if hosts.len() < 3 {
-                    // No order of stops keeps its majority.
-                    continue;
+                    // No order of stops keeps a majority of two. But a node that is out may have been the third.
+                    let mut others =
+                        related.clone().map(|node| node.name.as_str()).filter(|name| !hosts.contains(name));
+                    if hosts.len() < 2 || others.all(works) {
+                        continue;
+                    }
                 }
                 let keeps_majority = nodes.iter().filter(stays).count() * 2 > hosts.len();
                 if nodes.iter().any(is_stopping) && !keeps_majority {

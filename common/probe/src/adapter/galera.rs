@@ -83,7 +83,10 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     let modes: BTreeSet<&String> = members.iter().flat_map(|member| &member.details.modes).collect();
     assessment.modes.extend(modes.into_iter().cloned());
     let serving = members.iter().filter(|member| member.view.side.is_some());
-    if let Some(heaviest) = serving.max_by_key(|member| member.details.cluster_weight) {
+    // A server that is missing from an outdated list would pass for garbd.
+    if let Some(heaviest) = serving.max_by_key(|member| {
+        (member.details.cluster_weight, !member.view.has_doubtful_members, member.view.members.len())
+    }) {
         require_weight(&heaviest.details, &members, &mut assessment);
     }
     let is_writable = |Member { details, .. }: &&Member<'_>| {

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 const REPLICA: &str = "replica";
+const SLOTS: u32 = 16384;
 
 pub(super) const ADAPTER: Adapter = Adapter {
     kind: "redis-cluster",
@@ -29,6 +30,8 @@ struct Details {
     /// The ID of the master that it replicates.
     master: Option<String>,
     has_unassigned_slots: bool,
+    /// How many slots it claims. `None` while that changes, because the members are read at different times.
+    own_slots: Option<u32>,
     /// 0 if it may not be read.
     node_timeout_ms: u64,
 }
@@ -114,6 +117,13 @@ fn writes(survey: &Survey<'_>, masters: &[&Peer], details: &AllDetails<'_>) -> W
         if details.get(&*master.id).is_some_and(|own| !own.server.is_master) {
             writes = Writes::Unknown(format!("the members disagree on whether {} is a master", master.name));
         }
+    }
+    let claimed: Option<u64> =
+        masters.iter().map(|master| details.get(&*master.id)?.own_slots.map(u64::from)).sum();
+    if writes == Writes::Accepted && claimed.is_some_and(|slots| slots < SLOTS.into()) {
+        return Writes::Refused(
+            "the masters redirect a slot to each other: run `redis-cli --cluster fix`".into(),
+        );
     }
     writes
 }

@@ -41,6 +41,8 @@ struct Sentinel {
     is_backing_off: bool,
     /// The IDs of the replicas that it would promote.
     candidates: Vec<String>,
+    /// The ID of a server that it also knows at another address.
+    duplicate: Option<String>,
 }
 
 fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
@@ -129,6 +131,14 @@ fn assess_sentinels(assessment: &mut Assessment, sentinels: &[(&View, Sentinel)]
         }
         let failover_time = Duration::from_millis(sentinel.down_after_ms) + PROMOTION_TIME;
         assessment.failover_time = assessment.failover_time.max(failover_time);
+    }
+    if let Some(name) = sentinels.iter().find_map(|(_, sentinel)| sentinel.duplicate.as_ref()) {
+        let why = format!(
+            "Sentinel knows {name} at two addresses, and could make it its own replica: run SENTINEL RESET"
+        );
+        // It would also count twice as a replica.
+        requirements.push(Requirement::count(&why, 1, []));
+        assessment.warnings.push(why);
     }
     if sentinels.iter().any(|(_, sentinel)| sentinel.is_failing_over) {
         assessment.modes.push("failover in progress".into());

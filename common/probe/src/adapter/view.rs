@@ -18,6 +18,8 @@ pub struct View {
     pub id: String,
     /// The whole membership, with itself; empty if it does not know that.
     pub members: Vec<Peer>,
+    /// Whether `members`, and a `side` that is derived from them, may be outdated for as long as nothing changes.
+    pub has_doubtful_members: bool,
     /// The ID of its leader.
     pub leader: Option<String>,
     /// The election term, epoch or timeline. The view with the highest is trusted most.
@@ -54,7 +56,10 @@ impl View {
     /// The view whose membership is most likely current.
     pub fn most_trusted<'a>(views: impl IntoIterator<Item = &'a View>) -> Option<&'a View> {
         let listing = views.into_iter().filter(|view| !view.members.is_empty());
-        listing.max_by_key(|view| (view.side.is_some(), view.term, view.is_leader(), view.position))
+        listing.max_by_key(|view| {
+            let completeness = if view.has_doubtful_members { view.members.len() } else { usize::MAX };
+            (view.side.is_some(), view.term, view.is_leader(), completeness, view.position)
+        })
     }
 
     pub(super) fn majority(&self, what: &str) -> Requirement {

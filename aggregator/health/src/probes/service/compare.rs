@@ -21,7 +21,7 @@ pub(super) fn compare<'a>(views: &[&'a View], memory: &QuorumMemory, declared: u
     let is_known = |view: &View| is_of(view, &memory.cluster_id) && !is_still_apart(view, memory);
     let mut serving: BTreeMap<(&str, &str), Vec<&View>> = BTreeMap::new();
     for view in views {
-        if let Some(side) = &view.side {
+        if let Some(side) = side_of(view, views) {
             serving.entry((&view.cluster_id, side)).or_default().push(view);
         }
     }
@@ -54,6 +54,20 @@ pub(super) fn compare<'a>(views: &[&'a View], memory: &QuorumMemory, declared: u
     Sides { main, strays, cluster_id }
 }
 
+/// A member that may not know its side is on that of the members that list it.
+fn side_of<'a>(view: &'a View, views: &[&'a View]) -> Option<&'a str> {
+    if view.side.is_none() || !view.has_doubtful_members {
+        return view.side.as_deref();
+    }
+    let is_witness = |other: &&View| {
+        other.side.is_some()
+            && other.cluster_id == view.cluster_id
+            && other.term == view.term
+            && lists(other, &view.id)
+    };
+    View::most_trusted(views.iter().copied().filter(is_witness)).unwrap_or(view).side.as_deref()
+}
+
 fn is_of(view: &View, cluster_id: &str) -> bool {
     view.cluster_id.is_empty() || cluster_id.is_empty() || view.cluster_id == cluster_id
 }
@@ -72,4 +86,32 @@ fn is_still_apart(view: &View, memory: &QuorumMemory) -> bool {
 /// Whether another view describes a larger cluster with another identity.
 fn is_outnumbered(view: &View, views: &[&View]) -> bool {
     views.iter().any(|other| !is_of(other, &view.cluster_id) && other.members.len() > view.members.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn view(id: &str, listed: &str, is_doubtful: bool) -> View {
+        let members: Vec<_> = listed.chars().map(|id| json!({"id": id})).collect();
+        let view = json!({"id": id, "side": listed, "members": members, "has_doubtful_members": is_doubtful});
+        serde_json::from_value(view).unwrap()
+    }
+
+    #[test]
+    fn an_outdated_list_is_no_side() {
+        for are_all_doubtful in [false, true] {
+            for (others, own, strays) in [("abc", "ab", 0), ("ac", "b", 1)] {
+                let views = [
+                    view("a", others, are_all_doubtful),
+                    view("c", others, are_all_doubtful),
+                    view("b", own, true),
+                ];
+                let sides = compare(&views.each_ref(), &QuorumMemory::default(), 3);
+                assert_eq!(sides.strays.len(), strays, "{others} and {own}");
+                assert_eq!(View::most_trusted(sides.main).unwrap().members.len(), others.len());
+            }
+        }
+    }
 }

@@ -8,6 +8,7 @@ use crate::protocol::mysql::connection::Connection;
 use crate::protocol::mysql::login::Login;
 use crate::report::reason;
 use quorate_common::model::service_quorum::Peer;
+use quorate_common::model::time::BootTime;
 use quorate_fetch::{FetchError, Trace};
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -35,6 +36,8 @@ const SLOW_SUSPICION_S: f64 = 60.0;
 const PLACEHOLDERS: [&str; 6] = ["", "auto", "undefined", "unspecified", "0.0.0.0", "::"];
 /// A slower causal read may have waited for a change of membership.
 const STATUS_AGE_MAX: Duration = Duration::from_millis(100);
+/// The default of `evs.causal_keepalive_period`, for which a causal read may complete without asking the group.
+const KEEPALIVE_PERIOD: Duration = Duration::from_secs(1);
 
 type CausalRead = Pin<Box<dyn Future<Output = (Connection, Result<(), FetchError>)> + Send>>;
 
@@ -44,6 +47,7 @@ pub(super) struct GaleraReader {
     /// It starts when it is polled. One that hangs is kept, so that waiting queries do not pile up on the server.
     causal_read: Option<CausalRead>,
     position: Option<u64>,
+    read_at: BootTime,
 }
 
 /// Status and system variables, and provider options.
@@ -73,8 +77,15 @@ impl GaleraReader {
         let release = release.strip_prefix("26.").or(release.strip_prefix("25.")).unwrap_or(release);
         verify_version("Galera", release, (4, 0)..=(4, u32::MAX))?;
         let started = now();
+        // garbd cannot be read, so only a causal read shows that it was alive when a stop was asked for.
+        let is_before_stop = access.wants_newer_than(std::mem::replace(&mut self.read_at, started));
+        let mut patience = access.patience();
+        if is_before_stop && variables.details()?.arbitrators > 0 {
+            tokio::time::sleep(KEEPALIVE_PERIOD.min(patience)).await;
+            patience /= 2;
+        }
         let is_ready = variables.view(variables.details()?.state)?.problem.is_none();
-        let is_replicating = is_ready && self.completes_causal_read(access, trace).await?;
+        let is_replicating = is_ready && self.completes_causal_read(access, patience, trace).await?;
         if now().since(started) > STATUS_AGE_MAX {
             variables = Variables::read(&mut connection).await?;
         }
@@ -101,14 +112,14 @@ impl GaleraReader {
     async fn completes_causal_read(
         &mut self,
         access: &Access,
+        patience: Duration,
         trace: &mut Trace,
     ) -> Result<bool, FetchError> {
         let read = match self.causal_read.take() {
             Some(read) => read,
             None => causal_read(connect(access, "SET SESSION wsrep_sync_wait = 1", trace).await?),
         };
-        let Ok((connection, outcome)) = timeout(access.patience(), self.causal_read.insert(read)).await
-        else {
+        let Ok((connection, outcome)) = timeout(patience, self.causal_read.insert(read)).await else {
             return Ok(false);
         };
         self.causal_read = Some(causal_read(connection));
@@ -171,10 +182,14 @@ impl Variables {
         self.text("wsrep_incoming_addresses").split(',')
     }
 
-    /// Percona leaves garbd out of the list, which shifts the entries after it.
+    /// Percona leaves garbd out of the list, which shifts the entries after it. A joiner's list lacks the changes that
+    /// its state transfer covered.
+    fn is_list_whole(&self) -> bool {
+        self.number("wsrep_cluster_size").ok() == Some(self.addresses().count())
+    }
+
     fn own_address(&self) -> Option<&str> {
-        let is_whole = self.number("wsrep_cluster_size").ok() == Some(self.addresses().count());
-        self.addresses().nth(self.number("wsrep_local_index").ok()?).filter(|_| is_whole)
+        self.addresses().nth(self.number("wsrep_local_index").ok()?).filter(|_| self.is_list_whole())
     }
 
     fn refusal(&self) -> Option<String> {
@@ -249,6 +264,7 @@ impl Variables {
             view.cluster_id = self.text("wsrep_cluster_state_uuid").into();
             view.term = self.number("wsrep_cluster_conf_id")?;
             view.members = self.members()?;
+            view.has_doubtful_members = !self.is_list_whole();
         }
         Ok(view)
     }

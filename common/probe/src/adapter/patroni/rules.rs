@@ -67,6 +67,11 @@ pub(super) fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
             "its `pre_promote` script can refuse a failover: switch over before you stop the leader".into(),
         );
     }
+    if settings.has_restore_command {
+        assessment.notes.push(
+            "a promotion waits for `restore_command`, which is not checked: try it on the replicas".into(),
+        );
+    }
     if settings.commits_wait && !primary.details.is_standby_leader {
         assessment.writes = cluster.commits();
         cluster.require_standbys(&mut assessment);

@@ -24,6 +24,7 @@ pub(super) struct Settings {
     /// With `failsafe_mode`, only these members are promoted.
     pub failsafe_members: Vec<String>,
     pub has_pre_promote: bool,
+    pub has_restore_command: bool,
     pub checks_timeline: bool,
     pub maximum_lag: u64,
     pub ttl_s: u32,
@@ -56,6 +57,7 @@ impl Settings {
             has_failsafe: is_on(&config["failsafe_mode"]),
             failsafe_members: Vec::new(),
             has_pre_promote: config["postgresql"]["pre_promote"].is_string(),
+            has_restore_command: config["postgresql"]["recovery_conf"]["restore_command"].is_string(),
             checks_timeline: is_on(&config["check_timeline"]) && !is_standby,
             maximum_lag: number(&config["maximum_lag_on_failover"])
                 .map_or(1 << 20, |lag| lag.max(0).unsigned_abs()),

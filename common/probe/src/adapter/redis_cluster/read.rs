@@ -1,6 +1,6 @@
 //! Reads one member of a Redis Cluster: its replication, the cluster's state and its table of nodes.
 
-use super::{Details, REPLICA};
+use super::{Details, REPLICA, SLOTS};
 use crate::adapter::access::{Access, unreadable};
 use crate::adapter::redis_server::{Fields, History, advise, read_info, read_server};
 use crate::adapter::{Reader, Reading, View};
@@ -10,7 +10,6 @@ use quorate_common::model::service_quorum::Peer;
 use quorate_fetch::{FetchError, Trace};
 
 const LOGIN: &str = "set `username` and `password` to a user who may run INFO, PING, CLUSTER INFO, CLUSTER NODES and CONFIG GET";
-const SLOTS: u32 = 16384;
 /// An unanswered ping shows a broken bus link long before the node timeout does.
 const PING_AGE_MS_MAX: u64 = 3000;
 
@@ -18,6 +17,7 @@ const PING_AGE_MS_MAX: u64 = 3000;
 pub(super) struct ClusterReader {
     idle: Option<Connection>,
     history: History,
+    own_slots: Option<u32>,
 }
 
 /// A line of `CLUSTER NODES`.
@@ -32,6 +32,7 @@ struct Node<'a> {
     epoch: u64,
     is_connected: bool,
     first_slot: Option<u32>,
+    slots: u32,
 }
 
 impl Reader for ClusterReader {
@@ -90,9 +91,19 @@ impl ClusterReader {
             server,
             master: own.master.map(str::to_owned),
             has_unassigned_slots: state.number::<u32>("cluster_slots_assigned")? < SLOTS,
+            own_slots: self
+                .own_slots
+                .replace(own.slots)
+                .is_none_or(|before| before == own.slots)
+                .then_some(own.slots),
             node_timeout_ms: self.history.latent.node_timeout_ms,
         }))
     }
+}
+
+fn range_length(range: &str) -> Option<u32> {
+    let (first, last) = range.split_once('-').unwrap_or((range, range));
+    last.parse::<u32>().ok()?.checked_sub(first.parse().ok()?)?.checked_add(1)
 }
 
 impl<'a> Node<'a> {
@@ -113,6 +124,7 @@ impl<'a> Node<'a> {
             is_connected: link == "connected",
             // A slot in brackets is being moved, and does not parse.
             first_slot: slots.iter().find_map(|range| range.split('-').next()?.parse().ok()),
+            slots: slots.iter().filter_map(|range| range_length(range)).fold(0, u32::saturating_add),
         })
     }
 

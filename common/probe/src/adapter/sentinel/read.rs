@@ -107,6 +107,7 @@ async fn read_sentinel(
             epoch > view.term && election_age(format!("{own_id} {name} {epoch}")) < delay
         }),
         candidates: replicas.iter().filter(is_candidate).map(|replica| peer(replica).id).collect(),
+        duplicate: find_duplicate(replicas.iter().chain([&group])),
     };
     if info.text("sentinel_tilt") == "1" {
         view.problem =
@@ -115,6 +116,13 @@ async fn read_sentinel(
         view.problem = Some("it reaches too few Sentinels for a failover (NOQUORUM): check their links, and that each has its own myid".into());
     }
     Ok(view.with_details(&Details::Sentinel(sentinel)))
+}
+
+fn find_duplicate<'a>(servers: impl Iterator<Item = &'a Fields>) -> Option<String> {
+    let known: Vec<_> =
+        servers.filter(|server| responds(server) && !server.text("runid").is_empty()).collect();
+    let count = |run_id: &str| known.iter().filter(|other| other.text("runid") == run_id).count();
+    known.iter().filter(|server| count(server.text("runid")) > 1).map(|server| peer(server).id).min()
 }
 
 /// Sentinels ask each other for votes only in a failover. Both commands need permissions that are optional.
