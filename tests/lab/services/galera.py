@@ -184,6 +184,10 @@ def dropped_member(lab: Lab, _: Galera) -> None:
     lab.expect_safe(lab.hosts[2])
     lab.expect_status("at_risk", margin=0)
     lab.expect_unsafe(lab.hosts[0], reason="1 of 2 votes")
+    lab.expect_safe(lab.hosts[2])
+    lab.stop(lab.hosts[1])
+    lab.expect_writes()
+    lab.expect_unsafe(lab.hosts[2], reason="may be rejoining")
 
 
 @scenario(Galera)

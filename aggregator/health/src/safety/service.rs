@@ -66,6 +66,14 @@ impl<'a> SafetyCheck<'a> {
         let unmet: Vec<&Requirement> =
             requirements.iter().filter(|requirement| !requirement.is_met(&works, &links)).collect();
         if unmet.is_empty() {
+            if let Some(absent) = harmful_joiner(quorum, &is_stopping, &works) {
+                let why = format!(
+                    "{} may be rejoining, and its crash would then end the primary component",
+                    absent.name
+                );
+                safety.reasons.push(line(&why));
+                return;
+            }
             let applied = requirements
                 .iter()
                 .find(|requirement| !requirement.when_stopping.as_deref().is_some_and(works));
@@ -176,4 +184,18 @@ fn tally(requirement: &Requirement, left: u64) -> String {
         0 => what.clone(),
         total => format!("{left} of {total} {what} would remain, {need} needed"),
     }
+}
+
+/// A starting Galera member gets its vote before it opens its SQL port, so one that looks dead may vote at any moment.
+fn harmful_joiner<'a>(
+    quorum: &'a ServiceQuorum,
+    is_stopping: &dyn Fn(&QuorumMember) -> bool,
+    works: &dyn Fn(&str) -> bool,
+) -> Option<&'a QuorumMember> {
+    let members = || quorum.members.iter();
+    let absent = || members().filter(|member| member.id.is_empty() && is_stopping(member));
+    let votes = |member: &QuorumMember| u64::from(member.votes);
+    let total = members().map(votes).sum::<u64>() + absent().count() as u64;
+    let remaining: u64 = members().filter(|member| works(&member.id)).map(votes).sum();
+    absent().next().filter(|_| quorum.kind == "galera" && remaining * 2 <= total)
 }
