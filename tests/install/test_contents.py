@@ -100,11 +100,15 @@ def test_tarballs_install_what_make_installs(tmp_path):
 
 def test_cargo_install_from_git_runs_the_demo(tmp_path):
     """Builds the last commit unoptimised, to reuse the dependencies of other builds."""
+    # Cargo would reuse the crates of an earlier commit, unless the wrapper's path gives them other file names.
+    wrapper = tmp_path / run("git", "-C", REPOSITORY, "rev-parse", "HEAD").stdout.strip() / "env"
+    wrapper.parent.mkdir()
+    wrapper.symlink_to("/usr/bin/env")
     run(
         *("cargo", "install", "--debug", "--locked", "--git", REPOSITORY.as_uri(), "--root", tmp_path),
         *("--target-dir", os.environ["TARGET"], "quorate-programs", "--all-features"),
         cwd=tmp_path,
-        env=os.environ | {"AWS_LC_SYS_NO_JITTER_ENTROPY": "1"},
+        env=os.environ | {"AWS_LC_SYS_NO_JITTER_ENTROPY": "1", "RUSTC_WORKSPACE_WRAPPER": str(wrapper)},
         timeout=3600,
     )
     assert files(tmp_path / "bin") == {"quorate", "quorate-agent", "quorate-aggregator"}
