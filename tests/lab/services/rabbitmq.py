@@ -26,7 +26,7 @@ class Rabbitmq(Service):
     # A stream elects a new leader only after Erlang's net tick has timed out.
     election_s = 90
     # Until then the management API hangs, and the quorum is unknown.
-    lost_after_s = 75
+    lost_after_s = 75 + 20  # net_ticktime, and then `for`
     start_s = 300
     uses_tls = False
     partition_handling = "pause_minority"
