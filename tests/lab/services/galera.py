@@ -201,7 +201,11 @@ def weights(lab: Lab, galera: Galera) -> None:
 def arbitrator(lab: Lab, galera: Galera) -> None:
     galera.arbitrator = lab.hosts[2]
     lab.start(nodes=lab.hosts[:2])
-    lab.expect_status("available")
+    lab.configure(galera, timeout="1500ms")
+    lab.expect_status(margin=0)
+    lab.expect_unsafe(lab.hosts[0], reason="evs.causal_keepalive_period")
+    lab.configure(galera, timeout=None)
+    lab.expect_status("available", margin=1)
     lab.kill(lab.hosts[2])
     lab.expect_unsafe(lab.hosts[0], for_s=12, reason="1 of 2 votes")
 

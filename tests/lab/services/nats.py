@@ -86,10 +86,13 @@ class Nats(Service):
 
     def common_leader(self) -> Host:
         """Holds elections until the leader of the main stream also leads the meta group."""
-        while (leader := wait_for("a leader", self.stream_hosts)[0]).name != self.meta_leader():
+        for _ in range(30):
+            leader = wait_for("a leader", self.stream_hosts)[0]
+            if leader.name == self.meta_leader():
+                return leader
             self.admin("STREAM.LEADER.STEPDOWN.lab")
             self.lab.expect_writes()
-        return leader
+        raise AssertionError("the meta leader won none of the stream's elections")
 
     def meta_leader(self) -> str:
         return str(self.get(self.hosts[0], "/jsz")["meta_cluster"]["leader"])

@@ -114,11 +114,10 @@ class Rabbitmq(Service):
         return all(len(queue["online"]) == len(self.hosts) for queue in queues)
 
     def rejoin_strays(self) -> None:
+        """The nodes may disagree on the sides of a partition, so all restart."""
         for host in self.hosts:
-            with suppress(OSError):
-                if sum(node["running"] for node in self.call(host, "GET", "nodes")) * 2 < len(self.hosts):
-                    self.kill(host)
-                    self.start(host)
+            self.kill(host)
+        self.recover()
 
     def version(self) -> str:
         return str(self.call(self.hosts[0], "GET", "overview")["rabbitmq_version"])

@@ -66,11 +66,7 @@ impl<'a> SafetyCheck<'a> {
         let unmet: Vec<&Requirement> =
             requirements.iter().filter(|requirement| !requirement.is_met(&works, &links)).collect();
         if unmet.is_empty() {
-            if let Some(absent) = harmful_joiner(quorum, &is_stopping, &works) {
-                let why = format!(
-                    "{} may be rejoining, and its crash would then end the primary component",
-                    absent.name
-                );
+            if let Some(why) = joiner_risk(quorum, &is_stopping, &works) {
                 safety.reasons.push(line(&why));
                 return;
             }
@@ -186,16 +182,22 @@ fn tally(requirement: &Requirement, left: u64) -> String {
     }
 }
 
-/// A starting Galera member gets its vote before it opens its SQL port, so one that looks dead may vote at any moment.
-fn harmful_joiner<'a>(
-    quorum: &'a ServiceQuorum,
+/// Why members that the service does not list may not stop, if they could be voting unseen.
+fn joiner_risk(
+    quorum: &ServiceQuorum,
     is_stopping: &dyn Fn(&QuorumMember) -> bool,
     works: &dyn Fn(&str) -> bool,
-) -> Option<&'a QuorumMember> {
-    let members = || quorum.members.iter();
-    let absent = || members().filter(|member| member.id.is_empty() && is_stopping(member));
-    let votes = |member: &QuorumMember| u64::from(member.votes);
-    let total = members().map(votes).sum::<u64>() + absent().count() as u64;
-    let remaining: u64 = members().filter(|member| works(&member.id)).map(votes).sum();
-    absent().next().filter(|_| quorum.kind == "galera" && remaining * 2 <= total)
+) -> Option<String> {
+    let absent: Vec<_> =
+        quorum.members.iter().filter(|member| member.id.is_empty() && is_stopping(member)).collect();
+    let name = &absent.first()?.name;
+    let is_at_risk = quorum.rules.requirements.iter().any(|requirement| {
+        let remaining = requirement.remaining(works, &quorum.rules.broken_links);
+        requirement.need_with_joiners(absent.len()).is_some_and(|need| remaining < need)
+    });
+    is_at_risk.then(|| {
+        format!(
+            "{name} may be rejoining, and its crash would then end the quorum: start another member first"
+        )
+    })
 }

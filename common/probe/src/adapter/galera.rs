@@ -43,6 +43,8 @@ struct Details {
     cluster_weight: u32,
     /// garbd is listed without an address, or not at all.
     arbitrators: u32,
+    /// The read cannot wait long enough to show that garbd is alive.
+    doubts_arbitrators: bool,
     /// The entries of `wsrep_cluster_address`.
     configured_size: usize,
     receive_queue: u64,
@@ -87,7 +89,7 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     if let Some(heaviest) = serving.max_by_key(|member| {
         (member.details.cluster_weight, !member.view.has_doubtful_members, member.view.members.len())
     }) {
-        require_weight(&heaviest.details, &members, &mut assessment);
+        require_weight(&heaviest.details, &members, survey.declared, &mut assessment);
     }
     let is_writable = |Member { details, .. }: &&Member<'_>| {
         details.state == State::Synced && details.refusal.is_none() && !details.is_in_maintenance
@@ -119,23 +121,32 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     Ok(assessment)
 }
 
-fn require_weight(component: &Details, members: &[Member<'_>], assessment: &mut Assessment) {
+fn require_weight(component: &Details, members: &[Member<'_>], declared: usize, assessment: &mut Assessment) {
     let weights = assessment.members.iter().map(|standing| (&*standing.peer.id, standing.peer.votes));
     let mut votes = Requirement::majority("votes", weights);
     let known = members.iter().fold(0_u32, |sum, member| sum.saturating_add(member.details.weight));
     // The members' answers disagree for a moment when a weight changes.
     let total = component.cluster_weight.max(known);
-    votes.need = total / 2 + 1;
+    let mut assumed = 0;
     if component.arbitrators > 0 {
-        // The rest of the weight is garbd's only if all servers have reported theirs. If they are no
-        // majority by themselves, no host may stop, because it could be garbd's.
-        if members.len() == assessment.members.len() && known >= votes.need {
-            votes.need = votes.need.saturating_sub(total - known).max(1);
+        if members.iter().any(|member| member.details.doubts_arbitrators) {
+            votes.what =
+                "votes (for garbd's to count, set `timeout` to twice evs.causal_keepalive_period)".into();
+        } else if members.len() == assessment.members.len() && known > total / 2 {
+            // The rest of the weight is garbd's only if all servers have reported theirs. If they are no
+            // majority by themselves, no host may stop, because it could be garbd's.
+            assumed = total - known;
             votes.what = "votes besides garbd's".into();
         }
         assessment.modes.push("garbd".into());
         assessment.notes.push("garbd's host and links are not known: its vote is assumed to remain".into());
     }
+    let need = |total: u32| (total / 2 + 1).saturating_sub(assumed).max(1);
+    // A starting member gets its vote before it opens its SQL port, so one that looks dead may vote at any moment.
+    let joiner_weight = members.iter().map(|member| member.details.weight).fold(1, u32::max);
+    let totals = (1..).map(|joiners| total.saturating_add(joiner_weight.saturating_mul(joiners)));
+    votes.needs_with_joiners = totals.take(declared.max(1)).map(need).collect();
+    votes.need = need(total);
     let size = assessment.members.len().saturating_add(component.arbitrators as usize);
     if size < component.configured_size {
         assessment.warnings.push(format!(
@@ -180,6 +191,45 @@ impl Details {
             State::Desynced => "desynced",
             State::Synced if self.refusal.is_some() => "read-only",
             State::Synced => "synced",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    /// The votes of a component of synced servers with these details.
+    fn votes(servers: usize, details: &Value) -> Requirement {
+        let peers: Vec<Value> = (0..servers).map(|id| json!({"id": id.to_string(), "votes": 1})).collect();
+        let view = |peer: &Value| json!({"id": peer["id"], "side": "", "members": peers, "details": details});
+        let views: Vec<View> = serde_json::from_value(peers.iter().map(view).collect()).unwrap();
+        let views: Vec<&View> = views.iter().collect();
+        let mut survey = Survey::new(&views, &views[0].members);
+        survey.declared = 4;
+        assess(&survey).unwrap().requirements.remove(0)
+    }
+
+    #[test]
+    fn joiners_raise_the_need_by_their_weight() {
+        for (servers, weight, garbd, needs) in
+            [(1, 1, 0, [2, 2]), (1, 2, 0, [3, 4]), (2, 1, 0, [2, 3]), (2, 1, 1, [2, 2])]
+        {
+            let details =
+                json!({"weight": weight, "cluster_weight": servers * weight + garbd, "arbitrators": garbd});
+            let votes = votes(servers, &details);
+            assert_eq!(votes.need_with_joiners(0), None);
+            assert_eq!([1, 2].map(|count| votes.need_with_joiners(count).unwrap()), needs, "{details}");
+        }
+    }
+
+    #[test]
+    fn garbd_counts_only_if_the_read_shows_it_alive() {
+        for (doubts, need) in [(false, 1), (true, 2)] {
+            let details =
+                json!({"weight": 1, "cluster_weight": 3, "arbitrators": 1, "doubts_arbitrators": doubts});
+            assert_eq!(votes(2, &details).need, need);
         }
     }
 }

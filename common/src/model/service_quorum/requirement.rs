@@ -13,6 +13,8 @@ pub struct Requirement {
     pub providers: Vec<(String, u32)>,
     /// The weight that must remain.
     pub need: u32,
+    /// The need if 1, 2 or more members stop that the service does not list. Empty unless they can vote unseen.
+    pub needs_with_joiners: Vec<u32>,
     /// It applies only if this member stops.
     pub when_stopping: Option<String>,
     /// Whether the remaining providers must reach each other.
@@ -37,9 +39,9 @@ impl Requirement {
             what: what.into(),
             providers,
             need,
-            when_stopping: None,
             needs_links: true,
             is_fixed: true,
+            ..Requirement::default()
         }
     }
 
@@ -58,6 +60,11 @@ impl Requirement {
     pub fn is_met(&self, works: &dyn Fn(&str) -> bool, broken_links: &BTreeSet<(String, String)>) -> bool {
         self.when_stopping.as_deref().is_some_and(works)
             || self.remaining(works, broken_links) >= u64::from(self.need)
+    }
+
+    /// The weight that must remain if this many unlisted members stop too. `None` if they make no difference.
+    pub fn need_with_joiners(&self, count: usize) -> Option<u64> {
+        self.needs_with_joiners.iter().take(count).next_back().map(|need| u64::from(*need))
     }
 
     /// The weight of the providers that work. Those with the most broken links are left out until none has one.

@@ -36,7 +36,7 @@ const SLOW_SUSPICION_S: f64 = 60.0;
 const PLACEHOLDERS: [&str; 6] = ["", "auto", "undefined", "unspecified", "0.0.0.0", "::"];
 /// A slower causal read may have waited for a change of membership.
 const STATUS_AGE_MAX: Duration = Duration::from_millis(100);
-/// The default of `evs.causal_keepalive_period`, for which a causal read may complete without asking the group.
+/// The default of `evs.causal_keepalive_period`.
 const KEEPALIVE_PERIOD: Duration = Duration::from_secs(1);
 
 type CausalRead = Pin<Box<dyn Future<Output = (Connection, Result<(), FetchError>)> + Send>>;
@@ -80,17 +80,21 @@ impl GaleraReader {
         // garbd cannot be read, so only a causal read shows that it was alive when a stop was asked for.
         let is_before_stop = access.wants_newer_than(std::mem::replace(&mut self.read_at, started));
         let mut patience = access.patience();
-        if is_before_stop && variables.details()?.arbitrators > 0 {
-            tokio::time::sleep(KEEPALIVE_PERIOD.min(patience)).await;
+        let mut details = variables.details()?;
+        let keepalive_period = variables.keepalive_period();
+        let can_wait = keepalive_period <= patience;
+        if is_before_stop && details.arbitrators > 0 && can_wait {
+            tokio::time::sleep(keepalive_period).await;
             patience /= 2;
         }
-        let is_ready = variables.view(variables.details()?.state)?.problem.is_none();
+        let is_ready = variables.view(details.state)?.problem.is_none();
         let is_replicating = is_ready && self.completes_causal_read(access, patience, trace).await?;
         if now().since(started) > STATUS_AGE_MAX {
             variables = Variables::read(&mut connection).await?;
+            details = variables.details()?;
         }
         self.connection = Some(connection);
-        let mut details = variables.details()?;
+        details.doubts_arbitrators = !can_wait;
         let mut view = variables.view(details.state)?;
         let previous = std::mem::replace(&mut self.position, view.position);
         details.is_paused &= previous.is_none() || previous == view.position;
@@ -178,6 +182,14 @@ impl Variables {
         text.parse().map_err(|_| unreadable("SHOW", format!("{name} is `{}`", excerpt(text.as_bytes()))))
     }
 
+    /// How long a causal read may complete without asking the group.
+    fn keepalive_period(&self) -> Duration {
+        match self.text("evs.causal_keepalive_period") {
+            "" => KEEPALIVE_PERIOD,
+            period => Duration::try_from_secs_f64(seconds(period)).unwrap_or(Duration::MAX),
+        }
+    }
+
     fn addresses(&self) -> impl Iterator<Item = &str> {
         self.text("wsrep_incoming_addresses").split(',')
     }
@@ -227,6 +239,7 @@ impl Variables {
             weight: weight("pc.weight")?,
             cluster_weight: weight("wsrep_cluster_weight")?,
             arbitrators: self.number::<u32>("wsrep_cluster_size").unwrap_or_default().saturating_sub(servers),
+            doubts_arbitrators: false,
             configured_size: self.text("wsrep_cluster_address").split_terminator(',').count(),
             receive_queue: self.number("wsrep_local_recv_queue").unwrap_or_default(),
             refusal: self.refusal(),
