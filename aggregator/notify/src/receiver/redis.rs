@@ -12,7 +12,7 @@ use crate::page::Page;
 use futures_util::future::BoxFuture;
 use quorate_db::Timings;
 use redis::aio::MultiplexedConnection;
-use redis::{Pipeline, RedisConnectionInfo, RedisError, RedisResult, pipe};
+use redis::{AsyncConnectionConfig, Pipeline, RedisConnectionInfo, RedisError, RedisResult, pipe};
 use std::convert::Infallible;
 use std::io;
 use std::path::PathBuf;
@@ -171,15 +171,21 @@ impl Redis {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let username = Some(self.config.user.clone()).filter(|user| !user.is_empty());
         // Channels belong to no database, so a wrong number must not stop notifications.
         let db = if step == PUBLISH { 0 } else { self.keys.database.into() };
-        let password = self.password.as_deref().cloned();
-        let mut login = RedisConnectionInfo { db, username, password, ..RedisConnectionInfo::default() };
-        if !self.config.password_file.as_os_str().is_empty() {
-            login.password = Some(secret_text(&self.config.password_file).await?.to_string());
+        let mut login = RedisConnectionInfo::default().set_db(db);
+        if !self.config.user.is_empty() {
+            login = login.set_username(&self.config.user);
         }
-        let (mut server, connection) = self.step("login", MultiplexedConnection::new(&login, stream)).await?;
+        if !self.config.password_file.as_os_str().is_empty() {
+            login = login.set_password(secret_text(&self.config.password_file).await?.as_str());
+        } else if let Some(password) = self.password.as_deref() {
+            login = login.set_password(password);
+        }
+        // The library's default of 500 ms would override the receiver's timeout.
+        let untimed = AsyncConnectionConfig::new().set_response_timeout(None);
+        let connecting = MultiplexedConnection::new_with_config(&login, stream, untimed);
+        let (mut server, connection) = self.step("login", connecting).await?;
         let done = self.step(step, orders.query_async::<()>(&mut server));
         let carried = async {
             connection.await;
@@ -207,8 +213,16 @@ impl Redis {
 fn refused(host: &str, step: &str, error: &RedisError) -> DeliveryError {
     // Every error is retryable: an operator can fix a password or an ACL.
     let class = Class::Retry { after: None };
-    let fix = if error.is_cluster_error() { "; a Redis Cluster needs `keys = false`" } else { "" };
-    let text = super::escape::line(&format!("`{host}` at {step}: {error}"));
+    // The first refusal in a pipeline or transaction is the cause of the others.
+    let refusals = error.clone().into_server_errors().unwrap_or_default();
+    let first = refusals.first().map(|(_, refusal)| refusal);
+    let is_cluster = first.is_some_and(|refusal| RedisError::from(refusal.clone()).is_cluster_error());
+    let fix = if is_cluster { "; a Redis Cluster needs `keys = false`" } else { "" };
+    let cause = match first {
+        Some(refusal) => format!("{}: {}", refusal.code(), refusal.details().unwrap_or_default()),
+        None => error.to_string(),
+    };
+    let text = super::escape::line(&format!("`{host}` at {step}: {cause}"));
     let text = super::escape::cut(&text, 400) + fix;
     DeliveryError { class, may_have_arrived: error.is_io_error() && step == PUBLISH, text: text.into() }
 }
