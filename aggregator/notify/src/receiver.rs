@@ -1,7 +1,9 @@
 //! Receivers: the destinations of notifications, one file per type.
 //!
-//! A receiver renders a page and makes one delivery attempt. Persistence and retries are the outbox's job.
+//! A receiver renders a page and makes one delivery attempt. Persistence and retries are the outbox's job. A new
+//! type implements `Destination`.
 
+mod adapter;
 pub mod alertmanager;
 mod blocked;
 mod chat;
@@ -10,8 +12,10 @@ pub mod edit;
 mod escape;
 pub mod heartbeat;
 pub mod http_config;
+mod layer;
 mod links;
 pub mod log;
+mod notification;
 pub mod ntfy;
 mod options;
 mod pacer;
@@ -32,6 +36,7 @@ pub mod webhook;
 pub use blocked::blocked;
 pub use links::DashboardUrl;
 pub(crate) use links::Links;
+pub(crate) use notification::{Destination, Notification, Outcome};
 pub use reason::{Code, Reason};
 pub(crate) use summary::MESSAGES;
 
@@ -47,6 +52,12 @@ use template::{NO_TEXTS, Texts};
 
 /// A destination for notifications.
 pub trait Receiver: Send + Sync {
+    /// The only send method that the aggregator calls. The others are for other programs.
+    #[doc(hidden)]
+    fn send_notification<'a>(&'a self, notification: Notification<'a>) -> BoxFuture<'a, Outcome> {
+        Box::pin(adapter::send_foreign(self, notification))
+    }
+
     /// Makes one delivery attempt, with a timeout.
     ///
     /// # Errors
@@ -95,10 +106,7 @@ pub trait Receiver: Send + Sync {
         Box::pin(async move {
             match only {
                 Some(_) => Err(DeliveryError::permanent(NO_RECIPIENT)),
-                None => Ok(Delivery {
-                    receipt: self.send_texts(page, texts, within).await?,
-                    rejected: Vec::new(),
-                }),
+                None => self.send_texts(page, texts, within).await.map(Delivery::to_all),
             }
         })
     }
@@ -144,6 +152,12 @@ pub struct Delivery {
     pub receipt: Receipt,
     /// The recipients that it did not reach, each with the server's reply.
     pub rejected: Vec<(String, DeliveryError)>,
+}
+
+impl Delivery {
+    fn to_all(receipt: Receipt) -> Delivery {
+        Delivery { receipt, rejected: Vec::new() }
+    }
 }
 
 /// A failed delivery.

@@ -15,8 +15,8 @@ mod queue;
 use crate::dispatcher::undefined;
 use crate::incidents::RoutedAlert;
 use crate::outbox::QueuedPage;
-use crate::receiver::template::group::{take_rest, with_rest};
-use crate::receiver::{DeliveryError, Receipt};
+use crate::receiver::template::group::take_rest;
+use crate::receiver::{DeliveryError, Notification, Receipt};
 use crate::routing::RoutingConfig;
 use crate::task::{SEND_WAIT, Settings, deliver};
 use file::StateFile;
@@ -171,7 +171,8 @@ impl StandbyNotifier {
             let receiver = settings.receivers.get(&page.receiver).cloned();
             self.attempts.spawn(async move {
                 let Some(receiver) = receiver else { return (number, Err(undefined(&page.receiver))) };
-                let delivery = with_rest(rest, deliver(&*receiver, &page, None, SEND_WAIT)).await;
+                let notification = Notification { rest: &rest, ..Notification::new(&page, SEND_WAIT) };
+                let delivery = deliver(&*receiver, notification).await;
                 let (receiver, kind) = (&*page.receiver, page.kind.as_str());
                 match &delivery {
                     Ok(delivery) => {

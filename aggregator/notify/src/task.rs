@@ -18,8 +18,7 @@ use crate::incidents::MovedNodes;
 use crate::mute::MuteInputs;
 use crate::outbox::QueuedPage;
 use crate::page::Page;
-use crate::receiver::template::group::with_rest;
-use crate::receiver::{Class, Delivery, DeliveryError, Receipt, Receiver};
+use crate::receiver::{Class, Delivery, DeliveryError, Notification, Outcome, Receipt, Receiver};
 use crate::routing::RoutingConfig;
 use crate::timers::later;
 use partial::Partial;
@@ -281,7 +280,8 @@ impl Owner {
         let rest = self.pager.rest_of_group(&page);
         async move {
             let receiver = receiver.ok_or_else(|| undefined(&page.receiver))?;
-            with_rest(rest, deliver(&*receiver, &page, only.as_deref(), SEND_WAIT)).await
+            let plain = Notification::new(&page, SEND_WAIT);
+            deliver(&*receiver, Notification { rest: &rest, only: only.as_deref(), ..plain }).await
         }
     }
 
@@ -365,26 +365,22 @@ pub(super) async fn send(
     page: &Page,
     within: Duration,
 ) -> Result<Receipt, DeliveryError> {
-    let Delivery { receipt, rejected } = deliver(receiver, page, None, within).await?;
+    let Delivery { receipt, rejected } = deliver(receiver, Notification::new(page, within)).await?;
     let Some((_, first)) = rejected.first() else { return Ok(receipt) };
     let all: Vec<String> = rejected.iter().map(|(to, refused)| partial::describe(to, refused)).collect();
     Err(DeliveryError { class: first.class, may_have_arrived: true, text: all.join("; ").into() })
 }
 
 /// Makes one delivery attempt, and enforces the timeout even if the receiver does not.
-pub(super) async fn deliver(
-    receiver: &dyn Receiver,
-    page: &Page,
-    only: Option<&str>,
-    within: Duration,
-) -> Result<Delivery, DeliveryError> {
+pub(super) async fn deliver(receiver: &dyn Receiver, notification: Notification<'_>) -> Outcome {
+    let within = notification.limit;
     let late = |_| DeliveryError {
         class: Class::Retry { after: None },
         may_have_arrived: true,
         text: format!("no answer within {} s", within.as_secs()).into(),
     };
     // The extra second lets the receiver report its own timeout, which names the stage.
-    tokio::time::timeout(within + Duration::from_secs(1), receiver.deliver(page, only, within))
+    tokio::time::timeout(within + Duration::from_secs(1), receiver.send_notification(notification))
         .await
         .map_err(late)?
 }

@@ -9,11 +9,10 @@
 
 use super::Occasion;
 use super::scheduler::EvidenceSummary;
-use futures_util::future::BoxFuture;
 use quorate_alerting::Alert;
 use quorate_common::clock::Clock;
 use quorate_notify::page::{Kind, Page};
-use quorate_notify::receiver::{Cache, Delivery, DeliveryError, Receipt, Receiver};
+use quorate_notify::receiver::edit::PageEditor;
 use quorate_notify::task::Settings;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,19 +39,14 @@ impl Enricher {
     /// Returns `settings` with every receiver wrapped.
     #[must_use]
     pub fn before(&self, settings: Settings) -> Settings {
-        let before = |(name, receiver)| {
-            let witnessed: Arc<dyn Receiver> =
-                Arc::new(EnrichingReceiver { receiver, witness: self.clone() });
-            (name, witnessed)
-        };
-        Settings { receivers: settings.receivers.into_iter().map(before).collect(), ..settings }
+        self.wrap(settings)
     }
+}
 
-    /// Returns the page with its evidence, waiting briefly for it.
-    async fn testify(&self, page: &Page) -> Page {
-        let mut page = page.clone();
-        if !matches!(page.kind, Kind::Firing | Kind::Reminder | Kind::Escalation) {
-            return page;
+impl PageEditor for Enricher {
+    async fn until_ready(&self, page: &Page) {
+        if !takes_evidence(page) {
+            return;
         }
         let is_of_node = |alert: &&Arc<Alert>| !alert.labels.get("node").is_empty();
         let is_reported = |lines: &Lines| {
@@ -65,12 +59,15 @@ impl Enricher {
         let left = MOMENT.saturating_sub(Duration::from_nanos(waited_ns.try_into().unwrap_or(0)));
         // On timeout, use the evidence there is.
         drop(tokio::time::timeout(left, lines.wait_for(is_reported)).await);
-        self.annotate(&mut page.alerts);
-        page
     }
 
-    /// Adds the available evidence to `alerts`.
-    fn annotate(&self, alerts: &mut [Arc<Alert>]) {
+    fn edit(&self, page: &mut Page) {
+        if takes_evidence(page) {
+            self.edit_recalled(&mut page.alerts);
+        }
+    }
+
+    fn edit_recalled(&self, alerts: &mut [Arc<Alert>]) {
         let lines = self.lines.borrow();
         for alert in alerts {
             let reported =
@@ -83,49 +80,18 @@ impl Enricher {
     }
 }
 
-struct EnrichingReceiver {
-    receiver: Arc<dyn Receiver>,
-    witness: Enricher,
-}
-
-impl Receiver for EnrichingReceiver {
-    fn send<'a>(&'a self, page: &'a Page, within: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
-        Box::pin(async move {
-            let page = self.witness.testify(page).await;
-            self.receiver.send(&page, within).await
-        })
-    }
-
-    fn deliver<'a>(
-        &'a self,
-        page: &'a Page,
-        only: Option<&'a str>,
-        within: Duration,
-    ) -> BoxFuture<'a, Result<Delivery, DeliveryError>> {
-        Box::pin(async move { self.receiver.deliver(&self.witness.testify(page).await, only, within).await })
-    }
-
-    fn recall(&self, open: &[Arc<Alert>]) {
-        let mut open = open.to_vec();
-        self.witness.annotate(&mut open);
-        self.receiver.recall(&open);
-    }
-
-    fn retire(&self) {
-        self.receiver.retire();
-    }
-
-    fn cache(&self) -> Option<&dyn Cache> {
-        self.receiver.cache()
-    }
+fn takes_evidence(page: &Page) -> bool {
+    matches!(page.kind, Kind::Firing | Kind::Reminder | Kind::Escalation)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures_util::future::BoxFuture;
     use quorate_alerting::test_util::alert;
     use quorate_common::clock::SystemClock;
     use quorate_common::model::time::WallTime;
+    use quorate_notify::receiver::{Cache, DeliveryError, Receipt, Receiver};
     use tokio::sync::mpsc;
 
     struct Sink(mpsc::Sender<Page>);

@@ -12,10 +12,8 @@ use super::escape::is_link;
 use super::post::{bearer, post, within};
 use super::summary::test_alert;
 use super::webhook::{object, source};
-use super::{DeliveryError, Links, Receipt, Receiver};
+use super::{Delivery, DeliveryError, Destination, Links, Notification, Outcome, Receipt};
 use crate::egress::{Egress, Url};
-use crate::page::Page;
-use futures_util::future::BoxFuture;
 use quorate_alerting::Alert;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::alert::Ending;
@@ -86,9 +84,10 @@ pub(super) fn open_with_links(config: &Config, links: &Links, egress: &Arc<Egres
     Ok(Arc::new(Alertmanager { shared, repeats: AtomicBool::new(false) }))
 }
 
-impl Receiver for Alertmanager {
-    fn send<'a>(&'a self, page: &'a Page, limit: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
-        Box::pin(within(limit, async move {
+impl Destination for Alertmanager {
+    async fn send(&self, notification: Notification<'_>) -> Outcome {
+        let Notification { page, limit, .. } = notification;
+        within(limit, async move {
             self.recall(&page.alerts);
             // The test alert is already resolved: Alertmanager validates it like any other, and notifies no receiver.
             let resolved = Some((page.at, Ending::Recovered));
@@ -96,7 +95,9 @@ impl Receiver for Alertmanager {
             let alerts: Vec<Arc<Alert>> = page.alerts.iter().cloned().chain(test).collect();
             self.shared.post_alerts(&page.key, &alerts).await?;
             Ok(Receipt::default())
-        }))
+        })
+        .await
+        .map(Delivery::to_all)
     }
 
     fn recall(&self, open: &[Arc<Alert>]) {

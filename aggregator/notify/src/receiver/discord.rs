@@ -4,11 +4,10 @@ use super::chat::{Line, Message, fit, utf16_len};
 use super::escape::is_link;
 use super::pacer::Pacer;
 use super::post::{address, try_post, within};
-use super::template::{NO_TEXTS, Texts};
-use super::{DeliveryError, Links, Receipt, Receiver};
+use super::template::Texts;
+use super::{Delivery, Destination, Links, Notification, Outcome, Receipt};
 use crate::egress::{Egress, Url};
 use crate::page::Page;
-use futures_util::future::BoxFuture;
 use quorate_common::model::alert::Severity;
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -63,24 +62,16 @@ pub(super) fn open(config: &Config, links: &Links, egress: &Arc<Egress>) -> supe
     Ok(Arc::new(Discord { config, links, egress, pacer: Pacer::default() }))
 }
 
-impl Receiver for Discord {
-    fn send<'a>(&'a self, page: &'a Page, limit: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
-        self.send_texts(page, &NO_TEXTS, limit)
-    }
-
-    fn send_texts<'a>(
-        &'a self,
-        page: &'a Page,
-        texts: &'a Texts,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
+impl Destination for Discord {
+    async fn send(&self, notification: Notification<'_>) -> Outcome {
+        let Notification { page, texts, limit, .. } = notification;
         let sending = async move {
             let url = endpoint(address(None, &self.config.url_file).await?);
             let body = body(page, texts, &self.config, &self.links);
             let reply = try_post(&self.egress, &url, &page.key, None, &body).await?;
             reply.check(reply.json()["retry_after"].as_f64()).map(|()| Receipt::default())
         };
-        Box::pin(within(limit, self.pacer.run(PAUSE, sending)))
+        within(limit, self.pacer.run(PAUSE, sending)).await.map(Delivery::to_all)
     }
 }
 

@@ -4,13 +4,11 @@
 //! It accepts only test pages. Their arrival shows that rules are evaluated, and that pages are stored and sent.
 
 use super::post::{address, get, within};
-use super::{DeliveryError, Receipt, Receiver};
+use super::{Delivery, DeliveryError, Destination, Notification, Outcome, Receipt};
 use crate::egress::{Egress, Url};
-use crate::page::{Kind, Page};
-use futures_util::future::BoxFuture;
+use crate::page::Kind;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// The section `[notify.receiver.NAME.heartbeat]`. Set either `url` or `url_file`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
@@ -39,14 +37,17 @@ pub fn open(config: &Config, egress: &Arc<Egress>) -> super::Opened {
     Ok(Arc::new(Heartbeat { config: config.clone(), egress: egress.clone() }))
 }
 
-impl Receiver for Heartbeat {
-    fn send<'a>(&'a self, page: &'a Page, limit: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
-        Box::pin(within(limit, async move {
+impl Destination for Heartbeat {
+    async fn send(&self, notification: Notification<'_>) -> Outcome {
+        let Notification { page, limit, .. } = notification;
+        within(limit, async move {
             if page.kind != Kind::Test {
                 return Err(DeliveryError::permanent("a heartbeat receiver accepts only test notifications"));
             }
             get(&self.egress, &address(self.config.url.as_ref(), &self.config.url_file).await?).await?;
             Ok(Receipt::default())
-        }))
+        })
+        .await
+        .map(Delivery::to_all)
     }
 }

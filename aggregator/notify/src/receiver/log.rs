@@ -4,15 +4,12 @@
 
 use super::post::within;
 use super::record::records;
-use super::{DeliveryError, Links, Receipt, Receiver};
-use crate::page::Page;
-use futures_util::future::BoxFuture;
+use super::{Delivery, DeliveryError, Destination, Links, Notification, Outcome, Receipt};
 use std::fs::OpenOptions;
 use std::io::{Read, Result, Seek, SeekFrom, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 /// The section `[notify.receiver.NAME.log]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
@@ -45,15 +42,12 @@ pub(super) fn open_with_links(config: &Config, links: &Links) -> super::Opened {
     }
 }
 
-impl Receiver for Log {
-    fn send<'a>(
-        &'a self,
-        page: &'a Page,
-        limit: Duration,
-    ) -> BoxFuture<'a, std::result::Result<Receipt, DeliveryError>> {
+impl Destination for Log {
+    async fn send(&self, notification: Notification<'_>) -> Outcome {
+        let Notification { page, limit, .. } = notification;
         let text: String = records(page, &self.links).iter().map(|record| format!("{record}\n")).collect();
         let path = self.path.clone();
-        Box::pin(within(limit.min(super::FILE_TIMEOUT), async move {
+        within(limit.min(super::FILE_TIMEOUT), async move {
             let name = path.display().to_string();
             let fail = |error: &dyn std::fmt::Display| {
                 DeliveryError::retry(format!("failed to write `{name}`: {error}"))
@@ -61,7 +55,9 @@ impl Receiver for Log {
             let written = tokio::task::spawn_blocking(move || append(&path, &text)).await;
             written.map_err(|error| fail(&error))?.map_err(|error| fail(&error))?;
             Ok(Receipt::default())
-        }))
+        })
+        .await
+        .map(Delivery::to_all)
     }
 }
 

@@ -2,16 +2,14 @@
 
 use super::chat::{Line, fit};
 use super::post::{bearer, post, secret_text, within};
-use super::template::{NO_TEXTS, Texts};
-use super::{DeliveryError, Links, Receipt, Receiver};
+use super::template::Texts;
+use super::{Delivery, DeliveryError, Destination, Links, Notification, Outcome, Receipt};
 use crate::egress::{Egress, Url};
 use crate::page::{Kind, Page};
-use futures_util::future::BoxFuture;
 use quorate_common::model::alert::Severity;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// The section `[notify.receiver.NAME.ntfy]`. Set either `topic` or `topic_file`.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
@@ -64,18 +62,10 @@ pub(super) fn open(config: &Config, links: &Links, egress: &Arc<Egress>) -> supe
     Ok(Arc::new(Ntfy { config: config.clone(), links: links.clone(), egress: egress.clone() }))
 }
 
-impl Receiver for Ntfy {
-    fn send<'a>(&'a self, page: &'a Page, limit: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
-        self.send_texts(page, &NO_TEXTS, limit)
-    }
-
-    fn send_texts<'a>(
-        &'a self,
-        page: &'a Page,
-        texts: &'a Texts,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
-        Box::pin(within(limit, async move {
+impl Destination for Ntfy {
+    async fn send(&self, notification: Notification<'_>) -> Outcome {
+        let Notification { page, texts, limit, .. } = notification;
+        within(limit, async move {
             let Config { url, topic, topic_file, token_file } = &self.config;
             let topic = if topic.is_empty() { secret_text(topic_file).await? } else { topic.clone().into() };
             if !is_topic(&topic) {
@@ -85,7 +75,9 @@ impl Receiver for Ntfy {
             let token = bearer(token_file).await?;
             post(&self.egress, url, &page.key, token, &body(page, texts, &topic, &self.links)).await?;
             Ok(Receipt::default())
-        }))
+        })
+        .await
+        .map(Delivery::to_all)
     }
 }
 

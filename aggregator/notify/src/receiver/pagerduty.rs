@@ -10,11 +10,9 @@ pub(crate) use keys::Keys;
 
 use super::post::{post, secret_text, within};
 use super::summary::{Summary, common_labels, is_over, labels_beyond, others, ranked, rest};
-use super::template::{NO_TEXTS, Texts};
-use super::{DeliveryError, Links, Receipt, Receiver, escape};
+use super::{Delivery, DeliveryError, Destination, Links, Notification, Outcome, Receipt, escape};
 use crate::egress::{Egress, Url};
 use crate::page::{Kind, Page};
-use futures_util::future::BoxFuture;
 use quorate_alerting::Alert;
 use quorate_common::model::alert::Severity;
 use quorate_common::tls::sha256;
@@ -23,7 +21,6 @@ use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// The section `[notify.receiver.NAME.pagerduty]`.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
@@ -75,18 +72,10 @@ pub(super) fn open_with_links(config: &Config, links: &Links, egress: &Arc<Egres
     Ok(Arc::new(PagerDuty { config: config.clone(), links: links.clone(), egress: egress.clone() }))
 }
 
-impl Receiver for PagerDuty {
-    fn send<'a>(&'a self, page: &'a Page, limit: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
-        self.send_texts(page, &NO_TEXTS, limit)
-    }
-
-    fn send_texts<'a>(
-        &'a self,
-        page: &'a Page,
-        texts: &'a Texts,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
-        Box::pin(within(limit, async move {
+impl Destination for PagerDuty {
+    async fn send(&self, notification: Notification<'_>) -> Outcome {
+        let Notification { page, texts, limit, .. } = notification;
+        within(limit, async move {
             let routing_key = secret_text(&self.config.routing_key_file).await?;
             let (mut events, receipt) = events(page, &routing_key, &self.links);
             for payload in events.iter_mut().filter_map(|event| event.get_mut("payload")) {
@@ -101,7 +90,9 @@ impl Receiver for PagerDuty {
                 })?;
             }
             Ok(receipt)
-        }))
+        })
+        .await
+        .map(Delivery::to_all)
     }
 }
 

@@ -6,9 +6,8 @@ pub use url::{RedisUrl, RedisUrlError};
 
 use super::post::{secret_text, within};
 use super::record::records;
-use super::{Cache, Class, DeliveryError, Links, Receipt, Receiver};
+use super::{Cache, Class, Delivery, DeliveryError, Destination, Links, Notification, Outcome, Receipt};
 use crate::egress::Egress;
-use crate::page::Page;
 use futures_util::future::BoxFuture;
 use quorate_db::Timings;
 use redis::aio::MultiplexedConnection;
@@ -119,17 +118,20 @@ pub(super) fn open_with_links(
     }))
 }
 
-impl Receiver for Redis {
-    fn send<'a>(&'a self, page: &'a Page, limit: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
+impl Destination for Redis {
+    async fn send(&self, notification: Notification<'_>) -> Outcome {
+        let Notification { page, limit, .. } = notification;
         // No MULTI: it needs its own ACL right, and the commands behind a refused MULTI still run. All messages go to
         // one channel, so an ACL permits all of them or none.
         let mut all = pipe();
         for record in records(page, &self.links) {
             all.publish(&self.config.channel, record.to_string()).ignore();
         }
-        Box::pin(within(limit, async move {
+        within(limit, async move {
             PUBLISH_TIMINGS.measure(self.ask(PUBLISH, &all)).await.map(|()| Receipt::default())
-        }))
+        })
+        .await
+        .map(Delivery::to_all)
     }
 
     fn cache(&self) -> Option<&dyn Cache> {

@@ -14,12 +14,11 @@ use super::summary::{
     Summary, acknowledged, annotation, caveats, common_labels, emoji, is_over, labels_beyond, lasted, ranked,
     rest,
 };
-use super::template::{NO_TEXTS, Texts};
-use super::{Class, DeliveryError, Links, Receipt, Receiver, escape};
+use super::template::Texts;
+use super::{Class, Delivery, DeliveryError, Destination, Links, Notification, Outcome, Receipt, escape};
 use crate::egress::http::EgressResponse;
 use crate::egress::{Egress, Url};
 use crate::page::{Kind, Page};
-use futures_util::future::BoxFuture;
 use quorate_alerting::Alert;
 use serde_json::{Value, json};
 use std::fmt::Write;
@@ -100,17 +99,9 @@ pub(super) fn open_with_links(config: &Config, links: &Links, egress: &Arc<Egres
     }
 }
 
-impl Receiver for Slack {
-    fn send<'a>(&'a self, page: &'a Page, limit: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
-        self.send_texts(page, &NO_TEXTS, limit)
-    }
-
-    fn send_texts<'a>(
-        &'a self,
-        page: &'a Page,
-        texts: &'a Texts,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
+impl Destination for Slack {
+    async fn send(&self, notification: Notification<'_>) -> Outcome {
+        let Notification { page, texts, limit, .. } = notification;
         let sending = async move {
             if self.config.token_file.as_os_str().is_empty() {
                 self.by_webhook(page, texts).await
@@ -118,7 +109,7 @@ impl Receiver for Slack {
                 self.as_bot(page, texts).await
             }
         };
-        Box::pin(within(limit, self.pacer.run(PAUSE, sending)))
+        within(limit, self.pacer.run(PAUSE, sending)).await.map(Delivery::to_all)
     }
 }
 

@@ -11,13 +11,11 @@ pub(super) mod message;
 mod stream;
 
 use super::post::{secret_text, within};
-use super::template::Texts;
 use super::{
-    Class, Code, Delivery, DeliveryError, Links, NO_RECIPIENT, Reason, Receipt, Receiver, checked_timeout,
+    Class, Code, Delivery, DeliveryError, Destination, Links, NO_RECIPIENT, Notification, Outcome, Reason,
+    Receipt, checked_timeout,
 };
 use crate::egress::Egress;
-use crate::page::Page;
-use futures_util::future::BoxFuture;
 use lettre::Address;
 use lettre::message::{Mailbox, Mailboxes};
 use lettre::transport::smtp::Error;
@@ -162,19 +160,12 @@ fn mailboxes(field: &'static str, text: &str) -> Result<Vec<Mailbox>, (&'static 
     Ok(all)
 }
 
-impl Receiver for Smtp {
-    fn send<'a>(&'a self, page: &'a Page, limit: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
-        Box::pin(async move { Ok(self.deliver(page, None, limit).await?.receipt) })
-    }
+impl Destination for Smtp {
+    const SELECTS_RECIPIENTS: bool = true;
 
-    fn deliver_texts<'a>(
-        &'a self,
-        page: &'a Page,
-        texts: &'a Texts,
-        only: Option<&'a str>,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Delivery, DeliveryError>> {
-        Box::pin(within(limit, async move {
+    async fn send(&self, notification: Notification<'_>) -> Outcome {
+        let Notification { page, texts, only, limit, .. } = notification;
+        within(limit, async move {
             let all = self.to.iter().map(|to| &to.email);
             let to: Vec<&Address> = all.filter(|to| only.is_none_or(|only| to.to_string() == only)).collect();
             if to.is_empty() {
@@ -187,7 +178,8 @@ impl Receiver for Smtp {
             // The outcome is decided, so it must not wait for QUIT.
             tokio::spawn(async move { tokio::time::timeout(QUIT_TIMEOUT, server.quit()).await.ok() });
             Ok(Delivery { receipt: Receipt::default(), rejected: rejected? })
-        }))
+        })
+        .await
     }
 }
 

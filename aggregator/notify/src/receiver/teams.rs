@@ -5,11 +5,10 @@
 use super::chat::{Line, Message, ascii_json_len, fit};
 use super::pacer::Pacer;
 use super::post::{address, try_post, within};
-use super::template::{NO_TEXTS, Texts};
-use super::{DeliveryError, Links, Receipt, Receiver};
+use super::template::Texts;
+use super::{Delivery, Destination, Links, Notification, Outcome, Receipt};
 use crate::egress::Egress;
 use crate::page::Page;
-use futures_util::future::BoxFuture;
 use http::StatusCode;
 use quorate_common::model::alert::Severity;
 use serde_json::{Value, json};
@@ -46,17 +45,9 @@ pub(super) fn open(config: &Config, links: &Links, egress: &Arc<Egress>) -> supe
     Ok(Arc::new(Teams { config, links, egress, pacer: Pacer::default() }))
 }
 
-impl Receiver for Teams {
-    fn send<'a>(&'a self, page: &'a Page, limit: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
-        self.send_texts(page, &NO_TEXTS, limit)
-    }
-
-    fn send_texts<'a>(
-        &'a self,
-        page: &'a Page,
-        texts: &'a Texts,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
+impl Destination for Teams {
+    async fn send(&self, notification: Notification<'_>) -> Outcome {
+        let Notification { page, texts, limit, .. } = notification;
         let sending = async move {
             let url = address(None, &self.config.url_file).await?;
             let mut reply =
@@ -66,7 +57,7 @@ impl Receiver for Teams {
             }
             reply.check(None).map(|()| Receipt::default())
         };
-        Box::pin(within(limit, self.pacer.run(PAUSE, sending)))
+        within(limit, self.pacer.run(PAUSE, sending)).await.map(Delivery::to_all)
     }
 }
 

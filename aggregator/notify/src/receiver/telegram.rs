@@ -3,11 +3,10 @@
 use super::chat::{Line, Message, fit, utf16_len};
 use super::pacer::Pacer;
 use super::post::{Reply, secret_text, try_post, within};
-use super::template::{NO_TEXTS, Texts};
-use super::{DeliveryError, Links, Receipt, Receiver};
+use super::template::Texts;
+use super::{Delivery, DeliveryError, Destination, Links, Notification, Outcome, Receipt};
 use crate::egress::{Egress, Url};
 use crate::page::Page;
-use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -79,17 +78,9 @@ pub(super) fn open(config: &Config, links: &Links, egress: &Arc<Egress>) -> supe
     Ok(Arc::new(Telegram { config, links, egress, pacer: Pacer::default() }))
 }
 
-impl Receiver for Telegram {
-    fn send<'a>(&'a self, page: &'a Page, limit: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
-        self.send_texts(page, &NO_TEXTS, limit)
-    }
-
-    fn send_texts<'a>(
-        &'a self,
-        page: &'a Page,
-        texts: &'a Texts,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
+impl Destination for Telegram {
+    async fn send(&self, notification: Notification<'_>) -> Outcome {
+        let Notification { page, texts, limit, .. } = notification;
         let sending = async move {
             let file = &self.config.token_file;
             let token = secret_text(file).await?;
@@ -102,7 +93,7 @@ impl Receiver for Telegram {
             let body = body(page, texts, &self.config, &self.links);
             outcome(&try_post(&self.egress, &url, &page.key, None, &body).await?)
         };
-        Box::pin(within(limit, self.pacer.run(PAUSE, sending)))
+        within(limit, self.pacer.run(PAUSE, sending)).await.map(Delivery::to_all)
     }
 }
 

@@ -21,11 +21,11 @@ mod markup;
 
 pub use files::TemplateFiles;
 
-use super::{DashboardUrl, Links};
+use super::{DashboardUrl, Links, layer};
 use crate::config::AddedConfig;
 use crate::page::Page;
 use crate::task::Settings;
-use fallback::{ReceiverTemplates, TemplatedReceiver};
+use fallback::ReceiverTemplates;
 use quorate_common::model::time::WallTime;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -90,8 +90,7 @@ impl Templates {
     pub fn apply(&self, mut settings: Settings) -> Settings {
         for (name, receiver) in &mut settings.receivers {
             if let Some(templates) = self.receivers.get(name) {
-                *receiver =
-                    Arc::new(TemplatedReceiver { receiver: receiver.clone(), templates: templates.clone() });
+                layer::wrap(receiver, templates.clone());
             }
         }
         Arc::make_mut(&mut settings.terms).templates = self.clone();
@@ -100,7 +99,7 @@ impl Templates {
 
     /// Renders the templates of a page's receiver without sending: each key, with its text or why the default is used.
     pub fn preview(&self, page: &Page) -> Vec<(&'static str, Result<String, String>)> {
-        self.receivers.get(&page.receiver).map(|own| own.render(page, page.at)).unwrap_or_default()
+        self.receivers.get(&page.receiver).map(|own| own.render(page, &[], page.at)).unwrap_or_default()
     }
 
     /// Whether a receiver has a template.

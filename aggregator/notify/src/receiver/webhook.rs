@@ -2,18 +2,15 @@
 
 use super::post::{address, bearer, try_post, within};
 use super::summary::{Summary, annotation, common, is_over, test_alert};
-use super::template::{NO_TEXTS, Texts};
-use super::{DeliveryError, Links, Receipt, Receiver};
+use super::{Delivery, Destination, Links, Notification, Outcome, Receipt};
 use crate::egress::{Egress, Url};
 use crate::page::Page;
-use futures_util::future::BoxFuture;
 use quorate_alerting::Alert;
 use quorate_alerting::external::SOURCE;
 use quorate_promql::LabelSet;
 use serde_json::{Map, Value, json};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// The section `[notify.receiver.NAME.webhook]`. Set either `url` or `url_file`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
@@ -60,18 +57,10 @@ pub(super) fn open_with_links(
     Ok(Arc::new(Webhook { max_alerts, config: config.clone(), links: links.clone(), egress: egress.clone() }))
 }
 
-impl Receiver for Webhook {
-    fn send<'a>(&'a self, page: &'a Page, limit: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
-        self.send_texts(page, &NO_TEXTS, limit)
-    }
-
-    fn send_texts<'a>(
-        &'a self,
-        page: &'a Page,
-        texts: &'a Texts,
-        limit: Duration,
-    ) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
-        Box::pin(within(limit, async move {
+impl Destination for Webhook {
+    async fn send(&self, notification: Notification<'_>) -> Outcome {
+        let Notification { page, texts, limit, .. } = notification;
+        within(limit, async move {
             let token = bearer(&self.config.token_file).await?;
             let url = address(self.config.url.as_ref(), &self.config.url_file).await?;
             let default = || body(&truncated(page, self.max_alerts), &self.links).to_string();
@@ -83,7 +72,9 @@ impl Receiver for Webhook {
             }
             reply.check(None)?;
             Ok(Receipt::default())
-        }))
+        })
+        .await
+        .map(Delivery::to_all)
     }
 }
 

@@ -6,14 +6,12 @@ use super::field::{Field, Key};
 use super::files::TemplateFiles;
 use super::{Config, NO_TEXTS, Texts, group};
 use crate::page::{Kind, Page};
+use crate::receiver::layer::Layer;
 use crate::receiver::summary::{caveats, is_over, others};
-use crate::receiver::{
-    self, Cache, Class, Delivery, DeliveryError, Links, Receipt, Receiver, pagerduty, webhook,
-};
+use crate::receiver::{self, Class, Links, Notification, Outcome, Receiver, pagerduty, webhook};
 use crate::routing::Protocol;
 use crate::self_alerts::is_template_alert;
 use crate::timers::later;
-use futures_util::future::BoxFuture;
 use quorate_alerting::Alert;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::WallTime;
@@ -45,12 +43,6 @@ struct Failures {
     attempts: AttemptLog,
 }
 
-/// A receiver that has templates.
-pub(super) struct TemplatedReceiver {
-    pub receiver: Arc<dyn Receiver>,
-    pub templates: Arc<ReceiverTemplates>,
-}
-
 impl ReceiverTemplates {
     pub(super) fn new(
         receiver: &receiver::Config,
@@ -70,8 +62,13 @@ impl ReceiverTemplates {
         self.fields.iter().filter_map(|field| Some((field.key.name(), field.problem()?)))
     }
 
-    pub(super) fn render(&self, page: &Page, now: WallTime) -> Vec<(&'static str, Result<String, String>)> {
-        let whole = webhook::truncated(&group::whole(page), self.max_alerts);
+    pub(super) fn render(
+        &self,
+        page: &Page,
+        rest: &[Arc<Alert>],
+        now: WallTime,
+    ) -> Vec<(&'static str, Result<String, String>)> {
+        let whole = webhook::truncated(&group::whole(page, rest), self.max_alerts);
         let data = TemplateData::new(&whole, &self.links, now);
         let mut notes = caveats(page);
         notes.extend(
@@ -102,12 +99,13 @@ impl ReceiverTemplates {
         self.failures().test.clone().filter(|(failed, _)| **failed == *key).map(|(_, cause)| cause)
     }
 
-    fn texts(&self, page: &Page) -> Texts {
+    fn texts(&self, page: &Page, rest: &[Arc<Alert>]) -> Texts {
         let mut texts = Texts::default();
         if !self.applies_to(page) {
             return texts;
         }
-        for (field, (key, result)) in self.fields.iter().zip(self.render(page, SystemClock.now().wall)) {
+        for (field, (key, result)) in self.fields.iter().zip(self.render(page, rest, SystemClock.now().wall))
+        {
             let slot = match field.key {
                 Key::Title => &mut texts.title,
                 Key::Text => &mut texts.text,
@@ -162,25 +160,25 @@ fn state(page: &Page) -> Option<String> {
     }
 }
 
-impl TemplatedReceiver {
+impl ReceiverTemplates {
     /// One delivery attempt, which sends the templated message and the default at most once each.
     async fn attempt(
         &self,
-        page: &Page,
-        texts: &Texts,
+        next: &dyn Receiver,
+        templated: Notification<'_>,
         attempts: &mut Attempts,
-        only: Option<&str>,
-        within: Duration,
-    ) -> Result<Delivery, DeliveryError> {
+    ) -> Outcome {
+        let page = templated.page;
         let default = Page { key: format!("{}{DEFAULT_KEY_SUFFIX}", page.key).into(), ..page.clone() };
+        let default = Notification { page: &default, texts: &NO_TEXTS, ..templated };
         let is_default_first = attempts.may_default_have_arrived;
         if is_default_first {
-            match self.receiver.deliver(&default, only, within).await {
+            match next.send_notification(default).await {
                 Err(error) if may_be_rejection(&error) => attempts.may_default_have_arrived = false,
                 outcome => return outcome,
             }
         }
-        let error = match self.receiver.deliver_texts(page, texts, only, within).await {
+        let error = match next.send_notification(templated).await {
             Ok(delivery) => return Ok(delivery),
             Err(error) => error,
         };
@@ -188,11 +186,11 @@ impl TemplatedReceiver {
             return Err(error);
         }
         let is_permanent = error.class == Class::Permanent;
-        match self.receiver.deliver(&default, only, within).await {
+        match next.send_notification(default).await {
             // The template is the cause only if the service accepts the default.
             Ok(delivery) => {
                 if is_permanent || !attempts.has_default_failed {
-                    self.templates.record(page, format!("the result of the template was rejected: {error}"));
+                    self.record(page, format!("the result of the template was rejected: {error}"));
                 }
                 Ok(delivery)
             }
@@ -205,40 +203,19 @@ impl TemplatedReceiver {
     }
 }
 
-impl Receiver for TemplatedReceiver {
-    fn send<'a>(&'a self, page: &'a Page, within: Duration) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
-        Box::pin(async move { Ok(self.deliver(page, None, within).await?.receipt) })
-    }
-
-    fn deliver<'a>(
-        &'a self,
-        page: &'a Page,
-        only: Option<&'a str>,
-        within: Duration,
-    ) -> BoxFuture<'a, Result<Delivery, DeliveryError>> {
-        Box::pin(async move {
-            let texts = self.templates.texts(page);
-            if texts == NO_TEXTS {
-                return self.receiver.deliver(page, only, within).await;
-            }
-            let mut attempts = self.templates.failures().attempts.take(&page.key);
-            let outcome = self.attempt(page, &texts, &mut attempts, only, within).await;
-            if outcome.as_ref().is_err_and(|error| error.class != Class::Permanent) {
-                self.templates.failures().attempts.put(&page.key, attempts);
-            }
-            outcome
-        })
-    }
-
-    fn recall(&self, open: &[Arc<Alert>]) {
-        self.receiver.recall(open);
-    }
-
-    fn retire(&self) {
-        self.receiver.retire();
-    }
-
-    fn cache(&self) -> Option<&dyn Cache> {
-        self.receiver.cache()
+impl Layer for Arc<ReceiverTemplates> {
+    async fn send(&self, next: &dyn Receiver, notification: Notification<'_>) -> Outcome {
+        let Notification { page, rest, .. } = notification;
+        let texts = self.texts(page, rest);
+        let templated = Notification { texts: &texts, ..notification };
+        if texts == NO_TEXTS {
+            return next.send_notification(templated).await;
+        }
+        let mut attempts = self.failures().attempts.take(&page.key);
+        let outcome = self.attempt(next, templated, &mut attempts).await;
+        if outcome.as_ref().is_err_and(|error| error.class != Class::Permanent) {
+            self.failures().attempts.put(&page.key, attempts);
+        }
+        outcome
     }
 }

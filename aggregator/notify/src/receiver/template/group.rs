@@ -1,22 +1,11 @@
 //! The rest of a page's group. As in Alertmanager, a template sees the whole group, while a default message lists only
 //! the alerts that the page is about.
-//!
-//! It is task-local, because [`Page`] cannot gain a field and the wrappers of a receiver forward only the page.
 
 use crate::outbox::LISTED_MAX;
 use crate::page::{Kind, Page};
 use crate::routing::Protocol;
 use quorate_alerting::Alert;
 use std::sync::Arc;
-
-tokio::task_local! {
-    static REST: Vec<Arc<Alert>>;
-}
-
-/// Runs a delivery attempt whose templates see `rest` besides the page's alerts.
-pub(crate) fn with_rest<F: Future>(rest: Vec<Arc<Alert>>, attempt: F) -> impl Future<Output = F::Output> {
-    REST.scope(rest, attempt)
-}
 
 /// Takes the rest of the group out of a resolved page that was stored with it.
 pub(crate) fn take_rest(page: &mut Page, protocol: Protocol) -> Vec<Arc<Alert>> {
@@ -33,8 +22,8 @@ pub(crate) fn append(page: &mut Page, alerts: Vec<Arc<Alert>>) {
 }
 
 /// The page as a template sees it.
-pub(super) fn whole(page: &Page) -> Page {
+pub(super) fn whole(page: &Page, rest: &[Arc<Alert>]) -> Page {
     let mut page = page.clone();
-    append(&mut page, REST.try_with(Clone::clone).unwrap_or_default());
+    append(&mut page, rest.to_vec());
     page
 }

@@ -4,7 +4,7 @@ mod webhook;
 
 use super::*;
 use crate::page::Kind;
-use crate::receiver::{Delivery, DeliveryError, Receipt, Receiver};
+use crate::receiver::{Delivery, DeliveryError, Notification, Receipt, Receiver};
 use futures_util::future::BoxFuture;
 use quorate_alerting::Alert;
 use quorate_alerting::test_util::alert;
@@ -237,7 +237,8 @@ async fn deliver(page: &Page) -> (Vec<String>, Templates) {
     let service = Arc::new(Service::default());
     let receivers = [("r".into(), service.clone() as Arc<dyn Receiver>)].into();
     let settings = templates.apply(Settings { receivers, ..Settings::default() });
-    let delivery = group::with_rest(rest, settings.receivers["r"].deliver(&page, None, Duration::ZERO)).await;
+    let notification = Notification { rest: &rest, ..Notification::new(&page, Duration::ZERO) };
+    let delivery = settings.receivers["r"].send_notification(notification).await;
     assert_eq!(delivery, Ok(Delivery::default()));
     (service.0.lock().unwrap().clone(), templates)
 }
@@ -291,4 +292,39 @@ fn a_title_above_the_default_text_shows_the_kind_of_page() {
             load("slack", json!({"title": source}), &[]).preview(&Page { kind, remaining, ..page("") });
         assert_eq!(preview, [("title", Ok(expect.to_owned()))]);
     }
+}
+
+#[tokio::test]
+async fn the_group_reaches_a_template_through_an_editor_and_a_foreign_wrapper() {
+    use crate::receiver::edit::PageEditor;
+
+    #[derive(Clone)]
+    struct AddAlert;
+    impl PageEditor for AddAlert {
+        fn edit(&self, page: &mut Page) {
+            page.alerts.push(Arc::new(alert("n2")));
+        }
+    }
+    struct Foreign(Arc<dyn Receiver>);
+    impl Receiver for Foreign {
+        fn send<'a>(
+            &'a self,
+            page: &'a Page,
+            limit: Duration,
+        ) -> BoxFuture<'a, Result<Receipt, DeliveryError>> {
+            self.0.send(page, limit)
+        }
+    }
+
+    let service = Arc::new(Service::default());
+    let receivers = [("r".into(), service.clone() as Arc<dyn Receiver>)].into();
+    let templates = load("ntfy", json!({"title": "{{ len .Alerts }}"}), &[]);
+    let own =
+        AddAlert.wrap(templates.apply(Settings { receivers, ..Settings::default() })).receivers["r"].clone();
+    let page = page("");
+    let rest = [Arc::new(alert("n3"))];
+    let notification = Notification { rest: &rest, ..Notification::new(&page, Duration::ZERO) };
+    own.send_notification(notification).await.unwrap();
+    Foreign(own).send_notification(notification).await.unwrap();
+    assert_eq!(*service.0.lock().unwrap(), ["3, default, 2"; 2]);
 }
