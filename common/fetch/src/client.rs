@@ -188,7 +188,7 @@ impl HttpClient {
             };
             if self.has_cookies {
                 let site = hop.site(request);
-                hop.cookies.store(&site, response.headers(), now_s());
+                hop.cookies.store(&site, response.headers());
                 self.cookie_values = hop.cookies.values();
             }
             let keeps_method = [StatusCode::TEMPORARY_REDIRECT, StatusCode::PERMANENT_REDIRECT];
@@ -283,7 +283,7 @@ impl HttpClient {
             }
         }
         if self.has_cookies {
-            hop.cookies.apply(&hop.site(request), &mut headers, now_s());
+            hop.cookies.apply(&hop.site(request), &mut headers);
         }
         let (method, body) = if hop.is_get {
             (Method::GET, Bytes::new())
@@ -380,10 +380,6 @@ impl Connector for TracedConnector<'_> {
     fn http_error(_: &str, error: hyper::Error) -> FetchError {
         FetchError::http(&error)
     }
-}
-
-fn now_s() -> i64 {
-    SystemClock.now().wall.as_millis() / 1000
 }
 
 fn of_proxy(error: FetchError) -> FetchError {

@@ -57,6 +57,11 @@ impl Trace {
         self.end_phase();
     }
 
+    /// The phase that has not ended.
+    pub fn phase(&self) -> Option<Phase> {
+        self.current.map(|(phase, _)| phase)
+    }
+
     /// The time spent in a phase that has ended.
     pub fn spent(&self, phase: Phase) -> Duration {
         self.spent[phase as usize]
@@ -65,7 +70,7 @@ impl Trace {
     /// The error for an exchange that was abandoned after `timeout`.
     pub fn timed_out(&self, timeout: Duration) -> FetchError {
         let timeout = Period::from_millis(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX));
-        let message = match (self.current.map(|(phase, _)| phase), self.address) {
+        let message = match (self.phase(), self.address) {
             (Some(Phase::Resolve), _) => format!("no DNS answer within {timeout}"),
             (Some(Phase::Connect), Some(address)) if self.redirects == 0 => {
                 format!("no TCP connection to {address} within {timeout}")

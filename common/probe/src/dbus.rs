@@ -1,5 +1,5 @@
-//! A D-Bus client that only reads and restarts systemd's units, for checks and the collector. A general client would
-//! cost the agent more memory than all its checks.
+//! Reads and restarts systemd's units over D-Bus. zbus encodes and decodes the messages. Its connection is not used,
+//! because it logs in with the process' UID, which the bus rejects from a user namespace.
 //!
 //! Reading needs no privileges. No call has a timeout of its own, so callers must set one.
 
@@ -138,7 +138,7 @@ impl Bus {
     /// systemd is not on the bus, or the connection failed.
     pub async fn list_units(&mut self) -> Result<Vec<Unit>, BusError> {
         let (path, interface) = (MANAGER_PATH, MANAGER);
-        let call = Call { destination: SYSTEMD, path, interface, member: "ListUnits", arguments: &[] };
+        let call = Call { destination: SYSTEMD, path, interface, member: "ListUnits", arguments: None };
         self.call(&call, |reply| reply.units()).await
     }
 
@@ -147,9 +147,9 @@ impl Bus {
     /// # Errors
     /// systemd refuses it, or the connection failed.
     pub async fn restart_unit(&mut self, unit: &str) -> Result<(), BusError> {
-        let (path, interface, arguments) = (MANAGER_PATH, MANAGER, &[unit, "fail"]);
+        let (path, interface, arguments) = (MANAGER_PATH, MANAGER, Some((unit, "fail")));
         let call = Call { destination: SYSTEMD, path, interface, member: "RestartUnit", arguments };
-        self.call(&call, |reply| reply.body("o").map(drop)).await
+        self.call(&call, |reply| reply.body().map(drop)).await
     }
 
     /// Reads properties, each given by object, interface (such as `Service`) and name. A value is `None` if the object
@@ -165,12 +165,13 @@ impl Bus {
         for batch in wanted.chunks(PENDING_MAX) {
             let (first, mut calls) = (self.serial + 1, Vec::new());
             for (path, interface, name) in batch {
-                let arguments = &[&*format!("{SYSTEMD}.{interface}"), *name];
+                let owner = format!("{SYSTEMD}.{interface}");
+                let arguments = Some((&*owner, *name));
                 let interface = "org.freedesktop.DBus.Properties";
                 self.serial += 1;
                 calls.extend(
                     Call { destination: SYSTEMD, path, interface, member: "Get", arguments }
-                        .encode(self.serial),
+                        .encode(self.serial)?,
                 );
             }
             self.stream.write_all(&calls).await?;
@@ -191,13 +192,13 @@ impl Bus {
         }
         self.stream.write_all(b"BEGIN\r\n").await?;
         let path = "/org/freedesktop/DBus";
-        let hello = Call { destination: BUS, path, interface: BUS, member: "Hello", arguments: &[] };
-        self.call(&hello, |reply| reply.body("s").map(drop)).await
+        let hello = Call { destination: BUS, path, interface: BUS, member: "Hello", arguments: None };
+        self.call(&hello, |reply| reply.body().map(drop)).await
     }
 
     async fn call<T>(&mut self, call: &Call<'_>, decode: Decode<T>) -> Result<T, BusError> {
         self.serial += 1;
-        self.stream.write_all(&call.encode(self.serial)).await?;
+        self.stream.write_all(&call.encode(self.serial)?).await?;
         self.replies(self.serial, decode).await?.pop().ok_or(BusError::Malformed("no reply"))
     }
 

@@ -3,10 +3,11 @@
 use crate::check::Check;
 use crate::protocol::http::{charset, coding::Coding};
 use crate::protocol::mail::Dialect;
-use crate::protocol::postgres::session::Session;
+use crate::protocol::postgres::session::Login;
 use crate::protocol::{Failure, dns, grpc, icmp, redis};
 use crate::report::reason;
-use std::io::Read;
+use futures_util::FutureExt;
+use std::io::{Cursor, Read};
 
 /// A DNS answer, evaluated for a query of `record_type`.
 pub fn dns(record_type: &str, answer: &[u8]) -> Result<(), Failure> {
@@ -16,9 +17,15 @@ pub fn dns(record_type: &str, answer: &[u8]) -> Result<(), Failure> {
     probe.map_err(|message| Failure::new(reason::CONFIG, message))?.verify(&dns::parse(answer)?)
 }
 
-/// Everything that a PostgreSQL server sends.
+/// What a PostgreSQL server sends during a login; false if it is incomplete.
 pub fn postgres(password: &str, input: &[u8]) -> Result<bool, Failure> {
-    Session::new(Some("app"), Some(password.into()), "")?.receive(&mut input.into())
+    let login = Login::new(Some("app"), Some(password.into()), "")?;
+    let stream = tokio::io::join(Cursor::new(input.to_vec()), tokio::io::sink());
+    match login.open(Box::new(stream)).now_or_never() {
+        Some(Ok(_)) => Ok(true),
+        Some(Err(failure)) if failure.reason != reason::CONNECTION_CLOSED => Err(failure),
+        _ => Ok(false),
+    }
 }
 
 /// A Redis server's reply to `PING`.

@@ -2,6 +2,7 @@
 //! does.
 
 pub(crate) mod session;
+mod transport;
 
 use super::{Failure, Run};
 use crate::check::Check;
@@ -12,7 +13,7 @@ use bytes::BytesMut;
 use postgres_protocol::message::frontend;
 use quorate_common::net::Stream;
 use quorate_fetch::{Credential, Dialer, POSTGRESQL_ALPN, TlsOptions, Trace};
-use session::Session;
+use session::Login;
 use std::io;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -68,22 +69,17 @@ impl PostgresProbe {
     }
 
     pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
-        let mut session = self.session()?;
-        let mut stream = self.connect(run.dialer, &mut run.trace).await?;
-        let (mut input, mut outcome) = (BytesMut::with_capacity(1024), Ok(false));
-        while outcome == Ok(false) {
-            transfer(&mut stream, &mut session.output, &mut input).await?;
-            outcome = session.receive(&mut input);
-        }
-        // The server logs a session that ends without its goodbye, or without TLS' `close_notify`.
-        stream.write_all_buf(&mut session.output).await.ok();
-        stream.shutdown().await.ok();
-        outcome.map(drop)
+        let login = self.login()?;
+        let stream = self.connect(run.dialer, &mut run.trace).await?;
+        let Some(mut session) = login.open(stream).await? else { return Ok(()) };
+        let outcome = if login.has_credentials { session.query("SELECT 1").await?.map(drop) } else { Ok(()) };
+        session.close().await;
+        outcome
     }
 
-    pub(crate) fn session(&self) -> Result<Session, Failure> {
+    pub(crate) fn login(&self) -> Result<Login, Failure> {
         let password = self.password.as_ref().map(Credential::read).transpose()?;
-        Session::new(self.username.as_deref(), password, &self.endpoint.path())
+        Login::new(self.username.as_deref(), password, &self.endpoint.path())
     }
 
     pub(crate) async fn connect(
@@ -121,21 +117,7 @@ impl PostgresProbe {
             b'E' => {
                 Err(Failure::new(reason::SERVER_ERROR, "the server could not start a session: see its log"))
             }
-            _ => Err(session::not_postgres()),
+            _ => Err(transport::not_postgres()),
         }
-    }
-}
-
-/// Sends `output`, and appends the next bytes that arrive to `input`.
-pub(crate) async fn transfer(
-    stream: &mut Box<dyn Stream>,
-    output: &mut BytesMut,
-    input: &mut BytesMut,
-) -> Result<(), Failure> {
-    let failed = |error: io::Error| Failure::io("query the server", &error);
-    stream.write_all_buf(output).await.and(stream.flush().await).map_err(failed)?;
-    match stream.read_buf(input).await.map_err(failed)? {
-        0 => Err(failed(io::ErrorKind::UnexpectedEof.into())),
-        _ => Ok(()),
     }
 }

@@ -1,188 +1,180 @@
-//! The client's side of a PostgreSQL session, without I/O.
-//!
-//! ```text
-//!   startup ─► authentication ─► ready ─► SELECT 1 ─► ready ─► terminate
-//!                 └ a password is asked for and there is none: the server is up, and logs nothing
-//! ```
+//! A PostgreSQL session on tokio-postgres, with the reasons of its failures.
 
+use super::transport::{Transport, not_postgres, too_large};
+use crate::client::Rows;
 use crate::protocol::Failure;
 use crate::report::reason;
-use bytes::BytesMut;
-use fallible_iterator::FallibleIterator;
-use postgres_protocol::authentication::md5_hash;
-use postgres_protocol::authentication::sasl::{ChannelBinding, SCRAM_SHA_256, ScramSha256};
-use postgres_protocol::message::backend::{ErrorResponseBody, Message};
-use postgres_protocol::message::frontend;
+use futures_util::{FutureExt, TryStreamExt};
+use quorate_common::error::chain;
+use quorate_common::net::Stream;
 use quorate_fetch::SecretText;
-use std::io;
+use std::pin::pin;
+use tokio::io::AsyncWriteExt;
+use tokio_postgres::config::SslMode;
+use tokio_postgres::error::{DbError, Severity};
+use tokio_postgres::tls::NoTlsStream;
+use tokio_postgres::{Client, Config, Connection, Error, NoTls, SimpleQueryMessage};
 
-/// The library reserves whatever length a message announces.
-const MESSAGE_BYTES_MAX: u32 = 64 << 10;
+/// The limit on the result of one query.
+const RESULT_BYTES_MAX: usize = 16 << 20;
 /// The user and database that almost every server has, so that it has no missing one to log.
 const DEFAULT_NAME: &str = "postgres";
+/// The SQLSTATEs of a rejected login. PgBouncer sends 08P01 for an unknown user or database.
+const REJECTIONS: [&str; 6] = ["28000", "28P01", "3D000", "42501", "55000", "08P01"];
 
-pub(crate) struct Session {
-    /// What to send next.
-    pub output: BytesMut,
-    username: String,
-    password: Option<SecretText>,
+pub(crate) struct Login {
+    config: Config,
     /// Whether a rejected login is a failure.
-    has_credentials: bool,
-    scram: Option<ScramSha256>,
-    has_queried: bool,
+    pub has_credentials: bool,
 }
 
-impl Session {
+/// It has no task, so dropping it closes the connection.
+pub(crate) struct Session {
+    client: Client,
+    connection: Connection<Transport, NoTlsStream>,
+    transport: Transport,
+}
+
+impl Login {
     pub(crate) fn new(
         username: Option<&str>,
         password: Option<SecretText>,
         database: &str,
-    ) -> Result<Session, Failure> {
+    ) -> Result<Login, Failure> {
         let has_credentials = username.is_some() || password.is_some();
-        let (username, mut output) = (username.unwrap_or(DEFAULT_NAME), BytesMut::new());
+        let username = username.unwrap_or(DEFAULT_NAME);
         let database = if database.is_empty() { DEFAULT_NAME } else { database };
-        let parameters = [("user", username), ("database", database), ("application_name", "quorate")];
-        frontend::startup_message(parameters, &mut output).map_err(|_| {
-            Failure::new(reason::CONFIG, "the user or database name contains a NUL character")
-        })?;
-        Ok(Session {
-            output,
-            username: username.to_owned(),
-            password,
-            has_credentials,
-            scram: None,
-            has_queried: false,
-        })
-    }
-
-    /// Takes the complete messages from `input`, and returns whether the check has passed.
-    pub(crate) fn receive(&mut self, input: &mut BytesMut) -> Result<bool, Failure> {
-        while let Some(message) = next_message(input)? {
-            if self.handle(message)? {
-                return Ok(true);
-            }
+        if username.contains('\0') || database.contains('\0') {
+            return Err(Failure::new(reason::CONFIG, "the user or database name contains a NUL character"));
         }
-        Ok(false)
+        let mut config = Config::new();
+        // The caller negotiates TLS, to time the handshake and record the certificates.
+        config.user(username).dbname(database).application_name("quorate").ssl_mode(SslMode::Disable);
+        if let Some(password) = password {
+            config.password(password.expose());
+        }
+        Ok(Login { config, has_credentials })
     }
 
-    /// Returns whether the check has passed. Before the server is ready, that means that it wants a password.
-    pub(crate) fn handle(&mut self, message: Message) -> Result<bool, Failure> {
+    /// Returns `None` if the server is up, but wants credentials that are not configured.
+    pub(crate) async fn open(&self, stream: Box<dyn Stream>) -> Result<Option<Session>, Failure> {
+        let mut transport = Transport::new(stream);
+        let error = match Box::pin(self.config.connect_raw(transport.clone(), NoTls)).await {
+            Ok((client, connection)) => return Ok(Some(Session { client, connection, transport })),
+            Err(error) => error,
+        };
+        let was_challenged = transport.failure().is_none() && transport.was_asked_for_credentials();
+        let outcome = match error.code() {
+            Some(state) if !self.has_credentials && REJECTIONS.contains(&state.code()) => Ok(None),
+            None if was_challenged && self.config.get_password().is_none() => Ok(None),
+            None if was_challenged => {
+                Err(Failure::new(reason::AUTH, format!("failed to log in: {}", chain(&error))))
+            }
+            _ => Err(explain(&error, &transport)),
+        };
+        // The server logs a session that ends without TLS' `close_notify`.
+        transport.shutdown().await.ok();
+        outcome
+    }
+}
+
+impl Session {
+    /// The inner error is the server's refusal of the statements. The outer one ends the session.
+    pub(crate) async fn query(&mut self, sql: &str) -> Result<Result<Rows, Failure>, Failure> {
+        self.transport.allow(RESULT_BYTES_MAX);
+        let mut rows = pin!(read_rows(&self.client, sql));
+        let result = tokio::select! {
+            biased;
+            result = &mut rows => result,
+            // The server's last message says more than the closed connection.
+            ended = &mut self.connection => match rows.now_or_never() {
+                Some(result) => result,
+                None => Err(ended.err().ok_or_else(not_postgres)?),
+            },
+        };
+        let is_refusal =
+            |error: &DbError| !matches!(error.parsed_severity(), Some(Severity::Fatal | Severity::Panic));
+        match result {
+            Ok(rows) => rows.map(Ok).ok_or_else(|| too_large(RESULT_BYTES_MAX)),
+            Err(error)
+                if error.as_db_error().is_some_and(is_refusal) && self.transport.failure().is_none() =>
+            {
+                Ok(Err(explain(&error, &self.transport)))
+            }
+            Err(error) => Err(explain(&error, &self.transport)),
+        }
+    }
+
+    /// Sends the goodbye, without which the server logs the session.
+    pub(crate) async fn close(self) {
+        drop(self.client);
+        self.connection.await.ok();
+    }
+}
+
+/// Returns `None` if the rows are too large.
+async fn read_rows(client: &Client, sql: &str) -> Result<Option<Rows>, Error> {
+    let mut messages = pin!(client.simple_query_raw(sql).await?);
+    let mut result = Rows::default();
+    let mut bytes = 0;
+    while let Some(message) = messages.try_next().await? {
         match message {
-            Message::ErrorResponse(error) => self.evaluate_error(&error).map(|()| true),
-            message => self
-                .answer(message)
-                .map_err(|error| Failure::new(reason::AUTH, format!("failed to log in: {error}"))),
-        }
-    }
-
-    fn answer(&mut self, message: Message) -> io::Result<bool> {
-        let password = self.password.as_ref().map(|password| password.expose().as_bytes());
-        let out = &mut self.output;
-        match (message, password) {
-            (Message::AuthenticationCleartextPassword, Some(password)) => {
-                frontend::password_message(password, out)?
+            SimpleQueryMessage::RowDescription(columns) => {
+                result.columns = columns.iter().map(|column| column.name().to_owned()).collect();
             }
-            (Message::AuthenticationMd5Password(body), Some(password)) => {
-                frontend::password_message(
-                    md5_hash(self.username.as_bytes(), password, body.salt()).as_bytes(),
-                    out,
-                )?;
-            }
-            (Message::AuthenticationSasl(body), Some(password)) => {
-                if !body.mechanisms().any(|name| Ok(name == SCRAM_SHA_256))? {
-                    return Err(io::Error::other("the server does not offer SCRAM-SHA-256"));
-                }
-                let scram = self.scram.insert(ScramSha256::new(password, ChannelBinding::unsupported()));
-                frontend::sasl_initial_response(SCRAM_SHA_256, scram.message(), out)?;
-            }
-            (Message::AuthenticationSaslContinue(body), _) => {
-                let scram = self.scram.as_mut().ok_or(io::ErrorKind::InvalidData)?;
-                scram.update(body.data())?;
-                frontend::sasl_response(scram.message(), out)?;
-            }
-            (Message::AuthenticationSaslFinal(body), _) => {
-                self.scram.take().ok_or(io::ErrorKind::InvalidData)?.finish(body.data())?;
-            }
-            (message, None) if asks_for_credentials(&message) => return Ok(true),
-            (message, Some(_)) if asks_for_credentials(&message) => {
-                return Err(io::Error::other(
-                    "the server asks for GSSAPI or SSPI: check it without a password",
-                ));
-            }
-            (Message::ReadyForQuery(_), _) if self.has_queried || !self.has_credentials => {
-                frontend::terminate(out);
-                return Ok(true);
-            }
-            (Message::ReadyForQuery(_), _) => {
-                self.has_queried = true;
-                frontend::query("SELECT 1", out)?;
+            SimpleQueryMessage::Row(row) => {
+                // A name in a shared catalog can be in another database's encoding.
+                let text =
+                    |at: usize| row.try_get(at).map_or("\u{fffd}", Option::unwrap_or_default).to_owned();
+                let row: Vec<String> = (0..row.len()).map(text).collect();
+                bytes +=
+                    size_of_val(&row) + row.iter().map(|text| size_of_val(text) + text.len()).sum::<usize>();
+                result.rows.push(row);
             }
             _ => {}
         }
-        Ok(false)
+        if bytes > RESULT_BYTES_MAX {
+            return Ok(None);
+        }
     }
-
-    /// Without credentials, a server that only rejects the login is up.
-    pub(crate) fn evaluate_error(&self, error: &ErrorResponseBody) -> Result<(), Failure> {
-        let field = |kind: u8| {
-            let found = error.fields().find(|field| Ok(field.type_() == kind)).ok().flatten();
-            found.map(|field| String::from_utf8_lossy(field.value_bytes()).into_owned()).unwrap_or_default()
-        };
-        let (code, text) = (field(b'C'), field(b'M'));
-        let reason = match code.as_str() {
-            "57P01" | "57P02" | "57P03" => reason::NOT_READY,
-            "53300" => reason::TOO_MANY_CONNECTIONS,
-            // 08P01 is PgBouncer's code for an unknown user or database.
-            "28000" | "28P01" | "3D000" | "42501" | "55000" | "08P01" if !self.has_credentials => {
-                return Ok(());
-            }
-            "28000" | "28P01" | "42501" => reason::AUTH,
-            _ => reason::SERVER_ERROR,
-        };
-        Err(Failure::new(reason, format!("{text} (SQLSTATE {code})")))
-    }
+    Ok(Some(result))
 }
 
-/// Takes the next message from `input`, if it is complete.
-pub(crate) fn next_message(input: &mut BytesMut) -> Result<Option<Message>, Failure> {
-    match input.first_chunk::<5>() {
-        Some([_, length @ ..]) if u32::from_be_bytes(*length) > MESSAGE_BYTES_MAX => Err(not_postgres()),
-        _ => Message::parse(input).map_err(|_| not_postgres()),
-    }
-}
-
-pub(crate) fn not_postgres() -> Failure {
-    Failure::new(reason::PROTOCOL, "the reply is not from a PostgreSQL server")
-}
-
-fn asks_for_credentials(message: &Message) -> bool {
-    matches!(
-        message,
-        Message::AuthenticationCleartextPassword
-            | Message::AuthenticationMd5Password(_)
-            | Message::AuthenticationSasl(_)
-            | Message::AuthenticationGss
-            | Message::AuthenticationSspi
-            | Message::AuthenticationKerberosV5
-    )
+fn explain(error: &Error, transport: &Transport) -> Failure {
+    let Some(error) = error.as_db_error() else { return transport.failure().unwrap_or_else(not_postgres) };
+    let code = error.code().code();
+    let reason = match code {
+        "57P01" | "57P02" | "57P03" => reason::NOT_READY,
+        "53300" => reason::TOO_MANY_CONNECTIONS,
+        "28000" | "28P01" | "42501" => reason::AUTH,
+        _ => reason::SERVER_ERROR,
+    };
+    Failure::new(reason, format!("{} (SQLSTATE {code})", error.message()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn receive(username: Option<&str>, bytes: &[u8]) -> Result<bool, &'static str> {
-        Session::new(username, None, "").unwrap().receive(&mut bytes.into()).map_err(|failure| failure.reason)
-    }
-
-    #[test]
-    fn a_starting_or_full_server_fails_even_without_credentials() {
-        let error = |code: &str| [b"E\0\0\0\x0fC", code.as_bytes(), b"\0Mx\0\0"].concat();
-        assert_eq!(receive(None, &error("57P03")), Err(reason::NOT_READY));
-        assert_eq!(receive(None, &error("53300")), Err(reason::TOO_MANY_CONNECTIONS));
-        assert_eq!(receive(None, &error("28000")), Ok(true));
-        assert_eq!(receive(Some("app"), &error("28000")), Err(reason::AUTH));
-        assert_eq!(receive(None, &error("28000")[..9]), Ok(false));
-        assert_eq!(receive(None, b"HTTP/1.1 400 Bad Request"), Err(reason::PROTOCOL));
+    #[tokio::test]
+    async fn a_starting_or_full_server_fails_even_without_credentials() {
+        let error = |code: &str| [b"E\0\0\0\x16SFATAL\0C", code.as_bytes(), b"\0Mx\0\0"].concat();
+        let endless = [&b"R\0\xff\0\0"[..], &vec![0; 2 << 20]].concat();
+        for (username, reply, expect) in [
+            (None, error("57P03"), Err(reason::NOT_READY)),
+            (None, error("53300"), Err(reason::TOO_MANY_CONNECTIONS)),
+            (None, error("28000"), Ok(false)),
+            (Some("app"), error("28000"), Err(reason::AUTH)),
+            (Some("app"), b"R\0\0\0\x08\0\0\0\x07".to_vec(), Ok(false)),
+            (Some("app"), b"R\0\0\0\x08\0\0\0\0Z\0\0\0\x05I".to_vec(), Ok(true)),
+            (None, b"R\0\0\0\x08\0\0\0\0".to_vec(), Err(reason::CONNECTION_CLOSED)),
+            (None, error("28000")[..9].to_vec(), Err(reason::CONNECTION_CLOSED)),
+            (None, b"HTTP/1.1 400 Bad Request".to_vec(), Err(reason::PROTOCOL)),
+            (None, endless, Err(reason::BODY_TOO_LARGE)),
+        ] {
+            let stream = tokio::io::join(std::io::Cursor::new(reply), tokio::io::sink());
+            let opened = Login::new(username, None, "").unwrap().open(Box::new(stream)).await;
+            assert_eq!(opened.map(|session| session.is_some()).map_err(|failure| failure.reason), expect);
+        }
     }
 }
