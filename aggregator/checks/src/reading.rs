@@ -16,8 +16,6 @@ use std::time::Duration;
 pub(crate) const REPORT_SLACK: Duration = Duration::from_secs(15);
 const NAME_BYTES_MAX: usize = 128;
 const MESSAGE_BYTES_MAX: usize = 400;
-/// How every release refuses a URL scheme that it does not know.
-const UNKNOWN_SCHEME: &str = "must start with a scheme";
 /// The reasons that mean that nothing answered.
 const SILENT: [&str; 4] =
     [reason::CONNECTION_REFUSED, reason::UNREACHABLE, reason::TIMEOUT, reason::CONNECTION_CLOSED];
@@ -328,9 +326,7 @@ impl<'a> Sources<'a> {
                 "checks from the API may not contact this address: add it to `api_checks.allow`",
             ),
             // The aggregator has accepted the URL, so the agent's release lacks its scheme.
-            Some(report)
-                if report.reason == reason::UNSUPPORTED && report.message.contains(UNKNOWN_SCHEME) =>
-            {
+            Some(report) if report.has_unknown_scheme() => {
                 misconfigured("the agent is too old for this kind of check: upgrade it")
             }
             Some(report @ CheckReport { state: None, .. }) => misconfigured(&report.message),

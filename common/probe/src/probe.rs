@@ -5,6 +5,7 @@ use crate::check::Check;
 use crate::job::Job;
 use crate::protocol::{Failure, Protocol, Run};
 use crate::report::{CheckReport, ResponseBody, RunResult, State, reason};
+use crate::run_report::FailureDetail;
 use crate::series::Gauges;
 use crate::validate::CheckError;
 use quorate_common::clock::{Clock, SystemClock};
@@ -70,6 +71,8 @@ pub(crate) struct Probe {
     protocol: Result<Protocol, Failure>,
     /// The latest run.
     pub report: CheckReport,
+    /// Where it failed.
+    pub failure: Option<FailureDetail>,
     /// Its gauges; none if it was inconclusive.
     pub gauges: Gauges,
     /// The start of its response, if an HTTP error status failed it.
@@ -88,6 +91,7 @@ impl Probe {
             protocol: protocol.map_err(|message| Failure::new(reason::UNSUPPORTED, message)),
             report: CheckReport { assignment: job.assignment.clone(), ..CheckReport::new(&job.check, url) },
             gauges: Gauges::default(),
+            failure: None,
             body: None,
             view: None,
             job,
@@ -106,12 +110,21 @@ impl Probe {
     pub(crate) async fn run(&mut self, paths: &HostPaths, clock: &dyn Clock) {
         self.gauges.clear();
         let (dialer, gauges) = (&self.job.dialer, &mut self.gauges);
-        let mut run = Run { dialer, paths, trace: Trace::default(), gauges, error_page: None, view: None };
+        let mut run = Run {
+            dialer,
+            paths,
+            trace: Trace::default(),
+            gauges,
+            failure: FailureDetail::default(),
+            error_page: None,
+            view: None,
+        };
         let (timeout, start) = (self.report.timeout.duration(), SystemClock.now().boot);
         let outcome = match &mut self.protocol {
             Ok(protocol) => {
                 let ended = tokio::time::timeout(timeout, protocol.run(&mut run)).await;
                 let outcome = ended.unwrap_or_else(|_| Err(run.trace.timed_out(timeout)));
+                run.failure.was_connecting = run.trace.phase() == Some(Phase::Connect);
                 run.trace.finish();
                 protocol.finish(&mut run);
                 outcome
@@ -119,7 +132,8 @@ impl Probe {
             Err(refusal) => Err(refusal.clone()),
         };
         let (duration, time_ms) = (SystemClock.now().boot.since(start), clock.now().wall.as_millis());
-        let Run { trace, error_page, view, .. } = run;
+        let Run { trace, failure, error_page, view, .. } = run;
+        self.failure = outcome.is_err().then_some(failure);
         self.view = view;
         self.body = match error_page {
             Some(page) => Box::pin(page.read()).await,

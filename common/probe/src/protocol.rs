@@ -21,6 +21,7 @@ use crate::adapter::member::MemberProbe;
 use crate::check::Check;
 use crate::endpoint::{Endpoint, SCHEMES, Scheme, local_name};
 use crate::probe::HostPaths;
+use crate::run_report::FailureDetail;
 use crate::series::Gauges;
 use quorate_common::net::Stream;
 use quorate_fetch::{Dialer, HttpConfig, TlsOptions, Trace};
@@ -39,6 +40,7 @@ pub(crate) struct Run<'a> {
     pub trace: Trace,
     /// The protocol's own gauges. `probe_success` and the other common ones are added afterwards.
     pub gauges: &'a mut Gauges,
+    pub failure: FailureDetail,
     /// An HTTP response whose status failed the run.
     pub error_page: Option<Box<http::error_page::ErrorPage>>,
     /// What a member of a clustered service has reported.

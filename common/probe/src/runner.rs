@@ -11,6 +11,7 @@ use crate::adapter::View;
 use crate::job::Job;
 use crate::probe::{HostPaths, Probe};
 use crate::report::{CheckReport, RequiredEndpoint, ResponseBody};
+use crate::run_report::RunReport;
 use quorate_common::appender::{Appendable, Appender};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::quantity::Period;
@@ -182,7 +183,7 @@ impl Task {
         if let Some(view) = &probe.view {
             reports.set(id, &**view);
         }
-        reports.set(id, &probe.report);
+        reports.set(id, &RunReport { report: probe.report.clone(), failure: probe.failure.clone() });
         if probe.view.is_none() {
             reports.remove::<View>(id);
         }

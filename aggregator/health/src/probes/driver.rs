@@ -13,7 +13,9 @@ use quorate_common::quantity::Period;
 use quorate_common::records::{FleetRecords, RecordView, Records};
 use quorate_common::terminal::text::clean;
 use quorate_probe::adapter::View;
-use quorate_probe::{AssignedCheck, Check, CheckReport, HostPaths, Job, RunResult, Runner, reason};
+use quorate_probe::{
+    AssignedCheck, Check, FailureDetail, HostPaths, Job, RunReport, RunResult, Runner, reason,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +30,7 @@ const DENIED_INTERVAL: Period = Period::from_secs(300);
 /// Reports come from other hosts.
 const ERROR_CHARS_MAX: usize = 300;
 /// Statuses that blame the request, which says nothing about the member.
-const REJECTIONS: [&str; 4] = ["HTTP 400", "HTTP 401", "HTTP 403", "HTTP 404"];
+const REJECTIONS: [u16; 4] = [400, 401, 403, 404];
 
 /// The running probes.
 pub(crate) struct Driver {
@@ -48,7 +50,7 @@ struct Agent {
 
 /// What one location reports.
 struct Reports {
-    checks: RecordView<CheckReport>,
+    checks: RecordView<RunReport>,
     views: RecordView<View>,
 }
 
@@ -128,7 +130,7 @@ impl Driver {
                     let before = exchange.outcomes.get(request);
                     if before
                         .and_then(|before| before.run.as_ref())
-                        .is_some_and(|run| run.time_ms == report.time_ms)
+                        .is_some_and(|run| run.time_ms == report.report.time_ms)
                     {
                         continue;
                     }
@@ -247,12 +249,17 @@ fn check(target: &Target, probes: &Probes) -> Option<Check> {
 fn missing(target: &Target) -> Option<Outcome> {
     let (Target::AgentCheck(name) | Target::AgentView { name, .. }) = target else { return None };
     let error = format!("no result: define a `[[check]]` named `{name}` in the agent's configuration");
-    Some(Outcome { status: Status::Denied, error: error.into(), run: None })
+    Some(Outcome {
+        status: Status::Denied,
+        error: error.into(),
+        failure: FailureDetail::default(),
+        run: None,
+    })
 }
 
-/// Classifies a report. Only its message has the phase of a timeout and the HTTP status.
-fn outcome(report: &CheckReport) -> Outcome {
-    let message = report.message.as_str();
+fn outcome(run: &RunReport) -> Outcome {
+    let report = &run.report;
+    let failure = run.failure();
     let status = match report.reason.as_str() {
         _ if report.result == Some(RunResult::Pass) => Status::Passed,
         reason::NOT_ALLOWED | reason::UNSUPPORTED => Status::Denied,
@@ -260,12 +267,10 @@ fn outcome(report: &CheckReport) -> Outcome {
         reason::CONNECTION_REFUSED | reason::CONNECTION_CLOSED => Status::Refused,
         reason::UNREACHABLE => Status::Silent,
         reason::TIMEOUT if report.address.is_none() && !report.host.is_empty() => Status::Inconclusive,
-        reason::TIMEOUT
-            if message.starts_with("no TCP connection") || message.starts_with("failed to connect") =>
-        {
-            Status::Silent
+        reason::TIMEOUT if failure.was_connecting => Status::Silent,
+        reason::STATUS if failure.status.is_some_and(|status| REJECTIONS.contains(&status)) => {
+            Status::Inconclusive
         }
-        reason::STATUS if REJECTIONS.iter().any(|status| message.starts_with(status)) => Status::Inconclusive,
         reason::DNS | reason::CONFIG | reason::AUTH | reason::PROTOCOL | reason::REDIRECT => {
             Status::Inconclusive
         }
@@ -276,7 +281,8 @@ fn outcome(report: &CheckReport) -> Outcome {
     };
     Outcome {
         status,
-        error: clean(&message.chars().take(ERROR_CHARS_MAX).collect::<String>()).into(),
+        error: clean(&report.message.chars().take(ERROR_CHARS_MAX).collect::<String>()).into(),
+        failure,
         run: None,
     }
 }
@@ -302,7 +308,16 @@ mod tests {
                 std::future::pending::<()>().await;
             });
         }
-        outcome(&quorate_probe::run_once(&check).await.unwrap()[0]).status
+        let mut driver = Driver::new(FleetRecords::default(), Arc::new(quorate_common::clock::SystemClock));
+        driver.runner.set([Job::local(check)]);
+        loop {
+            driver.own_reports.refresh();
+            if let Some(mut run) = driver.own_reports.checks.get(&Job::local_report_id("x", 0)).cloned() {
+                run.report.message.clear();
+                return outcome(&run).status;
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
     }
 
     #[tokio::test]

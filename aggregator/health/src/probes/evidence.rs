@@ -37,7 +37,7 @@ impl Survey<'_> {
         let best = evidence.results.iter().map(|(_, outcome)| outcome.status).min();
         if !is_leader_check && self.check.has_fallback() && best == Some(Status::Failed) {
             for (_, outcome) in evidence.results.iter_mut().filter(|(it, _)| *it != Vantage::AgentCheck) {
-                if let Some(error) = self.check.explain(&outcome.error) {
+                if let Some(error) = self.check.explain(&outcome.failure) {
                     outcome.error = error.into();
                 }
             }

@@ -6,6 +6,7 @@
 use super::address::Endpoint;
 use quorate_common::model::node::NodeId;
 use quorate_common::model::time::BootTime;
+use quorate_probe::FailureDetail;
 use quorate_probe::adapter::View;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -71,6 +72,7 @@ impl Status {
 pub(crate) struct Outcome {
     pub(crate) status: Status,
     pub(crate) error: Arc<str>,
+    pub(crate) failure: FailureDetail,
     /// Set if the target is a view.
     pub(crate) run: Option<Arc<MemberRun>>,
 }

@@ -4,7 +4,7 @@
 //! `noloadbalance`, which can be promoted. Such a replica passes a second check instead, while it is streaming.
 
 use quorate_common::quantity::Size;
-use quorate_probe::{HttpOptions, JsonCondition};
+use quorate_probe::{FailureDetail, HttpOptions, JsonCondition};
 
 /// The default of Patroni's `maximum_lag_on_failover`.
 pub(super) const LAG_DEFAULT: Size = Size::from_bytes(1 << 20);
@@ -38,10 +38,10 @@ pub(super) fn require_promotable(url: &mut String, http: &mut HttpOptions, lag: 
 }
 
 /// Rewords the error of a member's check.
-pub(super) fn explain(error: &str, lag: Size) -> Option<String> {
-    if error.starts_with("HTTP 503") {
+pub(super) fn explain(failure: &FailureDetail, lag: Size) -> Option<String> {
+    if failure.status == Some(503) {
         return Some(format!("cannot be promoted: PostgreSQL is not running, or lags by more than {lag}"));
     }
-    let (_, why) = BARS.iter().find(|(path, _)| error.contains(path))?;
+    let (_, why) = BARS.iter().find(|(path, _)| failure.json_path.as_deref() == Some(path))?;
     Some(format!("cannot be promoted: {why}"))
 }

@@ -10,7 +10,9 @@ use super::patroni;
 use preset::Preset;
 use quorate_common::model::node::NodeName;
 use quorate_common::quantity::{Period, Size};
-use quorate_probe::{AllowList, Check, HttpOptions, JsonCondition, SecretText, TcpOptions, TlsOptions};
+use quorate_probe::{
+    AllowList, Check, FailureDetail, HttpOptions, JsonCondition, SecretText, TcpOptions, TlsOptions,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
@@ -293,8 +295,8 @@ impl Definition {
     }
 
     /// The error of a member's quorum check in the service's terms, if the preset knows it.
-    pub(super) fn explain(&self, error: &str) -> Option<String> {
-        patroni::explain(error, self.config.patroni_lag()?)
+    pub(super) fn explain(&self, failure: &FailureDetail) -> Option<String> {
+        patroni::explain(failure, self.config.patroni_lag()?)
     }
 
     /// The quorum check, its fallback or the leader check of one member.

@@ -131,6 +131,7 @@ impl World {
                 _ => Some(Outcome {
                     status: self.answer(request),
                     error: "error".into(),
+                    failure: Default::default(),
                     run: Some(unsupported.clone()),
                 }),
             };

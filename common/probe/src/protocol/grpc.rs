@@ -70,7 +70,8 @@ impl GrpcProbe {
             .enable_push(false)
             .handshake(stream);
         let (sender, connection) = opening.await.map_err(failure)?;
-        let mut call = std::pin::pin!(call(sender, request, self.body.clone(), failure));
+        let mut call =
+            std::pin::pin!(call(sender, request, self.body.clone(), failure, &mut run.failure.status));
         let (trailers, body) = tokio::select! {
             biased;
             ended = &mut call => ended?,
@@ -125,6 +126,7 @@ pub(crate) async fn call(
     request: Request<()>,
     body: Bytes,
     failure: fn(h2::Error) -> Failure,
+    refused_status: &mut Option<u16>,
 ) -> Result<(HeaderMap, Vec<u8>), Failure> {
     let mut sender = sender.ready().await.map_err(failure)?;
     let (response, mut upload) = sender.send_request(request, false).map_err(failure)?;
@@ -134,6 +136,7 @@ pub(crate) async fn call(
         return Ok((head.headers, Vec::new()));
     }
     if head.status != StatusCode::OK {
+        *refused_status = Some(head.status.as_u16());
         return Err(Failure::new(reason::STATUS, format!("HTTP {} instead of a gRPC response", head.status)));
     }
     let mut body = Vec::new();

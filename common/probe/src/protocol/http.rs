@@ -10,6 +10,7 @@ use crate::check::Check;
 use crate::endpoint::Endpoint;
 use crate::options::{HttpOptions, StatusRange};
 use crate::report::reason;
+use crate::run_report::FailureDetail;
 use bytes::Bytes;
 use coding::Coding;
 use error_page::ErrorPage;
@@ -95,7 +96,7 @@ impl HttpProbe {
     }
 
     pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
-        let Run { trace, gauges, error_page, .. } = run;
+        let Run { trace, gauges, failure: detail, error_page, .. } = run;
         for name in ["probe_http_status_code", "probe_http_version", "probe_http_content_length"] {
             gauges.set(name, 0.0);
         }
@@ -107,6 +108,7 @@ impl HttpProbe {
         gauges.set("probe_http_version", if response.version == Version::HTTP_10 { 1.0 } else { 1.1 });
         gauges.set("probe_http_content_length", length.map_or(-1.0, |length| length as f64));
         if let Err(failure) = self.conditions.verify_status(response.status) {
+            detail.status = Some(response.status.as_u16());
             *error_page = ErrorPage::new(response).map(Box::new);
             if let Some(page) = error_page {
                 page.secrets = self.client.secrets(&self.request);
@@ -133,7 +135,7 @@ impl HttpProbe {
             return Ok(());
         }
         let readings = charset::readings(&body, content_type.as_ref().map_or(&[][..], HeaderValue::as_bytes));
-        self.conditions.verify_body(&readings).inspect_err(mismatch)
+        self.conditions.verify_body(&readings, detail).inspect_err(mismatch)
     }
 }
 
@@ -212,7 +214,7 @@ impl Conditions {
     }
 
     /// A pattern matches if it does in any reading of the body.
-    fn verify_body(&self, readings: &[Cow<'_, [u8]>]) -> Result<(), Failure> {
+    fn verify_body(&self, readings: &[Cow<'_, [u8]>], detail: &mut FailureDetail) -> Result<(), Failure> {
         let is_match = |pattern: &Regex| readings.iter().any(|text| pattern.is_match(text));
         if let Some(broken) = self.body.iter().find(|one| is_match(&one.pattern) != one.must_match) {
             return Err(Failure::new(reason::BODY, &broken.failure));
@@ -223,8 +225,13 @@ impl Conditions {
         let not_json = |error| Failure::new(reason::JSON, format!("the body is not JSON: {error}"));
         let text = readings.iter().find(|text| str::from_utf8(text).is_ok());
         let document = serde_json::from_slice(text.map_or(&[][..], |text| &text[..])).map_err(not_json)?;
-        let verified = self.json.iter().try_for_each(|matcher| matcher.verify(&document));
-        verified.map_err(|message| Failure::new(reason::JSON, message))
+        for matcher in &self.json {
+            if let Err(message) = matcher.verify(&document) {
+                detail.json_path = Some(matcher.condition.path.clone());
+                return Err(Failure::new(reason::JSON, message));
+            }
+        }
+        Ok(())
     }
 }
 

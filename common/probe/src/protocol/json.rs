@@ -14,7 +14,7 @@ const PARENTHESES_MAX: usize = 6;
 const DESCENDANTS_MAX: usize = 2;
 
 pub(super) struct JsonMatcher {
-    condition: JsonCondition,
+    pub condition: JsonCondition,
     path: JsonPath,
     pattern: Option<Regex>,
 }

@@ -3,20 +3,16 @@
 use crate::probes::exchange::{MemberRun, Outcome, Request, Status, Target};
 use quorate_common::model::time::BootTime;
 use quorate_probe::adapter::{Adapter, REFRESH_LABEL, View};
-use quorate_probe::{CheckReport, RunResult, reason};
+use quorate_probe::{RunReport, RunResult, reason};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The longest time from the end of a run on an agent to the sweep that sees it.
 const TRANSIT: Duration = Duration::from_millis(500);
 
-pub(super) fn outcome(
-    request: &Request,
-    report: &CheckReport,
-    view: Option<&View>,
-    now: BootTime,
-) -> Outcome {
-    let mut outcome = super::outcome(report);
+pub(super) fn outcome(request: &Request, run: &RunReport, view: Option<&View>, now: BootTime) -> Outcome {
+    let mut outcome = super::outcome(run);
+    let report = &run.report;
     let is_agents_own = matches!(request.target, Target::AgentView { .. });
     let mut cause = report.reason.as_str();
     if is_agents_own && Adapter::of_url(&report.endpoint).is_none() {

@@ -98,7 +98,12 @@ impl World {
     fn answer(&self, request: &Request) -> Outcome {
         let may_read = request.from.is_none() || self.is_read_by_agents;
         let (true, Target::Member { endpoint, .. }) = (may_read, &request.target) else {
-            return Outcome { status: Status::Denied, error: "".into(), run: None };
+            return Outcome {
+                status: Status::Denied,
+                error: "".into(),
+                failure: Default::default(),
+                run: None,
+            };
         };
         let Host::Ip(IpAddr::V4(ip)) = endpoint.host else { panic!("{endpoint}") };
         let id = request.from.filter(|_| ip.is_loopback()).map_or(ip.octets()[3], |node| node.0 as u8);
@@ -114,7 +119,7 @@ impl World {
             period: Duration::from_secs(3),
             ..MemberRun::default()
         };
-        Outcome { status, error: cause.into(), run: Some(Arc::new(run)) }
+        Outcome { status, error: cause.into(), failure: Default::default(), run: Some(Arc::new(run)) }
     }
 
     /// Returns the statuses that the cluster had meanwhile.
