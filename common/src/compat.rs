@@ -1,6 +1,8 @@
-//! The paths and type names of release 0.1.0, for programs written against it. New code does not use them.
+//! Superseded paths and types, for programs written against a release. New code does not use them.
 
 #![allow(missing_docs, reason = "each item is documented under its current name")]
+
+pub(crate) mod extended;
 
 pub use crate::atomic_file as durable;
 pub use crate::compress as pack;

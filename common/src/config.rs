@@ -10,21 +10,22 @@
 //! This is the only file that reads the environment; everything else is handed an [`Environment`].
 //! A configuration type must deny unknown fields and use defaults for absent ones
 //! (`#[serde(default, deny_unknown_fields)]` on every struct), so that each file can be checked alone.
-//! A released type gets new keys through [`Extended`].
 
+pub(crate) mod decode;
 mod document;
-mod extended;
 mod file;
 mod merge;
-mod problem;
+pub(crate) mod problem;
 mod rename;
+mod subset;
 
-pub use extended::Extended;
+#[doc(hidden)]
+pub use crate::compat::extended::Extended;
 pub use problem::{ConfigError, Problem, nearest};
 pub use rename::documented_key;
 
 use crate::quantity::Period;
-use extended::{NoKeys, Rejection};
+use decode::{Decode, Rejection};
 use file::{ParsedFile, expand, read};
 use merge::{Layer, merge};
 use serde::de::DeserializeOwned;
@@ -169,82 +170,64 @@ pub fn survey<T>(
 where
     T: DeserializeOwned + Default,
 {
-    let (loaded, problems) = Extended::<T, NoKeys>::survey(program, path, environment);
-    let loaded =
-        loaded.map(|Loaded { value, files, variables }| Loaded { value: value.released, files, variables });
-    (loaded, problems)
+    read_all(program, path, None, environment)
 }
 
-impl<R: DeserializeOwned, A: DeserializeOwned> Extended<R, A> {
-    /// Like [`load`], with the added keys.
-    pub fn load(
-        program: &str,
-        path: Option<&Path>,
-        environment: &Environment,
-    ) -> Result<Loaded<Self>, ConfigError> {
-        all_or_nothing(Self::survey(program, path, environment))
-    }
+/// Like [`load`], with the files in the [`drop_in_directory`].
+pub fn load_with_drop_ins<T: DeserializeOwned>(
+    program: &str,
+    path: Option<&Path>,
+    environment: &Environment,
+) -> Result<Loaded<T>, ConfigError> {
+    read_with_drop_ins(program, path, environment)
+}
 
-    /// Like [`Extended::load`], with the files in the [`drop_in_directory`].
-    pub fn load_with_drop_ins(
-        program: &str,
-        path: Option<&Path>,
-        environment: &Environment,
-    ) -> Result<Loaded<Self>, ConfigError> {
-        let directory = path.and_then(drop_in_directory).filter(|directory| directory.is_dir());
-        all_or_nothing(Self::read_all(program, path, directory.as_deref(), environment))
-    }
+pub(crate) fn read_with_drop_ins<T: Decode>(
+    program: &str,
+    path: Option<&Path>,
+    environment: &Environment,
+) -> Result<Loaded<T>, ConfigError> {
+    let directory = path.and_then(drop_in_directory).filter(|directory| directory.is_dir());
+    all_or_nothing(read_all(program, path, directory.as_deref(), environment))
+}
 
-    /// Like [`survey`], with the added keys.
-    pub fn survey(
-        program: &str,
-        path: Option<&Path>,
-        environment: &Environment,
-    ) -> (Option<Loaded<Self>>, Vec<Problem>) {
-        Self::read_all(program, path, None, environment)
-    }
-
-    fn read_all(
-        program: &str,
-        path: Option<&Path>,
-        drop_ins: Option<&Path>,
-        environment: &Environment,
-    ) -> (Option<Loaded<Self>>, Vec<Problem>) {
-        let (mut problems, mut files, mut merged) = (Vec::new(), Vec::new(), Table::new());
-        let mut list = |path: Option<&Path>| path.map(|path| expand(path, &mut problems)).unwrap_or_default();
-        let (main, mut drop_ins) = (list(path), list(drop_ins));
-        // Editors leave hidden files, some of which are dangling links.
-        drop_ins
-            .retain(|file| file.file_name().is_some_and(|name| !name.as_encoded_bytes().starts_with(b".")));
-        let mut earlier = Vec::new();
-        let main = main.into_iter().map(|file| (file, Layer::File));
-        for (file, layer) in main.chain(drop_ins.into_iter().map(|file| (file, Layer::DropIn))) {
-            files.push(file.clone());
-            let Some(parsed) = ParsedFile::read::<R, A>(file, &mut problems) else { continue };
-            if layer == Layer::DropIn {
-                problems.extend(earlier.iter().flat_map(|other| parsed.conflicts_with(other)));
-            }
-            merge(&mut merged, parsed.table.clone(), layer);
-            earlier.push(parsed);
+pub(crate) fn read_all<T: Decode>(
+    program: &str,
+    path: Option<&Path>,
+    drop_ins: Option<&Path>,
+    environment: &Environment,
+) -> (Option<Loaded<T>>, Vec<Problem>) {
+    let (mut problems, mut files, mut merged) = (Vec::new(), Vec::new(), Table::new());
+    let mut list = |path: Option<&Path>| path.map(|path| expand(path, &mut problems)).unwrap_or_default();
+    let (main, mut drop_ins) = (list(path), list(drop_ins));
+    // Editors leave hidden files, some of which are dangling links.
+    drop_ins.retain(|file| file.file_name().is_some_and(|name| !name.as_encoded_bytes().starts_with(b".")));
+    let mut earlier = Vec::new();
+    let main = main.into_iter().map(|file| (file, Layer::File));
+    for (file, layer) in main.chain(drop_ins.into_iter().map(|file| (file, Layer::DropIn))) {
+        files.push(file.clone());
+        let Some(parsed) = ParsedFile::read::<T>(file, &mut problems) else { continue };
+        if layer == Layer::DropIn {
+            problems.extend(earlier.iter().flat_map(|other| parsed.conflicts_with(other)));
         }
-        let mut variables = Vec::new();
-        for (name, key, text) in overrides(program, environment) {
-            match typed::<R, A>(&key, &text) {
-                Ok(value) => {
-                    merge(&mut merged, rename::to_field_names(nest(&key, value), ""), Layer::Variable)
-                }
-                Err(error) => problems.push(Problem::in_variable(&name, &key.join("."), &error.message)),
-            }
-            variables.push((name, key.join(".")));
+        merge(&mut merged, parsed.table.clone(), layer);
+        earlier.push(parsed);
+    }
+    let mut variables = Vec::new();
+    for (name, key, text) in overrides(program, environment) {
+        match typed::<T>(&key, &text) {
+            Ok(value) => merge(&mut merged, rename::to_field_names(nest(&key, value), ""), Layer::Variable),
+            Err(error) => problems.push(Problem::in_variable(&name, &key.join("."), &error.message)),
         }
-        match Self::from_table(&merged) {
-            Ok(value) => (Some(Loaded { value, files, variables }), problems),
-            Err(error) => {
-                if problems.is_empty() {
-                    problems.push(Problem::in_whole(program, &error.message));
-                }
-                (None, problems)
+        variables.push((name, key.join(".")));
+    }
+    match T::from_table(&merged) {
+        Ok(value) => (Some(Loaded { value, files, variables }), problems),
+        Err(error) => {
+            if problems.is_empty() {
+                problems.push(Problem::in_whole(program, &error.message));
             }
+            (None, problems)
         }
     }
 }
@@ -254,7 +237,9 @@ pub fn drop_in_directory(path: &Path) -> Option<PathBuf> {
     (path.extension()? == "toml" && !path.is_dir()).then(|| path.with_extension("d"))
 }
 
-fn all_or_nothing<T>(surveyed: (Option<Loaded<T>>, Vec<Problem>)) -> Result<Loaded<T>, ConfigError> {
+pub(crate) fn all_or_nothing<T>(
+    surveyed: (Option<Loaded<T>>, Vec<Problem>),
+) -> Result<Loaded<T>, ConfigError> {
     match surveyed {
         (Some(loaded), problems) if problems.is_empty() => Ok(loaded),
         (_, problems) => Err(ConfigError { problems }),
@@ -277,11 +262,11 @@ fn overrides(program: &str, environment: &Environment) -> Vec<(String, Vec<Strin
 }
 
 /// Parses the text as a TOML value if the key accepts that, otherwise as a string.
-fn typed<R: DeserializeOwned, A: DeserializeOwned>(key: &[String], text: &str) -> Result<Value, Rejection> {
+fn typed<T: Decode>(key: &[String], text: &str) -> Result<Value, Rejection> {
     if key.len() > DEPTH_MAX + 1 {
         return Err(Rejection { span: None, message: format!("more than {DEPTH_MAX} nested sections") });
     }
-    let accept = |value: Value| Extended::<R, A>::from_table(&nest(key, value.clone())).map(|_| value);
+    let accept = |value: Value| T::from_table(&nest(key, value.clone())).map(|_| value);
     let string = Value::String(text.to_owned());
     let read = format!("value = {text}").parse::<Table>().ok().filter(|table| table.len() == 1);
     let candidate = read.and_then(|mut table| table.remove("value")).unwrap_or_else(|| string.clone());

@@ -125,10 +125,15 @@ impl HttpConfig {
 
     /// The keys that are set, with their secrets.
     pub fn keys(&self) -> Map<String, Value> {
-        let Ok(Value::Object(mut keys)) = serde_json::to_value(self) else { return Map::new() };
-        remove_unset(&mut keys);
-        keys
+        set_keys(self)
     }
+}
+
+/// The keys of a table that are set.
+pub(crate) fn set_keys(table: &impl serde::Serialize) -> Map<String, Value> {
+    let Ok(Value::Object(mut keys)) = serde_json::to_value(table) else { return Map::new() };
+    remove_unset(&mut keys);
+    keys
 }
 
 fn remove_unset(table: &mut Map<String, Value>) {

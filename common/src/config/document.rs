@@ -3,11 +3,10 @@
 //! The parser stops at the first invalid key, so that key is removed and the rest is parsed again, until it is valid or
 //! nothing more can be removed. The remainder can then be validated further.
 
-use super::extended::Extended;
+use super::decode::Decode;
 use super::merge::identity;
 use super::problem::{Problem, phrase};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use std::ops::Range;
 use std::path::Path;
 use toml::de::{DeTable, DeValue, Error};
@@ -17,10 +16,7 @@ use toml::{Spanned, Table};
 const PROBLEMS_MAX: usize = 50;
 
 /// Returns a file's problems and its valid remainder.
-pub(super) fn check<R: DeserializeOwned, A: DeserializeOwned>(
-    file: &Path,
-    text: &str,
-) -> (Vec<Problem>, Table) {
+pub(super) fn check<T: Decode>(file: &Path, text: &str) -> (Vec<Problem>, Table) {
     let (mut document, errors) = DeTable::parse_recoverable(text);
     let place = |span: Option<Range<usize>>| span.map_or(0, |span| span.start);
     let broken = |error: &Error| Problem::at(file, text, place(error.span()), phrase("", error.message()));
@@ -28,7 +24,7 @@ pub(super) fn check<R: DeserializeOwned, A: DeserializeOwned>(
         return (errors.iter().take(PROBLEMS_MAX).map(broken).collect(), Table::new());
     }
     let mut problems = Vec::new();
-    while let Err(error) = Extended::<R, A>::from_document(document.clone()) {
+    while let Err(error) = T::from_document(document.clone()) {
         let mut path = Vec::new();
         let found = error.span.as_ref().is_some_and(|span| take_out(document.get_mut(), span, &mut path));
         path.reverse();

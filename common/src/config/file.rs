@@ -1,9 +1,9 @@
 //! Lists, reads and parses configuration files.
 
+use super::decode::Decode;
 use super::problem::Problem;
 use super::{BRACES_MAX, FILE_BYTES_MAX, document, merge, rename};
 use crate::text;
-use serde::de::DeserializeOwned;
 use std::fs::File;
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
@@ -21,13 +21,10 @@ pub(super) struct ParsedFile {
 }
 
 impl ParsedFile {
-    pub(super) fn read<R: DeserializeOwned, A: DeserializeOwned>(
-        path: PathBuf,
-        problems: &mut Vec<Problem>,
-    ) -> Option<ParsedFile> {
+    pub(super) fn read<T: Decode>(path: PathBuf, problems: &mut Vec<Problem>) -> Option<ParsedFile> {
         let text = read(&path, problems)?;
         let parsed =
-            parse::<R, A>(&path, &text).map_err(|error| problems.push(Problem::unreadable(&path, &error)));
+            parse::<T>(&path, &text).map_err(|error| problems.push(Problem::unreadable(&path, &error)));
         let (found, table) = parsed.ok()?;
         problems.extend(found);
         Some(ParsedFile { path, text, table: rename::to_field_names(table, "") })
@@ -88,14 +85,11 @@ pub(super) fn read(file: &Path, problems: &mut Vec<Problem>) -> Option<String> {
 ///
 /// On malformed input the parser loses track of its depth and uses 5 KiB of stack per brace, so it runs with a stack
 /// large enough for the brace limit.
-fn parse<R: DeserializeOwned, A: DeserializeOwned>(
-    file: &Path,
-    text: &str,
-) -> std::io::Result<(Vec<Problem>, Table)> {
+fn parse<T: Decode>(file: &Path, text: &str) -> std::io::Result<(Vec<Problem>, Table)> {
     if text.matches('{').count() > BRACES_MAX {
         return Ok((vec![Problem::nested(file)], Table::new()));
     }
-    let run = || document::check::<R, A>(file, text);
+    let run = || document::check::<T>(file, text);
     let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
     let parsed = std::thread::scope(|scope| thread.spawn_scoped(scope, run).map(|thread| thread.join()))?;
     parsed.map_err(|_| std::io::Error::other("the parser thread panicked"))

@@ -119,7 +119,7 @@ pub fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
 }
 
 /// The keys in the parser's list: "expected one of `a`, `b`", "expected `a`" or "there are no fields".
-pub(super) fn listed_keys(known: &str) -> Vec<&str> {
+pub(crate) fn listed_keys(known: &str) -> Vec<&str> {
     known.split('`').skip(1).step_by(2).collect()
 }
 

@@ -1,4 +1,4 @@
-//! New configuration keys beside a released type, which cannot gain a field.
+//! Reads one configuration into two types. The programs use one struct for each section instead.
 //!
 //! ```text
 //!   [[check]]             released.check[0]     added.check[0]
@@ -9,11 +9,16 @@
 //! A document is split by the keys that each type accepts, and each part is deserialised as usual. A section that both
 //! types have is split in turn, so lists have the same length on both sides, and named sections the same names.
 
-use super::problem::listed_keys;
+use crate::config::decode::{Decode, Rejection, inline, parse_inline};
+use crate::config::problem::listed_keys;
+use crate::config::{
+    ConfigError, Environment, Loaded, Problem, all_or_nothing, read_all, read_with_drop_ins,
+};
 use serde::de::DeserializeOwned;
 use serde::ser::Error as _;
-use serde::{Deserialize, Serialize, Serializer};
-use std::ops::{Deref, Range};
+use serde::{Serialize, Serializer};
+use std::ops::Deref;
+use std::path::Path;
 use toml::de::{DeTable, DeValue};
 use toml::{Spanned, Table, Value};
 
@@ -22,25 +27,13 @@ use toml::{Spanned, Table, Value};
 /// `A` repeats the sections of `R` that lead to a new key, with the same names and aliases, and only the new keys in
 /// them. Its structs need `#[serde(default, deny_unknown_fields)]`, like any other configuration type.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[doc(hidden)]
 #[non_exhaustive]
 pub struct Extended<R, A> {
     /// The released keys.
     pub released: R,
     /// The added keys.
     pub added: A,
-}
-
-/// The additions of a configuration that has none.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct NoKeys {}
-
-/// Why a document was rejected.
-pub(super) struct Rejection {
-    /// The bytes of the offending key or value.
-    pub(super) span: Option<Range<usize>>,
-    /// The message, in serde's wording.
-    pub(super) message: String,
 }
 
 /// One step from a table or list to a value in it.
@@ -93,7 +86,33 @@ impl<R: DeserializeOwned, A: DeserializeOwned> std::str::FromStr for Extended<R,
 }
 
 impl<R: DeserializeOwned, A: DeserializeOwned> Extended<R, A> {
-    pub(super) fn from_document(mut document: Spanned<DeTable<'_>>) -> Result<Self, Rejection> {
+    pub fn load(
+        program: &str,
+        path: Option<&Path>,
+        environment: &Environment,
+    ) -> Result<Loaded<Self>, ConfigError> {
+        all_or_nothing(Self::survey(program, path, environment))
+    }
+
+    pub fn load_with_drop_ins(
+        program: &str,
+        path: Option<&Path>,
+        environment: &Environment,
+    ) -> Result<Loaded<Self>, ConfigError> {
+        read_with_drop_ins(program, path, environment)
+    }
+
+    pub fn survey(
+        program: &str,
+        path: Option<&Path>,
+        environment: &Environment,
+    ) -> (Option<Loaded<Self>>, Vec<Problem>) {
+        read_all(program, path, None, environment)
+    }
+}
+
+impl<R: DeserializeOwned, A: DeserializeOwned> Decode for Extended<R, A> {
+    fn from_document(mut document: Spanned<DeTable<'_>>) -> Result<Self, Rejection> {
         let mut splitter = Splitter {
             released_keys: keys::<R>,
             added_keys: keys::<A>,
@@ -101,20 +120,10 @@ impl<R: DeserializeOwned, A: DeserializeOwned> Extended<R, A> {
             unknown: Vec::new(),
         };
         let added = Spanned::new(document.span(), splitter.table(document.get_mut()));
-        let released = deserialize(document).map_err(|rejection| {
+        let released = R::from_document(document).map_err(|rejection| {
             splitter.unknown.into_iter().find(|unknown| unknown.span == rejection.span).unwrap_or(rejection)
         })?;
-        Ok(Extended { released, added: deserialize(added)? })
-    }
-
-    pub(super) fn from_table(table: &Table) -> Result<Self, Rejection> {
-        Self::from_document(parse_inline(&inline(Value::Table(table.clone())))?)
-    }
-}
-
-impl From<toml::de::Error> for Rejection {
-    fn from(error: toml::de::Error) -> Rejection {
-        Rejection { span: error.span(), message: error.message().to_owned() }
+        Ok(Extended { released, added: A::from_document(added)? })
     }
 }
 
@@ -168,40 +177,12 @@ impl Splitter {
     }
 }
 
-/// The only deserialiser for configuration types: each further one would compile every struct's code again.
-fn deserialize<T: DeserializeOwned>(document: Spanned<DeTable<'_>>) -> Result<T, Rejection> {
-    Ok(T::deserialize(toml::Deserializer::from(document))?)
-}
-
-/// A table as one inline value. Section headers would repeat each parent's key, so their size is not bounded.
-fn inline(mut table: Value) -> String {
-    quote_dates(&mut table);
-    table.to_string()
-}
-
-/// No key takes a date, but a label or a name in a variable may look like one.
-fn quote_dates(value: &mut Value) {
-    match value {
-        Value::Datetime(date) => *value = Value::String(date.to_string()),
-        Value::Array(items) => items.iter_mut().for_each(quote_dates),
-        Value::Table(table) => table.iter_mut().for_each(|(_, value)| quote_dates(value)),
-        _ => {}
-    }
-}
-
-fn parse_inline(text: &str) -> Result<Spanned<DeTable<'_>>, Rejection> {
-    match DeValue::parse(text)?.into_inner() {
-        DeValue::Table(table) => Ok(Spanned::new(0..text.len(), table)),
-        _ => Err(Rejection { span: None, message: "expected a table".to_owned() }),
-    }
-}
-
 /// The keys that `T` accepts in the table at `path`; `None` if it is not a struct, as for named sections.
 ///
 /// serde has no reflection, but a struct lists its fields when it rejects a key.
 fn keys<T: DeserializeOwned>(path: &[Step]) -> Option<Vec<String>> {
     let text = probe(path);
-    let rejection = deserialize::<T>(parse_inline(&text).ok()?).err()?;
+    let rejection = T::from_document(parse_inline(&text).ok()?).err()?;
     let known = rejection.message.strip_prefix("unknown field ``, ")?;
     Some(listed_keys(known).into_iter().map(String::from).collect())
 }

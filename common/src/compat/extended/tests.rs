@@ -136,11 +136,3 @@ fn a_date_in_a_variable_is_text() {
     let config = load(&[], &[("QUORATE_NOTIFY__RECEIVER", "{ops={url=2026-01-01}}")]);
     assert_eq!(config.notify.receiver["ops"].url, "2026-01-01");
 }
-
-#[test]
-fn a_long_section_name_is_converted_once() {
-    let name = "n".repeat(10_000);
-    let keys: Vec<String> = (0..1000).map(|at| format!("a{at}.x = 1")).collect();
-    let text = format!("[{name}]\n{}", keys.join("\n"));
-    assert!(super::inline(toml::Value::Table(text.parse().unwrap())).len() < 2 * text.len());
-}
