@@ -7,9 +7,7 @@ use crate::service::Origin;
 use quorate_common::model::node::Member;
 use quorate_common::model::time::WallTime;
 use quorate_identity::auth_cache::AuthCache;
-use quorate_probe::{
-    AssignedCheck, Assignment, Check, CheckDefinition, CheckError, CheckReport, Dialer, Job, SecretText,
-};
+use quorate_probe::{CheckAssignment, CheckConfig, CheckError, CheckReport, Dialer, Job, SecretText};
 use serde_json::{Map, Value};
 
 /// Starts the IDs of assignments, which other components also make.
@@ -29,7 +27,7 @@ pub struct Definition {
 /// An active central check.
 #[derive(Debug)]
 pub(crate) struct Central {
-    pub assigned: Assignment,
+    pub assigned: CheckAssignment,
     pub origin: Origin,
     /// For each endpoint, the ID of its reports and its settings.
     pub endpoints: Vec<(String, CheckReport)>,
@@ -41,19 +39,11 @@ pub(crate) struct Central {
     pub since: WallTime,
 }
 
-/// Validates what a check on the aggregator needs beyond [`Check::validate`].
+/// Validates what a check on the aggregator needs beyond [`CheckConfig::validate`].
 ///
 /// # Errors
 /// The first problem.
-pub fn validate(check: &Check) -> Result<(), CheckError> {
-    validate_definition(&check.clone().into())
-}
-
-/// As [`validate`], with the added keys.
-///
-/// # Errors
-/// The first problem.
-pub fn validate_definition(check: &CheckDefinition) -> Result<(), CheckError> {
+pub fn validate_central(check: &CheckConfig) -> Result<(), CheckError> {
     Schedule::of(check).map_err(|problem| check.error(&problem))?;
     if check.locations.is_empty() {
         return Ok(());
@@ -66,13 +56,13 @@ pub fn validate_definition(check: &CheckDefinition) -> Result<(), CheckError> {
 }
 
 /// Parses and validates a check from the API.
-pub(crate) fn parse(keys: &Map<String, Value>) -> Result<CheckDefinition, String> {
+pub(crate) fn parse(keys: &Map<String, Value>) -> Result<CheckConfig, String> {
     let json = Value::Object(keys.clone());
     let is_redacted = json.to_string().contains(SecretText::redacted().expose());
-    let check: CheckDefinition =
-        serde_json::from_value(json).map_err(|error| format!("{:.600}", error.to_string()))?;
-    let is_of_host = |url: &str| CheckReport::new(&check, url).host.is_empty();
-    let valid = check.validate_assigned().and_then(|()| validate_definition(&check)).and_then(|()| {
+    let check: CheckConfig =
+        serde_json::from_value(json).map_err(|error| format!("{:.1000}", error.to_string()))?;
+    let is_of_host = |url: &str| CheckReport::pending(&check, url).host.is_empty();
+    let valid = check.validate_assigned().and_then(|()| validate_central(&check)).and_then(|()| {
         if is_redacted {
             Err(check.error("it has the placeholder of a redacted secret: send the secret itself"))
         } else if check.locations.is_empty() && !check.is_push() && check.all_urls().any(is_of_host) {
@@ -87,26 +77,26 @@ pub(crate) fn parse(keys: &Map<String, Value>) -> Result<CheckDefinition, String
 
 /// The shard that runs a check without `locations`, unless it is this one: the shard of its `cluster`, or else the one
 /// that takes all unlisted clusters.
-pub(crate) fn other_shard<'a>(check: &Check, auth_cache: &'a AuthCache) -> Option<&'a str> {
+pub(crate) fn other_shard<'a>(check: &CheckConfig, auth_cache: &'a AuthCache) -> Option<&'a str> {
     let placement = auth_cache.placement()?;
     let owner = &placement.owner(check.cluster.as_deref().unwrap_or_default()).name;
     (owner != placement.own()).then_some(owner)
 }
 
 impl Definition {
-    pub(crate) fn new(check: &CheckDefinition, origin: Origin) -> Definition {
+    pub(crate) fn new(check: &CheckConfig, origin: Origin) -> Definition {
         let mut keys = match serde_json::to_value(check.redacted()) {
             Ok(Value::Object(keys)) => keys,
             _ => Map::new(),
         };
-        keys.retain(|key, _| key != "interval" || check.schedule().is_none());
+        keys.retain(|key, _| key != "interval" || check.schedule.is_none());
         Definition { name: check.name.clone(), origin, keys }
     }
 }
 
 impl Central {
     /// Places a valid check on the aggregator or on the members that it selects.
-    pub(crate) fn new(check: &CheckDefinition, origin: Origin, members: &[Member], now: WallTime) -> Central {
+    pub(crate) fn new(check: &CheckConfig, origin: Origin, members: &[Member], now: WallTime) -> Central {
         let nodes = Some(&check.locations).filter(|text| !text.is_empty()).map(|text| {
             let selector = NodeSelector::parse(text).ok();
             let is_selected = |member: &&Member| selector.as_ref().is_some_and(|it| it.matches(member));
@@ -114,13 +104,13 @@ impl Central {
         });
         let id = |index| match (origin, &nodes) {
             (Origin::Config, None) => Job::local_report_id(&check.name, index),
-            _ => AssignedCheck::report_id(&format!("{ASSIGNMENT_PREFIX}{}", check.name), index),
+            _ => CheckAssignment::report_id(&format!("{ASSIGNMENT_PREFIX}{}", check.name), index),
         };
         let timing = check.is_push().then(|| Timing::new(check));
         let interval = timing.as_ref().map_or(check.interval, Timing::interval);
-        let settings = |url| CheckReport { interval, ..CheckReport::new(check, url) };
+        let settings = |url| CheckReport { interval, ..CheckReport::pending(check, url) };
         let endpoints = check.all_urls().enumerate().map(|(index, url)| (id(index), settings(url)));
-        let (endpoints, assigned) = (endpoints.collect(), Assignment::new(check.clone()));
+        let (endpoints, assigned) = (endpoints.collect(), CheckAssignment::new(check.clone()));
         Central { assigned, origin, endpoints, nodes, timing, since: now }
     }
 
@@ -134,8 +124,8 @@ impl Central {
             && (other_shard(self.check(), auth_cache).is_some() || self.nodes.is_some() && selects_foreign())
     }
 
-    pub(crate) fn check(&self) -> &Check {
-        self.assigned.check()
+    pub(crate) fn check(&self) -> &CheckConfig {
+        &self.assigned.check
     }
 
     /// Whether both run the same check at the same locations.
@@ -147,12 +137,8 @@ impl Central {
     /// The job for the aggregator's own runner. One from the API may contact only what `api` allows.
     pub(crate) fn job(&self, api: &Dialer) -> Option<Job> {
         self.nodes.is_none().then(|| match self.origin {
-            Origin::Config => Job::from_definition(self.assigned.check().clone()),
-            _ => Job::from_assignment(
-                &format!("{ASSIGNMENT_PREFIX}{}", self.check().name),
-                &self.assigned,
-                api,
-            ),
+            Origin::Config => Job::new(self.check().clone()),
+            _ => Job::remote(&format!("{ASSIGNMENT_PREFIX}{}", self.check().name), &self.assigned, api),
         })
     }
 }

@@ -1,6 +1,6 @@
-//! The settings of central checks, and what checks from the API may contact.
+//! What checks from the API may contact.
 
-use quorate_probe::{AllowList, Check};
+use quorate_probe::AllowList;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 /// Link-local networks, and the cloud metadata services outside them, which hand out the host's credentials.
@@ -19,15 +19,6 @@ pub struct ApiConfig {
     /// Networks, addresses and host names, each with an optional port, that such checks may contact from the
     /// aggregator. `*` stands for everything except link-local and cloud metadata addresses.
     pub allow: Vec<String>,
-}
-
-/// The reloadable settings.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Settings {
-    /// The checks of the configuration and the environment, validated.
-    pub checks: Vec<Check>,
-    /// Limits on checks from the API.
-    pub api: ApiConfig,
 }
 
 impl Default for ApiConfig {

@@ -2,7 +2,7 @@
 
 use crate::bounded;
 use crate::central::{self, Definition};
-use crate::config::{ApiConfig, Settings};
+use crate::config::ApiConfig;
 use crate::evaluator::RequiredDown;
 use crate::heartbeat::{Heartbeat, JobRun};
 use crate::removal::Removals;
@@ -16,7 +16,7 @@ use quorate_common::secret::Secret;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::tls::sha256;
 use quorate_identity::registry::{NewCheck, Registry, RegistryError};
-use quorate_probe::{AddedCheck, CheckDefinition};
+use quorate_probe::CheckConfig;
 use quorate_promql::LabelSet;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -101,10 +101,10 @@ pub(crate) struct Shared {
 #[derive(Debug, Default)]
 pub(crate) struct Defined {
     pub revision: u64,
-    pub configured: Vec<CheckDefinition>,
+    pub configured: Vec<CheckConfig>,
     pub api_config: ApiConfig,
     /// By name. A configured check of the same name takes precedence.
-    pub api: BTreeMap<String, CheckDefinition>,
+    pub api: BTreeMap<String, CheckConfig>,
 }
 
 impl CheckError {
@@ -125,13 +125,13 @@ impl CheckError {
 
 impl Defined {
     /// The active checks, by name.
-    pub(crate) fn active(&self) -> impl Iterator<Item = (&CheckDefinition, Origin)> {
+    pub(crate) fn active(&self) -> impl Iterator<Item = (&CheckConfig, Origin)> {
         let api = self.api.values().map(|check| (check, Origin::Api));
         let all = api.chain(self.configured.iter().map(|check| (check, Origin::Config)));
         all.map(|entry| (&entry.0.name, entry)).collect::<BTreeMap<_, _>>().into_values()
     }
 
-    fn configured(&self, name: &str) -> Option<&CheckDefinition> {
+    fn configured(&self, name: &str) -> Option<&CheckConfig> {
         self.configured.iter().find(|check| check.name == name)
     }
 }
@@ -189,15 +189,12 @@ impl Checks {
         redacted.map(|(check, _)| check.name.clone()).collect()
     }
 
-    /// Applies the settings of a reload.
-    pub fn configure(&self, settings: Settings) {
-        self.configure_with(settings, &[]);
-    }
-
-    /// As [`Checks::configure`], with the added keys of each check.
-    pub fn configure_with(&self, settings: Settings, added: &[AddedCheck]) {
-        let checks = CheckDefinition::zip(&settings.checks, added);
-        self.define(|defined| (defined.configured, defined.api_config) = (checks, settings.api));
+    /// Applies the validated checks of a reload, and its limits on checks from the API.
+    pub fn set_config(&self, checks: Vec<CheckConfig>, api: ApiConfig) {
+        self.define(|defined| {
+            defined.configured = checks;
+            defined.api_config = api;
+        });
     }
 
     /// Creates a check or, unless `is_new` is set, replaces it.

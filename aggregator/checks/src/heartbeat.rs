@@ -4,7 +4,7 @@ use crate::schedule::Schedule;
 use crate::{after, bounded};
 use quorate_common::model::time::WallTime;
 use quorate_common::quantity::Period;
-use quorate_probe::{CheckDefinition, CheckReport, RunResult, State};
+use quorate_probe::{CheckConfig, CheckReport, RunResult, State};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::time::Duration;
@@ -61,11 +61,16 @@ pub(crate) struct Heartbeat {
 
 impl Timing {
     /// The timing of a valid push check.
-    pub(crate) fn new(check: &CheckDefinition) -> Timing {
+    pub(crate) fn new(check: &CheckConfig) -> Timing {
         let schedule = Schedule::of(check).ok().flatten();
         let interval = schedule.as_ref().map_or(check.interval, |it| Period::from_secs(it.spacing.as_secs()));
         let default = Period::from_secs((interval.duration() / 10).clamp(GRACE_MIN, GRACE_MAX).as_secs());
-        Timing { schedule, interval, run_time: check.run_time(), grace: check.grace.unwrap_or(default) }
+        Timing {
+            schedule,
+            interval,
+            run_time: check.run_time.unwrap_or_default(),
+            grace: check.grace.unwrap_or(default),
+        }
     }
 
     pub(crate) fn interval(&self) -> Period {

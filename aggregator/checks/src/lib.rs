@@ -10,7 +10,9 @@
 //! Everything from readings to problems is pure. [`ServiceTask`] owns that state, and [`Checks`] is its handle.
 
 mod central;
+mod compat;
 mod config;
+mod dependencies;
 mod evaluator;
 mod finding;
 mod handle;
@@ -36,8 +38,11 @@ mod task;
 #[cfg(test)]
 mod tests;
 
-pub use central::{Definition, validate, validate_definition};
-pub use config::{ApiConfig, Settings};
+#[doc(hidden)]
+pub use crate::compat::{Inputs, Settings, validate, validate_definition};
+pub use central::{Definition, validate_central};
+pub use config::ApiConfig;
+pub use dependencies::Dependencies;
 pub use evaluator::RequiredDown;
 pub use handle::{CheckError, Checks};
 pub use heartbeat::JobRun;
@@ -45,7 +50,7 @@ pub use requirement::RequiredService;
 pub use restart::OpenWindow;
 pub use series::{SERVICE_WRITER, STATE_EVERY, STATE_HOLD_MAX};
 pub use service::{EndpointResult, Origin, Service, Status};
-pub use task::{Inputs, ServiceTask};
+pub use task::ServiceTask;
 
 use quorate_common::model::time::WallTime;
 use quorate_common::terminal::text::clean;

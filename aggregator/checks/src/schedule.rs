@@ -7,7 +7,7 @@ use jiff::civil::{Date, DateTime};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use quorate_common::model::time::WallTime;
-use quorate_probe::CheckDefinition;
+use quorate_probe::CheckConfig;
 use std::fmt;
 use std::time::Duration;
 
@@ -57,8 +57,9 @@ struct Field {
 
 impl Schedule {
     /// The schedule of a check, if it has one.
-    pub(crate) fn of(check: &CheckDefinition) -> Result<Option<Schedule>, String> {
-        check.schedule().map(|text| Schedule::parse(text, check.time_zone().unwrap_or("UTC"))).transpose()
+    pub(crate) fn of(check: &CheckConfig) -> Result<Option<Schedule>, String> {
+        let time_zone = check.time_zone.as_deref().unwrap_or("UTC");
+        check.schedule.as_deref().map(|text| Schedule::parse(text, time_zone)).transpose()
     }
 
     pub(crate) fn parse(text: &str, zone_name: &str) -> Result<Schedule, String> {

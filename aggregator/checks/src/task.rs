@@ -7,7 +7,8 @@ mod stepper;
 
 use crate::after;
 use crate::central::{self, ASSIGNMENT_PREFIX, Central};
-use crate::config::Settings;
+use crate::config::ApiConfig;
+use crate::dependencies::Dependencies;
 use crate::evaluator::Evaluator;
 use crate::finding::{InstanceKey, Kind};
 use crate::handle::{Checks, Defined, HEARTBEAT_PREFIX, Shared, lock};
@@ -17,7 +18,6 @@ use crate::reading::{Fleet, Reports, Sources};
 use crate::series::{ProblemSeries, SERVICE_WRITER, StateSeries};
 use crate::state_store::StateStore;
 use quorate_common::appender::{SERIES_MAX, SeriesQuota};
-use quorate_common::clock::Clock;
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::node::NodeId;
 use quorate_common::model::time::WallTime;
@@ -25,10 +25,8 @@ use quorate_common::records::{FleetRecords, FleetView, RecordView, Records};
 use quorate_common::shutdown::Shutdown;
 use quorate_identity::auth_cache::AuthCache;
 use quorate_identity::registry::{Registry, RegistryError};
-use quorate_ingest::samples::{Intake, LocalAppendable, Writer};
-use quorate_probe::{
-    AddedCheck, Assignment, CheckDefinition, CheckReport, Dialer, HostPaths, RequiredEndpoint, Runner,
-};
+use quorate_ingest::samples::{LocalAppendable, Writer};
+use quorate_probe::{CheckAssignment, CheckConfig, CheckReport, Dialer, HostPaths, RequiredEndpoint, Runner};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Range;
@@ -44,24 +42,6 @@ const STALL_MIN: Duration = Duration::from_secs(5);
 const LAST_WRITE_WITHIN: Duration = Duration::from_secs(2);
 /// Starts the registry's entries for open problems. The key follows, as JSON.
 const PROBLEM_PREFIX: &str = "problem/";
-
-/// The task's dependencies.
-pub struct Inputs {
-    /// The settings at startup.
-    pub settings: Settings,
-    /// Stores checks, heartbeats and open problems.
-    pub registry: Registry,
-    /// The records of all agents.
-    pub records: FleetRecords,
-    /// Node health.
-    pub snapshots: watch::Receiver<Arc<Snapshot>>,
-    /// Admission of samples.
-    pub intake: Arc<Intake>,
-    /// The aggregator's own clock.
-    pub clock: Arc<dyn Clock>,
-    /// The last recorded time of the previous run.
-    pub stopped: Option<WallTime>,
-}
 
 /// Owns the state of all services.
 pub struct ServiceTask {
@@ -99,31 +79,25 @@ impl Fleet for FleetRecords {
 
 impl ServiceTask {
     /// Loads the stored state and starts the checks. Call it before agents connect and rules are evaluated, so that
-    /// neither sees a moment without assignments or open problems.
+    /// neither sees a moment without assignments or open problems. `stopped` is the last recorded time of the previous run.
     ///
     /// # Errors
     /// The registry cannot be read.
-    pub async fn open(inputs: Inputs) -> Result<(Checks, ServiceTask), RegistryError> {
-        ServiceTask::open_with(inputs, &[]).await
-    }
-
-    /// As [`ServiceTask::open`], with the added keys of each configured check.
-    ///
-    /// # Errors
-    /// The registry cannot be read.
-    pub async fn open_with(
-        inputs: Inputs,
-        added: &[AddedCheck],
+    pub async fn start(
+        dependencies: Dependencies,
+        configured: Vec<CheckConfig>,
+        api_config: ApiConfig,
+        stopped: Option<WallTime>,
     ) -> Result<(Checks, ServiceTask), RegistryError> {
-        let Inputs { settings, registry, records, snapshots, intake, clock, stopped } = inputs;
+        let Dependencies { registry, records, snapshots, intake, clock } = dependencies;
         let state = registry.service_state().await?;
         let stored: BTreeMap<_, _> = entries(&state, PROBLEM_PREFIX, |key| serde_json::from_str(key).ok());
         let shared = Arc::new(Shared {
             store: StateStore::new(registry.clone()),
             defined: watch::Sender::new(Defined {
                 revision: 0,
-                configured: CheckDefinition::zip(&settings.checks, added),
-                api_config: settings.api,
+                configured,
+                api_config,
                 api: api_checks(&registry).await?,
             }),
             evaluated: watch::Sender::default(),
@@ -229,7 +203,7 @@ impl ServiceTask {
         drop(defined);
         self.runner.set(self.central.iter().filter_map(|central| central.job(&api)));
         let members = old.iter().flat_map(|central| central.nodes.iter().flatten());
-        let mut assignments: BTreeMap<NodeId, Vec<(&str, &Assignment)>> =
+        let mut assignments: BTreeMap<NodeId, Vec<(&str, &CheckAssignment)>> =
             members.map(|member| (member.id, Vec::new())).collect();
         for central in &self.central {
             for member in central.nodes.iter().flatten() {
@@ -372,9 +346,7 @@ fn entries<K: Ord, V: serde::de::DeserializeOwned>(
 }
 
 /// The stored checks. One that this release cannot run stays stored, and can be replaced or deleted.
-pub(crate) async fn api_checks(
-    registry: &Registry,
-) -> Result<BTreeMap<String, CheckDefinition>, RegistryError> {
+pub(crate) async fn api_checks(registry: &Registry) -> Result<BTreeMap<String, CheckConfig>, RegistryError> {
     let parse = |(name, json): (String, String)| {
         let check = serde_json::from_str(&json).ok().and_then(|keys| central::parse(&keys).ok());
         if check.is_none() {

@@ -10,7 +10,7 @@ use crate::{Origin, Status};
 use quorate_common::model::cluster::{NodeVerdict, Snapshot};
 use quorate_common::model::node::{Health, Liveness, Member, MemberRole, NodeId};
 use quorate_common::model::time::WallTime;
-use quorate_probe::{Check, CheckReport, RunResult, State, reason};
+use quorate_probe::{CheckConfig, CheckReport, RunResult, State, reason};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -49,13 +49,13 @@ struct World {
     second: i64,
 }
 
-fn check(name: &str, url: &str, more: &str) -> Check {
+fn check(name: &str, url: &str, more: &str) -> CheckConfig {
     let url = if url.is_empty() { String::new() } else { format!("url = '{url}'") };
     toml::from_str(&format!("name = '{name}'\n{url}\n{more}")).unwrap()
 }
 
 impl World {
-    fn new(checks: &[Check]) -> World {
+    fn new(checks: &[CheckConfig]) -> World {
         let node = |id: i64| NodeVerdict {
             member: Member {
                 id: NodeId(id),
@@ -78,10 +78,8 @@ impl World {
         };
         let snapshot = Snapshot { revision: 1, nodes: (1..=3).map(node).collect(), ..Snapshot::empty() };
         let members: Vec<Member> = snapshot.nodes.iter().map(|node| node.member.clone()).collect();
-        let central = checks
-            .iter()
-            .map(|it| Central::new(&it.clone().into(), Origin::Config, &members, WallTime(0)))
-            .collect();
+        let central =
+            checks.iter().map(|it| Central::new(it, Origin::Config, &members, WallTime(0))).collect();
         let (sent, reports, restarts, evaluator) = Default::default();
         World {
             central,
@@ -102,8 +100,13 @@ impl World {
     }
 
     /// Reports a run of an agent's own check.
-    fn run_own(&mut self, node: i64, check: &Check, failure: &str) {
-        self.send(node, check.name.clone(), CheckReport::new(check, check.url.as_ref().unwrap()), failure);
+    fn run_own(&mut self, node: i64, check: &CheckConfig, failure: &str) {
+        self.send(
+            node,
+            check.name.clone(),
+            CheckReport::pending(check, check.url.as_ref().unwrap()),
+            failure,
+        );
     }
 
     fn send(&mut self, node: i64, id: String, mut report: CheckReport, failure: &str) {
@@ -288,7 +291,7 @@ fn only_a_lasting_configuration_problem_raises_not_checked() {
 /// Thirty checks of one host, one each second, of which the first `failing` stop answering from 100 s to 300 s. Returns
 /// each change in the number of open problems, with its second.
 fn outage(address: impl Fn(usize) -> String, failing: usize) -> (Vec<(i64, usize)>, World) {
-    let all: Vec<Check> =
+    let all: Vec<CheckConfig> =
         (0..30).map(|at| check(&format!("s{at:02}"), &format!("tcp://{}", address(at)), "")).collect();
     let (mut world, mut changes) = (World::new(&all), vec![(0, 0)]);
     for second in 0..400 {
@@ -367,7 +370,7 @@ fn invalid_api_checks_name_the_fix() {
 fn an_agent_that_lacks_a_protocol_is_named_as_too_old() {
     let mut world = World::new(&[check("router", "icmp://10.9.9.9", "locations = 'node=\"n1\"'")]);
     let (id, settings) = world.central[0].endpoints[0].clone();
-    let message = Check::new("router", "newer://10.9.9.9").validate().unwrap_err().message;
+    let message = CheckConfig::new("router", "newer://10.9.9.9").validate().unwrap_err().message;
     let refusal = CheckReport { reason: reason::UNSUPPORTED.to_owned(), message, ..settings };
     world
         .sent

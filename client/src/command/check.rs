@@ -12,7 +12,7 @@ use quorate_common::config::Environment;
 use quorate_common::model::time::WallTime;
 use quorate_common::program::{SUCCESS, USAGE};
 use quorate_common::quantity::Period;
-use quorate_probe::{Check, CheckReport, JsonCondition, RunResult, State, StatusRange};
+use quorate_probe::{CheckConfig, CheckReport, JsonCondition, RunResult, State, StatusRange};
 use serde::Serialize;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -155,9 +155,14 @@ struct Row {
 /// Runs the checks once, or until interrupted.
 pub(crate) async fn run(args: &Args, timeout: Option<Duration>, output: &mut Output) -> anyhow::Result<u8> {
     let mut checks = match args.urls.as_slice() {
-        [] => quorate_probe::checks_from_environment(&Environment::capture()).map_err(ConfigError::from)?,
-        [url] => vec![Check::new("check", url)],
-        urls => vec![Check { name: "check".to_owned(), urls: urls.to_vec(), ..Check::default() }],
+        [] => CheckConfig::from_environment(&Environment::capture()).map_err(ConfigError::from)?,
+        [url] => vec![CheckConfig::new("check", url)],
+        urls => {
+            let mut check = CheckConfig::default();
+            check.name = "check".to_owned();
+            check.urls = urls.to_vec();
+            vec![check]
+        }
     };
     checks.retain(|check| !check.is_push());
     let is_continuous = !args.once && (args.continuous || args.interval.is_some());
@@ -190,10 +195,10 @@ pub(crate) async fn run(args: &Args, timeout: Option<Duration>, output: &mut Out
     }
 }
 
-async fn round(checks: &[Check], has_names: bool) -> anyhow::Result<Results> {
+async fn round(checks: &[CheckConfig], has_names: bool) -> anyhow::Result<Results> {
     let mut rows = Vec::new();
     for some in checks.chunks(CONCURRENCY) {
-        for reports in futures_util::future::join_all(some.iter().map(quorate_probe::run_once)).await {
+        for reports in futures_util::future::join_all(some.iter().map(CheckConfig::run_once)).await {
             rows.extend(reports?.into_iter().map(|report| Row::new(report, has_names)));
         }
     }
@@ -201,7 +206,7 @@ async fn round(checks: &[Check], has_names: bool) -> anyhow::Result<Results> {
 }
 
 impl Args {
-    fn apply(&self, check: &mut Check, timeout: Option<Duration>) -> Result<(), String> {
+    fn apply(&self, check: &mut CheckConfig, timeout: Option<Duration>) -> Result<(), String> {
         check.interval = self.interval.unwrap_or(check.interval);
         check.timeout = timeout.map(period);
         check.degraded_after = self.degraded_after.unwrap_or(check.degraded_after);
@@ -220,7 +225,7 @@ impl Args {
 }
 
 impl HttpArgs {
-    fn apply(&self, check: &mut Check) -> Result<(), String> {
+    fn apply(&self, check: &mut CheckConfig) -> Result<(), String> {
         let http = &mut check.http;
         for header in &self.header {
             let (name, value) = header.split_once(':').ok_or("--header expects `Name: value`")?;
@@ -238,7 +243,7 @@ impl HttpArgs {
 }
 
 impl TlsArgs {
-    fn apply(&self, check: &mut Check) {
+    fn apply(&self, check: &mut CheckConfig) {
         check.tls.ca_file.clone_from(&self.ca_file);
         check.tls.cert_file.clone_from(&self.cert_file);
         check.tls.key_file.clone_from(&self.key_file);

@@ -5,7 +5,7 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool")]
 
-use quorate_probe::Check;
+use quorate_probe::CheckConfig;
 use quorate_probe::adapter::{Adapter, Survey, View};
 use std::error::Error;
 
@@ -17,7 +17,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         let check = if argument.starts_with('{') {
             serde_json::from_str(&argument)?
         } else {
-            Check::new("view", argument)
+            CheckConfig::new("view", argument)
         };
         check.validate()?;
         adapter = check.all_urls().find_map(Adapter::of_url);

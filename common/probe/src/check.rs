@@ -1,22 +1,25 @@
 //! The definition of a check, as in `[[check]]` and the API.
 //!
-//! Defaults are not serialised, so an older agent can decode any check that uses only options that it knows.
+//! Defaults are not serialised, so an older agent can decode any check that uses only options that it knows. It
+//! refuses any other check, instead of ignoring the option.
 
 use crate::endpoint::{Scheme, display};
 use crate::options::{DnsOptions, HttpOptions, TcpOptions, is_default};
 use crate::protocol::process::ProcessOptions;
 use crate::protocol::systemd::SystemdOptions;
+use crate::restart::RestartOptions;
 use quorate_common::quantity::Period;
-use quorate_fetch::{SecretText, TlsOptions};
+use quorate_fetch::{Authorization, BasicAuth, Header, HttpConfig, SecretText, TlsOptions, shape};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-/// How to check one service. It holds secrets: show only [`Check::redacted`].
+/// How to check one service. It holds secrets: show only [`CheckConfig::redacted`].
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Check {
+#[non_exhaustive]
+pub struct CheckConfig {
     /// The name of the service.
     pub name: String,
     /// The endpoint. Its scheme selects the protocol.
@@ -97,6 +100,46 @@ pub struct Check {
     /// Options for `systemd` endpoints.
     #[serde(skip_serializing_if = "is_default")]
     pub systemd: SystemdOptions,
+    /// When the job of a push check starts, as in a crontab, instead of `interval`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub schedule: Option<String>,
+    /// The time zone of `schedule`, such as `Europe/Berlin`. Defaults to UTC.
+    #[serde(skip_serializing_if = "is_default")]
+    pub time_zone: Option<String>,
+    /// How long that job may run before its heartbeat is due.
+    #[serde(skip_serializing_if = "is_default")]
+    pub run_time: Option<Period>,
+    /// The systemd unit to restart while the check fails. Only in an agent's own configuration.
+    #[serde(skip_serializing_if = "is_default")]
+    pub restart: Option<RestartOptions>,
+    /// HTTP basic authentication, as in Prometheus.
+    #[serde(deserialize_with = "shape::basic_auth")]
+    #[serde(serialize_with = "shape::without_unset", skip_serializing_if = "shape::is_unset")]
+    pub basic_auth: Option<BasicAuth>,
+    /// The `Authorization` header, as in Prometheus.
+    #[serde(deserialize_with = "shape::authorization")]
+    #[serde(serialize_with = "shape::without_unset", skip_serializing_if = "shape::is_unset")]
+    pub authorization: Option<Authorization>,
+    /// More request headers, as in Prometheus.
+    #[serde(deserialize_with = "shape::http_headers")]
+    #[serde(serialize_with = "shape::without_unset", skip_serializing_if = "shape::is_unset")]
+    pub http_headers: BTreeMap<String, Header>,
+    /// An HTTP or HTTPS proxy.
+    #[serde(skip_serializing_if = "is_default")]
+    pub proxy_url: SecretText,
+    /// File with the password of the user in `proxy_url`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub proxy_password_file: PathBuf,
+    /// Comma-separated hosts and networks that are reached without the proxy.
+    #[serde(skip_serializing_if = "is_default")]
+    pub no_proxy: String,
+    /// Takes the proxy from `HTTP_PROXY`, `HTTPS_PROXY` and `NO_PROXY`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub proxy_from_environment: bool,
+    /// Headers for the proxy's CONNECT request.
+    #[serde(deserialize_with = "shape::proxy_connect_header")]
+    #[serde(serialize_with = "shape::without_unset", skip_serializing_if = "shape::is_unset")]
+    pub proxy_connect_header: BTreeMap<String, Vec<SecretText>>,
 }
 
 /// How many of a service's endpoints must pass.
@@ -138,9 +181,9 @@ impl Severity {
     }
 }
 
-impl Default for Check {
-    fn default() -> Check {
-        Check {
+impl Default for CheckConfig {
+    fn default() -> CheckConfig {
+        CheckConfig {
             name: String::new(),
             url: None,
             urls: Vec::new(),
@@ -169,14 +212,26 @@ impl Default for Check {
             dns: DnsOptions::default(),
             process: ProcessOptions::default(),
             systemd: SystemdOptions::default(),
+            schedule: None,
+            time_zone: None,
+            run_time: None,
+            restart: None,
+            basic_auth: None,
+            authorization: None,
+            http_headers: BTreeMap::new(),
+            proxy_url: SecretText::default(),
+            proxy_password_file: PathBuf::new(),
+            no_proxy: String::new(),
+            proxy_from_environment: false,
+            proxy_connect_header: BTreeMap::new(),
         }
     }
 }
 
-impl Check {
+impl CheckConfig {
     /// A check of one endpoint with the default options.
-    pub fn new(name: impl Into<String>, url: impl Into<String>) -> Check {
-        Check { name: name.into(), url: Some(url.into()), ..Check::default() }
+    pub fn new(name: impl Into<String>, url: impl Into<String>) -> CheckConfig {
+        CheckConfig { name: name.into(), url: Some(url.into()), ..CheckConfig::default() }
     }
 
     /// The URLs as configured, which may hold secrets.
@@ -199,17 +254,42 @@ impl Check {
         self.timeout.unwrap_or(self.down_after)
     }
 
-    /// The files that a run reads.
-    pub fn files(&self) -> impl Iterator<Item = &Path> {
-        let own = [&self.password_file, &self.bearer_token_file];
-        own.into_iter().filter_map(Option::as_deref).chain(self.tls.files())
+    /// Whether a run reads a file with credentials, headers or certificates.
+    pub fn reads_files(&self) -> bool {
+        self.password_file.is_some()
+            || self.bearer_token_file.is_some()
+            || self.tls.files().next().is_some()
+            || self.http_config().files().next().is_some()
+    }
+
+    /// The options of the HTTP client, without the TLS options and credentials that other protocols have too.
+    pub(crate) fn http_config(&self) -> HttpConfig {
+        let mut client = HttpConfig::default();
+        client.basic_auth.clone_from(&self.basic_auth);
+        client.authorization.clone_from(&self.authorization);
+        client.http_headers.clone_from(&self.http_headers);
+        client.proxy_url.clone_from(&self.proxy_url);
+        client.proxy_password_file.clone_from(&self.proxy_password_file);
+        client.no_proxy.clone_from(&self.no_proxy);
+        client.proxy_from_environment = self.proxy_from_environment;
+        client.proxy_connect_header.clone_from(&self.proxy_connect_header);
+        client
     }
 
     /// A copy that is safe to show: credentials, request headers and request bodies are replaced.
-    pub fn redacted(&self) -> Check {
-        let mut check = self.clone();
+    pub fn redacted(&self) -> CheckConfig {
+        let HttpConfig { basic_auth, authorization, http_headers, proxy_url, proxy_connect_header, .. } =
+            self.http_config().redacted();
+        let mut check = CheckConfig {
+            basic_auth,
+            authorization,
+            http_headers,
+            proxy_url,
+            proxy_connect_header,
+            ..self.clone()
+        };
         check.url.iter_mut().chain(&mut check.urls).for_each(|url| *url = display(url));
-        let Check { password, bearer_token, tls, http, tcp, .. } = &mut check;
+        let CheckConfig { password, bearer_token, tls, http, tcp, .. } = &mut check;
         let single = [password, bearer_token, &mut tls.key, &mut http.body, &mut tcp.send];
         let secrets = single.into_iter().flatten().chain(http.headers.values_mut());
         secrets.for_each(|secret| *secret = SecretText::redacted());
@@ -217,7 +297,7 @@ impl Check {
     }
 }
 
-impl fmt::Debug for Check {
+impl fmt::Debug for CheckConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Check {}", serde_json::to_string(&self.redacted()).map_err(|_| fmt::Error)?)
     }

@@ -1,7 +1,7 @@
 //! The URL of one endpoint.
 
 use crate::adapter::Adapter;
-use crate::check::Check;
+use crate::check::CheckConfig;
 use percent_encoding::percent_decode_str;
 use quorate_common::net::Stream;
 use quorate_fetch::{Auth, Credential, Dialer, FetchError, TlsOptions, Trace, Url, host_of, redact_url};
@@ -105,18 +105,18 @@ impl Endpoint {
     }
 
     /// The user, from the check or else the URL.
-    pub(crate) fn username(&self, check: &Check) -> Option<String> {
+    pub(crate) fn username(&self, check: &CheckConfig) -> Option<String> {
         check.username.clone().or_else(|| Some(decode(self.url.username()))).filter(|name| !name.is_empty())
     }
 
     /// The password, from the check or else the URL.
-    pub(crate) fn password(&self, check: &Check) -> Option<Credential> {
+    pub(crate) fn password(&self, check: &CheckConfig) -> Option<Credential> {
         Credential::from_options(check.password.as_ref(), check.password_file.as_deref())
             .or_else(|| self.url.password().map(|text| Credential::Text(decode(text).into())))
     }
 
     /// Authentication for HTTP and gRPC.
-    pub(crate) fn auth(&self, check: &Check) -> Auth {
+    pub(crate) fn auth(&self, check: &CheckConfig) -> Auth {
         let token = Credential::from_options(check.bearer_token.as_ref(), check.bearer_token_file.as_deref());
         match (token, self.username(check), self.password(check)) {
             (Some(token), ..) => Auth::bearer(token),

@@ -1,6 +1,6 @@
 //! Checks from the variables `SERVICE_ENDPOINTS`, `HEALTH_CHECK_INTERVAL` and `RESPONSE_TIME_ALERT_THRESHOLD`.
 
-use crate::check::Check;
+use crate::check::CheckConfig;
 use quorate_common::config::{ConfigError, Environment, Problem};
 use quorate_common::quantity::Period;
 use serde_json::{Map, Value};
@@ -10,23 +10,26 @@ const INTERVAL: &str = "HEALTH_CHECK_INTERVAL";
 const RESPONSE_TIME: &str = "RESPONSE_TIME_ALERT_THRESHOLD";
 const EXAMPLE: &str = r#"{"api": "http://localhost:8080/health"}"#;
 
-/// The checks that the environment defines; none if `SERVICE_ENDPOINTS` is not set.
-///
-/// # Errors
-/// As for [`parse_service_endpoints`], or an invalid response time.
-pub fn checks_from_environment(environment: &Environment) -> Result<Vec<Check>, ConfigError> {
-    let Some(endpoints) = environment.get(ENDPOINTS) else { return Ok(Vec::new()) };
-    let mut checks = parse_service_endpoints(endpoints, environment.get(INTERVAL))?;
-    if let Some(text) = environment.get(RESPONSE_TIME) {
-        let invalid =
-            |message| ConfigError { problems: vec![Problem { place: RESPONSE_TIME.to_owned(), message }] };
-        let down_after = parse_response_time(text).map_err(invalid)?;
-        for check in &mut checks {
-            (check.degraded_after, check.down_after) = (check.degraded_after.min(down_after), down_after);
-            check.validate().map_err(|error| invalid(error.to_string()))?;
+impl CheckConfig {
+    /// The checks that the environment defines; none if `SERVICE_ENDPOINTS` is not set.
+    ///
+    /// # Errors
+    /// Every invalid entry, located at its variable.
+    pub fn from_environment(environment: &Environment) -> Result<Vec<CheckConfig>, ConfigError> {
+        let Some(endpoints) = environment.get(ENDPOINTS) else { return Ok(Vec::new()) };
+        let mut checks = parse_endpoints(endpoints, environment.get(INTERVAL))?;
+        if let Some(text) = environment.get(RESPONSE_TIME) {
+            let invalid = |message| ConfigError {
+                problems: vec![Problem { place: RESPONSE_TIME.to_owned(), message }],
+            };
+            let down_after = parse_response_time(text).map_err(invalid)?;
+            for check in &mut checks {
+                (check.degraded_after, check.down_after) = (check.degraded_after.min(down_after), down_after);
+                check.validate().map_err(|error| invalid(error.to_string()))?;
+            }
         }
+        Ok(checks)
     }
-    Ok(checks)
 }
 
 /// A bare number means milliseconds.
@@ -41,7 +44,10 @@ fn parse_response_time(text: &str) -> Result<Period, String> {
 ///
 /// # Errors
 /// Every invalid entry, located at its variable.
-pub fn parse_service_endpoints(endpoints: &str, interval: Option<&str>) -> Result<Vec<Check>, ConfigError> {
+pub(crate) fn parse_endpoints(
+    endpoints: &str,
+    interval: Option<&str>,
+) -> Result<Vec<CheckConfig>, ConfigError> {
     let problem = |place: &str, message: String| Problem { place: place.to_owned(), message };
     let only = |place: &str, message: String| ConfigError { problems: vec![problem(place, message)] };
     let interval = interval.map(parse_interval).transpose().map_err(|message| only(INTERVAL, message))?;
@@ -52,7 +58,7 @@ pub fn parse_service_endpoints(endpoints: &str, interval: Option<&str>) -> Resul
     })?;
     let (mut checks, mut problems) = (Vec::new(), Vec::new());
     for (name, value) in entries {
-        let mut check = Check { name, ..Check::default() };
+        let mut check = CheckConfig { name, ..CheckConfig::default() };
         check.interval = interval.unwrap_or(check.interval);
         let parsed = match value {
             Value::String(url) => Ok((Some(url), Vec::new())),

@@ -1,6 +1,6 @@
 //! The parsers of server replies as functions of bytes, for the fuzzer. Not a stable interface.
 
-use crate::check::Check;
+use crate::check::CheckConfig;
 use crate::protocol::http::{charset, coding::Coding};
 use crate::protocol::mail::Dialect;
 use crate::protocol::postgres::session::Login;
@@ -11,7 +11,7 @@ use std::io::{Cursor, Read};
 
 /// A DNS answer, evaluated for a query of `record_type`.
 pub fn dns(record_type: &str, answer: &[u8]) -> Result<(), Failure> {
-    let mut check = Check::default();
+    let mut check = CheckConfig::default();
     check.dns.answers.push("example.com".to_owned());
     let probe = dns::DnsProbe::new(&format!("dns:example.com?type={record_type}"), &check);
     probe.map_err(|message| Failure::new(reason::CONFIG, message))?.verify(&dns::parse(answer)?)

@@ -1,16 +1,16 @@
 //! A check together with where it came from, which decides what it may do.
 
-use crate::check::Check;
-use crate::definition::{Assignment, CheckDefinition};
+use crate::check::CheckConfig;
 use quorate_common::records::Record;
 use quorate_fetch::Dialer;
 use serde::{Deserialize, Serialize};
 
 /// A check that the aggregator asks an agent to run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct AssignedCheck {
+#[non_exhaustive]
+pub struct CheckAssignment {
     /// The definition. It may not name files.
-    pub check: Check,
+    pub check: CheckConfig,
     /// Whether the agent stores the check's series, besides reporting its state.
     #[serde(default)]
     pub store_series: bool,
@@ -19,7 +19,7 @@ pub struct AssignedCheck {
 /// A check for a [`Runner`](crate::Runner).
 #[derive(Clone, Debug, PartialEq)]
 pub struct Job {
-    pub(crate) check: CheckDefinition,
+    pub(crate) check: CheckConfig,
     pub(crate) assignment: Option<String>,
     pub(crate) store_series: bool,
     pub(crate) dialer: Dialer,
@@ -27,11 +27,22 @@ pub struct Job {
     pub(crate) refusal: Option<String>,
 }
 
-impl Record for AssignedCheck {
+impl Record for CheckAssignment {
     const KIND: &'static str = "check";
 }
 
-impl AssignedCheck {
+impl CheckAssignment {
+    /// An assignment whose series the agent stores.
+    pub fn new(check: CheckConfig) -> CheckAssignment {
+        CheckAssignment { check, store_series: true }
+    }
+
+    /// Makes the agent only report the check's state.
+    #[must_use]
+    pub fn without_series(self) -> CheckAssignment {
+        CheckAssignment { store_series: false, ..self }
+    }
+
     /// The ID of the report for an assignment's endpoint, counted from 0. An assignment that the agent cannot decode
     /// has one report, at 0.
     pub fn report_id(assignment: &str, endpoint: usize) -> String {
@@ -41,19 +52,14 @@ impl AssignedCheck {
 
 impl Job {
     /// A check that this program defines. It may contact anything.
-    pub fn local(check: Check) -> Job {
-        Job::from_definition(check.into())
+    pub fn new(check: CheckConfig) -> Job {
+        Job { check, assignment: None, store_series: true, dialer: Dialer::default(), refusal: None }
     }
 
     /// Makes it report its state, and build no series.
     #[must_use]
     pub fn without_series(self) -> Job {
         Job { store_series: false, ..self }
-    }
-
-    /// As [`Job::local`], with the options of the HTTP client.
-    pub fn from_definition(check: CheckDefinition) -> Job {
-        Job { check, assignment: None, store_series: true, dialer: Dialer::default(), refusal: None }
     }
 
     /// Limits what it may contact.
@@ -68,14 +74,7 @@ impl Job {
     }
 
     /// A check from the aggregator, which may contact only what `dialer` allows.
-    pub fn assigned(id: &str, assigned: &AssignedCheck, dialer: &Dialer) -> Job {
-        let assignment =
-            Assignment { check: assigned.check.clone().into(), store_series: assigned.store_series };
-        Job::from_assignment(id, &assignment, dialer)
-    }
-
-    /// As [`Job::assigned`], with the options of the HTTP client.
-    pub fn from_assignment(id: &str, assigned: &Assignment, dialer: &Dialer) -> Job {
+    pub fn remote(id: &str, assigned: &CheckAssignment, dialer: &Dialer) -> Job {
         Job {
             check: assigned.check.clone(),
             assignment: Some(id.to_owned()),
@@ -94,13 +93,13 @@ impl Job {
             assignment: Some(id.to_owned()),
             store_series: false,
             refusal: Some(format!("this agent does not support {what}: upgrade it")),
-            ..Job::local(Check::new(id, ""))
+            ..Job::new(CheckConfig::new(id, ""))
         }
     }
 
     pub(crate) fn report_id(&self, endpoint: usize) -> String {
         match &self.assignment {
-            Some(id) => AssignedCheck::report_id(id, endpoint),
+            Some(id) => CheckAssignment::report_id(id, endpoint),
             None => Job::local_report_id(&self.check.name, endpoint),
         }
     }

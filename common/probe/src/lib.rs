@@ -1,18 +1,17 @@
 //! Service checks: their definition, protocols and schedule.
 //!
 //! ```text
-//!   Check ─► Job ─► Runner: one task per endpoint ─► protocol ─┬─► blackbox_exporter's series
+//!   check ─► Job ─► Runner: one task per endpoint ─► protocol ─┬─► blackbox_exporter's series
 //!                                                              └─► CheckReport
 //! ```
 //!
 //! A report describes one endpoint from one location. The aggregator combines reports into the state of a service.
 
 pub mod adapter;
-mod added;
 mod check;
 pub mod client;
+mod compat;
 pub mod dbus;
-mod definition;
 mod endpoint;
 mod environment;
 #[doc(hidden)]
@@ -29,14 +28,16 @@ mod runner;
 mod series;
 mod validate;
 
-pub use added::AddedCheck;
-pub use check::{Check, Require, Severity};
-pub use definition::{Assignment, CheckDefinition};
-pub use environment::{checks_from_environment, parse_service_endpoints};
-pub use job::{AssignedCheck, Job};
+#[doc(hidden)]
+pub use crate::compat::{
+    AddedCheck, AssignedCheck, Assignment, Check, CheckDefinition, checks_from_environment,
+    parse_service_endpoints, run_once, validate_all,
+};
+pub use check::{CheckConfig, Require, Severity};
+pub use job::{CheckAssignment, Job};
 pub use listener::ListeningService;
 pub use options::{DnsOptions, HttpOptions, JsonCondition, StatusRange, TcpOptions};
-pub use probe::{HostPaths, run_once};
+pub use probe::HostPaths;
 pub use protocol::process::ProcessOptions;
 pub use protocol::systemd::SystemdOptions;
 pub use quorate_fetch::{AllowList, Dialer, HttpConfig, SecretText, TlsOptions};
@@ -44,4 +45,4 @@ pub use report::{CheckReport, RequiredEndpoint, ResponseBody, RunResult, State, 
 pub use restart::{RestartAttempt, RestartOptions, RestartPermit, RestartReport};
 pub use run_report::{FailureDetail, RunReport};
 pub use runner::Runner;
-pub use validate::{CheckError, validate_all};
+pub use validate::CheckError;

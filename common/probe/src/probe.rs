@@ -1,7 +1,7 @@
 //! Runs one endpoint once, and turns the outcome into a report and gauges.
 
 use crate::adapter::View;
-use crate::check::Check;
+use crate::check::CheckConfig;
 use crate::job::Job;
 use crate::protocol::{Failure, Protocol, Run};
 use crate::report::{CheckReport, ResponseBody, RunResult, State, reason};
@@ -32,24 +32,26 @@ impl Default for HostPaths {
     }
 }
 
-/// Runs all endpoints of a check at the same time, and returns their reports in order. A push check has none.
-///
-/// # Errors
-/// The check is invalid.
-pub async fn run_once(check: &Check) -> Result<Vec<CheckReport>, CheckError> {
-    check.validate()?;
-    let job = Arc::new(Job::local(check.clone()));
-    let mut runs = tokio::task::JoinSet::new();
-    for (index, url) in check.all_urls().enumerate().filter(|_| !check.is_push()) {
-        let mut probe = Probe::new(job.clone(), url);
-        runs.spawn(async move {
-            probe.run(&HostPaths::default(), &SystemClock).await;
-            (index, probe.report)
-        });
+impl CheckConfig {
+    /// Runs all endpoints of a check at the same time, and returns their reports in order. A push check has none.
+    ///
+    /// # Errors
+    /// The check is invalid.
+    pub async fn run_once(&self) -> Result<Vec<CheckReport>, CheckError> {
+        self.validate()?;
+        let job = Arc::new(Job::new(self.clone()));
+        let mut runs = tokio::task::JoinSet::new();
+        for (index, url) in self.all_urls().enumerate().filter(|_| !self.is_push()) {
+            let mut probe = Probe::new(job.clone(), url);
+            runs.spawn(async move {
+                probe.run(&HostPaths::default(), &SystemClock).await;
+                (index, probe.report)
+            });
+        }
+        let mut reports = runs.join_all().await;
+        reports.sort_by_key(|(index, _)| *index);
+        Ok(reports.into_iter().map(|(_, report)| report).collect())
     }
-    let mut reports = runs.join_all().await;
-    reports.sort_by_key(|(index, _)| *index);
-    Ok(reports.into_iter().map(|(_, report)| report).collect())
 }
 
 impl View {
@@ -57,9 +59,9 @@ impl View {
     ///
     /// # Errors
     /// The report of a run that got no view.
-    pub async fn read(check: &Check) -> Result<View, Box<CheckReport>> {
+    pub async fn read(check: &CheckConfig) -> Result<View, Box<CheckReport>> {
         let mut probe =
-            Probe::new(Job::local(check.clone()).into(), check.all_urls().next().unwrap_or_default());
+            Probe::new(Job::new(check.clone()).into(), check.all_urls().next().unwrap_or_default());
         probe.run(&HostPaths::default(), &SystemClock).await;
         probe.view.map(|view| *view).ok_or_else(|| probe.report.into())
     }
@@ -86,10 +88,13 @@ impl Probe {
         let protocol = job
             .refusal
             .clone()
-            .map_or_else(|| Protocol::new(url, &job.check, &job.check.client, &job.dialer), Err);
+            .map_or_else(|| Protocol::new(url, &job.check, &job.check.http_config(), &job.dialer), Err);
         Probe {
             protocol: protocol.map_err(|message| Failure::new(reason::UNSUPPORTED, message)),
-            report: CheckReport { assignment: job.assignment.clone(), ..CheckReport::new(&job.check, url) },
+            report: CheckReport {
+                assignment: job.assignment.clone(),
+                ..CheckReport::pending(&job.check, url)
+            },
             gauges: Gauges::default(),
             failure: None,
             body: None,
@@ -183,7 +188,7 @@ impl Probe {
 
 /// The verdict on a run, if there is one, and the reason for anything but UP.
 fn evaluate(
-    check: &Check,
+    check: &CheckConfig,
     outcome: Result<(), Failure>,
     duration: Duration,
 ) -> (Option<(RunResult, State)>, Option<Failure>) {
@@ -205,7 +210,7 @@ fn evaluate(
     }
 }
 
-fn verify_expiry(check: &Check, trace: &Trace, now_ms: i64) -> Result<(), Failure> {
+fn verify_expiry(check: &CheckConfig, trace: &Trace, now_ms: i64) -> Result<(), Failure> {
     let Some((min, expiry)) = check.cert_validity_min.zip(trace.cert_expiry) else { return Ok(()) };
     let host =
         trace.chain.as_ref().filter(|_| trace.redirects > 0).map(|chain| format!(" of {}", chain.host()));

@@ -18,7 +18,7 @@ mod tcp;
 
 use crate::adapter::View;
 use crate::adapter::member::MemberProbe;
-use crate::check::Check;
+use crate::check::CheckConfig;
 use crate::endpoint::{Endpoint, SCHEMES, Scheme, local_name};
 use crate::probe::HostPaths;
 use crate::run_report::FailureDetail;
@@ -66,7 +66,7 @@ pub(crate) enum Protocol {
 impl Protocol {
     pub(crate) fn new(
         url: &str,
-        check: &Check,
+        check: &CheckConfig,
         client: &HttpConfig,
         dialer: &Dialer,
     ) -> Result<Protocol, String> {

@@ -1,6 +1,6 @@
 //! The latest result of one endpoint from one location.
 
-use crate::check::{Check, Require, Severity};
+use crate::check::{CheckConfig, Require, Severity};
 use crate::endpoint;
 use crate::options::is_default;
 use quorate_common::quantity::Period;
@@ -90,7 +90,7 @@ pub struct CheckReport {
     pub endpoint: String,
     /// How many endpoints the check has.
     pub endpoint_count: u32,
-    /// The ID of the [`AssignedCheck`](crate::AssignedCheck); `None` for a check that the location defines itself.
+    /// The ID of the [`CheckAssignment`](crate::CheckAssignment); `None` for a check that the location defines itself.
     #[serde(skip_serializing_if = "is_default")]
     pub assignment: Option<String>,
     /// The URL's host; empty for process and systemd checks.
@@ -187,7 +187,7 @@ impl ResponseBody {
 
 impl CheckReport {
     /// The report of one of a check's URLs before its first run.
-    pub fn new(check: &Check, url: &str) -> CheckReport {
+    pub fn pending(check: &CheckConfig, url: &str) -> CheckReport {
         CheckReport {
             service: check.name.clone(),
             endpoint: endpoint::display(url),

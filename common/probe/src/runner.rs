@@ -78,8 +78,10 @@ impl Runner {
                 }
                 if job.check.required && job.assignment.is_none() {
                     let url = job.check.all_urls().nth(index).unwrap_or_default();
-                    required
-                        .push((job.report_id(index), RequiredEndpoint(CheckReport::new(&job.check, url))));
+                    required.push((
+                        job.report_id(index),
+                        RequiredEndpoint(CheckReport::pending(&job.check, url)),
+                    ));
                 }
                 // A local and an assigned check may be the same, but a series can have only one source.
                 let store_series = job.store_series

@@ -1,14 +1,14 @@
 //! Validates check definitions.
 
 use crate::adapter::{Adapter, TLS_SUFFIX};
-use crate::check::Check;
+use crate::check::CheckConfig;
 use crate::endpoint::{SCHEMES, Scheme};
 use crate::options::is_default;
 use crate::protocol::Protocol;
 use quorate_common::model::label::Labels;
 use quorate_common::quantity::Period;
 use quorate_common::terminal::text::{clean, steers};
-use quorate_fetch::{Credential, Dialer, HttpConfig};
+use quorate_fetch::{Credential, Dialer, HttpConfig, HttpSettings, Target, Url};
 use std::collections::BTreeSet;
 
 const NAME_BYTES_MAX: usize = 128;
@@ -20,7 +20,7 @@ const LABEL_BYTES_MAX: usize = 4096;
 /// The labels that the runner sets.
 const RESERVED_LABELS: [&str; 4] = ["job", "instance", "service", "phase"];
 const INTERVAL_MIN: Period = Period::from_secs(1);
-pub(crate) const INTERVAL_MAX: Period = Period::from_secs(400 * 86_400);
+const INTERVAL_MAX: Period = Period::from_secs(400 * 86_400);
 const TIMEOUT_MAX: Period = Period::from_secs(300);
 
 /// Why a check is invalid.
@@ -33,26 +33,26 @@ pub struct CheckError {
     pub message: String,
 }
 
-/// Validates each check, and that their names differ.
-///
-/// # Errors
-/// The first problem.
-pub fn validate_all(checks: &[Check]) -> Result<(), CheckError> {
-    let mut names = BTreeSet::new();
-    checks.iter().try_for_each(|check| {
-        check.validate()?;
-        let fix = "the name is used twice: rename one, or list both endpoints in `urls`";
-        names.insert(&check.name).then_some(()).ok_or_else(|| check.error(fix))
-    })
-}
+impl CheckConfig {
+    /// Validates each check, and that their names differ.
+    ///
+    /// # Errors
+    /// The first problem.
+    pub fn validate_all(checks: &[CheckConfig]) -> Result<(), CheckError> {
+        let mut names = BTreeSet::new();
+        checks.iter().try_for_each(|check| {
+            check.validate()?;
+            let fix = "the name is used twice: rename one, or list both endpoints in `urls`";
+            names.insert(&check.name).then_some(()).ok_or_else(|| check.error(fix))
+        })
+    }
 
-impl Check {
     /// Validates the definition, except for the syntax of `locations`. It reads no files.
     ///
     /// # Errors
     /// The first problem.
     pub fn validate(&self) -> Result<(), CheckError> {
-        let steps = [name, times, labels, urls, credentials, applicable];
+        let steps = [name, times, labels, urls, credentials, applicable, schedule, restart, http_client];
         steps.into_iter().try_for_each(|step| step(self)).map_err(|message| self.error(&message))
     }
 
@@ -61,6 +61,12 @@ impl Check {
     /// # Errors
     /// The first problem.
     pub fn validate_assigned(&self) -> Result<(), CheckError> {
+        if self.http_config().files().next().is_some() || self.proxy_from_environment {
+            return Err(self.error(
+                "`*_file` options, `files` and `proxy_from_environment` are only allowed in the configuration of the \
+                 host that runs the check: write the values in the check",
+            ));
+        }
         // Whether patterns match would reveal a password on a command line, one character at a time.
         if self.process.pid_file.is_some() || self.process.cmdline.is_some() {
             return Err(self.error(
@@ -68,7 +74,7 @@ impl Check {
                  runs the check: match by name and `process.user`, or use a systemd check",
             ));
         }
-        if self.files().next().is_some() {
+        if self.reads_files() {
             return Err(self.error(
                 "`*_file` options are only allowed in the configuration of the host that runs the check: use \
                  `password`, `bearer_token`, `tls.ca`, `tls.cert` and `tls.key`",
@@ -84,7 +90,11 @@ impl Check {
     pub fn verify_files(&self) -> Result<(), CheckError> {
         let mut secrets = [&self.password_file, &self.bearer_token_file].into_iter().flatten();
         let read = secrets.try_for_each(|path| Credential::File(path.clone()).read().map(drop));
-        read.and_then(|()| self.tls.verify_files()).map_err(|error| self.error(&error.message))
+        read.and_then(|()| self.tls.verify_files()).map_err(|error| self.error(&error.message))?;
+        self.http_config()
+            .file_problems()
+            .first()
+            .map_or(Ok(()), |(_, error)| Err(self.error(&error.message)))
     }
 
     /// An error about this check.
@@ -101,7 +111,7 @@ fn ensure(holds: bool, message: impl Into<String>) -> Result<(), String> {
     if holds { Ok(()) } else { Err(message.into()) }
 }
 
-fn name(check: &Check) -> Result<(), String> {
+fn name(check: &CheckConfig) -> Result<(), String> {
     let name = &check.name;
     ensure(!name.is_empty(), "`name` is missing")?;
     ensure(name.len() <= NAME_BYTES_MAX, format!("`name` is longer than {NAME_BYTES_MAX} bytes"))?;
@@ -112,7 +122,7 @@ fn name(check: &Check) -> Result<(), String> {
     ensure(check.min_failing != Some(0), "`min_failing` must be at least 1")
 }
 
-fn times(check: &Check) -> Result<(), String> {
+fn times(check: &CheckConfig) -> Result<(), String> {
     let within = |key: &str, value: Period, min: Period, max: Period| {
         ensure((min..=max).contains(&value), format!("`{key}` is {value}, expected {min} to {max}"))
     };
@@ -125,7 +135,7 @@ fn times(check: &Check) -> Result<(), String> {
     within("grace", check.grace.unwrap_or_default(), Period::default(), INTERVAL_MAX)
 }
 
-fn labels(check: &Check) -> Result<(), String> {
+fn labels(check: &CheckConfig) -> Result<(), String> {
     ensure(check.labels.len() <= LABELS_MAX, format!("more than {LABELS_MAX} labels"))?;
     let bytes: usize = check.labels.iter().map(|(name, value)| name.len() + value.len()).sum();
     ensure(bytes <= LABEL_BYTES_MAX, format!("the labels are longer than {LABEL_BYTES_MAX} bytes in total"))?;
@@ -136,7 +146,7 @@ fn labels(check: &Check) -> Result<(), String> {
     Labels::legacy(pairs).map(drop).map_err(|error| error.to_string())
 }
 
-fn urls(check: &Check) -> Result<(), String> {
+fn urls(check: &CheckConfig) -> Result<(), String> {
     ensure(check.url.is_none() || check.urls.is_empty(), "set only one of `url` and `urls`")?;
     let count = check.all_urls().count();
     ensure(count > 0, "`url` is missing")?;
@@ -166,7 +176,7 @@ fn urls(check: &Check) -> Result<(), String> {
     Ok(())
 }
 
-fn credentials(check: &Check) -> Result<(), String> {
+fn credentials(check: &CheckConfig) -> Result<(), String> {
     let passwords = usize::from(check.password.is_some()) + usize::from(check.password_file.is_some());
     let tokens = usize::from(check.bearer_token.is_some()) + usize::from(check.bearer_token_file.is_some());
     let message = "set only one of `password`, `password_file`, `bearer_token` and `bearer_token_file`";
@@ -175,7 +185,7 @@ fn credentials(check: &Check) -> Result<(), String> {
 }
 
 /// An option that no endpoint uses would be a condition that is silently never checked.
-fn applicable(check: &Check) -> Result<(), String> {
+fn applicable(check: &CheckConfig) -> Result<(), String> {
     let secure = ["https", "tls", "grpcs", "rediss", "postgres", "postgresql", "mysql+tls"];
     let mail = ["smtp", "smtps", "imap", "imaps", "pop3", "pop3s"];
     // An `http` endpoint may redirect to `https`.
@@ -207,4 +217,91 @@ fn applicable(check: &Check) -> Result<(), String> {
         )?;
     }
     Ok(())
+}
+
+fn schedule(check: &CheckConfig) -> Result<(), String> {
+    if check.schedule.is_none() {
+        let is_unset = check.time_zone.is_none() && check.run_time.is_none();
+        return ensure(is_unset, "`time_zone` and `run_time` need `schedule`");
+    }
+    ensure(check.is_push(), "`schedule` applies only to these URL schemes: push")?;
+    ensure(check.interval == CheckConfig::default().interval, "set only one of `interval` and `schedule`")?;
+    ensure(
+        check.run_time.unwrap_or_default() <= INTERVAL_MAX,
+        format!("`run_time` must be at most {INTERVAL_MAX}"),
+    )
+}
+
+/// The agent that defines a check removes `restart` before it validates the rest.
+fn restart(check: &CheckConfig) -> Result<(), String> {
+    let message = "`restart` is only allowed in the `agent.toml` of the host that runs the unit";
+    ensure(check.restart.is_none(), message)
+}
+
+fn http_client(check: &CheckConfig) -> Result<(), String> {
+    let client = check.http_config();
+    let settings = client.strict_settings().map_err(|(key, problem)| format!("`{key}` {problem}"))?;
+    let is_http = check.all_urls().any(|url| Scheme::of(url) == Some(Scheme::Http));
+    if let Some(key) = client.keys().keys().next().filter(|_| !is_http) {
+        return Err(format!("`{key}` applies only to these URL schemes: http, https"));
+    }
+    let has_login = check.username.is_some() || check.password.is_some() || check.password_file.is_some();
+    let has_token = check.bearer_token.is_some() || check.bearer_token_file.is_some();
+    ensure(
+        !(client.authenticates() && (has_login || has_token)),
+        "set only one of `basic_auth`, `authorization`, `bearer_token`, and `username` with `password`",
+    )?;
+    check.http.headers.keys().try_for_each(|name| header(check, name, &client, &settings))
+}
+
+/// Refuses a header of `http.headers` that would not reach the server.
+fn header(
+    check: &CheckConfig,
+    name: &str,
+    client: &HttpConfig,
+    settings: &HttpSettings,
+) -> Result<(), String> {
+    let is_forwarded = |url: Url| url.scheme() == "http" && settings.proxy(&Target::from(&url)).is_some();
+    let problem = if client.has_header(name) {
+        "is also in `http_headers`: remove one"
+    } else if name.eq_ignore_ascii_case("authorization") && client.authenticates() {
+        "cannot be combined with `basic_auth` or `authorization`: remove one"
+    } else if name.eq_ignore_ascii_case("host") && check.all_urls().flat_map(Url::parse).any(is_forwarded) {
+        "is replaced by the proxy of an http:// URL: write that host in the URL, use https://, or list the \
+         URL's host in `no_proxy`"
+    } else {
+        return Ok(());
+    };
+    Err(format!("`http.headers.{name}` {problem}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_header_that_would_be_replaced_is_refused() {
+        for (header, mut check, refusal) in [
+            (
+                "X-A",
+                json!({"url": "http://a", "http_headers": {"x-a": {"values": ["b"]}}}),
+                Some("remove one"),
+            ),
+            (
+                "Authorization",
+                json!({"url": "http://a", "basic_auth": {"username": "a"}}),
+                Some("remove one"),
+            ),
+            ("Authorization", json!({"url": "http://a", "bearer_token": "a"}), None),
+            ("Host", json!({"url": "http://a", "proxy_url": "p"}), Some("`no_proxy`")),
+            ("Host", json!({"url": "http://a", "proxy_url": "p", "no_proxy": "a"}), None),
+            ("Host", json!({"url": "https://a", "proxy_url": "p"}), None),
+        ] {
+            (check["name"], check["http"]) = (json!("a"), json!({"headers": {header: "b"}}));
+            let found = serde_json::from_value::<CheckConfig>(check.clone()).unwrap().validate().err();
+            assert_eq!(found.is_some(), refusal.is_some(), "{check}: {found:?}");
+            assert!(found.zip(refusal).is_none_or(|(found, fix)| found.message.contains(fix)), "{check}");
+        }
+    }
 }

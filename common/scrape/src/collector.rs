@@ -52,8 +52,9 @@ impl Collector {
         let (up, client) = match target.job.collector.as_ref()? {
             Config::Postgres(options) => ("pg_up", options.client(&target.url).map(Client::Postgres)),
             Config::Redis { login, .. } => {
-                let check = quorate_probe::Check { url: Some(target.url.to_string()), ..(**login).clone() };
-                ("redis_up", RedisClient::new(&check).map(Client::Redis))
+                let mut check = login.clone();
+                check.url = Some(target.url.to_string());
+                ("redis_up", RedisClient::for_check(&check).map(Client::Redis))
             }
             Config::Nginx => {
                 let request = Request::get(target.url.clone());

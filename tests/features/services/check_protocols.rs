@@ -1,6 +1,6 @@
 //! Checks against real PostgreSQL, Redis, DNS and gRPC servers.
 
-use quorate_probe::{Check, run_once};
+use quorate_probe::CheckConfig;
 use quorate_tests::process::Process;
 use quorate_tests::servers::Server;
 use rustix::process::{Signal, getuid};
@@ -12,7 +12,7 @@ use tonic_health::ServingStatus;
 /// `UP`, or the reason and message.
 pub async fn outcome(url: &str, options: &str) -> String {
     let text = format!("name = 'x'\nurl = '{url}'\ndegraded_after = '1m'\ndown_after = '1m'\n{options}");
-    let report = run_once(&toml::from_str::<Check>(&text).unwrap()).await.unwrap().remove(0);
+    let report = toml::from_str::<CheckConfig>(&text).unwrap().run_once().await.unwrap().remove(0);
     if report.reason.is_empty() { "UP".to_owned() } else { format!("{}: {}", report.reason, report.message) }
 }
 

@@ -136,7 +136,7 @@ fn a_required_check_is_awaited_until_its_first_run_would_have_ended() {
 #[test]
 fn an_announced_check_is_awaited_until_it_passes() {
     let (mut world, own) = (World::new(&[]), check("web", OWN, "required = true"));
-    let announced = BTreeMap::from([("web".to_owned(), CheckReport::new(&own, OWN))]);
+    let announced = BTreeMap::from([("web".to_owned(), CheckReport::pending(&own, OWN))]);
     world.evaluator.inventory.announced.insert(NodeId(1), announced);
     world.pass(600);
     assert!(why_not_back(&world, 1).unwrap().ends_with("on n1 has no recent result"));

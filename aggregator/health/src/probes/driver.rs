@@ -14,7 +14,7 @@ use quorate_common::records::{FleetRecords, RecordView, Records};
 use quorate_common::terminal::text::clean;
 use quorate_probe::adapter::View;
 use quorate_probe::{
-    AssignedCheck, Check, FailureDetail, HostPaths, Job, RunReport, RunResult, Runner, reason,
+    CheckAssignment, CheckConfig, FailureDetail, HostPaths, Job, RunReport, RunResult, Runner, reason,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -183,24 +183,22 @@ impl Driver {
     fn assign(&mut self, location: Option<NodeId>, probes: &Probes) {
         let here = || self.running.iter().filter(|(request, _)| request.from == location);
         let checks = here().filter_map(|(request, running)| {
-            let check = check(&request.target, probes)?;
-            let interval = if running.is_denied { DENIED_INTERVAL } else { check.interval };
-            Some((
-                request,
-                &running.id,
-                AssignedCheck { check: Check { interval, ..check }, store_series: false },
-            ))
+            let mut check = check(&request.target, probes)?;
+            if running.is_denied {
+                check.interval = DENIED_INTERVAL;
+            }
+            Some((request, &running.id, CheckAssignment::new(check).without_series()))
         });
-        let checks: Vec<(&Request, &String, AssignedCheck)> = checks.collect();
+        let checks: Vec<(&Request, &String, CheckAssignment)> = checks.collect();
         let Some(node) = location else {
-            let job = |(request, id, assigned): (&Request, &String, AssignedCheck)| {
+            let job = |(request, id, assigned): (&Request, &String, CheckAssignment)| {
                 let dialer = match &request.target {
                     Target::Member { quorum, .. } => probes.services.dialer(quorum),
                     _ => None,
                 };
-                Job::local(Check { name: id.clone(), ..assigned.check })
-                    .without_series()
-                    .with_dialer(dialer.unwrap_or_default())
+                let mut check = assigned.check;
+                check.name.clone_from(id);
+                Job::new(check).without_series().with_dialer(dialer.unwrap_or_default())
             };
             return self.runner.set(checks.into_iter().map(job));
         };
@@ -222,20 +220,21 @@ impl Running {
             (_, Target::AgentCheck(name)) => Job::local_report_id(name, 0),
             (_, Target::AgentView { name, index }) => Job::local_report_id(name, *index),
             (None, _) => Job::local_report_id(&id, 0),
-            (Some(_), _) => AssignedCheck::report_id(&format!("{PREFIX}{id}"), 0),
+            (Some(_), _) => CheckAssignment::report_id(&format!("{PREFIX}{id}"), 0),
         };
         Running { id, report_id, is_denied: false }
     }
 }
 
 /// The check to start for a target; `None` if the agent runs it anyway.
-fn check(target: &Target, probes: &Probes) -> Option<Check> {
+fn check(target: &Target, probes: &Probes) -> Option<CheckConfig> {
     match target {
-        Target::Host { endpoint, .. } | Target::Link(endpoint) => Some(Check {
-            interval: LINK_INTERVAL,
-            timeout: Some(CONNECT_TIMEOUT),
-            ..Check::new("peer probe", format!("tcp://{endpoint}"))
-        }),
+        Target::Host { endpoint, .. } | Target::Link(endpoint) => {
+            let mut check = CheckConfig::new("peer probe", format!("tcp://{endpoint}"));
+            check.interval = LINK_INTERVAL;
+            check.timeout = Some(CONNECT_TIMEOUT);
+            Some(check)
+        }
         Target::Service { cluster, endpoint, is_leader_check, is_fallback, .. } => {
             probes.definitions.get(&**cluster)?.check(endpoint, *is_leader_check, *is_fallback)
         }
@@ -297,7 +296,7 @@ mod tests {
     async fn status(reply: Option<&'static str>) -> Status {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-        let mut check = Check::new("x", format!("http://{}/", socket.local_addr().unwrap()));
+        let mut check = CheckConfig::new("x", format!("http://{}/", socket.local_addr().unwrap()));
         check.timeout = Some(Period::from_secs(if reply == Some("") { 1 } else { 30 }));
         if let Some(reply) = reply {
             let listener = socket.listen(1).unwrap();
@@ -309,7 +308,7 @@ mod tests {
             });
         }
         let mut driver = Driver::new(FleetRecords::default(), Arc::new(quorate_common::clock::SystemClock));
-        driver.runner.set([Job::local(check)]);
+        driver.runner.set([Job::new(check)]);
         loop {
             driver.own_reports.refresh();
             if let Some(mut run) = driver.own_reports.checks.get(&Job::local_report_id("x", 0)).cloned() {

@@ -11,7 +11,7 @@ use preset::Preset;
 use quorate_common::model::node::NodeName;
 use quorate_common::quantity::{Period, Size};
 use quorate_probe::{
-    AllowList, Check, FailureDetail, HttpOptions, JsonCondition, SecretText, TcpOptions, TlsOptions,
+    AllowList, CheckConfig, FailureDetail, HttpOptions, JsonCondition, SecretText, TcpOptions, TlsOptions,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -269,7 +269,7 @@ impl Definition {
             fingerprint: digest(&endpoints.to_string()).into(),
             is_assignable: false,
         };
-        let is_public = |check: Check| check.files().next().is_none() && check.redacted() == check;
+        let is_public = |check: CheckConfig| !check.reads_files() && check.redacted() == check;
         definition.is_assignable =
             [false, true].into_iter().filter_map(|it| definition.example(it)).all(is_public);
         definition
@@ -305,7 +305,7 @@ impl Definition {
         Endpoint { host, port }: &Endpoint,
         is_leader_check: bool,
         is_fallback: bool,
-    ) -> Option<Check> {
+    ) -> Option<CheckConfig> {
         let url = self.config.template(is_leader_check)?;
         let mut url = url.replace(ADDRESS, &host.to_string()).replace(PORT, &port.to_string());
         let QuorumCheck { interval, timeout, username, password, password_file, .. } = self.config.clone();
@@ -318,23 +318,22 @@ impl Definition {
         if let Some(lag) = self.config.patroni_lag().filter(|_| !is_leader_check) {
             patroni::require_promotable(&mut url, &mut http, lag, is_fallback);
         }
-        Some(Check {
-            interval: interval.unwrap_or(INTERVAL_DEFAULT),
-            timeout: Some(timeout.unwrap_or(TIMEOUT_DEFAULT)),
-            username,
-            password,
-            password_file,
-            bearer_token,
-            bearer_token_file,
-            tls,
-            http,
-            tcp,
-            ..Check::new(self.name.clone(), url)
-        })
+        let mut check = CheckConfig::new(self.name.clone(), url);
+        check.interval = interval.unwrap_or(INTERVAL_DEFAULT);
+        check.timeout = Some(timeout.unwrap_or(TIMEOUT_DEFAULT));
+        check.username = username;
+        check.password = password;
+        check.password_file = password_file;
+        check.bearer_token = bearer_token;
+        check.bearer_token_file = bearer_token_file;
+        check.tls = tls;
+        check.http = http;
+        check.tcp = tcp;
+        Some(check)
     }
 
     /// The check for some member, to inspect and never to run.
-    fn example(&self, is_leader_check: bool) -> Option<Check> {
+    fn example(&self, is_leader_check: bool) -> Option<CheckConfig> {
         self.check(&Endpoint { host: Host::LOOPBACK, port: self.config.port() }, is_leader_check, false)
     }
 }
@@ -346,7 +345,7 @@ pub(super) fn digest(text: &str) -> String {
 }
 
 fn redact(url: &str) -> String {
-    Check::new("", url).endpoints().concat()
+    CheckConfig::new("", url).endpoints().concat()
 }
 
 #[allow(clippy::ref_option, reason = "serde passes a reference to the field")]

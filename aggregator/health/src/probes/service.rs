@@ -28,7 +28,7 @@ use quorate_common::model::findings::{CheckedVote, VoteState};
 use quorate_common::model::node::{Member, MemberRole};
 use quorate_common::model::service_quorum::ServiceQuorum;
 use quorate_common::model::time::BootTime;
-use quorate_probe::{Check, Dialer};
+use quorate_probe::{CheckConfig, Dialer};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
@@ -124,7 +124,12 @@ impl Services {
     }
 
     /// The check that reads one member of a quorum.
-    pub(super) fn check(&self, quorum: &str, endpoint: &Endpoint, has_own_login: bool) -> Option<Check> {
+    pub(super) fn check(
+        &self,
+        quorum: &str,
+        endpoint: &Endpoint,
+        has_own_login: bool,
+    ) -> Option<CheckConfig> {
         let tracker = self.tracker(quorum)?;
         tracker.definition.check(endpoint, has_own_login, tracker.refresh())
     }

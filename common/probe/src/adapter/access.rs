@@ -1,6 +1,6 @@
 //! How a reader reaches its member, and what all readers share.
 
-use crate::check::Check;
+use crate::check::CheckConfig;
 use crate::endpoint::Endpoint;
 use crate::report::reason;
 use quorate_common::clock::{Clock, SystemClock};
@@ -17,7 +17,7 @@ const REUSE_MAX: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 pub(super) struct Access {
     pub endpoint: Endpoint,
-    pub check: Check,
+    pub check: CheckConfig,
     pub tls: Option<TlsOptions>,
     pub dialer: Dialer,
     /// When fresh answers were last asked for.

@@ -3,7 +3,7 @@
 use super::access::{Access, now};
 use super::history::History;
 use super::{Adapter, Reader, TLS_SUFFIX, View};
-use crate::check::Check;
+use crate::check::CheckConfig;
 use crate::endpoint::Endpoint;
 use crate::options::HttpOptions;
 use crate::protocol::{Failure, Run};
@@ -28,7 +28,7 @@ pub(crate) struct MemberProbe {
 }
 
 impl MemberProbe {
-    pub(crate) fn new(url: &str, check: &Check, dialer: &Dialer) -> Result<MemberProbe, String> {
+    pub(crate) fn new(url: &str, check: &CheckConfig, dialer: &Dialer) -> Result<MemberProbe, String> {
         let adapter = Adapter::of_url(url).ok_or("the scheme is not that of a clustered service")?;
         let endpoint = Endpoint::parse(url, Some(adapter.port))?;
         if check.http != (HttpOptions { headers: check.http.headers.clone(), ..HttpOptions::default() }) {
@@ -42,7 +42,7 @@ impl MemberProbe {
 
     /// Takes over the connection and history of a probe whose check differs only in its labels.
     pub(crate) fn resume(&mut self, earlier: MemberProbe) {
-        let relabelled = Check { labels: self.access.check.labels.clone(), ..earlier.access.check };
+        let relabelled = CheckConfig { labels: self.access.check.labels.clone(), ..earlier.access.check };
         if relabelled == self.access.check && earlier.access.dialer == self.access.dialer {
             self.idle = earlier.idle;
             self.rejection = earlier.rejection;

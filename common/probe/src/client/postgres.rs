@@ -1,6 +1,6 @@
 //! Runs queries on a PostgreSQL server, over a connection that stays open between them.
 
-use crate::check::Check;
+use crate::check::CheckConfig;
 use crate::protocol::Failure;
 use crate::protocol::postgres::PostgresProbe;
 use crate::protocol::postgres::session::Session;
@@ -30,7 +30,7 @@ impl PostgresClient {
     ///
     /// # Errors
     /// The URL is invalid.
-    pub fn new(check: &Check, socket: Option<PathBuf>) -> Result<PostgresClient, String> {
+    pub fn for_check(check: &CheckConfig, socket: Option<PathBuf>) -> Result<PostgresClient, String> {
         let probe = PostgresProbe::new(check.url.as_deref().unwrap_or_default(), check)?;
         Ok(PostgresClient { probe, socket, idle: None })
     }

@@ -1,6 +1,6 @@
 //! Reads the `INFO` of a Redis or Valkey server, over a connection that stays open between calls.
 
-use crate::check::Check;
+use crate::check::CheckConfig;
 use crate::protocol::Failure;
 use crate::protocol::redis::{Connection, OptionalCommands, RedisProbe};
 use crate::report::reason;
@@ -18,7 +18,7 @@ impl RedisClient {
     ///
     /// # Errors
     /// The URL is invalid.
-    pub fn new(check: &Check) -> Result<RedisClient, String> {
+    pub fn for_check(check: &CheckConfig) -> Result<RedisClient, String> {
         Ok(RedisClient {
             probe: RedisProbe::new(check.url.as_deref().unwrap_or_default(), check)?,
             idle: None,

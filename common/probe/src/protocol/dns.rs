@@ -3,7 +3,7 @@
 pub(crate) mod exchange;
 
 use super::{Failure, Run, excerpt};
-use crate::check::Check;
+use crate::check::CheckConfig;
 use crate::endpoint::{Endpoint, decode};
 use crate::report::reason;
 use exchange::{RESEND_AFTER, exchange};
@@ -41,7 +41,7 @@ pub(crate) struct DnsProbe {
 }
 
 impl DnsProbe {
-    pub(crate) fn new(text: &str, check: &Check) -> Result<DnsProbe, String> {
+    pub(crate) fn new(text: &str, check: &CheckConfig) -> Result<DnsProbe, String> {
         let url = Url::parse(text).map_err(|error| error.to_string())?;
         let (server, name) = match decode(url.path().trim_start_matches('/')) {
             path if path.is_empty() && url.port().is_none() => (None, host_of(&url).to_owned()),
@@ -151,7 +151,7 @@ pub(crate) fn parse(answer: &[u8]) -> Result<Packet<'_>, Failure> {
         .map_err(|error| Failure::new(reason::PROTOCOL, format!("invalid DNS answer: {error}")))
 }
 
-fn record_type(url: &Url, check: &Check) -> Result<(&'static str, TYPE), String> {
+fn record_type(url: &Url, check: &CheckConfig) -> Result<(&'static str, TYPE), String> {
     let mut name = check.dns.record_type.clone().unwrap_or_else(|| "A".to_owned());
     for (key, value) in url.query_pairs() {
         if !key.eq_ignore_ascii_case("type") {
@@ -234,7 +234,7 @@ mod tests {
     #[test]
     fn urls_name_the_server_and_the_query() {
         let parse = |url: &str| {
-            let probe = DnsProbe::new(url, &Check::default()).ok()?;
+            let probe = DnsProbe::new(url, &CheckConfig::default()).ok()?;
             Some(format!("{:?} {} {}", probe.server, probe.name, probe.record_type.0))
         };
         for url in ["dns:example.com", "dns://example.com", "dns:///example.com"] {

@@ -1,7 +1,7 @@
 //! Calls the standard gRPC health service, `grpc.health.v1.Health/Check`.
 
 use super::{Failure, Run, excerpt};
-use crate::check::Check;
+use crate::check::CheckConfig;
 use crate::endpoint::{Endpoint, decode};
 use crate::report::reason;
 use bytes::Bytes;
@@ -39,7 +39,7 @@ pub(crate) struct GrpcProbe {
 }
 
 impl GrpcProbe {
-    pub(crate) fn new(url: &str, check: &Check) -> Result<GrpcProbe, String> {
+    pub(crate) fn new(url: &str, check: &CheckConfig) -> Result<GrpcProbe, String> {
         let is_secure = url.get(..6).is_some_and(|start| start.eq_ignore_ascii_case("grpcs:"));
         let endpoint = Endpoint::parse(url, is_secure.then_some(443))?;
         let (scheme, authority) = (

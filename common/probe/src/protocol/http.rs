@@ -6,7 +6,7 @@ pub(crate) mod error_page;
 
 use super::json::JsonMatcher;
 use super::{Failure, Run, compile, excerpt};
-use crate::check::Check;
+use crate::check::CheckConfig;
 use crate::endpoint::Endpoint;
 use crate::options::{HttpOptions, StatusRange};
 use crate::report::reason;
@@ -61,7 +61,7 @@ struct BodyCondition {
 impl HttpProbe {
     pub(crate) fn new(
         url: &str,
-        check: &Check,
+        check: &CheckConfig,
         config: &HttpConfig,
         dialer: &Dialer,
     ) -> Result<HttpProbe, String> {

@@ -2,7 +2,7 @@
 //! never logs in or sends mail.
 
 use super::{Failure, Run, excerpt};
-use crate::check::Check;
+use crate::check::CheckConfig;
 use crate::endpoint::Endpoint;
 use crate::options::is_default;
 use crate::report::reason;
@@ -40,7 +40,7 @@ pub(crate) struct MailProbe {
 }
 
 impl MailProbe {
-    pub(crate) fn new(url: &str, check: &Check) -> Result<MailProbe, String> {
+    pub(crate) fn new(url: &str, check: &CheckConfig) -> Result<MailProbe, String> {
         let (dialect, port, mut security) = match &*url.split(':').next().unwrap_or_default().to_lowercase() {
             "smtp" => (Dialect::Smtp, 25, Security::StartTls),
             "smtps" => (Dialect::Smtp, 465, Security::Tls),

@@ -8,7 +8,7 @@ mod password;
 
 use super::{Failure, Run};
 use crate::adapter::TLS_SUFFIX;
-use crate::check::Check;
+use crate::check::CheckConfig;
 use crate::endpoint::Endpoint;
 use login::Login;
 use quorate_fetch::{Credential, TlsOptions};
@@ -21,7 +21,7 @@ pub(crate) struct MysqlProbe {
 }
 
 impl MysqlProbe {
-    pub(crate) fn new(url: &str, check: &Check) -> Result<MysqlProbe, String> {
+    pub(crate) fn new(url: &str, check: &CheckConfig) -> Result<MysqlProbe, String> {
         let endpoint = Endpoint::parse(url, Some(3306))?;
         if endpoint.url.query().is_some() {
             return Err("it takes no parameters: use mysql+tls://, `username`, `password` and `tls`".into());

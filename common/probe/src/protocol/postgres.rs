@@ -5,7 +5,7 @@ pub(crate) mod session;
 mod transport;
 
 use super::{Failure, Run};
-use crate::check::Check;
+use crate::check::CheckConfig;
 use crate::endpoint::Endpoint;
 use crate::options::is_default;
 use crate::report::reason;
@@ -31,7 +31,7 @@ pub(crate) struct PostgresProbe {
 }
 
 impl PostgresProbe {
-    pub(crate) fn new(url: &str, check: &Check) -> Result<PostgresProbe, String> {
+    pub(crate) fn new(url: &str, check: &CheckConfig) -> Result<PostgresProbe, String> {
         let endpoint = Endpoint::parse(url, Some(5432))?;
         let mut mode = if is_default(&check.tls) { "prefer" } else { "verify-full" }.to_owned();
         for (key, value) in endpoint.url.query_pairs() {

@@ -309,9 +309,9 @@ mod tests {
         for (options, is_allowed) in
             [("pid_file = '/a'", false), ("cmdline = 'a'", false), ("user = 'a'", true)]
         {
-            let check = crate::Check {
+            let check = crate::CheckConfig {
                 process: toml::from_str(options).unwrap(),
-                ..crate::Check::new("a", "process:a")
+                ..crate::CheckConfig::new("a", "process:a")
             };
             check.validate().unwrap();
             assert_eq!(check.validate_assigned().is_ok(), is_allowed, "{options}");

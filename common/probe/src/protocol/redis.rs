@@ -1,7 +1,7 @@
 //! Checks that a Redis or Valkey server answers `PING`, after `AUTH` if there is a password, and that its cluster works.
 
 use super::{Failure, Run, excerpt};
-use crate::check::Check;
+use crate::check::CheckConfig;
 use crate::endpoint::Endpoint;
 use crate::report::reason;
 use quorate_common::clock::{Clock, SystemClock};
@@ -39,7 +39,7 @@ pub(crate) struct Connection {
 }
 
 impl RedisProbe {
-    pub(crate) fn new(url: &str, check: &Check) -> Result<RedisProbe, String> {
+    pub(crate) fn new(url: &str, check: &CheckConfig) -> Result<RedisProbe, String> {
         let endpoint = Endpoint::parse(url, Some(6379))?;
         Ok(RedisProbe {
             tls: (endpoint.url.scheme() == "rediss").then(|| check.tls.clone()),

@@ -1,7 +1,7 @@
 //! Checks that a port accepts a TCP or TLS connection, and optionally how it replies.
 
 use super::{Failure, Run, compile, excerpt};
-use crate::check::Check;
+use crate::check::CheckConfig;
 use crate::endpoint::Endpoint;
 use crate::report::reason;
 use quorate_common::net::Stream;
@@ -20,7 +20,7 @@ pub(crate) struct TcpProbe {
 }
 
 impl TcpProbe {
-    pub(crate) fn new(url: &str, check: &Check) -> Result<TcpProbe, String> {
+    pub(crate) fn new(url: &str, check: &CheckConfig) -> Result<TcpProbe, String> {
         let endpoint = Endpoint::parse(url, None)?;
         Ok(TcpProbe {
             tls: (endpoint.url.scheme() == "tls").then(|| check.tls.clone()),

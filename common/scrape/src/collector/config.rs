@@ -4,7 +4,7 @@ use crate::config::client::ClientConfig;
 use crate::config::fields::Fields;
 use crate::config::node::Invalid;
 use quorate_fetch::Url;
-use quorate_probe::Check;
+use quorate_probe::CheckConfig;
 use quorate_probe::client::PostgresClient;
 use std::path::{Path, PathBuf};
 
@@ -16,12 +16,12 @@ const POSTGRESQL_PORT: u16 = 5432;
 /// A built-in collector with its options. Credentials and TLS options are held as a check has them.
 pub(crate) enum Config {
     Postgres(Box<PostgresOptions>),
-    Redis { login: Box<Check>, is_tls: bool },
+    Redis { login: Box<CheckConfig>, is_tls: bool },
     Nginx,
 }
 
 pub(crate) struct PostgresOptions {
-    login: Check,
+    login: CheckConfig,
     database: String,
     sslmode: Option<String>,
     socket_directory: Option<PathBuf>,
@@ -81,7 +81,7 @@ impl Config {
 }
 
 impl PostgresOptions {
-    fn read(fields: &mut Fields, dir: &Path, login: Check) -> Result<PostgresOptions, Invalid> {
+    fn read(fields: &mut Fields, dir: &Path, login: CheckConfig) -> Result<PostgresOptions, Invalid> {
         fields.required("username")?;
         let options = PostgresOptions {
             login,
@@ -100,18 +100,18 @@ impl PostgresOptions {
         self.sslmode.iter().for_each(|mode| _ = url.query_pairs_mut().append_pair("sslmode", mode));
         let file = format!(".s.PGSQL.{}", url.port().unwrap_or(POSTGRESQL_PORT));
         let socket = self.socket_directory.as_ref().map(|directory| directory.join(file));
-        PostgresClient::new(&Check { url: Some(url.into()), ..self.login.clone() }, socket)
+        let mut check = self.login.clone();
+        check.url = Some(url.into());
+        PostgresClient::for_check(&check, socket)
     }
 }
 
-fn login(fields: &mut Fields, dir: &Path, client: &mut ClientConfig) -> Result<Check, Invalid> {
-    let login = Check {
-        username: fields.nonempty("username")?.map(String::from),
-        password: fields.nonempty("password")?.map(Into::into),
-        password_file: fields.nonempty("password_file")?.map(|file| dir.join(file)),
-        tls: client.tls.clone(),
-        ..Check::default()
-    };
+fn login(fields: &mut Fields, dir: &Path, client: &mut ClientConfig) -> Result<CheckConfig, Invalid> {
+    let mut login = CheckConfig::default();
+    login.username = fields.nonempty("username")?.map(String::from);
+    login.password = fields.nonempty("password")?.map(Into::into);
+    login.password_file = fields.nonempty("password_file")?.map(|file| dir.join(file));
+    login.tls = client.tls.clone();
     if login.password.is_some() && login.password_file.is_some() {
         return Err(fields.node.invalid("set only one of `password` and `password_file`"));
     }

@@ -3,7 +3,7 @@
 use super::{Target, ended, texts, then, way};
 use quorate_common::model::time::WallTime;
 use quorate_fetch::AllowList;
-use quorate_probe::{Check, fuzzing, parse_service_endpoints};
+use quorate_probe::{CheckConfig, fuzzing, parse_service_endpoints};
 
 const PASSWORD: &str = "hunter2";
 
@@ -158,7 +158,7 @@ const DEFINITION: &[&[u8]] = &[
 ];
 
 fn check(input: &[u8]) -> u64 {
-    let Ok(check) = serde_json::from_slice::<Check>(input) else { return 0 };
+    let Ok(check) = serde_json::from_slice::<CheckConfig>(input) else { return 0 };
     assert_eq!(check.redacted().endpoints().len(), check.all_urls().count());
     let valid = check.validate();
     assert!(valid.as_ref().err().is_none_or(|error| !error.to_string().contains(char::is_control)));

@@ -4,7 +4,7 @@ use super::{INTERVAL_DEFAULT, Preset, QuorumCheck, TIMEOUT_DEFAULT, digest};
 use crate::probes::address::{Endpoint, Host};
 use quorate_common::model::node::{Member, MemberRole, is_name};
 use quorate_probe::adapter::{Adapter, REFRESH_LABEL, TLS_SUFFIX};
-use quorate_probe::{AllowList, Check, Dialer, HttpOptions, TlsOptions};
+use quorate_probe::{AllowList, CheckConfig, Dialer, HttpOptions, TlsOptions};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -144,8 +144,7 @@ impl ServiceDefinition {
             start: None,
             notes: config.maximum_lag_on_failover.map(|_| lag.to_owned()).into_iter().collect(),
         };
-        let is_public =
-            definition.examples().all(|check| check.files().next().is_none() && check.redacted() == check);
+        let is_public = definition.examples().all(|check| !check.reads_files() && check.redacted() == check);
         definition.is_assignable = is_public;
         Some(definition)
     }
@@ -184,31 +183,31 @@ impl ServiceDefinition {
         endpoint: &Endpoint,
         has_own_login: bool,
         refresh: u64,
-    ) -> Option<Check> {
+    ) -> Option<CheckConfig> {
         let config = self.config.clone();
         let kind = self.adapter?.kind;
         let is_secure = config.is_secure();
         let path = config.master_name.as_ref().map(|name| format!("/{name}")).unwrap_or_default();
         let url = format!("{kind}{}://{endpoint}{path}", if is_secure { TLS_SUFFIX } else { "" });
         let uses_redis_login = has_own_login && config.has_redis_login();
-        Some(Check {
-            interval: config.interval.unwrap_or(INTERVAL_DEFAULT),
-            timeout: Some(config.timeout.unwrap_or(TIMEOUT_DEFAULT)),
-            labels: [(REFRESH_LABEL.to_owned(), refresh.to_string())].into(),
-            username: if uses_redis_login { config.redis_username } else { config.username },
-            password: if uses_redis_login { config.redis_password } else { config.password },
-            password_file: if uses_redis_login { config.redis_password_file } else { config.password_file },
-            bearer_token: config.bearer_token,
-            bearer_token_file: config.bearer_token_file,
-            tls: if is_secure { config.tls } else { TlsOptions::default() },
-            http: config.http,
-            tcp: config.tcp,
-            ..Check::new(kind, url)
-        })
+        let mut check = CheckConfig::new(kind, url);
+        check.interval = config.interval.unwrap_or(INTERVAL_DEFAULT);
+        check.timeout = Some(config.timeout.unwrap_or(TIMEOUT_DEFAULT));
+        check.labels = [(REFRESH_LABEL.to_owned(), refresh.to_string())].into();
+        check.username = if uses_redis_login { config.redis_username } else { config.username };
+        check.password = if uses_redis_login { config.redis_password } else { config.password };
+        check.password_file =
+            if uses_redis_login { config.redis_password_file } else { config.password_file };
+        check.bearer_token = config.bearer_token;
+        check.bearer_token_file = config.bearer_token_file;
+        check.tls = if is_secure { config.tls } else { TlsOptions::default() };
+        check.http = config.http;
+        check.tcp = config.tcp;
+        Some(check)
     }
 
     /// The checks for some member, to inspect and never to run.
-    fn examples(&self) -> impl Iterator<Item = Check> {
+    fn examples(&self) -> impl Iterator<Item = CheckConfig> {
         let endpoint = Endpoint { host: Host::LOOPBACK, port: self.port() };
         [false, true].into_iter().filter_map(move |has_own_login| self.check(&endpoint, has_own_login, 0))
     }
