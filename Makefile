@@ -140,8 +140,8 @@ swarm: ## Runs virtual agents against a running aggregator; flags in SWARM, such
 tidy: ## Runs the repository checks (file size, dependencies, generated docs)
 	$(NEXTEST) -p quorate-tests --test tidy
 
-documents: ## Generates docs/reference/config.md, docs/reference/metrics.md, deploy/config and the OpenAPI document from the code
-	QUORATE_WRITE_DOCUMENTS=1 $(NEXTEST) -p quorate-tests --test tidy documents::generated_files_are_up_to_date
+documents: ## Generates the reference pages, deploy/config, the OpenAPI document and the list of public Rust items
+	QUORATE_WRITE_DOCUMENTS=1 $(NEXTEST) -p quorate-tests --test tidy generated_files_are_up_to_date
 
 lint: web ## Runs only clippy, tsc and eslint
 	cd $(WEB) && npm run --silent check

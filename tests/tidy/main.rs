@@ -25,7 +25,11 @@ mod modules;
 mod parameters;
 mod source;
 #[cfg(test)]
+mod superseded;
+#[cfg(test)]
 mod supply;
+#[cfg(test)]
+mod surface;
 #[cfg(test)]
 mod tree;
 #[cfg(test)]

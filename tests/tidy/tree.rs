@@ -37,8 +37,8 @@ impl Tree {
 
     /// Rust sources below a folder.
     pub fn sources<'a>(&'a self, below: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
-        let inside = move |path: &str| path.starts_with(below) && path.ends_with(".rs");
-        self.0.iter().map(|(path, text)| (path.as_str(), text.as_str())).filter(move |(path, _)| inside(path))
+        let files = self.0.range(below.to_owned()..).take_while(move |(path, _)| path.starts_with(below));
+        files.map(|(path, text)| (path.as_str(), text.as_str())).filter(|(path, _)| path.ends_with(".rs"))
     }
 
     /// Whether a file is compiled for tests only.
@@ -46,7 +46,8 @@ impl Tree {
         if path.starts_with("tests/") || path.ends_with("/tests.rs") || path.contains("/test_util") {
             return true;
         }
-        self.sources("").any(|(parent, text)| {
+        let sources = path.find("/src/").map_or("", |at| &path[..at + "/src/".len()]);
+        self.sources(sources).any(|(parent, text)| {
             let (directory, file) = parent.rsplit_once('/').unwrap_or(("", parent));
             let below = match file {
                 "mod.rs" | "lib.rs" | "main.rs" => directory,
