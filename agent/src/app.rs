@@ -14,7 +14,7 @@ mod sources;
 
 use crate::backfill::Backfiller;
 use crate::cli::{Cli, Command, Common, OnceFormat, Run};
-use crate::config::{Config, FullConfig};
+use crate::config::AgentConfig;
 use crate::encode::TickBuilder;
 use crate::identity::{self, Identity};
 use crate::renew::Renewer;
@@ -26,7 +26,7 @@ use crate::{doctor, enrol, epoch, once, recorder, sample};
 use configuration::{apply, check, configure};
 use quorate_common::backoff::Backoff;
 use quorate_common::clock::{Clock, SystemClock};
-use quorate_common::config::Environment;
+use quorate_common::config::{Environment, load_with_drop_ins};
 use quorate_common::disk::SystemDisk;
 use quorate_common::lock::StateLock;
 use quorate_common::model::session::Epoch;
@@ -107,11 +107,11 @@ fn start(run: &Run) -> Result<(), Failure> {
         // Install the handler first: by default SIGHUP terminates the process.
         let hangups = signal(SignalKind::hangup()).map_err(|error| Failure::failed(&error))?;
         let (publish, current) = watch::channel(Arc::new(config.clone()));
-        let agent = build(config.released.clone(), current, &shutdown)
+        let agent = build(config.clone(), current, &shutdown)
             .map_err(|failure| account::explain(failure, &config.state_dir))?;
         let reload = reload::Reload {
             common: run.common.clone(),
-            config: config.released,
+            config,
             publish,
             log_level,
             notifier: notifier.clone(),
@@ -130,12 +130,12 @@ fn start(run: &Run) -> Result<(), Failure> {
 fn examine(common: &Common, json: bool) -> Result<(), Failure> {
     let environment = Environment::capture();
     let read = || {
-        let loaded = FullConfig::load_with_drop_ins("agent", common.config.as_deref(), &environment);
+        let loaded = load_with_drop_ins::<AgentConfig>("agent", common.config.as_deref(), &environment);
         let files = loaded.as_ref().ok().map(|loaded| Service::AGENT.describe_config(&loaded.files));
-        let added_error = loaded.as_ref().ok().and_then(|loaded| logs::validate(&loaded.value).err());
-        let config = loaded.and_then(|it| checks::validate(&it.value).map(|()| it.value.released));
-        let mut checked = doctor::CheckedConfig::new(config, |config| apply(common, config));
-        if let Some(Failure::Configuration(error)) = added_error
+        let logs_error = loaded.as_ref().ok().and_then(|loaded| logs::validate(&loaded.value).err());
+        let config = loaded.map(|loaded| loaded.value);
+        let mut checked = doctor::Examination::new(config, |config| apply(common, config));
+        if let Some(Failure::Configuration(error)) = logs_error
             && !checked.errors.contains(&error)
         {
             checked.errors.push(error);
@@ -147,7 +147,7 @@ fn examine(common: &Common, json: bool) -> Result<(), Failure> {
     }
     let (examined, files) = read();
     let runtime = runtime()?;
-    let mut report = runtime.block_on(doctor::examine(&examined, &environment, &SystemClock));
+    let mut report = runtime.block_on(examined.run(&environment, &SystemClock));
     // A hung DNS lookup or mount must not delay the exit.
     runtime.shutdown_background();
     if let Some(files) = files.filter(|_| examined.errors.is_empty()) {
@@ -169,7 +169,7 @@ fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
         .map_err(|error| Failure::failed(&error))
 }
 
-fn print_once(config: &Config, format: OnceFormat) -> Result<(), Failure> {
+fn print_once(config: &AgentConfig, format: OnceFormat) -> Result<(), Failure> {
     let format = match format {
         OnceFormat::Text => once::Format::Prometheus,
         OnceFormat::Json => once::Format::Json,
@@ -225,8 +225,8 @@ struct Agent {
 
 /// Loads state but does not connect: start-up must not depend on the aggregator.
 fn build(
-    config: Config,
-    current: watch::Receiver<Arc<FullConfig>>,
+    config: AgentConfig,
+    current: watch::Receiver<Arc<AgentConfig>>,
     shutdown: &Shutdown,
 ) -> Result<Agent, Failure> {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
@@ -301,7 +301,7 @@ fn build(
 }
 
 /// Starts the disk spool, unless it is disabled.
-fn spool_worker(config: &Config, me: (Epoch, [u8; 16]), shutdown: &Shutdown) -> Option<SpoolWorker> {
+fn spool_worker(config: &AgentConfig, me: (Epoch, [u8; 16]), shutdown: &Shutdown) -> Option<SpoolWorker> {
     let size_max = config.spool.size_max.bytes();
     let directory = config.state_dir.join("spool");
     if let Err(error) = enrol::discard_stale_spool(&config.state_dir, &directory) {
@@ -314,7 +314,7 @@ fn spool_worker(config: &Config, me: (Epoch, [u8; 16]), shutdown: &Shutdown) -> 
     (size_max > 0).then(|| SpoolWorker::start(open, shutdown))
 }
 
-fn renewer(config: &Config, clock: Arc<dyn Clock>) -> Result<Renewer, Failure> {
+fn renewer(config: &AgentConfig, clock: Arc<dyn Clock>) -> Result<Renewer, Failure> {
     let paths = enrol::paths(&config.state_dir);
     let identity = Identity::load(paths).map_err(|error| Failure::failed(&error))?;
     let is_configured = !config.aggregators.is_empty();

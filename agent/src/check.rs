@@ -2,7 +2,7 @@
 
 use quorate_common::config::{ConfigError, Environment, Problem};
 use quorate_common::records::RecordView;
-use quorate_probe::{AllowList, Assignment, Check, CheckDefinition, CheckError, Dialer, Job, RestartOptions};
+use quorate_probe::{AllowList, CheckAssignment, CheckConfig, CheckError, Dialer, Job};
 use std::collections::BTreeMap;
 
 /// Limits on the checks that the aggregator assigns to this agent.
@@ -15,30 +15,26 @@ pub struct RemoteConfig {
 }
 
 /// Adds the checks of `SERVICE_ENDPOINTS` to the configured ones, and validates them all.
-pub(crate) fn complete(checks: &mut Vec<Check>, environment: &Environment) -> Result<(), ConfigError> {
+pub(crate) fn complete(checks: &mut Vec<CheckConfig>, environment: &Environment) -> Result<(), ConfigError> {
     let mut problems = Vec::new();
-    match quorate_probe::checks_from_environment(environment) {
+    match CheckConfig::from_environment(environment) {
         Ok(more) => checks.extend(more),
         Err(error) => problems = error.problems,
     }
-    let mut errors: Vec<CheckError> = checks.iter().filter_map(|check| validate(check).err()).collect();
+    let runnable: Vec<CheckConfig> = checks.iter().map(without_restart).collect();
+    let mut errors: Vec<CheckError> = runnable.iter().filter_map(|check| validate(check).err()).collect();
     if errors.is_empty() {
-        errors.extend(quorate_probe::validate_all(checks).err());
+        errors.extend(CheckConfig::validate_all(&runnable).err());
     }
     problems.extend(errors.iter().map(problem));
-    if problems.is_empty() { Ok(()) } else { Err(ConfigError { problems }) }
-}
-
-/// Validates the checks with their added keys.
-pub(crate) fn validate_definitions(checks: &[CheckDefinition]) -> Result<(), ConfigError> {
-    check_each(checks, CheckDefinition::validate)
+    if problems.is_empty() { validate_restarts(checks) } else { Err(ConfigError { problems }) }
 }
 
 /// Validates the restart options of checks.
-pub(crate) fn validate_restarts(restarts: &[(CheckDefinition, RestartOptions)]) -> Result<(), ConfigError> {
+fn validate_restarts(checks: &[CheckConfig]) -> Result<(), ConfigError> {
     let mut units = BTreeMap::new();
-    let problem_of = |(check, options): &(CheckDefinition, RestartOptions)| {
-        let message = match options.validate() {
+    let problem_of = |check: &CheckConfig| {
+        let message = match check.restart.as_ref()?.validate() {
             Err(message) => message,
             // Two checks would restart it twice for one failure.
             Ok(unit) => units.insert(unit.clone(), check.name.clone()).map(|other| {
@@ -49,37 +45,37 @@ pub(crate) fn validate_restarts(restarts: &[(CheckDefinition, RestartOptions)]) 
         };
         Some(problem(&check.error(&message)))
     };
-    let problems: Vec<Problem> = restarts.iter().filter_map(problem_of).collect();
+    let problems: Vec<Problem> = checks.iter().filter_map(problem_of).collect();
     if problems.is_empty() { Ok(()) } else { Err(ConfigError { problems }) }
 }
 
 /// Reads the files that the checks name. At run time a missing file fails only its check, and does not stop the agent.
-pub(crate) fn verify_files(checks: &[CheckDefinition]) -> Result<(), ConfigError> {
-    check_each(checks, CheckDefinition::verify_files)
+pub(crate) fn verify_files(checks: &[CheckConfig]) -> Result<(), ConfigError> {
+    let problems: Vec<Problem> =
+        checks.iter().filter_map(|check| Some(problem(&check.verify_files().err()?))).collect();
+    if problems.is_empty() { Ok(()) } else { Err(ConfigError { problems }) }
 }
 
 /// Everything that this agent should run.
 pub(crate) fn jobs(
-    own: Vec<CheckDefinition>,
+    own: &[CheckConfig],
     remote: &RemoteConfig,
-    assigned: &RecordView<Assignment>,
+    assigned: &RecordView<CheckAssignment>,
 ) -> Vec<Job> {
     let dialer = Dialer::restricted(remote.allow.clone());
-    let valid = assigned.iter().map(|(id, check)| Job::from_assignment(id, check, &dialer));
+    let valid = assigned.iter().map(|(id, check)| Job::remote(id, check, &dialer));
     let invalid = assigned.invalid().map(|(id, cause)| Job::undecodable(id, cause));
-    own.into_iter().map(Job::from_definition).chain(valid).chain(invalid).collect()
+    own.iter().map(without_restart).map(Job::new).chain(valid).chain(invalid).collect()
 }
 
-fn check_each(
-    checks: &[CheckDefinition],
-    test: fn(&CheckDefinition) -> Result<(), CheckError>,
-) -> Result<(), ConfigError> {
-    let problems: Vec<Problem> =
-        checks.iter().filter_map(|check| Some(problem(&test(check).err()?))).collect();
-    if problems.is_empty() { Ok(()) } else { Err(ConfigError { problems }) }
+/// `restart` is for the agent itself: the runner and its validation get the other keys.
+fn without_restart(check: &CheckConfig) -> CheckConfig {
+    let mut check = check.clone();
+    check.restart = None;
+    check
 }
 
-fn validate(check: &Check) -> Result<(), CheckError> {
+fn validate(check: &CheckConfig) -> Result<(), CheckError> {
     if check.is_push() || !check.locations.is_empty() {
         return Err(check.error("push checks and `locations` belong in the aggregator's configuration"));
     }

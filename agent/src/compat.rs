@@ -2,6 +2,8 @@
 
 #![allow(missing_docs, reason = "each item is documented under its current name")]
 
+pub(crate) mod configuration;
+
 pub mod answer {
     pub use crate::requests::{RequestHandler as Answerer, *};
 }

@@ -1,5 +1,8 @@
 //! The agent's configuration.
 
+#[doc(hidden)]
+pub use crate::compat::configuration::Config;
+
 use crate::{evidence, recorder, sample, spool};
 use quorate_common::telemetry;
 use std::path::PathBuf;
@@ -7,7 +10,8 @@ use std::path::PathBuf;
 /// `agent.toml`.
 #[derive(Clone, Debug, serde::Deserialize, serde::Serialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Config {
+#[non_exhaustive]
+pub struct AgentConfig {
     /// Directory for the certificate, key, epoch and spool.
     pub state_dir: PathBuf,
     /// Aggregator addresses as `host:port`. If empty, those received at enrolment are used.
@@ -23,11 +27,11 @@ pub struct Config {
     /// Evidence collected from this host for an alert.
     pub evidence: evidence::Config,
     /// A loopback listener for OTLP metrics and component reports.
-    pub receiver: quorate_receiver::Config,
+    pub receiver: quorate_receiver::ReceiverConfig,
     /// Buffering of samples that are not yet acknowledged.
     pub spool: spool::Config,
     /// Service checks that this agent runs, as `[[check]]` sections; see `docs/reference/checks.md`.
-    pub check: Vec<quorate_probe::Check>,
+    pub check: Vec<quorate_probe::CheckConfig>,
     /// Limits on the checks that the aggregator assigns to this agent.
     pub remote_checks: crate::check::RemoteConfig,
     /// Scraping of Prometheus, OpenMetrics and JSON endpoints.
@@ -35,48 +39,16 @@ pub struct Config {
     /// The textfile collector.
     pub textfile: quorate_scrape::textfile::Config,
     /// Collection of log files, the journal and Docker logs; see `docs/reference/log-collection.md`.
-    pub logs: quorate_tail::Config,
+    pub logs: quorate_tail::LogsConfig,
     /// The agent's own log.
     pub log: telemetry::Config,
-}
-
-/// The keys that were added to [`Config`].
-#[derive(Clone, Debug, Default, serde::Deserialize, serde::Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct AddedConfig {
-    pub receiver: quorate_receiver::AddedConfig,
-    pub check: Vec<quorate_probe::AddedCheck>,
-    pub logs: quorate_tail::AddedConfig,
     /// The socket of the container runtime; see `docs/reference/containers.md`.
     pub containers: crate::containers::Config,
 }
 
-/// All keys of `agent.toml`.
-pub(crate) type FullConfig = quorate_common::config::Extended<Config, AddedConfig>;
-
-/// The agent's own checks, with their added keys except `restart`.
-pub(crate) fn own_checks(config: &FullConfig) -> Vec<quorate_probe::CheckDefinition> {
-    let mut checks = quorate_probe::CheckDefinition::zip(&config.check, &config.added.check);
-    checks.iter_mut().for_each(|check| drop(check.take_restart()));
-    checks
-}
-
-/// The agent's own checks that restart a unit.
-pub(crate) fn own_restarts(
-    config: &FullConfig,
-) -> Vec<(quorate_probe::CheckDefinition, quorate_probe::RestartOptions)> {
-    let checks = quorate_probe::CheckDefinition::zip(&config.check, &config.added.check).into_iter();
-    checks.filter_map(|mut check| check.take_restart().map(|options| (check, options))).collect()
-}
-
-/// All keys of `[logs]`.
-pub(crate) fn logs(config: &FullConfig) -> quorate_tail::FullConfig {
-    quorate_tail::FullConfig::new(config.logs.clone(), config.added.logs.clone())
-}
-
-impl Default for Config {
+impl Default for AgentConfig {
     fn default() -> Self {
-        Config {
+        AgentConfig {
             state_dir: PathBuf::from("/var/lib/quorate-agent"),
             aggregators: Vec::new(),
             sample: sample::Config::default(),
@@ -84,14 +56,15 @@ impl Default for Config {
             budget: sample::BudgetConfig::default(),
             recorder: recorder::Config::default(),
             evidence: evidence::Config::default(),
-            receiver: quorate_receiver::Config::default(),
+            receiver: quorate_receiver::ReceiverConfig::default(),
             spool: spool::Config::default(),
             check: Vec::new(),
             remote_checks: crate::check::RemoteConfig::default(),
             scrape: quorate_scrape::Config::default(),
             textfile: quorate_scrape::textfile::Config::default(),
-            logs: quorate_tail::Config::default(),
+            logs: quorate_tail::LogsConfig::default(),
             log: telemetry::Config::default(),
+            containers: crate::containers::Config::default(),
         }
     }
 }

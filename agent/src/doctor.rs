@@ -15,9 +15,11 @@ mod state;
 mod supervisor;
 
 #[doc(hidden)]
+pub use crate::compat::configuration::{CheckedConfig, examine};
+#[doc(hidden)]
 pub use crate::compat::doctor_aliases::*;
 
-use crate::config::Config;
+use crate::config::AgentConfig;
 use crate::{enrol, sample};
 use quorate_common::clock::Clock;
 use quorate_common::config::{ConfigError, Environment};
@@ -33,45 +35,48 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// The configuration under test. Defaults replace one that fails to load.
-pub struct CheckedConfig {
+pub(crate) struct Examination {
     /// The configuration.
-    pub config: Config,
+    pub config: AgentConfig,
     /// Configuration errors.
     pub errors: Vec<String>,
 }
 
-impl CheckedConfig {
+impl Examination {
     /// Wraps a load result; `flags` applies the command-line overrides.
-    pub fn new(loaded: Result<Config, ConfigError>, flags: impl FnOnce(&mut Config)) -> CheckedConfig {
+    pub(crate) fn new(
+        loaded: Result<AgentConfig, ConfigError>,
+        flags: impl FnOnce(&mut AgentConfig),
+    ) -> Examination {
         let (mut config, mut errors) = match loaded {
             Ok(config) => (config, Vec::new()),
-            Err(error) => (Config::default(), error.problems.iter().map(ToString::to_string).collect()),
+            Err(error) => (AgentConfig::default(), error.problems.iter().map(ToString::to_string).collect()),
         };
         flags(&mut config);
         errors.extend(config.sample.check().err().map(|error| chain(&error)));
         errors.extend(config.recorder.check().err().map(|error| chain(&error)));
-        errors.extend(quorate_tail::Settings::new(&config.logs).err().map(|error| chain(&error)));
+        errors.extend(quorate_tail::Settings::from_config(&config.logs).err().map(|error| chain(&error)));
         let checks = crate::check::complete(&mut config.check, &Environment::capture());
         errors.extend(checks.err().iter().flat_map(|error| &error.problems).map(ToString::to_string));
-        CheckedConfig { config, errors }
+        Examination { config, errors }
     }
-}
 
-/// Runs every check. Takes several seconds if something hangs.
-pub async fn examine(examined: &CheckedConfig, environment: &Environment, clock: &dyn Clock) -> Report {
-    let (config, root) = (&examined.config, Path::new("/"));
-    let mut findings = configuration(&examined.errors);
-    findings.extend(state::check(&config.state_dir));
-    let identity = identity::Identity::load(&config.state_dir);
-    findings.extend(identity.findings(clock.now().wall));
-    findings.extend(reach(config, &identity, clock).await);
-    findings.extend(rights(&sample::host_facts_at(&config.path).missing_rights));
-    let in_container = || container::findings(&container::ContainerInfo::read(root));
-    findings.extend(host_paths::findings(&config.path).unwrap_or_else(in_container));
-    findings.extend(mount::check(root));
-    findings.extend(quorate_tail::findings(&config.logs));
-    findings.push(supervisor::finding(environment, config.sample.interval_ms));
-    Report { findings }
+    /// Runs every check. Takes several seconds if something hangs.
+    pub(crate) async fn run(&self, environment: &Environment, clock: &dyn Clock) -> Report {
+        let (config, root) = (&self.config, Path::new("/"));
+        let mut findings = configuration(&self.errors);
+        findings.extend(state::check(&config.state_dir));
+        let identity = identity::Identity::load(&config.state_dir);
+        findings.extend(identity.findings(clock.now().wall));
+        findings.extend(reach(config, &identity, clock).await);
+        findings.extend(rights(&sample::host_facts_at(&config.path).missing_rights));
+        let in_container = || container::findings(&container::ContainerInfo::read(root));
+        findings.extend(host_paths::findings(&config.path).unwrap_or_else(in_container));
+        findings.extend(mount::check(root));
+        findings.extend(config.logs.findings());
+        findings.push(supervisor::finding(environment, config.sample.interval_ms));
+        Report { findings }
+    }
 }
 
 /// Prints the report as text or as one JSON object.
@@ -99,7 +104,7 @@ fn configuration(errors: &[String]) -> Vec<Finding> {
     }
 }
 
-async fn reach(config: &Config, identity: &identity::Identity, clock: &dyn Clock) -> Vec<Finding> {
+async fn reach(config: &AgentConfig, identity: &identity::Identity, clock: &dyn Clock) -> Vec<Finding> {
     let addresses = match config.aggregators.is_empty() {
         false => Ok(config.aggregators.clone()),
         true => enrol::read_aggregators(&enrol::paths(&config.state_dir)),
@@ -177,7 +182,7 @@ mod tests {
     fn reports_all_configuration_errors() {
         let problem = |message: &str| Problem { place: "agent.toml:1:1".into(), message: message.into() };
         let wrong = Err(ConfigError { problems: vec![problem("one"), problem("two")] });
-        let examined = CheckedConfig::new(wrong, |config| config.sample.interval_ms = 1);
+        let examined = Examination::new(wrong, |config| config.sample.interval_ms = 1);
         let findings = configuration(&examined.errors);
         let texts: Vec<&str> = findings.iter().map(|finding| finding.text.as_str()).collect();
         let range = "`interval_ms` is 1, expected 100 to 60000";
@@ -216,9 +221,9 @@ mod tests {
     #[tokio::test]
     async fn unenrolled_node_fails_with_advice() {
         let state = tempfile::tempdir().unwrap();
-        let loaded = Ok(Config::default());
-        let examined = CheckedConfig::new(loaded, |config| config.state_dir = state.path().to_owned());
-        let report = examine(&examined, &Environment::default(), &SystemClock).await;
+        let loaded = Ok(AgentConfig::default());
+        let examined = Examination::new(loaded, |config| config.state_dir = state.path().to_owned());
+        let report = examined.run(&Environment::default(), &SystemClock).await;
         assert_eq!(report.exit_code(), 2);
         let failed = |check: &str| {
             let found = report.findings.iter().find(|finding| finding.check == check);

@@ -17,7 +17,7 @@ use quorate_common::clock::{Clock, worked};
 use quorate_common::disk::SystemDisk;
 use quorate_common::shutdown::Shutdown;
 use quorate_receiver::{LogExport, LogQueue};
-use quorate_tail::{Collector, FullConfig, Settings, Spool};
+use quorate_tail::{Collector, LogsConfig, Settings, Spool};
 use rustls::ClientConfig;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, mpsc};
@@ -59,11 +59,11 @@ impl Logs {
     pub(crate) async fn run<C>(
         self,
         mut config: watch::Receiver<C>,
-        section: fn(&C) -> FullConfig,
+        section: fn(&C) -> LogsConfig,
         shutdown: Shutdown,
     ) {
         tokio::select! {
-            true = async { config.wait_for(|config| has_sources(&section(config))).await.is_ok() } => {}
+            true = async { config.wait_for(|config| section(config).has_sources()).await.is_ok() } => {}
             () = shutdown.asked() => return,
         }
         let (publish, current) = watch::channel(section(&config.borrow_and_update()));
@@ -71,7 +71,7 @@ impl Logs {
         let (stop, otlp) = (shutdown.clone(), self.otlp.clone());
         let collecting = spawn("logs", &shutdown, move || self.collect(current, &woken, &stop));
         loop {
-            otlp.set_enabled(publish.borrow().added.otlp.enabled);
+            otlp.set_enabled(publish.borrow().otlp.enabled);
             tokio::select! {
                 Ok(()) = config.changed() => drop(publish.send_replace(section(&config.borrow_and_update()))),
                 () = otlp.arrived() => {}
@@ -86,7 +86,7 @@ impl Logs {
     /// The collector's thread. It ends when `woken` is closed.
     fn collect(
         self,
-        mut config: watch::Receiver<FullConfig>,
+        mut config: watch::Receiver<LogsConfig>,
         woken: &mpsc::Receiver<()>,
         shutdown: &Shutdown,
     ) -> io::Result<()> {
@@ -100,8 +100,8 @@ impl Logs {
         }));
 
         let settings = |config: &mut watch::Receiver<_>| {
-            let config: FullConfig = Clone::clone(&*config.borrow_and_update());
-            Settings::compile(&config)
+            let config: LogsConfig = Clone::clone(&*config.borrow_and_update());
+            Settings::from_config(&config)
         };
         let started = self.clock.now();
         let first = settings(&mut config).map_err(io::Error::other)?;
@@ -158,10 +158,6 @@ impl Logs {
         let total = worked();
         self.samples.add_log_cpu(total.saturating_sub(std::mem::replace(counted, total)));
     }
-}
-
-fn has_sources(config: &FullConfig) -> bool {
-    config.released.has_sources() || config.added.has_sources()
 }
 
 /// Starts a thread whose failure or panic stops the agent. The receiver completes when the thread has ended.

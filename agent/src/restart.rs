@@ -11,9 +11,7 @@
 mod tests;
 
 use quorate_common::model::time::{BootTime, Now};
-use quorate_probe::{
-    CheckDefinition, CheckReport, RestartAttempt, RestartOptions, RestartPermit, RestartReport,
-};
+use quorate_probe::{CheckConfig, CheckReport, RestartAttempt, RestartOptions, RestartPermit, RestartReport};
 use std::time::Duration;
 
 /// An older request is replaced, because maintenance may have begun since its permit was sent.
@@ -51,7 +49,7 @@ pub(crate) struct Restarter {
 
 impl Restarter {
     /// Applies new options. The attempts on the same unit still count.
-    pub(crate) fn configure(&mut self, check: &CheckDefinition, unit: String, options: RestartOptions) {
+    pub(crate) fn configure(&mut self, check: &CheckConfig, unit: String, options: RestartOptions) {
         if unit != self.report.unit {
             *self = Restarter::default();
         }
@@ -59,7 +57,7 @@ impl Restarter {
         let until_run = Duration::from_millis(delay_ms.next_multiple_of(interval_ms) + interval_ms);
         self.period = until_run + check.effective_timeout().duration() + EXCHANGE;
         self.report.labels.clone_from(&check.labels);
-        let instance = CheckReport::new(check, check.all_urls().next().unwrap_or_default()).endpoint;
+        let instance = CheckReport::pending(check, check.all_urls().next().unwrap_or_default()).endpoint;
         let own = [("severity", check.severity.as_str().to_owned()), ("instance", instance)];
         let own = own.into_iter().chain(check.cluster.clone().map(|cluster| ("cluster", cluster)));
         self.report.labels.extend(own.map(|(name, value)| (name.to_owned(), value)));

@@ -1,6 +1,6 @@
 //! Applies component reports, and derives series and records from them.
 
-use crate::config::Config;
+use crate::config::ReceiverConfig;
 use crate::observations::Observations;
 use crate::store::{Mode, SeriesStore, Span, StoreError};
 use quorate_common::appender::series;
@@ -51,7 +51,7 @@ impl Components {
         &mut self,
         report: AnyReport,
         store: &mut SeriesStore,
-        config: &Config,
+        config: &ReceiverConfig,
         now: Now,
     ) -> Result<(), ApplyError> {
         match report {

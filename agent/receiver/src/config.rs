@@ -7,7 +7,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 /// A loopback listener for OTLP metrics and component reports.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Config {
+#[non_exhaustive]
+pub struct ReceiverConfig {
     /// Whether the agent listens. Every local user and program can then send metrics and reports.
     pub enabled: bool,
     /// Loopback addresses. Each one serves OTLP/HTTP, OTLP/gRPC and component reports.
@@ -22,11 +23,13 @@ pub struct Config {
     pub series_max: u32,
     /// Maximum size of a request body, before and after decompression.
     pub body_size_max: Size,
+    /// OTLP resource attributes that become labels of every series, such as `container.name`. Others become labels only where series would collide.
+    pub promote_resource_attributes: Vec<String>,
 }
 
-impl Default for Config {
-    fn default() -> Config {
-        Config {
+impl Default for ReceiverConfig {
+    fn default() -> ReceiverConfig {
+        ReceiverConfig {
             enabled: false,
             listen: [4317, 4318].map(|port| (Ipv4Addr::LOCALHOST, port).into()).into(),
             expected_components: Vec::new(),
@@ -34,17 +37,9 @@ impl Default for Config {
             stale_after: Period::from_secs(300),
             series_max: 20_000,
             body_size_max: Size::from_bytes(8 << 20),
+            promote_resource_attributes: Vec::new(),
         }
     }
-}
-
-/// The keys that were added to [`Config`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
-#[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
-pub struct AddedConfig {
-    /// OTLP resource attributes that become labels of every series, such as `container.name`. Others become labels only where series would collide.
-    pub promote_resource_attributes: Vec<String>,
 }
 
 /// Why the section is invalid.
@@ -68,7 +63,7 @@ pub enum ConfigError {
     Disabled,
 }
 
-impl Config {
+impl ReceiverConfig {
     /// Validates the section.
     ///
     /// # Errors
@@ -110,8 +105,9 @@ mod tests {
 
     #[test]
     fn errors_name_the_key() {
-        let check =
-            |json: &str| serde_json::from_str::<Config>(json).unwrap().check().map_err(|it| it.to_string());
+        let check = |json: &str| {
+            serde_json::from_str::<ReceiverConfig>(json).unwrap().check().map_err(|it| it.to_string())
+        };
         assert_eq!(check(r#"{"enabled":true,"listen":["[::1]:1","127.0.0.2:1"]}"#), Ok(()));
         for (json, expect) in [
             (r#"{"listen":["0.0.0.0:4318"]}"#, "0.0.0.0:4318 is not a loopback address"),

@@ -9,6 +9,7 @@
 //!
 //! It runs on its own thread, so that decoding never delays heartbeats. The thread exists only once it is enabled.
 
+mod compat;
 mod components;
 mod config;
 mod log_queue;
@@ -22,9 +23,11 @@ mod state_file;
 mod store;
 mod task;
 
-pub use config::{AddedConfig, Config, ConfigError};
+#[doc(hidden)]
+pub use crate::compat::{AddedConfig, Config, Receiver};
+pub use config::{ConfigError, ReceiverConfig};
 pub use log_queue::{LogExport, LogQueue};
 pub use otlp::logs::translate_logs_alone;
 pub use otlp::{Encoding, translate_alone};
 pub use store::{SampleSink, Samples};
-pub use task::Receiver;
+pub use task::{Outputs, ReceiverTask};

@@ -1,7 +1,7 @@
 //! The receiver's state, and what each request and the passing of time do to it. No network or disk I/O.
 
 use crate::components::{ApplyError, Components, Sample, sample};
-use crate::config::{AddedConfig, Config};
+use crate::config::ReceiverConfig;
 use crate::otlp::message::PartialSuccess;
 use crate::otlp::{Encoding, Export, Streams};
 use crate::response::Refusal;
@@ -32,8 +32,7 @@ const REFUSED_NAMES: [&str; 5] = ["connection", "request", "data_point", "report
 
 /// Everything that requests read and change.
 pub(crate) struct State {
-    pub config: Config,
-    pub added: AddedConfig,
+    pub config: ReceiverConfig,
     pub store: SeriesStore,
     pub streams: Streams,
     pub components: Components,
@@ -46,8 +45,8 @@ pub(crate) struct State {
 impl State {
     /// The state of a disabled receiver.
     pub(crate) fn new(store: SeriesStore, components: Components, hostname: String) -> State {
-        let (config, added, streams, refused) = Default::default();
-        State { config, added, store, streams, components, hostname, refused }
+        let (config, streams, refused) = Default::default();
+        State { config, store, streams, components, hostname, refused }
     }
 
     /// Stores an OTLP export request.
@@ -57,7 +56,7 @@ impl State {
         encoding: Encoding,
         now: Now,
     ) -> Result<Option<PartialSuccess>, Refusal> {
-        let promoted = &self.added.promote_resource_attributes;
+        let promoted = &self.config.promote_resource_attributes;
         let export = Export::new(&mut self.store, &mut self.streams, &self.hostname, promoted, now.boot);
         let partial = export.run(body, encoding);
         self.store.flush();

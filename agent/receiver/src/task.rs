@@ -1,7 +1,7 @@
 //! The receiver's thread: follows the configuration, accepts connections, and does the periodic work.
 
 use crate::components::Components;
-use crate::config::{AddedConfig, Config};
+use crate::config::ReceiverConfig;
 use crate::log_queue::LogQueue;
 use crate::request::Handler;
 use crate::server::Server;
@@ -27,54 +27,62 @@ const TICK: Duration = Duration::from_secs(1);
 const SAMPLE_EVERY: Duration = Duration::from_secs(5);
 /// How long a shutdown waits for the state file.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The labels of colliding OTLP series, beside [`Receiver::state_file`].
+/// The labels of colliding OTLP series, beside the state file.
 const SPLITS_FILE: &str = "collisions.json";
 /// That file can have megabytes.
 const SAVE_SPLITS_EVERY: Duration = Duration::from_secs(15);
 
-/// What the receiver needs from the agent.
-pub struct Receiver {
-    /// Its configuration, updated on reload.
-    pub config: watch::Receiver<Config>,
-    /// The file that holds component state across restarts.
-    pub state_file: PathBuf,
-    /// The default `instance` of OTLP resources.
-    pub hostname: String,
-    /// Takes the series that describe current state.
-    pub samples: Arc<dyn Appendable>,
-    /// Takes the series that applications push.
-    pub pushed: Arc<dyn SampleSink>,
-    /// The records for the aggregator.
-    pub reported: Records,
-    /// The clock.
-    pub clock: Arc<dyn Clock>,
+/// The receiver, ready to run.
+pub struct ReceiverTask {
+    config: watch::Receiver<ReceiverConfig>,
+    state_file: PathBuf,
+    hostname: String,
+    outputs: Outputs,
+    clock: Arc<dyn Clock>,
 }
 
-impl Receiver {
+/// Where the receiver puts what it accepts.
+pub struct Outputs {
+    samples: Arc<dyn Appendable>,
+    pushed: Arc<dyn SampleSink>,
+    reported: Records,
+    logs: LogQueue,
+}
+
+impl Outputs {
+    /// `samples` takes the series that describe current state, and `pushed` those that applications push.
+    pub fn new(
+        samples: Arc<dyn Appendable>,
+        pushed: Arc<dyn SampleSink>,
+        reported: Records,
+        logs: LogQueue,
+    ) -> Outputs {
+        Outputs { samples, pushed, reported, logs }
+    }
+}
+
+impl ReceiverTask {
+    /// `state_file` holds component state across restarts. `hostname` is the default `instance` of OTLP resources.
+    pub fn new(
+        config: watch::Receiver<ReceiverConfig>,
+        state_file: PathBuf,
+        hostname: String,
+        outputs: Outputs,
+        clock: Arc<dyn Clock>,
+    ) -> ReceiverTask {
+        ReceiverTask { config, state_file, hostname, outputs, clock }
+    }
+
     /// Runs the receiver on a new thread until shutdown.
     ///
     /// # Errors
     /// The thread could not start, or it panicked.
     pub async fn run(self, shutdown: Shutdown) -> io::Result<()> {
-        self.run_with(watch::channel(AddedConfig::default()).1, LogQueue::default(), shutdown).await
-    }
-
-    /// Like [`Receiver::run`], with a queue for logs and the added keys, which are read whenever
-    /// [`Receiver::config`] is updated.
-    ///
-    /// # Errors
-    /// The thread could not start, or it panicked.
-    pub async fn run_with(
-        self,
-        added: watch::Receiver<AddedConfig>,
-        logs: LogQueue,
-        shutdown: Shutdown,
-    ) -> io::Result<()> {
         let (finish, finished) = oneshot::channel();
         std::thread::Builder::new().name("receiver".to_owned()).spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             let result = runtime.map(|runtime| {
-                runtime.block_on(Task::new(self, added, logs).run(shutdown));
+                runtime.block_on(Task::new(self).run(shutdown));
                 runtime.shutdown_background();
             });
             finish.send(result).ok();
@@ -84,8 +92,7 @@ impl Receiver {
 }
 
 struct Task {
-    inputs: Receiver,
-    added: watch::Receiver<AddedConfig>,
+    inputs: ReceiverTask,
     handler: Arc<Handler>,
     server: Server,
     file: StateFile,
@@ -105,13 +112,14 @@ struct HealthSeries {
 }
 
 impl Task {
-    fn new(inputs: Receiver, added: watch::Receiver<AddedConfig>, logs: LogQueue) -> Task {
-        let store = SeriesStore::new(inputs.pushed.clone(), 0);
-        let state = State::new(store, Components::new(inputs.reported.clone()), inputs.hostname.clone());
-        let handler = Arc::new(Handler::new(state, logs, inputs.clock.clone()));
+    fn new(inputs: ReceiverTask) -> Task {
+        let store = SeriesStore::new(inputs.outputs.pushed.clone(), 0);
+        let state =
+            State::new(store, Components::new(inputs.outputs.reported.clone()), inputs.hostname.clone());
+        let handler = Arc::new(Handler::new(state, inputs.outputs.logs.clone(), inputs.clock.clone()));
         let (server, file) = (Server::new(handler.clone()), StateFile::new(inputs.state_file.clone()));
         let splits_file = StateFile::new(inputs.state_file.with_file_name(SPLITS_FILE));
-        Task { inputs, added, handler, server, file, splits_file, splits_saved: BootTime(0), series: None }
+        Task { inputs, handler, server, file, splits_file, splits_saved: BootTime(0), series: None }
     }
 
     async fn run(mut self, shutdown: Shutdown) {
@@ -146,12 +154,12 @@ impl Task {
         } else if self.series.is_none() {
             state.components.table = ComponentTable::restore(self.file.load(), now);
             state.streams.splits.restore(self.splits_file.load(), now.boot);
-            self.series = Some(HealthSeries::new(self.inputs.samples.appender(SAMPLE_EVERY)));
+            self.series = Some(HealthSeries::new(self.inputs.outputs.samples.appender(SAMPLE_EVERY)));
         }
         state.store.set_limit(config.series_max as usize);
         state.components.table.expect(&config.expected_components, config.component_ttl.duration(), now);
         state.components.publish();
-        (state.config, state.added) = (config, self.added.borrow().clone());
+        state.config = config;
     }
 
     async fn tick(&mut self) {
@@ -170,7 +178,7 @@ impl Task {
             self.splits_saved = now.boot;
             self.save_splits().await;
         }
-        self.inputs.pushed.set_cpu(clock::worked());
+        self.inputs.outputs.pushed.set_cpu(clock::worked());
     }
 
     async fn save_now(&mut self) {

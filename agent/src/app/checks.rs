@@ -1,28 +1,20 @@
 //! Keeps the check runner in step with the configuration and the aggregator's assignments.
 
 use super::sources::Sources;
-use crate::config::{FullConfig, own_checks, own_restarts};
 use crate::{check, sample};
-use quorate_common::config::ConfigError;
 use quorate_common::shutdown::Shutdown;
-use quorate_probe::{Assignment, HostPaths, Runner};
+use quorate_probe::{CheckAssignment, HostPaths, Runner};
 use std::sync::Arc;
-
-/// Validates the agent's own checks with their added keys.
-pub(super) fn validate(config: &FullConfig) -> Result<(), ConfigError> {
-    check::validate_definitions(&own_checks(config))?;
-    check::validate_restarts(&own_restarts(config))
-}
 
 /// Runs the checks until shutdown.
 pub(super) async fn run(sources: Sources, shutdown: Shutdown) {
     let Sources { mut config, samples, reported, assigned, clock, .. } = sources;
     let sample::HostPaths { procfs, sysfs, rootfs } = config.borrow().path.clone();
     let mut runner = Runner::new(Arc::new(samples), reported, clock, HostPaths { procfs, sysfs, rootfs });
-    let mut assigned = assigned.view::<Assignment>();
+    let mut assigned = assigned.view::<CheckAssignment>();
     loop {
         let current = config.borrow_and_update().clone();
-        runner.set(check::jobs(own_checks(&current), &current.remote_checks, &assigned));
+        runner.set(check::jobs(&current.check, &current.remote_checks, &assigned));
         tokio::select! {
             Ok(()) = config.changed() => {}
             () = assigned.changed() => {}

@@ -1,36 +1,36 @@
 //! Loads and validates the configuration, also for `check-config`.
 
-use super::{checks, logs, receiver};
+use super::{logs, receiver};
 use crate::cli::Common;
-use crate::config::{Config, FullConfig, own_checks};
+use crate::config::AgentConfig;
 use quorate_common::account;
-use quorate_common::config::Environment;
+use quorate_common::config::{Environment, load_with_drop_ins};
 use quorate_common::program::{Failure, print};
 use quorate_common::service::Service;
 
 /// Loads the configuration from files, environment and flags.
-pub(super) fn configure(common: &Common) -> Result<FullConfig, Failure> {
-    let loaded = FullConfig::load_with_drop_ins("agent", common.config.as_deref(), &Environment::capture());
+pub(super) fn configure(common: &Common) -> Result<AgentConfig, Failure> {
+    let loaded =
+        load_with_drop_ins::<AgentConfig>("agent", common.config.as_deref(), &Environment::capture());
     let loaded = loaded.map_err(|error| Failure::configuration(&error))?;
     let scrape = loaded.value.scrape.resolved(&loaded).map_err(|error| Failure::configuration(&error))?;
     let mut config = loaded.value;
-    config.released.scrape = scrape;
-    apply(common, &mut config.released);
+    config.scrape = scrape;
+    apply(common, &mut config);
     config.sample.check().map_err(|error| Failure::configuration(&error))?;
     config.sample.check_patterns().map_err(|error| Failure::configuration(&error))?;
     config.path.check().map_err(|error| Failure::configuration(&error))?;
-    config.added.containers.check().map_err(Failure::Configuration)?;
+    config.containers.check().map_err(Failure::Configuration)?;
     receiver::validate(&config)?;
     logs::validate(&config)?;
     config.recorder.check().map_err(|error| Failure::configuration(&error))?;
-    crate::check::complete(&mut config.released.check, &Environment::capture())
-        .and_then(|()| checks::validate(&config))
+    crate::check::complete(&mut config.check, &Environment::capture())
         .map_err(|error| Failure::configuration(&error))?;
     Ok(config)
 }
 
 /// Applies flags, which override files and environment.
-pub(super) fn apply(common: &Common, config: &mut Config) {
+pub(super) fn apply(common: &Common, config: &mut AgentConfig) {
     if let Some(dir) = &common.dir {
         config.state_dir.clone_from(dir);
     }
@@ -46,9 +46,9 @@ pub(super) fn check(common: &Common) -> Result<(), Failure> {
     let is_installed = common.config.is_some() && common.config == Service::AGENT.default_config();
     let owner = Service::AGENT.account(&config.state_dir).filter(|_| is_installed);
     let loaded = account::run_as(owner.as_ref(), || {
-        FullConfig::load_with_drop_ins("agent", common.config.as_deref(), &Environment::capture())
+        load_with_drop_ins::<AgentConfig>("agent", common.config.as_deref(), &Environment::capture())
             .and_then(|loaded| loaded.value.scrape.resolved(&loaded).map(|_| loaded))
-            .and_then(|loaded| crate::check::verify_files(&own_checks(&loaded.value)).map(|()| loaded))
+            .and_then(|loaded| crate::check::verify_files(&&loaded.value.check).map(|()| loaded))
             .map_err(|error| Failure::configuration(&error))
     })?;
     Service::AGENT.describe_config(&loaded.files).iter().for_each(|line| print(line));

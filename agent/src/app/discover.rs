@@ -3,7 +3,7 @@
 use super::configure;
 use super::sources::Sources;
 use crate::cli::Common;
-use crate::config::FullConfig;
+use crate::config::AgentConfig;
 use crate::discover::{
     Coverage, Recipe, Service, Socket, listening, log_grant, redis_needs_password, services,
 };
@@ -78,7 +78,7 @@ pub(super) fn command(common: &Common, write: bool) -> Result<(), Failure> {
         print("\nOnly root can name every program, and check that the agent may read the logs.");
     }
     let has_runtime = RUNTIME_SOCKETS.iter().any(|path| config.path.join(path).try_exists().unwrap_or(false));
-    if has_runtime && config.added.containers.socket.as_os_str().is_empty() {
+    if has_runtime && config.containers.socket.as_os_str().is_empty() {
         print(
             "\nFor containers' health and restarts, give the agent the runtime's socket: \
              see docs/reference/containers.md.",
@@ -118,7 +118,7 @@ pub(super) async fn report(Sources { mut config, reported, .. }: Sources, shutdo
 }
 
 /// Writes a drop-in file, and returns the configuration with it. A file that would make it invalid is removed again.
-fn save(recipe: &Recipe, directory: &Path, common: &Common) -> Result<FullConfig, Failure> {
+fn save(recipe: &Recipe, directory: &Path, common: &Common) -> Result<AgentConfig, Failure> {
     let file = directory.join(format!("{}.toml", recipe.name));
     let failed = |error: &dyn std::error::Error| {
         let advice = if account::is_root() { "" } else { "; run this command as root" };
@@ -147,7 +147,7 @@ fn save(recipe: &Recipe, directory: &Path, common: &Common) -> Result<FullConfig
     configure(common).inspect_err(|_| _ = std::fs::remove_file(&file))
 }
 
-fn log_grants(found: &[Service], coverage: &Coverage<'_>, config: &FullConfig) -> Vec<String> {
+fn log_grants(found: &[Service], coverage: &Coverage<'_>, config: &AgentConfig) -> Vec<String> {
     if !account::is_root() {
         return Vec::new();
     }

@@ -1,7 +1,7 @@
 //! Starts log collection, and checks its sources for `check-config`.
 
 use super::sources::Sources;
-use crate::config::{self, FullConfig};
+use crate::config::AgentConfig;
 use crate::logs::Logs;
 use crate::send::SendStatus;
 use quorate_common::account::{self, Account};
@@ -13,12 +13,12 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 /// Validates `[logs]`.
-pub(super) fn validate(config: &FullConfig) -> Result<(), Failure> {
-    if config.added.logs.otlp.enabled && !config.receiver.enabled {
+pub(super) fn validate(config: &AgentConfig) -> Result<(), Failure> {
+    if config.logs.otlp.enabled && !config.receiver.enabled {
         let message = "`logs.otlp` is enabled, but nothing listens: set `receiver.enabled = true`";
         return Err(Failure::Configuration(message.to_owned()));
     }
-    quorate_tail::Settings::compile(&config::logs(config))
+    quorate_tail::Settings::from_config(&config.logs)
         .map(drop)
         .map_err(|error| Failure::configuration(&error))
 }
@@ -38,13 +38,13 @@ pub(super) fn start(
         clock,
         otlp: otlp_logs,
     };
-    shutdown.spawn("logs", logs.run(config, |it| config::logs(it), shutdown.clone()));
+    shutdown.spawn("logs", logs.run(config, |it| it.logs.clone(), shutdown.clone()));
 }
 
 /// Prints what the agent's user can read. A missing or unreadable file is only a warning: it must not block a reload.
-pub(super) fn print_check(config: &FullConfig, user: Option<&Account>) -> Result<(), Failure> {
-    let findings = account::run_as(user, || Ok(quorate_tail::findings(&config.logs)))?;
-    for finding in findings.into_iter().chain(quorate_tail::listener_findings(&config.added.logs)) {
+pub(super) fn print_check(config: &AgentConfig, user: Option<&Account>) -> Result<(), Failure> {
+    let findings = account::run_as(user, || Ok(config.logs.findings()))?;
+    for finding in findings.into_iter().chain(config.logs.listener_findings()) {
         let prefix = if finding.level == Level::Ok { "" } else { "warning: " };
         let advice = finding.advice.map(|advice| format!("; {advice}")).unwrap_or_default();
         print(&format!("{prefix}log source {}{advice}", finding.text));

@@ -1,16 +1,16 @@
 //! Starts the receiver when the configuration first enables it, and passes reloads on to it.
 
 use super::sources::Sources;
-use crate::config::FullConfig;
+use crate::config::AgentConfig;
 use crate::sample;
 use quorate_common::program::Failure;
 use quorate_common::shutdown::Shutdown;
-use quorate_receiver::Receiver;
+use quorate_receiver::{Outputs, ReceiverTask};
 use std::sync::Arc;
 use tokio::sync::watch;
 
 /// Validates `[receiver]`.
-pub(super) fn validate(config: &FullConfig) -> Result<(), Failure> {
+pub(super) fn validate(config: &AgentConfig) -> Result<(), Failure> {
     config.receiver.check().map_err(|error| Failure::configuration(&error))
 }
 
@@ -24,25 +24,14 @@ pub(super) async fn run(sources: Sources, shutdown: Shutdown) {
         () = shutdown.asked() => return,
     }
     let (publish, current) = watch::channel(config.borrow_and_update().receiver.clone());
-    let (publish_added, added) = watch::channel(config.borrow().added.receiver.clone());
-    let receiver = Receiver {
-        config: current,
-        state_file: state_dir.join("components.json"),
-        hostname: sample::host_facts_at(&paths).hostname,
-        samples: Arc::new(samples.clone()),
-        pushed: Arc::new(samples),
-        reported,
-        clock,
-    };
-    let mut running = std::pin::pin!(receiver.run_with(added, otlp_logs, shutdown.clone()));
+    let outputs = Outputs::new(Arc::new(samples.clone()), Arc::new(samples), reported, otlp_logs);
+    let hostname = sample::host_facts_at(&paths).hostname;
+    let receiver = ReceiverTask::new(current, state_dir.join("components.json"), hostname, outputs, clock);
+    let mut running = std::pin::pin!(receiver.run(shutdown.clone()));
     let result = loop {
         tokio::select! {
             result = &mut running => break result,
-            Ok(()) = config.changed() => {
-                let config = config.borrow_and_update();
-                publish_added.send_replace(config.added.receiver.clone());
-                publish.send_replace(config.receiver.clone());
-            }
+            Ok(()) = config.changed() => drop(publish.send_replace(config.borrow_and_update().receiver.clone())),
         }
     };
     if let Err(error) = result {

@@ -6,7 +6,7 @@
 
 use super::configure;
 use crate::cli::Common;
-use crate::config::{Config, FullConfig, own_checks};
+use crate::config::AgentConfig;
 use crate::sample::{Inbox, Sampling};
 use quorate_common::appender::{Appendable, SeriesList, series};
 use quorate_common::catalog::{RELOAD_SUCCESS, RELOAD_TIME};
@@ -30,9 +30,9 @@ pub(crate) struct Reload {
     /// Flags that locate and override the configuration.
     pub common: Common,
     /// The active configuration.
-    pub config: Config,
+    pub config: AgentConfig,
     /// Passes each new configuration to the application sources.
-    pub publish: watch::Sender<Arc<FullConfig>>,
+    pub publish: watch::Sender<Arc<AgentConfig>>,
     /// Changes the log level.
     pub log_level: LogLevelHandle,
     /// Notifies systemd when a reload starts and ends.
@@ -74,7 +74,7 @@ impl Reload {
         // The default file may have been created since the start.
         self.common.config = Service::AGENT.config(self.common.config.as_deref(), self.common.dir.as_deref());
         // As `check-config` does, whose verdict `systemctl reload` reports.
-        let verify = |new: FullConfig| crate::check::verify_files(&own_checks(&new)).map(|()| new);
+        let verify = |new: AgentConfig| crate::check::verify_files(&&new.check).map(|()| new);
         match configure(&self.common)
             .and_then(|new| verify(new).map_err(|error| Failure::configuration(&error)))
         {
@@ -91,7 +91,7 @@ impl Reload {
         false
     }
 
-    fn apply(&mut self, new: &FullConfig) {
+    fn apply(&mut self, new: &AgentConfig) {
         self.log_level.set_level(new.log.level);
         self.config.log.level = new.log.level;
         self.publish.send_replace(Arc::new(new.clone()));
@@ -110,7 +110,7 @@ impl Reload {
 /// Passes each new configuration to the collectors, which apply its selection of devices, cgroups and units.
 pub(crate) async fn follow_selection(
     sampling: Sampling,
-    mut current: watch::Receiver<Arc<FullConfig>>,
+    mut current: watch::Receiver<Arc<AgentConfig>>,
     shutdown: Shutdown,
 ) {
     loop {
@@ -122,7 +122,7 @@ pub(crate) async fn follow_selection(
 }
 
 /// The keys and sections that differ.
-fn changed(old: &Config, new: &Config) -> Vec<&'static str> {
+fn changed(old: &AgentConfig, new: &AgentConfig) -> Vec<&'static str> {
     let parts = [
         ("state_dir", old.state_dir != new.state_dir),
         ("aggregators", old.aggregators != new.aggregators),
@@ -143,13 +143,13 @@ mod tests {
 
     #[test]
     fn lists_changed_keys() {
-        let old = Config::default();
+        let old = AgentConfig::default();
         assert!(changed(&old, &old).is_empty());
-        let mut new = Config { aggregators: vec!["a:1".into()], ..Config::default() };
+        let mut new = AgentConfig { aggregators: vec!["a:1".into()], ..AgentConfig::default() };
         new.sample.interval_ms = 2000;
         assert_eq!(changed(&old, &new), ["aggregators", "sample"]);
         // The key count catches a new key that is missing from `changed`.
         let keys = serde_json::to_value(&old).unwrap().as_object().unwrap().len();
-        assert_eq!(keys, 15, "every key of the configuration is compared or reloaded");
+        assert_eq!(keys, 16, "every key of the configuration is compared or reloaded");
     }
 }

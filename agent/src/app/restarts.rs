@@ -1,13 +1,13 @@
 //! Restarts the units of the agent's own checks while those fail.
 
 use super::sources::Sources;
-use crate::config::{FullConfig, own_restarts};
+use crate::config::AgentConfig;
 use crate::restart::{Observation, Restarter};
 use quorate_common::error::chain;
 use quorate_common::records::RecordView;
 use quorate_common::shutdown::Shutdown;
 use quorate_probe::dbus::{Bus, BusError, Property, SYSTEM_BUS, unit_path};
-use quorate_probe::{CheckDefinition, CheckReport, Job, Require, RestartPermit, RestartReport, State};
+use quorate_probe::{CheckConfig, CheckReport, Job, Require, RestartPermit, RestartReport, State};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
@@ -17,7 +17,7 @@ const BUS_TIMEOUT: Duration = Duration::from_secs(10);
 const STEP_INTERVAL: Duration = Duration::from_secs(5);
 
 struct Restarted {
-    check: CheckDefinition,
+    check: CheckConfig,
     restarter: Restarter,
     /// The last refusal that was logged.
     refusal: String,
@@ -65,8 +65,9 @@ pub(super) async fn run(sources: Sources, shutdown: Shutdown) {
     }
 }
 
-fn configure(config: &FullConfig, mut old: BTreeMap<String, Restarted>) -> BTreeMap<String, Restarted> {
-    let restarted = own_restarts(config).into_iter().filter_map(|(check, options)| {
+fn configure(config: &AgentConfig, mut old: BTreeMap<String, Restarted>) -> BTreeMap<String, Restarted> {
+    let restarted = config.check.iter().cloned().filter_map(|mut check| {
+        let options = check.restart.take()?;
         let mut restarter = old.remove(&check.name).map(|it| it.restarter).unwrap_or_default();
         // The configuration was validated when it was loaded.
         restarter.configure(&check, options.validate().ok()?, options);
@@ -75,7 +76,7 @@ fn configure(config: &FullConfig, mut old: BTreeMap<String, Restarted>) -> BTree
     restarted.collect()
 }
 
-fn observe(check: &CheckDefinition, results: &RecordView<CheckReport>) -> Observation {
+fn observe(check: &CheckConfig, results: &RecordView<CheckReport>) -> Observation {
     let reports = (0..check.all_urls().count()).map(|at| results.get(&Job::local_report_id(&check.name, at)));
     let (mut down, mut unknown, mut passing, mut runs) = (0, 0, 0, 0);
     for report in reports {

@@ -1,6 +1,6 @@
 //! Starts the application sources: everything that the agent collects besides host metrics.
 
-use crate::config::FullConfig;
+use crate::config::AgentConfig;
 use crate::requests::RequestHandler;
 use crate::sample::{ContainerNames, Inbox};
 use quorate_common::clock::Clock;
@@ -15,7 +15,7 @@ use tokio::sync::watch;
 #[allow(dead_code)]
 pub(super) struct Sources {
     /// The configuration, updated on reload.
-    pub config: watch::Receiver<Arc<FullConfig>>,
+    pub config: watch::Receiver<Arc<AgentConfig>>,
     /// Takes their samples.
     pub samples: Inbox,
     /// Their state, for the aggregator.
@@ -29,7 +29,7 @@ pub(super) struct Sources {
 
 impl Sources {
     pub(super) fn new(
-        config: watch::Receiver<Arc<FullConfig>>,
+        config: watch::Receiver<Arc<AgentConfig>>,
         samples: Inbox,
         requests: &RequestHandler,
         clock: Arc<dyn Clock>,

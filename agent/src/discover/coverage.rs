@@ -2,7 +2,7 @@
 
 use super::Service;
 use super::program::Kind;
-use crate::config::Config;
+use crate::config::AgentConfig;
 use crate::sample::{HostPaths, hostname};
 use quorate_fetch::{Url, host_of};
 use quorate_probe::ListeningService;
@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 /// What a configuration monitors.
 pub(crate) struct Coverage<'a> {
-    pub(super) config: &'a Config,
+    pub(super) config: &'a AgentConfig,
     hostname: String,
     checked: Vec<Url>,
     /// Each with the name of its built-in collector.
@@ -20,7 +20,7 @@ pub(crate) struct Coverage<'a> {
 
 impl Coverage<'_> {
     /// Blocks, to read target files.
-    pub(crate) fn of(config: &Config) -> Coverage<'_> {
+    pub(crate) fn of(config: &AgentConfig) -> Coverage<'_> {
         let urls = config.check.iter().flat_map(|check| check.all_urls());
         let (checked, scraped) =
             (urls.filter_map(|url| Url::parse(url).ok()).collect(), config.scrape.jobs().listed_targets());

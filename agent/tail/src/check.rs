@@ -1,6 +1,6 @@
 //! Checks that the current user can read the sources, for `check-config` and `doctor`.
 
-use crate::config::{AddedConfig, Config};
+use crate::config::LogsConfig;
 use crate::file::is_excluded;
 use crate::file::settings::FileSettings;
 use crate::journal::access_problems;
@@ -16,33 +16,36 @@ const DROP_INS: &str = "/etc/systemd/system/quorate-agent.service.d";
 /// The most problems that are listed for one source.
 const LISTED_MAX: usize = 5;
 
-/// At least one finding for each source. An invalid configuration has none, because it is reported as such.
-pub fn findings(config: &Config) -> Vec<Finding> {
-    let Ok(settings) = Settings::new(config) else { return Vec::new() };
-    let mut findings: Vec<Finding> = settings.files.iter().flat_map(files).collect();
-    if config.journal.enabled {
-        let mut problems = access_problems(&config.journal.directory);
-        let run = Command::new("journalctl").arg("--version").stdin(Stdio::null()).output();
-        problems.extend(run.err().map(|error| Problem::no_journalctl(&error)));
-        findings.extend(summarise(JOURNAL, problems, "readable"));
+impl LogsConfig {
+    /// At least one finding for each source. An invalid configuration has none, because it is reported as such.
+    pub fn findings(&self) -> Vec<Finding> {
+        let Ok(settings) = Settings::from_config(self) else { return Vec::new() };
+        let mut findings: Vec<Finding> = settings.files.iter().flat_map(files).collect();
+        if self.journal.enabled {
+            let mut problems = access_problems(&self.journal.directory);
+            let run = Command::new("journalctl").arg("--version").stdin(Stdio::null()).output();
+            problems.extend(run.err().map(|error| Problem::no_journalctl(&error)));
+            findings.extend(summarise(JOURNAL, problems, "readable"));
+        }
+        findings.extend(forgotten("logs.journal", &self.journal, self.journal.enabled));
+        findings.extend(forgotten("logs.docker", &self.docker, self.docker.enabled));
+        findings
     }
-    findings.extend(forgotten("logs.journal", &config.journal, config.journal.enabled));
-    findings.extend(forgotten("logs.docker", &config.docker, config.docker.enabled));
-    findings
-}
 
-/// What the agent listens for. No port is opened, because a running agent would have it.
-pub fn listener_findings(AddedConfig { syslog, otlp, .. }: &AddedConfig) -> Vec<Finding> {
-    let addresses: Vec<String> = syslog.listen.iter().map(ToString::to_string).collect();
-    let findings = [
-        syslog
-            .enabled
-            .then(|| Finding::ok(CHECK, format!("{}: UDP and TCP on {}", syslog.name, addresses.join(", ")))),
-        otlp.enabled.then(|| Finding::ok(CHECK, format!("{OTLP}: on the addresses of [receiver]"))),
-        forgotten("logs.syslog", syslog, syslog.enabled),
-        forgotten("logs.otlp", otlp, otlp.enabled),
-    ];
-    findings.into_iter().flatten().collect()
+    /// What the agent listens for. No port is opened, because a running agent would have it.
+    pub fn listener_findings(&self) -> Vec<Finding> {
+        let LogsConfig { syslog, otlp, .. } = self;
+        let addresses: Vec<String> = syslog.listen.iter().map(ToString::to_string).collect();
+        let findings = [
+            syslog.enabled.then(|| {
+                Finding::ok(CHECK, format!("{}: UDP and TCP on {}", syslog.name, addresses.join(", ")))
+            }),
+            otlp.enabled.then(|| Finding::ok(CHECK, format!("{OTLP}: on the addresses of [receiver]"))),
+            forgotten("logs.syslog", syslog, syslog.enabled),
+            forgotten("logs.otlp", otlp, otlp.enabled),
+        ];
+        findings.into_iter().flatten().collect()
+    }
 }
 
 fn forgotten<T: Default + PartialEq>(name: &str, section: &T, is_enabled: bool) -> Option<Finding> {

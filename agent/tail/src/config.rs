@@ -1,8 +1,7 @@
 //! The `[logs]` section of the agent's configuration.
 
-use crate::file::{AddedFileConfig, DockerConfig, FileConfig};
+use crate::file::{DockerConfig, LogFileConfig};
 use crate::syslog::SyslogConfig;
-use quorate_common::config::Extended;
 use quorate_common::quantity::{Period, Size};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -11,55 +10,46 @@ use std::path::PathBuf;
 /// Log collection. Nothing is collected unless a source is configured.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Config {
+#[non_exhaustive]
+pub struct LogsConfig {
     /// Disk space for compressed lines that the aggregator has not stored yet. When it is used up, reading pauses.
     pub spool_size_max: Size,
     /// Log files, as `[[logs.file]]` sections; see `docs/reference/log-collection.md`.
-    pub file: Vec<FileConfig>,
+    pub file: Vec<LogFileConfig>,
     /// The systemd journal.
     pub journal: JournalConfig,
     /// Containers that use Docker's `json-file` logging driver.
     pub docker: DockerConfig,
     /// Removal of secrets before lines are spooled or sent.
     pub redact: RedactConfig,
-}
-
-impl Default for Config {
-    fn default() -> Config {
-        Config {
-            spool_size_max: Size::from_bytes(256 << 20),
-            file: Vec::new(),
-            journal: JournalConfig::default(),
-            docker: DockerConfig::default(),
-            redact: RedactConfig::default(),
-        }
-    }
-}
-
-impl Config {
-    /// Whether there is anything to collect.
-    pub fn has_sources(&self) -> bool {
-        !self.file.is_empty() || self.journal.enabled || self.docker.enabled
-    }
-}
-
-/// The keys that were added to [`Config`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
-pub struct AddedConfig {
-    /// The added keys of each `[[logs.file]]` section.
-    pub file: Vec<AddedFileConfig>,
     /// Syslog over UDP and TCP; see `docs/reference/log-listeners.md`.
     pub syslog: SyslogConfig,
     /// OTLP logs on the addresses of `[receiver]`; see `docs/reference/log-listeners.md`.
     pub otlp: OtlpConfig,
 }
 
-impl AddedConfig {
-    /// Whether there is anything to receive.
+impl Default for LogsConfig {
+    fn default() -> LogsConfig {
+        LogsConfig {
+            spool_size_max: Size::from_bytes(256 << 20),
+            file: Vec::new(),
+            journal: JournalConfig::default(),
+            docker: DockerConfig::default(),
+            redact: RedactConfig::default(),
+            syslog: SyslogConfig::default(),
+            otlp: OtlpConfig::default(),
+        }
+    }
+}
+
+impl LogsConfig {
+    /// Whether there is anything to collect.
     pub fn has_sources(&self) -> bool {
-        self.syslog.enabled || self.otlp.enabled
+        !self.file.is_empty()
+            || self.journal.enabled
+            || self.docker.enabled
+            || self.syslog.enabled
+            || self.otlp.enabled
     }
 }
 
@@ -73,9 +63,6 @@ pub struct OtlpConfig {
     /// More stream labels.
     pub labels: BTreeMap<String, String>,
 }
-
-/// All keys of `[logs]`.
-pub type FullConfig = Extended<Config, AddedConfig>;
 
 /// The systemd journal.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]

@@ -31,7 +31,7 @@ mod tests;
 mod warnings;
 
 pub(crate) use blocks::is_whole_blocks;
-pub use config::{AddedFileConfig, DockerConfig, FileConfig, LineFormat, Start};
+pub use config::{DockerConfig, LineFormat, LogFileConfig, Start};
 pub(crate) use encoding::Charset;
 pub(crate) use glob::{Glob, is_excluded};
 

@@ -16,7 +16,7 @@ pub fn line(text: &str) -> Option<(Option<i64>, Level, String)> {
         static REDACTOR: std::cell::RefCell<Redactor> = Redactor::new(true, Vec::new()).into();
     }
     let parser =
-        Parser::new(&crate::FileConfig::default(), None, TimeParser::new("auto", "Europe/Berlin").ok()?)
+        Parser::new(&crate::LogFileConfig::default(), None, TimeParser::new("auto", "Europe/Berlin").ok()?)
             .ok()?;
     let (at_ns, level) = parser.parse(text, CONTEXT);
     Some((at_ns, level, REDACTOR.with_borrow_mut(|redactor| redactor.redact(text, &mut false).to_owned())))

@@ -12,6 +12,7 @@
 
 mod check;
 mod collector;
+mod compat;
 mod config;
 mod docker;
 mod file;
@@ -31,10 +32,13 @@ mod syslog;
 mod testing;
 mod time;
 
-pub use check::{findings, listener_findings};
+#[doc(hidden)]
+pub use crate::compat::{
+    AddedConfig, AddedFileConfig, Config, FileConfig, FullConfig, findings, listener_findings,
+};
 pub use collector::Collector;
-pub use config::{AddedConfig, Config, FullConfig, JournalConfig, OtlpConfig, RedactConfig};
-pub use file::{AddedFileConfig, DockerConfig, FileConfig, LineFormat, Start};
+pub use config::{JournalConfig, LogsConfig, OtlpConfig, RedactConfig};
+pub use file::{DockerConfig, LineFormat, LogFileConfig, Start};
 pub use settings::{ConfigError, Settings};
 pub use spool::{Shipment, Spool};
 pub use syslog::SyslogConfig;

@@ -1,6 +1,6 @@
 //! Finds the time and level of a record. The text is not changed: queries extract the other fields.
 
-use crate::file::{FileConfig, LineFormat};
+use crate::file::{LineFormat, LogFileConfig};
 use crate::time::{TimeContext, TimeParser};
 use quorate_logs::{
     Level, detect_level, is_level_field, json_log_fields, level_in_fields, level_in_text, level_of_field,
@@ -61,7 +61,11 @@ pub(crate) struct Parser {
 }
 
 impl Parser {
-    pub(crate) fn new(config: &FileConfig, regex: Option<Regex>, time: TimeParser) -> Result<Parser, String> {
+    pub(crate) fn new(
+        config: &LogFileConfig,
+        regex: Option<Regex>,
+        time: TimeParser,
+    ) -> Result<Parser, String> {
         let (time_field, level_field) = (config.time_field.clone(), config.level_field.clone());
         let (regex_misses, time_format_misses) = Default::default();
         let parser = Parser {
@@ -252,7 +256,7 @@ mod tests {
         ] {
             let config = toml::from_str(&format!("[[file]]\nname = 'a'\npaths = ['/a']\n{options}")).unwrap();
             assert_eq!(
-                Settings::new(&config).unwrap().files[0]
+                Settings::from_config(&config).unwrap().files[0]
                     .parser
                     .parse(text, TimeContext { now_ns: 1_770_000_000_000_000_000, previous_ns: None }),
                 expected,

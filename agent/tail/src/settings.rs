@@ -1,6 +1,6 @@
 //! Validates the configuration and compiles its globs and regular expressions.
 
-use crate::config::{AddedConfig, Config, FullConfig, JournalConfig};
+use crate::config::{JournalConfig, LogsConfig};
 use crate::file::settings::{FileSettings, docker, file};
 use crate::redact::Redactor;
 use crate::syslog::SyslogSettings;
@@ -58,14 +58,8 @@ fn is_named(patterns: &[Pattern], name: &str) -> bool {
 }
 
 impl Settings {
-    /// Like [`Settings::compile`], with the defaults of the added keys.
-    #[doc(hidden)]
-    pub fn new(config: &Config) -> Result<Settings, ConfigError> {
-        Settings::compile(&FullConfig::new(config.clone(), AddedConfig::default()))
-    }
-
     /// Compiles a configuration. No log file is opened.
-    pub fn compile(config: &FullConfig) -> Result<Settings, ConfigError> {
+    pub fn from_config(config: &LogsConfig) -> Result<Settings, ConfigError> {
         let within = |place: String| move |message| ConfigError(format!("{place}: {message}"));
         if config.spool_size_max.bytes() < SPOOL_BYTES_MIN {
             return Err(ConfigError("`logs.spool_size_max` must be at least 1MiB".to_owned()));
@@ -73,7 +67,7 @@ impl Settings {
         let mut names = vec![GAP_JOB];
         names.extend(config.journal.enabled.then_some(JOURNAL));
         names.extend(config.docker.enabled.then_some(DOCKER));
-        let AddedConfig { syslog, otlp, .. } = &config.added;
+        let LogsConfig { syslog, otlp, .. } = config;
         names.extend(otlp.enabled.then_some(OTLP));
         let mut files = Vec::new();
         for (index, source) in config.file.iter().enumerate() {
@@ -83,8 +77,7 @@ impl Settings {
                 return Err(within(place)(format!("needs a `name` that no other source has, not {name:?}")));
             }
             names.push(name);
-            let added = config.added.file.get(index).cloned().unwrap_or_default();
-            files.push(file(source, &added).map_err(within(format!("[[logs.file]] {name:?}")))?);
+            files.push(file(source).map_err(within(format!("[[logs.file]] {name:?}")))?);
         }
         if config.docker.enabled {
             files.push(docker(&config.docker).map_err(within("[logs.docker]".to_owned()))?);
@@ -177,7 +170,9 @@ mod tests {
             ("[syslog]\nenabled = true\nlisten = ['0.0.0.0:514', '[::]:514']", "[::]:514 includes the other"),
             ("[redact]\npatterns = ['[']", "[logs.redact]: `patterns`"),
         ] {
-            let error = Settings::compile(&format!("{source}{more}").parse().unwrap()).err().expect(more);
+            let error = Settings::from_config(&toml::from_str(&format!("{source}{more}")).unwrap())
+                .err()
+                .expect(more);
             assert!(error.to_string().contains(expected), "{error}");
         }
     }

@@ -66,7 +66,7 @@ impl Fixture {
 
     fn settings(&self) -> Settings {
         let text = self.config.replace("DIR", self.directory.path().to_str().unwrap());
-        Settings::compile(&text.parse().unwrap()).unwrap()
+        Settings::from_config(&toml::from_str(&text).unwrap()).unwrap()
     }
 
     pub(crate) fn reload(&mut self, config: &str) {

@@ -8,7 +8,8 @@ use std::path::PathBuf;
 /// A set of log files.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct FileConfig {
+#[non_exhaustive]
+pub struct LogFileConfig {
     /// The `job` label. Read positions are stored under this name.
     pub name: String,
     /// Absolute paths or globs. `**` matches any number of directories.
@@ -35,11 +36,17 @@ pub struct FileConfig {
     pub multiline_start: String,
     /// How long a multi-line record waits for more lines.
     pub multiline_timeout: Period,
+    /// The character encoding, such as `windows-1252`, `gbk` or `utf-16le`. If empty, UTF-8. A byte order mark overrides it.
+    pub encoding: String,
+    /// How long a last line waits for its line break. If zero, 5 s, or a day where a write buffer seems to end.
+    pub partial_line_timeout: Period,
+    /// Whether the files of containerd and CRI-O are recognised, and stored without the runtime's prefix.
+    pub detect_cri: bool,
 }
 
-impl Default for FileConfig {
-    fn default() -> FileConfig {
-        FileConfig {
+impl Default for LogFileConfig {
+    fn default() -> LogFileConfig {
+        LogFileConfig {
             name: String::new(),
             paths: Vec::new(),
             exclude: Vec::new(),
@@ -53,26 +60,10 @@ impl Default for FileConfig {
             level_field: String::new(),
             multiline_start: String::new(),
             multiline_timeout: Period::from_secs(1),
+            encoding: String::new(),
+            partial_line_timeout: Period::default(),
+            detect_cri: true,
         }
-    }
-}
-
-/// The keys that were added to [`FileConfig`].
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
-pub struct AddedFileConfig {
-    /// The character encoding, such as `windows-1252`, `gbk` or `utf-16le`. If empty, UTF-8. A byte order mark overrides it.
-    pub encoding: String,
-    /// How long a last line waits for its line break. If zero, 5 s, or a day where a write buffer seems to end.
-    pub partial_line_timeout: Period,
-    /// Whether the files of containerd and CRI-O are recognised, and stored without the runtime's prefix.
-    pub detect_cri: bool,
-}
-
-impl Default for AddedFileConfig {
-    fn default() -> AddedFileConfig {
-        AddedFileConfig { encoding: String::new(), partial_line_timeout: Period::default(), detect_cri: true }
     }
 }
 

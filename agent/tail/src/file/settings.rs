@@ -1,6 +1,6 @@
 //! Validates the configuration of files, and compiles its globs and regular expressions.
 
-use super::config::{AddedFileConfig, DockerConfig, FileConfig, LineFormat, Start};
+use super::config::{DockerConfig, LineFormat, LogFileConfig, Start};
 use super::{Charset, Glob};
 use crate::multiline::RecordStart;
 use crate::parse::Parser;
@@ -32,7 +32,7 @@ pub(crate) struct FileSettings {
     pub excluded_containers: Option<Vec<Pattern>>,
 }
 
-pub(crate) fn file(config: &FileConfig, added: &AddedFileConfig) -> Result<FileSettings, String> {
+pub(crate) fn file(config: &LogFileConfig) -> Result<FileSettings, String> {
     if config.paths.is_empty() {
         return Err("needs `paths`, such as [\"/var/log/app/*.log\"]".to_owned());
     }
@@ -47,9 +47,9 @@ pub(crate) fn file(config: &FileConfig, added: &AddedFileConfig) -> Result<FileS
         prefers_own_time: !config.regex.is_empty()
             || !config.time_field.is_empty()
             || !matches!(config.time_format.as_str(), "" | "auto"),
-        charset: Charset::named(&added.encoding)?,
-        detect_cri: added.detect_cri,
-        partial_line_timeout: Some(added.partial_line_timeout.duration()).filter(|wait| !wait.is_zero()),
+        charset: Charset::named(&config.encoding)?,
+        detect_cri: config.detect_cri,
+        partial_line_timeout: Some(config.partial_line_timeout.duration()).filter(|wait| !wait.is_zero()),
         multiline_start: start
             .map(|text| regex("multiline_start", text, |text| compile_bytes(text, REGEX_BYTES_MAX)))
             .transpose()?
@@ -59,7 +59,7 @@ pub(crate) fn file(config: &FileConfig, added: &AddedFileConfig) -> Result<FileS
     })
 }
 
-fn parser(config: &FileConfig) -> Result<Parser, String> {
+fn parser(config: &LogFileConfig) -> Result<Parser, String> {
     let pattern = match (config.format, config.regex.as_str()) {
         (LineFormat::Regex, "") => return Err("`format = \"regex\"` needs `regex`".to_owned()),
         (_, "") => None,
@@ -72,15 +72,15 @@ fn parser(config: &FileConfig) -> Result<Parser, String> {
 
 pub(crate) fn docker(config: &DockerConfig) -> Result<FileSettings, String> {
     let directory = Pattern::escape(&config.directory.to_string_lossy());
-    let files = FileConfig {
+    let files = LogFileConfig {
         name: DOCKER.to_owned(),
         paths: vec![format!("{directory}/*/*-json.log")],
         labels: config.labels.clone(),
         start: config.start,
         multiline_start: config.multiline_start.clone(),
         time_format: "none".to_owned(),
-        ..FileConfig::default()
+        ..LogFileConfig::default()
     };
     let excluded_containers = Some(patterns("exclude_containers", &config.exclude_containers)?);
-    Ok(FileSettings { excluded_containers, ..file(&files, &AddedFileConfig::default())? })
+    Ok(FileSettings { excluded_containers, ..file(&files)? })
 }

@@ -86,7 +86,9 @@ fn decodes_before_it_parses_and_redacts() {
         assert_eq!((agent.stored[0].at_ns, agent.stored[0].level), (AT, Level::Error));
         assert_eq!(encoded_file(encoding, &content).unwrap()[1], last);
     }
-    let error = Settings::compile(&format!("{APP}encoding = 'ebcdic'").replace("DIR", "/a").parse().unwrap());
+    let error = Settings::from_config(
+        &toml::from_str(&format!("{APP}encoding = 'ebcdic'").replace("DIR", "/a")).unwrap(),
+    );
     assert!(error.err().unwrap().to_string().contains("`encoding`: \"ebcdic\" is not supported: use"));
 }
 
