@@ -1,13 +1,10 @@
 //! Posts requests to a destination over one persistent connection, and classifies the failures.
 
-use crate::Destination;
-use crate::config::settings;
+use crate::DestinationConfig;
 use bytes::Bytes;
 use http::header::{CONNECTION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Version};
-use quorate_fetch::{
-    Dialer, FetchError, HttpClient, HttpConfig, HttpOptions, Request, Trace, Url, reason, retry_after,
-};
+use quorate_fetch::{Dialer, FetchError, HttpClient, HttpOptions, Request, Trace, Url, reason, retry_after};
 use std::time::Duration;
 
 /// How much of a response is read. Only its beginning is logged.
@@ -58,27 +55,19 @@ impl Client {
     /// Creates a client that adds the protocol's `headers`, given in lower case. It connects on its first request.
     ///
     /// # Errors
-    /// The destination is invalid, as [`crate::Config::problems`] reports.
-    pub fn new(
-        destination: &Destination,
-        headers: &[(&'static str, &'static str)],
-    ) -> Result<Client, String> {
-        Client::with_http(destination, &destination.http_config(), headers)
-    }
-
-    /// As [`Client::new`], with `http` in place of the destination's authentication and TLS options.
-    pub(crate) fn with_http(
-        destination: &Destination,
-        http: &HttpConfig,
+    /// The destination is invalid, as [`crate::ExportConfig::problems`] reports.
+    pub fn from_config(
+        destination: &DestinationConfig,
         headers: &[(&'static str, &'static str)],
     ) -> Result<Client, String> {
         let named = |(key, message)| format!("`{key}`: {message}");
-        let (mut request, settings) = (destination.request().map_err(named)?, settings(http).map_err(named)?);
+        let (mut request, settings) =
+            (destination.request().map_err(named)?, destination.settings().map_err(named)?);
         for (name, value) in headers {
             request.headers.insert(HeaderName::from_static(name), HeaderValue::from_static(value));
         }
         let options = HttpOptions {
-            tls: http.tls_config.clone(),
+            tls: destination.tls_config.clone(),
             keep_alive: true,
             // A redirect can turn the POST into a GET, whose success would lose the data.
             follow_redirects: false,

@@ -1,13 +1,15 @@
 //! The section `[export]`. Keys have the names and meanings of Prometheus' `remote_write`.
 
-use crate::logs::LogDestination;
+use crate::http_section::http_section;
+use crate::logs::LogDestinationConfig;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use quorate_common::model::label::{Labels, is_legacy_name};
 use quorate_common::quantity::Period;
-use quorate_fetch::{HttpConfig, HttpSettings, Request, SecretText, TlsOptions, Url, redact_url};
+use quorate_fetch::{
+    Authorization, BasicAuth, HttpSettings, Request, SecretText, TlsOptions, Url, redact_url, shape,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 /// Headers that the protocol or the client sets.
@@ -27,128 +29,58 @@ type Problem = (&'static str, String);
 /// The section `[export]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Config {
-    /// Export of all samples by Prometheus remote write. It also takes all options in `docs/reference/http-client.md`.
-    pub samples: Destination,
-    /// Export of all log lines by Loki's push API. It also takes all options in `docs/reference/http-client.md`.
-    pub logs: LogDestination,
-}
-
-/// All HTTP options of each destination in `[export]`, including those that [`Config`] has too.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
-pub struct AddedConfig {
-    /// For the export of samples.
-    pub samples: HttpConfig,
-    /// For the export of logs.
-    pub logs: HttpConfig,
+pub struct ExportConfig {
+    /// Export of all samples by Prometheus remote write. It also takes all options in `docs/reference/http-client.md`.
+    pub samples: DestinationConfig,
+    /// Export of all log lines by Loki's push API. It also takes all options in `docs/reference/http-client.md`.
+    pub logs: LogDestinationConfig,
 }
 
-/// A remote store, and how to send to it.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct Destination {
-    /// The URL that receives the data. If it is empty, nothing is exported.
-    pub url: SecretText,
-    /// Basic authentication: `username`, and `password` or `password_file`.
-    #[serde(deserialize_with = "quorate_fetch::shape::basic_auth")]
-    pub basic_auth: BasicAuth,
-    /// The `Authorization` header: `type` (default `Bearer`), and `credentials` or `credentials_file`.
-    #[serde(deserialize_with = "quorate_fetch::shape::authorization")]
-    pub authorization: Authorization,
-    /// More request headers, such as `X-Scope-OrgID`.
-    #[serde(deserialize_with = "quorate_fetch::shape::headers")]
-    pub headers: BTreeMap<String, SecretText>,
-    /// TLS options, as in Prometheus: `ca_file`, `cert_file`, `key_file`, `server_name` and others.
-    pub tls_config: TlsOptions,
-    /// Labels that are added to all exported data, unless it has a label of the same name.
-    pub external_labels: BTreeMap<String, String>,
-    /// The time limit for a request.
-    pub remote_timeout: Period,
-    /// How long new data is collected before it is sent.
-    pub batch_send_deadline: Period,
-    /// How long the remote store may take to make accepted data durable. Data that it accepted within this time before
-    /// an outage or restart is sent again.
-    pub flush_delay: Period,
-    /// How much of the existing history the first export includes.
-    pub initial_backfill: Period,
-}
-
-/// Basic authentication.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct BasicAuth {
-    /// The user name.
-    pub username: Option<String>,
-    /// The password.
-    pub password: Option<SecretText>,
-    /// A file with the password, read for each request.
-    pub password_file: Option<PathBuf>,
-}
-
-/// The `Authorization` header.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct Authorization {
-    /// The scheme; `Bearer` by default.
-    #[serde(rename = "type")]
-    pub scheme: Option<String>,
-    /// The token.
-    pub credentials: Option<SecretText>,
-    /// A file with the token, read for each request.
-    pub credentials_file: Option<PathBuf>,
-}
-
-impl Default for Destination {
-    fn default() -> Destination {
-        Destination {
-            url: SecretText::default(),
-            basic_auth: BasicAuth::default(),
-            authorization: Authorization::default(),
-            headers: BTreeMap::new(),
-            tls_config: TlsOptions::default(),
-            external_labels: BTreeMap::new(),
-            remote_timeout: Period::from_secs(30),
-            batch_send_deadline: Period::from_secs(2),
-            flush_delay: Period::from_secs(30),
-            initial_backfill: Period::from_secs(0),
-        }
+http_section! {
+    /// A remote store, and how to send to it.
+    #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+    #[serde(default, deny_unknown_fields)]
+    #[non_exhaustive]
+    pub struct DestinationConfig {
+        /// The URL that receives the data. If it is empty, nothing is exported.
+        pub url: SecretText,
+        /// Basic authentication: `username`, and `password` or `password_file`.
+        #[serde(deserialize_with = "shape::basic_auth", serialize_with = "shape::without_unset")]
+        pub basic_auth: BasicAuth,
+        /// The `Authorization` header: `type` (default `Bearer`), and `credentials` or `credentials_file`.
+        #[serde(deserialize_with = "shape::authorization", serialize_with = "shape::without_unset")]
+        pub authorization: Authorization,
+        /// More request headers, such as `X-Scope-OrgID`.
+        #[serde(deserialize_with = "shape::headers")]
+        pub headers: BTreeMap<String, SecretText>,
+        /// TLS options, as in Prometheus: `ca_file`, `cert_file`, `key_file`, `server_name` and others.
+        pub tls_config: TlsOptions,
+        /// Labels that are added to all exported data, unless it has a label of the same name.
+        pub external_labels: BTreeMap<String, String>,
+        /// The time limit for a request.
+        pub remote_timeout: Period = Period::from_secs(30),
+        /// How long new data is collected before it is sent.
+        pub batch_send_deadline: Period = Period::from_secs(2),
+        /// How long the remote store may take to make accepted data durable. Data that it accepted within this time before
+        /// an outage or restart is sent again.
+        pub flush_delay: Period = Period::from_secs(30),
+        /// How much of the existing history the first export includes.
+        pub initial_backfill: Period,
     }
 }
 
-impl Config {
+impl ExportConfig {
     /// Each invalid key with a message that names it. Reads no files.
     pub fn problems(&self) -> Vec<(String, String)> {
-        AddedConfig::from(self).problems(self)
+        let logs = named("export.logs", self.logs.destination().problems());
+        [named("export.samples", self.samples.problems()), logs].concat()
     }
 
     /// Each key whose file is unusable, for `check-config`. At run time, the export waits for the file.
     pub fn file_problems(&self) -> Vec<(String, String)> {
-        AddedConfig::from(self).file_problems()
-    }
-}
-
-impl From<&Config> for AddedConfig {
-    fn from(config: &Config) -> AddedConfig {
-        AddedConfig { samples: config.samples.http_config(), logs: config.logs.destination().http_config() }
-    }
-}
-
-impl AddedConfig {
-    /// As [`Config::problems`], for the whole section.
-    pub fn problems(&self, config: &Config) -> Vec<(String, String)> {
-        let logs = named("export.logs", config.logs.destination().problems(&self.logs));
-        [named("export.samples", config.samples.problems(&self.samples)), logs].concat()
-    }
-
-    /// As [`Config::file_problems`], for the whole section.
-    pub fn file_problems(&self) -> Vec<(String, String)> {
-        [
-            named("export.samples", file_problems(&self.samples)),
-            named("export.logs", file_problems(&self.logs)),
-        ]
-        .concat()
+        let logs = named("export.logs", self.logs.destination().file_problems());
+        [named("export.samples", self.samples.file_problems()), logs].concat()
     }
 }
 
@@ -158,36 +90,7 @@ pub(crate) fn named(section: &str, problems: Vec<Problem>) -> Vec<(String, Strin
     problems.into_iter().map(name).collect()
 }
 
-/// Validates a destination's HTTP options.
-pub(crate) fn settings(http: &HttpConfig) -> Result<Arc<HttpSettings>, Problem> {
-    let http = without_empty_tables(http);
-    // Released configurations may rely on the lenient rules for these keys.
-    let mut added = http.clone();
-    added.authorization = None;
-    added.basic_auth.take_if(|table| table.username_file.as_os_str().is_empty());
-    added.strict_settings().and_then(|_| http.settings()).map(Arc::new).map_err(|(key, problem)| {
-        match key.split_once('.') {
-            Some((table, key)) => (table, format!("`{key}` {problem}")),
-            None if key == "basic_auth" && http.authorization.is_some() => ("authorization", problem),
-            None => (key, problem),
-        }
-    })
-}
-
-pub(crate) fn file_problems(http: &HttpConfig) -> Vec<Problem> {
-    let problems = without_empty_tables(http).file_problems();
-    problems.into_iter().map(|(key, error)| (key, error.message)).collect()
-}
-
-/// The shipped configuration lists both kinds of authentication as empty tables.
-fn without_empty_tables(http: &HttpConfig) -> HttpConfig {
-    let mut http = http.clone();
-    http.basic_auth.take_if(|table| *table == quorate_fetch::BasicAuth::default());
-    http.authorization.take_if(|table| *table == quorate_fetch::Authorization::default());
-    http
-}
-
-impl Destination {
+impl DestinationConfig {
     /// Whether it has a URL.
     pub fn is_enabled(&self) -> bool {
         !self.url.expose().is_empty()
@@ -204,25 +107,29 @@ impl Destination {
         Ok(Request { method: http::Method::POST, headers, ..Request::get(url) })
     }
 
-    /// Its own authentication and TLS options.
-    pub(crate) fn http_config(&self) -> HttpConfig {
-        let mut http = HttpConfig::default();
-        let (basic, header) =
-            (http.basic_auth.get_or_insert_default(), http.authorization.get_or_insert_default());
-        let Destination { basic_auth, authorization, tls_config, .. } = self.clone();
-        basic.username = basic_auth.username.unwrap_or_default();
-        basic.password = basic_auth.password;
-        basic.password_file = basic_auth.password_file.unwrap_or_default();
-        header.r#type = authorization.scheme.unwrap_or_default();
-        header.credentials = authorization.credentials;
-        header.credentials_file = authorization.credentials_file.unwrap_or_default();
-        http.tls_config = tls_config;
-        http
+    /// Validates its HTTP options.
+    pub(crate) fn settings(&self) -> Result<Arc<HttpSettings>, Problem> {
+        let http = self.http_config();
+        // Released configurations may rely on the lenient rules for these keys.
+        let mut strict = http.clone();
+        strict.authorization = None;
+        strict.basic_auth.take_if(|table| table.username_file.as_os_str().is_empty());
+        strict.strict_settings().and_then(|_| http.settings()).map(Arc::new).map_err(|(key, problem)| {
+            match key.split_once('.') {
+                Some((table, key)) => (table, format!("`{key}` {problem}")),
+                None if key == "basic_auth" && http.authorization.is_some() => ("authorization", problem),
+                None => (key, problem),
+            }
+        })
     }
 
-    pub(crate) fn problems(&self, http: &HttpConfig) -> Vec<Problem> {
+    pub(crate) fn file_problems(&self) -> Vec<Problem> {
+        self.http_config().file_problems().into_iter().map(|(key, error)| (key, error.message)).collect()
+    }
+
+    pub(crate) fn problems(&self) -> Vec<Problem> {
         let url = self.parse_url().err().filter(|_| self.is_enabled());
-        let client = settings(http).err().or_else(|| self.replaced_header(http));
+        let client = self.settings().err().or_else(|| self.replaced_header());
         let all = [url, self.header_map().err(), client, self.check_labels().err()];
         let periods = [
             ("remote_timeout", self.remote_timeout, 100, 600_000),
@@ -254,7 +161,8 @@ impl Destination {
     }
 
     /// A header that `http_headers` would silently replace.
-    fn replaced_header(&self, http: &HttpConfig) -> Option<Problem> {
+    fn replaced_header(&self) -> Option<Problem> {
+        let http = self.http_config();
         let mut taken = self.headers.keys().map(String::as_str).chain(RESERVED_HEADERS);
         let name = taken.find(|name| http.has_header(name))?;
         Some((
@@ -283,14 +191,14 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    fn config(mut samples: Value) -> Config {
+    fn config(mut samples: Value) -> ExportConfig {
         samples.as_object_mut().unwrap().entry("url").or_insert("https://store.example/write".into());
         serde_json::from_value(json!({ "samples": samples })).unwrap()
     }
 
     #[test]
     fn problems_name_the_key_and_show_no_secret() {
-        assert_eq!(Config::default().problems(), []);
+        assert_eq!(ExportConfig::default().problems(), []);
         assert_eq!(config(json!({"basic_auth": {"username": "a"}, "flush_delay": "0s"})).problems(), []);
         for (key, samples) in [
             ("url", json!({"url": "ann:hunter2@store:8428/write"})),
@@ -330,7 +238,7 @@ mod tests {
     #[test]
     fn only_added_keys_are_validated_strictly() {
         let header = |name: &str| json!({"http_headers": {name: {"values": ["a"]}}});
-        for (http, expect) in [
+        for (mut http, expect) in [
             (json!({"basic_auth": {"username": "a", "username_file": "/f"}}), Some("basic_auth")),
             (json!({"bearer_token": ""}), Some("bearer_token")),
             (header("Proxy-Authorization"), Some("http_headers")),
@@ -340,8 +248,8 @@ mod tests {
             (json!({"basic_auth": {"username": "a:b"}}), None),
             (json!({"authorization": {"type": "Basic", "credentials": ""}}), None),
         ] {
-            let samples = config(json!({"headers": {"X-Team": "ops"}})).samples;
-            let problems = samples.problems(&serde_json::from_value(http.clone()).unwrap());
+            http["headers"] = json!({"X-Team": "ops"});
+            let problems = config(http.clone()).samples.problems();
             assert_eq!(problems.first().map(|(key, _)| *key), expect, "{http}");
         }
     }
@@ -351,9 +259,9 @@ mod tests {
         for key in ["basic_auth", "authorization", "headers"] {
             let section = json!({key: "hunter2"});
             let errors = [
-                serde_json::from_value::<Destination>(section.clone()).unwrap_err(),
-                serde_json::from_value::<LogDestination>(section.clone()).unwrap_err(),
-                serde_json::from_value::<crate::remote_read::RemoteRead>(section).unwrap_err(),
+                serde_json::from_value::<DestinationConfig>(section.clone()).unwrap_err(),
+                serde_json::from_value::<LogDestinationConfig>(section.clone()).unwrap_err(),
+                serde_json::from_value::<crate::remote_read::RemoteReadConfig>(section).unwrap_err(),
             ];
             assert!(!format!("{errors:?}").contains("hunter2"), "{errors:?}");
         }

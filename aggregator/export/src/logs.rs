@@ -16,11 +16,13 @@ mod rejection;
 mod repeats;
 mod response;
 
-pub use config::LogDestination;
+#[doc(hidden)]
+pub use crate::compat::LogDestination;
+pub use config::LogDestinationConfig;
 pub(crate) use reader::LIMIT_ERRORS;
 pub use reader::LokiReader;
 
-use crate::{Backoff, Client, HttpConfig, SendError, SendErrorKind, Stats, reason};
+use crate::{Backoff, Client, SendError, SendErrorKind, Stats, reason};
 use encode::{Encoder, ExportedLine};
 use quorate_common::clock::Clock;
 use quorate_common::model::label::Labels;
@@ -64,21 +66,8 @@ impl LogExporter {
     ///
     /// # Errors
     /// The destination is invalid.
-    pub async fn open(
-        config: &LogDestination,
-        follower: Follower,
-        (clock, stats): (Arc<dyn Clock>, Arc<Stats>),
-    ) -> Result<LogExporter, String> {
-        LogExporter::with_http(config, &config.destination().http_config(), follower, clock, stats).await
-    }
-
-    /// As [`LogExporter::open`], with `http` in place of the destination's authentication and TLS options.
-    ///
-    /// # Errors
-    /// The destination is invalid.
-    pub async fn with_http(
-        config: &LogDestination,
-        http: &HttpConfig,
+    pub async fn from_config(
+        config: &LogDestinationConfig,
         follower: Follower,
         clock: Arc<dyn Clock>,
         stats: Arc<Stats>,
@@ -87,9 +76,8 @@ impl LogExporter {
         let started = WallTime(clock.now().wall.0.saturating_sub(backfill_ns));
         let mut exporter = LogExporter {
             follower,
-            client: Client::with_http(
+            client: Client::from_config(
                 &config.destination(),
-                http,
                 &[("content-type", "application/x-protobuf")],
             )?,
             encoder: Encoder {

@@ -2,17 +2,21 @@
 //!
 //! Queries run on threads of their own. Each request runs on the async runtime, while its thread polls for cancellation.
 
-use crate::config::{file_problems, named, settings};
+#[doc(hidden)]
+pub use crate::compat::RemoteRead;
+
+use crate::DestinationConfig;
+use crate::config::named;
+use crate::http_section::http_section;
 use crate::logs::LIMIT_ERRORS;
-use crate::{Authorization, BasicAuth, Destination};
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Method, StatusCode};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::BootTime;
 use quorate_common::quantity::Period;
 use quorate_fetch::{
-    Dialer, FetchError, HttpClient, HttpConfig, HttpOptions, HttpSettings, Request, SecretText, TlsOptions,
-    Trace, reason,
+    Authorization, BasicAuth, Dialer, FetchError, HttpClient, HttpOptions, HttpSettings, Request, SecretText,
+    TlsOptions, Trace, reason, shape,
 };
 use quorate_promql::Budget;
 use quorate_query::remote::{ApiRequest, RemoteError, Transport};
@@ -33,28 +37,31 @@ const POLL_EVERY: Duration = Duration::from_millis(50);
 /// After a timeout, requests fail at once for this long, so that a hung store does not occupy all query threads.
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// The section `[remote_read]`.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct RemoteRead {
-    /// The base URL of the store's Prometheus HTTP API, as for a Grafana data source, such as
-    /// `http://victoria-metrics:8428`. If it is empty, queries read only the local history.
-    pub url: SecretText,
-    /// Basic authentication: `username`, and `password` or `password_file`.
-    #[serde(deserialize_with = "quorate_fetch::shape::basic_auth")]
-    pub basic_auth: BasicAuth,
-    /// The `Authorization` header: `type` (default `Bearer`), and `credentials` or `credentials_file`.
-    #[serde(deserialize_with = "quorate_fetch::shape::authorization")]
-    pub authorization: Authorization,
-    /// More request headers, such as `X-Scope-OrgID`.
-    #[serde(deserialize_with = "quorate_fetch::shape::headers")]
-    pub headers: BTreeMap<String, SecretText>,
-    /// TLS options, as in Prometheus: `ca_file`, `cert_file`, `key_file`, `server_name` and others.
-    pub tls_config: TlsOptions,
-    /// The time limit for a request.
-    pub remote_timeout: Period,
-    /// Also read ranges that the local history covers, for queries and rules across shards.
-    pub read_recent: bool,
+http_section! {
+    /// The section `[remote_read]`.
+    #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+    #[serde(default, deny_unknown_fields)]
+    #[non_exhaustive]
+    pub struct RemoteReadConfig {
+        /// The base URL of the store's Prometheus HTTP API, as for a Grafana data source, such as
+        /// `http://victoria-metrics:8428`. If it is empty, queries read only the local history.
+        pub url: SecretText,
+        /// Basic authentication: `username`, and `password` or `password_file`.
+        #[serde(deserialize_with = "shape::basic_auth", serialize_with = "shape::without_unset")]
+        pub basic_auth: BasicAuth,
+        /// The `Authorization` header: `type` (default `Bearer`), and `credentials` or `credentials_file`.
+        #[serde(deserialize_with = "shape::authorization", serialize_with = "shape::without_unset")]
+        pub authorization: Authorization,
+        /// More request headers, such as `X-Scope-OrgID`.
+        #[serde(deserialize_with = "shape::headers")]
+        pub headers: BTreeMap<String, SecretText>,
+        /// TLS options, as in Prometheus: `ca_file`, `cert_file`, `key_file`, `server_name` and others.
+        pub tls_config: TlsOptions,
+        /// The time limit for a request.
+        pub remote_timeout: Period = Period::from_secs(10),
+        /// Also read ranges that the local history covers, for queries and rules across shards.
+        pub read_recent: bool,
+    }
 }
 
 /// Sends remote reads over HTTP.
@@ -82,39 +89,22 @@ struct State {
     is_failing: bool,
 }
 
-impl Default for RemoteRead {
-    fn default() -> RemoteRead {
-        let Destination { url, basic_auth, authorization, headers, tls_config, .. } = Destination::default();
-        let remote_timeout = Period::from_secs(10);
-        RemoteRead { url, basic_auth, authorization, headers, tls_config, remote_timeout, read_recent: false }
-    }
-}
-
-impl RemoteRead {
+impl RemoteReadConfig {
     /// The settings that it shares with the export.
-    pub fn destination(&self) -> Destination {
-        let RemoteRead { url, basic_auth, authorization, headers, tls_config, remote_timeout, .. } =
-            self.clone();
-        Destination {
+    pub fn destination(&self) -> DestinationConfig {
+        let RemoteReadConfig { url, headers, remote_timeout, .. } = self.clone();
+        DestinationConfig {
             url,
-            basic_auth,
-            authorization,
             headers,
-            tls_config,
             remote_timeout,
-            ..Destination::default()
+            ..DestinationConfig::default().with_http_config(self.http_config())
         }
     }
 
     /// Each invalid key with a message that names it. Reads no files.
     pub fn problems(&self) -> Vec<(String, String)> {
-        self.problems_with(&self.destination().http_config())
-    }
-
-    /// As [`RemoteRead::problems`], with `http` in place of the section's authentication and TLS options.
-    pub fn problems_with(&self, http: &HttpConfig) -> Vec<(String, String)> {
         let destination = self.destination();
-        let mut problems = destination.problems(http);
+        let mut problems = destination.problems();
         if destination.request().is_ok_and(|request| request.url.path().contains("/api/v1")) {
             problems.push(("url", "expected the base URL, without `/api/v1/...`".to_owned()));
         }
@@ -126,12 +116,7 @@ impl RemoteRead {
 
     /// Each key whose file is unusable, for `check-config`.
     pub fn file_problems(&self) -> Vec<(String, String)> {
-        RemoteRead::file_problems_of(&self.destination().http_config())
-    }
-
-    /// As [`RemoteRead::file_problems`], for all of the section's HTTP options.
-    pub fn file_problems_of(http: &HttpConfig) -> Vec<(String, String)> {
-        named("remote_read", file_problems(http))
+        named("remote_read", self.destination().file_problems())
     }
 }
 
@@ -139,35 +124,27 @@ impl HttpTransport {
     /// Creates a transport on the current runtime. It connects on its first request.
     ///
     /// # Errors
-    /// The section is invalid, as [`RemoteRead::problems`] reports.
-    pub fn new(config: &RemoteRead) -> Result<HttpTransport, String> {
-        HttpTransport::with_http(config, &config.destination().http_config())
-    }
-
-    /// As [`HttpTransport::new`], with `http` in place of the section's authentication and TLS options.
-    ///
-    /// # Errors
-    /// The section is invalid.
-    pub fn with_http(config: &RemoteRead, http: &HttpConfig) -> Result<HttpTransport, String> {
-        HttpTransport::open(config, http, "remote_read", RESPONSE_BYTES_MAX)
+    /// The section is invalid, as [`RemoteReadConfig::problems`] reports.
+    pub fn from_config(config: &RemoteReadConfig) -> Result<HttpTransport, String> {
+        HttpTransport::open(config, "remote_read", RESPONSE_BYTES_MAX)
     }
 
     /// A transport for Loki's API, whose paths are like those of Prometheus below `/loki`.
-    pub(crate) fn for_logs(config: &RemoteRead, http: &HttpConfig) -> Result<HttpTransport, String> {
-        HttpTransport::open(config, http, "remote_read_logs", LOG_RESPONSE_BYTES_MAX)
+    pub(crate) fn for_logs(config: &RemoteReadConfig) -> Result<HttpTransport, String> {
+        HttpTransport::open(config, "remote_read_logs", LOG_RESPONSE_BYTES_MAX)
     }
 
     fn open(
-        config: &RemoteRead,
-        http: &HttpConfig,
+        config: &RemoteReadConfig,
         section: &'static str,
         body_bytes_max: u64,
     ) -> Result<HttpTransport, String> {
         let named = |(key, message)| format!("`{section}.{key}`: {message}");
-        let (base, settings) =
-            (config.destination().request().map_err(named)?, settings(http).map_err(named)?);
+        let destination = config.destination();
+        let base = destination.request().map_err(named)?;
+        let settings = destination.settings().map_err(named)?;
         let options = HttpOptions {
-            tls: http.tls_config.clone(),
+            tls: config.tls_config.clone(),
             keep_alive: true,
             gzip: true,
             body_bytes_max,
@@ -291,7 +268,7 @@ mod tests {
     use quorate_promql::{Limits, Overrun, Stop};
     use serde_json::json;
 
-    fn config(section: serde_json::Value) -> RemoteRead {
+    fn config(section: serde_json::Value) -> RemoteReadConfig {
         serde_json::from_value(section).unwrap()
     }
 
@@ -302,7 +279,7 @@ mod tests {
 
     #[test]
     fn problems_name_the_key_and_show_no_secret() {
-        assert_eq!(RemoteRead::default().problems(), []);
+        assert_eq!(RemoteReadConfig::default().problems(), []);
         for (key, section) in [
             ("remote_read.url", json!({"url": "https://ann:hunter2@store.example/api/v1/read"})),
             ("remote_read.url", json!({"url": "ann:hunter2@store.example"})),
@@ -319,7 +296,7 @@ mod tests {
     #[tokio::test]
     async fn names_and_parameters_are_escaped() {
         let transport =
-            HttpTransport::new(&config(json!({"url": "https://store.example/prometheus/"}))).unwrap();
+            HttpTransport::from_config(&config(json!({"url": "https://store.example/prometheus/"}))).unwrap();
         let (get, post) = (
             transport.shared.request(&values_of("a/b", false)),
             transport.shared.request(&values_of("a", true)),
@@ -338,7 +315,7 @@ mod tests {
         let send = async |timeout: &str, stop: Option<Stop>| {
             let url = format!("http://{}", hung.local_addr().unwrap());
             let transport =
-                HttpTransport::new(&config(json!({"url": url, "remote_timeout": timeout}))).unwrap();
+                HttpTransport::from_config(&config(json!({"url": url, "remote_timeout": timeout}))).unwrap();
             let send = move || {
                 let sent = transport.send(values_of("a", false), &Budget::new(Limits::default(), &|| stop));
                 (sent.unwrap_err(), transport.shared.state().paused.is_some())

@@ -1,15 +1,19 @@
 //! The `[rules]` config section.
 
+#[doc(hidden)]
+pub use crate::compat::AddedConfig;
 pub use crate::usage_thresholds::Percent;
 
+use quorate_common::config_subset;
 use quorate_common::quantity::Period;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 /// Where rule files are, and which rules are enabled.
-#[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
+#[derive(Clone, Debug, PartialEq, serde::Deserialize, serde::Serialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Config {
+#[non_exhaustive]
+pub struct RulesConfig {
     /// Rule files: Quorate TOML, Prometheus YAML, or simple rules in JSON. Paths may contain `*`, `?` and `[a-z]`.
     /// A rule with the same name as a built-in rule overrides it.
     pub files: Vec<String>,
@@ -43,23 +47,39 @@ pub struct Config {
     pub memory_threshold: Percent,
     /// Filesystem usage above which the built-in rule `DiskUsageHigh` fires. Also set by `DISK_ALERT_THRESHOLD`.
     pub disk_threshold: Percent,
-}
-
-/// The keys that were added to [`Config`].
-#[derive(Clone, Debug, Default, PartialEq, serde::Deserialize, serde::Serialize)]
-#[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
-pub struct AddedConfig {
     /// Thresholds of built-in rules for the nodes or series with certain labels, `[[rules.threshold]]`. Each has
     /// `rule`, `value` and, unless it is for all series, `match`. See docs/reference/alerts.md.
     pub threshold: Vec<crate::LabelThreshold>,
 }
 
+config_subset! {
+    /// The keys that a [`RuleSet`](crate::RuleSet) is compiled with, and keeps. New keys go in [`RulesConfig`].
+    #[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
+    #[serde(default, deny_unknown_fields)]
+    pub struct Config: RulesConfig {
+        pub files: Vec<String>,
+        pub log_files: Vec<String>,
+        pub interval: Period,
+        pub presets: Vec<String>,
+        pub enabled: Vec<String>,
+        #[serde(alias = "disabled")]
+        pub off: Vec<String>,
+        pub external_url: String,
+        pub external_labels: BTreeMap<String, String>,
+        #[serde(alias = "alert_retention")]
+        pub alerts_kept: Period,
+        pub stop_grace: Period,
+        pub cpu_threshold: Percent,
+        pub memory_threshold: Percent,
+        pub disk_threshold: Percent,
+    }
+}
+
 const DAY_S: u64 = 86_400;
 
-impl Default for Config {
-    fn default() -> Config {
-        Config {
+impl Default for RulesConfig {
+    fn default() -> RulesConfig {
+        RulesConfig {
             files: vec!["/etc/quorate/rules.d/*".to_owned()],
             log_files: Vec::new(),
             interval: Period::from_secs(15),
@@ -73,7 +93,15 @@ impl Default for Config {
             cpu_threshold: Percent::CPU,
             memory_threshold: Percent::MEMORY,
             disk_threshold: Percent::DISK,
+            threshold: Vec::new(),
         }
+    }
+}
+
+impl RulesConfig {
+    /// The keys that rules are compiled with.
+    pub fn for_rule_set(&self) -> Config {
+        self.clone().into()
     }
 }
 

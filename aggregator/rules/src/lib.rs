@@ -9,6 +9,7 @@
 //! expands labels and annotations. Expressions are PromQL or, in a [`LogRule`], LogQL.
 
 mod adjust;
+mod compat;
 pub mod config;
 mod export;
 pub mod field_reader;

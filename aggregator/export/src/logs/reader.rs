@@ -4,9 +4,8 @@
 //! that fills a page is read by splitting the selector.
 
 use super::response::{self, Pairs, Row};
-use super::{LogDestination, query};
-use crate::HttpConfig;
-use crate::remote_read::{HttpTransport, RemoteRead};
+use super::{LogDestinationConfig, query};
+use crate::remote_read::{HttpTransport, RemoteReadConfig};
 use quorate_common::model::label::Labels;
 use quorate_common::model::time::WallTime;
 use quorate_common::quantity::Period;
@@ -72,9 +71,8 @@ impl LokiReader {
     ///
     /// # Errors
     /// The URL or the destination is invalid.
-    pub fn new(
-        export: &LogDestination,
-        http: &HttpConfig,
+    pub fn from_config(
+        export: &LogDestinationConfig,
         base_url: &str,
         timeout: Period,
     ) -> Result<LokiReader, String> {
@@ -83,13 +81,13 @@ impl LokiReader {
         let mut headers = export.destination().headers;
         // Otherwise Loki returns structured metadata as stream labels.
         headers.insert("X-Loki-Response-Encoding-Flags".to_owned(), "categorize-labels".into());
-        let config = RemoteRead {
+        let config = RemoteReadConfig {
             url: url.as_str().into(),
             headers,
             remote_timeout: timeout,
-            ..RemoteRead::default()
+            ..RemoteReadConfig::default().with_http_config(export.http_config())
         };
-        let transport = Box::new(HttpTransport::for_logs(&config, http)?);
+        let transport = Box::new(HttpTransport::for_logs(&config)?);
         Ok(LokiReader::with_transport(transport, export.external_labels.clone()))
     }
 

@@ -4,7 +4,7 @@
 use super::batch::Batch;
 use super::partial::PartialWrite;
 use super::rejected_series::{Groups, RejectedSeries};
-use crate::{Backoff, Client, Destination, HttpConfig, SendError, SendErrorKind, Stats, reason};
+use crate::{Backoff, Client, DestinationConfig, SendError, SendErrorKind, Stats, reason};
 use bytes::Bytes;
 use quorate_common::rng::SystemRng;
 use std::ops::Range;
@@ -35,13 +35,12 @@ pub(super) struct Sender {
 
 impl Sender {
     pub(crate) fn new(
-        destination: &Destination,
-        http: &HttpConfig,
+        destination: &DestinationConfig,
         stats: Arc<Stats>,
         rejected: Arc<Mutex<RejectedSeries>>,
     ) -> Result<Sender, String> {
         Ok(Sender {
-            client: Client::with_http(destination, http, &HEADERS)?,
+            client: Client::from_config(destination, &HEADERS)?,
             stats,
             rejections: 0,
             rejected,

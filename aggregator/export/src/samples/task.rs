@@ -8,7 +8,7 @@ use super::progress::{Progress, Round};
 use super::reader::{Job, Outcome, Reader};
 use super::sender::Sender;
 use super::{Members, SampleExport};
-use crate::{Backoff, Client, Destination, HttpConfig, SendError, SendErrorKind, Stats, reason};
+use crate::{Backoff, Client, DestinationConfig, SendError, SendErrorKind, Stats, reason};
 use futures_util::future::try_join_all;
 use quorate_common::clock::Clock;
 use quorate_common::model::node::NodeId;
@@ -35,7 +35,7 @@ const INTERRUPTIONS_MAX: u32 = 2;
 /// The export task.
 pub struct Exporter {
     handle: SampleExport,
-    destination: Destination,
+    destination: DestinationConfig,
     stats: Arc<Stats>,
     feed: Arc<Feed>,
     reader: Reader,
@@ -69,29 +69,15 @@ impl Exporter {
     ///
     /// # Errors
     /// The destination is invalid, or the store is in memory or has an exporter already.
-    pub fn open(
-        destination: &Destination,
-        (store, members): (Arc<Db>, Members),
-        clock: Arc<dyn Clock>,
-        stats: Arc<Stats>,
-    ) -> Result<Exporter, String> {
-        Exporter::with_http(destination, &destination.http_config(), Source { store, members }, clock, stats)
-    }
-
-    /// As [`Exporter::open`], with `http` in place of the destination's authentication and TLS options.
-    ///
-    /// # Errors
-    /// As for [`Exporter::open`].
-    pub fn with_http(
-        destination: &Destination,
-        http: &HttpConfig,
+    pub fn from_config(
+        destination: &DestinationConfig,
         source: Source,
         clock: Arc<dyn Clock>,
         stats: Arc<Stats>,
     ) -> Result<Exporter, String> {
         let Source { store, members } = source;
         let rejected = Arc::default();
-        let sender = || Sender::new(destination, http, stats.clone(), Arc::clone(&rejected));
+        let sender = || Sender::new(destination, stats.clone(), Arc::clone(&rejected));
         let (prober, senders) = (sender()?, (0..SENDERS).map(|_| sender()).collect::<Result<_, _>>()?);
         let history_ns =
             i64::try_from(destination.initial_backfill.duration().as_nanos()).unwrap_or(i64::MAX);
@@ -103,7 +89,7 @@ impl Exporter {
             stats,
             feed: feed.ok_or("the sample store cannot be exported")?,
             reader: Reader { store, members, external_labels, clock, limits: None },
-            limits: LimitMonitor::new(Client::with_http(destination, http, &[])?),
+            limits: LimitMonitor::new(Client::from_config(destination, &[])?),
             prober,
             senders,
             progress: Progress::default(),

@@ -65,8 +65,13 @@ impl World {
         });
         let (stats, destination) =
             (Arc::new(Stats::new(Signal::Samples)), serde_json::from_value(destination).unwrap());
-        let exporter =
-            Exporter::open(&destination, (store.clone(), members), clock.clone(), stats.clone()).unwrap();
+        let exporter = Exporter::from_config(
+            &destination,
+            Source::new(store.clone(), members),
+            clock.clone(),
+            stats.clone(),
+        )
+        .unwrap();
         let export = exporter.handle();
         tokio::spawn(exporter.run());
         World { store, clock, stats, remote, export, written: BTreeSet::new(), _dir: dir }
