@@ -94,7 +94,7 @@ async fn check_logins(Upgrade { cluster, .. }: &Upgrade, password: &str) {
     }
 }
 
-/// The holder is stored as part of the reason, so an equal reason does not show that it is still recognised.
+/// The holder is migrated from the reason, so an equal reason does not show that it is still recognised.
 async fn check_reservation(upgrade: &Upgrade, holder: &str) {
     for (holder, code) in [("another-job", 1), (holder, 0)] {
         let ended =

@@ -46,7 +46,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ),
     ("aggregator/notify", &["common", "fetch", "promql", "regexp", "template", "rules", "alerting", "db"]),
     ("aggregator/import", &["common", "rules", "notify"]),
-    ("aggregator/checks", &["common", "probe", "tsdb", "promql", "query", "identity", "ingest"]),
+    ("aggregator/checks", &["common", "db", "probe", "tsdb", "promql", "query", "identity", "ingest"]),
     (
         "aggregator/analysis",
         &[
@@ -57,13 +57,13 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "aggregator/causes",
         &[
-            "common", "tsdb", "promql", "query", "rules", "identity", "alerting", "notify", "logs", "logql",
-            "checks", "analysis",
+            "common", "db", "tsdb", "promql", "query", "rules", "identity", "alerting", "notify", "logs",
+            "logql", "checks", "analysis",
         ],
     ),
-    ("aggregator/dashboards", &["common", "identity"]),
+    ("aggregator/dashboards", &["common", "db", "identity"]),
     ("aggregator/login", &["common", "fetch"]),
-    ("aggregator/status-page", &["common", "checks", "identity", "tsdb"]),
+    ("aggregator/status-page", &["common", "db", "checks", "identity", "tsdb"]),
     (
         "aggregator/api",
         &[

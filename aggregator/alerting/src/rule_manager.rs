@@ -10,6 +10,7 @@
 mod adjust;
 mod definitions;
 mod overrides;
+mod storage;
 
 pub use adjust::ListedThreshold;
 
@@ -87,8 +88,14 @@ impl RuleError {
 /// A rule and its evaluation group.
 pub type Placed = (Group, Arc<Rule>);
 
-/// The stored rows by name: API-created rules, and overrides.
-type Definitions = BTreeMap<String, Definition>;
+/// What was changed through the API.
+#[derive(PartialEq)]
+struct Stored {
+    /// API-created rules, by name.
+    rules: BTreeMap<String, Definition>,
+    /// By the rule's id.
+    overrides: BTreeMap<String, Override>,
+}
 
 /// The rule manager. Clones share state.
 #[derive(Clone)]
@@ -102,7 +109,7 @@ pub struct RuleManager {
     /// The thresholds of the configuration.
     configured: Option<watch::Receiver<Vec<LabelThreshold>>>,
     /// This lock serialises all rule changes.
-    made: Arc<Mutex<Definitions>>,
+    made: Arc<Mutex<Stored>>,
     /// The nodes whose series selectors are checked against.
     fleet: Option<watch::Receiver<Arc<Snapshot>>>,
     logs: Logs,
@@ -192,9 +199,7 @@ impl RuleManager {
 
     /// Definitions of API-created rules, by name.
     pub async fn made(&self) -> BTreeMap<String, Definition> {
-        let mut rows = self.made.lock().await.clone();
-        rows.retain(|_, row| !Override::is_row(row));
-        rows
+        self.made.lock().await.rules.clone()
     }
 
     /// Finds an active or paused rule by id, or by name if that is unique.
@@ -216,7 +221,7 @@ impl RuleManager {
         let new = compile(&definition)?;
         let name = new.1.name.to_string();
         self.check_free(&name, &made)?;
-        if made.len() >= RULES_MAX {
+        if made.rules.len() >= RULES_MAX {
             return Err(RuleError::TooMany);
         }
         // First, so that a rule that is created paused never fires.
@@ -239,7 +244,7 @@ impl RuleManager {
             return Ok(self.find(&found.1.id).unwrap_or(found));
         }
         let old = self.owned(id)?;
-        let mut definition = made.get(&old).cloned().ok_or_else(|| RuleError::NotFound(old.clone()))?;
+        let mut definition = made.rules.get(&old).cloned().ok_or_else(|| RuleError::NotFound(old.clone()))?;
         definition.change(changes);
         let new = compile(&definition)?;
         let name = new.1.name.to_string();
@@ -263,9 +268,9 @@ impl RuleManager {
     pub async fn delete(&self, id: &str, by: &str) -> Result<(), RuleError> {
         let mut made = self.lock_current().await?;
         // A rule that is shadowed by a file is not active, but can still be deleted.
-        let name = if made.contains_key(id) { id.to_owned() } else { self.owned(id)? };
-        self.registry.delete_rule(by, &name, self.clock.now().wall).await?;
-        let removed = made.remove(&name).and_then(|definition| compile(&definition).ok());
+        let name = if made.rules.contains_key(id) { id.to_owned() } else { self.owned(id)? };
+        storage::delete_rule(&self.registry, by, &name, self.clock.now().wall).await?;
+        let removed = made.rules.remove(&name).and_then(|definition| compile(&definition).ok());
         self.publish(&made);
         match removed {
             Some((_, rule)) => self.forget_pause(&rule.id, &mut made, by).await,
@@ -274,7 +279,7 @@ impl RuleManager {
     }
 
     /// Keeps a later rule with this id from starting paused.
-    async fn forget_pause(&self, id: &str, made: &mut Definitions, by: &str) -> Result<(), RuleError> {
+    async fn forget_pause(&self, id: &str, made: &mut Stored, by: &str) -> Result<(), RuleError> {
         self.store(&Override { paused: None, ..Override::of(made, id) }, made, by).await?;
         self.publish(made);
         Ok(())
@@ -285,21 +290,21 @@ impl RuleManager {
         old: Option<String>,
         name: String,
         definition: Definition,
-        made: &mut BTreeMap<String, Definition>,
+        made: &mut Stored,
         by: &str,
     ) -> Result<Placed, RuleError> {
         let row = RuleRow { name: name.clone(), definition: definition.to_string() };
-        self.registry.write_rule(by, (old.as_deref(), &row), self.clock.now().wall).await?;
+        storage::write_rule(&self.registry, by, old.as_deref(), &row, self.clock.now().wall).await?;
         if let Some(old) = old {
-            made.remove(&old);
+            made.rules.remove(&old);
         }
-        made.insert(name.clone(), definition);
+        made.rules.insert(name.clone(), definition);
         self.publish(made);
         self.find(&name).inspect(|(_, rule)| log_warning(rule))
     }
 
     /// Locks the API-created rules, after applying the changes of other shards.
-    async fn lock_current(&self) -> Result<MutexGuard<'_, BTreeMap<String, Definition>>, RegistryError> {
+    async fn lock_current(&self) -> Result<MutexGuard<'_, Stored>, RegistryError> {
         let mut made = self.made.lock().await;
         if self.registry.postgres().is_some() {
             let stored = load(&self.registry).await?;
@@ -311,7 +316,7 @@ impl RuleManager {
         Ok(made)
     }
 
-    fn publish(&self, made: &BTreeMap<String, Definition>) {
+    fn publish(&self, made: &Stored) {
         let files = self.files.borrow().clone();
         let (active, paused) = self.merged(&files, made);
         self.paused.send_replace(paused);
@@ -329,7 +334,7 @@ impl RuleManager {
         }
     }
 
-    fn check_free(&self, name: &str, made: &BTreeMap<String, Definition>) -> Result<(), RuleError> {
+    fn check_free(&self, name: &str, made: &Stored) -> Result<(), RuleError> {
         let files = self.files.borrow();
         let of_name = |group: &&Group| group.rules.iter().any(|rule| *rule.name == *name);
         let file = files.groups.iter().filter(of_name).find_map(|group| match &group.origin {
@@ -338,7 +343,7 @@ impl RuleManager {
         });
         match file {
             Some(file) => Err(RuleError::OfFile(name.to_owned(), file)),
-            None if made.contains_key(name) => Err(RuleError::Known(name.to_owned())),
+            None if made.rules.contains_key(name) => Err(RuleError::Known(name.to_owned())),
             None => Ok(()),
         }
     }

@@ -4,6 +4,7 @@ mod definition;
 mod expressions;
 mod service;
 mod setup;
+mod storage;
 mod unchecked;
 
 pub use expressions::expression_problems;
@@ -16,12 +17,13 @@ use quorate_common::records::FleetRecords;
 use quorate_common::shutdown::Shutdown;
 use quorate_health::{Config, QuorumCheck, QuorumControl};
 use quorate_identity::auth_cache::AuthCache;
-use quorate_identity::registry::{QuorumRow, Registry, RegistryError};
+use quorate_identity::registry::{Registry, RegistryError};
 use quorate_probe::AllowList;
 use quorate_tsdb::Select;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
+use storage::QuorumRow;
 use tokio::sync::watch;
 
 /// Enough for three trials in which no member responds.
@@ -136,7 +138,7 @@ impl Quorums {
 
     async fn load(&self) -> Result<(), RegistryError> {
         let _turn = self.changing.lock().await;
-        let rows = self.registry.list_quorums().await?;
+        let rows = storage::list_quorums(&self.registry).await?;
         let stored = rows.iter().map(|row| (row.name.clone(), decode(row))).collect();
         self.update(|defined| {
             defined.stored = stored;

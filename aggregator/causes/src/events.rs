@@ -9,6 +9,7 @@ mod version;
 mod watcher;
 
 use crate::lock;
+use crate::storage;
 use limiter::Limiter;
 use quorate_common::clock::Clock;
 use quorate_common::error::chain;
@@ -35,8 +36,6 @@ pub(crate) const VERSION: &str = "version";
 pub(crate) const QUORUM_LEADER: &str = "quorum_leader";
 pub(crate) const QUORUM_MEMBERS: &str = "quorum_members";
 pub(crate) const QUORUM_MODE: &str = "quorum_mode";
-/// In the text of a restart that a supervisor counted.
-pub(crate) const AUTOMATICALLY: &str = "restarted automatically";
 
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
 const QUORUMS_EVERY: Duration = Duration::from_secs(1);
@@ -98,13 +97,43 @@ impl Events {
     /// # Errors
     /// The registry cannot be read.
     pub async fn list(&self, filter: &EventFilter, limit: u32) -> Result<Vec<Event>, RegistryError> {
+        self.list_before(filter, None, limit).await
+    }
+
+    /// As [`Events::list`], for the page that follows the event with the time and ID in `cursor`.
+    ///
+    /// # Errors
+    /// The registry cannot be read.
+    pub async fn list_before(
+        &self,
+        filter: &EventFilter,
+        cursor: Option<(WallTime, &str)>,
+        limit: u32,
+    ) -> Result<Vec<Event>, RegistryError> {
         // First, so that an event that is stored meanwhile is seen twice rather than missed.
         let mut events = self.unstored(filter);
-        events.extend(self.0.registry.list_events(filter, limit).await?);
+        if let Some((at, id)) = cursor {
+            events.retain(|event| {
+                (Reverse(event.at.as_millis()), event.id().as_str()) > (Reverse(at.as_millis()), id)
+            });
+        }
+        events.extend(storage::list_events(&self.0.registry, filter, cursor, limit).await?);
         events.sort_by_cached_key(|event| (Reverse(event.at), event.id()));
         events.dedup();
         events.truncate(limit as usize);
         Ok(events)
+    }
+
+    /// The event with this ID.
+    ///
+    /// # Errors
+    /// It does not exist, or the registry cannot be read.
+    pub async fn get(&self, id: &str) -> Result<Event, RegistryError> {
+        let unstored = lock(&self.0.unstored).iter().find(|event| event.id() == id).cloned();
+        match unstored {
+            Some(event) => Ok(event),
+            None => storage::read_event(&self.0.registry, id).await,
+        }
     }
 
     pub(crate) fn unstored(&self, filter: &EventFilter) -> Vec<Event> {
@@ -117,7 +146,7 @@ impl Events {
     /// A field is invalid, or the write fails.
     pub async fn add(&self, event: Event) -> Result<Event, RegistryError> {
         let event = validated(event, self.now())?;
-        self.0.registry.write_events(std::slice::from_ref(&event)).await?;
+        storage::write_events(&self.0.registry, std::slice::from_ref(&event)).await?;
         Ok(event)
     }
 
@@ -127,7 +156,7 @@ impl Events {
     /// It does not exist, or the write fails.
     pub async fn delete(&self, actor: &str, id: &str) -> Result<(), RegistryError> {
         self.flush().await?;
-        self.0.registry.delete_event(actor, id, self.now()).await
+        storage::delete_event(&self.0.registry, actor, id, self.now()).await
     }
 
     /// Records an event of the aggregator's own without waiting for the registry.
@@ -210,7 +239,7 @@ impl Events {
 
     async fn flush(&self) -> Result<(), RegistryError> {
         let events = lock(&self.0.unstored).clone();
-        self.0.registry.write_events(&events).await?;
+        storage::write_events(&self.0.registry, &events).await?;
         let stored: HashSet<String> = events.iter().map(Event::id).collect();
         lock(&self.0.unstored).retain(|event| !stored.contains(&event.id()));
         Ok(())
@@ -243,5 +272,30 @@ fn validated(mut event: Event, now: WallTime) -> Result<Event, RegistryError> {
         invalid("time", format!("is {}, and must be between 1970 and now, {now}", event.at))
     } else {
         Ok(event)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_cursor_continues_among_events_of_one_millisecond_and_an_id_finds_its_event() {
+        let dir = tempfile::tempdir().unwrap();
+        let location = quorate_db::testing::location(&dir.path().join("registry.db")).await;
+        let registry = Registry::open_at(&location, "quorate").await.unwrap();
+        let mut all: Vec<Event> =
+            (0..7).map(|n| Event::new(WallTime(n / 3 * 1_000_000), RESTART, n.to_string())).collect();
+        storage::write_events(&registry, &all).await.unwrap();
+        all.sort_by_key(|event| (Reverse(event.at), event.id()));
+        let filter = EventFilter::default();
+        for (index, event) in all.iter().enumerate() {
+            let id = event.id();
+            let rest = storage::list_events(&registry, &filter, Some((event.at, &id)), 9).await.unwrap();
+            assert_eq!(rest, all[index + 1..]);
+            assert_eq!(storage::read_event(&registry, &id).await.unwrap(), *event);
+        }
+        let unknown = storage::read_event(&registry, "0").await.unwrap_err();
+        assert_eq!(unknown.to_string(), "event `0` is not known");
     }
 }

@@ -7,6 +7,7 @@ use crate::gather::Facts;
 use crate::lock;
 use crate::rank::rank;
 use crate::records::{ROWS_MAX, within};
+use crate::storage;
 use crate::subject::Subject;
 use crate::text::cut;
 use quorate_alerting::database::Filter;
@@ -209,7 +210,7 @@ impl Causes {
         let is_current = alert.resolved.is_none() && at.is_none();
         let mut ranking =
             self.of_subject(subject, is_current, alert.resolved.map(|(end, _)| end), permit).await?;
-        let stored = within(self.events.0.registry.read_causes(&alert.id)).await.ok().flatten();
+        let stored = within(storage::read_causes(&self.events.0.registry, &alert.id)).await.ok().flatten();
         let stored: Option<Ranking> = stored.and_then(|json| serde_json::from_str(&json).ok());
         if let Some(stored) = stored.filter(|it| it.since.0.abs_diff(since.0) < SAME_FAILURE_NS) {
             let lacks_data = ranking.lacks_data || ranking.errors.len() < stored.errors.len();

@@ -21,6 +21,7 @@ mod rank;
 mod records;
 mod schedule;
 mod shift;
+mod storage;
 mod subject;
 mod task;
 mod text;
@@ -30,6 +31,7 @@ pub use candidate::{Candidate, ErrorPattern, Ranking};
 pub use events::Events;
 pub use handle::{Answer, CauseError, Causes, Question};
 pub use notifications::Notifications;
+pub use storage::{trim_causes, trim_events};
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -5,6 +5,7 @@ use crate::handle::Causes;
 use crate::lock;
 use crate::notifications::{Notifications, Ranked};
 use crate::schedule::{Key, Problem, Schedule};
+use crate::storage;
 use crate::subject::Subject;
 use quorate_checks::Status;
 use quorate_common::error::chain;
@@ -140,7 +141,7 @@ impl Causes {
             return;
         }
         let body = serde_json::to_string(ranking).unwrap_or_default();
-        let write = self.events.0.registry.write_causes(id, &body, self.events.now());
+        let write = storage::write_causes(&self.events.0.registry, id, &body, self.events.now());
         match tokio::time::timeout(STORE_WAIT, write).await {
             Ok(Ok(())) => drop(stored.insert(key.clone(), said)),
             Ok(Err(error)) => {

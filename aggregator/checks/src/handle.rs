@@ -9,6 +9,7 @@ use crate::removal::Removals;
 use crate::requirement::RequiredService;
 use crate::service::{Origin, Service};
 use crate::state_store::StateStore;
+use crate::storage;
 use crate::task::api_checks;
 use quorate_common::clock::Clock;
 use quorate_common::error::Kind;
@@ -220,7 +221,7 @@ impl Checks {
             let definition = Definition::new(&check, Origin::Api);
             let redacted = Value::Object(definition.keys.clone()).to_string();
             let row = NewCheck { name: &name, definition: &json, redacted: &redacted };
-            checks.0.registry.write_check(&actor, row, checks.0.clock.now().wall).await?;
+            storage::write_check(&checks.0.registry, &actor, row, checks.0.clock.now().wall).await?;
             checks.define(|defined| drop(defined.api.insert(name, check)));
             Ok(definition)
         })
@@ -234,7 +235,8 @@ impl Checks {
     pub async fn delete(&self, actor: &str, name: &str) -> Result<(), CheckError> {
         let (actor, name) = (actor.to_owned(), name.to_owned());
         self.change(|checks| async move {
-            let deleted = checks.0.registry.delete_check(&actor, &name, checks.0.clock.now().wall).await;
+            let deleted =
+                storage::delete_check(&checks.0.registry, &actor, &name, checks.0.clock.now().wall).await;
             deleted.map_err(|error| match (error, checks.0.defined.borrow().configured(&name)) {
                 (RegistryError::NotFound { .. }, Some(_)) => CheckError::ReadOnly(name.clone()),
                 (RegistryError::NotFound { .. }, None) => CheckError::NoCheck(shown(&name)),
@@ -276,7 +278,7 @@ impl Checks {
             let digits = secret.expose().iter().map(|byte| format!("{byte:02x}"));
             let token = format!("{TOKEN_PREFIX}{}", digits.collect::<String>());
             let (hash, now) = (sha256(token.as_bytes()), checks.0.clock.now().wall);
-            checks.0.registry.write_heartbeat_token(&actor, (&name, &hash), now).await?;
+            storage::write_heartbeat_token(&checks.0.registry, &actor, &name, &hash, now).await?;
             lock(&checks.0.tokens).insert(name, hash);
             Ok(token)
         })
@@ -327,7 +329,8 @@ impl Checks {
     async fn refresh(&self) -> Result<(), RegistryError> {
         let registry = &self.0.registry;
         if registry.postgres().is_some() {
-            let (api, tokens) = (api_checks(registry).await?, registry.list_heartbeat_tokens().await?);
+            let (api, tokens) =
+                (api_checks(registry).await?, storage::list_heartbeat_tokens(registry).await?);
             *lock(&self.0.tokens) = tokens.into_iter().collect();
             if self.0.defined.borrow().api != api {
                 self.define(|defined| defined.api = api);

@@ -33,6 +33,7 @@ mod series;
 mod service;
 mod state_store;
 mod status;
+mod storage;
 mod task;
 
 #[cfg(test)]

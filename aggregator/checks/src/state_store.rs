@@ -1,5 +1,6 @@
 //! Writes heartbeats and open problems to the registry. Evaluation never waits for it, and a failed write is retried.
 
+use crate::storage;
 use quorate_common::error::chain;
 use quorate_identity::registry::Registry;
 use serde::Serialize;
@@ -44,7 +45,7 @@ impl StateStore {
                 return;
             }
             let entries: Vec<_> = batch.iter().map(|(name, value)| (&**name, value.as_deref())).collect();
-            let written = store.registry.write_service_state(&entries).await;
+            let written = storage::write_service_state(&store.registry, &entries).await;
             let was_failing = std::mem::replace(&mut *is_failing, written.is_err());
             let Err(error) = written else { return };
             if !was_failing {

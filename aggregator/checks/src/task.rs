@@ -17,6 +17,7 @@ use crate::problem::{Problem, Problems};
 use crate::reading::{Fleet, Reports, Sources};
 use crate::series::{ProblemSeries, SERVICE_WRITER, StateSeries};
 use crate::state_store::StateStore;
+use crate::storage;
 use quorate_common::appender::{SERIES_MAX, SeriesQuota};
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::node::NodeId;
@@ -90,7 +91,7 @@ impl ServiceTask {
         stopped: Option<WallTime>,
     ) -> Result<(Checks, ServiceTask), RegistryError> {
         let Dependencies { registry, records, snapshots, intake, clock } = dependencies;
-        let state = registry.service_state().await?;
+        let state = storage::service_state(registry).await?;
         let stored: BTreeMap<_, _> = entries(&state, PROBLEM_PREFIX, |key| serde_json::from_str(key).ok());
         let shared = Arc::new(Shared {
             store: StateStore::new(registry.clone()),
@@ -105,7 +106,11 @@ impl ServiceTask {
             required_down: watch::Sender::default(),
             required: watch::Sender::default(),
             heartbeats: entries(&state, HEARTBEAT_PREFIX, |name| Some(name.to_owned())).into(),
-            tokens: registry.list_heartbeat_tokens().await?.into_iter().collect::<BTreeMap<_, _>>().into(),
+            tokens: storage::list_heartbeat_tokens(registry)
+                .await?
+                .into_iter()
+                .collect::<BTreeMap<_, _>>()
+                .into(),
             removals: std::sync::Mutex::default(),
             changing: tokio::sync::Mutex::default(),
             registry,
@@ -358,5 +363,5 @@ pub(crate) async fn api_checks(registry: &Registry) -> Result<BTreeMap<String, C
         }
         Some((name, check?))
     };
-    Ok(registry.list_checks().await?.into_iter().filter_map(parse).collect())
+    Ok(storage::list_checks(registry).await?.into_iter().filter_map(parse).collect())
 }

@@ -3,6 +3,7 @@
 use crate::dashboard::{Dashboard, Source, short_hash};
 use crate::files::{BUILT_IN, ByUid, Config, Files};
 use crate::model::ModelError;
+use crate::storage;
 use quorate_common::clock::Clock;
 use quorate_common::error::chain;
 use quorate_common::secret::Secret;
@@ -179,7 +180,10 @@ impl Catalog {
         let mut row = DashboardRow::default();
         (row.uid, row.version) = (new.uid.clone(), new.version.clone());
         (row.changed, row.changed_by) = (self.0.clock.now().wall, actor.to_owned());
-        self.0.registry.write_dashboard(&row, (&new.title, &model), |old| check(old, &new, expected)).await?;
+        storage::write_dashboard(&self.0.registry, &row, &new.title, &model, |old| {
+            check(old, &new, expected)
+        })
+        .await?;
         self.refresh().await;
         new.changed = Some((row.changed, row.changed_by));
         Ok(new)
@@ -187,7 +191,7 @@ impl Catalog {
 
     /// Deletes a stored dashboard, also one that a file hides.
     pub async fn delete(&self, actor: &str, uid: &str) -> Result<(), DashboardError> {
-        match self.0.registry.delete_dashboard(actor, uid, self.0.clock.now().wall).await {
+        match storage::delete_dashboard(&self.0.registry, actor, uid, self.0.clock.now().wall).await {
             Err(RegistryError::NotFound { .. }) => Err(match self.state().find(uid).map(|it| it.source) {
                 Some(Source::BuiltIn) => DashboardError::Conflict(format!("dashboard `{uid}` is built in")),
                 Some(Source::File) => {
@@ -231,7 +235,7 @@ impl Catalog {
     /// Reads the dashboards that have changed.
     async fn sync(&self) -> Result<(), RegistryError> {
         let _syncing = self.0.syncing.lock().await;
-        let rows = self.0.registry.list_dashboards().await?;
+        let rows = storage::list_dashboards(&self.0.registry).await?;
         let uids: BTreeSet<&String> = rows.iter().map(|row| &row.uid).collect();
         self.state().stored.retain(|uid, _| uids.contains(uid));
         self.state().invalid.retain(|_, (row, _)| rows.contains(row));
@@ -243,7 +247,9 @@ impl Catalog {
             if is_invalid || self.state().stored.get(&row.uid).is_some_and(is_current) {
                 continue;
             }
-            let Some((row, model)) = self.0.registry.read_dashboard(&row.uid).await? else { continue };
+            let Some((row, model)) = storage::read_dashboard(&self.0.registry, &row.uid).await? else {
+                continue;
+            };
             match parse(model.into_bytes(), row.uid.clone()).await {
                 Ok((mut dashboard, _)) => {
                     (dashboard.version, dashboard.changed) =

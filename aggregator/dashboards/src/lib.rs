@@ -12,6 +12,7 @@ mod catalog;
 mod dashboard;
 mod files;
 mod model;
+mod storage;
 mod unsupported;
 
 pub use catalog::{Catalog, DashboardError, Expected, Uid};

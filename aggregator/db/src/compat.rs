@@ -1,6 +1,6 @@
 //! Released items that the aggregator no longer uses.
 
-use crate::{Postgres, Schema};
+use crate::{OpenError, Postgres, Schema, SettingsError};
 use sqlx::ConnectOptions;
 use sqlx::postgres::PgConnectOptions;
 
@@ -18,6 +18,15 @@ const PARAMETERS: [&str; 9] = [
 ];
 
 impl Postgres {
+    /// [`Postgres::from_url`] supersedes it. The released variant holds static text, so an error leaks its message.
+    #[doc(hidden)]
+    pub fn parse(url: &str, shard: &str) -> Result<Postgres, OpenError> {
+        Postgres::from_url(url, shard).map_err(|error| match error {
+            SettingsError::Url(text) => OpenError::Url(text.leak()),
+            SettingsError::Shard(name) => OpenError::Shard(name),
+        })
+    }
+
     /// Options with which sqlx itself connects to the URL's first host. [`Postgres::connect`] supersedes them.
     #[doc(hidden)]
     pub fn options(&self, schema: Schema) -> PgConnectOptions {

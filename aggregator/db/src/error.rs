@@ -6,6 +6,18 @@ use sqlx::migrate::MigrateError;
 /// The SQLSTATE that `quorate_ha.check_term` raises.
 const FENCED: &str = "QH001";
 
+/// Why the settings for PostgreSQL are invalid.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum SettingsError {
+    /// The URL cannot be parsed.
+    #[error("the database URL {0}")]
+    Url(String),
+    /// The shard's name cannot be part of a schema's name.
+    #[error("invalid shard name {0:?}: use 1 to 40 lowercase letters, digits and underscores")]
+    Shard(String),
+}
+
 /// Why PostgreSQL cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {

@@ -29,7 +29,7 @@ mod timings;
 pub mod transfer;
 mod value;
 
-pub use error::{OpenError, is_fenced, is_unavailable};
+pub use error::{OpenError, SettingsError, is_fenced, is_unavailable};
 pub use lease::{Lease, LeaseClient};
 pub use migrations::{SQLITE_ALERTS, SQLITE_REGISTRY};
 pub use other_shards::last_frames_on_other_shards;

@@ -1,8 +1,8 @@
 //! Connections to PostgreSQL, and the migration of its schemas.
 
-use crate::OpenError;
 use crate::connect::{Config, Connector, Setup};
 use crate::migrations::LEASE_MIGRATIONS;
+use crate::{OpenError, SettingsError};
 use quorate_common::config::Environment;
 use quorate_common::net::resolve::Resolver;
 use sqlx::migrate::Migrator;
@@ -39,14 +39,12 @@ pub struct Postgres {
 
 impl Postgres {
     /// Parses a `postgres://` URL with libpq's parameters.
-    pub fn parse(url: &str, shard: &str) -> Result<Postgres, OpenError> {
+    pub fn from_url(url: &str, shard: &str) -> Result<Postgres, SettingsError> {
         let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
         if !(1..=SHARD_BYTES_MAX).contains(&shard.len()) || !shard.bytes().all(is_plain) {
-            return Err(OpenError::Shard(shard.to_owned()));
+            return Err(SettingsError::Shard(shard.to_owned()));
         }
-        // The released variant holds static text. A URL is parsed once, and a bad one ends the program.
-        let config =
-            Config::parse(url, &Environment::capture()).map_err(|text| OpenError::Url(text.leak()))?;
+        let config = Config::parse(url, &Environment::capture()).map_err(SettingsError::Url)?;
         let (connector, is_silent) = (Connector::new(config, Resolver::system()), watch::Sender::new(false));
         Ok(Postgres { connector, shard: shard.to_owned(), term: None, is_silent })
     }

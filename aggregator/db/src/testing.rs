@@ -41,7 +41,7 @@ pub async fn location(file: &Path) -> Location {
         assert!(error.to_string().contains("already exists"), "{error}");
     }
     connection.close().await.unwrap();
-    let postgres = Postgres::parse(&format!("{server}/{name}"), "default").unwrap();
+    let postgres = Postgres::from_url(&format!("{server}/{name}"), "default").unwrap();
     postgres.prepare().await.unwrap();
     Location::Postgres(Box::new(postgres))
 }

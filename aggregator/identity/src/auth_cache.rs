@@ -5,7 +5,7 @@
 use crate::api_token::Grants;
 use crate::generation::{Key, KeyStatus, Keys, PresentedKey};
 use crate::placement::Placement;
-use crate::registry::WebLogin;
+use crate::registry::{Reservations, WebLogin};
 use quorate_common::model::identity::Role;
 use quorate_common::model::node::{Member, NodeId};
 use quorate_common::model::time::WallTime;
@@ -22,6 +22,7 @@ const REPLACE_ADVICE: &str =
 pub struct AuthCache {
     pub(super) trust_domain: Arc<str>,
     pub(super) members: Vec<Member>,
+    pub(super) reservations: Reservations,
     pub(super) nodes: HashMap<Arc<str>, Entry>,
     pub(super) people: HashMap<Arc<str>, Entry>,
     /// See [`crate::api_token`].
@@ -160,6 +161,11 @@ impl AuthCache {
         self.foreign = self.members.extract_if(.., |member| !placement.owns(&member.cluster)).collect();
         self.foreign.sort_by(|a, b| a.name.as_str().cmp(b.name.as_str()));
         AuthCache { placement: Some(placement), ..self }
+    }
+
+    /// Who holds the maintenance of each node.
+    pub fn reservations(&self) -> &Reservations {
+        &self.reservations
     }
 
     /// The assignment of clusters to shards, if the fleet is sharded.

@@ -10,11 +10,15 @@
 //!
 //! A certificate only proves a name. Permissions are in the registry, so revocation needs no revocation list.
 
+// For the features' statements, which `compat` compiles.
+extern crate self as quorate_identity;
+
 pub mod api_token;
 pub mod auth_cache;
 pub mod backup;
 pub mod ca;
 pub mod close_reason;
+mod compat;
 mod config;
 pub mod generation;
 pub mod init;

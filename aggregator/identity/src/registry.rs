@@ -5,48 +5,42 @@
 
 mod api_token;
 mod attributes;
-mod audit;
-mod cause;
-mod check;
+pub(crate) mod audit;
 mod clock;
-mod dashboard;
 mod edit;
 mod event;
 mod expired_node;
 mod gap;
 mod join;
 mod keys;
-mod maintenance;
+pub(crate) mod maintenance;
 mod node;
-mod notice;
 mod offboard;
-mod quorum;
+mod presets;
 mod reservation;
 mod restored;
 mod revision;
-mod rule;
+mod rows;
+pub mod storage;
 mod stored_token;
 mod token;
 mod user;
 mod web_login;
 
+pub use crate::compat::PASSING;
 pub use api_token::{ApiTokenSpec, NewApiToken, secret_text};
-pub use audit::{AuditFilter, AuditLine, AuditRetention, PASSING, REFUSED};
-pub use check::NewCheck;
-pub use dashboard::DashboardRow;
+pub use audit::{AuditFilter, AuditLine, AuditRetention, REFUSED};
 pub use edit::NodeEdit;
 pub use event::{Event, EventFilter};
 pub use gap::{GapFilter, GapPart, GapRetention, SavedGaps};
 pub use join::{EXPIRE_AFTER_DEFAULT, JoinError, JoinSpec, JoinTokenRow, Joiner};
 pub use keys::{Claim, KeyUseOutcome, RenewError};
 pub use node::{NodeRow, Reason};
-pub use notice::NoticeRow;
 pub use offboard::Revocation;
-pub use quorum::QuorumRow;
-pub use reservation::{MemberLock, Reservation};
+pub use reservation::{MemberLock, Reservation, Reservations};
 pub use restored::Revocations;
 pub use revision::Revisions;
-pub use rule::RuleRow;
+pub use rows::{DashboardRow, NewCheck, NoticeRow, RuleRow};
 pub use token::{Declaration, NewToken, RedeemError, Redeemed, Subject, TokenRow, TokenState};
 pub use user::UserRow;
 pub use web_login::WebLogin;
@@ -63,6 +57,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
+use storage::{Audit, from_hex, from_millis, to_hex};
 use tokio::sync::{Mutex, watch};
 
 /// PostgreSQL connections for reads and for the shard's own tables.
@@ -156,29 +151,6 @@ impl RegistryError {
     }
 }
 
-/// An audit entry, written in the same transaction as its change.
-struct Audit<'a> {
-    actor: &'a str,
-    action: &'static str,
-    subject: &'a str,
-    detail: String,
-}
-
-impl Audit<'_> {
-    /// Adds the entry to a transaction and logs it.
-    async fn write(self, change: &mut Transaction, now: WallTime) -> Result<(), RegistryError> {
-        if let Some(event) = Event::of_edit(&self, now) {
-            event::insert(&[event]).execute(&mut *change).await?;
-        }
-        let Audit { actor, action, subject, detail } = self;
-        let sql = "INSERT INTO audit (at_ms, actor, action, subject, detail) VALUES ($1, $2, $3, $4, $5)";
-        let insert = db::query(sql).bind(now.as_millis()).bind(actor).bind(action).bind(subject);
-        insert.bind(&detail).execute(change).await?;
-        tracing::info!(actor, action, subject, detail, "audit");
-        Ok(())
-    }
-}
-
 impl Registry {
     /// Opens, creates or migrates the registry in `file`, and publishes the first auth cache.
     pub async fn open(file: &Path, trust_domain: &str) -> Result<Registry, RegistryError> {
@@ -254,12 +226,13 @@ impl Registry {
         let covered = self.reload_requests.load(Ordering::SeqCst);
         // Before the rows, so that a change in between causes another reload.
         let revision = self.read_revisions().await?.roster;
-        let rows = self.list_nodes().await?;
+        let (rows, reservations) = self.nodes_and_reservations((&self.pool).into()).await?;
         let nodes = rows.iter().map(|row| (row.member.name.as_str().into(), row.entry())).collect();
         let members: Vec<Member> = rows.into_iter().map(|row| row.member).collect();
         let people = self.people().await?;
         let mut auth_cache =
             AuthCache::new(&self.trust_domain, members, nodes, people).with_grants(self.grants().await?);
+        auth_cache.reservations = reservations;
         auth_cache.web_logins = self.web_logins().await?;
         auth_cache.is_shared = self.pool.postgres().is_some();
         self.auth_cache.send_replace(Arc::new(auth_cache.with_placement(self.placement.clone())));
@@ -320,45 +293,6 @@ impl Registry {
     async fn begin(&self) -> sqlx::Result<Transaction> {
         self.changes.begin_exclusive().await
     }
-
-    /// Writes the audit entry, commits and publishes.
-    ///
-    /// The last two steps run in their own task, so that a cancelled caller cannot leave a revocation committed but
-    /// unpublished.
-    async fn commit(
-        &self,
-        mut change: Transaction,
-        line: Audit<'_>,
-        now: WallTime,
-    ) -> Result<(), RegistryError> {
-        line.write(&mut change, now).await?;
-        let registry = self.clone();
-        let publish = tokio::spawn(async move {
-            change.commit().await?;
-            registry.refresh().await
-        });
-        publish.await.map_err(RegistryError::Stopped)?
-    }
-}
-
-fn from_millis(millis: i64) -> WallTime {
-    WallTime(millis.saturating_mul(1_000_000))
-}
-
-fn to_hex(bytes: &[u8; 32]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn from_hex(what: &'static str, text: &str) -> Result<[u8; 32], RegistryError> {
-    let invalid = || RegistryError::Row { what, value: text.to_owned() };
-    if text.len() != 64 || !text.is_ascii() {
-        return Err(invalid());
-    }
-    let mut bytes = [0; 32];
-    for (at, byte) in bytes.iter_mut().enumerate() {
-        *byte = u8::from_str_radix(&text[2 * at..2 * at + 2], 16).map_err(|_| invalid())?;
-    }
-    Ok(bytes)
 }
 
 fn word<T: std::str::FromStr>(what: &'static str, text: &str) -> Result<T, RegistryError> {

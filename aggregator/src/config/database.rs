@@ -34,6 +34,6 @@ impl Config {
             })?,
             (None, None) => return Ok(None),
         };
-        Postgres::parse(&url, &self.ha.shard).map(Some).map_err(|error| Failure::configuration(&error))
+        Postgres::from_url(&url, &self.ha.shard).map(Some).map_err(|error| Failure::configuration(&error))
     }
 }

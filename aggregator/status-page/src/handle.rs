@@ -6,6 +6,7 @@
 use crate::config::Config;
 use crate::files::{self, File, Files};
 use crate::notice::NoticeEdit;
+use crate::storage;
 use crate::summary::{DAY_NS, Days, State, Summary, first_day};
 use quorate_checks::{Checks, history};
 use quorate_common::clock::Clock;
@@ -129,14 +130,15 @@ impl StatusPage {
         edit: NoticeEdit,
     ) -> Result<NoticeRow, RegistryError> {
         let now = self.0.clock.now().wall;
-        let notice = self.0.registry.write_notice(actor, id, |notice| edit.apply(notice, now), now).await?;
+        let notice =
+            storage::write_notice(&self.0.registry, actor, id, |notice| edit.apply(notice, now), now).await?;
         self.0.read_notices().await.ok();
         Ok(notice)
     }
 
     /// Removes a notice.
     pub async fn delete_notice(&self, actor: &str, id: &str) -> Result<(), RegistryError> {
-        self.0.registry.delete_notice(actor, id, self.0.clock.now().wall).await?;
+        storage::delete_notice(&self.0.registry, actor, id, self.0.clock.now().wall).await?;
         self.0.read_notices().await.ok();
         Ok(())
     }
@@ -244,7 +246,7 @@ impl Shared {
 
     async fn read_notices(&self) -> Result<Vec<NoticeRow>, RegistryError> {
         let _reading = self.reading.lock().await;
-        let notices = self.registry.list_notices().await?;
+        let notices = storage::list_notices(&self.registry).await?;
         replace(&self.notices, notices.clone());
         Ok(notices)
     }

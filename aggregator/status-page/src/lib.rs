@@ -12,6 +12,7 @@ mod files;
 mod handle;
 mod html;
 mod notice;
+mod storage;
 mod summary;
 
 pub use config::{Config, PublicService};

@@ -1,7 +1,6 @@
 //! `quorate quorum` against a mock Consul: what is saved, what is refused, and what follows from a saved check.
 
-use quorate_common::model::time::WallTime;
-use quorate_identity::registry::{QuorumRow, Registry};
+use quorate_identity::registry::Registry;
 use quorate_proto::current::cluster_service_client::ClusterServiceClient;
 use quorate_proto::current::watch_response::Event;
 use quorate_proto::v1;
@@ -167,12 +166,9 @@ async fn an_undecodable_quorum_is_unknown() {
     let (mut cluster, _agents) = start("").await;
     cluster.aggregator.signal(rustix::process::Signal::TERM);
     cluster.aggregator.ended().await;
-    let mut row = QuorumRow::default();
-    row.name = "later".into();
-    row.definition = r#"{"preset": "later", "nodes": ["n1"]}"#.into();
-    row.nodes.push("n1".into());
+    let insert = r#"INSERT INTO quorums VALUES ('later', '{"preset": "later", "nodes": ["n1"]}', 'n1')"#;
     let registry = Registry::open(&cluster.dir().join("aggregator/registry.db"), "test").await.unwrap();
-    assert!(registry.write_quorum("test", &row, String::new(), false, WallTime(0)).await.unwrap());
+    quorate_db::query(insert).execute(registry.write_pool()).await.unwrap();
     drop(registry);
 
     let cluster = cluster.revive_aggregator().await;

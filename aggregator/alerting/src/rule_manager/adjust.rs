@@ -2,8 +2,7 @@
 
 use super::definitions::combined;
 use super::overrides::{Changes, Override};
-use super::{Definitions, Placed, RuleError, RuleManager, search};
-use quorate_identity::registry::RuleRow;
+use super::{Placed, RuleError, RuleManager, Stored, search, storage};
 use quorate_rules::{BuiltInRules, Group, Kind, LabelThreshold, Origin, Rule, RuleSet};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -123,7 +122,7 @@ impl RuleManager {
         &self,
         (group, rule): &Placed,
         changes: Changes,
-        rows: &Definitions,
+        rows: &Stored,
         by: &str,
     ) -> Result<Override, RuleError> {
         let (mut own, name) = (Override::of(rows, &rule.id), &rule.name);
@@ -170,32 +169,22 @@ impl RuleManager {
     }
 
     /// Stores an override. The caller publishes the rules.
-    pub(super) async fn store(
-        &self,
-        own: &Override,
-        rows: &mut Definitions,
-        by: &str,
-    ) -> Result<(), RuleError> {
-        let (name, now) = (Override::row_name(&own.id), self.clock.now().wall);
-        match own.row() {
-            row if row.as_ref() == rows.get(&name) => {}
-            Some(row) => {
-                let old = rows.contains_key(&name).then_some(name.as_str());
-                let new = RuleRow { name: name.clone(), definition: row.to_string() };
-                self.registry.write_rule(by, (old, &new), now).await?;
-                rows.insert(name, row);
-            }
-            None => {
-                self.registry.delete_rule(by, &name, now).await?;
-                rows.remove(&name);
-            }
+    pub(super) async fn store(&self, own: &Override, rows: &mut Stored, by: &str) -> Result<(), RuleError> {
+        if *own == Override::of(rows, &own.id) {
+            return Ok(());
         }
+        let json = own.json();
+        storage::write_override(&self.registry, by, &own.id, json.as_deref(), self.clock.now().wall).await?;
+        match json {
+            Some(_) => rows.overrides.insert(own.id.clone(), own.clone()),
+            None => rows.overrides.remove(&own.id),
+        };
         Ok(())
     }
 
     /// The active and the paused rules, with their thresholds.
-    pub(super) fn merged(&self, files: &RuleSet, rows: &Definitions) -> (RuleSet, Paused) {
-        let (mut set, mut paused) = (combined(files, rows, self.default), Paused::default());
+    pub(super) fn merged(&self, files: &RuleSet, rows: &Stored) -> (RuleSet, Paused) {
+        let (mut set, mut paused) = (combined(files, &rows.rules, self.default), Paused::default());
         apply_thresholds(&mut set, self.configured(), rows);
         let mut notes: BTreeMap<_, _> =
             Override::all(rows).filter_map(|it| Some((it.id, it.paused?))).collect();
@@ -230,7 +219,7 @@ fn merge(mut configured: Vec<LabelThreshold>, of_api: Vec<LabelThreshold>) -> Ve
     [configured, of_api].concat()
 }
 
-fn apply_thresholds(set: &mut RuleSet, configured: Vec<LabelThreshold>, rows: &Definitions) {
+fn apply_thresholds(set: &mut RuleSet, configured: Vec<LabelThreshold>, rows: &Stored) {
     let all = merge(configured, Override::all(rows).flat_map(|it| it.thresholds).collect());
     if !all.is_empty() {
         for problem in BuiltInRules::new(&set.config).apply(set, &all) {

@@ -1,27 +1,32 @@
 //! Reads and compiles the definitions of API-created rules, and merges them with the rules from files.
 
-use super::overrides::Override;
-use super::{Definitions, Placed, RuleError};
+use super::{Placed, RuleError, Stored, storage};
 use crate::rule_definition::Definition;
 use quorate_common::error::chain;
-use quorate_identity::registry::{Registry, RegistryError, RuleRow};
+use quorate_identity::registry::{Registry, RegistryError};
 use quorate_rules::preset::{self, DefaultPresets};
 use quorate_rules::{Origin, Rule, RuleSet, beside, called};
+use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 
 /// Maximum size of a definition.
 const DEFINITION_BYTES_MAX: usize = 64 * 1024;
 
-/// The stored definitions. Logs and skips any that fail to parse.
-pub(super) async fn load(registry: &Registry) -> Result<BTreeMap<String, Definition>, RegistryError> {
+pub(super) async fn load(registry: &Registry) -> Result<Stored, RegistryError> {
+    let rows = storage::read(registry).await?;
+    Ok(Stored { rules: parse(rows.rules), overrides: parse(rows.overrides) })
+}
+
+/// Logs and skips rows that fail to parse.
+fn parse<T: DeserializeOwned>(rows: Vec<(String, String)>) -> BTreeMap<String, T> {
     let mut made = BTreeMap::new();
-    for RuleRow { name, definition } in registry.list_rules().await? {
-        match definition.parse() {
+    for (name, json) in rows {
+        match serde_json::from_str(&json) {
             Ok(definition) => drop(made.insert(name, definition)),
             Err(error) => tracing::error!(class = "failure", rule = name, %error, "failed to parse a rule"),
         }
     }
-    Ok(made)
+    made
 }
 
 /// Validates a definition and returns its rule.
@@ -53,10 +58,13 @@ pub(super) fn log_warning(rule: &Rule) {
 }
 
 /// Merges rules from files with API-created ones and applies the presets. Logs and skips any that fail to compile.
-pub(super) fn combined(files: &RuleSet, rows: &Definitions, default: DefaultPresets) -> RuleSet {
-    let made = || rows.iter().filter(|(_, row)| !Override::is_row(row));
+pub(super) fn combined(
+    files: &RuleSet,
+    made: &BTreeMap<String, Definition>,
+    default: DefaultPresets,
+) -> RuleSet {
     let compiled =
-        made().filter_map(|(name, definition)| match called(&definition.to_string(), &files.config) {
+        made.iter().filter_map(|(name, definition)| match called(&definition.to_string(), &files.config) {
             Ok(groups) => Some(groups),
             Err(error) => {
                 tracing::error!(
@@ -74,7 +82,7 @@ pub(super) fn combined(files: &RuleSet, rows: &Definitions, default: DefaultPres
         let called = set.groups.iter().filter(|group| group.origin == Origin::Call);
         called.flat_map(|group| &group.rules).any(|rule| *rule.name == *name)
     };
-    for (name, _) in made().filter(|(name, _)| !in_force(name)) {
+    for (name, _) in made.iter().filter(|(name, _)| !in_force(name)) {
         tracing::warn!(class = "health", rule = name, "API-created rule is not active");
     }
     set

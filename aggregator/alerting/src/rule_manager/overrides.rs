@@ -1,22 +1,17 @@
 //! What the API changes about a rule that it does not define: a pause, and the thresholds of a built-in rule.
-//!
-//! Each is one row beside the API-created rules, so backups, shards and failovers treat them alike.
 
-use super::{Definitions, RuleError};
+use super::{RuleError, Stored};
 use crate::rule_definition::Definition;
 use quorate_rules::LabelThreshold;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// No rule definition has this key.
-const MARK: &str = "overrides";
-
 /// The changes to one rule.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Override {
-    /// The rule's id.
+    /// The rule's id. Older aggregators recognise an override by this key, which must come first.
     #[serde(rename = "overrides")]
     pub id: String,
     /// Who paused it, and when.
@@ -44,31 +39,19 @@ pub(super) struct ThresholdChange {
 }
 
 impl Override {
-    /// Whether a stored row is one.
-    pub(super) fn is_row(definition: &Definition) -> bool {
-        definition.0.contains_key(MARK)
-    }
-
-    pub(super) fn row_name(id: &str) -> String {
-        format!("{MARK} {id}")
-    }
-
-    pub(super) fn all(rows: &Definitions) -> impl Iterator<Item = Override> {
-        let own = rows.values().filter(|row| Override::is_row(row));
-        own.filter_map(|row| serde_json::from_value(row.0.clone().into()).ok())
+    pub(super) fn all(rows: &Stored) -> impl Iterator<Item = Override> {
+        rows.overrides.values().cloned()
     }
 
     /// The stored changes to a rule, if any.
-    pub(super) fn of(rows: &Definitions, id: &str) -> Override {
-        Override::all(rows)
-            .find(|it| it.id == id)
-            .unwrap_or(Override { id: id.to_owned(), ..Override::default() })
+    pub(super) fn of(rows: &Stored, id: &str) -> Override {
+        rows.overrides.get(id).cloned().unwrap_or(Override { id: id.to_owned(), ..Override::default() })
     }
 
-    /// Its row; `None` if it changes nothing.
-    pub(super) fn row(&self) -> Option<Definition> {
-        let Ok(Value::Object(keys)) = serde_json::to_value(self) else { return None };
-        (keys.len() > 1).then_some(Definition(keys))
+    /// The JSON to store; `None` if it changes nothing.
+    pub(super) fn json(&self) -> Option<String> {
+        let has_changes = self.paused.is_some() || !self.thresholds.is_empty();
+        has_changes.then(|| serde_json::json!(self).to_string())
     }
 
     pub(super) fn change_threshold(&mut self, rule: &str, change: ThresholdChange) -> Result<(), RuleError> {

@@ -254,3 +254,18 @@ async fn a_pause_never_applies_to_rules_that_share_a_name() {
     let error = rules.update("g/Disk/2", pause(), "otto").await.unwrap_err().to_string();
     assert!(error.contains("several rules named `Disk`"), "{error}");
 }
+
+#[tokio::test]
+async fn released_registry_methods_see_an_override_as_a_rule() {
+    let rig = Rig::new();
+    let rules = rig.open().await;
+    let (_, rule) = rules.update("Mine", definition(r#"{"enabled": false}"#), "otto").await.unwrap();
+    let row = rules.registry.list_rules().await.unwrap().remove(0);
+    assert_eq!(row.name, format!("overrides {}", rule.id));
+    let now = SystemClock.now().wall;
+    rules.registry.delete_rule("otto", &row.name, now).await.unwrap();
+    assert_eq!(in_force(&rig.open().await), ["Mine"]);
+    rules.registry.write_rule("otto", (None, &row), now).await.unwrap();
+    let rules = rig.open().await;
+    assert!(rules.pause_note(&rule.id).is_some() && rules.made().await.is_empty());
+}

@@ -178,7 +178,7 @@ mod tests {
         let page = Page { kind: Kind::Firing, alerts, ..Page::test(&"r".into(), WallTime(0)) };
         let storm = async {
             for _ in 0..40 {
-                witness.testify(&page).await;
+                witness.until_ready(&page).await;
             }
         };
         tokio::time::timeout(20 * MOMENT, storm).await.expect("waits do not add up");

@@ -10,7 +10,7 @@ use quorate_common::clock::Clock;
 use quorate_common::model::node::{Maintenance, Member};
 use quorate_health::{Config, Safety, SafetyCheck, Stability};
 use quorate_identity::auth_cache::AuthCache;
-use quorate_identity::registry::{Registry, RegistryError, Reservation};
+use quorate_identity::registry::{Registry, RegistryError, Reservation, Reservations};
 use quorate_proto::v1::maintenance_service_server::MaintenanceService;
 use quorate_proto::{status, v1};
 use std::sync::Arc;
@@ -185,39 +185,40 @@ impl MaintenanceHandler {
     fn can_reserve(
         &self,
         members: &[Member],
-        name: &str,
-        by: Reservation<'_>,
+        node: &Member,
+        is_held: bool,
         evidence: &Evidence,
-    ) -> Result<v1::ReserveNodeResponse, Status> {
-        let (node, mut response) = (find(members, name)?, v1::ReserveNodeResponse::default());
-        response.held = node.maintenance.as_ref().and_then(Reservation::of) == Some(by);
+    ) -> v1::ReserveNodeResponse {
+        let name = &node.name;
+        let mut response = v1::ReserveNodeResponse::default();
+        response.held = is_held;
         response.safety = Some(match node.maintenance.as_ref().filter(|_| !response.held) {
             Some(other) => with_reasons(vec![format!("{name} is already in {}", describe(other))]),
             None => self.can_stop(members, &[node], evidence),
         });
-        Ok(response)
+        response
     }
 
-    /// `released` is set if the maintenance should end.
+    /// `released` is set if the maintenance should end. `may_end` decides for a request without a holder.
     fn can_release(
         &self,
         members: &[Member],
+        reservations: &Reservations,
         request: &v1::ReleaseNodeRequest,
-        user: &str,
-        is_admin: bool,
+        may_end: impl Fn(Reservation<'_>) -> bool,
     ) -> Result<v1::ReleaseNodeResponse, Status> {
         let (node, mut response) = (find(members, &request.node)?, v1::ReleaseNodeResponse::default());
-        let is_other = |maintenance: &&Maintenance| match (Reservation::of(maintenance), &*request.holder) {
-            (reservation, "") => reservation.is_some_and(|it| it.user != user && !is_admin),
-            (reservation, holder) => reservation.is_none_or(|it| it.holder != holder),
+        let reservation = reservations.get(node.id);
+        let is_other = match &*request.holder {
+            "" => !reservation.is_none_or(may_end),
+            holder => reservation.is_none_or(|it| it.holder != holder),
         };
-        let other = node.maintenance.as_ref().filter(is_other);
+        let other = node.maintenance.as_ref().filter(|_| is_other);
         let is_checked = request.if_back && other.is_none();
         let safety = if is_checked { self.is_back(members, node) } else { with_reasons(Vec::new()) };
         response.released = safety.safe && node.maintenance.is_some() && other.is_none();
         let other = other.map(|other| {
-            let holder =
-                Reservation::of(other).map(|it| format!(" --holder {}", it.holder)).unwrap_or_default();
+            let holder = reservation.map(|it| format!(" --holder {}", it.holder)).unwrap_or_default();
             format!("{}; to end that: quorate nodes maintenance {} off{holder}", describe(other), node.name)
         });
         (response.safety, response.other_maintenance) = (Some(safety), other.unwrap_or_default());
@@ -257,22 +258,20 @@ impl MaintenanceService for MaintenanceHandler {
         let member = find(current.members(), &node)?;
         let (by, now) =
             (Reservation::new(&user, &holder, &reason).map_err(|e| refused(&e))?, self.clock.now().wall);
-        let wanted = v1::SetMaintenanceRequest {
-            name: node.clone(),
-            maintenance: true,
-            reason: by.reason(&reason),
-            lasts,
-        };
-        let wanted = maintenance(&wanted, now)?;
+        let wanted = v1::SetMaintenanceRequest { name: node.clone(), maintenance: true, reason, lasts };
+        let wanted = maintenance(&wanted, now)?.unwrap_or_default();
         let is_safe = |response: &v1::ReserveNodeResponse| response.safety.as_ref().is_some_and(|it| it.safe);
         let mut evidence = self.evidence(current.members(), &[member]).await;
-        let mut response = self.can_reserve(current.members(), &node, by, &evidence)?;
+        let is_held = current.reservations().get(member.id) == Some(by);
+        let mut response = self.can_reserve(current.members(), member, is_held, &evidence);
         if is_safe(&response) {
             evidence.fresh = Some(self.refresh(&evidence.quorums).await);
             let lock = self.registry.lock_members().await.map_err(|error| refused(&error))?;
-            response = self.can_reserve(lock.members(), &node, by, &evidence)?;
+            let member = find(lock.members(), &node)?;
+            let is_held = lock.reservations().get(member.id) == Some(by);
+            response = self.can_reserve(lock.members(), member, is_held, &evidence);
             if is_safe(&response) {
-                let stored = lock.set_maintenance((&user, &reason), &node, wanted.as_ref(), now).await;
+                let stored = lock.reserve(by, &node, &wanted, now).await;
                 stored.map_err(|error| refused(&error))?;
                 response.held = true;
             }
@@ -285,17 +284,14 @@ impl MaintenanceService for MaintenanceHandler {
         request: Request<v1::ReleaseNodeRequest>,
     ) -> Result<Response<v1::ReleaseNodeResponse>, Status> {
         let (user, is_admin, request) = (actor(&request)?, is_admin(&request), request.into_inner());
-        let mut response = self.can_release(self.current().await?.members(), &request, &user, is_admin)?;
+        let may_end = |reservation: Reservation<'_>| is_admin || reservation.user == &*user;
+        let current = self.current().await?;
+        let mut response = self.can_release(current.members(), current.reservations(), &request, may_end)?;
         if response.released {
             let lock = self.registry.lock_members().await.map_err(|error| refused(&error))?;
-            response = self.can_release(lock.members(), &request, &user, is_admin)?;
+            response = self.can_release(lock.members(), lock.reservations(), &request, may_end)?;
             if response.released {
-                let stored = lock.set_maintenance(
-                    (&user, &request.reason),
-                    &request.node,
-                    None,
-                    self.clock.now().wall,
-                );
+                let stored = lock.release(&user, &request.node, &request.reason, self.clock.now().wall);
                 stored.await.map_err(|error| refused(&error))?;
             }
         }

@@ -1,12 +1,13 @@
 //! `QuorumService`: lists, adds and removes quorum checks.
 
 use super::Quorums;
+use super::storage::{self, NewQuorum, QuorumRow};
 use crate::grpc::admin::{actor, refused};
 use quorate_common::model::cluster::QuorumStatus;
 use quorate_common::model::node::is_name;
 use quorate_common::model::service_quorum::ServiceQuorum;
 use quorate_health::QuorumCheck;
-use quorate_identity::registry::{QuorumRow, RegistryError};
+use quorate_identity::registry::RegistryError;
 use quorate_probe::adapter::Adapter;
 use quorate_proto::current::quorum_service_server::QuorumService;
 use quorate_proto::{current, status};
@@ -58,10 +59,11 @@ impl QuorumService for Quorums {
         let (definition, mut quorum) = self.set_up(&request, adapter).await?;
         if !request.dry_run {
             let check = definition.check()?;
-            let mut row = QuorumRow::default();
-            row.name = name.to_owned();
-            row.definition = definition.keys().to_string();
-            row.nodes = check.nodes().to_vec();
+            let row = QuorumRow {
+                name: name.to_owned(),
+                definition: definition.keys().to_string(),
+                nodes: check.nodes().to_vec(),
+            };
             self.complete(self.clone().save(user, row, check, request.replace)).await?;
             self.wait_for(name, |found| {
                 found.is_some_and(|found| found.quorum.status != QuorumStatus::Unknown)
@@ -117,8 +119,8 @@ impl Quorums {
         }
         let mut redacted = serde_json::json!(check);
         redacted.as_object_mut().into_iter().for_each(|keys| keys.retain(|_, value| !value.is_null()));
-        let write =
-            self.registry.write_quorum(&user, &row, redacted.to_string(), may_replace, self.clock.now().wall);
+        let new = NewQuorum { row: &row, redacted: redacted.to_string(), may_replace };
+        let write = storage::write_quorum(&self.registry, &user, new, self.clock.now().wall);
         if !write.await.map_err(|error| refused(&error))? {
             return Err(exists(&row.name));
         }
@@ -128,7 +130,7 @@ impl Quorums {
 
     async fn delete(self, user: Arc<str>, name: String) -> Result<(), Status> {
         let _turn = self.changing.lock().await;
-        let deleted = self.registry.delete_quorum(&user, &name, self.clock.now().wall).await;
+        let deleted = storage::delete_quorum(&self.registry, &user, &name, self.clock.now().wall).await;
         deleted.map_err(|error| match error {
             RegistryError::NotFound { .. } if self.defined().file.quorum.contains_key(&name) => {
                 configured(&name)

@@ -1,6 +1,6 @@
 //! The series whose values reveal a change, and what each change means. Pure.
 
-use super::{AUTOMATICALLY, OOM_KILL, REBOOT, RESTART};
+use super::{OOM_KILL, REBOOT, RESTART};
 use crate::names::service_of;
 use quorate_common::catalog;
 use quorate_common::model::series::SeriesSpec;
@@ -83,7 +83,9 @@ impl Sign {
         let times = if count > 1.0 { format!(" {count} times") } else { String::new() };
         let (kind, text) = match self {
             Sign::BootTime => (REBOOT, "the host rebooted".to_owned()),
-            Sign::RestartCount => (RESTART, format!("{service} ended and was {AUTOMATICALLY}{times}")),
+            Sign::RestartCount => {
+                (RESTART, format!("{service} ended and was restarted automatically{times}"))
+            }
             Sign::StartTime | Sign::CpuTime => (RESTART, format!("{service} was restarted")),
             Sign::KillCount if service.is_empty() => {
                 (OOM_KILL, format!("the OOM killer ended a process{times}"))
@@ -105,6 +107,7 @@ impl Sign {
         let earliest = before.map_or(WallTime(0), |before| before.at);
         let mut event = Event::new(WallTime((seconds * 1e9) as i64).max(earliest).min(now.at), kind, text);
         event.service = service.to_owned();
+        event.is_automatic = self == Sign::RestartCount;
         event
     }
 }

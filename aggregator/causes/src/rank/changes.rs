@@ -2,9 +2,7 @@
 
 use super::{EFFECT, MEASURED, Ranker};
 use crate::candidate::{CHANGE, Candidate, Relation};
-use crate::events::{
-    AUTOMATICALLY, KERNEL, OOM_KILL, QUORUM_LEADER, QUORUM_MEMBERS, QUORUM_MODE, REBOOT, RESTART, VERSION,
-};
+use crate::events::{KERNEL, OOM_KILL, QUORUM_LEADER, QUORUM_MEMBERS, QUORUM_MODE, REBOOT, RESTART, VERSION};
 use crate::gather::Facts;
 use crate::link;
 use crate::names::{Likeness, mentions};
@@ -29,8 +27,7 @@ pub(super) fn candidates(ranker: &Ranker<'_>, others: &[Candidate]) -> Vec<Candi
     let candidate = |event: &Event| {
         let seen = event.at.as_secs_f64();
         // A counter shows it only with its next sample.
-        let is_counted =
-            event.kind == OOM_KILL || event.kind == RESTART && event.text.contains(AUTOMATICALLY);
+        let is_counted = event.kind == OOM_KILL || event.is_automatic;
         let at =
             if is_counted { window.onset.clamp(seen - sampling_interval(ranker.facts), seen) } else { seen };
         let relation = relation(ranker, event)?;

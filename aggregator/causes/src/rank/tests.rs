@@ -266,6 +266,7 @@ fn kill_in_another_container_is_no_cause_and_the_own_one_is_at_any_interval() {
 fn restarts_do_not_explain_an_alert_about_restarts() {
     let mut facts = incident("shop", "quorate_container_restarts_total", "");
     facts.events = vec![event(-1.0, "restart", "n1", "shop", "shop ended and was restarted automatically")];
+    facts.events[0].is_automatic = true;
     check(&facts, "No probable cause");
 }
 

@@ -46,7 +46,7 @@ pub struct AuditFilter {
 pub struct AuditRetention {
     /// Entries for changes.
     pub changes: u32,
-    /// Entries for each repeatable action that changes no stored state: [`PASSING`].
+    /// Entries for each repeatable action that changes no stored state, such as a refused call.
     pub passing: u32,
 }
 
@@ -62,13 +62,11 @@ pub const REFUSED: &str = "refused";
 /// The actor of the aggregator's automatic actions.
 pub(crate) const AGGREGATOR: &str = "aggregator";
 /// The action recorded for creating a web login link.
-pub(super) const WEB_LINK: &str = "create_web_link";
-/// Actions with a quota each, so that repeating one evicts only entries of the same action.
-pub const PASSING: [&str; 3] = [REFUSED, "set_rate", WEB_LINK];
+pub(crate) const WEB_LINK: &str = "create_web_link";
 /// The action recorded for a login with a password or through the OpenID provider.
 pub(super) const LOGIN: &str = "login";
-/// [`PASSING`], whose length is released, and later actions of that kind.
-const REPEATABLE: [&str; 4] = [PASSING[0], PASSING[1], PASSING[2], LOGIN];
+/// Actions with a quota each, so that repeating one evicts only entries of the same action.
+const REPEATABLE: &[&str] = &[REFUSED, "set_rate", WEB_LINK, LOGIN];
 
 type Columns = (i64, i64, String, String, String, String);
 
@@ -131,9 +129,9 @@ impl Registry {
     /// Removes the oldest entries beyond the quotas. Audits and returns the number removed.
     pub async fn trim_audit(&self, kept: AuditRetention, now: WallTime) -> Result<u64, RegistryError> {
         let mut change = self.begin().await?;
-        let changes = trim(&mut change, " NOT IN ", &REPEATABLE, kept.changes).await?;
+        let changes = trim(&mut change, " NOT IN ", REPEATABLE, kept.changes).await?;
         let mut passing = 0;
-        for action in REPEATABLE {
+        for &action in REPEATABLE {
             passing += trim(&mut change, " IN ", &[action], kept.passing).await?;
         }
         if changes + passing == 0 {

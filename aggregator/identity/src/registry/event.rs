@@ -1,15 +1,9 @@
-//! Stores change events. They are in the registry so that every shard and every leader has all of them.
+//! Change events. An audited edit stores one in its own transaction; `quorate-causes` does the rest.
 
-use super::node::found;
-use super::{Audit, Registry, RegistryError, from_millis, to_hex};
+use super::{Audit, from_millis, to_hex};
 use quorate_common::model::time::WallTime;
 use quorate_common::tls::sha256;
-use quorate_db::{self as db, Row, Value};
-
-/// The newest events that users made, and as many that were detected. Neither kind pushes out the other.
-const EVENTS_MAX: i64 = 100_000;
-/// Rows per statement.
-const ROWS_MAX: usize = 200;
+use quorate_db::{self as db, Value};
 
 /// A change. Absent values are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,6 +23,8 @@ pub struct Event {
     pub text: String,
     /// The user who made or recorded the change.
     pub user: String,
+    /// A restart that a supervisor made and counted.
+    pub is_automatic: bool,
 }
 
 /// Selects events. Empty fields match everything.
@@ -56,7 +52,7 @@ impl Event {
         Event { at: from_millis(at.as_millis()), kind: kind.to_owned(), text, ..Event::default() }
     }
 
-    /// 16 hexadecimal digits, hashed from all fields.
+    /// 16 hexadecimal digits, hashed from the time and the texts.
     pub fn id(&self) -> String {
         let fields = format!("{} {:?}", self.at.as_millis(), self.texts());
         to_hex(&sha256(fields.as_bytes())).chars().take(16).collect()
@@ -101,78 +97,17 @@ impl EventFilter {
     }
 }
 
-impl Registry {
-    /// Lists up to `limit` events, newest first.
-    pub async fn list_events(&self, filter: &EventFilter, limit: u32) -> Result<Vec<Event>, RegistryError> {
-        let mut sql = db::query("SELECT * FROM events WHERE at_ms >= ");
-        sql.push_bind(filter.from.map_or(i64::MIN, WallTime::as_millis));
-        sql.push(" AND at_ms <= ").push_bind(filter.to.map_or(i64::MAX, WallTime::as_millis));
-        if !filter.kind.is_empty() {
-            sql.push(" AND kind = ").push_bind(&filter.kind);
-        }
-        if !filter.node.is_empty() || !filter.service.is_empty() {
-            sql.push(" AND (node = '' AND service = '' AND rule = ''");
-            for (column, name) in [(" OR node = ", &filter.node), (" OR service = ", &filter.service)] {
-                if !name.is_empty() {
-                    sql.push(column).push_bind(name);
-                }
-            }
-            sql.push(")");
-        }
-        sql.push(" ORDER BY at_ms DESC, id LIMIT ").push_bind(limit);
-        sql.fetch_all(&self.pool).await?.iter().map(read).collect()
-    }
-
-    /// Stores events, except those that are stored already.
-    pub async fn write_events(&self, events: &[Event]) -> Result<(), RegistryError> {
-        for some in events.chunks(ROWS_MAX) {
-            insert(some).execute(&self.changes).await?;
-        }
-        Ok(())
-    }
-
-    /// Removes an event.
-    pub async fn delete_event(&self, actor: &str, id: &str, now: WallTime) -> Result<(), RegistryError> {
-        let mut change = self.begin().await?;
-        let sql = "DELETE FROM events WHERE id = $1 RETURNING body";
-        let texts = db::query_scalar::<String>(sql).bind(id).fetch_all(&mut change).await?;
-        found(texts.len() as u64, "event", id)?;
-        self.commit(change, Audit { actor, action: "delete_event", subject: id, detail: texts.concat() }, now)
-            .await
-    }
-
-    /// Removes the oldest events beyond the limits.
-    pub async fn trim_events(&self) -> Result<(), RegistryError> {
-        for class in ["actor = ''", "actor <> ''"] {
-            let oldest =
-                format!("SELECT at_ms FROM events WHERE {class} ORDER BY at_ms DESC LIMIT 1 OFFSET $1");
-            let sql = format!("DELETE FROM events WHERE {class} AND at_ms < ({oldest})");
-            db::query(sql).bind(EVENTS_MAX - 1).execute(&self.changes).await?;
-        }
-        Ok(())
-    }
-}
-
-pub(super) fn insert(events: &[Event]) -> db::Query {
+/// The statement that stores events, except those that are stored already.
+pub fn insert_events(events: &[Event]) -> db::Query {
     let row = |event: &Event| -> Vec<Value> {
-        let key = [Value::from(event.id()), event.at.as_millis().into()];
-        key.into_iter().chain(event.texts().map(Value::from)).collect()
+        let first =
+            [Value::from(event.id()), event.at.as_millis().into(), i64::from(event.is_automatic).into()];
+        first.into_iter().chain(event.texts().map(Value::from)).collect()
     };
-    let mut sql = db::query("INSERT INTO events (id, at_ms, kind, node, service, rule, body, actor)");
+    let mut sql =
+        db::query("INSERT INTO events (id, at_ms, automatic, kind, node, service, rule, body, actor)");
     sql.push_values(events.iter().map(row)).push(" ON CONFLICT (id) DO NOTHING");
     sql
-}
-
-fn read(row: &Row) -> Result<Event, RegistryError> {
-    Ok(Event {
-        at: from_millis(row.try_get("at_ms")?),
-        kind: row.try_get("kind")?,
-        node: row.try_get("node")?,
-        service: row.try_get("service")?,
-        rule: row.try_get("rule")?,
-        text: row.try_get("body")?,
-        user: row.try_get("actor")?,
-    })
 }
 
 #[cfg(test)]
@@ -189,6 +124,7 @@ mod tests {
         let event = |seconds, node: &str, service: &str| Event {
             node: node.into(),
             service: service.into(),
+            is_automatic: service == "db",
             ..Event::new(at(seconds), "restart", "text".into())
         };
         let all = [event(4, "", ""), event(3, "n1", "db"), event(2, "n2", "shop"), event(1, "n1", "")];

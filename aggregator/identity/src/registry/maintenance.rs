@@ -8,11 +8,23 @@
 
 use super::audit::AGGREGATOR;
 use super::node::{check_reason, found};
+use super::reservation::plain_reason;
 use super::{Audit, Registry, RegistryError, Reservation, from_millis};
 use quorate_common::model::node::Maintenance;
 use quorate_common::model::time::WallTime;
 use quorate_db::{self as db, Row, Transaction};
 use std::fmt::Write;
+
+/// The new maintenance of the node `name`.
+pub(crate) struct Update<'a> {
+    pub actor: &'a str,
+    /// For the audit log.
+    pub reason: &'a str,
+    pub name: &'a str,
+    /// With its reason as it is displayed.
+    pub maintenance: Option<&'a Maintenance>,
+    pub reservation: Option<Reservation<'a>>,
+}
 
 struct Caller<'a> {
     /// The user and the reason, for the audit log.
@@ -53,23 +65,29 @@ impl Registry {
     ) -> Result<(), RegistryError> {
         check_reason(reason)?;
         let mut change = self.begin().await?;
-        let row =
-            db::query("SELECT * FROM nodes WHERE name = $1").bind(name).fetch_optional(&mut change).await?;
-        let current = row.as_ref().map(read).transpose()?.flatten();
-        let mut maintenance = maintenance.cloned();
-        maintenance.iter_mut().for_each(|it| it.reason = Reservation::strip(&it.reason).into());
-        let reservation =
-            current.as_ref().and_then(Reservation::of).filter(|it| it.user == actor || !is_admin);
-        if let Some(reservation @ Reservation { user, holder }) = reservation {
-            if user != actor {
+        let sql = "SELECT reserved_by, holder FROM reservations JOIN nodes ON node = id WHERE name = $1";
+        let held: Option<(String, String)> = db::query_as(sql).bind(name).fetch_optional(&mut change).await?;
+        let reservation = match &held {
+            Some((user, holder)) if user == actor => maintenance.map(|_| Reservation { user, holder }),
+            Some((user, holder)) if !is_admin => {
                 let problem = format!(
                     "`{name}` is reserved by {user}: an admin can end that, and any operator with `quorate nodes maintenance {name} off --holder {holder}`"
                 );
                 return Err(RegistryError::Invalid { field: "name", problem });
             }
-            maintenance.iter_mut().for_each(|it| it.reason = reservation.reason(&it.reason).into());
-        }
-        let line = write(&mut change, (actor, reason), name, maintenance.as_ref()).await?;
+            _ => None,
+        };
+        let shown = maintenance.map(|Maintenance { until, reason }| {
+            let reason = match reservation {
+                // A client may send back the reason that it was shown.
+                Some(own) if reason.starts_with(&own.reason("")) => reason.to_string(),
+                Some(own) => own.reason(reason),
+                None => plain_reason(reason),
+            };
+            Maintenance { until: *until, reason: reason.into() }
+        });
+        let update = Update { actor, reason, name, maintenance: shown.as_ref(), reservation };
+        let line = write(&mut change, update).await?;
         self.commit(change, line, now).await
     }
 
@@ -88,6 +106,7 @@ impl Registry {
             if update.execute(&mut change).await? == 0 {
                 continue;
             }
+            write_reservation(&mut change, member.name.as_str(), None).await?;
             let (subject, detail) = (member.name.as_str(), "expired".to_owned());
             let line = Audit { actor: AGGREGATOR, action: "end_maintenance", subject, detail };
             self.commit(change, line, now).await?;
@@ -96,12 +115,10 @@ impl Registry {
     }
 }
 
-/// Writes the maintenance columns of a node, and returns the audit entry.
+/// Writes the maintenance and the reservation of a node, and returns the audit entry.
 pub(super) async fn write<'a>(
     change: &mut Transaction,
-    (actor, reason): (&'a str, &str),
-    name: &'a str,
-    maintenance: Option<&Maintenance>,
+    Update { actor, reason, name, maintenance, reservation }: Update<'a>,
 ) -> Result<Audit<'a>, RegistryError> {
     let sql = "UPDATE nodes SET maintenance = $1, maintenance_until_ms = $2, maintenance_reason = $3 \
                WHERE name = $4";
@@ -112,10 +129,25 @@ pub(super) async fn write<'a>(
         .bind(until.map(WallTime::as_millis))
         .bind(stored)
         .bind(name);
-    found(update.execute(change).await?, "node", name)?;
-    let is_reserved = maintenance.and_then(Reservation::of).is_some();
-    let detail = audit_detail(maintenance, stored.filter(|_| is_reserved).unwrap_or(reason));
+    found(update.execute(&mut *change).await?, "node", name)?;
+    write_reservation(change, name, reservation).await?;
+    let detail = audit_detail(maintenance, stored.filter(|_| reservation.is_some()).unwrap_or(reason));
     Ok(Audit { actor, action: "set_maintenance", subject: name, detail })
+}
+
+/// Must follow the update of the node, to replace what PostgreSQL's trigger for older aggregators derives from that.
+async fn write_reservation(
+    change: &mut Transaction,
+    name: &str,
+    reservation: Option<Reservation<'_>>,
+) -> Result<(), RegistryError> {
+    let sql = "DELETE FROM reservations WHERE node = (SELECT id FROM nodes WHERE name = $1)";
+    db::query(sql).bind(name).execute(&mut *change).await?;
+    if let Some(Reservation { user, holder }) = reservation {
+        let sql = "INSERT INTO reservations (node, reserved_by, holder) SELECT id, $1, $2 FROM nodes WHERE name = $3";
+        db::query(sql).bind(user).bind(holder).bind(name).execute(change).await?;
+    }
+    Ok(())
 }
 
 /// Reads the maintenance columns of a `nodes` row.

@@ -225,7 +225,7 @@ pub(super) fn check_name(field: &'static str, text: &str) -> Result<(), Registry
 }
 
 /// Returns `NotFound` if no row was affected.
-pub(super) fn found(rows: u64, what: &'static str, name: &str) -> Result<(), RegistryError> {
+pub fn found(rows: u64, what: &'static str, name: &str) -> Result<(), RegistryError> {
     if rows > 0 {
         return Ok(());
     }

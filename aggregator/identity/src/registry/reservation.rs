@@ -1,13 +1,17 @@
 //! Maintenance that one caller holds, and the lock under which it is granted.
 //!
-//! The holder is the start of the maintenance's reason: `[reserved by USER, holder ID] TEXT`. Every view of a node thus
-//! shows it, and it ends, expires and is backed up with the maintenance.
+//! The table `reservations` says who holds a node. For display, and for older aggregators that share the registry, the
+//! reason also starts with `[reserved by USER, holder ID]`.
 
+use super::maintenance::Update;
 use super::node::{check_name, check_reason};
 use super::{NodeRow, Registry, RegistryError};
-use quorate_common::model::node::{Maintenance, Member};
+use quorate_common::model::node::{Maintenance, Member, NodeId};
 use quorate_common::model::time::WallTime;
-use quorate_db::{self as db, Transaction};
+use quorate_db::{self as db, Executor, Transaction};
+use std::collections::BTreeMap;
+
+const PREFIX: &str = "[reserved by ";
 
 /// The user and the run that hold a node's maintenance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,29 +31,26 @@ impl<'a> Reservation<'a> {
         Ok(Reservation { user, holder })
     }
 
-    /// The reservation behind a maintenance, if it has one.
-    pub fn of(maintenance: &'a Maintenance) -> Option<Reservation<'a>> {
-        Reservation::split(&maintenance.reason).map(|(reservation, _)| reservation)
-    }
-
-    /// A caller's text without the start that would read as a reservation, as a copied reason has.
-    pub(super) fn strip(mut text: &'a str) -> &'a str {
-        while let Some((_, rest)) = Reservation::split(text) {
-            text = rest;
-        }
-        text
-    }
-
-    fn split(reason: &'a str) -> Option<(Reservation<'a>, &'a str)> {
-        let (names, text) = reason.strip_prefix("[reserved by ")?.split_once(']')?;
-        let (user, holder) = names.split_once(", holder ")?;
-        check_name("holder", holder).ok().map(|()| (Reservation { user, holder }, text.trim_start()))
-    }
-
-    /// The reason to store.
+    /// The reason to display.
     pub fn reason(&self, text: &str) -> String {
         let separator = if text.is_empty() { "" } else { " " };
-        format!("[reserved by {}, holder {}]{separator}{text}", self.user, self.holder)
+        format!("{PREFIX}{}, holder {}]{separator}{text}", self.user, self.holder)
+    }
+}
+
+/// The reason to display for maintenance without a reservation. Text that would pass for one is quoted.
+pub(super) fn plain_reason(text: &str) -> String {
+    if text.starts_with(PREFIX) { format!("\"{text}\"") } else { text.to_owned() }
+}
+
+/// The user and the holder of each reserved node.
+#[derive(Debug, Default)]
+pub struct Reservations(BTreeMap<NodeId, (String, String)>);
+
+impl Reservations {
+    /// A node's reservation, if it has one.
+    pub fn get(&self, node: NodeId) -> Option<Reservation<'_>> {
+        self.0.get(&node).map(|(user, holder)| Reservation { user, holder })
     }
 }
 
@@ -58,15 +59,34 @@ pub struct MemberLock<'a> {
     registry: &'a Registry,
     change: Transaction,
     members: Vec<Member>,
+    reservations: Reservations,
 }
 
 impl Registry {
     /// Reads the nodes in a transaction that excludes all other changes.
     pub async fn lock_members(&self) -> Result<MemberLock<'_>, RegistryError> {
         let mut change = self.begin().await?;
-        let rows = db::query("SELECT * FROM nodes ORDER BY name").fetch_all(&mut change).await?;
-        let members = rows.iter().map(|row| NodeRow::read(row, self.grace).map(|row| row.member));
-        Ok(MemberLock { registry: self, change, members: members.collect::<Result<_, _>>()? })
+        let (rows, reservations) = self.nodes_and_reservations((&mut change).into()).await?;
+        let members = rows.into_iter().map(|row| row.member).collect();
+        Ok(MemberLock { registry: self, change, members, reservations })
+    }
+
+    /// Reads both in one statement, so that they agree.
+    pub(super) async fn nodes_and_reservations(
+        &self,
+        on: Executor<'_>,
+    ) -> Result<(Vec<NodeRow>, Reservations), RegistryError> {
+        let sql = "SELECT * FROM nodes LEFT JOIN reservations ON node = id ORDER BY name";
+        let mut nodes = Vec::new();
+        let mut reservations = Reservations::default();
+        for row in db::query(sql).fetch_all(on).await? {
+            let node = NodeRow::read(&row, self.grace)?;
+            if let Some(user) = row.try_get::<Option<String>>("reserved_by")? {
+                reservations.0.insert(node.member.id, (user, row.try_get("holder")?));
+            }
+            nodes.push(node);
+        }
+        Ok((nodes, reservations))
     }
 }
 
@@ -76,17 +96,44 @@ impl MemberLock<'_> {
         &self.members
     }
 
-    /// Replaces a node's maintenance, also a reserved one. PostgreSQL refuses it if another aggregator has taken over.
-    pub async fn set_maintenance(
+    /// Their reservations.
+    pub fn reservations(&self) -> &Reservations {
+        &self.reservations
+    }
+
+    /// Replaces a node's maintenance with one that `by` holds.
+    pub async fn reserve(
         self,
-        (actor, reason): (&str, &str),
+        by: Reservation<'_>,
         name: &str,
-        maintenance: Option<&Maintenance>,
+        wanted: &Maintenance,
         now: WallTime,
     ) -> Result<(), RegistryError> {
+        let reason = &*wanted.reason;
+        let shown = Maintenance { until: wanted.until, reason: by.reason(reason).into() };
+        self.commit(
+            Update { actor: by.user, reason, name, maintenance: Some(&shown), reservation: Some(by) },
+            now,
+        )
+        .await
+    }
+
+    /// Ends a node's maintenance, also a reserved one.
+    pub async fn release(
+        self,
+        actor: &str,
+        name: &str,
+        reason: &str,
+        now: WallTime,
+    ) -> Result<(), RegistryError> {
+        self.commit(Update { actor, reason, name, maintenance: None, reservation: None }, now).await
+    }
+
+    /// PostgreSQL refuses it if another aggregator has taken over.
+    pub(crate) async fn commit(self, update: Update<'_>, now: WallTime) -> Result<(), RegistryError> {
         let MemberLock { registry, mut change, .. } = self;
-        check_reason(reason)?;
-        let line = super::maintenance::write(&mut change, (actor, reason), name, maintenance).await?;
+        check_reason(update.reason)?;
+        let line = super::maintenance::write(&mut change, update).await?;
         registry.commit(change, line, now).await
     }
 }
@@ -103,14 +150,18 @@ mod tests {
         Maintenance { until: None, reason: reason.into() }
     }
 
+    fn holders(registry: &Registry) -> usize {
+        registry.auth_cache().borrow().reservations().0.len()
+    }
+
     /// Reserves a node unless any node is in maintenance.
     async fn reserve(registry: &Registry, name: &str) -> bool {
         let lock = registry.lock_members().await.unwrap();
         let is_free = lock.members().iter().all(|member| member.maintenance.is_none());
         tokio::task::yield_now().await;
         if is_free {
-            let wanted = maintenance(&Reservation::new("ann", "run-1", "kernel").unwrap().reason("kernel"));
-            lock.set_maintenance(("ann", "kernel"), name, Some(&wanted), NOW).await.unwrap();
+            let by = Reservation::new("ann", "run-1", "kernel").unwrap();
+            lock.reserve(by, name, &maintenance("kernel"), NOW).await.unwrap();
         }
         is_free
     }
@@ -142,6 +193,10 @@ mod tests {
         let stored = async || registry.list_nodes().await.unwrap().remove(0).member.maintenance;
         registry.set_maintenance(("ann", "longer"), "n1", Some(&longer), NOW).await.unwrap();
         assert_eq!(stored().await, Some(maintenance("[reserved by ann, holder run-1] longer")));
+        let shown = stored().await;
+        registry.set_maintenance(("ann", ""), "n1", shown.as_ref(), NOW).await.unwrap();
+        assert_eq!(stored().await, shown);
+        assert_eq!(holders(&registry), 1);
         registry.set_maintenance(("ann", ""), "n1", None, NOW).await.unwrap();
         assert_eq!(stored().await, None);
     }
@@ -154,12 +209,14 @@ mod tests {
         let stored = async || registry.list_nodes().await.unwrap().remove(0).member.maintenance;
         let copied = maintenance("[reserved by bob, holder x] [reserved by eve, holder y] copied");
         registry.set_maintenance(("ann", ""), "n1", Some(&copied), NOW).await.unwrap();
-        assert_eq!(stored().await, Some(maintenance("copied")));
+        assert_eq!(stored().await, Some(maintenance(&format!("\"{}\"", copied.reason))));
+        assert_eq!(holders(&registry), 0);
         for wanted in [None, Some(maintenance("disk"))] {
             registry.set_maintenance(("ann", ""), "n1", None, NOW).await.unwrap();
             assert!(reserve(&registry, "n1").await);
             registry.set_maintenance_as_admin(("root", ""), "n1", wanted.as_ref(), NOW).await.unwrap();
             assert_eq!(stored().await, wanted);
+            assert_eq!(holders(&registry), 0);
         }
     }
 
@@ -178,6 +235,30 @@ mod tests {
         let error = lock.set_maintenance(("ann", ""), "n1", Some(&maintenance("")), NOW).await.unwrap_err();
         assert!(quorate_common::error::chain(&error).contains("taken over"), "{error:?}");
         assert_eq!(server.sql("SELECT maintenance FROM quorate.nodes"), "0");
+    }
+
+    #[tokio::test]
+    async fn a_reservation_survives_a_restart_and_ends_with_its_maintenance_or_node() {
+        let dir = tempfile::tempdir().unwrap();
+        let registry = open(&dir).await;
+        enrol(&registry, node("n1", false), [1; 32]).await.unwrap();
+        let by = Reservation::new("ann", "run-1", "").unwrap();
+        let wanted = Maintenance { until: Some(NOW), reason: by.reason("").into() };
+        registry
+            .lock_members()
+            .await
+            .unwrap()
+            .set_maintenance(("ann", ""), "n1", Some(&wanted), NOW)
+            .await
+            .unwrap();
+        registry.close().await;
+        let registry = open(&dir).await;
+        assert_eq!(registry.auth_cache().borrow().reservations().get(NodeId(1)), Some(by));
+        registry.end_maintenance(NOW).await.unwrap();
+        assert_eq!(holders(&registry), 0);
+        assert!(reserve(&registry, "n1").await);
+        registry.forget_node("ann", "n1", NOW).await.unwrap();
+        assert!(db::query("SELECT * FROM reservations").fetch_all(&registry.pool).await.unwrap().is_empty());
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Periodic registry tasks: ends expired maintenance and trims the audit log.
 
+use quorate_causes::{trim_causes, trim_events};
 use quorate_common::clock::Clock;
 use quorate_common::error::chain;
 use quorate_common::shutdown::Shutdown;
@@ -23,8 +24,8 @@ pub(crate) async fn run(registry: Registry, clock: Arc<dyn Clock>, shutdown: Shu
             _ = hour.tick() => {
                 let trimmed = registry.trim_audit(AuditRetention::default(), clock.now().wall).await;
                 log_failure("trim the audit log", trimmed.map(drop));
-                log_failure("trim the change events", registry.trim_events().await);
-                log_failure("trim the stored causes", registry.trim_causes(clock.now().wall).await);
+                log_failure("trim the change events", trim_events(&registry).await);
+                log_failure("trim the stored causes", trim_causes(&registry, clock.now().wall).await);
             }
         }
     }
