@@ -91,7 +91,7 @@ impl ServiceTask {
         stopped: Option<WallTime>,
     ) -> Result<(Checks, ServiceTask), RegistryError> {
         let Dependencies { registry, records, snapshots, intake, clock } = dependencies;
-        let state = storage::service_state(registry).await?;
+        let state = storage::service_state(&registry).await?;
         let stored: BTreeMap<_, _> = entries(&state, PROBLEM_PREFIX, |key| serde_json::from_str(key).ok());
         let shared = Arc::new(Shared {
             store: StateStore::new(registry.clone()),
@@ -106,7 +106,7 @@ impl ServiceTask {
             required_down: watch::Sender::default(),
             required: watch::Sender::default(),
             heartbeats: entries(&state, HEARTBEAT_PREFIX, |name| Some(name.to_owned())).into(),
-            tokens: storage::list_heartbeat_tokens(registry)
+            tokens: storage::list_heartbeat_tokens(&registry)
                 .await?
                 .into_iter()
                 .collect::<BTreeMap<_, _>>()

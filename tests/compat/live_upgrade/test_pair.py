@@ -19,6 +19,10 @@ def await_roles(deployment, leader, standby):
     eventually(f"{leader} to lead and {standby} to stand by", hold)
 
 
+def pause_note(deployment):
+    return deployment.quorate("rules", "show", "DiskUsageHigh")["rule"]["disabled"]
+
+
 def test_rolling_upgrade_keeps_state_and_pages_only_for_a_dead_node(deployment, old, new):
     deployment.start_postgres()
     deployment.initialise(old, "a", "b")
@@ -39,6 +43,10 @@ def test_rolling_upgrade_keeps_state_and_pages_only_for_a_dead_node(deployment, 
     await_roles(deployment, "a", "b")
     # The old leader must still be able to write while the new standby uses the same database.
     acknowledge_and_silence(deployment, "Between")
+    deployment.quorate("rules", "pause", "DiskUsageHigh")
+    pause = pause_note(deployment)
+    assert pause.startswith("paused by")
+    deployment.quorate("nodes", "maintenance", "n3", "on", "--if-safe", "--wait=2m", "--holder=upgrade")
     before, paged = alert_state(deployment), pages(deployment)
     assert [name for name, event, _ in paged if event == "firing"] == ["Firing", "Before", "Between"]
 
@@ -48,6 +56,9 @@ def test_rolling_upgrade_keeps_state_and_pages_only_for_a_dead_node(deployment, 
     await_new_samples(deployment, *NODES)
     assert alert_state(deployment) == before
     assert_password_logs_in(deployment, "b")
+    assert pause_note(deployment) == pause
+    # This fails if the maintenance has lost its holder.
+    deployment.quorate("nodes", "maintenance", "n3", "off", "--holder=upgrade")
 
     # This page follows the new leader's grace period, so a false or repeated page would precede it.
     deployment.kill("n3")
