@@ -6,8 +6,8 @@
 #![allow(clippy::print_stdout, clippy::disallowed_methods, reason = "build scripts print Cargo directives")]
 
 use prost::Message;
-use protox::prost_reflect::prost_types::FileDescriptorSet;
-use protox::prost_reflect::{DescriptorPool, MessageDescriptor, ServiceDescriptor};
+use protox::prost_reflect::prost_types::{FileDescriptorSet, ServiceDescriptorProto};
+use protox::prost_reflect::{DescriptorPool, FieldDescriptor, MessageDescriptor, ServiceDescriptor};
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -16,6 +16,8 @@ use tonic_prost_build::Builder;
 const RELEASED: &str = include_str!("released.txt");
 const FROZEN: &[u8] = include_bytes!("released.pb");
 const PACKAGE: &str = "quorate.v1";
+/// Shard routing adds this field to responses that are already encoded, so it alone needs no new Rust type.
+const ROUTING_FIELD: &str = "shard_omission";
 
 const FILES: &[&str] = &[
     "model",
@@ -43,6 +45,7 @@ const FILES: &[&str] = &[
     "cause",
     "pattern",
     "quorum",
+    "user",
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -86,15 +89,14 @@ fn generate_current(
         before.is_some_and(|before| before.methods().len() == service.methods().len())
             && messages.all(|message| unchanged.contains(message.full_name()))
     };
-    // Comments are found by position, so a file keeps all of its services or none.
+    let is_needless = |service: &mut ServiceDescriptorProto| {
+        let described = pool.get_service_by_name(&format!("{PACKAGE}.{}", service.name()));
+        service.options.as_ref().is_some_and(|options| options.deprecated())
+            || described.is_some_and(|service| is_unchanged(&service))
+    };
+    // Comments are found by position, so only the last services of a file can be left out.
     for file in &mut descriptors.file {
-        if pool
-            .services()
-            .filter(|service| service.parent_file().name() == file.name())
-            .all(|service| is_unchanged(&service))
-        {
-            file.service.clear();
-        }
+        while file.service.pop_if(is_needless).is_some() {}
     }
     let mut builder = builder().type_attribute(".", "#[non_exhaustive]").generate_default_stubs(true);
     for full_name in &unchanged {
@@ -110,7 +112,7 @@ fn generate_current(
 fn unchanged_types(pool: &DescriptorPool, frozen: &DescriptorPool) -> BTreeSet<String> {
     let sizes = |pool: &DescriptorPool| -> BTreeSet<(String, usize)> {
         let messages =
-            pool.all_messages().map(|message| (message.full_name().to_owned(), message.fields().len()));
+            pool.all_messages().map(|message| (message.full_name().to_owned(), fields(&message).count()));
         let enums = pool
             .all_enums()
             .map(|enumeration| (enumeration.full_name().to_owned(), enumeration.values().len()));
@@ -126,10 +128,13 @@ fn unchanged_types(pool: &DescriptorPool, frozen: &DescriptorPool) -> BTreeSet<S
     unchanged
 }
 
+fn fields(message: &MessageDescriptor) -> impl Iterator<Item = FieldDescriptor> {
+    message.fields().filter(|field| field.name() != ROUTING_FIELD)
+}
+
 /// The full names of the protocol's own types among a message's fields.
 fn field_types(message: &MessageDescriptor) -> impl Iterator<Item = String> {
-    let names = message
-        .fields()
+    let names = fields(message)
         .map(|field| field.field_descriptor_proto().type_name().trim_start_matches('.').to_owned());
     names.filter(|name| name.starts_with(PACKAGE))
 }

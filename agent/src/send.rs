@@ -33,6 +33,7 @@ use quorate_common::systemd::Pulse;
 use quorate_proto::connect::{ConnectError, Options};
 use quorate_proto::convert::ConvertError;
 use quorate_proto::renew::is_expired;
+use quorate_proto::status::ErrorReason;
 use quorate_proto::status::reason;
 use rustls::ClientConfig;
 use std::sync::Arc;
@@ -207,7 +208,7 @@ impl Sender {
         if ended.is_certificate_expired() {
             self.expired.notify_one();
         }
-        if matches!(ended, Ended::Status(status) if status.message().ends_with("is not enrolled")) {
+        if matches!(ended, Ended::Status(status) if ErrorReason::NotEnrolled.matches(status)) {
             let advice = "run `quorate-agent enroll` with a valid token";
             tracing::warn!(class = "action", "this node was forgotten or has expired: {advice}");
         }

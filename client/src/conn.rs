@@ -1,7 +1,8 @@
 //! The connection to the aggregator, with every API call that commands make.
 //!
 //! Protobuf types stay inside this module and `view`, and nothing here prints. Every call has a deadline, except the
-//! watch, backup, plan and log streams, where only opening can time out.
+//! watch, backup, plan and log streams, where only opening can time out. A method that has moved is called by its
+//! deprecated name, which earlier aggregators serve too.
 
 mod alert;
 mod backup;
@@ -11,6 +12,7 @@ mod error;
 mod event;
 mod evidence;
 mod gap;
+mod legacy;
 mod log;
 mod maintenance;
 mod notice;
@@ -112,7 +114,13 @@ impl Connection {
             let request = v1::ListNodesRequest { cluster: cluster.to_owned(), page_size: 0, page_token };
             let page = self.call("list nodes", self.cluster().list_nodes(self.request(request))).await?;
             self.note_unreachable(&page.unreachable_shards, shard::Effect::Status);
-            nodes.extend(all(page.nodes));
+            for node in page.nodes {
+                let is_unreported = match &*page.unreported_nodes {
+                    [] => legacy::is_unreported(&node),
+                    names => names.contains(&node.name),
+                };
+                nodes.push(view::Node { is_unreported, ..node.into() });
+            }
             page_token = page.next_page_token;
             if page_token.is_empty() {
                 return Ok(view::NodeList { nodes });

@@ -45,7 +45,7 @@ pub(crate) use dashboard::{Dashboard, DashboardDetail, DashboardList};
 pub(crate) use event::{ChangeEvent, EventList};
 pub(crate) use evidence::{Bottleneck, PerformanceAnalysis, Snapshot};
 pub(crate) use gap::{Gap, GapList};
-pub(crate) use log::{LogGap, LogLine, LogPage, LogStreamList};
+pub(crate) use log::{LogGap, LogLine, LogPage, LogStreamList, LogWarning, LogWarningKind};
 pub(crate) use node::{
     Delivery, Node, NodeDetail, NodeIdentity, NodeList, Process, ProcessList, ResourceUsage,
 };

@@ -1,15 +1,61 @@
 //! The only mapping between error kinds and gRPC status codes.
 //!
-//! If a field caused the error, the status carries a `google.rpc.BadRequest` that names it.
+//! If a field caused the error, the status carries a `google.rpc.BadRequest` that names it. If clients must recognise
+//! the error, it carries a `google.rpc.ErrorInfo` with an [`ErrorReason`].
 
 use crate::convert::ConvertError;
 use quorate_common::error::{Kind, chain};
+use std::collections::HashMap;
 use std::error::Error;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
 /// The compiled descriptors of `google.rpc` error details. Reflection serves them so that clients can decode errors.
 pub const DETAIL_DESCRIPTORS: &[u8] = tonic_types::pb::FILE_DESCRIPTOR_SET;
+
+const DOMAIN: &str = "quorate";
+
+/// Identifies an error that its status code alone does not.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ErrorReason {
+    /// The certificate is valid, but its node or user is not in the registry.
+    NotEnrolled,
+    /// The shard does not accept this HTTP route from another shard.
+    NotForwarded,
+}
+
+impl ErrorReason {
+    /// A status with this reason.
+    pub fn status(self, message: &str) -> Status {
+        let (code, name) = self.wire();
+        Status::with_error_details(code, message, ErrorDetails::with_error_info(name, DOMAIN, HashMap::new()))
+    }
+
+    /// Whether a status has this reason.
+    pub fn matches(self, status: &Status) -> bool {
+        let (code, name) = self.wire();
+        match status.get_details_error_info() {
+            Some(info) => info.domain == DOMAIN && info.reason == name,
+            None => status.code() == code && status.message().ends_with(self.legacy_text()),
+        }
+    }
+
+    fn wire(self) -> (Code, &'static str) {
+        match self {
+            ErrorReason::NotEnrolled => (Code::Unauthenticated, "NOT_ENROLLED"),
+            ErrorReason::NotForwarded => (Code::PermissionDenied, "NOT_FORWARDED"),
+        }
+    }
+
+    /// How the message ends for aggregators up to 0.1.1, which send no reason.
+    fn legacy_text(self) -> &'static str {
+        match self {
+            ErrorReason::NotEnrolled => "is not enrolled",
+            ErrorReason::NotForwarded => "is not passed between shards",
+        }
+    }
+}
 
 /// The code for a kind.
 pub fn code(kind: Kind) -> Code {
@@ -78,6 +124,15 @@ pub fn fields(status: &Status) -> Vec<(String, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn wording_counts_only_without_a_reason() {
+        let reason = ErrorReason::NotEnrolled;
+        assert!(reason.matches(&reason.status("reworded")));
+        assert!(!reason.matches(&ErrorReason::NotForwarded.status("node n1 is not enrolled")));
+        assert!(reason.matches(&Status::unauthenticated("node n1 is not enrolled")));
+        assert!(!reason.matches(&Status::unauthenticated("node n1 revoked")));
+    }
 
     #[test]
     fn names_the_field() {

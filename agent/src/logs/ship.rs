@@ -9,8 +9,9 @@ use quorate_common::model::time::{BootTime, Now, WallTime};
 use quorate_common::rng::SystemRng;
 use quorate_common::shutdown::Shutdown;
 use quorate_proto::connect::{ConnectError, Options, channel};
+use quorate_proto::current::ShipHeldLogsResponse;
 use quorate_proto::status::reason;
-use quorate_proto::v1::{ShipHeldLogsRequest, ShipHeldLogsResponse};
+use quorate_proto::v1::ShipHeldLogsRequest;
 use quorate_tail::Spool;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
@@ -147,9 +148,9 @@ impl Shipper {
         let channel = channel(address, tls, Options::AGENT).await?;
         let before = self.logs.clock.now();
         let call = timeout(ACK_DEADLINE, call::open(channel, IN_FLIGHT_MAX));
-        let (outbox, response) = call.await.map_err(|_| Ended::Silent)??;
-        self.spool().follow(call::leader(response.metadata()));
-        if let Some(date) = date(response.metadata()) {
+        let call = call.await.map_err(|_| Ended::Silent)??;
+        self.spool().follow(call.leader);
+        if let Some(date) = date(&call.headers) {
             let seconds = self.shared.skew.measure(date, before, self.logs.clock.now()) / 1_000_000_000;
             if seconds != 0 {
                 let advice = "synchronise the clocks";
@@ -161,7 +162,7 @@ impl Shipper {
                 );
             }
         }
-        Ok((outbox, response.into_inner()))
+        Ok((call.outbox, call.replies))
     }
 
     fn record(&self, reply: &ShipHeldLogsResponse, sent: u64, now: Now) {

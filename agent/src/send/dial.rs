@@ -5,8 +5,9 @@
 
 use super::route::Attempt;
 use quorate_proto::connect::{ConnectError, Options, any_channel, channel};
+use quorate_proto::current::AnnounceDepartureRequest;
+use quorate_proto::current::ingest_service_client::IngestServiceClient;
 use quorate_proto::v1;
-use quorate_proto::v1::ingest_service_client::IngestServiceClient;
 use rustls::ClientConfig;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
-use tonic::{Request, Status, Streaming};
+use tonic::{Code, Request, Status, Streaming};
 
 /// Request metadata: the lowest term that the agent accepts.
 const TERM_MIN: &str = "quorate-term-min";
@@ -76,16 +77,27 @@ pub async fn dial(attempt: Attempt, tls: Arc<ClientConfig>, options: Options, qu
     }
 }
 
-/// Tells a former leader the term of its successor, in a call that every aggregator refuses.
+/// Tells a former leader the term of its successor.
 pub(super) async fn announce_departure(address: &str, tls: Arc<ClientConfig>, term: u64) {
-    let mut request = Request::new(tokio_stream::empty());
-    request.metadata_mut().insert(TERM_MIN, u64::MAX.into());
-    request.metadata_mut().insert(TERM_JOINED, term.into());
     let announce = async {
-        let channel = channel(address, tls, Options::CALL).await.ok()?;
-        IngestServiceClient::new(channel).session(request).await.ok()
+        if let Ok(channel) = channel(address, tls, Options::CALL).await {
+            send_departure(channel, term).await;
+        }
     };
     tokio::time::timeout(DEPARTURE_TIMEOUT, announce).await.ok();
+}
+
+async fn send_departure(channel: Channel, term: u64) {
+    let mut client = IngestServiceClient::new(channel);
+    let mut request = AnnounceDepartureRequest::default();
+    request.term = term;
+    if client.announce_departure(request).await.is_err_and(|status| status.code() == Code::Unimplemented) {
+        // Release 0.1.1 reads the term from a session call, which it then refuses.
+        let mut request = Request::new(tokio_stream::empty());
+        request.metadata_mut().insert(TERM_MIN, u64::MAX.into());
+        request.metadata_mut().insert(TERM_JOINED, term.into());
+        client.session(request).await.ok();
+    }
 }
 
 /// Begins the call; `None` if the aggregator's term is too low.
@@ -115,4 +127,58 @@ async fn call(
 
 fn term(metadata: &MetadataMap) -> Option<u64> {
     metadata.get(TERM)?.to_str().ok()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_proto::current::AnnounceDepartureResponse;
+    use quorate_proto::current::ingest_service_server::{IngestService, IngestServiceServer};
+    use std::sync::Mutex;
+    use tokio_stream::wrappers::TcpListenerStream;
+    use tonic::Response;
+    use tonic::codegen::BoxStream;
+    use tonic::transport::Server;
+
+    struct FormerLeader {
+        is_old: bool,
+        calls: Mutex<Vec<String>>,
+    }
+
+    #[tonic::async_trait]
+    impl IngestService for FormerLeader {
+        async fn announce_departure(
+            &self,
+            request: Request<AnnounceDepartureRequest>,
+        ) -> Result<Response<AnnounceDepartureResponse>, Status> {
+            if self.is_old {
+                return Err(Status::unimplemented(""));
+            }
+            self.calls.lock().unwrap().push(format!("departure {}", request.get_ref().term));
+            Ok(Response::new(AnnounceDepartureResponse::default()))
+        }
+
+        async fn session(
+            &self,
+            request: Request<Streaming<v1::SessionRequest>>,
+        ) -> Result<Response<BoxStream<v1::SessionResponse>>, Status> {
+            let term = request.metadata().get(TERM_JOINED).unwrap().to_str().unwrap();
+            self.calls.lock().unwrap().push(format!("session {term}"));
+            Err(Status::failed_precondition(""))
+        }
+    }
+
+    #[tokio::test]
+    async fn only_an_old_aggregator_learns_of_a_departure_from_a_session_call() {
+        for (is_old, expect) in [(false, "departure 7"), (true, "session 7")] {
+            let leader = Arc::new(FormerLeader { is_old, calls: Mutex::default() });
+            let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let endpoint =
+                Channel::from_shared(format!("http://{}", listener.local_addr().unwrap())).unwrap();
+            let server = Server::builder().add_service(IngestServiceServer::from_arc(leader.clone()));
+            tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
+            send_departure(endpoint.connect().await.unwrap(), 7).await;
+            assert_eq!(*leader.calls.lock().unwrap(), [expect]);
+        }
+    }
 }

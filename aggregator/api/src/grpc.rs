@@ -2,6 +2,7 @@
 
 pub mod admin;
 pub mod alert;
+pub(crate) mod alias;
 pub(crate) mod api_token;
 pub(crate) mod audit;
 pub mod backup;
@@ -19,7 +20,6 @@ pub(crate) mod gap;
 mod log;
 mod log_gap;
 pub mod log_ingest;
-mod login;
 pub mod login_link;
 pub mod maintenance;
 pub mod notice;
@@ -34,3 +34,5 @@ pub(crate) mod silence;
 pub(crate) mod target;
 pub(crate) mod user;
 pub mod watch;
+
+pub use alias::with_aliases;

@@ -25,7 +25,7 @@ use crate::scheduler::{Scheduler, Weight};
 use quorate_common::clock::Clock;
 use quorate_common::shutdown::Shutdown;
 use quorate_limits::{Current, Reason, Refusals, Slots};
-use quorate_logql::{MetricQuery, Query, gap_warnings};
+use quorate_logql::{MetricQuery, Query, Warning, gap_warning_details};
 use quorate_logs::{LogSource, ScanStats};
 use quorate_logstore::LogStore;
 use quorate_promql::{Answer, Budget, Error, Options, Overrun, Stop};
@@ -118,12 +118,12 @@ impl Logs {
         self.run(weight, move |budget| work(&snapshot, budget)).await
     }
 
-    /// Evaluates a metric query. `encode` runs on the query's thread, and the stats that it gets carry all warnings.
+    /// Evaluates a metric query. `encode` runs on the query's thread, and gets all warnings apart from the stats.
     pub(crate) async fn evaluate<T: Send + 'static>(
         &self,
         query: MetricQuery,
         options: Options,
-        encode: impl FnOnce(Answer, ScanStats, &mut Budget<'_>) -> Result<T, Error> + Send + 'static,
+        encode: impl FnOnce(Answer, ScanStats, Vec<Warning>, &mut Budget<'_>) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Failure> {
         let [start_ns, end_ns] =
             [options.grid.start_ms, options.grid.end_ms()].map(|ms| ms.saturating_mul(MILLI_NS));
@@ -132,8 +132,9 @@ impl Logs {
         let query = query.with_helper();
         self.read(weight, move |source, budget| {
             let (answer, mut stats) = query.evaluate(source, options, budget)?;
-            stats.warnings.extend(gap_warnings(&query.selectors(), source, range));
-            encode(answer, stats, budget)
+            let mut warnings: Vec<Warning> = stats.warnings.drain(..).map(Warning::from).collect();
+            warnings.extend(gap_warning_details(&query.selectors(), source, range));
+            encode(answer, stats, warnings, budget)
         })
         .await
     }

@@ -14,9 +14,34 @@ const WARNING_CHARS_MAX: usize = 600;
 /// The scan ends after about this many relevant gaps.
 const GAPS_MAX: usize = 10_000;
 
+/// A warning about the result of a query.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Warning {
+    /// The message.
+    pub text: String,
+    /// If it reports lost lines, the message without the gap's detail.
+    pub loss: Option<String>,
+}
+
+impl From<String> for Warning {
+    fn from(text: String) -> Warning {
+        Warning { text, loss: None }
+    }
+}
+
+/// The texts of [`gap_warning_details`].
+pub fn gap_warnings(selectors: &[&Selector], source: &dyn LogSource, range: Range<i64>) -> Vec<String> {
+    gap_warning_details(selectors, source, range).into_iter().map(|warning| warning.text).collect()
+}
+
 /// Messages about the declared gaps that overlap the range and may affect these selectors. Gaps with the same node,
 /// stream and cause share one message. Known losses come first, and then the most recent.
-pub fn gap_warnings(selectors: &[&Selector], source: &dyn LogSource, range: Range<i64>) -> Vec<String> {
+pub fn gap_warning_details(
+    selectors: &[&Selector],
+    source: &dyn LogSource,
+    range: Range<i64>,
+) -> Vec<Warning> {
     // A gap is stored at its end, which may be after the range.
     let scan = Scan::new(&Gap::is_stream, range.start..i64::MAX);
     let mut collector = Collector { selectors, end_ns: range.end, groups: BTreeMap::new(), gaps: 0 };
@@ -24,11 +49,12 @@ pub fn gap_warnings(selectors: &[&Selector], source: &dyn LogSource, range: Rang
     let result = source.scan_with_remote(&[job], &scan, &mut collector);
     let mut groups: Vec<Group> = collector.groups.into_values().collect();
     groups.sort_by_key(|group| (group.gap.lines.is_none(), Reverse(group.gap.to_ns)));
-    let mut warnings: Vec<String> = groups.iter().take(WARNINGS_MAX).map(describe).collect();
+    let mut warnings: Vec<Warning> = groups.iter().take(WARNINGS_MAX).map(describe).collect();
     if groups.len() > WARNINGS_MAX || collector.gaps > GAPS_MAX {
-        warnings.push(format!("more log lines may have been lost; {{job=\"{GAP_JOB}\"}} lists every gap"));
+        let text = format!("more log lines may have been lost; {{job=\"{GAP_JOB}\"}} lists every gap");
+        warnings.push(Warning { loss: Some(text.clone()), text });
     }
-    warnings.extend(result.err().map(|error| format!("failed to check for lost log lines: {error}")));
+    warnings.extend(result.err().map(|error| format!("failed to check for lost log lines: {error}").into()));
     warnings
 }
 
@@ -101,8 +127,8 @@ impl Visitor for Collector<'_> {
     }
 }
 
-/// The CLI recognises these messages by "lost between", and shortens them at "): ".
-fn describe(Group { gap, count }: &Group) -> String {
+/// Up to 0.1.1, the CLI recognises these messages by "lost between", and shortens them at "): ".
+fn describe(Group { gap, count }: &Group) -> Warning {
     let pairs: Vec<String> = gap.stream.iter().map(|(name, value)| format!("{name}={value:?}")).collect();
     let streams = if pairs.is_empty() { String::new() } else { format!(" of {{{}}}", pairs.join(", ")) };
     let loss = match gap.lines {
@@ -113,7 +139,16 @@ fn describe(Group { gap, count }: &Group) -> String {
     };
     let (from, to) = (WallTime(gap.from_ns), WallTime(gap.to_ns));
     let times = if *count > 1 { format!(", {count} gaps") } else { String::new() };
-    let text = format!("{loss} between {from} and {to} ({}{times}): {}", gap.cause, gap.detail);
+    let summary = format!("{loss} between {from} and {to} ({}{times})", gap.cause);
+    // After a takeover, the former leader may still have the lines.
+    let is_loss = gap.lines.is_some() || gap.cause != TAKEOVER_CAUSE;
+    Warning {
+        text: one_line(&format!("{summary}: {}", gap.detail)),
+        loss: is_loss.then(|| one_line(&summary)),
+    }
+}
+
+fn one_line(text: &str) -> String {
     let printable = text.trim_end_matches([':', ' ']).chars().map(|c| if c.is_control() { ' ' } else { c });
     printable.take(WARNING_CHARS_MAX).collect()
 }

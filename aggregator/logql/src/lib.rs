@@ -22,7 +22,7 @@ mod syntax;
 mod template;
 mod units;
 
-pub use gaps::{gap_warnings, takeover_gaps};
+pub use gaps::{Warning, gap_warning_details, gap_warnings, takeover_gaps};
 pub use json_paths::json_paths;
 pub use line_fields::line_fields;
 pub use log_query::{Line, Lines, LogQuery, Page};

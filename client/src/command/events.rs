@@ -16,8 +16,8 @@ use anyhow::Context;
 use clap::builder::NonEmptyStringValueParser;
 use quorate_common::model::time::WallTime;
 
-/// The aggregator's limit.
-const LIMIT_MAX: u32 = 5000;
+/// Bounds the memory of a list.
+const LIMIT_MAX: u32 = 100_000;
 const CSV_HEADER: &[u8] = b"id,time,kind,node,service,text,user\n";
 const ABOUT: [&str; 3] = [
     "Quorate records reboots, new kernels, restarts, OOM kills, new versions and its own configuration changes.",
@@ -129,9 +129,15 @@ async fn list(args: ListArgs, conn: &Connection, output: &mut Output) -> anyhow:
 }
 
 async fn find(id: &str, conn: &Connection) -> anyhow::Result<ChangeEvent> {
+    match conn.event(id).await {
+        // Release 0.1.1 can only list one page.
+        Err(error) if error.is_unimplemented() => {}
+        event => return Ok(event?),
+    }
     let all = EventFilter { start: Some(Stamp(WallTime(0))), limit: LIMIT_MAX, ..EventFilter::default() };
     let list = conn.events(all).await?;
-    let among = if list.limit_reached { format!(" among the newest {LIMIT_MAX}") } else { String::new() };
+    let among =
+        if list.limit_reached { format!(" among the newest {}", list.events.len()) } else { String::new() };
     let event = list.events.into_iter().find(|event| event.id == id);
     event.with_context(|| format!("event `{id}` not found{among}: see `quorate events`"))
 }

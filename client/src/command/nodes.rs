@@ -168,7 +168,7 @@ pub(crate) fn role(node: &Node) -> String {
 pub(crate) fn last_frame_age(node: &Node, now: Option<Stamp>) -> String {
     match (now, node.last_heard) {
         // Only the node's own shard knows.
-        (_, None) if node.reasons.iter().any(|reason| reason.starts_with("shard ")) => "unknown".to_owned(),
+        (_, None) if node.is_unreported => "unknown".to_owned(),
         (_, None) => "never".to_owned(),
         (None, Some(last_frame)) => last_frame.to_string(),
         (Some(now), Some(last_frame)) => match age(now, last_frame) {

@@ -1,12 +1,15 @@
 //! Requests about change events.
 
-use super::{CallError, Connection, MESSAGE_BYTES_MAX};
+use super::{CallError, Connection, MESSAGE_BYTES_MAX, PAGES_MAX};
 use crate::view::{ChangeEvent, EventList, Stamp};
 use quorate_proto::convert::timestamp;
-use quorate_proto::v1::{self, event_service_client::EventServiceClient};
+use quorate_proto::current::{self, event_service_client::EventServiceClient};
+use quorate_proto::v1;
 use tonic::transport::Channel;
 
 const FEATURE: &str = "events";
+/// The aggregator's largest page.
+const PAGE_MAX: u32 = 5000;
 
 /// An event filter; empty fields match everything.
 #[derive(Debug, Default)]
@@ -33,12 +36,35 @@ pub(crate) struct NewEvent {
 impl Connection {
     /// Lists matching events, newest first.
     pub(crate) async fn events(&self, filter: EventFilter) -> Result<EventList, CallError> {
-        let mut request = v1::ListEventsRequest::default();
+        let mut request = current::ListEventsRequest::default();
         [request.start, request.end] = [filter.start, filter.end].map(|at| at.map(|at| timestamp(at.0)));
         (request.node, request.service) = (filter.node, filter.service);
-        (request.kind, request.limit) = (filter.kind, filter.limit);
-        let answer = self.call("list events", self.event_service().list_events(self.request(request))).await;
-        answer.map(EventList::from).map_err(|error| error.advise_upgrade(FEATURE))
+        request.kind = filter.kind;
+        let action = "list events";
+        let mut events = Vec::new();
+        let mut remaining = filter.limit;
+        for _ in 0..PAGES_MAX {
+            request.limit = remaining.min(PAGE_MAX);
+            let page =
+                self.call(action, self.event_service().list_events(self.request(request.clone()))).await;
+            let page = page.map_err(|error| error.advise_upgrade(FEATURE))?;
+            remaining = remaining.saturating_sub(page.events.len().try_into().unwrap_or(u32::MAX));
+            events.extend(page.events.into_iter().map(ChangeEvent::from));
+            if remaining == 0 || page.next_page_token.is_empty() {
+                return Ok(EventList { events, limit_reached: page.limit_reached });
+            }
+            request.page_token = page.next_page_token;
+        }
+        Err(CallError::Answer { action, problem: "has too many pages" })
+    }
+
+    /// One event.
+    pub(crate) async fn event(&self, id: &str) -> Result<ChangeEvent, CallError> {
+        let action = "read the event";
+        let mut request = current::GetEventRequest::default();
+        request.id = id.to_owned();
+        let answer = self.call(action, self.event_service().get_event(self.request(request))).await?;
+        answer.event.map(Into::into).ok_or(CallError::Answer { action, problem: "has no event" })
     }
 
     /// Records an event. Also returns warnings.

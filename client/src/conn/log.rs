@@ -1,10 +1,11 @@
 //! Log queries, live tails, stream lists and patterns.
 
-use super::{CallError, Connection, MESSAGE_BYTES_MAX, all};
-use crate::view::{self, LogPage, Number, Stamp, stamp};
+use super::{CallError, Connection, MESSAGE_BYTES_MAX, all, legacy};
+use crate::view::{self, LogPage, LogWarning, LogWarningKind, Number, Stamp, stamp};
 use quorate_proto::convert::timestamp;
+use quorate_proto::current::{self, LogWarningReason, log_service_client::LogServiceClient};
+use quorate_proto::v1;
 use quorate_proto::v1::log_pattern_service_client::LogPatternServiceClient;
-use quorate_proto::v1::{self, log_service_client::LogServiceClient};
 use std::ops::Range;
 use std::time::Duration;
 use tonic::Streaming;
@@ -36,7 +37,7 @@ pub(crate) struct LogPages<T> {
 }
 
 /// The lines that are stored from now on.
-pub(crate) type LogTail = LogPages<v1::TailLogsResponse>;
+pub(crate) type LogTail = LogPages<current::TailLogsResponse>;
 
 impl<T: Into<LogPage>> LogPages<T> {
     /// The next message; `None` at the end.
@@ -54,7 +55,7 @@ impl Connection {
     pub(crate) async fn log_pages(
         &self,
         query: LogQuery,
-    ) -> Result<LogPages<v1::QueryLogsResponse>, CallError> {
+    ) -> Result<LogPages<current::QueryLogsResponse>, CallError> {
         let request = v1::QueryLogsRequest {
             query: query.query,
             start: Some(timestamp(query.range.start.0)),
@@ -84,16 +85,13 @@ impl Connection {
     pub(crate) async fn tail_logs(&self, query: &str, start: Stamp) -> Result<LogTail, CallError> {
         let request =
             v1::TailLogsRequest { query: query.to_owned(), start: Some(timestamp(start.0)), limit: Some(0) };
-        let (mut client, mut omits_shards) = (self.log(), false);
-        let open = async {
-            let response = client.tail_logs(request).await;
-            response.inspect(|it| omits_shards = it.metadata().contains_key(super::shard::SHARDS_KEY))
-        };
-        let messages = self.call(FOLLOW, open).await?;
+        let messages = self.call(FOLLOW, self.log().tail_logs(request)).await?;
         let mut tail = LogPages { action: FOLLOW, first: None, messages };
-        // The first message has no lines, and confirms the subscription. Its last warning names omitted shards.
-        let note = tail.next().await?.and_then(|mut page| page.warnings.pop()).filter(|_| omits_shards);
-        tail.first = note.map(|note| LogPage { warnings: vec![note], ..LogPage::default() });
+        // The first message has no lines, and confirms the subscription.
+        let mut first = tail.next().await?.unwrap_or_default();
+        first.warnings.retain(|warning| warning.kind == LogWarningKind::ShardsOmitted);
+        tail.first =
+            (!first.warnings.is_empty()).then(|| LogPage { warnings: first.warnings, ..LogPage::default() });
         Ok(tail)
     }
 
@@ -130,8 +128,8 @@ impl Connection {
     }
 }
 
-impl From<v1::QueryLogsResponse> for LogPage {
-    fn from(message: v1::QueryLogsResponse) -> Self {
+impl From<current::QueryLogsResponse> for LogPage {
+    fn from(message: current::QueryLogsResponse) -> Self {
         let sample =
             |it: v1::LogSample| view::Sample { timestamp: stamp(it.timestamp), value: Number(it.value) };
         let series = |it: v1::LogSeries| view::PromqlSeries {
@@ -143,14 +141,64 @@ impl From<v1::QueryLogsResponse> for LogPage {
         LogPage {
             lines: all(message.lines),
             series: is_metric.then(|| message.series.into_iter().map(series).collect()),
-            warnings: message.warnings,
+            warnings: warnings(message.warnings, &message.warning_details, message.shard_omission.as_ref()),
             is_incomplete: message.limit_reached,
         }
     }
 }
 
-impl From<v1::TailLogsResponse> for LogPage {
-    fn from(v1::TailLogsResponse { lines, warnings, skipped }: v1::TailLogsResponse) -> Self {
-        LogPage { lines: all(lines), series: None, warnings, is_incomplete: skipped }
+impl From<current::TailLogsResponse> for LogPage {
+    fn from(message: current::TailLogsResponse) -> Self {
+        LogPage {
+            lines: all(message.lines),
+            series: None,
+            warnings: warnings(message.warnings, &message.warning_details, message.shard_omission.as_ref()),
+            is_incomplete: message.skipped,
+        }
+    }
+}
+
+fn warnings(
+    texts: Vec<String>,
+    details: &[current::LogWarning],
+    omission: Option<&current::ShardOmission>,
+) -> Vec<LogWarning> {
+    let kind = |text: &str| match details.iter().find(|detail| detail.text == text) {
+        Some(detail) if detail.reason() == LogWarningReason::LinesLost => {
+            LogWarningKind::LinesLost { summary: detail.summary.clone() }
+        }
+        Some(_) => LogWarningKind::Other,
+        None if omission.is_some_and(|omission| omission.note == text) => LogWarningKind::ShardsOmitted,
+        None => legacy::log_warning_kind(text),
+    };
+    texts.into_iter().map(|text| LogWarning { kind: kind(&text), text }).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use LogWarningKind::{LinesLost, Other, ShardsOmitted};
+
+    #[test]
+    fn wording_classifies_only_the_warnings_of_an_old_aggregator() {
+        let texts =
+            ["2 lines were lost between 1 and 2 (full): fix it", "the result covers only shard a", "x"];
+        let mut response = current::QueryLogsResponse::default();
+        response.warnings = texts.map(str::to_owned).into();
+        let kinds = |page: LogPage| Vec::from_iter(page.warnings.into_iter().map(|warning| warning.kind));
+        let summary = "2 lines were lost between 1 and 2 (full)".to_owned();
+        assert_eq!(kinds(response.clone().into()), [LinesLost { summary }, ShardsOmitted, Other]);
+
+        for (text, reason) in
+            texts.into_iter().zip([LogWarningReason::Unspecified, LogWarningReason::LinesLost])
+        {
+            let mut detail = current::LogWarning::default();
+            detail.text = text.into();
+            detail.summary = "short".into();
+            detail.set_reason(reason);
+            response.warning_details.push(detail);
+        }
+        response.shard_omission.get_or_insert_default().note = "x".into();
+        assert_eq!(kinds(response.into()), [Other, LinesLost { summary: "short".into() }, ShardsOmitted]);
     }
 }

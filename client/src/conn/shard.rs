@@ -5,9 +5,7 @@ use quorate_proto::v1::UnreachableShard;
 use std::sync::PoisonError;
 use tonic::metadata::MetadataMap;
 
-/// Names the shards that a response leaves out.
-pub(super) const SHARDS_KEY: &str = "quorate-omitted-shards";
-/// Says which shards a response leaves out, if its message has no field for that.
+/// The note of `shard_omission`. Unlike the field, it also comes with errors and from earlier aggregators.
 const NOTE_KEY: &str = "quorate-shard-note";
 
 /// What an unreachable shard means for a call. A command that makes several calls reports the greatest.

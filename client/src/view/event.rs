@@ -6,7 +6,7 @@ use quorate_proto::v1;
 
 views! {
     /// Events, newest first.
-    struct EventList from v1::ListEventsResponse {
+    struct EventList {
         events: Vec<ChangeEvent>,
         /// Whether older events match too.
         limit_reached: bool,

@@ -50,9 +50,27 @@ pub(crate) struct LogPage {
     pub lines: Vec<LogLine>,
     /// `Some` for a metric query.
     pub series: Option<Vec<PromqlSeries>>,
-    pub warnings: Vec<String>,
+    pub warnings: Vec<LogWarning>,
     /// A query reached its limit, or a live tail skipped lines.
     pub is_incomplete: bool,
+}
+
+/// A warning of a query or a live tail.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct LogWarning {
+    pub text: String,
+    pub kind: LogWarningKind,
+}
+
+/// What a warning is about.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum LogWarningKind {
+    /// `summary` is the text without the gap's detail.
+    LinesLost {
+        summary: String,
+    },
+    ShardsOmitted,
+    Other,
 }
 
 impl LogLine {

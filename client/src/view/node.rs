@@ -33,6 +33,9 @@ views! {
         flapping: bool,
         since: Option<Stamp>,
         last_heard: Option<Stamp>,
+        /// In a list of nodes: its shard did not report it.
+        #[serde(skip)]
+        is_unreported: bool => |_| false,
         facts: Option<HostFacts>,
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         ephemeral: bool,

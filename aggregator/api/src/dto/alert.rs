@@ -1,7 +1,7 @@
 //! JSON representations of alerts, for REST, live updates and the state files.
 
+use quorate_alerting::Alert;
 use quorate_alerting::escalation::Escalation;
-use quorate_alerting::{Ack, Alert, ON_BEHALF_OF};
 use quorate_common::model::alert::{AlertState, Ending, Severity};
 use quorate_common::model::cluster::QuorumStatus;
 use quorate_common::model::time::WallTime;
@@ -11,10 +11,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use utoipa::ToSchema;
 
+#[doc(hidden)]
+pub use crate::compat::alert::{AlertAck, AlertRecord};
+
 /// An alert, with Prometheus' fields and Quorate's extensions.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-#[serde(remote = "Self")]
-pub struct AlertRecord {
+#[schema(as = AlertRecord)]
+pub(crate) struct AlertResponse {
     /// `alertname`, `severity` and the labels that identify the alert.
     pub labels: BTreeMap<String, String>,
     /// Text for notifications.
@@ -55,7 +58,7 @@ pub struct AlertRecord {
     pub ending: Option<Ending>,
     /// Its acknowledgement, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub ack: Option<AlertAck>,
+    pub ack: Option<AckResponse>,
     /// Its condition cannot currently be evaluated.
     pub stale: bool,
     /// It fires and resolves repeatedly, and is notified only once.
@@ -64,11 +67,16 @@ pub struct AlertRecord {
 
 /// An acknowledgement of an alert.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct AlertAck {
+#[schema(as = AlertAck)]
+pub(crate) struct AckResponse {
     /// The alert id.
     pub alert_id: String,
     /// The authenticated user or token that acknowledged it.
     pub acknowledged_by: String,
+    /// The person that `acknowledged_by` acted for, if it named one. Not authenticated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub on_behalf_of: Option<String>,
     /// The message given with the acknowledgement.
     pub ack_message: String,
     /// Made by automation rather than a person.
@@ -167,22 +175,9 @@ pub struct MetricAlert {
     pub timestamp: WallTime,
 }
 
-/// Adds `ack.on_behalf_of`, which the released [`AlertAck`] has no field for.
-impl Serialize for AlertRecord {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let Some(person) = self.annotations.get(ON_BEHALF_OF).filter(|_| self.ack.is_some()) else {
-            return AlertRecord::serialize(self, to);
-        };
-        let record = AlertRecord::serialize(self, serde_json::value::Serializer);
-        let mut record = record.map_err(serde::ser::Error::custom)?;
-        record["ack"]["on_behalf_of"] = person.as_str().into();
-        record.serialize(to)
-    }
-}
-
-impl From<&Alert> for AlertRecord {
-    fn from(alert: &Alert) -> AlertRecord {
-        AlertRecord {
+impl From<&Alert> for AlertResponse {
+    fn from(alert: &Alert) -> AlertResponse {
+        AlertResponse {
             labels: alert.labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
             annotations: pairs(&alert.annotations),
             state: match alert.state {
@@ -202,7 +197,7 @@ impl From<&Alert> for AlertRecord {
             fired_at: alert.fired,
             resolved_at: alert.resolved.map(|(at, _)| at),
             ending: alert.resolved.map(|(_, ending)| ending),
-            ack: alert.ack.as_ref().map(|ack| AlertAck::of(&alert.id, ack)),
+            ack: AckResponse::of(alert),
             stale: alert.is_stale,
             flapping: alert.is_flapping,
         }
@@ -222,17 +217,18 @@ impl From<&Escalation> for AlertEscalation {
     }
 }
 
-impl AlertAck {
-    /// Converts the acknowledgement of the alert with this id.
-    pub fn of(id: &str, ack: &Ack) -> AlertAck {
-        AlertAck {
-            alert_id: id.to_owned(),
+impl AckResponse {
+    /// The alert's acknowledgement, if it has one.
+    pub(crate) fn of(alert: &Alert) -> Option<AckResponse> {
+        alert.ack.as_ref().map(|ack| AckResponse {
+            alert_id: alert.id.to_string(),
             acknowledged_by: ack.by.to_string(),
+            on_behalf_of: alert.on_behalf_of().map(ToString::to_string),
             ack_message: ack.message.to_string(),
             auto_ack: ack.is_auto,
             timestamp: ack.at,
             until: ack.until,
-        }
+        })
     }
 }
 
@@ -295,6 +291,7 @@ fn number<S: Serializer>(value: &f64, to: S) -> Result<S::Ok, S::Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quorate_alerting::Ack;
     use quorate_alerting::test_util::alert;
     use serde_json::json;
 
@@ -347,7 +344,7 @@ mod tests {
             "stale": false,
             "flapping": false,
         });
-        assert_eq!(serde_json::to_value(AlertRecord::from(&alert)).unwrap(), expect);
+        assert_eq!(serde_json::to_value(AlertResponse::from(&alert)).unwrap(), expect);
     }
 
     #[test]

@@ -19,6 +19,7 @@ use quorate_identity::registry::{NodeEdit, Registry, RegistryError};
 use quorate_identity::sqlite::is_full;
 use quorate_ingest::connections::Agents;
 use quorate_limits::Current;
+use quorate_proto::current::user_service_server::UserService;
 use quorate_proto::v1::admin_service_server::AdminService;
 use quorate_proto::v1::create_token_request::Subject as Wanted;
 use quorate_proto::{status, v1};
@@ -39,7 +40,7 @@ const RATE_DEADLINE: Duration = Duration::from_secs(5);
 /// Longer than any collector's name.
 const COLLECTOR_BYTES_MAX: usize = 80;
 
-/// Implements `AdminService`.
+/// Implements `AdminService` and `UserService`.
 #[derive(Clone)]
 pub struct Admin {
     /// Applies and audits changes.
@@ -144,17 +145,16 @@ impl AdminService for Admin {
 
     async fn list_users(
         &self,
-        _: Request<v1::ListUsersRequest>,
+        request: Request<v1::ListUsersRequest>,
     ) -> Result<Response<v1::ListUsersResponse>, Status> {
-        user::list(&self.registry).await.map(Response::new)
+        UserService::list_users(self, request).await
     }
 
     async fn revoke_user(
         &self,
         request: Request<v1::RevokeUserRequest>,
     ) -> Result<Response<v1::RevokeUserResponse>, Status> {
-        let (actor, now) = (actor(&request)?, self.clock.now().wall);
-        user::revoke(&self.registry, &actor, request.into_inner(), now).await.map(Response::new)
+        UserService::revoke_user(self, request).await
     }
 
     async fn revoke_node(
@@ -205,17 +205,7 @@ impl AdminService for Admin {
         &self,
         request: Request<v1::SetMaintenanceRequest>,
     ) -> Result<Response<v1::SetMaintenanceResponse>, Status> {
-        let (actor, is_admin) = (actor(&request)?, is_admin(&request));
-        let request = request.into_inner();
-        let now = self.clock.now().wall;
-        let wanted = maintenance(&request, now)?;
-        let by = (&*actor, &*request.reason);
-        let change = match is_admin {
-            true => self.registry.set_maintenance_as_admin(by, &request.name, wanted.as_ref(), now).await,
-            false => self.registry.set_maintenance(by, &request.name, wanted.as_ref(), now).await,
-        };
-        change.map_err(|error| refused(&error))?;
-        Ok(Response::new(v1::SetMaintenanceResponse {}))
+        super::maintenance::set(&self.registry, request, self.clock.now().wall).await
     }
 
     async fn set_rate(

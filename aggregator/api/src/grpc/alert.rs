@@ -14,7 +14,7 @@ pub mod pagination;
 pub mod watch;
 
 use super::admin::actor;
-use super::watch::{Outbox, WatchHub};
+use super::watch::WatchHub;
 use crate::dto::alert_view::AlertView;
 use crate::dto::evidence;
 use crate::dto::evidence::convert::snapshot;
@@ -27,12 +27,13 @@ use quorate_common::model::alert::{AlertState, Severity};
 use quorate_common::model::time::WallTime;
 use quorate_limits::peer::Peer;
 use quorate_proto::convert::wall_time;
-use quorate_proto::v1::alert_service_server::AlertService;
-use quorate_proto::{status, v1};
+use quorate_proto::current::alert_service_server::AlertService;
+use quorate_proto::{current, status, v1};
 use std::sync::Arc;
 use std::time::Duration;
+use tonic::codegen::BoxStream;
 use tonic::{Request, Response, Status};
-use watch::AlertWatch;
+use watch::AlertSource;
 
 /// Maximum page size.
 const PAGE_MAX: usize = 1000;
@@ -67,12 +68,10 @@ impl AlertHandler {
 
 #[tonic::async_trait]
 impl AlertService for AlertHandler {
-    type WatchAlertsStream = Outbox<v1::WatchAlertsResponse>;
-
     async fn list_alerts(
         &self,
         request: Request<v1::ListAlertsRequest>,
-    ) -> Result<Response<v1::ListAlertsResponse>, Status> {
+    ) -> Result<Response<current::ListAlertsResponse>, Status> {
         let request = request.into_inner();
         let size = match request.page_size as usize {
             0 => PAGE_MAX,
@@ -80,39 +79,39 @@ impl AlertService for AlertHandler {
         };
         let list = self.board.alerts.list(&filter(request)?, size).await.map_err(|error| refused(&error))?;
         let next = list.alerts.last().filter(|_| list.has_more).map(|last| token(last));
-        let alerts = list.alerts.iter().map(|alert| convert::alert(alert)).collect();
-        Ok(Response::new(v1::ListAlertsResponse {
-            alerts,
-            next_page_token: next.unwrap_or_default(),
-            ..Default::default()
-        }))
+        let mut response = current::ListAlertsResponse::default();
+        response.alerts = list.alerts.iter().map(|alert| convert::alert_message(alert)).collect();
+        response.next_page_token = next.unwrap_or_default();
+        Ok(Response::new(response))
     }
 
     async fn get_alert(
         &self,
         request: Request<v1::GetAlertRequest>,
-    ) -> Result<Response<v1::GetAlertResponse>, Status> {
+    ) -> Result<Response<current::GetAlertResponse>, Status> {
         let alert = self.board.alerts.get(&self.full_id(request.into_inner().alert_id).await?).await;
         let alert = alert.map_err(|error| refused(&error))?;
-        let system_alert = Some(convert::system(self.board.system_alert(&alert).await));
-        let metric_alert = self.board.metric_alert(&alert).map(convert::metric);
         let evidence = evidence::of_alert(&self.board, &alert.id).await;
-        let evidence =
+        let mut response = current::GetAlertResponse::default();
+        response.alert = Some(convert::alert_message(&alert));
+        response.system_alert = Some(convert::system(self.board.system_alert(&alert).await));
+        response.metric_alert = self.board.metric_alert(&alert).map(convert::metric);
+        response.evidence =
             evidence.into_iter().map(|(it, stored_snapshot)| snapshot(stored_snapshot, Some(it))).collect();
-        let alert = Some(convert::alert(&alert));
-        Ok(Response::new(v1::GetAlertResponse { alert, system_alert, metric_alert, evidence }))
+        Ok(Response::new(response))
     }
 
     async fn get_alert_history(
         &self,
         request: Request<v1::GetAlertHistoryRequest>,
-    ) -> Result<Response<v1::GetAlertHistoryResponse>, Status> {
+    ) -> Result<Response<current::GetAlertHistoryResponse>, Status> {
         let id = self.full_id(request.into_inner().alert_id).await?;
         let history = self.board.alerts.history(&id).await.map_err(|error| refused(&error))?;
         let escalations = self.board.alerts.escalations(&id).await.map_err(|error| refused(&error))?;
-        let changes = history.iter().map(convert::change).collect();
-        let escalations = escalations.iter().map(convert::escalation).collect();
-        Ok(Response::new(v1::GetAlertHistoryResponse { changes, escalations }))
+        let mut response = current::GetAlertHistoryResponse::default();
+        response.changes = history.iter().map(convert::change_message).collect();
+        response.escalations = escalations.iter().map(convert::escalation).collect();
+        Ok(Response::new(response))
     }
 
     async fn get_alert_stats(
@@ -129,7 +128,7 @@ impl AlertService for AlertHandler {
     async fn create_alert(
         &self,
         request: Request<v1::CreateAlertRequest>,
-    ) -> Result<Response<v1::CreateAlertResponse>, Status> {
+    ) -> Result<Response<current::CreateAlertResponse>, Status> {
         let by = actor(&request)?;
         let v1::CreateAlertRequest { name, severity, labels, annotations, value, until } =
             request.into_inner();
@@ -137,44 +136,51 @@ impl AlertService for AlertHandler {
         let until = until.map(|until| wall_time(&until));
         let new = NewAlert { name, severity, labels, annotations, value, until };
         let alert = self.board.alerts.create(&new, &by).await.map_err(|error| refused(&error))?;
-        let alert = alert.as_deref().map(convert::alert);
-        Ok(Response::new(v1::CreateAlertResponse { alert }))
+        let mut response = current::CreateAlertResponse::default();
+        response.alert = alert.as_deref().map(convert::alert_message);
+        Ok(Response::new(response))
     }
 
     async fn acknowledge_alert(
         &self,
-        request: Request<v1::AcknowledgeAlertRequest>,
-    ) -> Result<Response<v1::AcknowledgeAlertResponse>, Status> {
+        request: Request<current::AcknowledgeAlertRequest>,
+    ) -> Result<Response<current::AcknowledgeAlertResponse>, Status> {
         let by = actor(&request)?.to_string();
-        let v1::AcknowledgeAlertRequest { alert_id, message, lasts, auto_ack } = request.into_inner();
+        let current::AcknowledgeAlertRequest { alert_id, message, lasts, auto_ack, on_behalf_of, .. } =
+            request.into_inner();
         let lasts = lasts.map(Duration::try_from).transpose();
         let lasts = lasts.map_err(|_| status::field("lasts", "field `lasts`: must be positive"))?;
         let new =
             NewAck { by, message, is_auto: auto_ack, until: lasts.map(|lasts| self.board.after(lasts)) };
         let alert_id = self.full_id(alert_id).await?;
-        let alert = self.board.alerts.acknowledge(&alert_id, &new).await.map_err(|error| refused(&error))?;
-        Ok(Response::new(v1::AcknowledgeAlertResponse { alert: Some(convert::alert(&alert)) }))
+        let alert = self.board.alerts.acknowledge_for(&alert_id, &new, &on_behalf_of).await;
+        let mut response = current::AcknowledgeAlertResponse::default();
+        response.alert = Some(convert::alert_message(&*alert.map_err(|error| refused(&error))?));
+        Ok(Response::new(response))
     }
 
     async fn resolve_alert(
         &self,
-        request: Request<v1::ResolveAlertRequest>,
-    ) -> Result<Response<v1::ResolveAlertResponse>, Status> {
+        request: Request<current::ResolveAlertRequest>,
+    ) -> Result<Response<current::ResolveAlertResponse>, Status> {
         let by = actor(&request)?;
-        let v1::ResolveAlertRequest { alert_id, message } = request.into_inner();
-        let alert = self.board.alerts.resolve(&self.full_id(alert_id).await?, &by, &message).await;
-        let alert = Some(convert::alert(&*alert.map_err(|error| refused(&error))?));
-        Ok(Response::new(v1::ResolveAlertResponse { alert }))
+        let current::ResolveAlertRequest { alert_id, message, on_behalf_of, .. } = request.into_inner();
+        let alert_id = self.full_id(alert_id).await?;
+        let alert = self.board.alerts.resolve_for(&alert_id, &by, &message, &on_behalf_of).await;
+        let mut response = current::ResolveAlertResponse::default();
+        response.alert = Some(convert::alert_message(&*alert.map_err(|error| refused(&error))?));
+        Ok(Response::new(response))
     }
 
     async fn check_alerts(
         &self,
         _: Request<v1::CheckAlertsRequest>,
-    ) -> Result<Response<v1::CheckAlertsResponse>, Status> {
+    ) -> Result<Response<current::CheckAlertsResponse>, Status> {
         let shown = self.board.alerts.check_now().await.map_err(|error| refused(&error))?;
         let active = shown.alerts.iter().filter(|alert| alert.state != AlertState::Resolved);
-        let alerts = active.map(|alert| convert::alert(alert)).collect();
-        Ok(Response::new(v1::CheckAlertsResponse { alerts }))
+        let mut response = current::CheckAlertsResponse::default();
+        response.alerts = active.map(|alert| convert::alert_message(alert)).collect();
+        Ok(Response::new(response))
     }
 
     async fn explain_alert(
@@ -199,10 +205,10 @@ impl AlertService for AlertHandler {
     async fn watch_alerts(
         &self,
         request: Request<v1::WatchAlertsRequest>,
-    ) -> Result<Response<Self::WatchAlertsStream>, Status> {
+    ) -> Result<Response<BoxStream<current::WatchAlertsResponse>>, Status> {
         let peer = request.extensions().get::<Arc<Peer>>().cloned();
-        let outbox = self.readers.follow(AlertWatch::new(self.board.alerts.shown()), peer)?;
-        Ok(Response::new(outbox))
+        let outbox = self.readers.follow(AlertSource::new(self.board.alerts.shown()), peer)?;
+        Ok(Response::new(Box::pin(outbox)))
     }
 }
 
@@ -239,7 +245,11 @@ fn filter(request: v1::ListAlertsRequest) -> Result<Filter, Status> {
 
 pub(super) fn refused(error: &AlertError) -> Status {
     match error {
-        AlertError::Invalid { field, problem } => status::field(field, format!("field `{field}` {problem}")),
+        AlertError::Invalid { field, problem } => {
+            // The engine names the person's field as REST does.
+            let field = if *field == "acknowledged_by" { "on_behalf_of" } else { field };
+            status::field(field, format!("field `{field}` {problem}"))
+        }
         error => status::of(kind(error), error),
     }
 }

@@ -12,7 +12,7 @@ use quorate_common::model::time::WallTime;
 use quorate_limits::Slots;
 use quorate_promql::Budget;
 use quorate_proto::convert::{json, timestamp};
-use quorate_proto::v1::check_service_server::CheckService;
+use quorate_proto::current::check_service_server::CheckService;
 use quorate_proto::{status, v1};
 use quorate_tsdb::Select;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ const READS_MAX: u32 = 16;
 /// The period of a list of outages, unless the caller asks for another.
 const OUTAGES_DEFAULT_NS: i64 = 30 * 86_400 * 1_000_000_000;
 
-/// Implements `CheckService` and `UptimeService`, and backs the same routes of the HTTP API.
+/// Implements `CheckService`, and backs the same routes of the HTTP API.
 #[derive(Clone)]
 pub struct CheckHandler {
     pub(crate) checks: Checks,
@@ -228,6 +228,20 @@ impl CheckService for CheckHandler {
         let (by, name) = (actor(&request)?, request.into_inner().name);
         let token = self.checks.create_token(&by, &name).await.map_err(refused)?;
         Ok(Response::new(v1::CreateHeartbeatTokenResponse { token, url: self.heartbeat_url(&name) }))
+    }
+
+    async fn list_uptimes(
+        &self,
+        request: Request<v1::ListUptimesRequest>,
+    ) -> Result<Response<v1::ListUptimesResponse>, Status> {
+        self.uptimes_response(request).await
+    }
+
+    async fn list_outages(
+        &self,
+        request: Request<v1::ListOutagesRequest>,
+    ) -> Result<Response<v1::ListOutagesResponse>, Status> {
+        self.outages_response(request).await
     }
 }
 

@@ -139,7 +139,7 @@ impl ClusterService for Clusters {
     async fn list_nodes(
         &self,
         request: Request<v1::ListNodesRequest>,
-    ) -> Result<Response<v1::ListNodesResponse>, Status> {
+    ) -> Result<Response<current::ListNodesResponse>, Status> {
         let request = request.into_inner();
         let snapshot = self.snapshot();
         known_cluster(&snapshot, &request.cluster)?;
@@ -154,7 +154,10 @@ impl ClusterService for Clusters {
         let nodes: Vec<v1::Node> = rest.by_ref().take(size).map(Into::into).collect();
         let more = rest.next().is_some();
         let next_page_token = nodes.last().filter(|_| more).map(|node| node.name.clone()).unwrap_or_default();
-        Ok(Response::new(v1::ListNodesResponse { nodes, next_page_token, ..Default::default() }))
+        let mut response = current::ListNodesResponse::default();
+        response.nodes = nodes;
+        response.next_page_token = next_page_token;
+        Ok(Response::new(response))
     }
 
     async fn get_node(

@@ -6,8 +6,8 @@ use super::query::within;
 use quorate_common::model::time::WallTime;
 use quorate_identity::registry::{Event, EventFilter};
 use quorate_proto::convert::{timestamp, wall_time};
-use quorate_proto::v1::event_service_server::EventService;
-use quorate_proto::{status, v1};
+use quorate_proto::current::event_service_server::EventService;
+use quorate_proto::{current, status, v1};
 use tonic::{Request, Response, Status};
 
 const LIMIT_DEFAULT: u32 = 200;
@@ -21,9 +21,10 @@ const KIND_DEFAULT: &str = "change";
 impl EventService for CauseHandler {
     async fn list_events(
         &self,
-        request: Request<v1::ListEventsRequest>,
-    ) -> Result<Response<v1::ListEventsResponse>, Status> {
-        let v1::ListEventsRequest { start, end, node, service, kind, limit, .. } = request.into_inner();
+        request: Request<current::ListEventsRequest>,
+    ) -> Result<Response<current::ListEventsResponse>, Status> {
+        let current::ListEventsRequest { start, end, node, service, kind, limit, page_token, .. } =
+            request.into_inner();
         let (events, limit) = (self.causes().events(), within("limit", limit, LIMIT_DEFAULT, LIMIT_MAX)?);
         let mut filter = EventFilter::default();
         (filter.node, filter.service, filter.kind, filter.to) =
@@ -33,14 +34,28 @@ impl EventService for CauseHandler {
         if filter.to.is_some() && filter.from > filter.to {
             return Err(status::field("start", "the start of the time range is after its end"));
         }
-        let found = events.list(&filter, limit + 1).await.map_err(|error| refused(&error))?;
-        let (mut response, count, mut bytes) = (v1::ListEventsResponse::default(), found.len(), 0);
+        let found = events.list_before(&filter, cursor(&page_token)?, limit + 1).await;
+        let found = found.map_err(|error| refused(&error))?;
+        let (mut response, count, mut bytes) = (current::ListEventsResponse::default(), found.len(), 0);
         let fits = |event: &v1::ChangeEvent| {
             bytes += prost::Message::encoded_len(event);
             bytes <= LIST_BYTES_MAX
         };
         response.events = found.into_iter().take(limit as usize).map(message).take_while(fits).collect();
         response.limit_reached = response.events.len() < count;
+        if let Some(last) = response.events.last().filter(|_| response.limit_reached) {
+            response.next_page_token = format!("{}-{}", wall_time(&last.time.unwrap_or_default()).0, last.id);
+        }
+        Ok(Response::new(response))
+    }
+
+    async fn get_event(
+        &self,
+        request: Request<current::GetEventRequest>,
+    ) -> Result<Response<current::GetEventResponse>, Status> {
+        let event = self.causes().events().get(&request.get_ref().id).await;
+        let mut response = current::GetEventResponse::default();
+        response.event = Some(message(event.map_err(|error| refused(&error))?));
         Ok(Response::new(response))
     }
 
@@ -66,6 +81,16 @@ impl EventService for CauseHandler {
         let deleted = self.causes().events().delete(&actor(&request)?, &request.get_ref().id).await;
         deleted.map(|()| Response::new(v1::DeleteEventResponse::default())).map_err(|error| refused(&error))
     }
+}
+
+/// The time and the ID of the previous page's last event.
+fn cursor(token: &str) -> Result<Option<(WallTime, &str)>, Status> {
+    if token.is_empty() {
+        return Ok(None);
+    }
+    let parts = token.rsplit_once('-').filter(|(_, id)| id.bytes().all(|byte| byte.is_ascii_alphanumeric()));
+    let cursor = parts.and_then(|(time_ns, id)| Some((WallTime(time_ns.parse().ok()?), id)));
+    cursor.map(Some).ok_or_else(|| status::field("page_token", "field `page_token`: invalid token"))
 }
 
 fn message(event: Event) -> v1::ChangeEvent {

@@ -1,4 +1,4 @@
-//! `LogService`: LogQL queries, live tail and the list of streams.
+//! `LogService`: LogQL queries, live tail, streams and patterns.
 
 mod convert;
 mod pattern;
@@ -18,9 +18,9 @@ use quorate_logql::{MetricQuery, Query};
 use quorate_logs::Direction;
 use quorate_promql::{Data, Grid, Options};
 use quorate_proto::convert::wall_time;
-use quorate_proto::status;
-use quorate_proto::v1::log_service_server::LogService;
-use quorate_proto::v1::{self, QueryLogsResponse};
+use quorate_proto::current::log_service_server::LogService;
+use quorate_proto::current::{QueryLogsResponse, TailLogsResponse};
+use quorate_proto::{status, v1};
 use std::cmp::Reverse;
 use std::ops::Range;
 use std::sync::Arc;
@@ -40,13 +40,7 @@ const LIST_BYTES_MAX: usize = 3 << 20;
 
 #[tonic::async_trait]
 impl LogService for Logs {
-    type QueryLogsStream = BoxStream<'static, Result<QueryLogsResponse, Status>>;
-    type TailLogsStream = BoxStream<'static, Result<v1::TailLogsResponse, Status>>;
-
-    async fn query_logs(
-        &self,
-        request: Request<v1::QueryLogsRequest>,
-    ) -> Result<Response<Self::QueryLogsStream>, Status> {
+    async fn query_logs(&self, request: Request<v1::QueryLogsRequest>) -> Result<Response<Messages>, Status> {
         let (ending, request) = (ending(&request), request.into_inner());
         let query = self.parse(request.query).await.map_err(status_of)?;
         let range = self.range(request.start, request.end)?;
@@ -84,7 +78,7 @@ impl LogService for Logs {
     async fn tail_logs(
         &self,
         request: Request<v1::TailLogsRequest>,
-    ) -> Result<Response<Self::TailLogsStream>, Status> {
+    ) -> Result<Response<BoxStream<'static, Result<TailLogsResponse, Status>>>, Status> {
         let (ending, request) = (ending(&request), request.into_inner());
         let request = TailRequest {
             query: self.parse(request.query).await.map_err(status_of)?,
@@ -119,6 +113,13 @@ impl LogService for Logs {
             _ => status_of(failure),
         })
     }
+
+    async fn list_log_patterns(
+        &self,
+        request: Request<v1::ListLogPatternsRequest>,
+    ) -> Result<Response<v1::ListLogPatternsResponse>, Status> {
+        self.patterns_response(request).await
+    }
 }
 
 type Messages = BoxStream<'static, Result<QueryLogsResponse, Status>>;
@@ -135,7 +136,7 @@ impl Logs {
 
     /// Evaluates a metric query. Its series are converted as the client reads them.
     async fn series(&self, query: MetricQuery, options: Options) -> Result<Messages, Status> {
-        let evaluated = self.evaluate(query, options, |answer, stats, _| Ok((answer.data, stats.warnings)));
+        let evaluated = self.evaluate(query, options, |answer, _, warnings, _| Ok((answer.data, warnings)));
         let (data, warnings) = evaluated.await.map_err(status_of)?;
         let series = if let Data::Vector(series) = &data { series.as_slice() } else { &[] };
         let bytes = series.iter().map(|series| series.labels.bytes() + size_of_val(&*series.values)).sum();
@@ -143,9 +144,12 @@ impl Logs {
         let messages = split(convert::series(data, options.grid), Message::encoded_len);
         let messages = messages.map(move |series| {
             let _until_sent = &reservation;
-            QueryLogsResponse { series, ..QueryLogsResponse::default() }
+            let mut message = QueryLogsResponse::default();
+            message.series = series;
+            message
         });
-        let last = QueryLogsResponse { warnings, is_metric: true, ..QueryLogsResponse::default() };
+        let mut last = convert::last(warnings);
+        last.is_metric = true;
         Ok(stream::iter(messages.chain([last])).map(Ok).boxed())
     }
 }
@@ -153,7 +157,11 @@ impl Logs {
 /// Reads the first page, so that its errors fail the call. Further pages are read as the client needs them.
 async fn lines(mut pager: Pager) -> Result<Messages, Status> {
     let messages = |page| {
-        let message = |lines| QueryLogsResponse { lines: convert::lines(lines), ..Default::default() };
+        let message = |lines| {
+            let mut message = QueryLogsResponse::default();
+            message.lines = convert::lines(lines);
+            message
+        };
         split(page, line_bytes).map(message).map(Ok).collect::<Vec<_>>()
     };
     let first = messages(pager.next().await.map_err(status_of)?.unwrap_or_default());
@@ -162,8 +170,9 @@ async fn lines(mut pager: Pager) -> Result<Messages, Status> {
         Some(match pager.next().await {
             Ok(Some(page)) => (messages(page), Some(pager)),
             Ok(None) => {
-                let (warnings, limit_reached) = (pager.warnings, pager.is_limit_reached);
-                (vec![Ok(QueryLogsResponse { warnings, limit_reached, ..Default::default() })], None)
+                let mut last = convert::last(pager.warnings);
+                last.limit_reached = pager.is_limit_reached;
+                (vec![Ok(last)], None)
             }
             Err(failure) => (vec![Err(status_of(failure))], None),
         })

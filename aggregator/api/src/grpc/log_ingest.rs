@@ -1,4 +1,4 @@
-//! `LogIngestService` and `LogHoldBackService`: store an agent's log batches, and acknowledge each once it is durable.
+//! `LogIngestService`: stores an agent's log batches, and acknowledges each once it is durable.
 //!
 //! A batch is stored before the next is read, so a failure never leaves a hole below an acknowledged number. While the
 //! disk fails or hangs, batches are held in memory for rules, and answered with the last durable number: the agent keeps
@@ -7,13 +7,14 @@
 mod hold_back;
 
 use bytes::Bytes;
-use futures_util::stream::{BoxStream, StreamExt};
+use futures_util::stream::{self, BoxStream, StreamExt};
 use quorate_common::shutdown::Shutdown;
 use quorate_identity::auth_cache::Principal;
 use quorate_identity::close_reason::Ending;
 use quorate_logstore::{AppendError, LogStore, Origin, SpoolState};
-use quorate_proto::v1::log_ingest_service_server::{LogIngestService, LogIngestServiceServer};
-use quorate_proto::v1::{ShipLogsRequest, ShipLogsResponse};
+use quorate_proto::current::ShipHeldLogsResponse;
+use quorate_proto::current::log_ingest_service_server::{LogIngestService, LogIngestServiceServer};
+use quorate_proto::v1::{ShipHeldLogsRequest, ShipLogsRequest, ShipLogsResponse};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,10 +22,11 @@ use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
 /// Well above the largest batch that an agent sends.
-const MESSAGE_BYTES_MAX: usize = 8 << 20;
+pub(crate) const MESSAGE_BYTES_MAX: usize = 8 << 20;
 /// Capacity of an agent's reply queue.
 const REPLIES_MAX: usize = 16;
 /// An append that takes longer has met a hung disk.
@@ -36,33 +38,53 @@ type Requests = BoxStream<'static, Result<(ShipLogsRequest, SpoolState), Status>
 
 /// The service.
 pub struct LogIngest {
-    store: Arc<LogStore>,
-    shutdown: Shutdown,
+    pub(crate) store: Arc<LogStore>,
+    pub(crate) shutdown: Shutdown,
 }
 
 impl LogIngest {
-    /// The service with its message size limit.
-    pub fn server(store: Arc<LogStore>, shutdown: Shutdown) -> LogIngestServiceServer<LogIngest> {
-        LogIngestServiceServer::new(LogIngest { store, shutdown })
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+    /// The service and its deprecated alias, with their message size limit.
+    pub fn routes(store: Arc<LogStore>, shutdown: Shutdown) -> Routes {
+        let alias = LogIngest::hold_back_server(store.clone(), shutdown.clone());
+        let server = LogIngestServiceServer::new(LogIngest { store, shutdown });
+        Routes::new(server.max_decoding_message_size(MESSAGE_BYTES_MAX)).add_service(alias)
     }
 }
 
 #[tonic::async_trait]
 impl LogIngestService for LogIngest {
-    type ShipLogsStream = ReceiverStream<Reply>;
+    async fn ship_held_logs(
+        &self,
+        request: Request<Streaming<ShipHeldLogsRequest>>,
+    ) -> Result<Response<hold_back::Responses>, Status> {
+        let mut first = ShipHeldLogsResponse::default();
+        let leader = first.leader.get_or_insert_default();
+        if let Some(run) = self.store.leader_run() {
+            leader.run_id = run.id;
+            leader.shard.clone_from(&run.shard);
+        }
+        Ok(Response::new(stream::iter([Ok(first)]).chain(self.serve_held(request)?).boxed()))
+    }
 
     async fn ship_logs(
         &self,
         request: Request<Streaming<ShipLogsRequest>>,
-    ) -> Result<Response<Self::ShipLogsStream>, Status> {
-        let request =
-            request.map(|requests| requests.map(|request| Ok((request?, SpoolState::default()))).boxed());
-        self.serve(request).map(Response::new)
+    ) -> Result<Response<BoxStream<'static, Reply>>, Status> {
+        Ok(Response::new(self.serve_unheld(request)?.boxed()))
     }
 }
 
 impl LogIngest {
+    /// Serves an agent that holds no batches back.
+    pub(crate) fn serve_unheld(
+        &self,
+        request: Request<Streaming<ShipLogsRequest>>,
+    ) -> Result<ReceiverStream<Reply>, Status> {
+        self.serve(
+            request.map(|requests| requests.map(|request| Ok((request?, SpoolState::default()))).boxed()),
+        )
+    }
+
     /// Spawns the task that stores an agent's batches, and returns its replies.
     fn serve(&self, request: Request<Requests>) -> Result<ReceiverStream<Reply>, Status> {
         let agent = request.extensions().get::<Principal>().filter(|principal| principal.node.is_some());

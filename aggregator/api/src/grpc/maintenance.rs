@@ -8,10 +8,11 @@ use crate::quorums::Quorums;
 use quorate_checks::{Checks, RequiredService};
 use quorate_common::clock::Clock;
 use quorate_common::model::node::{Maintenance, Member};
+use quorate_common::model::time::WallTime;
 use quorate_health::{Config, Safety, SafetyCheck, Stability};
 use quorate_identity::auth_cache::AuthCache;
 use quorate_identity::registry::{Registry, RegistryError, Reservation, Reservations};
-use quorate_proto::v1::maintenance_service_server::MaintenanceService;
+use quorate_proto::current::maintenance_service_server::MaintenanceService;
 use quorate_proto::{status, v1};
 use std::sync::Arc;
 use std::time::Duration;
@@ -297,6 +298,31 @@ impl MaintenanceService for MaintenanceHandler {
         }
         Ok(Response::new(response))
     }
+
+    async fn set_maintenance(
+        &self,
+        request: Request<v1::SetMaintenanceRequest>,
+    ) -> Result<Response<v1::SetMaintenanceResponse>, Status> {
+        set(&self.registry, request, self.clock.now().wall).await
+    }
+}
+
+/// Starts or ends maintenance without checking safety.
+pub(super) async fn set(
+    registry: &Registry,
+    request: Request<v1::SetMaintenanceRequest>,
+    now: WallTime,
+) -> Result<Response<v1::SetMaintenanceResponse>, Status> {
+    let (actor, is_admin) = (actor(&request)?, is_admin(&request));
+    let request = request.into_inner();
+    let wanted = maintenance(&request, now)?;
+    let by = (&*actor, &*request.reason);
+    let change = match is_admin {
+        true => registry.set_maintenance_as_admin(by, &request.name, wanted.as_ref(), now).await,
+        false => registry.set_maintenance(by, &request.name, wanted.as_ref(), now).await,
+    };
+    change.map_err(|error| refused(&error))?;
+    Ok(Response::new(v1::SetMaintenanceResponse {}))
 }
 
 /// Refuses a request without nodes, which would be safe, or with too many.

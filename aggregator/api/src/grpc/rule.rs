@@ -12,8 +12,8 @@ use quorate_alerting::rule_notes::{Checker, Notes};
 use quorate_alerting::rule_status::{RuleWithStatus, all};
 use quorate_analysis::plan::planner::Planner;
 use quorate_proto::convert::{json, timestamp};
-use quorate_proto::v1::rule_service_server::RuleService;
-use quorate_proto::{status, v1};
+use quorate_proto::current::rule_service_server::RuleService;
+use quorate_proto::{current, status, v1};
 use quorate_rules::{Origin, RuleSet, preset};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -100,12 +100,10 @@ impl RuleHandler {
 
 #[tonic::async_trait]
 impl RuleService for RuleHandler {
-    type PlanRulesStream = plan_convert::Answers;
-
     async fn plan_rules(
         &self,
         request: Request<v1::PlanRulesRequest>,
-    ) -> Result<Response<Self::PlanRulesStream>, Status> {
+    ) -> Result<Response<plan_convert::Answers>, Status> {
         plan_convert::answer(&self.planner, request.into_inner()).await.map(Response::new)
     }
 
@@ -131,12 +129,13 @@ impl RuleService for RuleHandler {
     async fn get_rule(
         &self,
         request: Request<v1::GetRuleRequest>,
-    ) -> Result<Response<v1::GetRuleResponse>, Status> {
+    ) -> Result<Response<current::GetRuleResponse>, Status> {
         let placed = self.book.find(&request.into_inner().rule_id).map_err(|error| refused(&error))?;
         let evaluated = self.with_status(placed);
-        let alerts = evaluated.alerts.iter().map(|alert| convert::alert(alert)).collect();
-        let rule = self.message(evaluated).await;
-        Ok(Response::new(v1::GetRuleResponse { rule, alerts }))
+        let mut response = current::GetRuleResponse::default();
+        response.alerts = evaluated.alerts.iter().map(|alert| convert::alert_message(alert)).collect();
+        response.rule = self.message(evaluated).await;
+        Ok(Response::new(response))
     }
 
     async fn create_rule(
@@ -168,6 +167,67 @@ impl RuleService for RuleHandler {
         let deleted = self.book.delete(&request.into_inner().rule_id, &by).await;
         deleted.map_err(|error| refused(&error))?;
         Ok(Response::new(v1::DeleteRuleResponse {}))
+    }
+
+    async fn pause_rule(
+        &self,
+        request: Request<current::PauseRuleRequest>,
+    ) -> Result<Response<current::PauseRuleResponse>, Status> {
+        let mut response = current::PauseRuleResponse::default();
+        response.rule = self.set_enabled(&request.get_ref().rule_id, false, &actor(&request)?).await?;
+        Ok(Response::new(response))
+    }
+
+    async fn resume_rule(
+        &self,
+        request: Request<current::ResumeRuleRequest>,
+    ) -> Result<Response<current::ResumeRuleResponse>, Status> {
+        let mut response = current::ResumeRuleResponse::default();
+        response.rule = self.set_enabled(&request.get_ref().rule_id, true, &actor(&request)?).await?;
+        Ok(Response::new(response))
+    }
+
+    async fn list_thresholds(
+        &self,
+        _: Request<v1::ListThresholdsRequest>,
+    ) -> Result<Response<v1::ListThresholdsResponse>, Status> {
+        let mut response = v1::ListThresholdsResponse::default();
+        response.thresholds = self.threshold_messages().await;
+        Ok(Response::new(response))
+    }
+
+    async fn put_threshold(
+        &self,
+        request: Request<current::PutThresholdRequest>,
+    ) -> Result<Response<current::PutThresholdResponse>, Status> {
+        let by = actor(&request)?;
+        let request = request.into_inner();
+        let value = request.value.ok_or_else(|| status::field("value", "field `value` is missing"))?;
+        let (_, rule) = self.set_threshold(&request.rule_id, &request.r#match, Some(value), &by).await?;
+        let mut response = current::PutThresholdResponse::default();
+        response.thresholds = self.threshold_messages().await;
+        response.thresholds.retain(|threshold| *threshold.rule == *rule.name);
+        Ok(Response::new(response))
+    }
+
+    async fn delete_threshold(
+        &self,
+        request: Request<current::DeleteThresholdRequest>,
+    ) -> Result<Response<current::DeleteThresholdResponse>, Status> {
+        let by = actor(&request)?;
+        let request = request.into_inner();
+        self.set_threshold(&request.rule_id, &request.r#match, None, &by).await?;
+        Ok(Response::new(current::DeleteThresholdResponse::default()))
+    }
+
+    async fn export_rule(
+        &self,
+        request: Request<v1::ExportRuleRequest>,
+    ) -> Result<Response<v1::ExportRuleResponse>, Status> {
+        let text = self.book.export(&request.into_inner().rule_id).await;
+        let mut response = v1::ExportRuleResponse::default();
+        response.text = text.map_err(|error| status::field("rule_id", error.to_string()))?;
+        Ok(Response::new(response))
     }
 }
 

@@ -1,5 +1,7 @@
 //! `ListUsers` and `RevokeUser`, and the warnings and hints about users that other admin calls return.
 
+mod service;
+
 use super::admin::refused;
 use super::{api_token, enrolment_token};
 use quorate_common::model::identity::Role;

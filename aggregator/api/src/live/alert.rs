@@ -2,7 +2,7 @@
 
 use super::feed::{Feed, Subject};
 use super::topic::Topic;
-use crate::dto::alert::{AlertRecord, node_of};
+use crate::dto::alert::{AlertResponse, node_of};
 use crate::grpc::alert::watch::{changed, gone};
 use quorate_alerting::Alert;
 use quorate_alerting::engine::AlertSnapshot;
@@ -55,7 +55,7 @@ pub(crate) fn publish_changes(feed: &Feed, last: &AlertSnapshot, next: &AlertSna
 fn publish_alert(feed: &Feed, alert: &Alert, at: WallTime) {
     let cluster = Some(alert.labels.get("cluster")).filter(|name| !name.is_empty()).map(str::to_owned);
     let subject = Subject { cluster, node: node_of(alert), part: alert.id.to_string().into() };
-    let mut record = json!(AlertRecord::from(alert));
+    let mut record = json!(AlertResponse::from(alert));
     record["timestamp"] = Value::String(at.to_string());
     feed.publish(Topic::Alerts, subject, at, record, alert.state != AlertState::Resolved);
 }

@@ -4,7 +4,7 @@ use super::Logs;
 use crate::http::envelope::{Failure, FailureKind};
 use crate::response_memory::Reservation;
 use crate::scheduler::Weight;
-use quorate_logql::{Line, Lines, LogQuery, Page, gap_warnings};
+use quorate_logql::{Line, Lines, LogQuery, Page, Warning, gap_warning_details};
 use quorate_logs::Direction;
 use quorate_logstore::Snapshot;
 use std::ops::Range;
@@ -34,7 +34,7 @@ pub(crate) struct Pager {
     /// Whether more lines match than the limit.
     pub is_limit_reached: bool,
     /// Declared gaps and damaged blocks, each once.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
 }
 
 /// The lines that a query asks for.
@@ -73,7 +73,7 @@ impl Pager {
         if self.is_done {
             return Ok(None);
         }
-        let (found, limit) = loop {
+        let ((found, gaps), limit) = loop {
             // One line beyond the limit shows whether there are more.
             let limit = self.page_lines.min(self.remaining.saturating_add(1));
             match self.read(limit).await {
@@ -84,7 +84,7 @@ impl Pager {
                 found => break (found?, limit),
             }
         };
-        for warning in found.stats.warnings {
+        for warning in found.stats.warnings.into_iter().map(Warning::from).chain(gaps) {
             if !self.warnings.contains(&warning) {
                 self.warnings.push(warning);
             }
@@ -102,15 +102,17 @@ impl Pager {
         Ok(Some(lines))
     }
 
-    async fn read(&self, limit: usize) -> Result<Lines, Failure> {
+    /// The first page comes with the warnings about gaps.
+    async fn read(&self, limit: usize) -> Result<(Lines, Vec<Warning>), Failure> {
         let page = Page { range: self.range.clone(), direction: self.direction, limit, after: self.after };
         let (query, snapshot) = (self.query.clone(), self.snapshot.clone());
         let found = self.logs.run(Weight::Light, move |budget| {
-            let mut found = query.select(&*snapshot, &page, budget)?;
-            if page.after.is_none() {
-                found.stats.warnings.extend(gap_warnings(&[query.selector()], &*snapshot, page.range));
-            }
-            Ok(found)
+            let found = query.select(&*snapshot, &page, budget)?;
+            let gaps = match page.after {
+                None => gap_warning_details(&[query.selector()], &*snapshot, page.range),
+                Some(_) => Vec::new(),
+            };
+            Ok((found, gaps))
         });
         found.await
     }

@@ -14,7 +14,7 @@ use crate::response_memory::Reservation;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use quorate_identity::close_reason::Ending;
 use quorate_limits::{Reason, Slot};
-use quorate_logql::{Line, LogQuery, Query};
+use quorate_logql::{Line, LogQuery, Query, Warning};
 use quorate_logs::{Batch, Direction};
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -44,7 +44,7 @@ pub(crate) struct TailRequest {
 #[derive(Default)]
 pub(crate) struct TailUpdate {
     pub lines: Vec<Line>,
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
     /// Whether batches were skipped before these lines.
     pub is_skipped: bool,
 }
@@ -126,7 +126,7 @@ async fn history(mut pager: Pager) -> Result<VecDeque<TailUpdate>, Failure> {
         if bytes > HISTORY_BYTES_MAX {
             let (count, mib) = (lines.len(), HISTORY_BYTES_MAX >> 20);
             let text = format!("the tail begins with {count} lines ({mib} MiB); use a query for older ones");
-            pager.warnings.push(text);
+            pager.warnings.push(text.into());
             break;
         }
     }

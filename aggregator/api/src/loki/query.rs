@@ -47,7 +47,7 @@ pub(super) async fn format(State(logs): State<Logs>, params: Params) -> (StatusC
 
 async fn series(logs: &Logs, query: MetricQuery, options: Options) -> Result<JsonBody, LokiError> {
     let elapsed = stopwatch(logs);
-    let body = logs.evaluate(query, options, move |answer, scan, budget| {
+    let body = logs.evaluate(query, options, move |answer, scan, warnings, budget| {
         let (values, _) = ResultEncoder::of(answer, options.grid, options.is_instant, usize::MAX);
         let mut body = Vec::with_capacity(values.room());
         body.extend_from_slice(br#"{"status":"success","data":"#);
@@ -55,8 +55,9 @@ async fn series(logs: &Logs, query: MetricQuery, options: Options) -> Result<Jso
         // Reopens the object: Loki's `data` is Prometheus' with one more key.
         body.pop();
         body.extend(format!(r#","stats":{}}}"#, stats(&scan, 0, elapsed())).bytes());
-        if !scan.warnings.is_empty() {
-            body.extend(format!(r#","warnings":{}"#, Value::from(scan.warnings)).bytes());
+        if !warnings.is_empty() {
+            let texts: Value = warnings.into_iter().map(|warning| warning.text).collect();
+            body.extend(format!(r#","warnings":{texts}"#).bytes());
         }
         body.push(b'}');
         Ok(JsonBody(body))

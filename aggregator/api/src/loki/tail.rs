@@ -32,7 +32,7 @@ struct TailMessage<'a> {
     #[serde(rename = "encodingFlags", skip_serializing_if = "Option::is_none")]
     encoding_flags: Option<[&'static str; 1]>,
     #[serde(skip_serializing_if = "<[String]>::is_empty")]
-    warnings: &'a [String],
+    warnings: Vec<&'a str>,
 }
 
 /// The memory of a socket's write buffer, which keeps the size of its largest message until the socket closes.
@@ -123,7 +123,7 @@ fn encode(update: &TailUpdate, layout: Layout, now_ns: i64) -> String {
         streams: layout.streams(&update.lines),
         dropped_entries: update.is_skipped.then(dropped),
         encoding_flags: layout.flags(),
-        warnings: &update.warnings,
+        warnings: update.warnings.iter().map(|warning| &*warning.text).collect(),
     };
     // Serializing cannot fail, because all keys are strings.
     serde_json::to_string(&message).unwrap_or_default()

@@ -1,6 +1,6 @@
 //! Lists rules in Prometheus' format.
 
-use crate::dto::alert::AlertRecord;
+use crate::dto::alert::AlertResponse;
 use crate::http::envelope::{Failure, Success};
 use crate::prometheus::parameter::Parameters;
 use crate::rest::Rest;
@@ -104,7 +104,7 @@ pub(crate) struct Alerting {
     pub annotations: BTreeMap<String, String>,
     /// The rule's active alerts.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub alerts: Option<Vec<AlertRecord>>,
+    pub alerts: Option<Vec<AlertResponse>>,
 }
 
 /// Lists rule groups with their rules and alerts.
@@ -184,7 +184,7 @@ fn record(assessed: &RuleWithStatus, notes: &Notes, has_alerts: bool, submitted:
     let texts = |pairs: Vec<(&str, &str)>| {
         pairs.into_iter().map(|(name, text)| (name.to_owned(), text.to_owned())).collect()
     };
-    let alerts = || assessed.alerts.iter().map(|alert| AlertRecord::from(&**alert)).collect();
+    let alerts = || assessed.alerts.iter().map(|alert| AlertResponse::from(&**alert)).collect();
     RuleRecord {
         kind: if assessed.condition().is_some() { "alerting" } else { "recording" },
         id: assessed.rule.id.to_string(),

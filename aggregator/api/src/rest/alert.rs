@@ -5,7 +5,7 @@ use super::cluster::NoParams;
 use super::error_schemas::{CommonErrors, LookupErrors, MutationErrors};
 use super::extract::{Body, Path, Query, limit};
 use super::hostname::resolve;
-use crate::dto::alert::{AlertEscalation, AlertRecord, MetricAlert, SystemAlert};
+use crate::dto::alert::{AlertEscalation, AlertResponse, MetricAlert, SystemAlert};
 use crate::dto::evidence::of_alert;
 use crate::dto::evidence::record::SnapshotRecord;
 use crate::grpc::alert::pagination::{ACTIVE, behind, token};
@@ -67,7 +67,7 @@ impl AlertsParams {
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
 pub(crate) struct AlertList {
     /// Most recently started first.
-    pub alerts: Vec<AlertRecord>,
+    pub alerts: Vec<AlertResponse>,
 }
 
 /// An alert and its history.
@@ -75,7 +75,7 @@ pub(crate) struct AlertList {
 pub(crate) struct AlertDetail {
     /// The alert.
     #[serde(flatten)]
-    pub alert: AlertRecord,
+    pub alert: AlertResponse,
     /// State changes, oldest first.
     pub history: Vec<AlertChange>,
     /// Escalations sent because the alert was not acknowledged, oldest first.
@@ -97,7 +97,7 @@ pub(crate) struct AlertChange {
     /// `fired`, `acknowledged`, `lapsed` or `resolved`.
     pub change: &'static str,
     /// The alert after the change.
-    pub alert: AlertRecord,
+    pub alert: AlertResponse,
 }
 
 /// An alert to create without a rule.
@@ -197,7 +197,7 @@ pub(crate) async fn list(
     let most = asked.page_size()?;
     let list =
         rest.board.alerts.list(&filter(&rest, &asked)?, most).await.map_err(|error| refused(&error))?;
-    let alerts = list.alerts.iter().map(|alert| AlertRecord::from(&**alert)).collect();
+    let alerts = list.alerts.iter().map(|alert| AlertResponse::from(&**alert)).collect();
     let mut answer = Success::of(AlertList { alerts });
     if let Some(last) = list.alerts.last().filter(|_| list.has_more) {
         answer.infos.push(format!("more alerts match: repeat the request with after={}", token(last)));
@@ -219,7 +219,7 @@ pub(crate) async fn get(
     let evidence = of_alert(&rest.board, &alert.id).await;
     let escalations = rest.board.alerts.escalations(&id).await.map_err(|error| refused(&error))?;
     Ok(Success::of(AlertDetail {
-        alert: AlertRecord::from(&*alert),
+        alert: AlertResponse::from(&*alert),
         history: history.iter().map(AlertChange::from).collect(),
         escalations: escalations.iter().map(AlertEscalation::from).collect(),
         system_alert: rest.board.system_alert(&alert).await,
@@ -234,12 +234,12 @@ pub(crate) async fn get(
 /// Creates an alert without a rule. Returns null if the alert has already expired.
 #[utoipa::path(post, path = "/api/v1/alerts", tag = "alerts", operation_id = "create_alert",
     request_body = AlertRequest,
-    responses((status = 200, body = Success<Option<AlertRecord>>), CommonErrors, LookupErrors))]
+    responses((status = 200, body = Success<Option<AlertResponse>>), CommonErrors, LookupErrors))]
 pub(crate) async fn create(
     State(rest): State<Rest>,
     Extension(caller): Extension<Principal>,
     Body(request): Body<AlertRequest>,
-) -> Result<Success<Option<AlertRecord>>, Failure> {
+) -> Result<Success<Option<AlertResponse>>, Failure> {
     let AlertRequest { name, severity, message, hostname, mut labels, mut annotations, value, until } =
         request;
     if let Some(hostname) = hostname {
@@ -251,20 +251,20 @@ pub(crate) async fn create(
     let (labels, annotations) = (labels.into_iter().collect(), annotations.into_iter().collect());
     let new = NewAlert { name, severity, labels, annotations, value, until };
     let alert = rest.board.alerts.create(&new, &caller.name).await.map_err(|error| refused(&error))?;
-    Ok(Success::of(alert.as_deref().map(AlertRecord::from)))
+    Ok(Success::of(alert.as_deref().map(AlertResponse::from)))
 }
 
 /// Acknowledges or resolves an alert. A resolved alert is left unchanged.
 #[utoipa::path(patch, path = "/api/v1/alerts/{alert_id}", tag = "alerts", operation_id = "update_alert",
     request_body = AlertUpdateRequest,
     params(("alert_id" = String, Path, description = "Alert id")),
-    responses((status = 200, body = Success<AlertRecord>), CommonErrors, MutationErrors))]
+    responses((status = 200, body = Success<AlertResponse>), CommonErrors, MutationErrors))]
 pub(crate) async fn change(
     State(rest): State<Rest>,
     Path(id): Path,
     Extension(caller): Extension<Principal>,
     Body(changed): Body<AlertUpdateRequest>,
-) -> Result<Success<AlertRecord>, Failure> {
+) -> Result<Success<AlertResponse>, Failure> {
     let AlertUpdateRequest { status, message, acknowledged_by, lasts, auto_ack } = changed;
     let person = acknowledged_by.unwrap_or_default();
     let lasts = lasts.map(|lasts| lasts.parse::<Period>()).transpose();
@@ -283,7 +283,7 @@ pub(crate) async fn change(
             )));
         }
     };
-    Ok(Success::of(AlertRecord::from(&*alert.map_err(|error| refused(&error))?)))
+    Ok(Success::of(AlertResponse::from(&*alert.map_err(|error| refused(&error))?)))
 }
 
 /// Gets the number of fired alerts and the time taken to acknowledge and resolve them.
@@ -309,7 +309,7 @@ pub(crate) async fn check(
 ) -> Result<Success<AlertList>, Failure> {
     let shown = rest.board.alerts.check_now().await.map_err(|error| refused(&error))?;
     let active = shown.alerts.iter().filter(|alert| alert.state != AlertState::Resolved);
-    Ok(Success::of(AlertList { alerts: active.map(|alert| AlertRecord::from(&**alert)).collect() }))
+    Ok(Success::of(AlertList { alerts: active.map(|alert| AlertResponse::from(&**alert)).collect() }))
 }
 
 fn filter(rest: &Rest, asked: &AlertsParams) -> Result<Filter, Failure> {
@@ -362,7 +362,7 @@ impl From<&Transition> for AlertChange {
         AlertChange {
             at: transition.at.to_string(),
             change: transition.change.as_str(),
-            alert: AlertRecord::from(&*transition.alert),
+            alert: AlertResponse::from(&*transition.alert),
         }
     }
 }

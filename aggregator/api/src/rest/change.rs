@@ -8,8 +8,8 @@ use super::extract::{Body, Path, Query};
 use crate::grpc::cause::CauseHandler;
 use crate::http::envelope::{Failure, Success};
 use quorate_proto::convert::timestamp;
-use quorate_proto::v1;
-use quorate_proto::v1::event_service_server::EventService;
+use quorate_proto::current::event_service_server::EventService;
+use quorate_proto::{current, v1};
 use serde::{Deserialize, Serialize};
 
 /// A change. Absent values are empty.
@@ -84,7 +84,7 @@ pub(crate) async fn list_changes(
     events: Bridge<CauseHandler>,
     Query(ChangesParams { from, to, node, service, kind, limit }): Query<ChangesParams>,
 ) -> Result<Success<ChangeEventList>, Failure> {
-    let mut request = v1::ListEventsRequest::default();
+    let mut request = current::ListEventsRequest::default();
     request.start = moment("from", from.as_deref())?.map(timestamp);
     (request.end, request.limit) = (moment("to", to.as_deref())?.map(timestamp), limit.unwrap_or(0));
     [request.node, request.service, request.kind] = [node, service, kind].map(Option::unwrap_or_default);

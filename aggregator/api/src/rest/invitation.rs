@@ -8,8 +8,8 @@ use super::token_request::UserRole;
 use crate::grpc::admin::Admin;
 use crate::grpc::notify::finish;
 use crate::http::envelope::{Failure, Success};
+use quorate_proto::current::user_service_server::UserService;
 use quorate_proto::v1;
-use quorate_proto::v1::login_service_server::LoginService;
 use serde::{Deserialize, Serialize};
 
 /// The invitation to create.

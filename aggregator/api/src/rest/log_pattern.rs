@@ -8,8 +8,8 @@ use crate::http::envelope::{Failure, Success};
 use crate::logs::Logs;
 use quorate_common::model::time::WallTime;
 use quorate_proto::convert::timestamp;
+use quorate_proto::current::log_service_server::LogService;
 use quorate_proto::v1;
-use quorate_proto::v1::log_pattern_service_server::LogPatternService;
 use serde::{Deserialize, Serialize};
 
 /// The lines to group.

@@ -114,10 +114,6 @@ pub fn whole() -> serde_json::Result<Value> {
         paths.extend(loki::openapi::paths());
         paths.extend(beside::paths());
     }
-    if let Some(ack) = all.pointer_mut("/components/schemas/AlertAck/properties") {
-        let description = "The person that `acknowledged_by` acted for, if it named one. Not authenticated.";
-        ack["on_behalf_of"] = serde_json::json!({"type": "string", "description": description});
-    }
     Ok(all)
 }
 

@@ -9,8 +9,8 @@ use crate::grpc::admin::Admin;
 use crate::grpc::notify::finish;
 use crate::http::envelope::{Failure, FailureKind, Success};
 use quorate_identity::auth_cache::AuthCache;
+use quorate_proto::current::user_service_server::UserService;
 use quorate_proto::v1;
-use quorate_proto::v1::admin_service_server::AdminService;
 use serde::{Deserialize, Serialize};
 
 /// A person or tool with access.

@@ -6,6 +6,7 @@ use super::method::Method;
 use super::raw::{self, Raw, decode, encode};
 use super::unknown::NodePage;
 use super::{LIST_DEADLINE, LOOKUP_DEADLINE, Shards, TOO_OLD, caller, merge, not_found_so_far, watch};
+use crate::grpc::alias;
 use axum::Router;
 use axum::extract::State;
 use bytes::Bytes;
@@ -85,9 +86,11 @@ async fn dispatch(State(front): State<Front>, request: axum::extract::Request) -
     let is_local = |method: &Method| matches!(method, Method::OwnShard(_) | Method::Complete);
     let Some((method, path)) = method.filter(|it| !is_local(it)).zip(request.uri().path_and_query().cloned())
     else {
-        let Ok(mut response) = local.oneshot(request).await;
-        if let Some(Method::OwnShard(subject)) = method {
-            shards.omission(subject).iter().for_each(|it| it.add_note(response.headers_mut()));
+        let Ok(response) = local.oneshot(request).await;
+        if let Some(Method::OwnShard(subject)) = method
+            && let Some(omission) = shards.omission(subject)
+        {
+            return omission.add_to_grpc(response);
         }
         return response;
     };
@@ -176,7 +179,12 @@ impl Call {
     }
 
     pub(crate) async fn open_remote(&self, link: &Link, request: Bytes) -> Result<Streaming<Bytes>, Status> {
-        raw::open(link.channel()?, self.path.clone(), caller::request(&self.user, request)).await
+        raw::open(link.channel()?, self.remote_path(), caller::request(&self.user, request)).await
+    }
+
+    /// The other shard may run an earlier release, which knows a moved method only by its alias.
+    pub(super) fn remote_path(&self) -> PathAndQuery {
+        alias::of(self.path.path()).map_or_else(|| self.path.clone(), PathAndQuery::from_static)
     }
 
     pub(super) async fn local(&self, request: Bytes) -> Result<Bytes, Status> {
@@ -234,7 +242,7 @@ impl Call {
         not_found.filter(|_| response.clusters.is_empty()).map_or(Ok(response), Err)
     }
 
-    async fn nodes(&self, request: Bytes) -> Result<v1::ListNodesResponse, Status> {
+    async fn nodes(&self, request: Bytes) -> Result<current::ListNodesResponse, Status> {
         let v1::ListNodesRequest { cluster, page_size, page_token } = decode(&request)?;
         let Gathered { responses, not_found, unreachable, .. } = self.gather(request).await?;
         let wanted = NodePage { cluster: &cluster, after: &page_token, size: size(page_size) };
@@ -242,10 +250,12 @@ impl Call {
         not_found.filter(|_| page.nodes.is_empty() && page_token.is_empty()).map_or(Ok(page), Err)
     }
 
-    async fn alerts(&self, request: Bytes) -> Result<v1::ListAlertsResponse, Status> {
+    async fn alerts(&self, request: Bytes) -> Result<current::ListAlertsResponse, Status> {
         let size = size(decode::<v1::ListAlertsRequest>(&request)?.page_size);
         let Gathered { responses, unreachable, .. } = self.gather(request).await?;
-        Ok(v1::ListAlertsResponse { unreachable_shards: unreachable, ..merge::alert_pages(responses, size) })
+        let mut page = merge::alert_pages(responses, size);
+        page.unreachable_shards = unreachable;
+        Ok(page)
     }
 
     async fn gaps(&self, request: Bytes) -> Result<Bytes, Status> {
@@ -316,7 +326,7 @@ impl Call {
             return Ok(request);
         }
         let get = Call { path: PathAndQuery::from_static(GET_ALERT), ..self.clone() };
-        let found = get.gather::<v1::GetAlertResponse>(encode(&prefix)).await?.responses;
+        let found = get.gather::<current::GetAlertResponse>(encode(&prefix)).await?.responses;
         let ids: Vec<String> = found.into_iter().filter_map(|response| Some(response.alert?.id)).collect();
         match &ids[..] {
             [] => Ok(request),

@@ -45,7 +45,7 @@ impl Call {
             Err(status) if status.code() == Code::NotFound => {
                 self.lookup_elsewhere(request, status).await.map(single).map(Response::new)
             }
-            result => Ok(annotate(single(result?), omission, Notes::Metadata)),
+            result => Ok(annotate(single(result?), omission, Notes::Nowhere)),
         }
     }
 
@@ -54,7 +54,7 @@ impl Call {
         link.channel()?;
         let connection = link.streams.connection().await?;
         let request = caller::request(&self.user, request);
-        let messages = raw::open((*connection).clone(), self.path.clone(), request).await?;
+        let messages = raw::open((*connection).clone(), self.remote_path(), request).await?;
         let next = stream::try_unfold((messages, Box::pin(link.lost()), connection), |mut open| async move {
             let (messages, lost, _) = &mut open;
             let message = tokio::select! {
@@ -98,16 +98,23 @@ pub(super) fn single(message: Bytes) -> Messages {
     stream::iter([Ok(message)]).boxed()
 }
 
-/// Adds an omission to the metadata, and to the messages if they have a place for it.
+/// Adds an omission to the first message and the metadata. Its note also joins the warnings, if the method has them.
 pub(super) fn annotate(messages: Messages, omission: Option<Omission>, notes: Notes) -> Response<Messages> {
     let Some(omission) = omission else { return Response::new(messages) };
     let mut headers = http::HeaderMap::new();
     match notes {
-        Notes::Metadata => omission.add_note(&mut headers),
+        Notes::Nowhere => omission.add_note(&mut headers),
         Notes::Field(_) | Notes::RangeEnd => omission.add_shards(&mut headers),
     }
+    let mut field = Some(omission.field());
     let mut note = Some(omission.note);
-    let annotated = messages.map_ok(move |message| with_note(message, &mut note, notes));
+    let annotated = messages.map_ok(move |message| {
+        let message = with_note(message, &mut note, notes);
+        let Some(field) = field.take() else { return message };
+        let mut message = Vec::from(message);
+        message.extend(field);
+        message.into()
+    });
     let mut response = Response::new(annotated.boxed());
     *response.metadata_mut() = MetadataMap::from_headers(headers);
     response
@@ -124,7 +131,7 @@ fn with_note(message: Bytes, note: &mut Option<String>, notes: Notes) -> Bytes {
             let end = v1::RangeEnd { infos: vec![note], ..Default::default() };
             message.extend(encode(&v1::QueryRangeResponse { part: Some(Part::End(end)) }));
         }
-        Notes::Metadata => {}
+        Notes::Nowhere => {}
     }
     message.into()
 }

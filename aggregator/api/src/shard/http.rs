@@ -7,7 +7,6 @@ use super::link::{Link, within};
 use super::query::{Language, Target};
 use super::query_response::{self, Notes, annotate};
 use super::route::{List, Route};
-use super::service::NOT_FORWARDED;
 use super::unknown::{NodePage, Unknown};
 use super::{
     LIST_DEADLINE, LOOKUP_DEADLINE, MESSAGE_BYTES_MAX, Shards, TOO_OLD, caller, describe, merge,
@@ -30,6 +29,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use http::header::{ACCEPT_ENCODING, CONTENT_TYPE};
 use http::{StatusCode, Uri};
 use quorate_identity::auth_cache::Principal;
+use quorate_proto::status::ErrorReason;
 use quorate_proto::v1::shard_service_client::ShardServiceClient;
 use quorate_proto::v1::{self, UnreachableShard};
 use serde_json::{Value, json};
@@ -176,7 +176,9 @@ pub(super) async fn forward(
 ) -> Result<(StatusCode, Vec<u8>), tonic::Status> {
     let mut client = ShardServiceClient::new(link.channel()?).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let response = match client.forward_http(request).await {
-        Err(status) if status.message() == NOT_FORWARDED => Err(tonic::Status::unimplemented(TOO_OLD)),
+        Err(status) if ErrorReason::NotForwarded.matches(&status) => {
+            Err(tonic::Status::unimplemented(TOO_OLD))
+        }
         result => result.map(tonic::Response::into_inner),
     }?;
     let status = u16::try_from(response.status).ok().and_then(|code| StatusCode::from_u16(code).ok());

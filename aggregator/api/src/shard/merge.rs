@@ -5,7 +5,7 @@ use quorate_proto::convert::wall_time;
 use quorate_proto::{current, v1};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 /// As in the service that lists gaps.
 pub(super) const GAPS_DEFAULT: usize = 1000;
@@ -37,24 +37,37 @@ pub(super) fn nodes(nodes: &mut Vec<v1::Node>, wanted: NodePage<'_>, unknown: &U
 }
 
 pub(super) fn node_pages(
-    pages: Vec<v1::ListNodesResponse>,
+    pages: Vec<current::ListNodesResponse>,
     wanted: NodePage<'_>,
     unknown: &Unknown<'_>,
-) -> v1::ListNodesResponse {
+) -> current::ListNodesResponse {
     let had_more = pages.iter().any(|page| !page.next_page_token.is_empty());
-    let mut all = pages.into_iter().flat_map(|page| page.nodes).collect();
+    let mut all: Vec<v1::Node> = pages.into_iter().flat_map(|page| page.nodes).collect();
+    let reported: HashSet<String> = all.iter().map(|node| node.name.clone()).collect();
     let has_more = nodes(&mut all, wanted, unknown) || had_more;
-    let next_page_token = all.last().filter(|_| has_more).map(|last| last.name.clone()).unwrap_or_default();
-    v1::ListNodesResponse { nodes: all, next_page_token, unreachable_shards: unknown.unreachable.to_vec() }
+    let mut response = current::ListNodesResponse::default();
+    response.next_page_token =
+        all.last().filter(|_| has_more).map(|last| last.name.clone()).unwrap_or_default();
+    response.unreported_nodes =
+        all.iter().map(|node| &node.name).filter(|name| !reported.contains(*name)).cloned().collect();
+    response.nodes = all;
+    response.unreachable_shards = unknown.unreachable.to_vec();
+    response
 }
 
-pub(super) fn alert_pages(pages: Vec<v1::ListAlertsResponse>, size: usize) -> v1::ListAlertsResponse {
+pub(super) fn alert_pages(
+    pages: Vec<current::ListAlertsResponse>,
+    size: usize,
+) -> current::ListAlertsResponse {
     let had_more = pages.iter().any(|page| !page.next_page_token.is_empty());
-    let mut alerts: Vec<v1::Alert> = pages.into_iter().flat_map(|page| page.alerts).collect();
-    let since = |alert: &v1::Alert| wall_time(&alert.since.unwrap_or_default());
+    let mut alerts: Vec<current::Alert> = pages.into_iter().flat_map(|page| page.alerts).collect();
+    let since = |alert: &current::Alert| wall_time(&alert.since.unwrap_or_default());
     let has_more = page(&mut alerts, size, |it| Reverse((since(it).as_millis(), it.id.clone()))) || had_more;
     let next = alerts.last().filter(|_| has_more).map(|last| format!("{}-{}", since(last).0, last.id));
-    v1::ListAlertsResponse { alerts, next_page_token: next.unwrap_or_default(), ..Default::default() }
+    let mut response = current::ListAlertsResponse::default();
+    response.alerts = alerts;
+    response.next_page_token = next.unwrap_or_default();
+    response
 }
 
 /// Keeps the newest gaps, up to the request's `limit`.
@@ -131,10 +144,12 @@ pub(super) mod tests {
                     let node = |name: &&str| v1::Node { name: (*name).into(), ..Default::default() };
                     let nodes = rest.by_ref().take(size).map(node).collect();
                     let next_page_token = rest.next().map(|_| "more".to_owned()).unwrap_or_default();
-                    v1::ListNodesResponse { nodes, next_page_token, ..Default::default() }
+                    current::recode(&v1::ListNodesResponse { nodes, next_page_token, ..Default::default() })
                 };
                 let wanted = NodePage { cluster: "", after: &after, size };
                 let page = node_pages(['a', 'b'].map(of_shard).into(), wanted, &unknown);
+                let names = page.nodes.iter().map(|node| &node.name);
+                assert!(names.filter(|name| name.ends_with('c')).eq(&page.unreported_nodes), "{page:?}");
                 listed.extend(page.nodes);
                 after = page.next_page_token;
                 if after.is_empty() {
@@ -165,7 +180,10 @@ pub(super) mod tests {
                 since: Some(timestamp(WallTime(ms * 1_000_000))),
                 ..Default::default()
             };
-            v1::ListAlertsResponse { alerts: alerts.iter().map(alert).collect(), ..Default::default() }
+            current::recode(&v1::ListAlertsResponse {
+                alerts: alerts.iter().map(alert).collect(),
+                ..Default::default()
+            })
         };
         let merged = alert_pages(vec![page(&[("a", 5), ("d", 1)]), page(&[("c", 9), ("b", 5)])], 2);
         assert_eq!(merged.alerts.iter().map(|it| &*it.id).collect::<Vec<_>>(), ["c", "b"]);

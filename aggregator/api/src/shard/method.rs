@@ -1,6 +1,7 @@
 //! What every gRPC method does in a sharded fleet. A test compares the list with the methods that are served.
 
 use super::query::Language::{self, LogQl, PromQl, Selector};
+use crate::grpc::alias;
 
 /// How a method becomes fleet-wide, or what it leaves out.
 #[derive(Clone, Copy)]
@@ -45,12 +46,13 @@ pub(super) enum Notes {
     Field(u32),
     /// In the `RangeEnd`.
     RangeEnd,
-    Metadata,
+    /// It has no list of notes.
+    Nowhere,
 }
 
 impl Method {
     pub(crate) fn of(path: &str) -> Option<Method> {
-        Some(match path.strip_prefix("/quorate.v1.")?.split_once("Service/")? {
+        Some(match alias::resolve(path).strip_prefix("/quorate.v1.")?.split_once("Service/")? {
             ("Cluster", "GetHealth") => Method::Health,
             ("Cluster", "ListNodes") => Method::Nodes,
             ("Cluster", "Watch") => Method::WatchClusters,
@@ -70,8 +72,8 @@ impl Method {
             ("Query", "QueryRange") => Method::StreamQuery(PromQl, Notes::RangeEnd),
             ("Log", "QueryLogs") => Method::StreamQuery(LogQl, Notes::Field(3)),
             ("Log", "TailLogs") => Method::StreamQuery(LogQl, Notes::Field(2)),
-            ("Log", "ListLogStreams") => Method::Query(LogQl, Notes::Metadata),
-            ("LogPattern", "ListLogPatterns") => Method::Query(LogQl, Notes::Field(3)),
+            ("Log", "ListLogStreams") => Method::Query(LogQl, Notes::Nowhere),
+            ("Log", "ListLogPatterns") => Method::Query(LogQl, Notes::Field(3)),
             ("Alert", "ListAlerts") => Method::Alerts,
             ("Alert", "WatchAlerts") => Method::WatchAlerts,
             ("Alert", "GetAlert" | "GetAlertHistory" | "AcknowledgeAlert" | "ResolveAlert") => {
@@ -84,22 +86,24 @@ impl Method {
             ("Silence", "EndSilence") => Method::EndSilence,
             ("Alert", "GetAlertStats" | "CheckAlerts") | ("Rule", "PlanRules") => Method::OwnShard("alerts"),
             ("Rule", "ListRules" | "GetRule") => Method::OwnShard("rule states"),
-            ("BuiltInRule", "ListThresholds" | "ExportRule") => Method::OwnShard("configured thresholds"),
-            ("Check", "ListServices" | "GetService") | ("Uptime", "ListUptimes" | "ListOutages") => {
+            ("Rule", "ListThresholds" | "ExportRule") => Method::OwnShard("configured thresholds"),
+            ("Check", "ListServices" | "GetService" | "ListUptimes" | "ListOutages") => {
                 Method::OwnShard("services")
             }
             ("Notify", "ListReceivers") => Method::OwnShard("deliveries"),
             ("Live", "WatchTopics") => Method::OwnShard("updates"),
             ("Admin", "Backup") => Method::OwnShard("history"),
-            ("Admin", "CreateToken" | "ListTokens" | "RevokeToken" | "ListUsers" | "RevokeUser")
-            | ("Admin", "RevokeNode" | "UpdateNode" | "ForgetNode" | "SetMaintenance")
+            ("Admin", "CreateToken" | "ListTokens" | "RevokeToken")
+            | ("Admin", "RevokeNode" | "UpdateNode" | "ForgetNode")
+            | ("Maintenance", "SetMaintenance")
             | ("Admin", "ListAudit" | "CreateWebLink")
-            | ("Login", "InviteUser" | "RestoreUser")
+            | ("User", "ListUsers" | "RevokeUser" | "InviteUser" | "RestoreUser")
             | ("Dashboard", "ListDashboards" | "GetDashboard" | "PutDashboard" | "DeleteDashboard")
             | ("Quorum", "ListQuorumChecks" | "RemoveQuorum")
             | ("Notice", "ListNotices" | "PutNotice" | "DeleteNotice")
-            | ("Event", "ListEvents" | "AddEvent" | "DeleteEvent")
+            | ("Event", "ListEvents" | "GetEvent" | "AddEvent" | "DeleteEvent")
             | ("Rule", "CreateRule" | "UpdateRule" | "DeleteRule")
+            | ("Rule", "PauseRule" | "ResumeRule" | "PutThreshold" | "DeleteThreshold")
             | (
                 "Check",
                 "ListChecks" | "PutCheck" | "DeleteCheck" | "SendHeartbeat" | "CreateHeartbeatToken",
@@ -139,6 +143,23 @@ mod tests {
         let missing: Vec<_> =
             of_users.map(|(path, _)| path).filter(|path| Method::of(path).is_none()).collect();
         assert!(missing.is_empty(), "say in `Method::of` what these do in a sharded fleet: {missing:?}");
+    }
+
+    #[test]
+    fn exactly_the_partial_responses_declare_the_omission() {
+        let files = prost_types::FileDescriptorSet::decode(quorate_proto::DESCRIPTORS).unwrap().file;
+        for (path, method) in alias::tests::methods() {
+            let name = method.output_type().trim_start_matches(".quorate.v1.");
+            let mut messages = files.iter().flat_map(|file| &file.message_type);
+            let response = messages.find(|message| message.name() == name).unwrap();
+            let field = response.field.iter().find(|field| field.name() == "shard_omission");
+            let is_partial = matches!(
+                Method::of(&path),
+                Some(Method::OwnShard(_) | Method::Query(..) | Method::StreamQuery(..) | Method::Explain)
+            );
+            let expect = is_partial.then_some(crate::shard::omission::FIELD);
+            assert_eq!(field.map(|field| field.number().unsigned_abs()), expect, "{path}");
+        }
     }
 
     #[test]

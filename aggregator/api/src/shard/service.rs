@@ -6,14 +6,15 @@ use crate::grpc::notify::{finish, refused};
 use crate::http::access;
 use axum::Router;
 use axum::body::{Body, to_bytes};
+use quorate_proto::status::ErrorReason;
 use quorate_proto::v1;
 use quorate_proto::v1::shard_service_server::{ShardService, ShardServiceServer};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 use tower::ServiceExt;
 
-/// Other releases recognise the refusal by this text.
-pub(super) const NOT_FORWARDED: &str = "this request is not passed between shards";
+/// Shards up to 0.1.1 recognise this text.
+const NOT_FORWARDED: &str = "this request is not passed between shards";
 
 pub(super) struct Service {
     shards: Arc<Shards>,
@@ -59,7 +60,7 @@ impl ShardService for Service {
         let request = request.map_err(|error| Status::invalid_argument(error.to_string()))?;
         let (method, path) = (request.method(), request.uri().path());
         if !Route::of(method, path).is_some_and(Route::is_forwarded) {
-            return Err(Status::permission_denied(NOT_FORWARDED));
+            return Err(ErrorReason::NotForwarded.status(NOT_FORWARDED));
         }
         let allowed = access::least(method, path).and_then(|least| access::check(role, least));
         allowed.map_err(|denied| Status::permission_denied(denied.to_string()))?;

@@ -10,8 +10,8 @@ use super::unknown::{NodePage, Unknown};
 use super::{LIST_DEADLINE, Shards, merge};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, SelectAll, StreamExt};
-use quorate_proto::current::{self, watch_response};
-use quorate_proto::v1::{self, UnreachableShard, watch_alerts_response};
+use quorate_proto::current::{self, watch_alerts_response, watch_response};
+use quorate_proto::v1::{self, UnreachableShard};
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use tonic::Status;
@@ -234,13 +234,13 @@ impl FleetState for Clusters {
 
 /// Unresolved alerts, by source and ID.
 #[derive(Default)]
-struct Alerts(BTreeMap<usize, BTreeMap<String, v1::Alert>>);
+struct Alerts(BTreeMap<usize, BTreeMap<String, current::Alert>>);
 
 impl FleetState for Alerts {
     fn receive(&mut self, source: usize, message: &[u8]) -> Result<Update, Status> {
         let known = self.0.entry(source).or_default();
-        let entry = |alert: v1::Alert| (alert.id.clone(), alert);
-        Ok(match decode::<v1::WatchAlertsResponse>(message)?.event {
+        let entry = |alert: current::Alert| (alert.id.clone(), alert);
+        Ok(match decode::<current::WatchAlertsResponse>(message)?.event {
             Some(watch_alerts_response::Event::Full(full)) => {
                 *known = full.alerts.into_iter().map(entry).collect();
                 Update::Full(full.missed)
@@ -265,9 +265,11 @@ impl FleetState for Alerts {
     }
 
     fn full(&mut self, missed: u64, unknown: &Unknown<'_>) -> Bytes {
-        let alerts = self.0.values().flat_map(BTreeMap::values).cloned().collect();
-        let full = v1::AlertsState { alerts, missed, unreachable_shards: unknown.unreachable.to_vec() };
-        encode(&v1::WatchAlertsResponse { event: Some(watch_alerts_response::Event::Full(full)) })
+        let mut full = current::AlertsState::default();
+        full.alerts = self.0.values().flat_map(BTreeMap::values).cloned().collect();
+        full.missed = missed;
+        full.unreachable_shards = unknown.unreachable.to_vec();
+        encode(&crate::grpc::alert::watch::response(watch_alerts_response::Event::Full(full)))
     }
 }
 
@@ -311,7 +313,7 @@ mod tests {
         let full = |stale, unreachable_shards| {
             let alerts = vec![v1::Alert { id: "a".into(), stale, ..Default::default() }];
             let full = v1::AlertsState { alerts, missed: 0, unreachable_shards };
-            encode(&v1::WatchAlertsResponse { event: Some(watch_alerts_response::Event::Full(full)) })
+            encode(&v1::WatchAlertsResponse { event: Some(v1::watch_alerts_response::Event::Full(full)) })
         };
         let mut state = Alerts::default();
         state.receive(1, &full(false, Vec::new())).unwrap();

@@ -2,7 +2,7 @@
 //! file is replaced atomically when its content changes, at most once a second. If only alert values changed,
 //! `alerts.json` is replaced at most every ten seconds.
 
-use crate::dto::alert::{AlertRecord, node_of};
+use crate::dto::alert::{AlertResponse, node_of};
 use crate::live::record::cluster_health;
 use quorate_alerting::engine::AlertSnapshot;
 use quorate_checks::{Service, Status};
@@ -171,7 +171,7 @@ fn states(shown: &AlertSnapshot) -> Value {
 
 /// Full records of unresolved and recently resolved alerts.
 fn alerts(shown: &AlertSnapshot) -> Value {
-    let all = shown.alerts.iter().map(|alert| AlertRecord::from(&**alert));
+    let all = shown.alerts.iter().map(|alert| AlertResponse::from(&**alert));
     json!({ "alerts": all.collect::<Vec<_>>() })
 }
 

@@ -18,9 +18,14 @@ const TERM: &str = "quorate-term";
 /// Request metadata: the term of the leader that the agent has moved to.
 const TERM_JOINED: &str = "quorate-term-joined";
 
-/// Records the departure that a session call announces, if it does.
-pub(super) fn record_departure(agents: &Agents, node: NodeId, request: &MetadataMap) {
-    if let Some((leadership, joined)) = agents.leadership.as_ref().zip(number(request, TERM_JOINED))
+/// An agent of release 0.1.1 announces its departure in the metadata of a session call.
+pub(super) fn legacy_departure(request: &MetadataMap) -> Option<u64> {
+    number(request, TERM_JOINED)
+}
+
+/// Records that a node has moved to the leader of the term `joined`.
+pub(super) fn record_departure(agents: &Agents, node: NodeId, joined: u64) {
+    if let Some(leadership) = &agents.leadership
         && joined > leadership.term
         && !*leadership.held.borrow()
     {

@@ -4,7 +4,7 @@ mod backfill_stream;
 
 use super::backfill::Backfill;
 use super::buffer_pin::BufferPin;
-use super::lease::{LeaseReporter, check_term, record_departure};
+use super::lease::{LeaseReporter, check_term, legacy_departure, record_departure};
 use super::records::Replication;
 use super::session::{NodeHandle, Refusal, Session, Step};
 use crate::connections::{Agents, Arrival, Attached, SessionEndReason};
@@ -18,19 +18,19 @@ use quorate_identity::auth_cache::Principal;
 use quorate_limits::peer::Peer;
 use quorate_limits::{AgentLimits, Current, Reason, Refusals, millis};
 use quorate_proto::convert::{RegisterLimits, SessionReader};
-use quorate_proto::status;
-use quorate_proto::v1;
-use quorate_proto::v1::ingest_service_server::IngestService;
+use quorate_proto::current::ingest_service_server::IngestService;
 use quorate_proto::v1::session_request::Message as Up;
 use quorate_proto::v1::session_response::Message as Down;
+use quorate_proto::{current, status, v1};
 use quorate_tsdb::Append;
 use quorate_tsdb::latest::Live;
 use std::error::Error;
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
-use tokio_stream::{Stream, wrappers::ReceiverStream};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::codegen::BoxStream;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 /// Capacity of an agent's reply queue.
@@ -63,14 +63,14 @@ type Replies = mpsc::Sender<Result<v1::SessionResponse, Status>>;
 
 #[tonic::async_trait]
 impl IngestService for Ingest {
-    type SessionStream = Pin<Box<dyn Stream<Item = Result<v1::SessionResponse, Status>> + Send>>;
-
     async fn session(
         &self,
         request: Request<Streaming<v1::SessionRequest>>,
-    ) -> Result<Response<Self::SessionStream>, Status> {
+    ) -> Result<Response<BoxStream<v1::SessionResponse>>, Status> {
         let caller = agent(&request)?;
-        record_departure(&self.agents, caller.node, request.metadata());
+        if let Some(term) = legacy_departure(request.metadata()) {
+            record_departure(&self.agents, caller.node, term);
+        }
         let metadata = check_term(self.agents.leadership.as_ref(), request.metadata())?;
         let (replies, outbox) = mpsc::channel(REPLIES_MAX);
         let inbound = request.into_inner();
@@ -79,12 +79,10 @@ impl IngestService for Ingest {
         Ok(Response::from_parts(metadata, Box::pin(ReceiverStream::new(outbox)), Default::default()))
     }
 
-    type BackfillStream = Pin<Box<dyn Stream<Item = Result<v1::BackfillResponse, Status>> + Send>>;
-
     async fn backfill(
         &self,
         request: Request<Streaming<v1::BackfillRequest>>,
-    ) -> Result<Response<Self::BackfillStream>, Status> {
+    ) -> Result<Response<BoxStream<v1::BackfillResponse>>, Status> {
         let caller = agent(&request)?;
         let delivery = self.agents.delivery(caller.node).await;
         let delivery = delivery.ok_or_else(|| Status::failed_precondition("backfill requires a session"))?;
@@ -115,6 +113,14 @@ impl IngestService for Ingest {
             self.agents.answer(caller.node, part).await;
         }
         Ok(Response::new(v1::AnswerResponse {}))
+    }
+
+    async fn announce_departure(
+        &self,
+        request: Request<current::AnnounceDepartureRequest>,
+    ) -> Result<Response<current::AnnounceDepartureResponse>, Status> {
+        record_departure(&self.agents, agent(&request)?.node, request.get_ref().term);
+        Ok(Response::new(current::AnnounceDepartureResponse::default()))
     }
 }
 

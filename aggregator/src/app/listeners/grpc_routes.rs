@@ -1,13 +1,13 @@
 //! The services of the mTLS listener, with reflection and health.
 
 use super::{ListenError, Services, guard};
-use quorate_api::grpc::dashboard;
 use quorate_api::grpc::diagnostic::Diagnostics;
 use quorate_api::grpc::notice::NoticeHandler;
 use quorate_api::grpc::renew::Renewal;
 use quorate_api::grpc::server::auth::{Auth, AuthLayer, Gate, METHODS};
 use quorate_api::grpc::server::call_limits::{Calls, Guard};
 use quorate_api::grpc::server::unsent_replies::UnsentReplies;
+use quorate_api::grpc::{dashboard, with_aliases};
 use quorate_api::live::Updates;
 use quorate_api::logs::Logs;
 use quorate_api::shard::Shards;
@@ -15,28 +15,25 @@ use quorate_common::model::identity::Role;
 use quorate_common::shutdown::Shutdown;
 use quorate_limits::Limits;
 use quorate_proto::DESCRIPTORS;
+use quorate_proto::current::alert_service_server::AlertServiceServer;
+use quorate_proto::current::check_service_server::CheckServiceServer;
 use quorate_proto::current::cluster_service_server::ClusterServiceServer;
+use quorate_proto::current::event_service_server::EventServiceServer;
+use quorate_proto::current::log_service_server::LogServiceServer;
+use quorate_proto::current::maintenance_service_server::MaintenanceServiceServer;
 use quorate_proto::current::quorum_service_server::QuorumServiceServer;
+use quorate_proto::current::rule_service_server::RuleServiceServer;
+use quorate_proto::current::user_service_server::UserServiceServer;
 use quorate_proto::v1::admin_service_server::AdminServiceServer;
-use quorate_proto::v1::alert_service_server::AlertServiceServer;
-use quorate_proto::v1::built_in_rule_service_server::BuiltInRuleServiceServer;
 use quorate_proto::v1::cause_service_server::CauseServiceServer;
-use quorate_proto::v1::check_service_server::CheckServiceServer;
 use quorate_proto::v1::diagnostic_service_server::DiagnosticServiceServer;
-use quorate_proto::v1::event_service_server::EventServiceServer;
 use quorate_proto::v1::live_service_server::LiveServiceServer;
-use quorate_proto::v1::log_pattern_service_server::LogPatternServiceServer;
-use quorate_proto::v1::log_service_server::LogServiceServer;
-use quorate_proto::v1::login_service_server::LoginServiceServer;
-use quorate_proto::v1::maintenance_service_server::MaintenanceServiceServer;
 use quorate_proto::v1::notice_service_server::NoticeServiceServer;
 use quorate_proto::v1::notify_service_server::NotifyServiceServer;
 use quorate_proto::v1::query_service_server::QueryServiceServer;
 use quorate_proto::v1::renewal_service_server::RenewalServiceServer;
-use quorate_proto::v1::rule_service_server::RuleServiceServer;
 use quorate_proto::v1::silence_service_server::SilenceServiceServer;
 use quorate_proto::v1::target_service_server::TargetServiceServer;
-use quorate_proto::v1::uptime_service_server::UptimeServiceServer;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tonic::service::Routes;
@@ -77,26 +74,24 @@ pub(super) fn api(
             .add_service(QueryServiceServer::new(queries.clone()).max_decoding_message_size(small))
             .add_service(TargetServiceServer::new(queries.clone()).max_decoding_message_size(small))
             .add_service(AdminServiceServer::new(admin.clone()).max_decoding_message_size(small))
-            .add_service(LoginServiceServer::new(admin.clone()).max_decoding_message_size(small))
+            .add_service(UserServiceServer::new(admin.clone()).max_decoding_message_size(small))
             .add_service(dashboard::server(services.web_pages.dashboards.clone()))
             .add_service(NoticeServiceServer::new(notices).max_decoding_message_size(small))
             .add_service(MaintenanceServiceServer::new(maintenance).max_decoding_message_size(small))
             .add_service(AlertServiceServer::new(alerts.clone()).max_decoding_message_size(small))
             .add_service(RuleServiceServer::new(rules.clone()).max_decoding_message_size(small))
-            .add_service(BuiltInRuleServiceServer::new(rules.clone()).max_decoding_message_size(small))
             .add_service(SilenceServiceServer::new(notify.clone()).max_decoding_message_size(small))
             .add_service(NotifyServiceServer::new(notify.clone()).max_decoding_message_size(small))
             .add_service(CheckServiceServer::new(checks.clone()).max_decoding_message_size(small))
-            .add_service(UptimeServiceServer::new(checks.clone()).max_decoding_message_size(small))
             .add_service(LiveServiceServer::new(updates.clone()).max_decoding_message_size(small))
             .add_service(LogServiceServer::new(logs.clone()).max_decoding_message_size(small))
-            .add_service(LogPatternServiceServer::new(logs.clone()).max_decoding_message_size(small))
             .add_service(EventServiceServer::new(services.causes.clone()).max_decoding_message_size(small))
             .add_service(CauseServiceServer::new(services.causes.clone()).max_decoding_message_size(small))
             .add_service(DiagnosticServiceServer::new(diagnostics.clone()).max_decoding_message_size(small))
             .add_service(health_service.clone().max_decoding_message_size(small))
             .add_service(new.clone().max_decoding_message_size(small))
             .add_service(old.clone().max_decoding_message_size(small));
+        let routes = with_aliases(routes);
         let routes = crate::app::storage::logs::include_in_backups(routes, &services.logs);
         let routes = crate::app::ha::leader::include_in_status(routes, services.lease.as_ref());
         let routes = match &shards {

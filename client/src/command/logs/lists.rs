@@ -8,7 +8,7 @@ use crate::output::Output;
 use crate::quantity::{age, bytes, count, span};
 use crate::table::{Table, left, right};
 use crate::text::{Style, Text};
-use crate::view::{LogGap, LogLine, LogStreamList, series_name};
+use crate::view::{LogGap, LogLine, LogStreamList, LogWarningKind, series_name};
 use quorate_logs::GAP_JOB;
 use serde::Serialize;
 
@@ -72,7 +72,9 @@ pub(super) async fn gaps(
         gaps => draw_gaps(gaps, marks),
     })?;
     // The other warnings describe the listed gaps.
-    page.warnings.iter().filter(|warning| warning.contains("only shard")).for_each(|it| output.message(it));
+    for warning in page.warnings.iter().filter(|warning| warning.kind == LogWarningKind::ShardsOmitted) {
+        output.message(&warning.text);
+    }
     if omitted > 0 || page.is_incomplete {
         output.message("older gaps omitted: raise -n or add filters");
     }

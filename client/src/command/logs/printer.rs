@@ -5,7 +5,7 @@ use crate::logs::{highlighter, level_label, readable, rows};
 use crate::output::Output;
 use crate::quantity::count;
 use crate::text::{Style, Text, clean, steers};
-use crate::view::{LogLine, LogPage, series_name};
+use crate::view::{LogLine, LogPage, LogWarning, LogWarningKind, series_name};
 use regex::Regex;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -133,11 +133,16 @@ impl Printer {
 }
 
 /// Replaces the aggregator's warnings about gaps with the first of them, without its detail, and a pointer to the rest.
-pub(super) fn shorten_gaps(warnings: &[String]) -> Vec<String> {
-    let is_gap = |text: &String| text.contains(" lost between ") || text.ends_with("lists every gap");
-    let (gaps, mut others): (Vec<_>, Vec<_>) = warnings.iter().cloned().partition(is_gap);
-    if let Some(first) = gaps.first() {
-        let summary = first.split_once("): ").map_or_else(|| first.clone(), |(start, _)| format!("{start})"));
+pub(super) fn shorten_gaps(warnings: &[LogWarning]) -> Vec<String> {
+    let mut gaps = Vec::new();
+    let mut others = Vec::new();
+    for warning in warnings {
+        match &warning.kind {
+            LogWarningKind::LinesLost { summary } => gaps.push(summary),
+            _ => others.push(warning.text.clone()),
+        }
+    }
+    if let Some(summary) = gaps.first() {
         let more = if gaps.len() > 1 { ", and there are other gaps" } else { "" };
         others.push(format!("{summary}{more}; see `quorate logs --gaps`"));
     }

@@ -5,6 +5,7 @@ use crate::cli::{Cli, Command};
 use crate::command::fake::Fake;
 use crate::mark::Marks;
 use crate::output::tests::captured;
+use crate::view::{LogWarning, LogWarningKind};
 use clap::Parser;
 use quorate_common::telemetry::Colour;
 use std::cell::Cell;
@@ -170,7 +171,12 @@ async fn reports_pipeline_errors_once() {
 #[test]
 fn gap_warnings_become_one_line() {
     let gap = "log lines may have been lost between 1 and 2 (copytruncate, 5 gaps)";
-    let warnings = [format!("{gap}: use `create`"), format!("{gap}: again"), "a damaged block".to_owned()];
+    let lost = LogWarning {
+        text: format!("{gap}: use `create`"),
+        kind: LogWarningKind::LinesLost { summary: gap.into() },
+    };
+    let warnings =
+        [lost.clone(), lost, LogWarning { text: "a damaged block".into(), kind: LogWarningKind::Other }];
     let expect = format!("{gap}, and there are other gaps; see `quorate logs --gaps`");
     assert_eq!(printer::shorten_gaps(&warnings), ["a damaged block", &expect]);
 }

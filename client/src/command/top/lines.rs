@@ -75,7 +75,7 @@ impl Lines {
         for line in page.lines.iter().filter(|line| Some(line.timestamp) >= first) {
             self.insert(FIRST_NUMBER + self.added, line);
         }
-        self.warning = page.warnings.pop().or(self.warning.take());
+        self.warning = page.warnings.pop().map(|warning| warning.text).or(self.warning.take());
         while self.entries.len() > LINES_MAX {
             self.entries.pop_first();
             self.has_older = true;

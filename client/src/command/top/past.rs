@@ -166,6 +166,7 @@ fn new_node(series: &PromqlSeries) -> Node {
         flapping: false,
         since: None,
         last_heard: None,
+        is_unreported: false,
         facts: None,
         ephemeral: false,
         expire_after_seconds: None,

@@ -1,46 +1,50 @@
 //! Converts alerts to protobuf messages.
 
-use crate::dto::alert::{AlertAck, MetricAlert, SystemAlert, pairs};
+use crate::dto::alert::{AckResponse, MetricAlert, SystemAlert, pairs};
 use quorate_alerting::escalation::Escalation;
 use quorate_alerting::statistic::{Statistic, Times};
 use quorate_alerting::{Alert, Transition};
 use quorate_analysis::explain::{Explanation, Reason};
 use quorate_proto::convert::timestamp;
-use quorate_proto::v1;
+use quorate_proto::{current, v1};
 use std::time::Duration;
 
+#[doc(hidden)]
+pub use crate::compat::alert::{alert, change};
+
 /// Converts an alert.
-pub fn alert(alert: &Alert) -> v1::Alert {
+pub(crate) fn alert_message(alert: &Alert) -> current::Alert {
     let ending = alert.resolved.map(|(_, ending)| v1::AlertEnding::from(ending));
-    v1::Alert {
-        id: alert.id.to_string(),
-        rule: alert.rule.to_string(),
-        name: alert.labels.get("alertname").to_owned(),
-        severity: v1::Severity::from(alert.severity).into(),
-        severity_label: alert.labels.get("severity").to_owned(),
-        state: v1::AlertState::from(alert.state).into(),
-        labels: alert.labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
-        annotations: pairs(&alert.annotations).into_iter().collect(),
-        value: alert.value,
-        since: Some(timestamp(alert.since)),
-        fired: alert.fired.map(timestamp),
-        resolved: alert.resolved.map(|(at, _)| timestamp(at)),
-        ending: ending.unwrap_or_default().into(),
-        ack: alert.ack.as_ref().map(|ack| acked(AlertAck::of(&alert.id, ack))),
-        stale: alert.is_stale,
-        flapping: alert.is_flapping,
-    }
+    let mut message = current::Alert::default();
+    message.id = alert.id.to_string();
+    message.rule = alert.rule.to_string();
+    message.name = alert.labels.get("alertname").to_owned();
+    message.severity = v1::Severity::from(alert.severity).into();
+    message.severity_label = alert.labels.get("severity").to_owned();
+    message.state = v1::AlertState::from(alert.state).into();
+    message.labels = alert.labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    message.annotations = pairs(&alert.annotations).into_iter().collect();
+    message.value = alert.value;
+    message.since = Some(timestamp(alert.since));
+    message.fired = alert.fired.map(timestamp);
+    message.resolved = alert.resolved.map(|(at, _)| timestamp(at));
+    message.ending = ending.unwrap_or_default().into();
+    message.ack = AckResponse::of(alert).map(acked);
+    message.stale = alert.is_stale;
+    message.flapping = alert.is_flapping;
+    message
 }
 
-fn acked(ack: AlertAck) -> v1::AlertAck {
-    v1::AlertAck {
-        alert_id: ack.alert_id,
-        acknowledged_by: ack.acknowledged_by,
-        ack_message: ack.ack_message,
-        auto_ack: ack.auto_ack,
-        timestamp: Some(timestamp(ack.timestamp)),
-        until: ack.until.map(timestamp),
-    }
+fn acked(ack: AckResponse) -> current::AlertAck {
+    let mut message = current::AlertAck::default();
+    message.alert_id = ack.alert_id;
+    message.acknowledged_by = ack.acknowledged_by;
+    message.on_behalf_of = ack.on_behalf_of.unwrap_or_default();
+    message.ack_message = ack.ack_message;
+    message.auto_ack = ack.auto_ack;
+    message.timestamp = Some(timestamp(ack.timestamp));
+    message.until = ack.until.map(timestamp);
+    message
 }
 
 /// Converts an escalation.
@@ -93,12 +97,12 @@ pub fn metric(metric: MetricAlert) -> v1::MetricAlert {
 }
 
 /// Converts an alert's state transition.
-pub fn change(transition: &Transition) -> v1::AlertChange {
-    v1::AlertChange {
-        at: Some(timestamp(transition.at)),
-        change: transition.change.to_string(),
-        alert: Some(alert(&transition.alert)),
-    }
+pub(crate) fn change_message(transition: &Transition) -> current::AlertChange {
+    let mut message = current::AlertChange::default();
+    message.at = Some(timestamp(transition.at));
+    message.change = transition.change.to_string();
+    message.alert = Some(alert_message(&transition.alert));
+    message
 }
 
 /// Converts the result of `explain`.

@@ -5,27 +5,30 @@ use crate::grpc::watch::WatchSource;
 use quorate_alerting::Alert;
 use quorate_alerting::engine::AlertSnapshot;
 use quorate_common::model::alert::AlertState;
-use quorate_proto::v1::{self, watch_alerts_response::Event};
+use quorate_proto::current::{self, watch_alerts_response::Event};
 use std::sync::Arc;
 use tokio::sync::watch;
 
+#[doc(hidden)]
+pub use crate::compat::alert::AlertWatch;
+
 /// Tracks alert changes for one watcher.
-pub struct AlertWatch {
+pub(crate) struct AlertSource {
     shown: watch::Receiver<Arc<AlertSnapshot>>,
     last: Arc<AlertSnapshot>,
     next: Arc<AlertSnapshot>,
 }
 
-impl AlertWatch {
+impl AlertSource {
     /// Follows the engine's published snapshots.
-    pub fn new(shown: watch::Receiver<Arc<AlertSnapshot>>) -> AlertWatch {
+    pub(crate) fn new(shown: watch::Receiver<Arc<AlertSnapshot>>) -> AlertSource {
         let next = shown.borrow().clone();
-        AlertWatch { shown, last: next.clone(), next }
+        AlertSource { shown, last: next.clone(), next }
     }
 }
 
-impl WatchSource for AlertWatch {
-    type Message = v1::WatchAlertsResponse;
+impl WatchSource for AlertSource {
+    type Message = current::WatchAlertsResponse;
 
     async fn changed(&mut self) -> bool {
         self.shown.changed().await.is_ok()
@@ -39,20 +42,26 @@ impl WatchSource for AlertWatch {
         is_news.then_some(1)
     }
 
-    fn full(&self, missed: u64) -> v1::WatchAlertsResponse {
+    fn full(&self, missed: u64) -> current::WatchAlertsResponse {
         let active = self.next.alerts.iter().filter(|alert| alert.state != AlertState::Resolved);
-        let alerts = active.map(|alert| convert::alert(alert)).collect();
-        v1::WatchAlertsResponse {
-            event: Some(Event::Full(v1::AlertsState { alerts, missed, ..Default::default() })),
-        }
+        let mut full = current::AlertsState::default();
+        full.alerts = active.map(|alert| convert::alert_message(alert)).collect();
+        full.missed = missed;
+        response(Event::Full(full))
     }
 
-    fn changes(&self) -> Option<v1::WatchAlertsResponse> {
-        let alerts = changed(&self.last, &self.next).map(|alert| convert::alert(alert)).collect();
-        let removed_alerts = gone(&self.last, &self.next).map(|alert| alert.id.to_string()).collect();
-        let changes = v1::AlertsChanges { alerts, removed_alerts };
-        Some(v1::WatchAlertsResponse { event: Some(Event::Changes(changes)) })
+    fn changes(&self) -> Option<current::WatchAlertsResponse> {
+        let mut changes = current::AlertsChanges::default();
+        changes.alerts = changed(&self.last, &self.next).map(|alert| convert::alert_message(alert)).collect();
+        changes.removed_alerts = gone(&self.last, &self.next).map(|alert| alert.id.to_string()).collect();
+        Some(response(Event::Changes(changes)))
     }
+}
+
+pub(crate) fn response(event: Event) -> current::WatchAlertsResponse {
+    let mut response = current::WatchAlertsResponse::default();
+    response.event = Some(event);
+    response
 }
 
 /// New or changed alerts.
@@ -82,7 +91,7 @@ mod tests {
         AlertSnapshot::new(alerts.iter().cloned().map(Arc::new).collect(), Arc::default(), false)
     }
 
-    fn next_changes(news: &mut AlertWatch) -> Option<(Vec<String>, Vec<String>)> {
+    fn next_changes(news: &mut AlertSource) -> Option<(Vec<String>, Vec<String>)> {
         news.take()?;
         let Some(Event::Changes(changes)) = news.changes()?.event else { panic!("is no change") };
         Some((changes.alerts.into_iter().map(|alert| alert.id).collect(), changes.removed_alerts))
@@ -91,7 +100,7 @@ mod tests {
     #[test]
     fn ignores_value_only_changes() {
         let show = watch::Sender::new(Arc::default());
-        let mut news = AlertWatch::new(show.subscribe());
+        let mut news = AlertSource::new(show.subscribe());
         let mut step = |alerts: &[Alert], expect: Option<(&[&str], &[&str])>| {
             show.send_replace(Arc::new(shown(alerts)));
             let reported = next_changes(&mut news);

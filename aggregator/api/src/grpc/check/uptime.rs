@@ -1,15 +1,13 @@
-//! `UptimeService`: uptime with the time that it covers, and outages.
+//! `ListUptimes` and `ListOutages`: uptime with the time that it covers, and outages.
 
 use super::{CheckHandler, refused};
 use quorate_checks::history::Uptime;
 use quorate_proto::convert::{timestamp, wall_time};
 use quorate_proto::v1;
-use quorate_proto::v1::uptime_service_server::UptimeService;
 use tonic::{Request, Response, Status};
 
-#[tonic::async_trait]
-impl UptimeService for CheckHandler {
-    async fn list_uptimes(
+impl CheckHandler {
+    pub(super) async fn uptimes_response(
         &self,
         request: Request<v1::ListUptimesRequest>,
     ) -> Result<Response<v1::ListUptimesResponse>, Status> {
@@ -26,7 +24,7 @@ impl UptimeService for CheckHandler {
         Ok(Response::new(response))
     }
 
-    async fn list_outages(
+    pub(super) async fn outages_response(
         &self,
         request: Request<v1::ListOutagesRequest>,
     ) -> Result<Response<v1::ListOutagesResponse>, Status> {

@@ -2,12 +2,12 @@
 
 use crate::logs::{MILLI_NS, TailUpdate};
 use quorate_common::model::time::WallTime;
-use quorate_logql::Line;
+use quorate_logql::{Line, Warning};
 use quorate_logs::{LEVEL_LABEL, StreamVolume};
 use quorate_promql::cell::is_absent;
 use quorate_promql::{Data, Grid, LabelSet};
 use quorate_proto::convert::timestamp;
-use quorate_proto::v1;
+use quorate_proto::{current, v1};
 use std::collections::HashMap;
 
 pub(super) fn lines(lines: Vec<Line>) -> Vec<v1::LogLine> {
@@ -27,8 +27,31 @@ pub(super) fn lines(lines: Vec<Line>) -> Vec<v1::LogLine> {
     lines.into_iter().map(convert).collect()
 }
 
-pub(super) fn update(update: TailUpdate) -> v1::TailLogsResponse {
-    v1::TailLogsResponse { lines: lines(update.lines), warnings: update.warnings, skipped: update.is_skipped }
+pub(super) fn update(update: TailUpdate) -> current::TailLogsResponse {
+    let mut response = current::TailLogsResponse::default();
+    response.lines = lines(update.lines);
+    response.warning_details = update.warnings.iter().map(warning).collect();
+    response.warnings = update.warnings.into_iter().map(|warning| warning.text).collect();
+    response.skipped = update.is_skipped;
+    response
+}
+
+/// The last message of a query.
+pub(super) fn last(warnings: Vec<Warning>) -> current::QueryLogsResponse {
+    let mut response = current::QueryLogsResponse::default();
+    response.warning_details = warnings.iter().map(warning).collect();
+    response.warnings = warnings.into_iter().map(|warning| warning.text).collect();
+    response
+}
+
+fn warning(warning: &Warning) -> current::LogWarning {
+    let mut message = current::LogWarning::default();
+    message.text.clone_from(&warning.text);
+    if let Some(summary) = &warning.loss {
+        message.set_reason(current::LogWarningReason::LinesLost);
+        message.summary.clone_from(summary);
+    }
+    message
 }
 
 pub(super) fn stream(stream: &StreamVolume) -> v1::LogStream {

@@ -1,4 +1,4 @@
-//! `LogPatternService`: the groups of similar lines, and which of them are new or surging.
+//! `ListLogPatterns`: the groups of similar lines, and which of them are new or surging.
 
 use super::LIST_BYTES_MAX;
 use crate::grpc::evaluate::status_of;
@@ -9,16 +9,14 @@ use quorate_common::model::time::WallTime;
 use quorate_logql::{LogPattern, Trend};
 use quorate_proto::convert::timestamp;
 use quorate_proto::v1;
-use quorate_proto::v1::log_pattern_service_server::LogPatternService;
 use std::ops::Range;
 use tonic::{Request, Response, Status};
 
 const PATTERNS_DEFAULT: u32 = 100;
 const PATTERNS_MAX: u32 = 1000;
 
-#[tonic::async_trait]
-impl LogPatternService for Logs {
-    async fn list_log_patterns(
+impl Logs {
+    pub(super) async fn patterns_response(
         &self,
         request: Request<v1::ListLogPatternsRequest>,
     ) -> Result<Response<v1::ListLogPatternsResponse>, Status> {

@@ -1,14 +1,13 @@
-//! `LogHoldBackService`: adds to each acknowledgement which batches the agent has to keep for the next leader.
+//! `ShipHeldLogs`: adds to each acknowledgement which batches the agent has to keep for the next leader.
 
 use super::{LogIngest, MESSAGE_BYTES_MAX, Reply};
 use futures_util::stream::{self, BoxStream, StreamExt};
 use quorate_common::shutdown::Shutdown;
 use quorate_logs::{DeletedBatches, HoldBack, LeaderRun};
 use quorate_logstore::{LogStore, SpoolState};
+use quorate_proto::current::{ShipHeldLogsResponse, recode};
 use quorate_proto::v1::log_hold_back_service_server::{LogHoldBackService, LogHoldBackServiceServer};
-use quorate_proto::v1::{
-    DeletedLogBatches, LogHoldBack, ShipHeldLogsRequest, ShipHeldLogsResponse, ShipLogsRequest,
-};
+use quorate_proto::v1::{self, DeletedLogBatches, LogHoldBack, ShipHeldLogsRequest, ShipLogsRequest};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -20,8 +19,22 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 /// More than an agent keeps.
 const DELETED_MAX: usize = 64;
 
+pub(super) type Responses = BoxStream<'static, Result<ShipHeldLogsResponse, Status>>;
+
 impl LogIngest {
-    /// The service for agents that hold batches back, with its message size limit.
+    pub(super) fn serve_held(
+        &self,
+        request: Request<Streaming<ShipHeldLogsRequest>>,
+    ) -> Result<Responses, Status> {
+        let replies = self.serve(request.map(|requests| requests.map(|request| split(request?)).boxed()))?;
+        let reporter =
+            Reporter { store: self.store.clone(), replies, stored_ns: None, released_ns: i64::MIN };
+        let responses =
+            stream::unfold(reporter, |mut reporter| async { Some((reporter.next().await?, reporter)) });
+        Ok(responses.boxed())
+    }
+
+    /// The service for agents of release 0.1.1, which read the leader from the metadata.
     pub fn hold_back_server(store: Arc<LogStore>, shutdown: Shutdown) -> LogHoldBackServiceServer<LogIngest> {
         LogHoldBackServiceServer::new(LogIngest { store, shutdown })
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
@@ -30,17 +43,13 @@ impl LogIngest {
 
 #[tonic::async_trait]
 impl LogHoldBackService for LogIngest {
-    type ShipHeldLogsStream = BoxStream<'static, Result<ShipHeldLogsResponse, Status>>;
+    type ShipHeldLogsStream = BoxStream<'static, Result<v1::ShipHeldLogsResponse, Status>>;
 
     async fn ship_held_logs(
         &self,
         request: Request<Streaming<ShipHeldLogsRequest>>,
     ) -> Result<Response<Self::ShipHeldLogsStream>, Status> {
-        let replies = self.serve(request.map(|requests| requests.map(|request| split(request?)).boxed()))?;
-        let reporter =
-            Reporter { store: self.store.clone(), replies, stored_ns: None, released_ns: i64::MIN };
-        let responses =
-            stream::unfold(reporter, |mut reporter| async { Some((reporter.next().await?, reporter)) });
+        let responses = self.serve_held(request)?.map(|response| Ok(recode(&response?)));
         let mut response = Response::new(responses.boxed());
         if let Some(run) = self.store.leader_run() {
             let metadata = response.metadata_mut();

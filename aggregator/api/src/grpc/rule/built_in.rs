@@ -1,11 +1,13 @@
-//! `BuiltInRuleService`: lists thresholds by label, and exports built-in rules.
+//! What the API changes about rules that it does not define: pauses, and the thresholds of built-in rules.
 
 use super::RuleHandler;
-use quorate_alerting::rule_manager::ListedThreshold;
+use quorate_alerting::rule_definition::Definition;
+use quorate_alerting::rule_manager::{ListedThreshold, Placed};
 use quorate_alerting::rule_notes::Checker;
-use quorate_proto::v1::built_in_rule_service_server::BuiltInRuleService;
 use quorate_proto::{status, v1};
-use tonic::{Request, Response, Status};
+use serde_json::{Map, Value, json};
+use std::collections::HashMap;
+use tonic::Status;
 
 impl RuleHandler {
     /// All thresholds by label. One that matches no series has a note, because a label may be misspelt.
@@ -30,32 +32,49 @@ impl RuleHandler {
         };
         tokio::task::spawn_blocking(check).await.unwrap_or(listed)
     }
+
+    pub(super) async fn threshold_messages(&self) -> Vec<v1::RuleThreshold> {
+        self.thresholds().await.into_iter().map(threshold_message).collect()
+    }
+
+    pub(super) async fn set_enabled(
+        &self,
+        id: &str,
+        is_enabled: bool,
+        by: &str,
+    ) -> Result<Option<v1::Rule>, Status> {
+        let changed = self.update_key(id, "enabled", is_enabled.into(), by).await?;
+        Ok(self.message(self.with_status(changed)).await)
+    }
+
+    /// A `value` of `None` deletes the threshold.
+    pub(super) async fn set_threshold(
+        &self,
+        id: &str,
+        labels: &HashMap<String, String>,
+        value: Option<f64>,
+        by: &str,
+    ) -> Result<Placed, Status> {
+        if value.is_some_and(|value| !value.is_finite()) {
+            return Err(status::field("value", "field `value` must be a finite number"));
+        }
+        self.update_key(id, "thresholds", json!([{"match": labels, "value": value}]), by).await
+    }
+
+    /// Shares validation and the audit entry with `UpdateRule` and the HTTP API.
+    async fn update_key(&self, id: &str, key: &str, value: Value, by: &str) -> Result<Placed, Status> {
+        let change = Definition(Map::from_iter([(key.to_owned(), value)]));
+        self.book.update(id, change, by).await.map_err(|error| status::of(error.kind(), &error))
+    }
 }
 
-#[tonic::async_trait]
-impl BuiltInRuleService for RuleHandler {
-    async fn list_thresholds(
-        &self,
-        _: Request<v1::ListThresholdsRequest>,
-    ) -> Result<Response<v1::ListThresholdsResponse>, Status> {
-        let mut response = v1::ListThresholdsResponse::default();
-        for ListedThreshold { threshold, recover, origin, note, .. } in self.thresholds().await {
-            let mut message = v1::RuleThreshold::default();
-            (message.rule, message.r#match) = (threshold.rule, threshold.labels.into_iter().collect());
-            (message.value, message.recover) = (threshold.value, recover);
-            (message.origin, message.note) = (origin.to_owned(), note);
-            response.thresholds.push(message);
-        }
-        Ok(Response::new(response))
-    }
-
-    async fn export_rule(
-        &self,
-        request: Request<v1::ExportRuleRequest>,
-    ) -> Result<Response<v1::ExportRuleResponse>, Status> {
-        let mut response = v1::ExportRuleResponse::default();
-        let text = self.book.export(&request.into_inner().rule_id).await;
-        response.text = text.map_err(|error| status::field("rule_id", error.to_string()))?;
-        Ok(Response::new(response))
-    }
+fn threshold_message(listed: ListedThreshold) -> v1::RuleThreshold {
+    let mut message = v1::RuleThreshold::default();
+    message.rule = listed.threshold.rule;
+    message.r#match = listed.threshold.labels.into_iter().collect();
+    message.value = listed.threshold.value;
+    message.recover = listed.recover;
+    message.origin = listed.origin.to_owned();
+    message.note = listed.note;
+    message
 }

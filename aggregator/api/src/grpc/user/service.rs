@@ -1,17 +1,34 @@
-//! `LoginService`: invitations, and access for revoked users of the OpenID provider.
+//! `UserService`: lists, invites, revokes and restores users.
 
-use super::admin::{Admin, actor, lifetime, refused};
-use super::user::enrolment_warnings;
+use super::enrolment_warnings;
+use crate::grpc::admin::{Admin, actor, lifetime, refused};
 use crate::http::web_login::invitation_text;
 use quorate_common::model::identity::Role;
 use quorate_identity::registry::Subject;
 use quorate_proto::convert::timestamp;
-use quorate_proto::v1::login_service_server::LoginService;
+use quorate_proto::current::user_service_server::UserService;
 use quorate_proto::{status, v1};
 use tonic::{Request, Response, Status};
 
 #[tonic::async_trait]
-impl LoginService for Admin {
+impl UserService for Admin {
+    async fn list_users(
+        &self,
+        _: Request<v1::ListUsersRequest>,
+    ) -> Result<Response<v1::ListUsersResponse>, Status> {
+        super::list(&self.registry).await.map(Response::new)
+    }
+
+    async fn revoke_user(
+        &self,
+        request: Request<v1::RevokeUserRequest>,
+    ) -> Result<Response<v1::RevokeUserResponse>, Status> {
+        let actor = actor(&request)?;
+        super::revoke(&self.registry, &actor, request.into_inner(), self.clock.now().wall)
+            .await
+            .map(Response::new)
+    }
+
     async fn invite_user(
         &self,
         request: Request<v1::InviteUserRequest>,
