@@ -44,8 +44,8 @@ use crate::app::storage::remote_read;
 use crate::app::storage::reserve;
 use crate::app::storage::state::State;
 use crate::cli::{CaCommand, Cli, Command, Import, Run};
-use crate::config::{AddedConfig, Config};
-use configuration::{ConfigSource, Configured, configure, made};
+use crate::config::AggregatorConfig;
+use configuration::{ConfigSource, configure, made};
 use futures_util::future::{OptionFuture, join3};
 use listeners::{Listeners, Services};
 use process::{runtime, write_ready};
@@ -123,8 +123,7 @@ struct Aggregator {
 
 /// Settings that a reload can change.
 struct Settings {
-    config: Config,
-    added: AddedConfig,
+    config: AggregatorConfig,
     log_level: LogLevelHandle,
     limits: watch::Sender<Arc<Limits>>,
     /// `Quorums` adds the stored quorum checks, and leaves out those of other shards.
@@ -139,35 +138,24 @@ struct Settings {
 
 impl Settings {
     fn new(
-        Configured { mut loaded, added }: Configured,
+        mut loaded: Loaded<AggregatorConfig>,
         compiled: Option<Compiled>,
         url: &PublicUrl,
         log_level: LogLevelHandle,
         now: WallTime,
     ) -> Result<Settings, Failure> {
         let dashboard = url.complete(&mut loaded.value);
-        let compiled = compiled.map_or_else(|| made(&loaded, &added, dashboard.as_ref()), Ok);
+        let compiled = compiled.map_or_else(|| made(&loaded, dashboard.as_ref()), Ok);
         let (rules, pages) = compiled.map_err(|error| Failure::configuration(&error))?;
         let (rules, Loaded { value: config, files, .. }) = (watch::Sender::new(rules), loaded);
         tracing::info!(limits = %status::limits(&config.limits), "limits");
         let limits = watch::Sender::new(Arc::new(config.limits));
         let evaluate = watch::Sender::new(shards::own_evaluate(&config));
-        let rule_files = watch::Sender::new(config.rules.clone());
+        let rule_files = watch::Sender::new(config.rules.for_rule_set());
         let shown = Configuration { revision: 1, since: now, files, ..Configuration::default() };
         let shown = watch::Sender::new(shown);
-        let thresholds = watch::Sender::new(added.rules.threshold.clone());
-        Ok(Settings {
-            config,
-            added,
-            log_level,
-            limits,
-            evaluate,
-            rules,
-            thresholds,
-            rule_files,
-            pages,
-            shown,
-        })
+        let thresholds = watch::Sender::new(config.rules.threshold.clone());
+        Ok(Settings { config, log_level, limits, evaluate, rules, thresholds, rule_files, pages, shown })
     }
 
     async fn open_rules(&self, registry: &Registry, wall: &Arc<dyn Clock>) -> Result<RuleManager, Failure> {
@@ -178,19 +166,19 @@ impl Settings {
 
 /// Opens the on-disk state and binds the ports, without accepting connections yet.
 async fn build(
-    configured: Configured,
+    loaded: Loaded<AggregatorConfig>,
     log_level: LogLevelHandle,
     wall: Arc<dyn Clock>,
     Promotion { leader, lock, listeners, compiled }: Promotion,
     shutdown: &Shutdown,
 ) -> Result<Aggregator, Failure> {
     let postgres = leader.as_ref().map(|leader| &leader.postgres);
-    let State { paths, registry, lock } = State::open(&configured.loaded.value, postgres, lock).await?;
+    let State { paths, registry, lock } = State::open(&loaded.value, postgres, lock).await?;
     // Certificates and tokens use the wall clock. Samples, health and alerts use the aggregator's own clock.
     let (own, last) = clock::resume(&registry, wall.clone()).await?;
     let (clock, started): (Arc<dyn Clock>, _) = (own.clone(), wall.now().wall);
-    let bound = open_listeners(&configured.loaded.value, &paths, listeners, started).await?;
-    let settings = Settings::new(configured, compiled, &bound.public_url, log_level, started)?;
+    let bound = open_listeners(&loaded.value, &paths, listeners, started).await?;
+    let settings = Settings::new(loaded, compiled, &bound.public_url, log_level, started)?;
     let history = History::open(&paths.history, &settings.config, own, last).await?;
     remote_read::attach(&settings, &history.store, leader.as_ref(), clock.now().wall)?;
     let export = export::start(&settings, &history.store, &registry, &clock, shutdown).await?;
@@ -215,7 +203,8 @@ async fn build(
     let evidence = evidence::inputs(&alerts, verdicts.subscribe(), agents.clone(), store, clock.clone());
     let sources = pages::Sources { rules: rules.in_force(), evidence, registry: registry.clone() };
     let (notify, paging) =
-        pages::open(settings.pages.clone(), &settings.added, leader.as_ref(), &alerts, sources).await?;
+        pages::open(settings.pages.clone(), &settings.config.notify, leader.as_ref(), &alerts, sources)
+            .await?;
     let parts = Parts {
         paths,
         registry,
@@ -256,7 +245,7 @@ async fn build(
 }
 
 /// Spawns the periodic tasks that maintain the registry. `wall` is the wall clock.
-fn start_upkeep(services: &Services, config: &Config, wall: &Arc<dyn Clock>, shutdown: &Shutdown) {
+fn start_upkeep(services: &Services, config: &AggregatorConfig, wall: &Arc<dyn Clock>, shutdown: &Shutdown) {
     let (registry, clock) = (&services.registry, &services.clusters.clock);
     let (gaps, live) = (services.ingest.agents.gaps(), services.ingest.live.clone());
     let gaps = gap::GapTask { gaps, registry: registry.clone(), live, clock: clock.clone() };
@@ -272,7 +261,7 @@ fn start_upkeep(services: &Services, config: &Config, wall: &Arc<dyn Clock>, shu
         .spawn("certificates", cert_metrics::run(registry.clone(), writer, clock.clone(), shutdown.clone()));
 }
 
-fn state_files(config: &Config, services: &Services, shutdown: &Shutdown) {
+fn state_files(config: &AggregatorConfig, services: &Services, shutdown: &Shutdown) {
     let files = StateFiles {
         dir: config.state_dir.clone(),
         snapshots: services.queries.snapshots.clone(),
@@ -321,7 +310,7 @@ impl Aggregator {
         let quorums = self.services.quorums.clone();
         let served = self.listeners.serve(self.services, &shutdown);
         let (certificate, advertised) = served.map_err(|error| Failure::failed(&error))?;
-        let Settings { config, added, log_level, limits, rules, rule_files, shown, .. } = self.settings;
+        let Settings { config, log_level, limits, rules, rule_files, shown, .. } = self.settings;
         let live = ReloadTargets {
             log_level,
             limits,
@@ -339,7 +328,7 @@ impl Aggregator {
             events: causes.causes().events().clone(),
         };
         let (reporter, clock) = (notifier.clone(), self.clock);
-        let reload = Reload { loading, config, added, live, shown, registry, certificate, notifier, clock };
+        let reload = Reload { loading, config, live, shown, registry, certificate, notifier, clock };
         shutdown.spawn("reload", reload.run(hangups, shutdown.clone()));
         let shown = self.alerts.shown();
         let status = move || status::line(&snapshots.borrow(), shown.borrow().firing());

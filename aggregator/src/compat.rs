@@ -2,6 +2,8 @@
 
 #![allow(missing_docs, reason = "each item is documented under its current name")]
 
+pub(crate) mod configuration;
+
 pub mod agents {
     pub use quorate_ingest::connections::{
         AgentRequestError as AskError, AgentRequestQueue as Questions, KnownNode as Known,

@@ -1,16 +1,18 @@
 //! The aggregator's configuration: its state directory, listen addresses and one section per component.
 
-mod database;
+pub(crate) mod database;
 pub(crate) mod ha;
 pub(crate) mod redis_url;
+
+#[doc(hidden)]
+pub use crate::compat::configuration::Config;
 
 use quorate_api::http::config as http;
 use quorate_common::quantity::Period;
 use quorate_common::telemetry;
-use quorate_export::remote_read::RemoteRead;
+use quorate_export::remote_read::RemoteReadConfig;
 use quorate_fetch::SecretText;
 use quorate_limits::Limits;
-use quorate_probe::HttpConfig;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -18,7 +20,8 @@ use std::path::PathBuf;
 /// `aggregator.toml`.
 #[derive(Clone, Debug, serde::Deserialize, serde::Serialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Config {
+#[non_exhaustive]
+pub struct AggregatorConfig {
     /// The state directory, which holds the CA, certificates, databases and history.
     pub state_dir: PathBuf,
     /// The `job` label of the nodes' host series and `up`, including their history. Set it to `node` for rules and
@@ -48,33 +51,22 @@ pub struct Config {
     /// Log storage, retention and limits.
     pub logs: quorate_logstore::Config,
     /// Export to remote stores.
-    pub export: quorate_export::Config,
+    pub export: quorate_export::ExportConfig,
     /// The remote store that has the samples that the local history lacks. It also takes all options in
     /// `docs/reference/http-client.md`.
-    pub remote_read: RemoteRead,
+    pub remote_read: RemoteReadConfig,
     /// Service checks that the aggregator runs, or assigns to agents.
-    pub check: Vec<quorate_probe::Check>,
+    pub check: Vec<quorate_probe::CheckConfig>,
     /// Limits on the checks that operators create through the API.
     pub api_checks: quorate_checks::ApiConfig,
     /// Alerting and recording rules.
-    pub rules: quorate_rules::config::Config,
+    pub rules: quorate_rules::config::RulesConfig,
     /// Notification routing and receivers.
-    pub notify: quorate_notify::Config,
+    pub notify: quorate_notify::NotifyConfig,
     /// Scraping of Prometheus, OpenMetrics and JSON endpoints.
     pub scrape: quorate_scrape::Config,
     /// Logging.
     pub log: telemetry::Config,
-}
-
-/// The keys that were added to [`Config`].
-#[derive(Clone, Debug, Default, serde::Deserialize, serde::Serialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct AddedConfig {
-    pub export: quorate_export::AddedConfig,
-    pub remote_read: HttpConfig,
-    pub check: Vec<quorate_probe::AddedCheck>,
-    pub notify: quorate_notify::config::AddedConfig,
-    pub rules: quorate_rules::config::AddedConfig,
     /// How a leader reads the log lines that other leaders exported to Loki. It uses the credentials, the tenant and the
     /// HTTP options of `[export.logs]`.
     pub remote_read_logs: RemoteReadLogs,
@@ -108,12 +100,10 @@ impl Default for RemoteReadLogs {
 
 impl RemoteReadLogs {
     /// Each invalid key with a message that names it.
-    pub(crate) fn problems(&self, config: &Config) -> Vec<(String, String)> {
-        let like = RemoteRead {
-            url: self.url.clone(),
-            remote_timeout: self.remote_timeout,
-            ..RemoteRead::default()
-        };
+    pub(crate) fn problems(&self, config: &AggregatorConfig) -> Vec<(String, String)> {
+        let mut like = RemoteReadConfig::default();
+        like.url.clone_from(&self.url);
+        like.remote_timeout = self.remote_timeout;
         let rename = |text: String| text.replace("remote_read.", "remote_read_logs.");
         let mut problems: Vec<_> =
             like.problems().into_iter().map(|(key, text)| (rename(key), rename(text))).collect();
@@ -167,9 +157,9 @@ pub struct Advertise {
     pub enrol: Vec<String>,
 }
 
-impl Default for Config {
+impl Default for AggregatorConfig {
     fn default() -> Self {
-        Config {
+        AggregatorConfig {
             state_dir: PathBuf::from("/var/lib/quorate-aggregator"),
             host_job: quorate_query::selector::JOB.to_owned(),
             listen: Listen::default(),
@@ -183,14 +173,18 @@ impl Default for Config {
             evaluate: quorate_health::Config::default(),
             history: quorate_tsdb::db::Config::default(),
             logs: quorate_logstore::Config::default(),
-            export: quorate_export::Config::default(),
-            remote_read: RemoteRead::default(),
+            export: quorate_export::ExportConfig::default(),
+            remote_read: RemoteReadConfig::default(),
             check: Vec::new(),
             api_checks: quorate_checks::ApiConfig::default(),
-            rules: quorate_rules::config::Config::default(),
-            notify: quorate_notify::Config::default(),
+            rules: quorate_rules::config::RulesConfig::default(),
+            notify: quorate_notify::NotifyConfig::default(),
             scrape: quorate_scrape::Config::default(),
             log: telemetry::Config::default(),
+            remote_read_logs: RemoteReadLogs::default(),
+            dashboards: quorate_dashboards::Config::default(),
+            login: quorate_login::Config::default(),
+            status_page: quorate_status_page::Config::default(),
         }
     }
 }
@@ -211,7 +205,7 @@ const PERSON_LEAF_S: RangeInclusive<u64> = 60..=1_095 * 86_400;
 /// A minute to a year.
 const SESSION_LIFETIME_MS: RangeInclusive<u64> = 60_000..=366 * 86_400_000;
 
-impl Config {
+impl AggregatorConfig {
     /// Returns an error for each value that is out of range.
     pub fn wrong(&self) -> impl Iterator<Item = ConfigError> + use<> {
         let identity = [
@@ -220,7 +214,11 @@ impl Config {
             ("http.session_lifetime", self.http.session_lifetime.as_millis(), SESSION_LIFETIME_MS),
         ];
         let limits = self.limits.bounds().into_iter().map(|bound| (bound.key, bound.value, bound.allowed));
-        let all = identity.into_iter().chain(limits).chain(self.history.bounds()).chain(self.rules.bounds());
+        let all = identity
+            .into_iter()
+            .chain(limits)
+            .chain(self.history.bounds())
+            .chain(self.rules.for_rule_set().bounds());
         let all = all.chain(self.logs.bounds()).chain(self.ha.bounds());
         all.filter(|(_, value, allowed)| !allowed.contains(value)).map(|(field, value, allowed)| {
             ConfigError { field, value, min: *allowed.start(), max: *allowed.end() }
@@ -241,9 +239,9 @@ impl Config {
     }
 
     /// The changed keys and sections that are only read at startup.
-    pub fn needs_restart(&self, new: &Config) -> Vec<&'static str> {
-        let log = |config: &Config| (config.log.format, config.log.colour);
-        let http = |config: &Config| http::Config { url: String::new(), ..config.http.clone() };
+    pub fn needs_restart(&self, new: &AggregatorConfig) -> Vec<&'static str> {
+        let log = |config: &AggregatorConfig| (config.log.format, config.log.colour);
+        let http = |config: &AggregatorConfig| http::Config { url: String::new(), ..config.http.clone() };
         let parts = [
             ("state_dir", self.state_dir != new.state_dir),
             ("host_job", self.host_job != new.host_job),
@@ -259,42 +257,30 @@ impl Config {
             ("export", self.export != new.export),
             ("remote_read", self.remote_read != new.remote_read),
             ("log.format, log.colour", log(self) != log(new)),
+            ("remote_read_logs", self.remote_read_logs != new.remote_read_logs),
         ];
         parts.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()
     }
 
     /// The active configuration after a reload: `new`, except for the keys that are only read at startup.
     #[must_use]
-    pub fn merged(&self, new: Config) -> Config {
-        let log = telemetry::Config { level: new.log.level, ..self.log };
-        let (state_dir, listen) = (self.state_dir.clone(), self.listen.clone());
-        let http = http::Config { url: new.http.url.clone(), ..self.http.clone() };
-        let new = Config { export: self.export.clone(), remote_read: self.remote_read.clone(), ..new };
-        let Config { identity, history, .. } = *self;
-        let new =
-            Config { database: self.database.clone(), ha: self.ha.clone(), shard: self.shard.clone(), ..new };
-        Config { state_dir, host_job: self.host_job.clone(), listen, http, identity, history, log, ..new }
-    }
-}
-
-impl AddedConfig {
-    /// Takes the reloadable keys of `new`, and adds the other changed sections to `needs_restart`.
-    pub(crate) fn reload(&mut self, new: AddedConfig, needs_restart: &mut Vec<&'static str>) {
-        for (name, differs) in [
-            ("export", self.export != new.export),
-            ("remote_read", self.remote_read != new.remote_read),
-            ("remote_read_logs", self.remote_read_logs != new.remote_read_logs),
-        ] {
-            if differs && !needs_restart.contains(&name) {
-                needs_restart.push(name);
-            }
+    pub fn merged(&self, new: AggregatorConfig) -> AggregatorConfig {
+        AggregatorConfig {
+            state_dir: self.state_dir.clone(),
+            host_job: self.host_job.clone(),
+            listen: self.listen.clone(),
+            database: self.database.clone(),
+            ha: self.ha.clone(),
+            shard: self.shard.clone(),
+            export: self.export.clone(),
+            remote_read: self.remote_read.clone(),
+            remote_read_logs: self.remote_read_logs.clone(),
+            identity: self.identity,
+            history: self.history,
+            http: http::Config { url: new.http.url.clone(), ..self.http.clone() },
+            log: telemetry::Config { level: new.log.level, ..self.log },
+            ..new
         }
-        self.check = new.check;
-        self.notify = new.notify;
-        self.rules = new.rules;
-        self.dashboards = new.dashboards;
-        self.login = new.login;
-        self.status_page = new.status_page;
     }
 }
 
@@ -303,7 +289,7 @@ mod tests {
     use super::*;
 
     fn check(text: &str) -> String {
-        match toml::from_str::<Config>(text) {
+        match toml::from_str::<AggregatorConfig>(text) {
             Ok(config) => config.wrong().next().map_or_else(|| "fine".to_owned(), |error| error.to_string()),
             Err(error) => error.message().to_owned(),
         }
@@ -339,7 +325,7 @@ mod tests {
 
     #[test]
     fn host_job_is_validated_and_needs_a_restart() {
-        let with = |job: &str| Config { host_job: job.into(), ..Config::default() };
+        let with = |job: &str| AggregatorConfig { host_job: job.into(), ..AggregatorConfig::default() };
         for job in ["", " node", "a\nb", &"x".repeat(257)] {
             assert!(with(job).host_job_problem().is_some(), "{job:?}");
         }
@@ -349,9 +335,21 @@ mod tests {
     }
 
     #[test]
+    fn reload_keeps_the_options_of_remote_stores_and_takes_those_of_checks() {
+        let text = "export.logs.proxy_url = 'p'\nremote_read.no_proxy = 'n'\nremote_read_logs.enabled = false\n\
+                    check = [{name = 'job', schedule = '@daily'}]";
+        let old = AggregatorConfig::default();
+        let new = toml::from_str(text).unwrap();
+        assert_eq!(old.needs_restart(&new), ["export", "remote_read", "remote_read_logs"]);
+        let merged = old.merged(new);
+        assert!(old.needs_restart(&merged).is_empty());
+        assert_eq!(merged.check[0].schedule.as_deref(), Some("@daily"));
+    }
+
+    #[test]
     fn reload_lists_and_ignores_keys_that_need_a_restart() {
-        let old = Config::default();
-        let mut new = Config { state_dir: "/elsewhere".into(), ..Config::default() };
+        let old = AggregatorConfig::default();
+        let mut new = AggregatorConfig { state_dir: "/elsewhere".into(), ..AggregatorConfig::default() };
         new.listen.grpc.set_port(1);
         new.limits.door.connections_max = 7;
         new.log.level = telemetry::Level::Debug;
@@ -361,6 +359,6 @@ mod tests {
         assert_eq!((merged.limits.door.connections_max, merged.log.level), (7, telemetry::Level::Debug));
         // A new section may need adding to both `needs_restart` and `merged`.
         let keys = serde_json::to_value(&old).unwrap().as_object().unwrap().len();
-        assert_eq!(keys, 21, "a section was added or removed");
+        assert_eq!(keys, 25, "a section was added or removed");
     }
 }

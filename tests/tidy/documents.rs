@@ -15,7 +15,7 @@ mod page;
 mod receiver;
 
 use crate::tree::{Tree, assert_none, root};
-use quorate_aggregator::config::Config;
+use quorate_aggregator::config::AggregatorConfig;
 use quorate_common::config::Environment;
 
 /// If this variable is set, the documents are written instead of compared.
@@ -55,48 +55,22 @@ fn generated_files_are_up_to_date() {
 #[test]
 fn http_profile_changes_only_the_port() {
     let path = root().join("deploy/config/http-9999.toml");
-    let loaded = quorate_common::config::load::<Config>("aggregator", Some(&path), &Environment::default());
-    let mut expect = Config::default();
+    let loaded =
+        quorate_common::config::load::<AggregatorConfig>("aggregator", Some(&path), &Environment::default());
+    let mut expect = AggregatorConfig::default();
     expect.listen.http.set_port(9999);
-    let text = |config: &Config| toml::to_string(config).expect("a configuration is TOML");
+    let text = |config: &AggregatorConfig| toml::to_string(config).expect("a configuration is TOML");
     assert_eq!(text(&loaded.unwrap_or_else(|error| panic!("{error}")).value), text(&expect));
 }
 
 #[test]
 fn shipped_configs_equal_defaults() {
-    use quorate_common::config::Extended;
-    use serde::{Deserialize, Serialize};
-
-    /// The sections that the shipped files have beyond the released structs.
-    #[derive(Default, Deserialize, Serialize)]
-    #[serde(default, deny_unknown_fields)]
-    struct Added {
-        remote_read_logs: quorate_aggregator::config::RemoteReadLogs,
-        notify: quorate_notify::config::AddedConfig,
-        rules: quorate_rules::config::AddedConfig,
-        dashboards: quorate_dashboards::Config,
-        login: quorate_login::Config,
-        status_page: quorate_status_page::Config,
-    }
-    #[derive(Default, Deserialize, Serialize)]
-    #[serde(default, deny_unknown_fields)]
-    struct AddedToAgent {
-        receiver: quorate_receiver::AddedConfig,
-        logs: quorate_tail::AddedConfig,
-        containers: quorate_agent::containers::Config,
-    }
-    fn check<T, A>(name: &str)
-    where
-        A: serde::de::DeserializeOwned + Serialize + Default,
-        T: serde::de::DeserializeOwned + Serialize + Default,
-    {
+    fn check<T: serde::de::DeserializeOwned + serde::Serialize + Default>(name: &str) {
         let path = root().join("deploy/config").join(format!("{name}.toml"));
-        let loaded = Extended::<T, A>::load(name, Some(&path), &Environment::default());
+        let loaded = quorate_common::config::load::<T>(name, Some(&path), &Environment::default());
         let loaded = loaded.unwrap_or_else(|error| panic!("{error}")).value;
-        let text =
-            |value: &T, added: &A| [toml::to_string(value), toml::to_string(added)].map(Result::unwrap);
-        assert_eq!(text(&loaded, &loaded.added), text(&T::default(), &A::default()), "{name}");
+        assert_eq!(toml::to_string(&loaded).unwrap(), toml::to_string(&T::default()).unwrap(), "{name}");
     }
-    check::<quorate_agent::config::Config, AddedToAgent>("agent");
-    check::<Config, Added>("aggregator");
+    check::<quorate_agent::config::AgentConfig>("agent");
+    check::<AggregatorConfig>("aggregator");
 }

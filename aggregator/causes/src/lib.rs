@@ -10,6 +10,7 @@
 //! Everything from the gathered facts to the ranking is pure. A page never waits for a ranking.
 
 mod candidate;
+mod compat;
 mod events;
 mod failure;
 mod gather;

@@ -10,7 +10,7 @@ use crate::lock;
 use crate::schedule::Key;
 use quorate_alerting::Alert;
 use quorate_common::model::time::WallTime;
-use quorate_notify::config::AddedConfig;
+use quorate_notify::config::NotifyConfig;
 use quorate_notify::follow_up::FollowUps;
 use quorate_notify::page::{Kind, Page};
 use quorate_notify::receiver::edit::{LOG_LINE, PROBABLE_CAUSE, PageEditor, RESPONSE_BODY};
@@ -36,7 +36,7 @@ pub struct Notifications {
 #[derive(Default)]
 struct State {
     rankings: HashMap<Key, Ranked>,
-    config: AddedConfig,
+    config: NotifyConfig,
     waiting: Vec<Waiting>,
     /// The receivers and times of the last minute's follow-ups.
     sent: Vec<(Arc<str>, WallTime)>,
@@ -61,7 +61,7 @@ struct Waiting {
 
 impl Notifications {
     /// Applies the options of the receivers.
-    pub fn configure(&self, config: &AddedConfig) {
+    pub fn set_config(&self, config: &NotifyConfig) {
         lock(&self.state).config = config.clone();
     }
 
@@ -203,7 +203,7 @@ mod tests {
     fn configured() -> Notifications {
         let json = r#"{"receiver": {"trusted": {"include_excerpts": true}, "quiet": {"follow_up": false}}}"#;
         let notifications = Notifications::default();
-        notifications.configure(&serde_json::from_str(json).unwrap());
+        notifications.set_config(&serde_json::from_str(json).unwrap());
         notifications
     }
 

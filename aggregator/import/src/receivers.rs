@@ -144,9 +144,9 @@ impl<'a> Converter<'a> {
         if !http.is_empty() {
             set(&mut table, "http_config", http);
         }
-        let config: receiver::Config =
+        let config: receiver::ReceiverConfig =
             table.clone().try_into().map_err(|error: toml::de::Error| error.message().to_owned())?;
-        self.egress.as_ref().map(|egress| receiver::open(name, &config, egress)).transpose()?;
+        self.egress.as_ref().map(|egress| config.open(name, egress, None)).transpose()?;
         if !template.is_empty() {
             set(&mut table, "template", template);
         }

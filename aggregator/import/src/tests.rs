@@ -3,8 +3,7 @@
 mod templates;
 
 use super::*;
-use quorate_common::config::Extended;
-use quorate_notify::config::{AddedConfig, Config};
+use quorate_notify::config::NotifyConfig;
 use quorate_notify::routing::RoutingConfig;
 
 const SAMPLE: &str = include_str!("testdata/alertmanager.yml");
@@ -17,8 +16,8 @@ fn convert(text: &str) -> Result<Conversion, Vec<String>> {
 /// The `[notify]` section, which must be valid.
 fn notify(conversion: &Conversion) -> toml::Value {
     let section = conversion.append_to("").parse::<Table>().unwrap().remove("notify").unwrap();
-    let config: Extended<Config, AddedConfig> = section.as_table().unwrap().to_string().parse().unwrap();
-    RoutingConfig::new(&config).unwrap();
+    let config: NotifyConfig = section.clone().try_into().unwrap();
+    RoutingConfig::from_config(&config).unwrap();
     section
 }
 

@@ -1,5 +1,8 @@
 //! The `[notify]` config section: receivers, routes, escalations, maintenance windows, time intervals and inhibit rules.
 
+#[doc(hidden)]
+pub use crate::compat::{AddedConfig, Config};
+
 use crate::egress;
 use crate::maintenance_window::Day;
 use crate::matcher::{self, Matcher};
@@ -12,7 +15,8 @@ use std::path::PathBuf;
 /// Notification settings. Without a receiver, no notifications are sent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Config {
+#[non_exhaustive]
+pub struct NotifyConfig {
     /// Name of a receiver that gets a `test` notification every minute, for use with a dead man's switch; empty for
     /// none.
     pub canary: String,
@@ -24,7 +28,7 @@ pub struct Config {
     /// Which networks receivers may be in, and which CAs are trusted.
     pub egress: egress::Config,
     /// Notification destinations, `[notify.receiver.NAME]`.
-    pub receiver: BTreeMap<String, receiver::Config>,
+    pub receiver: BTreeMap<String, receiver::ReceiverConfig>,
     /// Routes from alerts to receivers, `[[notify.route]]`. The first match wins. Without routes, every receiver gets
     /// every alert.
     pub route: Vec<Route>,
@@ -36,18 +40,9 @@ pub struct Config {
     pub inhibit: Vec<Inhibit>,
     /// Times in which routes are muted or active, `[[notify.time_interval]]`.
     pub time_interval: Vec<TimeInterval>,
-}
-
-/// The keys that were added to [`Config`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
-#[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
-pub struct AddedConfig {
     /// Files with named templates, which the `template` section of a receiver can call. Absolute paths or patterns, such
     /// as `/etc/quorate/templates/*.tmpl`.
     pub template_files: Vec<PathBuf>,
-    /// The added keys of each receiver.
-    pub receiver: BTreeMap<String, receiver::AddedConfig>,
 }
 
 /// One `[[notify.route]]`.

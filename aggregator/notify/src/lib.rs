@@ -13,6 +13,7 @@
 //! Other crates use [`handle`].
 
 pub mod canary;
+mod compat;
 pub mod config;
 pub mod database;
 pub mod dedup;
@@ -41,7 +42,9 @@ pub mod time_interval;
 pub mod timers;
 pub mod uncommitted;
 
-pub use config::Config;
+#[doc(hidden)]
+pub use crate::compat::Config;
+pub use config::NotifyConfig;
 
 #[cfg(any(test, feature = "test-util"))]
 #[doc(hidden)]
@@ -54,6 +57,6 @@ pub mod test_util {
     pub fn terms(text: &str) -> RoutingConfig {
         let config =
             toml::from_str(&format!("{text}\n[receiver.a]\n[receiver.b]\n[receiver.c]\n[receiver.d]"));
-        RoutingConfig::new(&config.unwrap()).unwrap()
+        RoutingConfig::from_config(&config.unwrap()).unwrap()
     }
 }

@@ -33,7 +33,8 @@ pub mod telegram;
 pub mod template;
 pub mod webhook;
 
-pub use blocked::blocked;
+#[doc(hidden)]
+pub use crate::compat::receiver::{AddedConfig, Config, blocked, open, open_with_dashboard};
 pub use links::DashboardUrl;
 pub(crate) use links::Links;
 pub(crate) use notification::{Destination, Notification, Outcome};
@@ -187,7 +188,8 @@ pub enum Class {
 /// The section `[notify.receiver.NAME]`. It needs exactly one subsection, named after the receiver's type.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct Config {
+#[non_exhaustive]
+pub struct ReceiverConfig {
     /// Name of the receiver to notify instead while this one is failing; empty for none.
     pub fallback: String,
     /// Rate limit in notifications per minute; the excess is folded. New critical alerts have a reserve of the same size.
@@ -231,13 +233,6 @@ pub struct Config {
     pub log: Option<log::Config>,
     /// Pings a dead man's switch, which alerts when the pings stop.
     pub heartbeat: Option<heartbeat::Config>,
-}
-
-/// The keys that were added to [`Config`].
-#[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
-#[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
-pub struct AddedConfig {
     /// Whether notifications quote an error line and the start of a failed check's response. These can hold personal
     /// data or secrets.
     pub include_excerpts: bool,
@@ -247,15 +242,9 @@ pub struct AddedConfig {
     pub template: template::Config,
 }
 
-impl Default for AddedConfig {
-    fn default() -> AddedConfig {
-        AddedConfig { include_excerpts: false, follow_up: true, template: template::Config::default() }
-    }
-}
-
-impl Default for Config {
-    fn default() -> Config {
-        Config {
+impl Default for ReceiverConfig {
+    fn default() -> ReceiverConfig {
+        ReceiverConfig {
             fallback: String::new(),
             pages_per_minute_max: 20,
             link: String::new(),
@@ -277,6 +266,9 @@ impl Default for Config {
             redis: None,
             log: None,
             heartbeat: None,
+            include_excerpts: false,
+            follow_up: true,
+            template: template::Config::default(),
         }
     }
 }
@@ -299,61 +291,55 @@ fn checked_timeout(timeout: Period) -> Result<Duration, String> {
     if is_valid { Ok(timeout.duration()) } else { Err(format!("is {timeout}, expected 1s to 10m")) }
 }
 
-/// Creates the receiver for a config section. Does no I/O: secrets are read and names resolved for each page.
-///
-/// # Errors
-///
-/// Names the invalid field.
-pub fn open(name: &str, config: &Config, egress: &Arc<Egress>) -> Result<Arc<dyn Receiver>, String> {
-    open_with_dashboard(name, config, egress, None)
-}
-
-/// As [`open`], for a receiver whose notifications link to the web dashboard.
-///
-/// # Errors
-///
-/// Names the invalid field.
-pub fn open_with_dashboard(
-    name: &str,
-    config: &Config,
-    egress: &Arc<Egress>,
-    dashboard: Option<&DashboardUrl>,
-) -> Result<Arc<dyn Receiver>, String> {
-    let egress = options::apply(config, egress);
-    let egress = &Arc::new(egress.map_err(|(key, wrong)| format!("`notify.receiver.{name}.{key}` {wrong}"))?);
-    let keys = &config.redis_keys.clone().unwrap_or_default();
-    escape::check_link(name, &config.link)?;
-    let links = &Links { custom: config.link.clone(), dashboard: dashboard.cloned() };
-    let kinds = [
-        ("slack", config.slack.as_ref().map(|it| slack::open_with_links(it, links, egress))),
-        ("telegram", config.telegram.as_ref().map(|it| telegram::open(it, links, egress))),
-        ("discord", config.discord.as_ref().map(|it| discord::open(it, links, egress))),
-        ("teams", config.teams.as_ref().map(|it| teams::open(it, links, egress))),
-        ("ntfy", config.ntfy.as_ref().map(|it| ntfy::open(it, links, egress))),
-        ("pagerduty", config.pagerduty.as_ref().map(|it| pagerduty::open_with_links(it, links, egress))),
-        (
-            "webhook",
-            config.webhook.as_ref().map(|it| webhook::open_with_links(it, links, config.max_alerts, egress)),
-        ),
-        (
-            "alertmanager",
-            config.alertmanager.as_ref().map(|it| alertmanager::open_with_links(it, links, egress)),
-        ),
-        ("smtp", config.smtp.as_ref().map(|it| smtp::open_with_links(it, links, egress))),
-        ("redis", config.redis.as_ref().map(|it| redis::open_with_links(it, keys, links, egress))),
-        ("log", config.log.as_ref().map(|it| log::open_with_links(it, links))),
-        ("heartbeat", config.heartbeat.as_ref().map(|it| heartbeat::open(it, egress))),
-    ];
-    let mut found = kinds.into_iter().filter_map(|(kind, opened)| Some((kind, opened?)));
-    match (found.next(), found.next()) {
-        (Some((kind, opened)), None) => {
-            opened.map_err(|(field, wrong)| format!("`notify.receiver.{name}.{kind}.{field}` {wrong}"))
-        }
-        (None, _) => {
-            Err(format!("`notify.receiver.{name}` has no receiver type, expected a subsection: {KINDS}"))
-        }
-        (Some((one, _)), Some((other, _))) => {
-            Err(format!("`notify.receiver.{name}` is both {one} and {other}, expected one of them"))
+impl ReceiverConfig {
+    /// Creates the receiver. Does no I/O: secrets are read and names resolved for each page.
+    ///
+    /// # Errors
+    ///
+    /// Names the invalid field.
+    pub fn open(
+        &self,
+        name: &str,
+        egress: &Arc<Egress>,
+        dashboard: Option<&DashboardUrl>,
+    ) -> Result<Arc<dyn Receiver>, String> {
+        let egress = options::apply(self, egress);
+        let egress =
+            &Arc::new(egress.map_err(|(key, wrong)| format!("`notify.receiver.{name}.{key}` {wrong}"))?);
+        let keys = &self.redis_keys.clone().unwrap_or_default();
+        escape::check_link(name, &self.link)?;
+        let links = &Links { custom: self.link.clone(), dashboard: dashboard.cloned() };
+        let kinds = [
+            ("slack", self.slack.as_ref().map(|it| slack::open_with_links(it, links, egress))),
+            ("telegram", self.telegram.as_ref().map(|it| telegram::open(it, links, egress))),
+            ("discord", self.discord.as_ref().map(|it| discord::open(it, links, egress))),
+            ("teams", self.teams.as_ref().map(|it| teams::open(it, links, egress))),
+            ("ntfy", self.ntfy.as_ref().map(|it| ntfy::open(it, links, egress))),
+            ("pagerduty", self.pagerduty.as_ref().map(|it| pagerduty::open_with_links(it, links, egress))),
+            (
+                "webhook",
+                self.webhook.as_ref().map(|it| webhook::open_with_links(it, links, self.max_alerts, egress)),
+            ),
+            (
+                "alertmanager",
+                self.alertmanager.as_ref().map(|it| alertmanager::open_with_links(it, links, egress)),
+            ),
+            ("smtp", self.smtp.as_ref().map(|it| smtp::open_with_links(it, links, egress))),
+            ("redis", self.redis.as_ref().map(|it| redis::open_with_links(it, keys, links, egress))),
+            ("log", self.log.as_ref().map(|it| log::open_with_links(it, links))),
+            ("heartbeat", self.heartbeat.as_ref().map(|it| heartbeat::open(it, egress))),
+        ];
+        let mut found = kinds.into_iter().filter_map(|(kind, opened)| Some((kind, opened?)));
+        match (found.next(), found.next()) {
+            (Some((kind, opened)), None) => {
+                opened.map_err(|(field, wrong)| format!("`notify.receiver.{name}.{kind}.{field}` {wrong}"))
+            }
+            (None, _) => {
+                Err(format!("`notify.receiver.{name}` has no receiver type, expected a subsection: {KINDS}"))
+            }
+            (Some((one, _)), Some((other, _))) => {
+                Err(format!("`notify.receiver.{name}` is both {one} and {other}, expected one of them"))
+            }
         }
     }
 }

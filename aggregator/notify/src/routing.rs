@@ -9,7 +9,7 @@ mod receiver_kind;
 pub(crate) use receiver_kind::Protocol;
 use receiver_kind::ReceiverKind;
 
-use crate::config::Config;
+use crate::config::NotifyConfig;
 use crate::maintenance_window::Window;
 use crate::matcher::{self, Matcher};
 use crate::mute::MuteReason;
@@ -168,7 +168,7 @@ impl RoutingConfig {
     ///
     /// # Errors
     /// Every error that was found.
-    pub fn new(config: &Config) -> Result<RoutingConfig, Vec<RoutingError>> {
+    pub fn from_config(config: &NotifyConfig) -> Result<RoutingConfig, Vec<RoutingError>> {
         check::check(config)
     }
 
@@ -241,8 +241,13 @@ mod tests {
     use quorate_alerting::test_util::alert;
 
     fn wrong(text: &str) -> Vec<String> {
-        let config: Config = toml::from_str(text).unwrap();
-        RoutingConfig::new(&config).err().unwrap_or_default().iter().map(ToString::to_string).collect()
+        let config: NotifyConfig = toml::from_str(text).unwrap();
+        RoutingConfig::from_config(&config)
+            .err()
+            .unwrap_or_default()
+            .iter()
+            .map(ToString::to_string)
+            .collect()
     }
 
     #[test]
@@ -292,7 +297,7 @@ mod tests {
     fn uses_first_matching_route_unless_continue_is_set() {
         let check = |routes: &str, expect: &[&str]| {
             let config = toml::from_str(&format!("[receiver.x]\n{routes}")).unwrap();
-            let terms = RoutingConfig::new(&config).unwrap();
+            let terms = RoutingConfig::from_config(&config).unwrap();
             let names: Vec<&str> = terms.routes(&alert("a")).iter().map(|route| &*route.name).collect();
             assert_eq!(names, expect, "{routes}");
         };

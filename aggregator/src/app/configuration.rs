@@ -14,13 +14,12 @@ pub(crate) mod route_warnings;
 use super::alerting::pages;
 use super::monitoring::checks;
 use crate::cli::{Ca, CaCommand, CaExport, CaImport, Cli, Command, Common, Init, Restore, TestRoutes};
-use crate::config::{AddedConfig, Config, redis_url};
+use crate::config::{AggregatorConfig, redis_url};
 use quorate_common::clock::{Clock, SystemClock};
-use quorate_common::config::{ConfigError, Environment, Extended, Loaded, Problem};
+use quorate_common::config::{ConfigError, Environment, Loaded, Problem, survey};
 use quorate_common::program::{Failure, print};
 use quorate_common::service::Service;
 use quorate_common::{account, telemetry};
-use quorate_export::remote_read::RemoteRead;
 use quorate_identity::ca::local::read_hosts;
 use quorate_identity::init::StatePaths;
 use quorate_notify::receiver::DashboardUrl;
@@ -38,27 +37,6 @@ pub(crate) struct ConfigSource {
     pub common: Common,
     /// Listen addresses for gRPC, enrolment and HTTP.
     pub listen: [Option<SocketAddr>; 3],
-}
-
-/// A configuration with the keys that were added to it.
-pub(crate) struct Configured {
-    pub loaded: Loaded<Config>,
-    pub added: AddedConfig,
-}
-
-impl Configured {
-    /// Parses as much as possible, without further validation.
-    pub(crate) fn survey(
-        path: Option<&Path>,
-        environment: &Environment,
-    ) -> (Option<Configured>, Vec<Problem>) {
-        let (loaded, problems) = Extended::<Config, AddedConfig>::survey("aggregator", path, environment);
-        let split = |Loaded { value, files, variables }: Loaded<Extended<_, _>>| Configured {
-            loaded: Loaded { value: value.released, files, variables },
-            added: value.added,
-        };
-        (loaded.map(split), problems)
-    }
 }
 
 impl From<&Common> for ConfigSource {
@@ -97,18 +75,13 @@ pub(crate) fn locate(cli: &mut Cli) {
 }
 
 /// Loads and validates the configuration, and applies the flags.
-pub(crate) fn configure(loading: &ConfigSource) -> Result<Loaded<Config>, Failure> {
-    configure_all(loading).map(|configured| configured.loaded)
-}
-
-/// As [`configure`], with the added keys.
-pub(crate) fn configure_all(loading: &ConfigSource) -> Result<Configured, Failure> {
+pub(crate) fn configure(loading: &ConfigSource) -> Result<Loaded<AggregatorConfig>, Failure> {
     let ConfigSource { common, listen } = loading;
-    let (configured, problems) = read(common);
-    let Some(mut configured) = configured.filter(|_| problems.is_empty()) else {
+    let (loaded, problems) = read(common);
+    let Some(mut loaded) = loaded.filter(|_| problems.is_empty()) else {
         return Err(Failure::configuration(&ConfigError { problems }));
     };
-    let config = &mut configured.loaded.value;
+    let config = &mut loaded.value;
     if let Some(dir) = &common.dir {
         config.state_dir.clone_from(dir);
     }
@@ -118,24 +91,25 @@ pub(crate) fn configure_all(loading: &ConfigSource) -> Result<Configured, Failur
     config.listen.grpc = grpc.unwrap_or(config.listen.grpc);
     config.listen.enrol = enrol.unwrap_or(config.listen.enrol);
     config.listen.http = http.unwrap_or(config.listen.http);
-    Ok(configured)
+    Ok(loaded)
 }
 
 /// Returns as much of the configuration as can be parsed, and all problems.
-fn read(common: &Common) -> (Option<Configured>, Vec<Problem>) {
+fn read(common: &Common) -> (Option<Loaded<AggregatorConfig>>, Vec<Problem>) {
     let environment = Environment::capture();
-    let (mut configured, mut problems) = Configured::survey(common.config.as_deref(), &environment);
-    if let Some(Configured { loaded, added }) = &mut configured {
+    let (mut loaded, mut problems) =
+        survey::<AggregatorConfig>("aggregator", common.config.as_deref(), &environment);
+    if let Some(loaded) = &mut loaded {
         problems.extend(redis_url::apply(loaded, &environment).err());
-        problems.extend(checks::complete(loaded, added, &environment));
+        problems.extend(checks::complete(loaded, &environment));
         match loaded.value.scrape.resolved(loaded) {
             Ok(scrape) => loaded.value.scrape = scrape,
             Err(error) => problems.extend(error.problems),
         }
         problems.extend(super::ha::shards::problems(loaded));
-        if !added.rules.threshold.is_empty() {
-            let wrong =
-                quorate_rules::BuiltInRules::new(&loaded.value.rules).validate(&added.rules.threshold);
+        if !loaded.value.rules.threshold.is_empty() {
+            let wrong = quorate_rules::BuiltInRules::new(&loaded.value.rules.for_rule_set())
+                .validate(&loaded.value.rules.threshold);
             problems.extend(wrong.iter().map(|text| loaded.problem("aggregator", "rules.threshold", text)));
         }
         let wrong = loaded.value.wrong();
@@ -143,29 +117,32 @@ fn read(common: &Common) -> (Option<Configured>, Vec<Problem>) {
         problems.extend(
             loaded.value.host_job_problem().map(|text| loaded.problem("aggregator", "host_job", &text)),
         );
-        let sections = loaded.value.evaluate.problems().chain(added.export.problems(&loaded.value.export));
+        let sections = loaded.value.evaluate.problems().chain(loaded.value.export.problems());
         let sections = sections.chain(quorate_api::quorums::expression_problems(&loaded.value.evaluate));
-        let sections = sections.chain(loaded.value.remote_read.problems_with(&added.remote_read));
-        let sections = sections.chain(added.remote_read_logs.problems(&loaded.value));
-        let sections = sections.chain(added.login.oidc.problems()).chain(added.status_page.problems());
+        let sections = sections.chain(loaded.value.remote_read.problems());
+        let sections = sections.chain(loaded.value.remote_read_logs.problems(&loaded.value));
+        let sections =
+            sections.chain(loaded.value.login.oidc.problems()).chain(loaded.value.status_page.problems());
         problems.extend(sections.map(|(key, message)| loaded.problem("aggregator", &key, &message)));
     }
-    (configured, problems)
+    (loaded, problems)
 }
 
 /// Builds the rules and notification settings of a configuration.
 pub(crate) fn made(
-    loaded: &Loaded<Config>,
-    added: &AddedConfig,
+    loaded: &Loaded<AggregatorConfig>,
     dashboard: Option<&DashboardUrl>,
 ) -> Result<(Arc<RuleSet>, Settings), ConfigError> {
-    match (quorate_rules::load_with_warnings(&loaded.value.rules), pages::settings(loaded, dashboard)) {
+    match (
+        quorate_rules::load_with_warnings(&loaded.value.rules.for_rule_set()),
+        pages::settings(loaded, dashboard),
+    ) {
         (Ok((rules, warnings)), Ok(pages)) => {
             let of_config = rule_warnings(&loaded.value, &rules);
             for warning in warnings.iter().map(ToString::to_string).chain(of_config) {
                 tracing::warn!(class = "health", %warning, "rule files have a likely mistake");
             }
-            Ok((Arc::new(rules), pages::templates(loaded, added, dashboard).apply(pages)))
+            Ok((Arc::new(rules), pages::templates(loaded, dashboard).apply(pages)))
         }
         (rules, pages) => {
             let wrong = rules.err().into_iter().chain(pages.err());
@@ -175,7 +152,7 @@ pub(crate) fn made(
 }
 
 /// One line for each file of a valid configuration.
-pub(crate) fn describe(loaded: &Loaded<Config>, rules: &RuleSet) -> Vec<String> {
+pub(crate) fn describe(loaded: &Loaded<AggregatorConfig>, rules: &RuleSet) -> Vec<String> {
     let mut counts = BTreeMap::new();
     for group in &rules.groups {
         if let Origin::File(file) = &group.origin {
@@ -199,21 +176,21 @@ pub(crate) fn check(common: &Common) -> Result<(), Failure> {
 }
 
 fn check_files(common: &Common) -> Result<(), Failure> {
-    let (configured, mut problems) = read(common);
-    let loaded = configured.as_ref().map(|configured| &configured.loaded);
+    let (loaded, mut problems) = read(common);
+    let loaded = loaded.as_ref();
     let dir = common.dir.as_ref().or(loaded.map(|loaded| &loaded.value.state_dir));
     problems.extend(dir.and_then(|dir| hosts_problem(dir)));
-    problems.extend(configured.iter().flat_map(file_problems));
-    match configured.as_ref().map(|it| (&it.loaded, made(&it.loaded, &it.added, None))) {
+    problems.extend(loaded.into_iter().flat_map(file_problems));
+    match loaded.map(|loaded| (loaded, made(loaded, None))) {
         Some((loaded, Ok((rules, settings)))) if problems.is_empty() => {
             describe(loaded, &rules).iter().for_each(|line| print(line));
             loaded.value.scrape.jobs().print_check();
             pages::show_warnings(loaded, &settings.terms);
             show_rule_warnings(&rules);
-            if let Some(warning) = quorate_rules::preset::warning(&loaded.value.rules) {
+            if let Some(warning) = quorate_rules::preset::warning(&rules.config) {
                 writeln!(io::stderr(), "warning: {warning}").ok();
             }
-            let dashboards = configured.iter().flat_map(|it| it.added.dashboards.warnings());
+            let dashboards = loaded.value.dashboards.warnings();
             for warning in rule_warnings(&loaded.value, &rules).into_iter().chain(dashboards) {
                 writeln!(io::stderr(), "warning: {warning}").ok();
             }
@@ -227,16 +204,16 @@ fn check_files(common: &Common) -> Result<(), Failure> {
 
 /// The templates, and the files of checks, the export, remote read and the login, that cannot be used. A start tolerates them, so
 /// that monitoring runs.
-pub(super) fn file_problems(Configured { loaded, added }: &Configured) -> Vec<Problem> {
+pub(super) fn file_problems(loaded: &Loaded<AggregatorConfig>) -> Vec<Problem> {
     let files =
-        added.export.file_problems().into_iter().chain(RemoteRead::file_problems_of(&added.remote_read));
-    let files = files.chain(added.login.oidc.file_problems());
+        loaded.value.export.file_problems().into_iter().chain(loaded.value.remote_read.file_problems());
+    let files = files.chain(loaded.value.login.oidc.file_problems());
     let files = files.map(|(key, message)| loaded.problem("aggregator", &key, &message));
-    checks::file_problems(loaded, added).chain(files).chain(pages::template_problems(loaded, added)).collect()
+    checks::file_problems(loaded).chain(files).chain(pages::template_problems(loaded)).collect()
 }
 
 /// The warnings about rules that depend on the rest of the configuration.
-fn rule_warnings(config: &Config, rules: &RuleSet) -> Vec<String> {
+fn rule_warnings(config: &AggregatorConfig, rules: &RuleSet) -> Vec<String> {
     let mut warnings = super::ha::shards::rule_warnings(config, rules);
     warnings.extend(rules.overlaps(&config.host_job).iter().map(ToString::to_string));
     warnings
@@ -261,13 +238,12 @@ fn hosts_problem(dir: &Path) -> Option<Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_common::config::survey;
 
     #[test]
     fn threshold_variables_are_applied_or_named() {
         let read = |value| {
             let environment = Environment::from_iter([("DISK_ALERT_THRESHOLD", value)]);
-            survey::<Config>("aggregator", None, &environment)
+            survey::<AggregatorConfig>("aggregator", None, &environment)
         };
         for value in ["70", "70.0"] {
             assert_eq!(f64::from(read(value).0.unwrap().value.rules.disk_threshold), 70.0);

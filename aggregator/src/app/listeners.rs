@@ -12,7 +12,7 @@ pub(crate) mod web;
 pub(crate) mod web_pages;
 
 use super::alerting::evidence;
-use crate::config::Config;
+use crate::config::AggregatorConfig;
 use advertised::Advertised;
 use certificate::Certificate;
 use grpc_routes::{OwnServices, api};
@@ -177,7 +177,7 @@ pub(crate) struct Ready {
 impl Listeners {
     /// Loads certificates, and binds all ports or takes those of the `standby`.
     pub(crate) async fn open(
-        config: &Config,
+        config: &AggregatorConfig,
         paths: &StatePaths,
         standby: Option<Listeners>,
         now: WallTime,

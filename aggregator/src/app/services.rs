@@ -200,7 +200,7 @@ fn web_pages(
     shutdown: &Shutdown,
 ) -> WebPages {
     let Clusters { store, registry, clock, .. } = clusters.clone();
-    WebPages::start((checks.checks().clone(), store, registry), &clock, &settings.added, shutdown)
+    WebPages::start((checks.checks().clone(), store, registry), &clock, &settings.config, shutdown)
 }
 
 fn queries(clusters: &Clusters, ranges: Ranges) -> Queries {

@@ -10,7 +10,7 @@ pub(crate) mod remote_read;
 pub(crate) mod reserve;
 pub(crate) mod state;
 
-use crate::config::Config;
+use crate::config::AggregatorConfig;
 use quorate_common::clock::{Clock, SlewedClock};
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::time::WallTime;
@@ -42,7 +42,7 @@ impl History {
     /// Opens the stores and starts their threads. Advances the clock to the newest stored time.
     pub(crate) async fn open(
         directory: &Path,
-        config: &Config,
+        config: &AggregatorConfig,
         clock: OwnClock,
         last: Option<WallTime>,
     ) -> Result<History, Failure> {

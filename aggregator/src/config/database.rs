@@ -1,6 +1,6 @@
 //! The section `[database]`, and `DATABASE_URL`.
 
-use super::Config;
+use super::AggregatorConfig;
 use quorate_common::config::Environment;
 use quorate_common::program::Failure;
 use quorate_db::Postgres;
@@ -20,7 +20,7 @@ impl Database {
     }
 }
 
-impl Config {
+impl AggregatorConfig {
     /// The configured PostgreSQL database, if any.
     pub(crate) fn postgres(&self) -> Result<Option<Postgres>, Failure> {
         let given = Environment::capture().get("DATABASE_URL").map(str::to_owned);

@@ -1,6 +1,6 @@
 //! Turns `REDIS_URL` into a Redis receiver.
 
-use super::Config;
+use super::AggregatorConfig;
 use quorate_common::config::{Environment, Loaded, Problem};
 use quorate_notify::receiver::{self, redis::RedisUrl};
 
@@ -10,7 +10,7 @@ const NAME: &str = "redis";
 const OTHER_NAME: &str = "redis-url";
 
 /// Applies the variable, if it is set, or returns what is wrong with it.
-pub(crate) fn apply(loaded: &mut Loaded<Config>, environment: &Environment) -> Result<(), Problem> {
+pub(crate) fn apply(loaded: &mut Loaded<AggregatorConfig>, environment: &Environment) -> Result<(), Problem> {
     let problem = |message: String| Problem { place: RedisUrl::VARIABLE.to_owned(), message };
     let url = RedisUrl::of(environment).map_err(|error| problem(format!("invalid URL: {error}")))?;
     let Some(url) = url else { return Ok(()) };
@@ -35,9 +35,9 @@ pub(crate) fn apply(loaded: &mut Loaded<Config>, environment: &Environment) -> R
 }
 
 /// Whether a section only has options for the URL's server. Any other must keep its destination and its password.
-fn has_no_destination(section: &receiver::Config) -> bool {
-    let receiver::Config { slack, telegram, discord, teams, ntfy, pagerduty, .. } = section;
-    let receiver::Config { webhook, alertmanager, smtp, log, heartbeat, redis, .. } = section;
+fn has_no_destination(section: &receiver::ReceiverConfig) -> bool {
+    let receiver::ReceiverConfig { slack, telegram, discord, teams, ntfy, pagerduty, .. } = section;
+    let receiver::ReceiverConfig { webhook, alertmanager, smtp, log, heartbeat, redis, .. } = section;
     let chats = [slack.is_some(), telegram.is_some(), discord.is_some(), teams.is_some(), ntfy.is_some()];
     let others = [pagerduty.is_some(), webhook.is_some(), alertmanager.is_some(), smtp.is_some()];
     !chats.contains(&true)
@@ -49,7 +49,7 @@ fn has_no_destination(section: &receiver::Config) -> bool {
 
 /// Adds the receiver to each route that notifies any, unless a route names it. A catch-all route of its own would
 /// match the alerts that otherwise go to every receiver because no route matches them.
-fn add_to_routes(notify: &mut quorate_notify::Config, receiver: &str) {
+fn add_to_routes(notify: &mut quorate_notify::NotifyConfig, receiver: &str) {
     if notify.route.iter().any(|route| route.receivers.iter().any(|name| name == receiver)) {
         return;
     }
@@ -65,8 +65,8 @@ fn add_to_routes(notify: &mut quorate_notify::Config, receiver: &str) {
 mod tests {
     use super::*;
 
-    fn applied(url: &str, text: &str) -> Result<quorate_notify::Config, String> {
-        let value = Config { notify: toml::from_str(text).unwrap(), ..Config::default() };
+    fn applied(url: &str, text: &str) -> Result<quorate_notify::NotifyConfig, String> {
+        let value = AggregatorConfig { notify: toml::from_str(text).unwrap(), ..AggregatorConfig::default() };
         let mut loaded = Loaded { value, files: Vec::new(), variables: Vec::new() };
         apply(&mut loaded, &Environment::from_iter([("REDIS_URL", url)])).map_err(|it| it.to_string())?;
         Ok(loaded.value.notify)

@@ -76,7 +76,7 @@ pub(crate) fn clock(ms: u64) -> Now {
 
 fn routing(routes: &str) -> Arc<RoutingConfig> {
     let text = format!("{routes}[receiver.team]\npages_per_minute_max = 1000");
-    Arc::new(RoutingConfig::new(&toml::from_str(&text).unwrap()).unwrap())
+    Arc::new(RoutingConfig::from_config(&toml::from_str(&text).unwrap()).unwrap())
 }
 
 impl Agent {

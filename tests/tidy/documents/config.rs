@@ -71,10 +71,8 @@ fn lines(text: &mut String, items: Vec<Item>) {
 }
 
 fn is_written_as_sections(kind: &str) -> bool {
-    kind.ends_with("::Config>")
-        || kind == "Vec<quorate_probe::Check>"
+    kind.ends_with("Config>")
         || kind.ends_with("::Shard>")
-        || kind == "Vec<FileConfig>"
         || kind.ends_with("QuorumCheck>")
         || [
             "Vec<JobTable>",
@@ -220,7 +218,7 @@ fn aliases(text: &mut String) {
 fn documented_variables_match_loader() {
     let environment = [(variable("state_dir"), "/x"), (variable("sample.process.top"), "7")];
     let loaded = quorate_common::config::load("agent", None, &environment.into_iter().collect());
-    let config: quorate_agent::config::Config = loaded.unwrap_or_else(|error| panic!("{error}")).value;
+    let config: quorate_agent::config::AgentConfig = loaded.unwrap_or_else(|error| panic!("{error}")).value;
     assert_eq!((config.state_dir.to_str(), config.sample.process.top), (Some("/x"), 7));
 }
 
@@ -231,7 +229,7 @@ fn both_names_of_a_key_override_each_other() {
     std::fs::write(&file, text).unwrap();
     let environment =
         [("QUORATE_HEALTH__START_GRACE_MS", "7"), ("QUORATE_LIMITS__DOOR__UNPROVEN_PER_ADDRESS_MAX", "8")];
-    let loaded = quorate_common::config::load::<quorate_aggregator::config::Config>(
+    let loaded = quorate_common::config::load::<quorate_aggregator::config::AggregatorConfig>(
         "aggregator",
         Some(file.path()),
         &environment.into_iter().collect(),
@@ -249,50 +247,21 @@ fn both_names_of_a_key_override_each_other() {
 }
 
 #[test]
-fn released_sections_accept_added_keys() {
-    use serde::Deserialize;
-    use std::collections::BTreeMap;
-
-    #[derive(Debug, Default, PartialEq, Deserialize)]
-    #[serde(default, deny_unknown_fields)]
-    struct Leaf {
-        planted: u8,
-    }
-    #[derive(Default, Deserialize)]
-    #[serde(default, deny_unknown_fields)]
-    struct Notify {
-        receiver: BTreeMap<String, Leaf>,
-    }
-    #[derive(Default, Deserialize)]
-    #[serde(default, deny_unknown_fields)]
-    struct Added {
-        #[serde(alias = "health")]
-        evaluate: Leaf,
-        notify: Notify,
-        check: Vec<Leaf>,
-    }
-    let load = |text: &str| {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, text).unwrap();
-        let environment = [("QUORATE_EVALUATE__PLANTED", "4")].into_iter().collect();
-        quorate_common::config::Extended::<quorate_aggregator::config::Config, Added>::load(
-            "aggregator",
-            Some(file.path()),
-            &environment,
-        )
-    };
-    let text = "[health]\nstart_grace_ms = 7\nplanted = 1\n[notify.receiver.ops]\nplanted = 2\n[notify.receiver.ops.log]\n\
-                [[check]]\nname = 'web'\nplanted = 3";
-    let config = load(text).unwrap().value;
-    assert_eq!((config.evaluate.start_grace_ms, config.check[0].name.as_str()), (7, "web"));
-    assert!(config.notify.receiver["ops"].log.is_some());
-    let added = &config.added;
-    assert_eq!(
-        [&added.notify.receiver["ops"], &added.check[0], &added.evaluate].map(|it| it.planted),
-        [2, 3, 4]
+fn misspelt_keys_of_nested_sections_get_a_position_and_a_suggestion() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let text =
+        "[[check]]\nschedul = ''\n[export.logs]\nproxy_ur = ''\n[notify.receiver.ops]\nfollow_u = true";
+    std::fs::write(&file, text).unwrap();
+    let loaded = quorate_common::config::load::<quorate_aggregator::config::AggregatorConfig>(
+        "aggregator",
+        Some(file.path()),
+        &Default::default(),
     );
-    let problems = load(&text.replace("planted", "plantd")).err().unwrap().problems;
-    let expect = ["health", "notify.receiver.ops", "check"]
-        .map(|section| format!("unknown key `plantd` in [{section}], did you mean `planted`?"));
-    assert_eq!(problems.into_iter().map(|problem| problem.message).collect::<Vec<_>>(), expect);
+    let problems = loaded.unwrap_err().to_string().replace(file.path().to_str().unwrap(), "");
+    let expect = [
+        ":2:1: unknown key `schedul` in [check], did you mean `schedule`?",
+        ":4:1: unknown key `proxy_ur` in [export.logs], did you mean `proxy_url`?",
+        ":6:1: unknown key `follow_u` in [notify.receiver.ops], did you mean `follow_up`?",
+    ];
+    assert_eq!(problems, expect.join("\n"));
 }

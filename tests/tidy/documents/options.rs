@@ -1,7 +1,6 @@
 //! Collects a program's options: defaults from the values, descriptions from the doc comments.
 
 use crate::tree::Tree;
-use quorate_common::config::Extended;
 use toml::{Table, Value};
 
 /// A program and where its configuration is declared.
@@ -38,19 +37,9 @@ pub enum Content {
 pub const PROGRAMS: &[Program] = &[
     Program {
         name: "agent",
-        defaults: || {
-            let mut defaults = table(&quorate_agent::config::Config::default());
-            let (logs, receiver) = (quorate_tail::FullConfig::default(), quorate_receiver::Config::default());
-            let receiver = Extended::new(receiver, quorate_receiver::AddedConfig::default());
-            defaults.extend([
-                ("logs".to_owned(), table(&logs).into()),
-                ("receiver".to_owned(), table(&receiver).into()),
-                ("containers".to_owned(), table(&quorate_agent::containers::Config::default()).into()),
-            ]);
-            defaults
-        },
+        defaults: || table(&quorate_agent::config::AgentConfig::default()),
         structs: &[
-            ("Config", "agent/src/config.rs"),
+            ("AgentConfig", "agent/src/config.rs"),
             ("sample::Config", "agent/src/sample/config.rs"),
             ("ProcessConfig", "agent/src/sample/config.rs"),
             ("DiskstatsConfig", "agent/src/sample/filter.rs"),
@@ -64,8 +53,8 @@ pub const PROGRAMS: &[Program] = &[
             ("evidence::Config", "agent/src/evidence.rs"),
             ("crate::containers::Config", "agent/src/containers.rs"),
             ("crate::check::RemoteConfig", "agent/src/check.rs"),
-            ("quorate_receiver::Config", "agent/receiver/src/config.rs"),
-            ("quorate_tail::Config", "agent/tail/src/config.rs"),
+            ("quorate_receiver::ReceiverConfig", "agent/receiver/src/config.rs"),
+            ("quorate_tail::LogsConfig", "agent/tail/src/config.rs"),
             ("JournalConfig", "agent/tail/src/config.rs"),
             ("DockerConfig", "agent/tail/src/file/config.rs"),
             ("SyslogConfig", "agent/tail/src/syslog/config.rs"),
@@ -79,27 +68,9 @@ pub const PROGRAMS: &[Program] = &[
     },
     Program {
         name: "aggregator",
-        defaults: || {
-            let mut defaults = table(&quorate_aggregator::config::Config::default());
-            let added = table(&quorate_aggregator::config::RemoteReadLogs::default());
-            defaults.insert("remote_read_logs".to_owned(), added.into());
-            defaults.extend([
-                ("dashboards".to_owned(), table(&quorate_dashboards::Config::default()).into()),
-                ("login".to_owned(), table(&quorate_login::Config::default()).into()),
-                ("status_page".to_owned(), table(&quorate_status_page::Config::default()).into()),
-            ]);
-            let (rules, added) =
-                <(quorate_rules::config::Config, quorate_rules::config::AddedConfig)>::default();
-            defaults.insert("rules".to_owned(), table(&Extended::new(rules, added)).into());
-            let added = quorate_notify::config::AddedConfig::default();
-            defaults.insert(
-                "notify".to_owned(),
-                table(&Extended::new(quorate_notify::Config::default(), added)).into(),
-            );
-            defaults
-        },
+        defaults: || table(&quorate_aggregator::config::AggregatorConfig::default()),
         structs: &[
-            ("Config", "aggregator/src/config.rs"),
+            ("AggregatorConfig", "aggregator/src/config.rs"),
             ("Listen", "aggregator/src/config.rs"),
             ("Advertise", "aggregator/src/config.rs"),
             ("RemoteReadLogs", "aggregator/src/config.rs"),
@@ -119,13 +90,13 @@ pub const PROGRAMS: &[Program] = &[
             ("quorate_health::Config", "aggregator/health/src/config.rs"),
             ("quorate_tsdb::db::Config", "aggregator/tsdb/src/config.rs"),
             ("quorate_logstore::Config", "aggregator/logstore/src/config.rs"),
-            ("quorate_export::Config", "aggregator/export/src/config.rs"),
-            ("Destination", "aggregator/export/src/config.rs"),
-            ("LogDestination", "aggregator/export/src/logs/config.rs"),
-            ("RemoteRead", "aggregator/export/src/remote_read.rs"),
+            ("quorate_export::ExportConfig", "aggregator/export/src/config.rs"),
+            ("DestinationConfig", "aggregator/export/src/config.rs"),
+            ("LogDestinationConfig", "aggregator/export/src/logs/config.rs"),
+            ("RemoteReadConfig", "aggregator/export/src/remote_read.rs"),
             ("quorate_checks::ApiConfig", "aggregator/checks/src/config.rs"),
-            ("quorate_rules::config::Config", "aggregator/rules/src/config.rs"),
-            ("quorate_notify::Config", "aggregator/notify/src/config.rs"),
+            ("quorate_rules::config::RulesConfig", "aggregator/rules/src/config.rs"),
+            ("quorate_notify::NotifyConfig", "aggregator/notify/src/config.rs"),
             ("quorate_scrape::Config", "common/scrape/src/config.rs"),
             ("quorate_dashboards::Config", "aggregator/dashboards/src/files.rs"),
             ("quorate_login::Config", "aggregator/login/src/config.rs"),
@@ -191,21 +162,10 @@ pub struct Field {
     pub help: String,
 }
 
-/// The keys of a struct, then those that `Added<name>` in the same file adds to it.
-pub fn fields(source: &str, name: &str) -> Vec<Field> {
-    let source = source.replace("pub(crate) struct", "pub struct");
-    let mut fields = declared(&source, name).unwrap_or_else(|| panic!("no `pub struct {name}`"));
-    let mut added =
-        declared(&source.replace("pub(crate) ", "pub "), &format!("Added{name}")).unwrap_or_default();
-    added.retain(|new| fields.iter().all(|released| released.name != new.name));
-    fields.extend(added);
-    fields
-}
-
 /// The public fields of a struct that are read from a configuration.
-fn declared(source: &str, name: &str) -> Option<Vec<Field>> {
-    let begin = format!("pub struct {name} {{\n");
-    let at = source.find(&begin)?;
+pub fn fields(source: &str, name: &str) -> Vec<Field> {
+    let begin = format!(" struct {name} {{\n");
+    let at = source.find(&begin).unwrap_or_else(|| panic!("no `struct {name}`"));
     let (mut fields, mut help, mut skipped) = (Vec::new(), Vec::new(), false);
     for line in source[at + begin.len()..].lines().take_while(|line| *line != "}").map(str::trim) {
         if let Some(text) = line.strip_prefix("///") {
@@ -215,26 +175,19 @@ fn declared(source: &str, name: &str) -> Option<Vec<Field>> {
         } else if let Some((name, kind)) = line.strip_prefix("pub ").and_then(|rest| rest.split_once(": ")) {
             let help = std::mem::take(&mut help).join(" ").replace("[`", "`").replace("`]", "`");
             if !std::mem::take(&mut skipped) {
-                let kind = kind.trim_end_matches(',').to_owned();
+                // In `http_section!`, a default may follow the type.
+                let kind =
+                    kind.split_once(" = ").map_or(kind, |(kind, _)| kind).trim_end_matches(',').to_owned();
                 fields.push(Field { name: name.to_owned(), kind, help });
             }
         }
     }
-    Some(fields)
-}
-
-#[test]
-fn lists_added_keys_after_released_ones() {
-    let source = "pub struct A {\n    pub a: u8,\n    pub b: B,\n}\n\
-                  pub(crate) struct AddedA {\n    pub(crate) b: AddedB,\n    pub(crate) c: u8,\n}\n";
-    let kinds: Vec<String> =
-        fields(source, "A").iter().map(|it| format!("{}: {}", it.name, it.kind)).collect();
-    assert_eq!(kinds, ["a: u8", "b: B", "c: u8"]);
+    fields
 }
 
 #[test]
 fn parses_struct_fields() {
-    let source = "/// x\npub struct A {\n    /// One\n    /// and [`two`].\n    pub a: u32,\n    \
+    let source = "/// x\npub struct A {\n    /// One\n    /// and [`two`].\n    pub a: u32 = 1,\n    \
                   /// Hidden.\n    #[serde(skip)]\n    pub b: u8,\n    /// C.\n    pub c: Vec<String>,\n}\n\
                   pub struct B {\n    pub d: u8,\n}\n";
     let field = |name: &str, kind: &str, help: &str| Field {

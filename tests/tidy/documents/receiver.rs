@@ -47,9 +47,9 @@ fn table(config: &impl Serialize) -> Table {
 /// Adds a section for each kind.
 pub fn sections(text: &mut String, tree: &Tree) {
     text.push_str(HEAD);
-    let mut common = table(&quorate_notify::receiver::Config::default());
-    let added = table(&quorate_notify::receiver::AddedConfig::default());
-    common.extend(added.into_iter().filter(|(_, value)| value.is_bool()));
+    let mut common = table(&quorate_notify::receiver::ReceiverConfig::default());
+    // A subsection has no default to show.
+    common.remove("template");
     rows(text, tree, "mod", &common);
     for (kind, defaults) in kinds() {
         write!(
@@ -65,7 +65,7 @@ fn rows(text: &mut String, tree: &Tree, file: &str, defaults: &Table) {
     let (path, name) = match file {
         "redis_keys" => ("aggregator/notify/src/receiver/redis.rs".to_owned(), "KeysConfig"),
         "http_config" => ("common/fetch/src/config.rs".to_owned(), "HttpConfig"),
-        "mod" => ("aggregator/notify/src/receiver.rs".to_owned(), "Config"),
+        "mod" => ("aggregator/notify/src/receiver.rs".to_owned(), "ReceiverConfig"),
         _ => (format!("aggregator/notify/src/receiver/{file}.rs"), "Config"),
     };
     for field in fields(&tree.0[&path], name) {

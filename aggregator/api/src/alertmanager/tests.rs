@@ -32,7 +32,7 @@ async fn rig() -> Rig {
     let dir = tempfile::tempdir().unwrap();
     let registry = Registry::open(&dir.path().join("registry.db"), "quorate").await.unwrap();
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-    let terms = Arc::new(RoutingConfig::new(&toml::from_str(PAGES).unwrap()).unwrap());
+    let terms = Arc::new(RoutingConfig::from_config(&toml::from_str(PAGES).unwrap()).unwrap());
     let settings = Settings { terms, ..Settings::default() };
     let (_, nodes) = watch::channel(Arc::default());
     let rule_status = (alerts.board.rules.clone(), alerts.board.alerts.shown());

@@ -80,9 +80,8 @@ fn a_payload_becomes_a_secret_template() {
     std::fs::write(&stored, conversion.secrets[1].1.expose()).unwrap();
     let text =
         section.as_table().unwrap().to_string().replace("/s/r.payload", stored.path().to_str().unwrap());
-    let config: Extended<Config, AddedConfig> = text.parse().unwrap();
-    let preview =
-        Templates::load(&config, &config.added, None).preview(&Page::test(&"r".into(), WallTime(0)));
+    let config: NotifyConfig = toml::from_str(&text).unwrap();
+    let preview = Templates::from_config(&config, None).preview(&Page::test(&"r".into(), WallTime(0)));
     let body = concat!(
         r#"{ "key": "hunter", "n": 5, "id": "007", "all": [{"alertname":"QuorateTest"}], "text": "a \"}}\"", "#,
         r#""test": "alert \"QuorateTest\" fired\\ {" }"#,

@@ -1,11 +1,11 @@
 //! Validates the options that stand beside a receiver's type. One that would have no effect is an error.
 
-use super::{Config, checked_timeout, smtp};
+use super::{ReceiverConfig, checked_timeout, smtp};
 use crate::egress::Egress;
 use quorate_fetch::HttpSettings;
 
 /// The egress for one receiver, or the invalid key and the problem.
-pub(super) fn apply(config: &Config, egress: &Egress) -> Result<Egress, (String, String)> {
+pub(super) fn apply(config: &ReceiverConfig, egress: &Egress) -> Result<Egress, (String, String)> {
     if let Some((key, problem)) = misplaced(config) {
         return Err((key.to_owned(), problem.to_owned()));
     }
@@ -27,7 +27,7 @@ pub(super) fn apply(config: &Config, egress: &Egress) -> Result<Egress, (String,
     Ok(if is_from_url { egress.with_private_networks() } else { egress })
 }
 
-fn misplaced(config: &Config) -> Option<(&'static str, &'static str)> {
+fn misplaced(config: &ReceiverConfig) -> Option<(&'static str, &'static str)> {
     let is_http = config.smtp.is_none() && config.redis.is_none() && config.log.is_none();
     let uses_tls = config.smtp.as_ref().is_some_and(|smtp| smtp.security != smtp::Security::None)
         || config.redis.as_ref().is_some_and(|redis| redis.tls);

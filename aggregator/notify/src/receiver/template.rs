@@ -22,7 +22,7 @@ mod markup;
 pub use files::TemplateFiles;
 
 use super::{DashboardUrl, Links, layer};
-use crate::config::AddedConfig;
+use crate::config::NotifyConfig;
 use crate::page::Page;
 use crate::task::Settings;
 use fallback::ReceiverTemplates;
@@ -63,15 +63,14 @@ pub struct Templates {
 
 impl Templates {
     /// Reads the template files, and parses the templates of each receiver.
-    pub fn load(config: &crate::Config, added: &AddedConfig, dashboard: Option<&DashboardUrl>) -> Templates {
-        let files = Arc::new(TemplateFiles::read(&added.template_files));
+    pub fn from_config(config: &NotifyConfig, dashboard: Option<&DashboardUrl>) -> Templates {
+        let files = Arc::new(TemplateFiles::read(&config.template_files));
         let key = "notify.template_files";
         let problems = files.problems().iter().map(|text| (key.to_owned(), format!("`{key}`: {text}")));
         let mut templates = Templates { receivers: BTreeMap::new(), problems: problems.collect() };
-        for (name, added) in added.receiver.iter().filter(|(_, it)| it.template != Config::default()) {
-            let Some(receiver) = config.receiver.get(name) else { continue };
+        for (name, receiver) in config.receiver.iter().filter(|(_, it)| it.template != Config::default()) {
             let links = Links { custom: receiver.link.clone(), dashboard: dashboard.cloned() };
-            let own = ReceiverTemplates::new(receiver, &added.template, files.clone(), links);
+            let own = ReceiverTemplates::new(receiver, files.clone(), links);
             for (field, problem) in own.problems() {
                 let key = format!("notify.receiver.{name}.template.{field}");
                 templates.problems.push((key.clone(), format!("`{key}` {problem}")));

@@ -1,7 +1,7 @@
 //! Validates the `[notify]` section and resolves its names.
 
 use super::{Inhibit, ReceiverKind, ReceiverPolicy, Route, RoutingConfig, RoutingError, Step};
-use crate::config::{self, Config};
+use crate::config::{self, NotifyConfig};
 use crate::maintenance_window::{Schedule, ScheduleSpec, Window};
 use crate::matcher::{self, Matcher};
 use crate::receiver;
@@ -15,7 +15,7 @@ use std::time::Duration;
 /// Routing recurses once for each level.
 const DEPTH_MAX: usize = 32;
 
-pub(super) fn check(config: &Config) -> Result<RoutingConfig, Vec<RoutingError>> {
+pub(super) fn check(config: &NotifyConfig) -> Result<RoutingConfig, Vec<RoutingError>> {
     let mut check = Check { config, intervals: Vec::new(), wrong: Vec::new() };
     let terms = check.terms();
     if check.wrong.is_empty() { Ok(terms) } else { Err(check.wrong) }
@@ -32,7 +32,7 @@ fn everybody(people: &[String]) -> Route {
 }
 
 struct Check<'a> {
-    config: &'a Config,
+    config: &'a NotifyConfig,
     intervals: Vec<TimeInterval>,
     wrong: Vec<RoutingError>,
 }
@@ -120,7 +120,7 @@ impl Check<'_> {
         receivers.iter().map(|receiver| self.person(section, what, receiver)).collect()
     }
 
-    fn addressee(&mut self, name: &str, config: &receiver::Config) -> ReceiverPolicy {
+    fn addressee(&mut self, name: &str, config: &receiver::ReceiverConfig) -> ReceiverPolicy {
         let what = format!("receiver {name}");
         let fallback =
             (!config.fallback.is_empty()).then(|| self.person("receiver", &what, &config.fallback));

@@ -1,7 +1,7 @@
 //! The kinds of receiver that keep state about alerts, which the dispatcher has to take into account.
 
 use super::RoutingConfig;
-use crate::receiver::Config;
+use crate::receiver::ReceiverConfig;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -28,8 +28,8 @@ pub(crate) enum Protocol {
 }
 
 impl ReceiverKind {
-    pub(super) fn all(receivers: &BTreeMap<String, Config>) -> BTreeMap<Arc<str>, ReceiverKind> {
-        let kind = |one: &Config| ReceiverKind {
+    pub(super) fn all(receivers: &BTreeMap<String, ReceiverConfig>) -> BTreeMap<Arc<str>, ReceiverKind> {
+        let kind = |one: &ReceiverConfig| ReceiverKind {
             protocol: Protocol::of(one),
             send_resolved: one.send_resolved,
             is_unattended: one.redis.is_some() || one.log.is_some(),
@@ -56,11 +56,11 @@ impl RoutingConfig {
 }
 
 impl Protocol {
-    pub(crate) fn of(config: &Config) -> Protocol {
+    pub(crate) fn of(config: &ReceiverConfig) -> Protocol {
         match config {
-            Config { webhook: Some(_), .. } => Protocol::Webhook,
-            Config { pagerduty: Some(_), .. } => Protocol::PagerDuty,
-            Config { alertmanager: Some(_), .. } => Protocol::Alertmanager,
+            ReceiverConfig { webhook: Some(_), .. } => Protocol::Webhook,
+            ReceiverConfig { pagerduty: Some(_), .. } => Protocol::PagerDuty,
+            ReceiverConfig { alertmanager: Some(_), .. } => Protocol::Alertmanager,
             _ => Protocol::Message,
         }
     }

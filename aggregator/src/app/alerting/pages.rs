@@ -3,7 +3,7 @@
 use super::removed_checks::RemovedChecks;
 use crate::app::ha::leader::{Leader, NotifyGate};
 use crate::app::ha::shards::DepartedNodes;
-use crate::config::{AddedConfig, Config};
+use crate::config::AggregatorConfig;
 use quorate_alerting::handle::Alerts;
 use quorate_analysis::evidence::enricher::Enricher;
 use quorate_analysis::evidence::task as evidence;
@@ -16,11 +16,12 @@ use quorate_common::shutdown::Shutdown;
 use quorate_db::Pool;
 use quorate_identity::auth_cache::AuthCache;
 use quorate_identity::registry::Registry;
+use quorate_notify::NotifyConfig;
 use quorate_notify::egress::Egress;
 use quorate_notify::handle::Notify;
 use quorate_notify::receiver::edit::PageEditor;
 use quorate_notify::receiver::template::Templates;
-use quorate_notify::receiver::{self, DashboardUrl, Receiver};
+use quorate_notify::receiver::{DashboardUrl, Receiver, ReceiverConfig};
 use quorate_notify::routing::{RoutingConfig, RoutingError};
 use quorate_notify::task::{self, Inputs, Owner, Settings};
 use quorate_rules::RuleSet;
@@ -38,12 +39,12 @@ type Nodes = Arc<BTreeSet<Arc<str>>>;
 
 /// Builds the routing and receivers of a configuration, or returns all errors in them.
 pub(crate) fn settings(
-    loaded: &Loaded<Config>,
+    loaded: &Loaded<AggregatorConfig>,
     dashboard: Option<&DashboardUrl>,
 ) -> Result<Settings, ConfigError> {
     let (config, mut problems) = (&loaded.value.notify, Vec::new());
     let mut report = |key: &str, text: &str| problems.push(loaded.problem("aggregator", key, text));
-    let terms = RoutingConfig::new(config).unwrap_or_else(|errors| {
+    let terms = RoutingConfig::from_config(config).unwrap_or_else(|errors| {
         errors.iter().for_each(|wrong| report(&key(wrong), &wrong.to_string()));
         RoutingConfig::default()
     });
@@ -51,7 +52,7 @@ pub(crate) fn settings(
         .map_err(|error| report("notify.egress", &format!("`notify.egress`: {}", chain(&error))));
     let egress = egress.ok().map(Arc::new);
     let opened = config.receiver.iter().filter_map(|(name, config)| {
-        let opened = receiver::open_with_dashboard(name, config, egress.as_ref()?, dashboard);
+        let opened = config.open(name, egress.as_ref()?, dashboard);
         // The error starts with the key in backticks.
         let opened = opened.map_err(|error| report(error.split('`').nth(1).unwrap_or_default(), &error));
         Some((Arc::from(name.as_str()), opened.ok()?))
@@ -71,12 +72,8 @@ pub(crate) fn settings(
 }
 
 /// Loads the notification templates. A broken one is only logged, because its receiver can send the default.
-pub(crate) fn templates(
-    loaded: &Loaded<Config>,
-    added: &AddedConfig,
-    dashboard: Option<&DashboardUrl>,
-) -> Templates {
-    let templates = Templates::load(&loaded.value.notify, &added.notify, dashboard);
+pub(crate) fn templates(loaded: &Loaded<AggregatorConfig>, dashboard: Option<&DashboardUrl>) -> Templates {
+    let templates = Templates::from_config(&loaded.value.notify, dashboard);
     for (_, problem) in templates.problems() {
         tracing::warn!(class = "action", %problem, "a notification template is broken");
     }
@@ -84,31 +81,31 @@ pub(crate) fn templates(
 }
 
 /// The broken templates, for which `check-config` and a reload fail.
-pub(crate) fn template_problems(loaded: &Loaded<Config>, added: &AddedConfig) -> Vec<Problem> {
-    let templates = Templates::load(&loaded.value.notify, &added.notify, None);
+pub(crate) fn template_problems(loaded: &Loaded<AggregatorConfig>) -> Vec<Problem> {
+    let templates = Templates::from_config(&loaded.value.notify, None);
     templates.problems().iter().map(|(key, text)| loaded.problem("aggregator", key, text)).collect()
 }
 
 /// Receivers that the egress policy blocks. They are not errors, because one such receiver must not keep the aggregator
 /// from starting and notifying the others.
-fn warnings(loaded: &Loaded<Config>) -> Vec<Problem> {
+fn warnings(loaded: &Loaded<AggregatorConfig>) -> Vec<Problem> {
     let config = &loaded.value.notify;
     let Ok(egress) = Egress::new(&config.egress) else { return Vec::new() };
     let warning = |(name, receiver)| {
-        let (key, error) = receiver::blocked(receiver, &egress)?;
+        let (key, error) = ReceiverConfig::blocked(receiver, &egress)?;
         let key = format!("notify.receiver.{name}.{key}");
         Some(loaded.problem("aggregator", &key, &format!("`{key}`: {error}")))
     };
     config.receiver.iter().filter_map(warning).collect()
 }
 
-fn route_warnings(loaded: &Loaded<Config>, routing: &RoutingConfig) -> Vec<Problem> {
+fn route_warnings(loaded: &Loaded<AggregatorConfig>, routing: &RoutingConfig) -> Vec<Problem> {
     let found = crate::app::configuration::route_warnings::find(routing, &loaded.value.rules.external_labels);
     found.iter().map(|(key, text)| loaded.problem("aggregator", key, text)).collect()
 }
 
 /// Prints the warnings for `check-config`, which has no log.
-pub(crate) fn show_warnings(loaded: &Loaded<Config>, routing: &RoutingConfig) {
+pub(crate) fn show_warnings(loaded: &Loaded<AggregatorConfig>, routing: &RoutingConfig) {
     for warning in warnings(loaded).into_iter().chain(route_warnings(loaded, routing)) {
         writeln!(io::stderr(), "warning: {warning}").ok();
     }
@@ -151,8 +148,8 @@ pub(crate) struct NotifyReloader {
 
 impl NotifyReloader {
     /// Replaces the active routing and receivers.
-    pub(crate) fn set(&self, settings: Settings, added: &AddedConfig) {
-        self.causes.configure(&added.notify);
+    pub(crate) fn set(&self, settings: Settings, config: &NotifyConfig) {
+        self.causes.set_config(config);
         self.handle.set(self.witness.before(self.causes.wrap(self.removed.wrap(self.gate.wrap(settings)))));
     }
 }
@@ -178,7 +175,7 @@ pub(crate) struct Sources {
 /// Loads the stored evidence and notification state.
 pub(crate) async fn open(
     settings: Settings,
-    added: &AddedConfig,
+    config: &NotifyConfig,
     leader: Option<&Leader>,
     alerts: &Alerts,
     Sources { rules, evidence, registry }: Sources,
@@ -193,7 +190,7 @@ pub(crate) async fn open(
     let inputs = Inputs { transitions, nodes: nodes.subscribe(), judged: rule_status, clock };
     let (gate, removed) = (NotifyGate::new(leader), RemovedChecks::default());
     let causes = Notifications::default();
-    causes.configure(&added.notify);
+    causes.set_config(config);
     // Causes are added after the wait for evidence, which gives their ranking that time too.
     let opened = task::open(witness.before(causes.wrap(removed.wrap(gate.wrap(settings)))), inputs).await;
     let (handle, owner) = opened.map_err(|error| Failure::failed(&error))?;
@@ -250,7 +247,7 @@ mod tests {
                     [[notify.escalation]]\nname = 'e'\n[[notify.escalation.step]]\nafter = '0s'\nreceivers = ['b']\n\
                     [[notify.inhibit]]\nsource = ['a=b']\n";
         std::fs::write(&file, text).unwrap();
-        let loaded = load::<Config>("aggregator", Some(&file), &Environment::default()).unwrap();
+        let loaded = load::<AggregatorConfig>("aggregator", Some(&file), &Environment::default()).unwrap();
         let Err(error) = settings(&loaded, None) else { panic!("invalid config was accepted") };
         let lines: Vec<String> = error.problems.iter().map(ToString::to_string).collect();
         let expect = [

@@ -4,7 +4,7 @@ use super::host_addresses;
 use crate::app::listeners::local_admin;
 use crate::app::{configure, runtime};
 use crate::cli::{CaExport, CaImport};
-use crate::config::Config;
+use crate::config::AggregatorConfig;
 use quorate_common::atomic_file;
 use quorate_common::model::time::WallTime;
 use quorate_common::program::{Failure, print};
@@ -56,7 +56,12 @@ pub(crate) fn import(flags: &CaImport, now: WallTime) -> Result<(), Failure> {
     Ok(())
 }
 
-fn provision(bundle: &Bundle, flags: &CaImport, config: &Config, now: WallTime) -> Result<(), Failure> {
+fn provision(
+    bundle: &Bundle,
+    flags: &CaImport,
+    config: &AggregatorConfig,
+    now: WallTime,
+) -> Result<(), Failure> {
     let (dir, paths) = (&config.state_dir, StatePaths::below(&config.state_dir));
     let hosts = match flags.address.is_empty() {
         true => runtime()?.block_on(host_addresses::find(config.listen.grpc.ip())),

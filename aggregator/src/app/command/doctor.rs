@@ -1,10 +1,10 @@
 //! The `doctor` command: checks that the aggregator can start, as the user that runs it. It changes nothing.
 
-use crate::app::configuration::{Configured, configure, configure_all, describe, made};
+use crate::app::configuration::{configure, describe, made};
 use crate::app::runtime;
 use crate::app::storage::database;
 use crate::cli::Common;
-use crate::config::Config;
+use crate::config::AggregatorConfig;
 use quorate_common::account::{check_access, run_as};
 use quorate_common::config::Environment;
 use quorate_common::error::chain;
@@ -23,7 +23,8 @@ use std::path::Path;
 
 /// Runs `doctor`.
 pub(crate) fn run(common: &Common, json: bool, now: WallTime) -> Result<(), Failure> {
-    let configured = configure(&common.into()).map_or_else(|_| Config::default(), |loaded| loaded.value);
+    let configured =
+        configure(&common.into()).map_or_else(|_| AggregatorConfig::default(), |loaded| loaded.value);
     let dir = common.dir.clone().unwrap_or_else(|| configured.state_dir.clone());
     let account = Service::AGGREGATOR.account(&dir);
     let all = || Ok([configuration(common), state(&dir, now), backend(&configured, &dir)].concat());
@@ -43,9 +44,9 @@ pub(crate) fn run(common: &Common, json: bool, now: WallTime) -> Result<(), Fail
 
 fn configuration(common: &Common) -> Vec<Finding> {
     const CHECK: &str = "configuration";
-    let checked = configure_all(&common.into()).and_then(|Configured { loaded, added }| {
-        let (rules, _) = made(&loaded, &added, None).map_err(|error| Failure::configuration(&error))?;
-        let problems = crate::app::alerting::pages::template_problems(&loaded, &added);
+    let checked = configure(&common.into()).and_then(|loaded| {
+        let (rules, _) = made(&loaded, None).map_err(|error| Failure::configuration(&error))?;
+        let problems = crate::app::alerting::pages::template_problems(&loaded);
         if problems.is_empty() {
             Ok(describe(&loaded, &rules))
         } else {
@@ -85,7 +86,7 @@ fn state(dir: &Path, now: WallTime) -> Vec<Finding> {
 }
 
 /// Checks that the configured database holds the state. Working SQLite files are not listed.
-fn backend(config: &Config, dir: &Path) -> Vec<Finding> {
+fn backend(config: &AggregatorConfig, dir: &Path) -> Vec<Finding> {
     let paths = StatePaths::below(dir);
     let checked = config.postgres().and_then(|postgres| {
         let check = async {

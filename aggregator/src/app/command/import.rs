@@ -1,9 +1,9 @@
 //! The `import alertmanager` command: prints the converted configuration, or adds it to the aggregator's.
 
 use crate::app::alerting::pages;
-use crate::app::configuration::{Configured, configure};
+use crate::app::configuration::configure;
 use crate::cli::{Common, ImportAlertmanager};
-use crate::config::Config;
+use crate::config::AggregatorConfig;
 use quorate_common::config::{ConfigError, Environment, FILE_BYTES_MAX};
 use quorate_common::error::chain;
 use quorate_common::program::{Failure, print};
@@ -133,7 +133,11 @@ fn install(conversion: &mut Conversion, target: &Target) -> Result<usize, Failur
 }
 
 /// Two routing trees cannot be merged without changing what one of them means.
-fn refuse_conflicts(before: &Config, conversion: &Conversion, target: &Target) -> Result<(), Failure> {
+fn refuse_conflicts(
+    before: &AggregatorConfig,
+    conversion: &Conversion,
+    target: &Target,
+) -> Result<(), Failure> {
     let notify = &before.notify;
     let lists = [
         ("route", notify.route.len()),
@@ -162,9 +166,9 @@ fn write_draft(draft: &Path, text: &str, replaced: &Path) -> Result<(), Failure>
         .and_then(|()| fs::set_permissions(draft, fs::Permissions::from_mode(mode)))
         .and_then(|()| give(draft, old.as_ref()))
         .map_err(failed("write", draft))?;
-    let (configured, problems) = Configured::survey(Some(draft), &Environment::default());
-    let loaded =
-        configured.filter(|_| problems.is_empty()).map(|it| it.loaded).ok_or(ConfigError { problems });
+    let (loaded, problems) =
+        quorate_common::config::survey("aggregator", Some(draft), &Environment::default());
+    let loaded = loaded.filter(|_| problems.is_empty()).ok_or(ConfigError { problems });
     loaded.and_then(|loaded| pages::settings(&loaded, None)).map(drop).map_err(|error| {
         let advice = "Nothing was written: give --config a new file, and merge the two by hand";
         Failure::Configuration(format!("the result would be invalid:\n{}\n{advice}", chain(&error)))

@@ -5,7 +5,7 @@ use crate::app::listeners::local_admin;
 use crate::app::storage::database;
 use crate::app::{configuration, runtime};
 use crate::cli::Init;
-use crate::config::Config;
+use crate::config::AggregatorConfig;
 use quorate_common::config::Environment;
 use quorate_common::model::time::WallTime;
 use quorate_common::program::{Failure, print};
@@ -60,7 +60,7 @@ pub(crate) fn run(flags: &Init, now: WallTime) -> Result<(), Failure> {
 
 /// Creates the state. Returns the aggregator's hosts and the command that enrols a node; `None` if it exists.
 async fn create(
-    config: &Config,
+    config: &AggregatorConfig,
     postgres: Option<&Postgres>,
     flags: &Init,
     now: WallTime,
@@ -97,7 +97,7 @@ async fn prepare_empty(postgres: &Postgres) -> Result<(), Failure> {
 
 /// Creates a join token and returns the command that uses it; `None` if the enrolment port is only chosen at startup.
 async fn enroll_command(
-    config: &Config,
+    config: &AggregatorConfig,
     postgres: Option<&Postgres>,
     options: &init::Options,
     made: &Initialised,
@@ -117,7 +117,7 @@ async fn enroll_command(
     Ok(Some(token.command().map_err(|error| Failure::failed(&error))?.to_string()))
 }
 
-fn recover(config: &Config, postgres: Option<&Postgres>, now: WallTime) -> Result<(), Failure> {
+fn recover(config: &AggregatorConfig, postgres: Option<&Postgres>, now: WallTime) -> Result<(), Failure> {
     let dir = &config.state_dir;
     let recovered = || {
         runtime()?.block_on(async {
@@ -139,7 +139,7 @@ fn recover(config: &Config, postgres: Option<&Postgres>, now: WallTime) -> Resul
     Ok(())
 }
 
-fn finish(made: &Initialised, config: &Config, postgres: Option<&Postgres>) -> Result<(), Failure> {
+fn finish(made: &Initialised, config: &AggregatorConfig, postgres: Option<&Postgres>) -> Result<(), Failure> {
     if let Some(postgres) = postgres {
         database::mark(postgres, &made.paths)?;
     }
@@ -157,7 +157,7 @@ fn finish(made: &Initialised, config: &Config, postgres: Option<&Postgres>) -> R
     Ok(())
 }
 
-fn already_initialised(config: &Config, flags: &Init) -> Failure {
+fn already_initialised(config: &AggregatorConfig, flags: &Init) -> Failure {
     let dir = &config.state_dir;
     Failure::Failed(format!(
         "already initialised: `{}` already contains a CA, so nothing was changed\n\
@@ -172,12 +172,12 @@ fn already_initialised(config: &Config, flags: &Init) -> Failure {
     ))
 }
 
-fn start_command(config: &Config, flags: &Init) -> String {
+fn start_command(config: &AggregatorConfig, flags: &Init) -> String {
     SERVICE.start_command(&config.state_dir, flags.common.config.as_deref())
 }
 
 /// How to run the CLI with this aggregator's admin credential.
-fn cli_command(config: &Config) -> String {
+fn cli_command(config: &AggregatorConfig) -> String {
     if config.state_dir == SERVICE.default_dir() {
         return "quorate".to_owned();
     }

@@ -3,7 +3,7 @@
 use crate::app::storage::database;
 use crate::app::{State, configure, runtime};
 use crate::cli::Common;
-use crate::config::Config;
+use crate::config::AggregatorConfig;
 use quorate_common::config::Environment;
 use quorate_common::program::{Failure, print};
 use quorate_common::service::Service;
@@ -34,7 +34,7 @@ pub(crate) fn run(common: &Common) -> Result<(), Failure> {
 }
 
 /// `None` if an earlier run has completed.
-async fn migrate(config: &Config, postgres: &Postgres) -> Result<Option<Counts>, Failure> {
+async fn migrate(config: &AggregatorConfig, postgres: &Postgres) -> Result<Option<Counts>, Failure> {
     let (_lock, paths) = (State::lock(config)?, StatePaths::below(&config.state_dir));
     let is_initialised = database::belongs(postgres, &database::inspect(postgres).await?, &paths)?;
     if database::moved_to(&paths).is_some() || !paths.registry.is_file() {

@@ -1,15 +1,15 @@
 //! The `run` command: sets up the process, stands by if there is a lease, then builds and runs the aggregator.
 
 use crate::app::build;
-use crate::app::configuration::{ConfigSource, Configured, configure_all};
+use crate::app::configuration::{ConfigSource, configure};
 use crate::app::ha::leader::standby::{Promotion, Standby};
 use crate::app::listeners::Listeners;
 use crate::app::listeners::{certificate, local_admin};
 use crate::app::process::runtime;
 use crate::cli::Run;
-use crate::config::Config;
+use crate::config::AggregatorConfig;
 use quorate_common::clock::Clock;
-use quorate_common::config::Environment;
+use quorate_common::config::{Environment, Loaded};
 use quorate_common::model::time::WallTime;
 use quorate_common::program::{Failure, raise_descriptors};
 use quorate_common::service::Service;
@@ -27,8 +27,7 @@ pub(crate) fn start(run: &Run, wall: Arc<dyn Clock>) -> Result<(), Failure> {
         common: run.common.clone(),
         listen: [run.listen_grpc, run.listen_enrol, run.listen_http],
     };
-    let configured = configure_all(&loading)?;
-    let loaded = &configured.loaded;
+    let loaded = configure(&loading)?;
     quorate_query::host_job::set(&loaded.value.host_job);
     let environment = Environment::capture();
     let log_level =
@@ -41,7 +40,7 @@ pub(crate) fn start(run: &Run, wall: Arc<dyn Clock>) -> Result<(), Failure> {
         owner.enter()?;
     }
     let notifier = Notifier::from_environment(&environment).map_err(|error| Failure::failed(&error))?;
-    runtime()?.block_on(serve(run, loading, configured, Reporting { log_level, notifier }, wall))
+    runtime()?.block_on(serve(run, loading, loaded, Reporting { log_level, notifier }, wall))
 }
 
 /// Where the process reports its state.
@@ -53,7 +52,7 @@ struct Reporting {
 async fn serve(
     run: &Run,
     mut source: ConfigSource,
-    Configured { mut loaded, mut added }: Configured,
+    mut loaded: Loaded<AggregatorConfig>,
     Reporting { log_level, notifier }: Reporting,
     wall: Arc<dyn Clock>,
 ) -> Result<(), Failure> {
@@ -64,7 +63,6 @@ async fn serve(
         let standby = Standby {
             source: &mut source,
             loaded: &mut loaded,
-            added: &mut added,
             ready_file: run.ready_file.as_deref(),
             hangups: hangups.insert(handle_signals(run, &shutdown)?),
             log_level: &log_level,
@@ -76,9 +74,7 @@ async fn serve(
     }
     let leader = promotion.leader.clone();
     let lead = async {
-        let built = notifier
-            .starting(build(Configured { loaded, added }, log_level, wall, promotion, &shutdown))
-            .await;
+        let built = notifier.starting(build(loaded, log_level, wall, promotion, &shutdown)).await;
         let aggregator = built.map_err(explain)?;
         let hangups = hangups.map_or_else(|| handle_signals(run, &shutdown), Ok)?;
         aggregator.run(run, source, notifier.clone(), hangups, shutdown.clone()).await
@@ -104,7 +100,7 @@ fn handle_signals(run: &Run, shutdown: &Shutdown) -> Result<Signal, Failure> {
 
 /// Prepares the certificates and the ports. A `standby` has bound the ports, and configured the local CLI.
 pub(crate) async fn open_listeners(
-    config: &Config,
+    config: &AggregatorConfig,
     paths: &StatePaths,
     standby: Option<Listeners>,
     now: WallTime,

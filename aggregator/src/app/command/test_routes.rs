@@ -2,7 +2,7 @@
 //! templates give.
 
 use crate::app::alerting::pages;
-use crate::app::configuration::{Configured, configure_all};
+use crate::app::configuration::configure;
 use crate::cli::TestRoutes;
 use quorate_alerting::Alert;
 use quorate_common::model::alert::{AlertState, Ending};
@@ -41,7 +41,7 @@ pub(crate) fn parse_time(text: &str) -> Result<WallTime, &'static str> {
 
 /// Prints the receivers on one line, as amtool does, and then each route.
 pub(crate) fn run(flags: &TestRoutes, now: WallTime) -> Result<(), Failure> {
-    let Configured { loaded, added } = configure_all(&(&flags.common).into())?;
+    let loaded = configure(&(&flags.common).into())?;
     let terms = pages::settings(&loaded, None).map_err(|error| Failure::configuration(&error))?.terms;
     let now = flags.at.unwrap_or(now);
     let alert = alert(LabelSet::new(flags.labels.iter().flat_map(LabelSet::iter)), now);
@@ -59,7 +59,7 @@ pub(crate) fn run(flags: &TestRoutes, now: WallTime) -> Result<(), Failure> {
         let url =
             DashboardUrl::parse(&config.http.url).or_else(|| DashboardUrl::parse(&config.rules.external_url));
         let url = url.or_else(|| DashboardUrl::parse(&format!("http://{}", config.listen.http)));
-        preview(&Templates::load(&config.notify, &added.notify, url.as_ref()), &routes, alert, flags)?;
+        preview(&Templates::from_config(&config.notify, url.as_ref()), &routes, alert, flags)?;
     }
     let set = |list: &str| list.split(',').map(|name| name.trim().to_owned()).collect::<BTreeSet<_>>();
     match &flags.expect {

@@ -1,9 +1,8 @@
 //! Key-by-key diff of two configurations, for the audit log.
 
-use crate::config::{AddedConfig, Config};
+use crate::config::AggregatorConfig;
 use quorate_notify::egress::Url;
-use quorate_probe::CheckDefinition;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Maximum number of changes listed in one entry. The rest are only counted.
@@ -32,7 +31,7 @@ pub(crate) fn changes(old: &Leaves, new: &Leaves) -> String {
 fn shown(key: &str, value: Option<&Value>) -> String {
     let Some(value) = value else { return "unset".to_owned() };
     // URLs, credentials and headers are all strings, or lists of them.
-    if (key.starts_with("export.") || key.starts_with("remote_read."))
+    if (key.starts_with("export.") || key.starts_with("remote_read"))
         && (value.is_string() || value.is_array())
     {
         return "<secret>".to_owned();
@@ -58,23 +57,15 @@ fn shown(key: &str, value: Option<&Value>) -> String {
 }
 
 /// Flattens a configuration into values by dotted key.
-pub(crate) fn leaves(config: &Config, added: &AddedConfig) -> Leaves {
+pub(crate) fn leaves(config: &AggregatorConfig) -> Leaves {
     let mut leaves = BTreeMap::new();
     // Cannot fail: a configuration has only strings, numbers and tables.
     collect("", serde_json::to_value(config).unwrap_or_default(), &mut leaves);
-    let AddedConfig { export, remote_read, .. } = added;
-    for (path, http) in
-        [("export.samples", &export.samples), ("export.logs", &export.logs), ("remote_read", remote_read)]
-    {
-        collect(path, http.keys().into(), &mut leaves);
-    }
-    collect("notify", serde_json::to_value(&added.notify).unwrap_or_default(), &mut leaves);
-    let pages =
-        json!({"dashboards": added.dashboards, "login": added.login, "status_page": added.status_page});
-    collect("", pages, &mut leaves);
+    // The log lists no changes to rules, and a threshold is part of its rule.
+    leaves.remove("rules.threshold");
     // Checks hold secrets.
     leaves.remove("check");
-    for check in CheckDefinition::zip(&config.check, &added.check) {
+    for check in &config.check {
         let keys = serde_json::to_value(check.redacted()).unwrap_or_default();
         collect(&format!("check.{}", check.name), keys, &mut leaves);
     }
@@ -97,13 +88,13 @@ fn collect(path: &str, value: Value, leaves: &mut Leaves) {
 mod tests {
     use super::*;
 
-    fn changes(old: &Config, new: &Config) -> String {
-        super::changes(&leaves(old, &AddedConfig::default()), &leaves(new, &AddedConfig::default()))
+    fn changes(old: &AggregatorConfig, new: &AggregatorConfig) -> String {
+        super::changes(&leaves(old), &leaves(new))
     }
 
     #[test]
     fn reports_changed_receiver_secrets_without_their_values() {
-        let config = |secret: &str| Config {
+        let config = |secret: &str| AggregatorConfig {
             notify: serde_json::from_value(serde_json::json!({"receiver": {"r": {
                 "webhook": {"url": format!("https://hooks.example/{secret}")},
                 "http_config": {
@@ -114,7 +105,7 @@ mod tests {
                 },
             }}}))
             .unwrap(),
-            ..Config::default()
+            ..AggregatorConfig::default()
         };
         let text = changes(&config("hunter2"), &config("hunter3"));
         assert_eq!(text.matches("<secret> → <secret>").count(), 4, "{text}");
@@ -125,13 +116,13 @@ mod tests {
     fn hides_the_secrets_of_remote_reads_and_log_export() {
         let section = "url = 'https://a:hunter2@store.example'\nheaders = { X-Key = 'hunter2' }";
         let new = toml::from_str(&format!("[remote_read]\n{section}\n[export.logs]\n{section}")).unwrap();
-        let text = changes(&Config::default(), &new);
+        let text = changes(&AggregatorConfig::default(), &new);
         assert!(text.matches("→ <secret>").count() == 4 && !text.contains("hunter2"), "{text}");
     }
 
     #[test]
     fn lists_every_changed_key() {
-        let old = Config::default();
+        let old = AggregatorConfig::default();
         let mut new = old.clone();
         assert_eq!(changes(&old, &new), "");
         new.limits.door.connections_max = 5;
@@ -147,7 +138,7 @@ mod tests {
 
     #[test]
     fn truncates_long_diffs() {
-        let old = Config::default();
+        let old = AggregatorConfig::default();
         let mut new = old.clone();
         new.evaluate.quorum_need = (0..100).map(|at| (format!("c{at}"), 1.try_into().unwrap())).collect();
         let text = changes(&old, &new);

@@ -11,13 +11,13 @@
 //! The outcome is also written to the audit log, key by key.
 
 use super::diff::{Leaves, changes, leaves};
-use super::{ConfigSource, Configured, configure_all, file_problems, made, reload_events};
+use super::{ConfigSource, configure, file_problems, made, reload_events};
 use crate::app::alerting::pages::NotifyReloader;
 use crate::app::listeners::advertised::Advertised;
 use crate::app::listeners::certificate::Certificate;
 use crate::app::listeners::public_url::PublicUrlReloader;
 use crate::app::listeners::web_pages::WebPages;
-use crate::config::{AddedConfig, Config};
+use crate::config::AggregatorConfig;
 use quorate_api::grpc::diagnostic::{Configuration, ReloadOutcome};
 use quorate_common::clock::{Clock, monotonic_us};
 use quorate_common::config::{ConfigError, Loaded};
@@ -76,9 +76,7 @@ pub(crate) struct Reload {
     /// The configuration's location and the flags that override it.
     pub loading: ConfigSource,
     /// The active configuration.
-    pub config: Config,
-    /// Its added keys.
-    pub added: AddedConfig,
+    pub config: AggregatorConfig,
     /// The components to update.
     pub live: ReloadTargets,
     /// The configuration status, for the APIs.
@@ -135,27 +133,25 @@ impl Reload {
         // The default file may have been created since the start.
         let common = &mut self.loading.common;
         common.config = Service::AGGREGATOR.config(common.config.as_deref(), common.dir.as_deref());
-        let configured = configure_all(&self.loading).map_err(|failure| ("configuration", text(failure)))?;
+        let mut loaded = configure(&self.loading).map_err(|failure| ("configuration", text(failure)))?;
         // As `check-config` does, whose verdict `systemctl reload` reports.
-        let problems = file_problems(&configured);
+        let problems = file_problems(&loaded);
         if !problems.is_empty() {
             return Err(("configuration", ConfigError { problems }.to_string()));
         }
-        let Configured { mut loaded, added } = configured;
         let dashboard = self.live.public_url.url.complete(&mut loaded.value);
-        let (rules, pages) = made(&loaded, &added, dashboard.as_ref())
-            .map_err(|error| ("configuration", error.to_string()))?;
+        let (rules, pages) =
+            made(&loaded, dashboard.as_ref()).map_err(|error| ("configuration", error.to_string()))?;
         let Loaded { value: config, files, .. } = loaded;
         let now = self.clock.now().wall;
         let hosts = self.certificate.follow_hosts(now).map_err(|error| ("certificate", chain(&error)))?;
         let certificate = self.certificate.read(now).map_err(|error| ("certificate", chain(&error)))?;
         // From here on nothing fails.
-        let mut needs_restart = self.config.needs_restart(&config);
-        self.added.reload(added, &mut needs_restart);
+        let needs_restart = self.config.needs_restart(&config);
         self.config = self.config.merged(config);
-        self.live.thresholds.send_replace(self.added.rules.threshold.clone());
+        self.live.thresholds.send_replace(self.config.rules.threshold.clone());
         self.live.rules.send_replace(rules);
-        self.live.notify.set(pages, &self.added);
+        self.live.notify.set(pages, &self.config.notify);
         self.live.advertised.hosts = hosts;
         self.put(&files);
         self.certificate.show(certificate);
@@ -167,11 +163,11 @@ impl Reload {
         live.log_level.set_level(config.log.level);
         live.limits.send_if_modified(|limits| replace(limits, Arc::new(config.limits)));
         live.quorums.configure(crate::app::ha::shards::own_evaluate(config), &config.api_checks);
-        live.rule_files.send_if_modified(|files| replace(files, config.rules.clone()));
-        live.checks.configure_with(crate::app::monitoring::checks::settings(config), &self.added.check);
+        live.rule_files.send_if_modified(|files| replace(files, config.rules.for_rule_set()));
+        live.checks.set_config(config.check.clone(), config.api_checks.clone());
         live.advertised.set(&config.advertise);
         live.public_url.set(&config.http);
-        live.web_pages.configure(&self.added);
+        live.web_pages.configure(config);
         live.scrape.send_replace(config.scrape.clone());
         live.logs.configure(config.logs);
         self.shown.send_modify(|shown| {
@@ -182,7 +178,7 @@ impl Reload {
     }
 
     fn settings(&self) -> reload_events::Settings {
-        reload_events::Settings::new(&self.config, &self.added, &self.live.rules.borrow())
+        reload_events::Settings::new(&self.config, &self.live.rules.borrow())
     }
 
     /// What changed since `before`, in one line.
@@ -195,7 +191,7 @@ impl Reload {
         match taken {
             Err((what, text)) => format!("failed, keeping previous config: {what}: {text}"),
             Ok(needs_restart) => {
-                let changed = changes(before, &leaves(&self.config, &self.added));
+                let changed = changes(before, &leaves(&self.config));
                 let certificate = if is_other { "new certificate" } else { "" };
                 let later = needs_restart.join(", ");
                 let later = if later.is_empty() { later } else { format!("needs a restart: {later}") };

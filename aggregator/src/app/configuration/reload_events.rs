@@ -1,10 +1,10 @@
 //! The change events of a reload. They name what changed, but no value: viewers can read them.
 
 use super::diff::{Leaves, leaves};
-use crate::config::{AddedConfig, Config};
+use crate::config::AggregatorConfig;
 use quorate_common::model::time::WallTime;
 use quorate_identity::registry::Event;
-use quorate_probe::CheckDefinition;
+use quorate_probe::CheckConfig;
 use quorate_rules::RuleSet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,17 +16,17 @@ const EDITS_MAX: usize = 50;
 pub(super) struct Settings {
     pub leaves: Leaves,
     /// By name, with the secrets that `leaves` lacks.
-    checks: BTreeMap<String, CheckDefinition>,
+    checks: BTreeMap<String, CheckConfig>,
     /// The expressions, by name and ID.
     rules: BTreeMap<(Arc<str>, Arc<str>), Arc<str>>,
 }
 
 impl Settings {
-    pub(super) fn new(config: &Config, added: &AddedConfig, rules: &RuleSet) -> Settings {
-        let checks = CheckDefinition::zip(&config.check, &added.check).into_iter();
+    pub(super) fn new(config: &AggregatorConfig, rules: &RuleSet) -> Settings {
+        let checks = config.check.iter().cloned();
         let rules = rules.groups.iter().flat_map(|group| &group.rules);
         Settings {
-            leaves: leaves(config, added),
+            leaves: leaves(config),
             checks: checks.map(|check| (check.name.clone(), check)).collect(),
             rules: rules.map(|rule| ((rule.name.clone(), rule.id.clone()), rule.text.clone())).collect(),
         }

@@ -54,7 +54,7 @@ mod tests {
     fn check(routes: &[&str], expect: &[&str]) {
         let route = |(at, rest)| format!("[[route]]\nname = 'r{at}'\nreceivers = []\n{rest}\n");
         let config = toml::from_str(&routes.iter().enumerate().map(route).collect::<String>()).unwrap();
-        let routing = RoutingConfig::new(&config).unwrap();
+        let routing = RoutingConfig::from_config(&config).unwrap();
         let found = find(&routing, &[("site".to_owned(), "eu".to_owned())].into());
         let causes: Vec<&str> = found.iter().map(|(_, text)| text.split_once(':').unwrap().0).collect();
         assert_eq!(causes, expect, "{routes:?}");
@@ -66,7 +66,7 @@ mod tests {
             let receivers =
                 ["a", "b"].map(|name| format!("[receiver.{name}.webhook]\nurl = 'https://example.com/'\n"));
             let config = toml::from_str(&(receivers.concat() + rest)).unwrap();
-            let found = find(&RoutingConfig::new(&config).unwrap(), &BTreeMap::new());
+            let found = find(&RoutingConfig::from_config(&config).unwrap(), &BTreeMap::new());
             found.into_iter().map(|(key, _)| key).collect::<Vec<_>>()
         };
         let route = "[[route]]\nname = 'r'\nreceivers = ['a']\n";

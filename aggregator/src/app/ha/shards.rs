@@ -6,7 +6,7 @@ mod moved_nodes;
 pub(crate) use moved_nodes::DepartedNodes;
 
 use crate::app::listeners::Services;
-use crate::config::Config;
+use crate::config::AggregatorConfig;
 use crate::config::ha::Ha;
 use quorate_alerting::aggregates_health_state;
 use quorate_api::grpc::cluster::Clusters;
@@ -36,19 +36,19 @@ use tokio::sync::watch;
 const METRIC_EVERY: Duration = Duration::from_secs(2);
 
 /// The placement of a valid configuration; `None` without `[[shard]]`.
-pub(crate) fn placement(config: &Config) -> Option<Arc<Placement>> {
+pub(crate) fn placement(config: &AggregatorConfig) -> Option<Arc<Placement>> {
     Placement::new(&config.shard, &config.ha.shard).ok().map(Arc::new)
 }
 
 /// The configured gRPC addresses of this shard's aggregators.
-pub(crate) fn own_addresses(config: &Config) -> &[String] {
+pub(crate) fn own_addresses(config: &AggregatorConfig) -> &[String] {
     let own = config.shard.iter().find(|shard| shard.name == config.ha.shard);
     own.map_or(&config.advertise.grpc, |shard| &shard.addresses)
 }
 
 /// The external labels of samples, with the shard's name. Its value is empty for the default shard, whose series
 /// therefore stay the same when a fleet becomes sharded.
-pub(crate) fn external_labels(config: &Config) -> BTreeMap<String, String> {
+pub(crate) fn external_labels(config: &AggregatorConfig) -> BTreeMap<String, String> {
     let mut labels = config.export.samples.external_labels.clone();
     if config.ha.shard != Ha::default().shard {
         labels.entry(SHARD_LABEL.to_owned()).or_insert_with(|| config.ha.shard.clone());
@@ -59,7 +59,7 @@ pub(crate) fn external_labels(config: &Config) -> BTreeMap<String, String> {
 }
 
 /// A warning for each rule that a user may take for fleet-wide and that is not.
-pub(crate) fn rule_warnings(config: &Config, rules: &RuleSet) -> Vec<String> {
+pub(crate) fn rule_warnings(config: &AggregatorConfig, rules: &RuleSet) -> Vec<String> {
     let local = rules
         .groups
         .iter()
@@ -77,7 +77,7 @@ pub(crate) fn rule_warnings(config: &Config, rules: &RuleSet) -> Vec<String> {
 }
 
 /// `[evaluate]` without the `quorum_need` of other shards' clusters, which would be reported as having no voters.
-pub(crate) fn own_evaluate(config: &Config) -> quorate_health::Config {
+pub(crate) fn own_evaluate(config: &AggregatorConfig) -> quorate_health::Config {
     let mut evaluate = config.evaluate.clone();
     if let Some(placement) = placement(config) {
         evaluate.quorum_need.retain(|cluster, _| placement.owns(cluster));
@@ -86,7 +86,7 @@ pub(crate) fn own_evaluate(config: &Config) -> quorate_health::Config {
 }
 
 /// The problems of the `[[shard]]` sections.
-pub(crate) fn problems(loaded: &Loaded<Config>) -> Vec<Problem> {
+pub(crate) fn problems(loaded: &Loaded<AggregatorConfig>) -> Vec<Problem> {
     let config = &loaded.value;
     if config.shard.is_empty() {
         return Vec::new();
@@ -189,7 +189,7 @@ mod tests {
     use super::*;
     use quorate_common::config::{Environment, load};
 
-    fn loaded(text: &str) -> Loaded<Config> {
+    fn loaded(text: &str) -> Loaded<AggregatorConfig> {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("a.toml");
         let shards = "[[shard]]\nname = 'default'\naddresses = ['a:1']\n\
@@ -210,7 +210,7 @@ mod tests {
     fn labels_series_with_every_shard_but_the_default() {
         assert_eq!(external_labels(&loaded("[ha]\nshard = 'east'\n").value)[SHARD_LABEL], "east");
         assert_eq!(external_labels(&loaded("").value)[SHARD_LABEL], "");
-        assert!(external_labels(&Config::default()).is_empty());
+        assert!(external_labels(&AggregatorConfig::default()).is_empty());
     }
 
     #[test]

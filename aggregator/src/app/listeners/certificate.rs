@@ -6,7 +6,7 @@
 //! ```
 
 use super::ListenError;
-use crate::config::Config;
+use crate::config::AggregatorConfig;
 use quorate_common::clock::Clock;
 use quorate_common::error::chain;
 use quorate_common::model::time::WallTime;
@@ -53,7 +53,7 @@ enum Web {
 }
 
 impl Web {
-    fn of(config: &Config) -> Result<Web, ListenError> {
+    fn of(config: &AggregatorConfig) -> Result<Web, ListenError> {
         let (chain, key) = (&config.http.certificate, &config.http.key);
         match (chain.as_os_str().is_empty(), key.as_os_str().is_empty()) {
             (false, false) => Ok(Web::Files(chain.clone(), key.clone())),
@@ -89,7 +89,7 @@ impl Certificate {
     /// Loads the CA and the certificates at startup.
     pub(crate) fn load(
         paths: &StatePaths,
-        config: &Config,
+        config: &AggregatorConfig,
         now: WallTime,
     ) -> Result<Certificate, ListenError> {
         let (lives, web) = (config.identity, Web::of(config)?);
@@ -311,7 +311,7 @@ mod tests {
         let paths = StatePaths::below(dir.path());
         let authority = Authority::create(&paths.authority, "q", NOW).unwrap();
         issue(&authority, "agg", [&paths.server_chain, &paths.server_key], NOW);
-        let mut config = Config::default();
+        let mut config = AggregatorConfig::default();
         config.http.certificate = dir.path().join("web.crt");
         config.http.key = dir.path().join("web.key");
         issue(&authority, "web", [&config.http.certificate, &config.http.key], days(-300));
@@ -331,7 +331,7 @@ mod tests {
         let authority = Authority::create(&paths.authority, "q", NOW).unwrap();
         let own = [&paths.server_chain, &paths.server_key];
         issue(&authority, "agg", own, NOW);
-        let config = Config::default();
+        let config = AggregatorConfig::default();
         let at = |now| Certificate::load(&paths, &config, now).map_err(|error| chain(&error));
         let certificate = at(NOW).unwrap();
         let subjects = |now| {

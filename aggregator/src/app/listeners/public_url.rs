@@ -1,7 +1,7 @@
 //! The URL under which users reach the HTTP listener, for login links, heartbeats, notifications and rule templates.
 
 use super::Services;
-use crate::config::Config;
+use crate::config::AggregatorConfig;
 use quorate_api::grpc::check::CheckHandler;
 use quorate_api::http::cross_site::Hosts;
 use quorate_api::http::session::Sessions;
@@ -45,7 +45,7 @@ impl PublicUrl {
     }
 
     /// Returns the URL that notifications link to, and makes it the default of `rules.external_url`.
-    pub(crate) fn complete(&self, config: &mut Config) -> Option<DashboardUrl> {
+    pub(crate) fn complete(&self, config: &mut AggregatorConfig) -> Option<DashboardUrl> {
         let candidates = [&config.http.url, &config.rules.external_url, &self.listener];
         let dashboard = candidates.into_iter().find_map(|url| DashboardUrl::parse(url))?;
         if config.rules.external_url.is_empty() {
@@ -88,7 +88,7 @@ mod tests {
             (proxy, other, (proxy, other)),
             ("ops.example", "/q", (listener, "/q")),
         ] {
-            let mut config = Config::default();
+            let mut config = AggregatorConfig::default();
             (config.http.url, config.rules.external_url) = (url.into(), external_url.into());
             let names = ["agg.example".to_owned()];
             let public = PublicUrl::new(&config.http, "0.0.0.0:7444".parse().unwrap(), &names, true);

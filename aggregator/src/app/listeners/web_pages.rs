@@ -1,6 +1,6 @@
 //! Starts and reloads what browsers use besides the monitoring APIs: dashboards, logins and the status page.
 
-use crate::config::AddedConfig;
+use crate::config::AggregatorConfig;
 use quorate_api::http::web_login::LoginSettings;
 use quorate_common::clock::Clock;
 use quorate_common::shutdown::Shutdown;
@@ -21,7 +21,7 @@ impl WebPages {
     pub(crate) fn start(
         sources: Sources,
         clock: &Arc<dyn Clock>,
-        config: &AddedConfig,
+        config: &AggregatorConfig,
         shutdown: &Shutdown,
     ) -> WebPages {
         let dashboards = Catalog::new(sources.2.clone(), clock.clone(), &config.dashboards);
@@ -30,7 +30,7 @@ impl WebPages {
         WebPages { dashboards, login: LoginSettings::new(&config.login), status_page }
     }
 
-    pub(crate) fn configure(&self, config: &AddedConfig) {
+    pub(crate) fn configure(&self, config: &AggregatorConfig) {
         self.dashboards.configure(&config.dashboards);
         self.login.configure(&config.login);
         self.status_page.configure(&config.status_page);

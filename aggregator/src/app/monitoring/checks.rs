@@ -3,35 +3,31 @@
 use crate::app::command::test_routes::alert as firing_alert;
 use crate::app::listeners::{Listeners, Services};
 use crate::app::services::{HealthTask, Parts};
-use crate::config::{AddedConfig, Config};
+use crate::config::AggregatorConfig;
 use quorate_alerting::node_labels;
 use quorate_api::grpc::check::CheckHandler;
-use quorate_checks::{Inputs, OpenWindow, ServiceTask, Settings};
+use quorate_checks::{Dependencies, OpenWindow, ServiceTask};
 use quorate_common::config::{Environment, Loaded, Problem};
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::time::WallTime;
 use quorate_common::program::Failure;
 use quorate_common::shutdown::Shutdown;
 use quorate_notify::matcher::all_match;
-use quorate_probe::CheckDefinition;
+use quorate_probe::CheckConfig;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::sync::watch;
 
 /// Adds the checks of `SERVICE_ENDPOINTS` to the configured ones, and returns the problems of all.
-pub(crate) fn complete(
-    loaded: &mut Loaded<Config>,
-    added: &AddedConfig,
-    environment: &Environment,
-) -> Vec<Problem> {
+pub(crate) fn complete(loaded: &mut Loaded<AggregatorConfig>, environment: &Environment) -> Vec<Problem> {
     let mut problems = Vec::new();
-    match quorate_probe::checks_from_environment(environment) {
+    match CheckConfig::from_environment(environment) {
         Ok(checks) => loaded.value.check.extend(checks),
         Err(error) => problems = error.problems,
     }
     let mut names = BTreeSet::new();
-    for check in &CheckDefinition::zip(&loaded.value.check, &added.check) {
-        let valid = check.validate().and_then(|()| quorate_checks::validate_definition(check));
+    for check in &loaded.value.check {
+        let valid = check.validate().and_then(|()| quorate_checks::validate_central(check));
         let twice = "the name is used twice: rename one, or list both endpoints in `urls`";
         let error = valid.err().or_else(|| (!names.insert(check.name.clone())).then(|| check.error(twice)));
         let key = format!("check.{}", check.name);
@@ -44,16 +40,9 @@ pub(crate) fn complete(
 }
 
 /// The files of checks that cannot be read, for `check-config`. At run time they fail only their own check.
-pub(crate) fn file_problems(loaded: &Loaded<Config>, added: &AddedConfig) -> impl Iterator<Item = Problem> {
-    let errors = CheckDefinition::zip(&loaded.value.check, &added.check)
-        .into_iter()
-        .filter_map(|check| check.verify_files().err());
+pub(crate) fn file_problems(loaded: &Loaded<AggregatorConfig>) -> impl Iterator<Item = Problem> {
+    let errors = loaded.value.check.iter().filter_map(|check| check.verify_files().err());
     errors.map(|error| loaded.problem("aggregator", &format!("check.{}", error.check), &error.to_string()))
-}
-
-/// The reloadable settings.
-pub(crate) fn settings(config: &Config) -> Settings {
-    Settings { checks: config.check.clone(), api: config.api_checks.clone() }
 }
 
 /// Finds the open maintenance window that would mute an alert.
@@ -75,18 +64,18 @@ pub(crate) async fn wire(
     stopped: Option<WallTime>,
     shutdown: &Shutdown,
 ) -> Result<(Services, HealthTask), Failure> {
-    let inputs = Inputs {
-        settings: settings(&reloadable.config),
-        registry: parts.registry.clone(),
-        records: parts.agents.records().clone(),
-        snapshots: parts.verdicts.subscribe(),
-        intake: parts.written.0.clone(),
-        clock: parts.own.clone(),
-        stopped,
-    };
-    let (checks, task) = ServiceTask::open_with(inputs, &reloadable.added.check)
-        .await
-        .map_err(|error| Failure::failed(&error))?;
+    let dependencies = Dependencies::new(
+        parts.registry.clone(),
+        parts.agents.records().clone(),
+        parts.verdicts.subscribe(),
+        parts.written.0.clone(),
+        parts.own.clone(),
+    );
+    let config = &reloadable.config;
+    let (checks, task) =
+        ServiceTask::start(dependencies, config.check.clone(), config.api_checks.clone(), stopped)
+            .await
+            .map_err(|error| Failure::failed(&error))?;
     let task = task.with_maintenance_windows(open_window(&parts));
     shutdown.spawn("services", task.run(shutdown.clone()));
     let (required_down, url) = (checks.required_down(), listeners.page.clone());

@@ -6,7 +6,7 @@ use super::OwnClock;
 use super::database;
 use crate::app::{State, configure, runtime};
 use crate::cli::Common;
-use crate::config::Config;
+use crate::config::AggregatorConfig;
 use quorate_alerting::database::Database;
 use quorate_common::clock::{Clock, SlewedClock};
 use quorate_common::config::Environment;
@@ -46,7 +46,7 @@ pub(crate) fn reset(common: &Common, force: bool, wall: &dyn Clock) -> Result<()
 }
 
 fn reset_state(
-    config: &Config,
+    config: &AggregatorConfig,
     postgres: Option<&Postgres>,
     force: bool,
     now: WallTime,

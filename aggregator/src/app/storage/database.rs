@@ -3,7 +3,7 @@
 //! The file `postgresql` in the state directory records that the state has moved. The database records its CA.
 
 use crate::app::runtime;
-use crate::config::Config;
+use crate::config::AggregatorConfig;
 use quorate_common::atomic_file;
 use quorate_common::error::chain;
 use quorate_common::program::Failure;
@@ -144,7 +144,7 @@ pub(crate) fn follow(services: &crate::app::Services, shutdown: &Shutdown) {
 }
 
 /// The configured database, for a command that needs one.
-pub(crate) fn required(config: &Config, command: &str) -> Result<Postgres, Failure> {
+pub(crate) fn required(config: &AggregatorConfig, command: &str) -> Result<Postgres, Failure> {
     config.postgres()?.ok_or_else(|| {
         Failure::Configuration(format!(
             "`{command}` needs PostgreSQL: set DATABASE_URL or `database.url_file`"

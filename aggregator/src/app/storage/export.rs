@@ -28,7 +28,7 @@ pub(crate) struct Export {
 
 /// Starts the export if it is configured. Call it before anything writes to the store.
 pub(in crate::app) async fn start(
-    Settings { config, added, .. }: &Settings,
+    Settings { config, .. }: &Settings,
     store: &Arc<Db>,
     registry: &Registry,
     clock: &Arc<dyn Clock>,
@@ -50,9 +50,7 @@ pub(in crate::app) async fn start(
     });
     let stats = Arc::new(Stats::new(Signal::Samples));
     let (source, clock, counters) = (Source::new(store.clone(), members), clock.clone(), stats.clone());
-    let http = added.export.samples.clone();
-    let exporter =
-        blocking(move || Exporter::with_http(&destination, &http, source, clock, counters)).await?;
+    let exporter = blocking(move || Exporter::from_config(&destination, source, clock, counters)).await?;
     let exporter = exporter.map_err(Failure::Failed)?;
     let handle = exporter.handle();
     // It outlives the other tasks, so that it can send their last samples.

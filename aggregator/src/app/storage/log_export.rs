@@ -20,7 +20,7 @@ pub(in crate::app) async fn start(
     services: &Services,
     shutdown: &Shutdown,
 ) -> Result<(), Failure> {
-    let (mut config, http) = (log_takeover::destination(&settings.config), &settings.added.export.logs);
+    let mut config = log_takeover::destination(&settings.config);
     config.external_labels.retain(|_, value| !value.is_empty());
     let destination = config.destination();
     if !destination.is_enabled() {
@@ -28,8 +28,7 @@ pub(in crate::app) async fn start(
     }
     tracing::info!(url = destination.redacted_url(), "exporting logs");
     let (clock, stats) = (services.clusters.clock.clone(), Arc::new(Stats::new(Signal::Logs)));
-    let exporter =
-        LogExporter::with_http(&config, http, services.logs.follower(), clock, stats.clone()).await;
+    let exporter = LogExporter::from_config(&config, services.logs.follower(), clock, stats.clone()).await;
     let (mut exporter, stop) = (exporter.map_err(Failure::Configuration)?, shutdown.clone());
     if services.lease.is_some() && log_takeover::read_url(settings).is_some() {
         exporter.enable_read_back();

@@ -6,14 +6,14 @@ use crate::app::alerting::alert;
 use crate::app::ha::leader::{Fleet, Leader};
 use crate::app::ha::shards;
 use crate::app::listeners::Services;
-use crate::config::Config;
+use crate::config::AggregatorConfig;
 use quorate_alerting::log_eval::{Logs, OFFSET_MS_MIN};
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::time::WallTime;
 use quorate_common::program::Failure;
 use quorate_common::shutdown::Shutdown;
 use quorate_db::Schema;
-use quorate_export::logs::{LogDestination, LokiReader};
+use quorate_export::logs::{LogDestinationConfig, LokiReader};
 use quorate_identity::registry::Registry;
 use quorate_logstore::{LogStore, RemoteLogs, Term};
 use quorate_rules::RuleSet;
@@ -97,7 +97,7 @@ pub(in crate::app) fn start(leader: &Leader, services: &Services, shutdown: &Shu
 }
 
 /// `[export.logs]` with the shard's label. An empty value selects the streams without it.
-pub(super) fn destination(config: &Config) -> LogDestination {
+pub(super) fn destination(config: &AggregatorConfig) -> LogDestinationConfig {
     let (mut destination, mut labelled) = (config.export.logs.clone(), config.clone());
     labelled.export.samples.external_labels = destination.external_labels;
     destination.external_labels = shards::external_labels(&labelled);
@@ -105,16 +105,17 @@ pub(super) fn destination(config: &Config) -> LogDestination {
 }
 
 /// The base URL from which exported lines are read back, if they are.
-pub(super) fn read_url(Settings { config, added, .. }: &Settings) -> Option<String> {
-    let own = Some(added.remote_read_logs.url.expose()).filter(|url| !url.is_empty()).map(str::to_owned);
+pub(super) fn read_url(Settings { config, .. }: &Settings) -> Option<String> {
+    let own = Some(config.remote_read_logs.url.expose()).filter(|url| !url.is_empty()).map(str::to_owned);
     own.or_else(|| LokiReader::base_url(config.export.logs.url.expose()))
-        .filter(|_| added.remote_read_logs.enabled)
+        .filter(|_| config.remote_read_logs.enabled)
 }
 
 fn connect(settings: &Settings) -> Result<Option<Arc<dyn RemoteLogs>>, Failure> {
-    let (export, added) = (destination(&settings.config), &settings.added);
+    let config = &settings.config;
+    let export = destination(config);
     let Some(url) = read_url(settings) else {
-        if added.remote_read_logs.enabled && export.destination().is_enabled() {
+        if config.remote_read_logs.enabled && export.destination().is_enabled() {
             let advice = "set `remote_read_logs.url`, or `remote_read_logs.enabled = false`";
             tracing::warn!(
                 class = "action",
@@ -124,7 +125,7 @@ fn connect(settings: &Settings) -> Result<Option<Arc<dyn RemoteLogs>>, Failure> 
         }
         return Ok(None);
     };
-    let reader = LokiReader::new(&export, &added.export.logs, &url, added.remote_read_logs.remote_timeout);
+    let reader = LokiReader::from_config(&export, &url, config.remote_read_logs.remote_timeout);
     Ok(Some(Arc::new(reader.map_err(Failure::Configuration)?)))
 }
 

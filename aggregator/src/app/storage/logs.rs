@@ -3,7 +3,7 @@
 use super::blocking;
 use crate::app::listeners::Services;
 use crate::app::self_metrics::periodic_series;
-use crate::config::Config;
+use crate::config::AggregatorConfig;
 use quorate_common::catalog::{self, MetricDef};
 use quorate_common::clock::Clock;
 use quorate_common::disk::SystemDisk;
@@ -16,7 +16,7 @@ use std::sync::Arc;
 use tonic::service::Routes;
 
 /// Opens the store. A broken directory does not fail this, so that monitoring goes on without logs.
-pub(crate) async fn open(config: &Config, clock: Arc<dyn Clock>) -> Result<Arc<LogStore>, Failure> {
+pub(crate) async fn open(config: &AggregatorConfig, clock: Arc<dyn Clock>) -> Result<Arc<LogStore>, Failure> {
     let (directory, config) = (config.state_dir.join(DIRECTORY), config.logs);
     let opened = blocking(move || LogStore::open(Arc::new(SystemDisk), &directory, config, clock)).await?;
     opened.map(Arc::new).map_err(|error| Failure::failed(&error))

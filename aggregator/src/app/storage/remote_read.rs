@@ -4,13 +4,12 @@ use crate::app::Settings;
 use crate::app::ha::leader::Leader;
 use crate::app::listeners::Services;
 use crate::app::self_metrics::periodic_series;
-use crate::config::Config;
+use crate::config::AggregatorConfig;
 use quorate_common::model::label::Labels;
 use quorate_common::model::time::WallTime;
 use quorate_common::program::Failure;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::{atomic_file, catalog};
-use quorate_export::HttpConfig;
 use quorate_export::remote_read::HttpTransport;
 use quorate_ingest::samples::Value;
 use quorate_query::remote::{Coverage, RemoteStore};
@@ -54,12 +53,12 @@ impl Start {
 
 /// Attaches the coverage to the store. Call it before anything writes to the store.
 pub(in crate::app) fn attach(
-    Settings { config, added, .. }: &Settings,
+    Settings { config, .. }: &Settings,
     store: &Db,
     leader: Option<&Leader>,
     now: WallTime,
 ) -> Result<(), Failure> {
-    let remote = connect(config, &added.remote_read)?;
+    let remote = connect(config)?;
     if remote.is_none() && leader.is_none() {
         return Ok(());
     }
@@ -93,14 +92,14 @@ pub(in crate::app) fn attach(
     Ok(())
 }
 
-fn connect(config: &Config, http: &HttpConfig) -> Result<Option<RemoteStore>, Failure> {
+fn connect(config: &AggregatorConfig) -> Result<Option<RemoteStore>, Failure> {
     let destination = config.remote_read.destination();
     if !destination.is_enabled() {
         return Ok(None);
     }
     tracing::info!(url = destination.redacted_url(), "reading older samples from the remote store");
     let transport =
-        Box::new(HttpTransport::with_http(&config.remote_read, http).map_err(Failure::Configuration)?);
+        Box::new(HttpTransport::from_config(&config.remote_read).map_err(Failure::Configuration)?);
     let labels = crate::app::ha::shards::external_labels(config);
     let store = RemoteStore::new(transport, labels, config.remote_read.read_recent);
     // Without an export, the store has no series by which to tell its own labels from those of another installation.

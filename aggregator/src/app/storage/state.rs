@@ -2,7 +2,7 @@
 
 use super::{database, reserve};
 use crate::app::ha::shards;
-use crate::config::Config;
+use crate::config::AggregatorConfig;
 use quorate_common::lock::StateLock;
 use quorate_common::program::Failure;
 use quorate_db::Postgres;
@@ -21,7 +21,7 @@ pub(crate) struct State {
 
 impl State {
     /// Locks a state directory that has a CA.
-    pub(crate) fn lock(config: &Config) -> Result<StateLock, Failure> {
+    pub(crate) fn lock(config: &AggregatorConfig) -> Result<StateLock, Failure> {
         let paths = StatePaths::below(&config.state_dir);
         if paths.authority.try_exists().is_ok_and(|found| !found) {
             let dir = config.state_dir.display();
@@ -34,7 +34,7 @@ impl State {
 
     /// `lock` is the standby's. `postgres` has passed [`database::check`].
     pub(crate) async fn open(
-        config: &Config,
+        config: &AggregatorConfig,
         postgres: Option<&Postgres>,
         lock: Option<StateLock>,
     ) -> Result<State, Failure> {

@@ -162,7 +162,7 @@ fn check_errors(file: &Path, error: &ConfigError) -> u64 {
 
 fn agent_config(input: &[u8]) -> u64 {
     let file = written("agent", input);
-    match load::<quorate_agent::config::Config>("agent", Some(&file), &Environment::default()) {
+    match load::<quorate_agent::config::AgentConfig>("agent", Some(&file), &Environment::default()) {
         Ok(loaded) => ended(&loaded.value.sample.check(), |()| 1),
         Err(error) => check_errors(&file, &error),
     }
@@ -170,7 +170,11 @@ fn agent_config(input: &[u8]) -> u64 {
 
 fn aggregator_config(input: &[u8]) -> u64 {
     let file = written("aggregator", input);
-    match load::<quorate_aggregator::config::Config>("aggregator", Some(&file), &Environment::default()) {
+    match load::<quorate_aggregator::config::AggregatorConfig>(
+        "aggregator",
+        Some(&file),
+        &Environment::default(),
+    ) {
         Ok(loaded) => ended(&loaded.value.wrong().next().map_or(Ok(()), Err), |()| 1),
         Err(error) => check_errors(&file, &error),
     }

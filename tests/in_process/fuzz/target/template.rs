@@ -33,8 +33,8 @@ const MARKUP: &[&[u8]] =
     &[b"\"", b"\\", b"\n", b"<!here>", b"`", b"://", "\u{10ff22}".as_bytes(), "\u{10ff3c}".as_bytes()];
 
 fn render(kind: &str, key: &str, source: &str, value: &str) -> Result<String, String> {
-    let config = serde_json::from_value(json!({"receiver": {"r": {kind: {}}}})).unwrap();
-    let added = serde_json::from_value(json!({"receiver": {"r": {"template": {key: source}}}})).unwrap();
+    let config =
+        serde_json::from_value(json!({"receiver": {"r": {kind: {},"template": {key: source}}}})).unwrap();
     let alert = Alert {
         id: "a".into(),
         rule: "r".into(),
@@ -52,10 +52,7 @@ fn render(kind: &str, key: &str, source: &str, value: &str) -> Result<String, St
     };
     let page =
         Page { kind: Kind::Firing, alerts: vec![Arc::new(alert)], ..Page::test(&"r".into(), WallTime(0)) };
-    Templates::load(&config, &added, None)
-        .preview(&page)
-        .pop()
-        .map_or(Ok(String::new()), |(_, result)| result)
+    Templates::from_config(&config, None).preview(&page).pop().map_or(Ok(String::new()), |(_, result)| result)
 }
 
 fn template(input: &[u8]) -> u64 {

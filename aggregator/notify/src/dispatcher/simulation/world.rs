@@ -57,7 +57,7 @@ const ALERTS: usize = 3;
 const LATE_MS: i64 = 5_000;
 
 static OURS: LazyLock<Arc<RoutingConfig>> =
-    LazyLock::new(|| Arc::new(RoutingConfig::new(&toml::from_str(TERMS).unwrap()).unwrap()));
+    LazyLock::new(|| Arc::new(RoutingConfig::from_config(&toml::from_str(TERMS).unwrap()).unwrap()));
 
 /// Event counts.
 #[derive(Debug, Default)]

@@ -158,10 +158,9 @@ fn a_webhook_gets_the_whole_group() {
 
 #[test]
 fn a_template_gets_the_whole_group_without_changing_the_page() {
-    let config = toml::from_str("[receiver.a.ntfy]").unwrap();
-    let added = toml::from_str("[receiver.a.template]\ntitle = 'T'").unwrap();
+    let config = toml::from_str("[receiver.a.ntfy]\n[receiver.a.template]\ntitle = 'T'").unwrap();
     let mut terms = terms("[[route]]\nname = 'r'\nreceivers = ['a', 'b']\ngroup_wait = '0s'");
-    terms.templates = Templates::load(&config, &added, None);
+    terms.templates = Templates::from_config(&config, None);
     let mut rig = Rig::with_terms(terms);
     let check = |rig: &mut Rig, node: &str, rest: &[&str]| {
         let mut pages = rig.pages(2);

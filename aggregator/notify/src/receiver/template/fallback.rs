@@ -45,12 +45,12 @@ struct Failures {
 
 impl ReceiverTemplates {
     pub(super) fn new(
-        receiver: &receiver::Config,
-        config: &Config,
+        receiver: &receiver::ReceiverConfig,
         files: Arc<TemplateFiles>,
         links: Links,
     ) -> ReceiverTemplates {
-        let sources = [(Key::Title, &config.title), (Key::Text, &config.text), (Key::Body, &config.body)];
+        let Config { title, text, body } = &receiver.template;
+        let sources = [(Key::Title, title), (Key::Text, text), (Key::Body, body)];
         let set = sources.into_iter().filter(|(_, source)| !source.is_empty());
         let fields = set.map(|(key, source)| Field::new(key, source, receiver, &files)).collect();
         let (protocol, max_alerts) = (Protocol::of(receiver), receiver.max_alerts);

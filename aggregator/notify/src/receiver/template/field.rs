@@ -5,7 +5,7 @@ use super::files::TemplateFiles;
 use super::functions::TEXT_BYTES_MAX;
 use super::json;
 use super::markup::{Markup, Writer};
-use crate::receiver::Config;
+use crate::receiver::ReceiverConfig;
 use crate::receiver::chat::{ascii_json_len, utf16_len};
 use crate::receiver::escape::{cut, line};
 use quorate_template::{Budget, Template};
@@ -55,20 +55,20 @@ impl Key {
         }
     }
 
-    fn format(self, receiver: &Config) -> Result<Format, &'static str> {
+    fn format(self, receiver: &ReceiverConfig) -> Result<Format, &'static str> {
         use Limit::{AsciiBytes, Bytes, Chars};
         use Markup::{Discord, DiscordTitle, Plain, Slack, Teams, Telegram};
         let (title, text) = match receiver {
-            Config { webhook: Some(_), .. } if self == Key::Body => return Ok(Format::Json),
+            ReceiverConfig { webhook: Some(_), .. } if self == Key::Body => return Ok(Format::Json),
             _ if self == Key::Body => return Err("is only for webhooks"),
-            Config { webhook: Some(_), .. } => return Err("is not for webhooks: set `body` instead"),
-            Config { slack: Some(_), .. } => ((Slack, Chars(1024)), (Slack, Chars(30_000))),
-            Config { telegram: Some(_), .. } => ((Telegram, Chars(512)), (Telegram, Chars(3500))),
-            Config { discord: Some(_), .. } => ((DiscordTitle, Chars(256)), (Discord, Chars(4000))),
-            Config { teams: Some(_), .. } => ((Plain, Chars(512)), (Teams, AsciiBytes(15_000))),
-            Config { ntfy: Some(_), .. } => ((Plain, Bytes(1000)), (Plain, Bytes(4000))),
-            Config { smtp: Some(_), .. } => ((Plain, Chars(900)), (Plain, Bytes(TEXT_BYTES_MAX))),
-            Config { pagerduty: Some(_), .. } => ((Plain, Chars(1024)), (Plain, Bytes(50_000))),
+            ReceiverConfig { webhook: Some(_), .. } => return Err("is not for webhooks: set `body` instead"),
+            ReceiverConfig { slack: Some(_), .. } => ((Slack, Chars(1024)), (Slack, Chars(30_000))),
+            ReceiverConfig { telegram: Some(_), .. } => ((Telegram, Chars(512)), (Telegram, Chars(3500))),
+            ReceiverConfig { discord: Some(_), .. } => ((DiscordTitle, Chars(256)), (Discord, Chars(4000))),
+            ReceiverConfig { teams: Some(_), .. } => ((Plain, Chars(512)), (Teams, AsciiBytes(15_000))),
+            ReceiverConfig { ntfy: Some(_), .. } => ((Plain, Bytes(1000)), (Plain, Bytes(4000))),
+            ReceiverConfig { smtp: Some(_), .. } => ((Plain, Chars(900)), (Plain, Bytes(TEXT_BYTES_MAX))),
+            ReceiverConfig { pagerduty: Some(_), .. } => ((Plain, Chars(1024)), (Plain, Bytes(50_000))),
             _ => return Err("is only for Slack, Telegram, Discord, Teams, ntfy, SMTP and PagerDuty"),
         };
         let (markup, limit) = if self == Key::Title { title } else { text };
@@ -77,7 +77,7 @@ impl Key {
 }
 
 impl Field {
-    pub(super) fn new(key: Key, source: &str, receiver: &Config, files: &TemplateFiles) -> Field {
+    pub(super) fn new(key: Key, source: &str, receiver: &ReceiverConfig, files: &TemplateFiles) -> Field {
         let format = key.format(receiver).map_err(str::to_owned);
         Field { key, parsed: format.and_then(|format| Ok((files.parse(source)?, format))) }
     }

@@ -18,9 +18,8 @@ use std::time::Duration;
 const AT: WallTime = WallTime(1_782_907_200_000_000_000);
 
 fn load(kind: &str, template: Value, files: &[std::path::PathBuf]) -> Templates {
-    let config = serde_json::from_value(json!({"receiver": {"r": {kind: {}}}})).unwrap();
-    let added = json!({"template_files": files, "receiver": {"r": {"template": template}}});
-    Templates::load(&config, &serde_json::from_value(added).unwrap(), None)
+    let config = json!({"template_files": files, "receiver": {"r": {kind: {}, "template": template}}});
+    Templates::from_config(&serde_json::from_value(config).unwrap(), None)
 }
 
 /// A page whose alert has the label `v`.

@@ -12,12 +12,12 @@ use super::{Leader, outage};
 use crate::app::State;
 use crate::app::command::run::open_listeners;
 use crate::app::configuration::reload::{LOOK_EVERY, text};
-use crate::app::configuration::{ConfigSource, Configured, configure_all};
+use crate::app::configuration::{ConfigSource, configure};
 use crate::app::ha::shards;
 use crate::app::listeners::Listeners;
 use crate::app::listeners::local_admin;
 use crate::app::process::write_ready;
-use crate::config::{AddedConfig, Config};
+use crate::config::AggregatorConfig;
 use current::Current;
 use quorate_api::http::server::serve_standby;
 use quorate_common::clock::{Clock, monotonic_us};
@@ -65,8 +65,7 @@ pub(in crate::app) struct Promotion {
 pub(in crate::app) struct Standby<'a> {
     pub(in crate::app) source: &'a mut ConfigSource,
     /// The last valid configuration.
-    pub(in crate::app) loaded: &'a mut Loaded<Config>,
-    pub(in crate::app) added: &'a mut AddedConfig,
+    pub(in crate::app) loaded: &'a mut Loaded<AggregatorConfig>,
     pub(in crate::app) ready_file: Option<&'a Path>,
     pub(in crate::app) hangups: &'a mut Signal,
     pub(in crate::app) log_level: &'a LogLevelHandle,
@@ -94,7 +93,7 @@ impl Standby<'_> {
         let (lock, paths) = (State::lock(&self.loaded.value)?, StatePaths::below(&dir));
         let prepared = campaign::prepare(&postgres, &paths, campaign::FIRST_PREPARE_LIMIT).await?;
         let listeners = open_listeners(&self.loaded.value, &paths, None, self.now()).await?;
-        let mut current = Current::new(self.loaded, self.added, &listeners)?;
+        let mut current = Current::new(self.loaded, &listeners)?;
         self.point_cli(&listeners);
         let timing = Timing { lease: self.loaded.value.ha.lease.duration() };
         let starting = StandbyStatus { text: "standby: starting".to_owned(), ..StandbyStatus::default() };
@@ -199,14 +198,13 @@ impl Standby<'_> {
     fn read(&mut self, listeners: &Listeners) -> Result<Current, String> {
         let common = &mut self.source.common;
         common.config = Service::AGGREGATOR.config(common.config.as_deref(), common.dir.as_deref());
-        let Configured { mut loaded, added } = configure_all(self.source).map_err(text)?;
-        let mut changed = self.loaded.value.needs_restart(&loaded.value);
+        let mut loaded = configure(self.source).map_err(text)?;
+        let changed = self.loaded.value.needs_restart(&loaded.value);
         loaded.value = self.loaded.value.merged(loaded.value);
-        let current = Current::new(&mut loaded, &added, listeners).map_err(text)?;
+        let current = Current::new(&mut loaded, listeners).map_err(text)?;
         let certificate = &listeners.certificate;
         certificate.follow_hosts(self.now()).map_err(|error| chain(&error))?;
         certificate.show(certificate.read(self.now()).map_err(|error| chain(&error))?);
-        self.added.reload(added, &mut changed);
         if !changed.is_empty() {
             let changed = changed.join(", ");
             tracing::warn!(class = "action", changed, "needs a restart");

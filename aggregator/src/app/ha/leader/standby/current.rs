@@ -8,7 +8,7 @@ use crate::app::ha::leader::outage::OutageSettings;
 use crate::app::ha::leader::peers::Peers;
 use crate::app::ha::shards;
 use crate::app::listeners::Listeners;
-use crate::config::{AddedConfig, Config};
+use crate::config::AggregatorConfig;
 use quorate_api::shard::TlsSource;
 use quorate_common::config::Loaded;
 use quorate_common::error::chain;
@@ -29,13 +29,11 @@ pub(super) struct Current {
 
 impl Current {
     pub(super) fn new(
-        loaded: &mut Loaded<Config>,
-        added: &AddedConfig,
+        loaded: &mut Loaded<AggregatorConfig>,
         listeners: &Listeners,
     ) -> Result<Current, Failure> {
         let dashboard = listeners.public_url.complete(&mut loaded.value);
-        let compiled =
-            made(loaded, added, dashboard.as_ref()).map_err(|error| Failure::configuration(&error))?;
+        let compiled = made(loaded, dashboard.as_ref()).map_err(|error| Failure::configuration(&error))?;
         let (config, copy, fallback) = (&loaded.value, loaded.clone(), compiled.1.clone());
         // A file of a receiver may have become unreadable since. The templates are not read again.
         let receivers: SettingsSource = Arc::new(move || match pages::settings(&copy, dashboard.as_ref()) {
@@ -70,7 +68,7 @@ impl Current {
 }
 
 /// Reads the files for each connection, because they are renewed while the aggregator runs.
-fn client_tls(config: &Config) -> TlsSource {
+fn client_tls(config: &AggregatorConfig) -> TlsSource {
     let paths = StatePaths::below(&config.state_dir);
     Arc::new(move || {
         let authority =

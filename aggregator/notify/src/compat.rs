@@ -1,0 +1,61 @@
+//! The released halves of [`NotifyConfig`], and the functions that take them.
+
+#![allow(missing_docs, reason = "each item is documented under its current name")]
+
+pub(crate) mod receiver;
+
+use crate::config::{Escalation, Inhibit, NotifyConfig, Route, TimeInterval, Window};
+use crate::egress;
+use crate::receiver::DashboardUrl;
+use crate::receiver::template::Templates;
+use crate::routing::{RoutingConfig, RoutingError};
+use quorate_common::config_subset;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+config_subset! {
+    #[doc(hidden)]
+    #[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
+    #[serde(default, deny_unknown_fields)]
+    pub struct Config: NotifyConfig {
+        pub canary: String,
+        pub literal_severity: bool,
+        pub delay_critical: bool,
+        pub egress: egress::Config,
+        pub receiver: BTreeMap<String, receiver::Config> => values,
+        pub route: Vec<Route>,
+        pub escalation: Vec<Escalation>,
+        pub window: Vec<Window>,
+        pub inhibit: Vec<Inhibit>,
+        pub time_interval: Vec<TimeInterval>,
+    }
+}
+
+config_subset! {
+    #[doc(hidden)]
+    #[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
+    #[serde(default, deny_unknown_fields)]
+    #[non_exhaustive]
+    pub struct AddedConfig: NotifyConfig {
+        pub template_files: Vec<PathBuf>,
+        pub receiver: BTreeMap<String, receiver::AddedConfig> => values,
+    }
+}
+
+#[doc(hidden)]
+impl RoutingConfig {
+    pub fn new(config: &Config) -> Result<RoutingConfig, Vec<RoutingError>> {
+        RoutingConfig::from_config(&config.clone().into())
+    }
+}
+
+#[doc(hidden)]
+impl Templates {
+    pub fn load(config: &Config, added: &AddedConfig, dashboard: Option<&DashboardUrl>) -> Templates {
+        let mut joined = config.clone().apply_to(added.clone().into());
+        for (name, receiver) in &mut joined.receiver {
+            *receiver = added.receiver.get(name).cloned().unwrap_or_default().apply_to(receiver.clone());
+        }
+        Templates::from_config(&joined, dashboard)
+    }
+}
