@@ -31,7 +31,7 @@ struct TailMessage<'a> {
     dropped_entries: Option<Value>,
     #[serde(rename = "encodingFlags", skip_serializing_if = "Option::is_none")]
     encoding_flags: Option<[&'static str; 1]>,
-    #[serde(skip_serializing_if = "<[String]>::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<&'a str>,
 }
 
