@@ -8,9 +8,9 @@
 macro_rules! http_section {
     (@default) => { Default::default() };
     (@default $value:expr) => { $value };
-    ($(#[$attribute:meta])* pub struct $name:ident { $($fields:tt)* }) => {
+    ($(#[$attribute:meta])* $visibility:vis struct $name:ident { $($fields:tt)* }) => {
         http_section! {
-            @declare $(#[$attribute])* $name { $($fields)* }
+            @declare $(#[$attribute])* $visibility struct $name { $($fields)* }
             bearer_token: Option<quorate_fetch::SecretText>,
             bearer_token_file: std::path::PathBuf,
             #[serde(deserialize_with = "quorate_fetch::shape::http_headers")]
@@ -24,13 +24,13 @@ macro_rules! http_section {
         }
     };
     (
-        @declare $(#[$attribute:meta])* $name:ident {
+        @declare $(#[$attribute:meta])* $visibility:vis struct $name:ident {
             $($(#[$field_attribute:meta])* pub $field:ident: $kind:ty $(= $default:expr)?,)*
         }
         $($(#[$option_attribute:meta])* $option:ident: $option_kind:ty,)*
     ) => {
         $(#[$attribute])*
-        pub struct $name {
+        $visibility struct $name {
             $($(#[$field_attribute])* pub $field: $kind,)*
             $(
                 $(#[$option_attribute])*
