@@ -45,7 +45,7 @@ impl Transport {
     }
 
     pub(super) fn was_asked_for_credentials(&self) -> bool {
-        matches!(self.state().head[..], [b'R', _, _, _, _, 0, 0, 0, 1..])
+        matches!(self.state().head[..], [b'R', _, _, _, _, 0, 0, 0, 1..=255])
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
