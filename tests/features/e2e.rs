@@ -14,6 +14,7 @@ mod explain;
 mod flapping;
 mod fleet;
 mod gap;
+mod grpc;
 mod host_paths;
 mod identity;
 mod liveness;

@@ -4,10 +4,12 @@
 //!   common/src/catalog.rs ─────────────────────→ docs/reference/metrics.md
 //!   Default + `///` of every Config struct ──┬─→ docs/reference/config.md
 //!                                            └─→ deploy/config/*.toml
+//!   the protocol and the role table ───────────→ docs/reference/grpc.md
 //!   the HTTP handlers ─────────────────────────→ aggregator/web/openapi.json
 //! ```
 
 mod config;
+mod grpc;
 mod metrics;
 mod openapi;
 mod options;
@@ -26,6 +28,7 @@ fn documents(tree: &Tree) -> Vec<(String, String)> {
     let mut all = vec![
         ("docs/reference/metrics.md".to_owned(), metrics::document(tree)),
         ("docs/reference/config.md".to_owned(), config::document(tree)),
+        ("docs/reference/grpc.md".to_owned(), grpc::document()),
         ("aggregator/web/openapi.json".to_owned(), openapi::document()),
     ];
     all.extend(options::PROGRAMS.iter().map(|program| {

@@ -144,6 +144,15 @@ fn warns_of_gaps_that_may_affect_the_query() {
     (0..2).for_each(|_| pushed.push_to(&mut batch, ""));
     let source = MemorySource(vec![batch]);
     let warnings = |selector: &str, from: i64, to: i64| {
+        let details = crate::gap_warning_details(
+            &[&Selector::parse(selector).unwrap()],
+            &source,
+            from * SECOND..to * SECOND,
+        );
+        for warning in &details {
+            let summary = warning.loss.as_deref().unwrap();
+            assert!(warning.text.starts_with(summary) && !summary.contains("raise the quota"), "{warning:?}");
+        }
         gap_warnings(&[&Selector::parse(selector).unwrap()], &source, from * SECOND..to * SECOND)
     };
     assert_eq!(

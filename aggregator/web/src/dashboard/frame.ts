@@ -78,8 +78,17 @@ export function reducerOf(id: string): Reducer {
   return lookUp(REDUCERS, id) ?? refuse(`the calculation "${id}"`);
 }
 
+export class UnsupportedError extends Error {
+  readonly feature: string;
+
+  constructor(feature: string) {
+    super(`Not supported: ${feature}.`);
+    this.feature = feature;
+  }
+}
+
 export function refuse(what: string): never {
-  throw new Error(`Not supported: ${what}.`);
+  throw new UnsupportedError(what);
 }
 
 export function named(frame: Frame, name: unknown): Field | undefined {

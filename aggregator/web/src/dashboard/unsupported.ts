@@ -1,5 +1,6 @@
 // Lists what a dashboard uses that Quorate does not support.
 import { SCHEMES } from "./colors";
+import { UnsupportedError } from "./frame";
 import { DATE_FORMATS, formatsIn } from "./interpolate";
 import { get, object, objects, text, texts, unique, type Json } from "./json";
 import { modernize } from "./legacy";
@@ -169,6 +170,6 @@ function problemOfTransformation(transformation: Json): string[] {
     transform([[{ name: "", type: "number", refId: "", values: [] }]], [transformation]);
     return [];
   } catch (error) {
-    return [(error as Error).message.replace(/^Not supported: (.*)\.$/, "$1")];
+    return [error instanceof UnsupportedError ? error.feature : (error as Error).message];
   }
 }

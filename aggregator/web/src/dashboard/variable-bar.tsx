@@ -35,7 +35,7 @@ export function VariablePickers({ variables }: { variables: Variables }): JSX.El
 }
 
 export function VariableErrors({ variables }: { variables: Variables }): JSX.Element {
-  const failed = variables.list.filter(({ error }) => error && !error.startsWith("Not supported"));
+  const failed = variables.list.filter(({ error, isUnsupported }) => error && !isUnsupported);
   const messages = [
     ...failed.map(({ name, error }) => `Variable ${name}: ${error}`),
     ...(variables.warnings ?? []).map((warning) => `A variable may lack values: ${warning}`),

@@ -19,6 +19,8 @@ import { isVisible } from "./visibility";
 export interface Variable extends Choice {
   name: string;
   definition: Json;
+  /** The dashboard already lists it among its unsupported parts. */
+  isUnsupported?: boolean;
 }
 
 export interface Variables {
@@ -150,7 +152,8 @@ function resolveAll(model: Json, range: TimeRange, load: Load): Variables {
   const visit = (name: string, definition: Json): Variable => {
     const known = done.get(name);
     if (known) return known;
-    const blank = { name, definition, options: [], selected: [] };
+    const isUnsupported = Boolean(problemOfVariable(model, definition));
+    const blank = { name, definition, isUnsupported, options: [], selected: [] };
     done.set(name, { ...blank, error: "The variable depends on itself." });
     const needed = dependenciesOf(definition).flatMap((other) => {
       const parent = definitions.get(other);

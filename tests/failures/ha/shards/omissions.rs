@@ -2,6 +2,7 @@
 
 use super::fleet::{Fleet, column};
 use quorate_common::clock::{Clock, SystemClock};
+use quorate_proto::current::{self, rule_service_client::RuleServiceClient};
 use quorate_proto::v1::{self, log_service_client::LogServiceClient};
 use quorate_tests::pair::until_leading;
 use quorate_tests::wait::{eventually, require};
@@ -11,6 +12,25 @@ use std::time::Duration;
 async fn anonymous_health_names_no_shard(address: &str) {
     let bare = quorate_tests::http::ask(address, "GET /health HTTP/1.0", "").await;
     assert!(!bare.head.contains("east") && !bare.body.contains("east"), "{bare:?}");
+}
+
+async fn grpc_responses_name_the_other_shard(fleet: &Fleet) {
+    let mut rules = RuleServiceClient::new(fleet.main.channel.clone());
+    let rule = rules.get_rule(v1::GetRuleRequest { rule_id: "NodeDown".into() }).await.unwrap();
+    assert_eq!(rule.metadata().get("quorate-omitted-shards").unwrap(), "east");
+    assert_eq!(rule.into_inner().shard_omission.unwrap().shards, ["east"]);
+
+    let mut logs = current::log_service_client::LogServiceClient::new(fleet.main.channel.clone());
+    let request = v1::QueryLogsRequest { query: r#"{job="a"}"#.into(), ..Default::default() };
+    let first = logs.query_logs(request).await.unwrap().into_inner().message().await.unwrap().unwrap();
+    let omission = first.shard_omission.unwrap();
+    assert_eq!(omission.shards, ["east"]);
+    assert_eq!(first.warnings.last(), Some(&omission.note));
+
+    let mut request = v1::ListLogPatternsRequest::default();
+    request.query = r#"{node="db1"}"#.into();
+    let forwarded = logs.list_log_patterns(request).await.unwrap();
+    assert!(!forwarded.metadata().contains_key("quorate-omitted-shards"));
 }
 
 /// `db1` is on `east`, and `web1` and `web2` on `default`.
@@ -66,7 +86,11 @@ pub(super) async fn every_partial_result_names_the_other_shard(fleet: &Fleet) {
     }
     let tail = fleet.http(main, "GET /loki/api/v1/tail?query=%7Bnode=%22db1%22%7D", "").await;
     assert!(tail.status == 400 && tail.body.starts_with("shard east has these logs"), "{}", tail.body);
+    grpc_responses_name_the_other_shard(fleet).await;
+    commands_warn_once(fleet).await;
+}
 
+async fn commands_warn_once(fleet: &Fleet) {
     for (command, code, note) in [
         ("services", 0, "lacks the services of shard east"),
         ("services vacuum", 1, "lacks the services of shard east"),
