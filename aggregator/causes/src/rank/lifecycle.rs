@@ -13,8 +13,7 @@ use std::ops::Range;
 const REACH: Reach = Reach { half_life: 15.0, delay: 5.0 };
 /// A process that ends younger than this was a job.
 const AGE_MIN_S: f64 = 20.0;
-/// The strength of three restarts or more.
-const LOOP: f64 = 0.86;
+const LOOP_RESTARTS_MIN: u64 = 3;
 /// What a client sees of a server that has gone.
 const LOST_CONNECTION: [&str; 5] =
     ["refused", "reset by peer", "connection closed", "connection reset", "broken pipe"];
@@ -45,9 +44,9 @@ pub(super) fn candidates(ranker: &Ranker<'_>, groups: &[Group<'_>]) -> Vec<Candi
         let suspended = or_if(has_waited, Relation(0.85, "a request timed out when it was suspended"));
         let findings = [
             exit(ranker, group).map(|found| (found, ended)),
-            restarts(ranker, group, relation == SAME_SERVICE).map(|found| {
+            restarts(ranker, group, relation == SAME_SERVICE).map(|(found, count)| {
                 // One restart beside a failure is common.
-                let is_loop = found.strength == LOOP
+                let is_loop = count >= LOOP_RESTARTS_MIN
                     && found.when.start > facts.window.earliest - 2.0 * REACH.half_life;
                 (found, if is_loop || restarted == EFFECT { restarted } else { relation })
             }),
@@ -98,7 +97,8 @@ fn exit(ranker: &Ranker<'_>, group: &Group<'_>) -> Option<Finding> {
     Some(Finding { metric: "num_procs", text, when: before.at..after.at, strength })
 }
 
-fn restarts(ranker: &Ranker<'_>, group: &Group<'_>, is_own: bool) -> Option<Finding> {
+/// Also returns their number.
+fn restarts(ranker: &Ranker<'_>, group: &Group<'_>, is_own: bool) -> Option<(Finding, u64)> {
     let (window, metric) = (&ranker.facts.window, "oldest_start_time_seconds");
     let starts = steps(group.points(metric), window.until, |one, next| next > one + 1.0);
     let is_job = starts.first().is_some_and(|(before, _)| before.at - before.value < AGE_MIN_S);
@@ -109,19 +109,21 @@ fn restarts(ranker: &Ranker<'_>, group: &Group<'_>, is_own: bool) -> Option<Find
     if !is_own && (is_job || recent.len() < starts.len()) {
         return None;
     }
-    Some(match recent.len() as u64 {
+    let count = recent.len() as u64;
+    let finding = match count {
         1 => Finding { metric, text: "was restarted".to_owned(), when: first..last, strength: 0.7 },
         // The first exit came before the first restart.
-        count => {
+        _ => {
             let text = format!("was restarted {}, first", times(count));
             Finding {
                 metric,
                 text,
                 when: first - REACH.half_life.min((last - first) / (count - 1) as f64)..last,
-                strength: if count > 2 { LOOP } else { 0.75 },
+                strength: if count >= LOOP_RESTARTS_MIN { 0.86 } else { 0.75 },
             }
         }
-    })
+    };
+    Some((finding, count))
 }
 
 fn suspension(ranker: &Ranker<'_>, group: &Group<'_>) -> Option<Finding> {

@@ -4,8 +4,6 @@ use quorate_fetch::{FetchError, reason};
 use std::time::Duration;
 use std::{fmt, io};
 
-pub(super) const NO_TLS: &str = "the server does not support TLS";
-
 /// Why one address cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Failure {
@@ -19,6 +17,8 @@ pub(super) enum Failure {
     Protocol,
     #[error("{0}")]
     Tls(String),
+    #[error("the server does not support TLS")]
+    NoTls,
     #[error("{message}")]
     Server { code: String, message: String },
     #[error("{reason}")]
@@ -52,7 +52,7 @@ impl Failure {
         match self {
             // pg_hba.conf, and PgBouncer's code for every refusal.
             Failure::Server { code, .. } => ["28000", "08P01"].contains(&code.as_str()),
-            other => matches!(other, Failure::Tls(_)),
+            other => matches!(other, Failure::Tls(_) | Failure::NoTls),
         }
     }
 
@@ -71,9 +71,7 @@ impl Failure {
             Failure::Tls(text) if text.contains("valid for") => {
                 "use the certificate's name as the host in the URL, with `hostaddr` if it does not resolve"
             }
-            Failure::Tls(text) if text == NO_TLS => {
-                "turn TLS on in the server or pooler, or change `sslmode`"
-            }
+            Failure::NoTls => "turn TLS on in the server or pooler, or change `sslmode`",
             Failure::Tls(_) => "check `sslmode`, `sslrootcert`, `sslcert` and `sslkey` in the URL",
             Failure::Server { code, message } => match code.as_str() {
                 "28P01" => "check the user and the password in the URL",

@@ -1,7 +1,7 @@
 //! The byte stream to one address: a Unix socket, or TCP with or without TLS.
 
 use super::Config;
-use super::error::{Failure, NO_TLS};
+use super::error::Failure;
 use super::parameters::Parameters;
 use bytes::BytesMut;
 use postgres_protocol::message::frontend;
@@ -81,7 +81,7 @@ impl Transport {
         match stream.read_u8().await.map_err(failed)? {
             b'S' => config.tls.handshake(stream, &config.hosts[endpoint.host].name, address.ip()).await,
             b'N' if encryption == Encryption::IfOffered => Ok(Transport::plain(stream)),
-            b'N' => Err(Failure::Tls(NO_TLS.to_owned())),
+            b'N' => Err(Failure::NoTls),
             b'E' => {
                 Err(Failure::Network("the server failed to start a process for the connection".to_owned()))
             }

@@ -98,7 +98,9 @@ impl Templates {
 
     /// Renders the templates of a page's receiver without sending: each key, with its text or why the default is used.
     pub fn preview(&self, page: &Page) -> Vec<(&'static str, Result<String, String>)> {
-        self.receivers.get(&page.receiver).map(|own| own.render(page, &[], page.at)).unwrap_or_default()
+        let Some(own) = self.receivers.get(&page.receiver) else { return Vec::new() };
+        let results = own.render(page, &[], page.at).into_iter();
+        results.map(|(key, result)| (key, result.map_err(|error| error.to_string()))).collect()
     }
 
     /// Whether a receiver has a template.

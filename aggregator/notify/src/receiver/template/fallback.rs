@@ -2,7 +2,7 @@
 
 use super::attempts::{AttemptLog, Attempts, may_be_rejection};
 use super::data::TemplateData;
-use super::field::{Field, Key};
+use super::field::{Field, Key, RenderError};
 use super::files::TemplateFiles;
 use super::{Config, NO_TEXTS, Texts, group};
 use crate::page::{Kind, Page};
@@ -67,7 +67,7 @@ impl ReceiverTemplates {
         page: &Page,
         rest: &[Arc<Alert>],
         now: WallTime,
-    ) -> Vec<(&'static str, Result<String, String>)> {
+    ) -> Vec<(&'static str, Result<String, RenderError>)> {
         let whole = webhook::truncated(&group::whole(page, rest), self.max_alerts);
         let data = TemplateData::new(&whole, &self.links, now);
         let mut notes = caveats(page);
@@ -111,7 +111,7 @@ impl ReceiverTemplates {
                 Key::Text => &mut texts.text,
                 Key::Body => &mut texts.body,
             };
-            let record = |cause: String| {
+            let record = |cause: RenderError| {
                 self.record(page, format!("`template.{key}` {}", field.without_values(&cause)));
             };
             *slot = result.map_err(record).ok();

@@ -76,6 +76,16 @@ impl Key {
     }
 }
 
+/// Why the default is sent instead of a template.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(super) enum RenderError {
+    #[error("failed: {0}")]
+    Execution(String),
+    /// The template or its result cannot be used.
+    #[error("{0}")]
+    Unusable(String),
+}
+
 impl Field {
     pub(super) fn new(key: Key, source: &str, receiver: &ReceiverConfig, files: &TemplateFiles) -> Field {
         let format = key.format(receiver).map_err(str::to_owned);
@@ -89,9 +99,13 @@ impl Field {
 
     /// The cause of a failure for the log and `TemplateFailing`. An error during execution can quote a value, which
     /// in a body may be an API key.
-    pub(super) fn without_values<'a>(&self, cause: &'a str) -> &'a str {
-        let may_quote_key = self.key == Key::Body && cause.starts_with("failed: ");
-        if may_quote_key { "failed: run `test-routes --preview` to see the cause" } else { cause }
+    pub(super) fn without_values(&self, cause: &RenderError) -> String {
+        match (self.key, cause) {
+            (Key::Body, RenderError::Execution(_)) => {
+                "failed: run `test-routes --preview` to see the cause".to_owned()
+            }
+            _ => cause.to_string(),
+        }
     }
 
     /// The escaped result, or why it is not usable. `notes` follow it, unless they are already a word of a title.
@@ -100,14 +114,17 @@ impl Field {
         files: &TemplateFiles,
         data: &TemplateData,
         notes: &[String],
-    ) -> Result<String, String> {
-        let (template, format) = self.parsed.as_ref().map_err(Clone::clone)?;
+    ) -> Result<String, RenderError> {
+        let (template, format) =
+            self.parsed.as_ref().map_err(|problem| RenderError::Unusable(problem.clone()))?;
         let parts = template.render_parts(files.library(), data, &mut Budget::new(TEXT_BYTES_MAX));
-        let parts = parts.map_err(|error| format!("failed: {}", cut(&line(&error), ERROR_CHARS_MAX)))?;
-        let Format::Text(markup, limit) = *format else { return json::document(&parts) };
+        let parts = parts.map_err(|error| RenderError::Execution(cut(&line(&error), ERROR_CHARS_MAX)))?;
+        let Format::Text(markup, limit) = *format else {
+            return json::document(&parts).map_err(RenderError::Unusable);
+        };
         let mut writer = Writer::new(markup, &parts);
         if writer.is_empty() {
-            return Err("gives an empty result".to_owned());
+            return Err(RenderError::Unusable("gives an empty result".to_owned()));
         }
         if self.key == Key::Title {
             let mut title = line(&writer.finish());
@@ -116,10 +133,10 @@ impl Field {
                     title = format!("{title} ({note})");
                 }
             }
-            return limit.check(title);
+            return limit.check(title).map_err(RenderError::Unusable);
         }
         notes.iter().for_each(|note| writer.data(&format!("\n\nNote: {note}")));
-        limit.check(writer.finish())
+        limit.check(writer.finish()).map_err(RenderError::Unusable)
     }
 }
 
