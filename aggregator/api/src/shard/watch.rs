@@ -255,7 +255,7 @@ impl FleetState for Alerts {
                 changes.removed_alerts.iter().for_each(|id| drop(known.remove(id)));
                 Update::Changes(Bytes::copy_from_slice(message))
             }
-            None => Update::Nothing,
+            _ => Update::Nothing,
         })
     }
 
