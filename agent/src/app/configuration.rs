@@ -48,7 +48,7 @@ pub(super) fn check(common: &Common) -> Result<(), Failure> {
     let loaded = account::run_as(owner.as_ref(), || {
         load_with_drop_ins::<AgentConfig>("agent", common.config.as_deref(), &Environment::capture())
             .and_then(|loaded| loaded.value.scrape.resolved(&loaded).map(|_| loaded))
-            .and_then(|loaded| crate::check::verify_files(&&loaded.value.check).map(|()| loaded))
+            .and_then(|loaded| crate::check::verify_files(&loaded.value.check).map(|()| loaded))
             .map_err(|error| Failure::configuration(&error))
     })?;
     Service::AGENT.describe_config(&loaded.files).iter().for_each(|line| print(line));

@@ -74,7 +74,7 @@ impl Reload {
         // The default file may have been created since the start.
         self.common.config = Service::AGENT.config(self.common.config.as_deref(), self.common.dir.as_deref());
         // As `check-config` does, whose verdict `systemctl reload` reports.
-        let verify = |new: AgentConfig| crate::check::verify_files(&&new.check).map(|()| new);
+        let verify = |new: AgentConfig| crate::check::verify_files(&new.check).map(|()| new);
         match configure(&self.common)
             .and_then(|new| verify(new).map_err(|error| Failure::configuration(&error)))
         {
