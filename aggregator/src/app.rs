@@ -202,9 +202,7 @@ async fn build(
     let (alerts, alerting) = alert::open(&Location::new(postgres, &paths.alerts), sources).await?;
     let evidence = evidence::inputs(&alerts, verdicts.subscribe(), agents.clone(), store, clock.clone());
     let sources = pages::Sources { rules: rules.in_force(), evidence, registry: registry.clone() };
-    let (notify, paging) =
-        pages::open(settings.pages.clone(), &settings.config.notify, leader.as_ref(), &alerts, sources)
-            .await?;
+    let (notify, paging) = pages::open(&settings, leader.as_ref(), &alerts, sources).await?;
     let parts = Parts {
         paths,
         registry,

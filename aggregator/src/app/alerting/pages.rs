@@ -173,9 +173,8 @@ pub(crate) struct Sources {
 }
 
 /// Loads the stored evidence and notification state.
-pub(crate) async fn open(
-    settings: Settings,
-    config: &NotifyConfig,
+pub(in crate::app) async fn open(
+    reloadable: &crate::app::Settings,
     leader: Option<&Leader>,
     alerts: &Alerts,
     Sources { rules, evidence, registry }: Sources,
@@ -190,7 +189,8 @@ pub(crate) async fn open(
     let inputs = Inputs { transitions, nodes: nodes.subscribe(), judged: rule_status, clock };
     let (gate, removed) = (NotifyGate::new(leader), RemovedChecks::default());
     let causes = Notifications::default();
-    causes.set_config(config);
+    causes.set_config(&reloadable.config.notify);
+    let settings = reloadable.pages.clone();
     // Causes are added after the wait for evidence, which gives their ranking that time too.
     let opened = task::open(witness.before(causes.wrap(removed.wrap(gate.wrap(settings)))), inputs).await;
     let (handle, owner) = opened.map_err(|error| Failure::failed(&error))?;
