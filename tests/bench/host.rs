@@ -29,13 +29,14 @@ pub fn plan(aggregator: &Path) -> anyhow::Result<Plan> {
     })
 }
 
-/// Quorate's figures, with the peer's if it ran.
+/// Quorate's figures, with the peer's if it ran. The limits then follow the peer.
 pub fn agent_figures(outcome: &agent::Outcome) -> Vec<Figure> {
-    let cpu = Figure::new("agent.cpu_ms_per_s", outcome.cpu_ms_per_s, "ms/s").goal(5.0);
+    let cpu_max = outcome.peer_cpu_ms_per_s.map_or(5.0, |peer| 0.4 * peer);
+    let cpu = Figure::new("agent.cpu_ms_per_s", outcome.cpu_ms_per_s, "ms/s").goal(cpu_max);
     let figures = [
         cpu.peer(PEER_EXPORTER, outcome.peer_cpu_ms_per_s),
         Figure::new("agent.pss_mib", outcome.pss_mib, "MiB")
-            .goal(15.0)
+            .goal(outcome.peer_pss_mib.unwrap_or(15.0))
             .peer(PEER_EXPORTER, outcome.peer_pss_mib),
         Figure::new("agent.burner_found", f64::from(outcome.found), "of 20").goal(20.0),
         Figure::new("agent.samples_per_s", outcome.samples_per_s, "samples/s"),
