@@ -44,6 +44,7 @@ fn new_items_can_grow() {
 }
 
 #[test]
+#[allow(clippy::disallowed_methods, reason = "`make documents` sets the variable")]
 fn generated_files_are_up_to_date() {
     let mut lines: Vec<String> =
         added(&Tree::ours(), RELEASED).iter().map(|item| item.line() + "\n").collect();
