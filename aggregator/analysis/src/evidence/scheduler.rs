@@ -210,11 +210,11 @@ mod tests {
         let mut scheduler = Scheduler::default();
         let storm: Vec<String> = (0..300).map(|id| format!("a{id} n{} firing", id % 3)).collect();
         assert_eq!(scheduler.update(&alerts(&storm.join(", ")), up, at(0)), []);
-        assert_eq!(scheduler.take_due(), ["n0".into(), "n1".into(), "n2".into()]);
+        assert_eq!(scheduler.take_due(), [Arc::<str>::from("n0"), "n1".into(), "n2".into()]);
         let summary = EvidenceSummary { key: "k".into(), lines: "l".into(), was_up: true };
         let late = format!("{}, late n0 pending", storm.join(", "));
         assert_eq!(scheduler.update(&alerts(&late), up, at(1)), []);
-        assert_eq!(scheduler.take_due(), [], "it is being asked");
+        assert!(scheduler.take_due().is_empty(), "it is being asked");
         assert_eq!(scheduler.answered(&"n0".into(), &summary, at(2)).len(), 101);
         let later = format!("{late}, later n0 pending");
         let shared = scheduler.update(&alerts(&later), up, at(16));
@@ -223,7 +223,7 @@ mod tests {
             [(EvidenceSubject { alert: "later".into(), occasion: Occasion::Pending }, summary)]
         );
         scheduler.update(&alerts(&format!("{later}, last n0 pending")), up, at(17));
-        assert_eq!(scheduler.take_due(), ["n0".into()], "what it said is too old");
+        assert_eq!(scheduler.take_due(), [Arc::<str>::from("n0")], "what it said is too old");
     }
 
     #[test]
@@ -317,7 +317,7 @@ mod tests {
         scheduler.update(&alerts(&storm.join(", ")), up, at(0));
         assert_eq!((scheduler.take_due().len(), scheduler.take_due().len()), (TOGETHER, 0));
         scheduler.answered(&"n10".into(), &EvidenceSummary::default(), at(1));
-        assert_eq!(scheduler.take_due(), ["n14".into()]);
+        assert_eq!(scheduler.take_due(), [Arc::<str>::from("n14")]);
     }
 
     #[test]
