@@ -2,7 +2,7 @@
 //!
 //! There is no public suffix list. A cookie for a top-level domain, or for one such as `co.uk`, is refused by its form.
 
-use cookie_store::{CookieStore, RawCookie};
+use cookie_store::{Cookie, CookieStore, RawCookie};
 use http::header::{COOKIE, SET_COOKIE};
 use http::{HeaderMap, HeaderValue};
 use std::cmp::Reverse;
@@ -22,7 +22,11 @@ impl CookieJar {
     /// Stores the cookies of a response from `url`.
     pub(crate) fn store(&mut self, url: &Url, response: &HeaderMap) {
         for cookie in response.get_all(SET_COOKIE).into_iter().filter_map(|line| parse(line, url)) {
-            if self.0.iter_any().count() < COOKIES_MAX {
+            let is_known =
+                |new: Cookie<'_>| self.0.contains_any(&String::from(&new.domain), &new.path, new.name());
+            if self.0.iter_any().count() < COOKIES_MAX
+                || Cookie::try_from_raw_cookie(&cookie, url).is_ok_and(is_known)
+            {
                 // It refuses one that has expired or is for another domain.
                 self.0.insert_raw(&cookie, url).ok();
             }
@@ -44,7 +48,9 @@ impl CookieJar {
         if cookies.is_empty() {
             return;
         }
-        cookies.sort_by_key(|cookie| (Reverse(cookie.path.len()), cookie.name().to_owned()));
+        cookies.sort_by_key(|cookie| {
+            (Reverse(cookie.path.len()), cookie.name().to_owned(), String::from(&cookie.domain))
+        });
         let lines: Vec<String> = request.get_all(COOKIE).into_iter().map(to_text).collect();
         let is_replaced =
             |pair: &str| cookies.iter().any(|cookie| pair.split('=').next() == Some(cookie.name()));
@@ -60,7 +66,11 @@ impl CookieJar {
 
 /// `None` for a cookie that a browser would refuse.
 fn parse(line: &HeaderValue, url: &Url) -> Option<RawCookie<'static>> {
-    let mut cookie = RawCookie::parse(to_text(line)).ok()?;
+    let line = to_text(line);
+    let (pair, attributes) = line.split_once(';').unwrap_or((&line, ""));
+    // The library ignores an expiry whose zone is not spelt GMT.
+    let attributes = attributes.replace(" UTC", " GMT").replace(" -0000", " GMT").replace(" +0000", " GMT");
+    let mut cookie = RawCookie::parse(format!("{pair};{attributes}")).ok()?;
     let is_host_bound = cookie.name().starts_with("__Host-");
     let needs_secure = is_host_bound || cookie.name().starts_with("__Secure-");
     let is_refused = cookie.name().chars().chain(cookie.value().chars()).count() >= COOKIE_BYTES_MAX
@@ -129,6 +139,7 @@ mod tests {
             ("http://h/", "a=1; expires=Wed, 31-Dec-25 23:59:59 GMT", "http://h/", false),
             ("http://h/", "a=1; expires=Wed Dec 31 23:59:59 2025", "http://h/", false),
             ("http://h/", "a=1; expires=Fri, 01-Jan-2100 00:00:01 GMT", "http://h/", true),
+            ("http://h/", "a=1; expires=Thu, 01 Jan 1970 00:00:00 -0000", "http://h/", false),
             ("http://h/", "a=1; expires=never", "http://h/", true),
         ] {
             assert_eq!(!sent(from, &[line], to, None).is_empty(), is_sent, "{from} {line} {to}");

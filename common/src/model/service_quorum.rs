@@ -146,6 +146,8 @@ pub struct QuorumMemory {
     pub peers: Vec<Peer>,
     /// The declared node at which each member has responded, by member ID.
     pub nodes: BTreeMap<String, String>,
+    /// The votes with which the member on each node last worked, if it had several.
+    pub weights: BTreeMap<String, u32>,
     /// The IDs of the members that have split off.
     pub strays: BTreeSet<String>,
     /// The vantage points to which some member has responded.

@@ -197,6 +197,15 @@ def weights(lab: Lab, galera: Galera) -> None:
     lab.expect_safe(*lab.hosts[1:], clean=False)
 
 
+@scenario(Galera)
+def heavy_joiner(lab: Lab, galera: Galera) -> None:
+    lab.apply(galera.outweigh, lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="2 of 5 votes")
+    lab.stop(lab.hosts[0])
+    lab.judge()
+    lab.expect_unsafe(lab.hosts[0], reason="may be rejoining")
+
+
 @scenario(Galera, start=False)
 def arbitrator(lab: Lab, galera: Galera) -> None:
     galera.arbitrator = lab.hosts[2]

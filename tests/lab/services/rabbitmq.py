@@ -3,7 +3,6 @@
 import base64
 import os
 from collections.abc import Sequence
-from contextlib import suppress
 from typing import Any
 
 import pika

@@ -16,6 +16,8 @@ pub struct Survey<'a> {
     pub members: &'a [Peer],
     /// The number of declared nodes; 0 if there are none.
     pub declared: usize,
+    /// The most votes with which a member last worked, also if the service has dropped it since.
+    pub weight_max: u32,
 }
 
 /// Whether a client's write commits.
@@ -71,7 +73,7 @@ pub struct Assessment {
 impl<'a> Survey<'a> {
     /// A survey.
     pub fn new(views: &'a [&'a View], members: &'a [Peer]) -> Survey<'a> {
-        Survey { views, members, declared: 0 }
+        Survey { views, members, declared: 0, weight_max: 1 }
     }
 
     /// One member's view.

@@ -89,7 +89,7 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     if let Some(heaviest) = serving.max_by_key(|member| {
         (member.details.cluster_weight, !member.view.has_doubtful_members, member.view.members.len())
     }) {
-        require_weight(&heaviest.details, &members, survey.declared, &mut assessment);
+        require_weight(&heaviest.details, &members, survey, &mut assessment);
     }
     let is_writable = |Member { details, .. }: &&Member<'_>| {
         details.state == State::Synced && details.refusal.is_none() && !details.is_in_maintenance
@@ -121,7 +121,12 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     Ok(assessment)
 }
 
-fn require_weight(component: &Details, members: &[Member<'_>], declared: usize, assessment: &mut Assessment) {
+fn require_weight(
+    component: &Details,
+    members: &[Member<'_>],
+    survey: &Survey<'_>,
+    assessment: &mut Assessment,
+) {
     let weights = assessment.members.iter().map(|standing| (&*standing.peer.id, standing.peer.votes));
     let mut votes = Requirement::majority("votes", weights);
     let known = members.iter().fold(0_u32, |sum, member| sum.saturating_add(member.details.weight));
@@ -143,9 +148,9 @@ fn require_weight(component: &Details, members: &[Member<'_>], declared: usize, 
     }
     let need = |total: u32| (total / 2 + 1).saturating_sub(assumed).max(1);
     // A starting member gets its vote before it opens its SQL port, so one that looks dead may vote at any moment.
-    let joiner_weight = members.iter().map(|member| member.details.weight).fold(1, u32::max);
+    let joiner_weight = members.iter().map(|member| member.details.weight).fold(survey.weight_max, u32::max);
     let totals = (1..).map(|joiners| total.saturating_add(joiner_weight.saturating_mul(joiners)));
-    votes.needs_with_joiners = totals.take(declared.max(1)).map(need).collect();
+    votes.needs_with_joiners = totals.take(survey.declared.max(1)).map(need).collect();
     votes.need = need(total);
     let size = assessment.members.len().saturating_add(component.arbitrators as usize);
     if size < component.configured_size {

@@ -23,6 +23,8 @@ pub struct Rows {
     pub columns: Vec<String>,
     /// One value for each column. NULL is empty.
     pub rows: Vec<Vec<String>>,
+    /// The number of rows that are left out because a value is not UTF-8.
+    pub undecodable: usize,
 }
 
 impl PostgresClient {
@@ -41,6 +43,9 @@ impl PostgresClient {
     /// # Errors
     /// The server cannot be reached, or refuses the login.
     pub async fn query(&mut self, sql: &str, trace: &mut Trace) -> Result<Result<Rows, Failure>, Failure> {
+        if let Some(session) = self.idle.take_if(|session| !session.is_reusable()) {
+            session.close().await;
+        }
         // The server may have closed an idle connection, so a failure is retried on a new one.
         if let Some(mut connection) = self.idle.take()
             && let Ok(result) = connection.query(sql).await

@@ -88,6 +88,8 @@ const QUERIES: &[Query] = &[
         ..PLAIN
     },
 ];
+/// With a conversion, one name in another encoding would fail the whole query.
+const NO_CONVERSION: &str = "SET LOCAL client_encoding = 'SQL_ASCII'";
 const IS_GRANTED: &str = "SELECT pg_has_role('pg_read_all_stats', 'usage')";
 /// `setting` would show the collector's own `statement_timeout`.
 const SETTINGS: &str = "SELECT name, CASE name WHEN 'statement_timeout' THEN reset_val ELSE setting END, unit \
@@ -115,7 +117,13 @@ pub(super) async fn collect(
     let (mut left, mut warning) = (timeout * 3 / 4, None);
     let mut ask = async |what: &str, sql: &str| {
         let (limit_ms, start) = ((left / 2).as_millis().max(1), SystemClock.now().boot);
-        let result = client.query(&format!("SET LOCAL statement_timeout = {limit_ms}; {sql}"), trace).await?;
+        let sql = format!("SET LOCAL statement_timeout = {limit_ms}; {NO_CONVERSION}; {sql}");
+        let result = client.query(&sql, trace).await?;
+        if result.as_ref().is_ok_and(|rows| rows.undecodable > 0) {
+            warning.get_or_insert(format!(
+                "{what}* lacks a database or role whose name is not UTF-8: rename it"
+            ));
+        }
         left = left.saturating_sub(SystemClock.now().boot.since(start));
         let result =
             result.map_err(|error| _ = warning.get_or_insert(format!("{what}* is missing: {error}")));

@@ -99,6 +99,7 @@ pub(super) fn observe<'a>(
     let listed = View::most_trusted(sides.main.iter().copied()).map_or(&memory.peers, |view| &view.members);
     let mut survey = Survey::new(&sides.main, listed);
     survey.declared = gatherer.declared.len();
+    survey.weight_max = memory.weights.values().copied().max().unwrap_or(1);
     let mut assessment = adapter.assess(&survey);
     if assessment.members.len() > View::MEMBERS_MAX {
         let limit = View::MEMBERS_MAX;
@@ -128,10 +129,20 @@ pub(super) fn observe<'a>(
     assessment.requirements.iter_mut().for_each(|requirement| requirement.what = text(&requirement.what));
     observation.quorum.rules.requirements = std::mem::take(&mut assessment.requirements);
     Matcher { readings, sides: &sides, memory, gatherer }.list_members(&assessment, &mut observation);
+    remember_weights(&observation.quorum, memory);
     find_broken_links(&sides, &memory.peers, assessment.has_closed_link_ports, gatherer, &mut observation);
     describe_split(&sides, readings, &mut observation);
     observation.doubt_refusal(sides.main.iter().any(|view| view.side.is_some()));
     observation
+}
+
+fn remember_weights(quorum: &ServiceQuorum, memory: &mut QuorumMemory) {
+    let before = std::mem::take(&mut memory.weights);
+    for member in &quorum.members {
+        let works = member.state == VoteState::Voting;
+        let weight = if works { Some(&member.votes) } else { before.get(&member.node) };
+        memory.weights.extend(weight.filter(|votes| **votes > 1).map(|votes| (member.node.clone(), *votes)));
+    }
 }
 
 /// A link to a member that does not respond is part of that member's outage.

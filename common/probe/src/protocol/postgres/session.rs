@@ -21,6 +21,8 @@ const RESULT_BYTES_MAX: usize = 16 << 20;
 const DEFAULT_NAME: &str = "postgres";
 /// The SQLSTATEs of a rejected login. PgBouncer sends 08P01 for an unknown user or database.
 const REJECTIONS: [&str; 6] = ["28000", "28P01", "3D000", "42501", "55000", "08P01"];
+/// The authentication methods Kerberos, GSSAPI and SSPI.
+const UNSUPPORTED_METHODS: [u8; 3] = [2, 7, 9];
 
 pub(crate) struct Login {
     config: Config,
@@ -63,11 +65,15 @@ impl Login {
             Ok((client, connection)) => return Ok(Some(Session { client, connection, transport })),
             Err(error) => error,
         };
-        let was_challenged = transport.failure().is_none() && transport.was_asked_for_credentials();
-        let outcome = match error.code() {
-            Some(state) if !self.has_credentials && REJECTIONS.contains(&state.code()) => Ok(None),
-            None if was_challenged && self.config.get_password().is_none() => Ok(None),
-            None if was_challenged => {
+        let challenge = transport.challenge().filter(|_| transport.failure().is_none());
+        let outcome = match (error.code(), challenge) {
+            (Some(state), _) if !self.has_credentials && REJECTIONS.contains(&state.code()) => Ok(None),
+            (None, Some(_)) if self.config.get_password().is_none() => Ok(None),
+            (None, Some(method)) if UNSUPPORTED_METHODS.contains(&method) => Err(Failure::new(
+                reason::AUTH,
+                "failed to log in: the server asks for GSSAPI or SSPI: check it without a password",
+            )),
+            (None, Some(_)) => {
                 Err(Failure::new(reason::AUTH, format!("failed to log in: {}", chain(&error))))
             }
             _ => Err(explain(&error, &transport)),
@@ -92,8 +98,6 @@ impl Session {
                 None => Err(ended.err().ok_or_else(not_postgres)?),
             },
         };
-        let is_refusal =
-            |error: &DbError| !matches!(error.parsed_severity(), Some(Severity::Fatal | Severity::Panic));
         match result {
             Ok(rows) => rows.map(Ok).ok_or_else(|| too_large(RESULT_BYTES_MAX)),
             Err(error)
@@ -103,6 +107,11 @@ impl Session {
             }
             Err(error) => Err(explain(&error, &self.transport)),
         }
+    }
+
+    /// The library keeps every parameter that a server reports, so a session must not receive without end.
+    pub(crate) fn is_reusable(&self) -> bool {
+        self.transport.total_bytes() < RESULT_BYTES_MAX
     }
 
     /// Sends the goodbye, without which the server logs the session.
@@ -123,10 +132,11 @@ async fn read_rows(client: &Client, sql: &str) -> Result<Option<Rows>, Error> {
                 result.columns = columns.iter().map(|column| column.name().to_owned()).collect();
             }
             SimpleQueryMessage::Row(row) => {
-                // A name in a shared catalog can be in another database's encoding.
-                let text =
-                    |at: usize| row.try_get(at).map_or("\u{fffd}", Option::unwrap_or_default).to_owned();
-                let row: Vec<String> = (0..row.len()).map(text).collect();
+                let text = |at: usize| Some(row.try_get(at).ok()?.unwrap_or_default().to_owned());
+                let Some(row) = (0..row.len()).map(text).collect::<Option<Vec<String>>>() else {
+                    result.undecodable += 1;
+                    continue;
+                };
                 bytes +=
                     size_of_val(&row) + row.iter().map(|text| size_of_val(text) + text.len()).sum::<usize>();
                 result.rows.push(row);
@@ -138,6 +148,13 @@ async fn read_rows(client: &Client, sql: &str) -> Result<Option<Rows>, Error> {
         }
     }
     Ok(Some(result))
+}
+
+/// Whether the session outlives the error. A pooler may send no untranslated severity; class 08 is the connection's.
+fn is_refusal(error: &DbError) -> bool {
+    !matches!(error.parsed_severity(), Some(Severity::Fatal | Severity::Panic))
+        && error.severity() != "FATAL"
+        && !error.code().code().starts_with("08")
 }
 
 fn explain(error: &Error, transport: &Transport) -> Failure {
@@ -176,5 +193,41 @@ mod tests {
             let opened = Login::new(username, None, "").unwrap().open(Box::new(stream)).await;
             assert_eq!(opened.map(|session| session.is_some()).map_err(|failure| failure.reason), expect);
         }
+    }
+
+    async fn query(reply: &[(u8, &[u8])]) -> Result<Result<Rows, Failure>, Failure> {
+        let (client, mut server) = tokio::io::duplex(4096);
+        server.write_all(b"R\0\0\0\x08\0\0\0\0Z\0\0\0\x05I").await.unwrap();
+        let login = Login::new(Some("app"), None, "").unwrap();
+        let mut session = login.open(Box::new(client)).await.unwrap().unwrap();
+        let mut query = pin!(session.query("SELECT 1"));
+        assert!((&mut query).now_or_never().is_none());
+        for (tag, body) in reply {
+            server.write_all(&[&[*tag, 0, 0, 0, body.len() as u8 + 4], *body].concat()).await.unwrap();
+        }
+        query.await
+    }
+
+    #[tokio::test]
+    async fn only_a_fatal_error_ends_the_session() {
+        assert_eq!(
+            query(&[(b'E', b"SERROR\0C42501\0Mx\0\0")]).await.unwrap().unwrap_err().reason,
+            reason::AUTH
+        );
+        assert_eq!(query(&[(b'E', b"SFATAL\0C57P01\0Mx\0\0")]).await.unwrap_err().reason, reason::NOT_READY);
+    }
+
+    #[tokio::test]
+    async fn an_undecodable_row_costs_no_other() {
+        let column = [&b"\0\x01a\0"[..], &[0; 18]].concat();
+        let reply = [
+            (b'T', &column[..]),
+            (b'D', b"\0\x01\0\0\0\x01\xe9"),
+            (b'D', b"\0\x01\0\0\0\x01b"),
+            (b'Z', b"I"),
+        ];
+        let rows = query(&reply).await.unwrap().unwrap();
+        assert_eq!(rows.rows, [["b"]]);
+        assert_eq!(rows.undecodable, 1);
     }
 }

@@ -23,12 +23,20 @@ struct State {
     head: Vec<u8>,
     bytes: usize,
     bytes_max: usize,
+    total_bytes: usize,
     failure: Option<Failure>,
 }
 
 impl Transport {
     pub(super) fn new(stream: Box<dyn Stream>) -> Transport {
-        let state = State { stream, head: Vec::new(), bytes: 0, bytes_max: LOGIN_BYTES_MAX, failure: None };
+        let state = State {
+            stream,
+            head: Vec::new(),
+            bytes: 0,
+            bytes_max: LOGIN_BYTES_MAX,
+            total_bytes: 0,
+            failure: None,
+        };
         Transport(Arc::new(Mutex::new(state)))
     }
 
@@ -44,8 +52,16 @@ impl Transport {
         self.state().failure.clone()
     }
 
-    pub(super) fn was_asked_for_credentials(&self) -> bool {
-        matches!(self.state().head[..], [b'R', _, _, _, _, 0, 0, 0, 1..=255])
+    pub(super) fn total_bytes(&self) -> usize {
+        self.state().total_bytes
+    }
+
+    /// The method with which the server has asked for credentials.
+    pub(super) fn challenge(&self) -> Option<u8> {
+        match self.state().head[..] {
+            [b'R', _, _, _, _, 0, 0, 0, method] if method != 0 => Some(method),
+            _ => None,
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -63,6 +79,7 @@ impl State {
     fn admit(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.head.extend(bytes.iter().take(HEAD_BYTES - self.head.len()));
         self.bytes += bytes.len();
+        self.total_bytes += bytes.len();
         // Text, read as a length, announces a message of gigabytes.
         if self.head.get(1).is_some_and(|byte| *byte != 0) {
             Err(self.fail(not_postgres()))
