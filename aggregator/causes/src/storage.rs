@@ -43,13 +43,15 @@ pub(crate) async fn list_events(
         sql.push(")");
     }
     sql.push(" ORDER BY at_ms DESC, id LIMIT ").push_bind(limit);
-    sql.fetch_all(registry.read_pool()).await?.iter().map(read).collect()
+    sql.fetch_all(registry.shared_pool()).await?.iter().map(read).collect()
 }
 
 /// The event with this ID.
 pub(crate) async fn read_event(registry: &Registry, id: &str) -> Result<Event, RegistryError> {
-    let row =
-        db::query("SELECT * FROM events WHERE id = $1").bind(id).fetch_optional(registry.read_pool()).await?;
+    let row = db::query("SELECT * FROM events WHERE id = $1")
+        .bind(id)
+        .fetch_optional(registry.shared_pool())
+        .await?;
     read(&row.ok_or_else(|| RegistryError::NotFound { what: "event", name: id.chars().take(80).collect() })?)
 }
 
@@ -101,7 +103,7 @@ pub(crate) async fn write_causes(
 /// An alert's ranking, if one is stored.
 pub(crate) async fn read_causes(registry: &Registry, alert: &str) -> Result<Option<String>, RegistryError> {
     let sql = "SELECT body FROM alert_causes WHERE alert = $1";
-    Ok(db::query_scalar::<String>(sql).bind(alert).fetch_optional(registry.read_pool()).await?)
+    Ok(db::query_scalar::<String>(sql).bind(alert).fetch_optional(registry.shared_pool()).await?)
 }
 
 /// Removes the oldest rankings beyond the limits.

@@ -10,7 +10,7 @@ use quorate_identity::registry::{NewCheck, Registry, RegistryError};
 /// The name and JSON definition of each check, by name.
 pub(crate) async fn list_checks(registry: &Registry) -> Result<Vec<(String, String)>, RegistryError> {
     Ok(db::query_as("SELECT name, definition FROM checks ORDER BY name")
-        .fetch_all(registry.read_pool())
+        .fetch_all(registry.shared_pool())
         .await?)
 }
 
@@ -52,7 +52,7 @@ pub(crate) async fn list_heartbeat_tokens(
     registry: &Registry,
 ) -> Result<Vec<(String, [u8; 32])>, RegistryError> {
     let rows = db::query_as("SELECT name, sha256 FROM heartbeat_tokens");
-    let rows: Vec<(String, String)> = rows.fetch_all(registry.read_pool()).await?;
+    let rows: Vec<(String, String)> = rows.fetch_all(registry.shared_pool()).await?;
     rows.into_iter().map(|(name, hash)| Ok((name, from_hex("heartbeat token", &hash)?))).collect()
 }
 
@@ -74,7 +74,7 @@ pub(crate) async fn write_heartbeat_token(
 
 /// All entries of the service state.
 pub(crate) async fn service_state(registry: &Registry) -> Result<Vec<(String, String)>, RegistryError> {
-    Ok(db::query_as("SELECT name, value FROM service_state").fetch_all(registry.read_pool()).await?)
+    Ok(db::query_as("SELECT name, value FROM service_state").fetch_all(registry.shared_pool()).await?)
 }
 
 /// Sets entries of the service state in one transaction, or removes those without a value. Not audited.
@@ -82,7 +82,7 @@ pub(crate) async fn write_service_state(
     registry: &Registry,
     entries: &[(&str, Option<&str>)],
 ) -> Result<(), RegistryError> {
-    let mut change = registry.read_pool().begin().await?;
+    let mut change = registry.shared_pool().begin().await?;
     for &(name, value) in entries {
         db::query("DELETE FROM service_state WHERE name = $1").bind(name).execute(&mut change).await?;
         if let Some(value) = value {

@@ -11,7 +11,8 @@ const COLUMNS: &str = "uid, version, changed_ms, changed_by";
 
 /// All stored dashboards.
 pub(crate) async fn list_dashboards(registry: &Registry) -> Result<Vec<DashboardRow>, RegistryError> {
-    let rows = db::query(format!("SELECT {COLUMNS} FROM dashboards")).fetch_all(registry.read_pool()).await?;
+    let rows =
+        db::query(format!("SELECT {COLUMNS} FROM dashboards")).fetch_all(registry.shared_pool()).await?;
     rows.iter().map(read).collect()
 }
 
@@ -21,7 +22,7 @@ pub(crate) async fn read_dashboard(
     uid: &str,
 ) -> Result<Option<(DashboardRow, String)>, RegistryError> {
     let select = db::query(format!("SELECT {COLUMNS}, model FROM dashboards WHERE uid = $1")).bind(uid);
-    let row = select.fetch_optional(registry.read_pool()).await?;
+    let row = select.fetch_optional(registry.shared_pool()).await?;
     row.map(|row| Ok((read(&row)?, row.try_get("model")?))).transpose()
 }
 

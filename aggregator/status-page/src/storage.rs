@@ -15,7 +15,7 @@ const OPEN_MAX: i64 = 50;
 /// All notices, newest first.
 pub(crate) async fn list_notices(registry: &Registry) -> Result<Vec<NoticeRow>, RegistryError> {
     let rows = db::query("SELECT * FROM notices ORDER BY created_ms DESC, id")
-        .fetch_all(registry.read_pool())
+        .fetch_all(registry.shared_pool())
         .await?;
     rows.iter().map(read).collect()
 }

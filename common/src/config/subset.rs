@@ -12,13 +12,13 @@ macro_rules! config_subset {
     (@convert $value:expr, values) => { $value.into_iter().map(|(key, value)| (key, value.into())).collect() };
     (
         $(#[$attribute:meta])*
-        pub struct $name:ident: $section:ty {
+        $struct_visibility:vis struct $name:ident: $section:ty {
             $($(#[$field_attribute:meta])* $visibility:vis $field:ident: $kind:ty $(=> $conversion:ident)?,)*
         }
     ) => {
         $(#[$attribute])*
         #[allow(missing_docs, reason = "the section documents the keys")]
-        pub struct $name {
+        $struct_visibility struct $name {
             $($(#[$field_attribute])* $visibility $field: $kind,)*
         }
 

@@ -19,7 +19,7 @@ pub(crate) struct Rows {
 }
 
 pub(crate) async fn read(registry: &Registry) -> Result<Rows, RegistryError> {
-    let mut snapshot = registry.read_pool().begin_snapshot().await?;
+    let mut snapshot = registry.shared_pool().begin_snapshot().await?;
     let rules = db::query_as("SELECT name, definition FROM api_rules").fetch_all(&mut snapshot).await?;
     let overrides = db::query_as("SELECT rule, changes FROM rule_overrides").fetch_all(&mut snapshot).await?;
     snapshot.commit().await?;

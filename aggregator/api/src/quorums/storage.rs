@@ -26,7 +26,7 @@ pub(super) struct NewQuorum<'a> {
 /// All quorum checks, by name.
 pub(super) async fn list_quorums(registry: &Registry) -> Result<Vec<QuorumRow>, RegistryError> {
     let rows = db::query_as("SELECT name, definition, nodes FROM quorums ORDER BY name");
-    let rows: Vec<(String, String, String)> = rows.fetch_all(registry.read_pool()).await?;
+    let rows: Vec<(String, String, String)> = rows.fetch_all(registry.shared_pool()).await?;
     let rows = rows.into_iter().map(|(name, definition, nodes)| QuorumRow {
         name,
         definition,

@@ -39,7 +39,7 @@ impl<'a> Audit<'a> {
 
 impl Registry {
     /// The connections for reads, and for writes to the shard's own tables.
-    pub fn read_pool(&self) -> &Pool {
+    pub fn shared_pool(&self) -> &Pool {
         &self.pool
     }
 
