@@ -15,9 +15,7 @@ impl<'a> Reservation<'a> {
     /// Reads the start of a displayed reason. [`crate::registry::Reservations`] supersedes it.
     #[doc(hidden)]
     pub fn of(maintenance: &'a Maintenance) -> Option<Reservation<'a>> {
-        let (names, _) = maintenance.reason.strip_prefix("[reserved by ")?.split_once(']')?;
-        let (user, holder) = names.split_once(", holder ")?;
-        Reservation::new(user, holder, "").ok()
+        Reservation::split(&maintenance.reason).map(|(reservation, _)| reservation)
     }
 }
 

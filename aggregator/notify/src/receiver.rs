@@ -71,6 +71,7 @@ pub trait Receiver: Send + Sync {
     /// # Errors
     ///
     /// No recipient is known to have got the page.
+    #[doc(hidden)]
     fn deliver<'a>(
         &'a self,
         page: &'a Page,
@@ -84,6 +85,7 @@ pub trait Receiver: Send + Sync {
     ///
     /// # Errors
     /// The delivery failed, or its outcome is unknown.
+    #[doc(hidden)]
     fn send_texts<'a>(
         &'a self,
         page: &'a Page,
@@ -97,6 +99,7 @@ pub trait Receiver: Send + Sync {
     ///
     /// # Errors
     /// No recipient is known to have got the page.
+    #[doc(hidden)]
     fn deliver_texts<'a>(
         &'a self,
         page: &'a Page,

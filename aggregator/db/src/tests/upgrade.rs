@@ -97,6 +97,24 @@ async fn migrated_rows_survive_a_backup_and_a_restore() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn automatic_restarts_of_an_older_leader_are_marked() {
+    let server = TestServer::start();
+    let (postgres, local) = migrated(&server).await;
+    server.sql("INSERT INTO quorate_ha.leases VALUES ('default', 1, 'a', now(), false)");
+    let leader = Pool::for_postgres(&postgres.with_term(1), 1).await;
+    for (pool, text) in [
+        (&leader, "c ended and was restarted automatically"),
+        (&leader, "d was restarted"),
+        (&local, "e ended and was restarted automatically"),
+    ] {
+        let insert = query("INSERT INTO events VALUES ($1, 0, 'restart', '', '', '', $2, '')");
+        insert.bind(&text[..1]).bind(text).execute(pool).await.unwrap();
+    }
+    assert_eq!(texts(&local, "SELECT id FROM events WHERE automatic = 1 ORDER BY id").await, ["a", "c"]);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_older_leader_shares_reservations_and_overrides() {
     let server = TestServer::start();
     let (postgres, old) = migrated(&server).await;

@@ -8,7 +8,6 @@
 
 use super::audit::AGGREGATOR;
 use super::node::{check_reason, found};
-use super::reservation::plain_reason;
 use super::{Audit, Registry, RegistryError, Reservation, from_millis};
 use quorate_common::model::node::Maintenance;
 use quorate_common::model::time::WallTime;
@@ -78,12 +77,9 @@ impl Registry {
             _ => None,
         };
         let shown = maintenance.map(|Maintenance { until, reason }| {
-            let reason = match reservation {
-                // A client may send back the reason that it was shown.
-                Some(own) if reason.starts_with(&own.reason("")) => reason.to_string(),
-                Some(own) => own.reason(reason),
-                None => plain_reason(reason),
-            };
+            // A client may send back the reason that it was shown.
+            let text = Reservation::strip(reason);
+            let reason = reservation.map_or_else(|| text.to_owned(), |own| own.reason(text));
             Maintenance { until: *until, reason: reason.into() }
         });
         let update = Update { actor, reason, name, maintenance: shown.as_ref(), reservation };

@@ -36,11 +36,21 @@ impl<'a> Reservation<'a> {
         let separator = if text.is_empty() { "" } else { " " };
         format!("{PREFIX}{}, holder {}]{separator}{text}", self.user, self.holder)
     }
-}
 
-/// The reason to display for maintenance without a reservation. Text that would pass for one is quoted.
-pub(super) fn plain_reason(text: &str) -> String {
-    if text.starts_with(PREFIX) { format!("\"{text}\"") } else { text.to_owned() }
+    /// A caller's text without the start that would read as a reservation, as a copied reason has.
+    pub(super) fn strip(mut text: &'a str) -> &'a str {
+        while let Some((_, rest)) = Reservation::split(text) {
+            text = rest;
+        }
+        text
+    }
+
+    /// The inverse of [`Reservation::reason`].
+    pub(crate) fn split(reason: &'a str) -> Option<(Reservation<'a>, &'a str)> {
+        let (names, text) = reason.strip_prefix(PREFIX)?.split_once(']')?;
+        let (user, holder) = names.split_once(", holder ")?;
+        check_name("holder", holder).ok().map(|()| (Reservation { user, holder }, text.trim_start()))
+    }
 }
 
 /// The user and the holder of each reserved node.
@@ -207,9 +217,12 @@ mod tests {
         let registry = open(&dir).await;
         enrol(&registry, node("n1", false), [1; 32]).await.unwrap();
         let stored = async || registry.list_nodes().await.unwrap().remove(0).member.maintenance;
+        let plain = maintenance("[reserved by ops] disk");
+        registry.set_maintenance(("ann", ""), "n1", Some(&plain), NOW).await.unwrap();
+        assert_eq!(stored().await, Some(plain));
         let copied = maintenance("[reserved by bob, holder x] [reserved by eve, holder y] copied");
         registry.set_maintenance(("ann", ""), "n1", Some(&copied), NOW).await.unwrap();
-        assert_eq!(stored().await, Some(maintenance(&format!("\"{}\"", copied.reason))));
+        assert_eq!(stored().await, Some(maintenance("copied")));
         assert_eq!(holders(&registry), 0);
         for wanted in [None, Some(maintenance("disk"))] {
             registry.set_maintenance(("ann", ""), "n1", None, NOW).await.unwrap();

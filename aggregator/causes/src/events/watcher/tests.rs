@@ -114,6 +114,9 @@ fn watch(interval_s: i64, stopped: Range<i64>, host: impl Fn(i64) -> Round) -> V
         }
     }
     assert!(events.iter().all(|event| event.node == "n1"), "{events:?}");
+    for event in &events {
+        assert_eq!(event.is_automatic, event.text.contains("restarted automatically"), "{event:?}");
+    }
     let line = |it: &Event| format!("{} {} {}: {}", it.at.0 / SECOND - START_S, it.kind, it.service, it.text);
     events.iter().map(line).collect()
 }

@@ -7,6 +7,17 @@ SELECT pg_advisory_xact_lock(8175563244202059010);
 ALTER TABLE events ADD COLUMN automatic BIGINT NOT NULL DEFAULT 0;
 UPDATE events SET automatic = 1 WHERE kind = 'restart' AND actor = '' AND body LIKE '% restarted automatically%';
 
+CREATE FUNCTION mark_automatic() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+    NEW.automatic := 1;
+    RETURN NEW;
+END $$;
+-- A restore has the term 0, and must store its rows unchanged.
+CREATE TRIGGER mark_automatic BEFORE INSERT ON events FOR EACH ROW
+    WHEN (NEW.kind = 'restart' AND NEW.actor = '' AND NEW.body LIKE '% restarted automatically%'
+        AND current_setting('quorate.term', true) <> '0')
+    EXECUTE FUNCTION mark_automatic();
+
 -- Not columns of `nodes`, which would fail a running leader's prepared `SELECT *`.
 CREATE TABLE reservations (
     node BIGINT PRIMARY KEY REFERENCES nodes (id) ON DELETE CASCADE,
