@@ -132,15 +132,8 @@ fn examine(common: &Common, json: bool) -> Result<(), Failure> {
     let read = || {
         let loaded = load_with_drop_ins::<AgentConfig>("agent", common.config.as_deref(), &environment);
         let files = loaded.as_ref().ok().map(|loaded| Service::AGENT.describe_config(&loaded.files));
-        let logs_error = loaded.as_ref().ok().and_then(|loaded| logs::validate(&loaded.value).err());
         let config = loaded.map(|loaded| loaded.value);
-        let mut checked = doctor::Examination::new(config, |config| apply(common, config));
-        if let Some(Failure::Configuration(error)) = logs_error
-            && !checked.errors.contains(&error)
-        {
-            checked.errors.push(error);
-        }
-        (checked, files)
+        (doctor::Examination::new(config, |config| apply(common, config)), files)
     };
     if let Some(owner) = Service::AGENT.account(&read().0.config.state_dir) {
         owner.enter()?;

@@ -4,6 +4,7 @@
 pub use crate::compat::configuration::Config;
 
 use crate::{evidence, recorder, sample, spool};
+use quorate_common::error::chain;
 use quorate_common::telemetry;
 use std::path::PathBuf;
 
@@ -44,6 +45,18 @@ pub struct AgentConfig {
     pub log: telemetry::Config,
     /// The socket of the container runtime; see `docs/reference/containers.md`.
     pub containers: crate::containers::Config,
+}
+
+impl AgentConfig {
+    /// Validates `[logs]`.
+    pub(crate) fn check_logs(&self) -> Result<(), String> {
+        if self.logs.otlp.enabled && !self.receiver.enabled {
+            return Err(
+                "`logs.otlp` is enabled, but nothing listens: set `receiver.enabled = true`".to_owned()
+            );
+        }
+        quorate_tail::Settings::from_config(&self.logs).map(drop).map_err(|error| chain(&error))
+    }
 }
 
 impl Default for AgentConfig {

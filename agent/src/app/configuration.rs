@@ -22,7 +22,7 @@ pub(super) fn configure(common: &Common) -> Result<AgentConfig, Failure> {
     config.path.check().map_err(|error| Failure::configuration(&error))?;
     config.containers.check().map_err(Failure::Configuration)?;
     receiver::validate(&config)?;
-    logs::validate(&config)?;
+    config.check_logs().map_err(Failure::Configuration)?;
     config.recorder.check().map_err(|error| Failure::configuration(&error))?;
     crate::check::complete(&mut config.check, &Environment::capture())
         .map_err(|error| Failure::configuration(&error))?;

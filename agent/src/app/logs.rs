@@ -12,17 +12,6 @@ use rustls::ClientConfig;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// Validates `[logs]`.
-pub(super) fn validate(config: &AgentConfig) -> Result<(), Failure> {
-    if config.logs.otlp.enabled && !config.receiver.enabled {
-        let message = "`logs.otlp` is enabled, but nothing listens: set `receiver.enabled = true`";
-        return Err(Failure::Configuration(message.to_owned()));
-    }
-    quorate_tail::Settings::from_config(&config.logs)
-        .map(drop)
-        .map_err(|error| Failure::configuration(&error))
-}
-
 pub(super) fn start(
     sources: &Sources,
     status: watch::Receiver<SendStatus>,

@@ -127,13 +127,15 @@ impl PageEditor for Notifications {
             return;
         }
         let mut state = lock(&self.state);
-        let options = state.config.receiver.get(&*page.receiver).cloned().unwrap_or_default();
+        let options = state.config.receiver.get(&*page.receiver);
+        let with_excerpts = options.is_some_and(|it| it.include_excerpts);
+        let wants_follow_up = options.is_none_or(|it| it.follow_up);
         // Most receivers show only the cause of the leading alert.
         let leading = page.alerts.iter().find(|alert| alert.resolved.is_none());
         let has_cause = leading.and_then(|alert| state.ranking(alert)?.cause()).is_some();
         for alert in page.alerts.iter_mut().filter(|alert| alert.resolved.is_none()) {
             let Some(ranking) = state.ranking(alert) else { continue };
-            for (name, text) in annotations(ranking, options.include_excerpts) {
+            for (name, text) in annotations(ranking, with_excerpts) {
                 // A rule's own annotation stays.
                 if !text.is_empty() && alert.annotations.iter().all(|(own, _)| **own != *name) {
                     Arc::make_mut(alert).annotations.push((name.into(), text.into()));
@@ -155,7 +157,7 @@ impl PageEditor for Notifications {
             .waiting
             .retain(|waiting| !is_own(waiting) || waiting.page != page.key && !waiting.alerts.is_empty());
         let has_room = state.waiting.iter().filter(|waiting| is_own(waiting)).count() < WAITING_MAX;
-        if page.kind == Kind::Firing && !has_cause && options.follow_up && has_room {
+        if page.kind == Kind::Firing && !has_cause && wants_follow_up && has_room {
             let receiver = page.receiver.clone();
             state.waiting.push(Waiting { page: page.key.clone(), receiver, at: page.at, alerts });
         }

@@ -61,8 +61,6 @@ pub(crate) fn leaves(config: &AggregatorConfig) -> Leaves {
     let mut leaves = BTreeMap::new();
     // Cannot fail: a configuration has only strings, numbers and tables.
     collect("", serde_json::to_value(config).unwrap_or_default(), &mut leaves);
-    // The log lists no changes to rules, and a threshold is part of its rule.
-    leaves.remove("rules.threshold");
     // Checks hold secrets.
     leaves.remove("check");
     for check in &config.check {
