@@ -13,7 +13,7 @@ use crate::scenario::{
 };
 use agent::Agent;
 use aggregator::{Aggregator, Host};
-use quorate_aggregator::config::Config;
+use quorate_aggregator::config::AggregatorConfig;
 use quorate_alerting::request::NewAck;
 use quorate_checks::JobRun;
 use quorate_common::clock::Clock;
@@ -83,7 +83,7 @@ impl Clock for SimulatedClock {
 
 struct Simulation {
     clock: Arc<SimulatedClock>,
-    config: Config,
+    config: AggregatorConfig,
     /// The first one leads, or will next.
     hosts: Vec<Host>,
     aggregator: Option<Aggregator>,
@@ -97,7 +97,7 @@ struct Simulation {
 impl Simulation {
     async fn start(dir: &Path, setup: Setup, receiver: &Sink) -> Simulation {
         let file = crate::configuration::write(dir, setup, receiver, &programs!().aggregator, "").await;
-        let mut config: Config = toml::from_str(&std::fs::read_to_string(file).unwrap()).unwrap();
+        let mut config: AggregatorConfig = toml::from_str(&std::fs::read_to_string(file).unwrap()).unwrap();
         config.state_dir = dir.into();
         let clock = Arc::<SimulatedClock>::default();
         let hosts: Vec<Host> = (0..=u8::from(setup.is_pair)).map(|_| Host::default()).collect();

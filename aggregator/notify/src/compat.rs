@@ -59,3 +59,17 @@ impl Templates {
         Templates::from_config(&joined, dashboard)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_common::config::Extended;
+
+    #[test]
+    fn templates_load_from_both_halves() {
+        let text = "[receiver.ops]\nslack.url_file = '/url'\ntemplate.title = 'T {{ .Status }}'";
+        let config: Extended<Config, AddedConfig> = text.parse().unwrap();
+        let templates = Templates::load(&config, &config.added, None);
+        assert!(templates.has("ops") && templates.problems().is_empty(), "{templates:?}");
+    }
+}

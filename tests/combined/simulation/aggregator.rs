@@ -5,7 +5,7 @@
 use super::agent::Agent;
 use crate::scenario::{Name, TEAMS};
 use futures_util::FutureExt;
-use quorate_aggregator::config::Config;
+use quorate_aggregator::config::AggregatorConfig;
 use quorate_alerting::database::Database;
 use quorate_alerting::engine::stepper::Stepper;
 use quorate_alerting::engine::{self, Engine};
@@ -80,7 +80,7 @@ pub struct Aggregator {
 }
 
 impl Host {
-    fn open_store(&self, config: &Config, clock: &Arc<dyn Clock>, is_takeover: bool) -> Arc<Db> {
+    fn open_store(&self, config: &AggregatorConfig, clock: &Arc<dyn Clock>, is_takeover: bool) -> Arc<Db> {
         let dice = [0, 1].map(|seed| Box::new(SeededRng::new(seed)) as Box<dyn Rng>);
         let (store, _) = Db::open_on(
             Arc::new(self.samples.clone()),
@@ -100,7 +100,7 @@ impl Host {
 impl Aggregator {
     /// `takeover` is the time that agents have to find a new leader.
     pub async fn start(
-        config: &Config,
+        config: &AggregatorConfig,
         host: &Host,
         clock: Arc<dyn Clock>,
         takeover: Option<Duration>,
@@ -116,7 +116,7 @@ impl Aggregator {
             .after_takeover(takeover);
         let (snapshots, in_maintenance) =
             (watch::Sender::new(Arc::new(Snapshot::empty())), watch::Sender::default());
-        let rules = watch::channel(Arc::new(rules(&config.rules))).1;
+        let rules = watch::channel(Arc::new(rules(&config.rules.clone().into()))).1;
         let inputs = engine::Inputs {
             database: Database::open(&dir.join("alerts.db")).await.unwrap(),
             rules: rules.clone(),
@@ -277,13 +277,13 @@ fn rules(config: &quorate_rules::config::Config) -> RuleSet {
     rules
 }
 
-fn notify_settings(config: &quorate_notify::Config) -> Settings {
+fn notify_settings(config: &quorate_notify::NotifyConfig) -> Settings {
     let egress = Arc::new(Egress::new(&config.egress).unwrap());
-    let open = |(name, config): (&String, _)| {
-        (name.as_str().into(), quorate_notify::receiver::open(name, config, &egress).unwrap())
+    let open = |(name, config): (&String, &quorate_notify::receiver::ReceiverConfig)| {
+        (name.as_str().into(), config.open(name, &egress, None).unwrap())
     };
     Settings {
-        terms: Arc::new(RoutingConfig::new(config).unwrap()),
+        terms: Arc::new(RoutingConfig::from_config(config).unwrap()),
         receivers: config.receiver.iter().map(open).collect(),
     }
 }

@@ -1,5 +1,6 @@
 """A pair on PostgreSQL is upgraded in the order of docs/operate/high-availability.md, while old agents run."""
 
+import pytest
 from deployment import eventually
 from login import assert_password_logs_in, set_password
 from state import acknowledge_and_silence, alert_state, await_new_samples, fire, pages
@@ -19,7 +20,27 @@ def await_roles(deployment, leader, standby):
     eventually(f"{leader} to lead and {standby} to stand by", hold)
 
 
-def test_rolling_upgrade_keeps_state_and_pages_only_for_a_dead_node(deployment, old, new):
+def write_to_migrated_registry(deployment, new):
+    """Migrates under the old leader, as another shard's upgrade does. It then renews its pause and its reservation."""
+    # This migrates first, and then refuses to change the CA.
+    with pytest.raises(AssertionError, match="there is no old root to retire"):
+        deployment.aggregator(new, "a", "ca", "retire", "--force")
+
+    def rows():
+        sql = "SELECT (SELECT count(*) FROM quorate.rule_overrides), (SELECT holder FROM quorate.reservations)"
+        return deployment.run("psql", "-Atc", sql, deployment.environment["DATABASE_URL"]).strip()
+
+    assert rows() == "1|upgrade"
+    deployment.quorate("rules", "resume", "Paused")
+    deployment.quorate("nodes", "maintenance", "n3", "off", "--holder=upgrade")
+    assert rows() == "0|"
+    deployment.quorate("rules", "pause", "Paused")
+    deployment.quorate("nodes", "maintenance", "n3", "on", "--wait", "--holder=upgrade")
+    assert rows() == "1|upgrade"
+
+
+@pytest.mark.parametrize("migrates_early", [False, True])
+def test_rolling_upgrade_keeps_state_and_pages_only_for_a_dead_node(deployment, old, new, migrates_early):
     deployment.start_postgres()
     deployment.initialise(old, "a", "b")
     deployment.start_aggregator(old, "a")
@@ -43,6 +64,8 @@ def test_rolling_upgrade_keeps_state_and_pages_only_for_a_dead_node(deployment, 
     deployment.quorate("rules", "add", "paused.json")
     deployment.quorate("rules", "pause", "Paused")
     deployment.quorate("nodes", "maintenance", "n3", "on", "--wait", "--holder=upgrade")
+    if migrates_early:
+        write_to_migrated_registry(deployment, new)
     before, paged = alert_state(deployment), pages(deployment)
     assert [name for name, event, _ in paged if event == "firing"] == ["Firing", "Before", "Between"]
 

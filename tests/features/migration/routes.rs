@@ -96,8 +96,8 @@ fn imported_routes_agree_with_amtool() {
         fs::write(dir.path().join("am.yml"), format!("{file:#}")).unwrap();
         let (code, text, findings) = run(&aggregator, dir.path(), &["import", "alertmanager", "am.yml"]);
         assert_eq!(code, 0, "seed {seed}: {findings}");
-        let config: quorate_aggregator::config::Config = toml::from_str(&text).unwrap();
-        let routing = RoutingConfig::new(&config.notify).unwrap();
+        let config: quorate_aggregator::config::AggregatorConfig = toml::from_str(&text).unwrap();
+        let routing = RoutingConfig::from_config(&config.notify).unwrap();
         for _ in 0..ALERTS_PER_TREE {
             let mut labels = LabelSet::new([("alertname", "A")]);
             for (name, values) in LABELS {

@@ -1,11 +1,10 @@
 //! Notification templates: against a real Alertmanager, in each service's request, and when they are broken.
 
 use super::{PATIENCE, egress, page, secret, verdict};
-use quorate_common::config::Extended;
-use quorate_notify::config::AddedConfig;
+use quorate_notify::NotifyConfig;
 use quorate_notify::page::Kind;
+use quorate_notify::receiver::DashboardUrl;
 use quorate_notify::receiver::template::Templates;
-use quorate_notify::receiver::{DashboardUrl, open_with_dashboard};
 use quorate_notify::task::Settings;
 use quorate_proto::v1;
 use quorate_tests::cluster::Cluster;
@@ -151,12 +150,11 @@ async fn each_service_gets_the_title_and_the_text_in_its_own_fields() {
     let send = async |kind: &str, keys: &str| {
         let template = "title = 'T {{ .Status }}'\ntext = 'X {{ .CommonLabels.node }}'";
         let text = format!("[receiver.ops.{kind}]\n{keys}\n[receiver.ops.template]\n{template}");
-        let config: Extended<quorate_notify::Config, AddedConfig> = text.parse().unwrap();
+        let config: NotifyConfig = toml::from_str(&text).unwrap();
         let dashboard = DashboardUrl::parse("https://q.example");
-        let receiver =
-            open_with_dashboard("ops", &config.receiver["ops"], &egress, dashboard.as_ref()).unwrap();
+        let receiver = config.receiver["ops"].open("ops", &egress, dashboard.as_ref()).unwrap();
         let settings = Settings { receivers: [("ops".into(), receiver)].into(), ..Settings::default() };
-        let settings = Templates::load(&config, &config.added, dashboard.as_ref()).apply(settings);
+        let settings = Templates::from_config(&config, dashboard.as_ref()).apply(settings);
         assert_eq!(verdict(settings.receivers["ops"].send(&page(Kind::Firing), PATIENCE).await), "taken");
     };
     let card = "/attachments/0/content/body";

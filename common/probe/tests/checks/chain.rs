@@ -81,7 +81,7 @@ async fn only_the_certificates_of_the_best_verified_chain_count() {
     assert_eq!(outcome(&url, "tls.insecure_skip_verify = true\ncert_validity_min = '7d'").await, "UP");
 
     let (mut runner, mut view, samples) = start();
-    runner.set([Job::local(check(&url, &format!("tls.ca = {:?}", ca.pem())))]);
+    runner.set([Job::new(check(&url, &format!("tls.ca = {:?}", ca.pem())))]);
     report(&mut view, &Job::local_report_id("api", 0), 1).await;
     let find = |name: &str| samples.all().into_iter().find(|(series, _)| series.starts_with(name)).unwrap();
     assert_eq!(find("probe_ssl_earliest_cert_expiry{").1, seconds(2020) as f64);

@@ -1,7 +1,7 @@
 //! Validation, redaction and `SERVICE_ENDPOINTS`.
 
 use crate::check;
-use quorate_probe::{Check, parse_service_endpoints, validate_all};
+use quorate_probe::{Check, CheckConfig, parse_service_endpoints, validate_all};
 
 #[test]
 fn invalid_checks_name_the_problem_and_no_secret() {
@@ -35,6 +35,7 @@ fn invalid_checks_name_the_problem_and_no_secret() {
         let error = check(url, options).validate().unwrap_err().to_string();
         assert!(error.contains(expect) && !error.contains("hunter"), "{url} {options}: {error}");
     }
+    // The released API, which calls the current one.
     let twice = validate_all(&[Check::new("a", "http://db"), Check::new("a", "push:")]).unwrap_err();
     assert!(twice.message.starts_with("the name is used twice"), "{twice}");
 }
@@ -44,9 +45,9 @@ fn a_check_survives_json_and_prints_without_secrets() {
     let options = "password = 'hunter1'\nfor = '1m'\n[http]\nbody = 'hunter2'\nheaders.a = 'hunter3'\n\
                    status = [200, '3xx', '401-403']\njson = {path = '$.a', gt = 1.5}";
     let check = check("https://u:hunter4@db/?key=hunter5", options);
-    assert_eq!(serde_json::from_str::<Check>(&serde_json::to_string(&check).unwrap()).unwrap(), check);
+    assert_eq!(serde_json::from_str::<CheckConfig>(&serde_json::to_string(&check).unwrap()).unwrap(), check);
     assert!(!format!("{check:?}").contains("hunter"), "{check:?}");
-    let error = toml::from_str::<Check>("password = 12345").unwrap_err();
+    let error = toml::from_str::<CheckConfig>("password = 12345").unwrap_err();
     assert_eq!(error.message(), "expected a string in quotes");
 }
 

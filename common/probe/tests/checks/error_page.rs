@@ -39,7 +39,7 @@ async fn a_failed_status_comes_with_the_start_of_the_body() {
     let mut runner = Runner::new(samples, records, Arc::new(SystemClock), HostPaths::default());
     let mut run = async |path: &str, options: &str| {
         let options = format!("interval = '400d'\n{options}");
-        runner.set([Job::local(check(&format!("http://{address}/{path}"), &options))]);
+        runner.set([Job::new(check(&format!("http://{address}/{path}"), &options))]);
         let found = report(&mut reports, &id, 1).await;
         bodies.refresh();
         let body = bodies.get(&id).map(|body| body.text.clone());

@@ -11,13 +11,13 @@ mod mail;
 mod runner;
 mod tls;
 
-use quorate_probe::{Check, CheckReport, run_once};
+use quorate_probe::{CheckConfig, CheckReport};
 use std::net::SocketAddr;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::net::{TcpListener, TcpStream};
 
 /// A check whose thresholds are out of reach on a loaded machine, unless `options` sets them.
-fn check(url: &str, options: &str) -> Check {
+fn check(url: &str, options: &str) -> CheckConfig {
     let mut table: toml::Table =
         format!("name = 'api'\nurl = '{url}'\ndegraded_after = '1m'\ndown_after = '1m'").parse().unwrap();
     table.extend(options.parse::<toml::Table>().unwrap());
@@ -25,7 +25,7 @@ fn check(url: &str, options: &str) -> Check {
 }
 
 async fn run(url: &str, options: &str) -> CheckReport {
-    run_once(&check(url, options)).await.unwrap().remove(0)
+    check(url, options).run_once().await.unwrap().remove(0)
 }
 
 /// `UP`, or the state, reason and message.

@@ -5,7 +5,9 @@ use crate::{check, serve};
 use quorate_common::appender::LatestSamples;
 use quorate_common::clock::SystemClock;
 use quorate_common::records::{RecordView, Records};
-use quorate_probe::{AllowList, AssignedCheck, Check, CheckReport, Dialer, HostPaths, Job, Runner, State};
+use quorate_probe::{
+    AllowList, AssignedCheck, CheckAssignment, CheckReport, Dialer, HostPaths, Job, Runner, State,
+};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,7 +34,9 @@ pub(crate) async fn report(view: &mut RecordView<CheckReport>, id: &str, runs: u
 async fn follows_changes_while_another_target_hangs() {
     let address = serve(site).await;
     let job = |name: &str, path: &str, options: &str| {
-        Job::local(Check { name: name.into(), ..check(&format!("http://{address}/{path}"), options) })
+        let mut check = check(&format!("http://{address}/{path}"), options);
+        check.name = name.into();
+        Job::new(check)
     };
     let (rare, hanging) =
         (job("rare", "health", "interval = '400d'\nlabels.team = 'a'"), job("hang", "hang", ""));
@@ -66,7 +70,9 @@ async fn a_refused_assignment_has_no_verdict_and_no_series() {
     let (allowed, other) = (serve(site).await, serve(site).await);
     let dialer = Dialer::restricted(AllowList::parse([allowed.to_string()]).unwrap());
     let job = |id: &str, url: String, options: &str, store_series: bool| {
-        Job::assigned(id, &AssignedCheck { check: check(&url, options), store_series }, &dialer)
+        let mut assignment = CheckAssignment::new(check(&url, options));
+        assignment.store_series = store_series;
+        Job::remote(id, &assignment, &dialer)
     };
     let mut jobs = vec![
         job("allowed", format!("http://{allowed}/health"), "", false),
@@ -77,7 +83,8 @@ async fn a_refused_assignment_has_no_verdict_and_no_series() {
     jobs.extend(schemes.map(|scheme| job(scheme, format!("{scheme}://{other}/a"), "", true)));
     jobs.push(job("smtp", format!("smtp://{other}"), "", true));
     jobs.push(job("icmp", format!("icmp://{}", allowed.ip()), "", true));
-    let family = AssignedCheck { check: check("icmp://localhost?ip=4", ""), store_series: true };
+    // This one covers the released API.
+    let family = AssignedCheck { check: check("icmp://localhost?ip=4", "").into(), store_series: true };
     jobs.push(Job::assigned("family", &family, &Dialer::restricted(AllowList::parse(["::1"]).unwrap())));
     let (mut runner, mut view, samples) = start();
     runner.set(jobs);
@@ -90,7 +97,7 @@ async fn a_refused_assignment_has_no_verdict_and_no_series() {
         .map(|id| (id, "not_allowed", "`remote_checks.allow`"))
         .chain(refused)
     {
-        let report = report(&mut view, &AssignedCheck::report_id(id, 0), 1).await;
+        let report = report(&mut view, &CheckAssignment::report_id(id, 0), 1).await;
         assert_eq!((report.result, report.state, &*report.reason), (None, None, reason), "{report:?}");
         assert!(report.message.contains(message), "{report:?}");
     }
