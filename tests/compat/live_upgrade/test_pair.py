@@ -1,6 +1,7 @@
 """A pair on PostgreSQL is upgraded in the order of docs/operate/high-availability.md, while old agents run."""
 
 import pytest
+
 from deployment import eventually
 from login import assert_password_logs_in, set_password
 from state import acknowledge_and_silence, alert_state, await_new_samples, fire, pages
