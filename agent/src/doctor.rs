@@ -24,7 +24,6 @@ use crate::{enrol, sample};
 use quorate_common::clock::Clock;
 use quorate_common::config::{ConfigError, Environment};
 use quorate_common::error::chain;
-use quorate_common::model::node::SANDBOXED_RIGHT;
 use quorate_common::telemetry::{Colour, colour_choice};
 use quorate_common::terminal::finding::{Finding, Level, Report};
 use quorate_common::terminal::mark::Marks;
@@ -69,7 +68,7 @@ impl Examination {
         let identity = identity::Identity::load(&config.state_dir);
         findings.extend(identity.findings(clock.now().wall));
         findings.extend(reach(config, &identity, clock).await);
-        findings.extend(rights(&sample::host_facts_at(&config.path).missing_rights));
+        findings.push(rights(&sample::host_facts_at(&config.path).missing_rights));
         let in_container = || container::findings(&container::ContainerInfo::read(root));
         findings.extend(host_paths::findings(&config.path).unwrap_or_else(in_container));
         findings.extend(mount::check(root));
@@ -158,18 +157,14 @@ async fn time_elsewhere(state_dir: &Path, clock: &dyn Clock) -> Option<Finding> 
 
 const ENROL: &str = "run the command that `quorate token create --join` prints";
 
-/// Reports each missing permission as a warning, and those of the default sandbox as one note.
-fn rights(missing: &[String]) -> Vec<Finding> {
+/// Only a note, because `missing` lists only what the default sandbox withholds.
+fn rights(missing: &[String]) -> Finding {
     if missing.is_empty() {
-        return vec![Finding::ok("rights", "can read all metric sources")];
+        return Finding::ok("rights", "can read all metric sources");
     }
-    let (sandbox, others): (Vec<_>, Vec<_>) =
-        missing.iter().partition(|right| right.ends_with(SANDBOXED_RIGHT));
     let text = "cannot read the I/O and open files of other users' processes, which is the default";
     let advice = "the drop-in ptrace.conf adds them, but also lets the agent read every file: see docs/start/install.md";
-    let note = (!sandbox.is_empty()).then(|| Finding::ok("rights", text).advise(advice));
-    let describe = |right| Finding::warning("rights", format!("no permission to read {right}"));
-    others.into_iter().map(describe).chain(note).collect()
+    Finding::ok("rights", text).advise(advice)
 }
 
 #[cfg(test)]
@@ -202,20 +197,11 @@ mod tests {
     }
 
     #[test]
-    fn missing_rights_are_warnings() {
-        assert_eq!(rights(&[])[0].level, Level::Ok);
-        let finding = rights(&["/proc/1/io: bytes".to_owned()]).remove(0);
-        assert_eq!(
-            (finding.level, finding.text.as_str()),
-            (Level::Warning, "no permission to read /proc/1/io: bytes")
-        );
-    }
-
-    #[test]
     fn default_sandbox_is_one_note() {
-        let findings = rights(&["io", "fd"].map(|file| format!("/proc/1/{file}: x (needs CAP_SYS_PTRACE)")));
-        assert_eq!((findings.len(), findings[0].level), (1, Level::Ok));
-        assert!(findings[0].advice.as_ref().unwrap().contains("ptrace.conf"));
+        assert!(rights(&[]).advice.is_none());
+        let finding = rights(&["io", "fd"].map(|file| format!("/proc/1/{file}")));
+        assert_eq!(finding.level, Level::Ok);
+        assert!(finding.advice.unwrap().contains("ptrace.conf"));
     }
 
     #[tokio::test]

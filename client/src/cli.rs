@@ -242,7 +242,7 @@ mod tests {
             ("quorate logs --level loud", ErrorKind::InvalidValue),
             ("quorate logs --patterns -f", ErrorKind::ArgumentConflict),
             ("quorate events add", ErrorKind::MissingRequiredArgument),
-            ("quorate events -n 5001", ErrorKind::ValueValidation),
+            ("quorate events -n 100001", ErrorKind::ValueValidation),
             ("quorate why --at noon", ErrorKind::ValueValidation),
             ("quorate snapshot", ErrorKind::MissingRequiredArgument),
             ("quorate alerts --state burning", ErrorKind::ValueValidation),

@@ -56,7 +56,7 @@ fn of_host(root: &HostPaths, own: HostFacts) -> HostFacts {
     }
 }
 
-/// Sources that the agent lacks permission to read, one line each.
+/// Sources that the default sandbox withholds, one line each. `doctor` reports every entry as expected.
 #[cfg(target_os = "linux")]
 fn missing_rights(root: &HostPaths) -> Vec<String> {
     let denied = |path: &std::path::Path| {

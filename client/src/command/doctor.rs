@@ -13,7 +13,6 @@ use crate::view::{ClusterHealth, HealthReport, Node, NodeDetail, ServiceQuorum, 
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::error::chain;
 use quorate_common::model::cluster::QuorumStatus;
-use quorate_common::model::node::SANDBOXED_RIGHT;
 use quorate_common::model::node::{Health, Liveness};
 use quorate_common::model::time::WallTime;
 use quorate_common::terminal::finding::{Finding, Level, Report};
@@ -176,20 +175,18 @@ fn unchecked(service: &UncheckedService) -> Finding {
     Finding::ok(format!("service {}", service.kind), text).advise(format!("run `{}`", service.command))
 }
 
-/// One finding per node: its state, reasons, failing collectors and missing permissions.
+/// One finding per node: its state, reasons and failing collectors.
 fn node(node: &Node, detail: Option<&NodeDetail>, firing: &Firing) -> Finding {
-    let rights = missing_rights(node).filter(|right| !is_sandbox(right));
-    let rights: Vec<String> = rights.map(|right| format!("cannot read {right}")).collect();
     let components = detail.iter().flat_map(|detail| &detail.components);
     let failing = components.filter(|one| one.status != Health::Healthy);
     let failing: Vec<String> =
         failing.map(|one| format!("{} is {}", one.component.replace('/', " "), one.status)).collect();
     let mut level = of_liveness(node.liveness).max(of_health(node.health));
-    if !(rights.is_empty() && failing.is_empty()) {
+    if !failing.is_empty() {
         level = level.max(Level::Warning);
     }
     let head = format!("{}, {}", node.liveness_detail, node.health) + alert_note(firing.node(node));
-    let all = std::iter::once(head).chain(node.reasons.iter().cloned()).chain(failing).chain(rights);
+    let all = std::iter::once(head).chain(node.reasons.iter().cloned()).chain(failing);
     let text = all.collect::<Vec<_>>().join("; ");
     let finding = Finding { level, ..Finding::ok(format!("node {}", node.name), text) };
     match level {
@@ -198,18 +195,13 @@ fn node(node: &Node, detail: Option<&NodeDetail>, firing: &Firing) -> Finding {
     }
 }
 
-fn missing_rights(node: &Node) -> impl Iterator<Item = &String> {
-    node.facts.iter().flat_map(|facts| &facts.missing_rights)
-}
-
-/// Whether the shipped systemd unit withholds the permission on purpose.
-fn is_sandbox(right: &str) -> bool {
-    right.ends_with(SANDBOXED_RIGHT)
-}
-
 /// One note for all nodes that run with the default permissions.
 fn sandbox(nodes: &[Node]) -> Option<Finding> {
-    let count = nodes.iter().filter(|node| missing_rights(node).any(|right| is_sandbox(right))).count();
+    let count = nodes
+        .iter()
+        .filter_map(|node| node.facts.as_ref())
+        .filter(|facts| !facts.missing_rights.is_empty())
+        .count();
     let text = format!(
         "{count} of {} agents cannot read the I/O and open files of other users' processes, which is the default",
         nodes.len()
@@ -264,7 +256,7 @@ mod tests {
         assert_eq!(shape[0], (Level::Ok, "api, read health", "allowed"));
         assert_eq!(shape[3], (Level::Ok, "cluster demo", "healthy, quorum available"));
         assert_eq!((shape[4].0, shape[4].1), (Level::Warning, "cluster prod"));
-        let n2 = "up, degraded; clock is 3 s off; clock is degraded; cannot read read /proc/1/io";
+        let n2 = "up, degraded; clock is 3 s off; clock is degraded";
         assert_eq!(shape[6], (Level::Warning, "node n2", n2));
         assert_eq!((shape[7].0, shape[7].1), (Level::Failed, "node n3"));
         assert_eq!((shape[8].0, shape[8].1), (Level::Warning, "node n4"));
@@ -274,8 +266,9 @@ mod tests {
     async fn default_sandbox_is_one_note() {
         let mut one = Fake::default().serve().await.node("n2").await.unwrap().node;
         one.health = Health::Healthy;
+        one.facts.as_mut().unwrap().missing_rights.clear();
         assert_eq!(sandbox(&[one.clone()]), None);
-        one.facts.as_mut().unwrap().missing_rights = vec!["/proc/1/io: bytes (needs CAP_SYS_PTRACE)".into()];
+        one.facts.as_mut().unwrap().missing_rights = vec!["/proc/1/io: bytes".into()];
         assert_eq!(node(&one, None, &Firing::default()).level, Level::Ok);
         let note = sandbox(&[one.clone(), one]).unwrap();
         assert!(note.level == Level::Ok && note.text.starts_with("2 of 2 agents"), "{note:?}");

@@ -122,7 +122,10 @@ async fn list(args: ListArgs, conn: &Connection, output: &mut Output) -> anyhow:
         Format::Table if list.events.is_empty() => output.lines(&draw_empty(is_filtered, start, end))?,
         _ => output.show(&list, |list, marks| draw(&list.events, marks))?,
     }
-    if list.limit_reached {
+    if list.limit_reached && list.events.len() < args.limit as usize {
+        // Release 0.1.1 sends only one page.
+        output.message("older events omitted: add filters, or upgrade the aggregator");
+    } else if list.limit_reached {
         output.message("older events omitted: raise -n or add filters");
     }
     Ok(())
@@ -132,6 +135,7 @@ async fn find(id: &str, conn: &Connection) -> anyhow::Result<ChangeEvent> {
     match conn.event(id).await {
         // Release 0.1.1 can only list one page.
         Err(error) if error.is_unimplemented() => {}
+        Err(error) if error.is_not_found() => anyhow::bail!("event `{id}` not found: see `quorate events`"),
         event => return Ok(event?),
     }
     let all = EventFilter { start: Some(Stamp(WallTime(0))), limit: LIMIT_MAX, ..EventFilter::default() };

@@ -48,6 +48,10 @@ impl CallError {
         self.has_code(Code::Unimplemented)
     }
 
+    pub(crate) fn is_not_found(&self) -> bool {
+        self.has_code(Code::NotFound)
+    }
+
     /// Gives the fix if the aggregator is too old for the call, to which it responds without a message.
     pub(super) fn advise_upgrade(mut self, feature: &str) -> CallError {
         if self.is_unimplemented()

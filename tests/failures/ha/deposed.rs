@@ -1,14 +1,15 @@
 //! A leader that loses only PostgreSQL learns of its successor in another way, stops serving, and resolves what it paged.
 
 use quorate_db::testing::TestServer;
-use quorate_proto::v1::{Liveness, MemberRole};
+use quorate_proto::v1::ingest_service_client::IngestServiceClient;
+use quorate_proto::v1::{Liveness, MemberRole, SessionRequest};
 use quorate_tests::chaos::{Admission, Chaos, Flow, Way, Weather};
 use quorate_tests::cluster::{Cluster, Ports};
 use quorate_tests::pair::{Peer, until_leading};
 use quorate_tests::process::Process;
 use quorate_tests::programs;
 use quorate_tests::sink::{Received, Sink, Turn, always};
-use quorate_tests::wait::{WAIT_MAX, eventually, require};
+use quorate_tests::wait::{WAIT_MAX, eventually, require, until};
 use serde_json::Value;
 
 struct Pair {
@@ -112,5 +113,26 @@ async fn leader_that_cannot_reach_its_peer_yields_to_departing_agents() {
     let is_firing = |alert: &Value| alert["status"] == "firing";
     for name in ["QuorumLost", "NodeDown", "MassLoss"] {
         assert!(!alerts(&received[before..], name).iter().any(is_firing), "{received:?}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn leader_yields_to_a_departure_in_session_metadata() {
+    let pair = Pair::start("127.0.0.2").await;
+    pair.cluster.enrol("n1", MemberRole::Voter, "").await;
+    let channel = pair.cluster.node_files("n1").open(&pair.cluster.ports.grpc).await.unwrap();
+    pair.cut();
+    // Repeated, because a departure counts only once the lease is lost.
+    let announce = until("the leader to yield", async || {
+        let mut request = tonic::Request::new(tokio_stream::empty::<SessionRequest>());
+        for key in ["quorate-term-joined", "quorate-term-min"] {
+            request.metadata_mut().insert(key, u64::MAX.into());
+        }
+        IngestServiceClient::new(channel.clone()).session(request).await.is_ok()
+    });
+    tokio::select! {
+        () = announce => panic!("the former leader accepted a session"),
+        () = pair.until_deposed("agents") => {}
     }
 }

@@ -4,6 +4,8 @@ use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::WallTime;
 use quorate_db::testing::TestServer;
 use quorate_proto::convert::wall_time;
+use quorate_proto::current::log_ingest_service_client::LogIngestServiceClient;
+use quorate_proto::v1::log_hold_back_service_client::LogHoldBackServiceClient;
 use quorate_proto::v1::{self, MemberRole};
 use quorate_tests::cluster::{Cluster, Ports};
 use quorate_tests::loki::Loki;
@@ -295,4 +297,20 @@ async fn log_alerts_page_once_across_a_failover() {
     api.until("quorate_export_sent_total{signal='logs'}", &[2.0]).await;
     api.until("sum(quorate_export_dropped_total{signal='logs', reason='before_takeover'})", &[1.0]).await;
     api.until("sum(quorate_export_dropped_total{signal='logs'})", &[1.0]).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn older_agents_get_the_leader_in_metadata() {
+    let database = TestServer::start();
+    let cluster = Cluster::configured(programs!(), &[("DATABASE_URL", &*database.url())], Some("")).await;
+    cluster.enrol("n1", MemberRole::Observer, "").await;
+    let channel = cluster.node_files("n1").open(&cluster.ports.grpc).await.unwrap();
+    let current = LogIngestServiceClient::new(channel.clone()).ship_held_logs(tokio_stream::empty()).await;
+    let leader = current.unwrap().into_inner().message().await.unwrap().unwrap().leader.unwrap();
+    assert_ne!(leader.run_id, 0);
+    let older = LogHoldBackServiceClient::new(channel).ship_held_logs(tokio_stream::empty()).await.unwrap();
+    let sent =
+        ["quorate-run", "quorate-shard"].map(|key| older.metadata().get(key).unwrap().to_str().unwrap());
+    assert_eq!(sent, [leader.run_id.to_string(), leader.shard]);
 }

@@ -229,9 +229,7 @@ impl Ingest {
                 Some(question) = attached.questions.recv() => Step::Reply(question),
                 () = LeaseReporter::lost(&mut lease) => session.acknowledge_now(self.clock.now()),
                 why = &mut attached.ended => return ended(why.unwrap_or(SessionEndReason::Removed), caller),
-                reason = &mut expelled => {
-                    return End::Ours(Reason::Unauthenticated, Status::unauthenticated(&*reason));
-                }
+                reason = &mut expelled => return unauthenticated(&reason, caller),
                 () = &mut hello, if !session.is_live() => {
                     let text = format!("no hello within {:?}", millis(limits.hello_deadline_ms));
                     return End::Ours(Reason::HelloTimeout, Status::deadline_exceeded(text));
@@ -360,4 +358,12 @@ fn ended(why: SessionEndReason, caller: &Caller) -> End {
             End::Ours(Reason::Unauthenticated, Status::unauthenticated(text))
         }
     }
+}
+
+fn unauthenticated(text: &str, caller: &Caller) -> End {
+    let status = match caller.peer.ending.is_not_enrolled() {
+        true => status::ErrorReason::NotEnrolled.status(text),
+        false => Status::unauthenticated(text),
+    };
+    End::Ours(Reason::Unauthenticated, status)
 }

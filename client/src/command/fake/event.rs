@@ -30,7 +30,7 @@ impl EventService for Fake {
         ));
         let mut response = ListEventsResponse::default();
         response.events.extend((kind != "none").then(deploy));
-        response.limit_reached = limit == 1;
+        response.limit_reached = limit == 1 || kind == "many";
         Ok(Response::new(response))
     }
 

@@ -23,6 +23,7 @@ use quorate_identity::ca::Request as CertificateRequest;
 use quorate_identity::generation::PresentedKey;
 use quorate_identity::registry::{Claim, Registry};
 use quorate_limits::{Reason, RejoinLimits, counted, millis};
+use quorate_proto::status::ErrorReason;
 use quorate_proto::v1;
 use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -197,6 +198,7 @@ impl Rejoin {
         match auth_cache.authorize(certificate, ConnectionTimes { opened: now.wall, now: now.wall }) {
             // The registry checks again, and freezes a node whose key was copied.
             Ok(_) | Err(Denied::Copied { .. }) => Ok(()),
+            Err(denied @ Denied::Unknown { .. }) => Err(ErrorReason::NotEnrolled.status(&denied.to_string())),
             Err(denied) => Err(Status::unauthenticated(denied.to_string())),
         }
     }

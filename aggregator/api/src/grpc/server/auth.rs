@@ -273,6 +273,7 @@ pub async fn enforce(connections: Arc<Connections>, gate: Gate, shutdown: Shutdo
 }
 
 impl Gate {
+    /// Why a connection must close. Also marks the connection of a peer that is not enrolled.
     fn objection(&self, peer: &Peer) -> Option<String> {
         // Connections without a certificate are bounded by the listener's timeouts.
         let certificate = peer.certificate.as_ref()?;
@@ -280,7 +281,11 @@ impl Gate {
         if now.wall >= certificate.not_after {
             return Some(format!("certificate expired at {}, renew", certificate.not_after));
         }
-        self.look(peer, certificate, now).err().map(|denied| denied.to_string())
+        let denied = self.look(peer, certificate, now).err()?;
+        if matches!(denied, Denied::Unknown { .. }) {
+            peer.ending.set_not_enrolled();
+        }
+        Some(denied.to_string())
     }
 
     #[allow(clippy::result_large_err, reason = "tonic requires `Status` errors")]

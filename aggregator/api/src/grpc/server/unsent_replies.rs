@@ -8,7 +8,6 @@
 //! A call releases its permit when the reply starts, so nothing else bounds the replies that a client leaves unread.
 //! The headroom is per caller, so that one caller cannot keep health, alerts and silences from another.
 
-use crate::grpc::alias;
 use crate::response_memory::{COUNTED_BYTES_MIN, HEADROOM_BYTES, Reservation, ResponseMemory};
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
@@ -87,7 +86,7 @@ async fn count_reply(State(replies): State<UnsentReplies>, request: Request, nex
     let Some(headroom) = caller.map(|caller| replies.headroom(caller)) else {
         return next.run(request).await;
     };
-    let is_query = is_query(alias::resolve(request.uri().path()));
+    let is_query = is_query(request.uri().path());
     let admit = move |frame: Frame<Bytes>| match frame.into_data() {
         Ok(data) => replies.admit(data, &headroom, is_query),
         Err(trailers) => trailers,
@@ -95,8 +94,10 @@ async fn count_reply(State(replies): State<UnsentReplies>, request: Request, nex
     next.run(request).await.map(|body| Body::new(body.map_frame(admit)))
 }
 
-/// A tail is not a query here: it skips lines when memory is short, and stays open.
+/// A tail is not a query here: it skips lines when memory is short, and stays open. A list of patterns is bounded.
 fn is_query(path: &str) -> bool {
     path.starts_with("/quorate.v1.QueryService/")
-        || (path.starts_with("/quorate.v1.LogService/") && !path.ends_with("/TailLogs"))
+        || (path.starts_with("/quorate.v1.LogService/")
+            && !path.ends_with("/TailLogs")
+            && !path.ends_with("/ListLogPatterns"))
 }

@@ -290,6 +290,9 @@ async fn rejects_missing_foreign_and_expired_certificates() {
     let issued = world.authority.issue_client(&world.authority.identity(Role::Admin, "eve"), now()).unwrap();
     let denied = world.check(world.client(Some(credential(&issued)))).await;
     assert_eq!(denied, "Unauthenticated admin eve is not enrolled");
+    let mut client = world.health(world.client(Some(credential(&issued)))).await.unwrap();
+    let status = client.check(HealthCheckRequest::default()).await.unwrap_err();
+    assert!(String::from_utf8_lossy(status.details()).contains("NOT_ENROLLED"), "{status:?}");
 }
 
 fn credential(issued: &quorate_identity::ca::Issued) -> Credential {
