@@ -48,14 +48,16 @@ pub struct AgentConfig {
 }
 
 impl AgentConfig {
-    /// Validates `[logs]`.
-    pub(crate) fn check_logs(&self) -> Result<(), String> {
+    /// What is wrong with `[logs]`.
+    pub(crate) fn log_errors(&self) -> Vec<String> {
+        let mut errors = Vec::new();
         if self.logs.otlp.enabled && !self.receiver.enabled {
-            return Err(
-                "`logs.otlp` is enabled, but nothing listens: set `receiver.enabled = true`".to_owned()
+            errors.push(
+                "`logs.otlp` is enabled, but nothing listens: set `receiver.enabled = true`".to_owned(),
             );
         }
-        quorate_tail::Settings::from_config(&self.logs).map(drop).map_err(|error| chain(&error))
+        errors.extend(quorate_tail::Settings::from_config(&self.logs).err().map(|error| chain(&error)));
+        errors
     }
 }
 

@@ -54,7 +54,7 @@ impl Examination {
         flags(&mut config);
         errors.extend(config.sample.check().err().map(|error| chain(&error)));
         errors.extend(config.recorder.check().err().map(|error| chain(&error)));
-        errors.extend(config.check_logs().err());
+        errors.extend(config.log_errors());
         let checks = crate::check::complete(&mut config.check, &Environment::capture());
         errors.extend(checks.err().iter().flat_map(|error| &error.problems).map(ToString::to_string));
         Examination { config, errors }

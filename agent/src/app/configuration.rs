@@ -22,7 +22,9 @@ pub(super) fn configure(common: &Common) -> Result<AgentConfig, Failure> {
     config.path.check().map_err(|error| Failure::configuration(&error))?;
     config.containers.check().map_err(Failure::Configuration)?;
     receiver::validate(&config)?;
-    config.check_logs().map_err(Failure::Configuration)?;
+    if let Some(error) = config.log_errors().into_iter().next() {
+        return Err(Failure::Configuration(error));
+    }
     config.recorder.check().map_err(|error| Failure::configuration(&error))?;
     crate::check::complete(&mut config.check, &Environment::capture())
         .map_err(|error| Failure::configuration(&error))?;

@@ -88,7 +88,7 @@ async fn only_delete_threshold_removes_a_threshold() {
     rules.delete_threshold(delete.clone()).await.unwrap();
     let listed = rules.list_thresholds(v1::ListThresholdsRequest::default()).await.unwrap();
     assert_eq!(listed.into_inner().thresholds, []);
-    assert_eq!(rules.delete_threshold(delete).await.unwrap_err().code(), Code::InvalidArgument);
+    assert_eq!(rules.delete_threshold(delete).await.unwrap_err().code(), Code::NotFound);
 }
 
 #[tokio::test]
@@ -141,7 +141,7 @@ async fn pages_list_simultaneous_events_once_and_each_is_found_by_id() {
         request.page_token = page.next_page_token;
     }
     assert_eq!(request.page_token, "");
-    request.page_token = "x".into();
+    request.page_token = format!("1-{}", &all[0].id[2..]);
     assert_eq!(status::fields(&events.list_events(request).await.unwrap_err())[0].0, "page_token");
 
     let mut get = current::GetEventRequest::default();

@@ -88,7 +88,8 @@ fn cursor(token: &str) -> Result<Option<(WallTime, &str)>, Status> {
     if token.is_empty() {
         return Ok(None);
     }
-    let parts = token.rsplit_once('-').filter(|(_, id)| id.bytes().all(|byte| byte.is_ascii_alphanumeric()));
+    let is_id = |id: &str| id.len() == 16 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let parts = token.rsplit_once('-').filter(|(_, id)| is_id(id));
     let cursor = parts.and_then(|(time_ns, id)| Some((WallTime(time_ns.parse().ok()?), id)));
     cursor.map(Some).ok_or_else(|| status::field("page_token", "field `page_token`: invalid token"))
 }

@@ -216,7 +216,12 @@ impl RuleService for RuleHandler {
     ) -> Result<Response<current::DeleteThresholdResponse>, Status> {
         let by = actor(&request)?;
         let request = request.into_inner();
-        self.set_threshold(&request.rule_id, &request.r#match, None, &by).await?;
+        // A change without a value is invalid only if it names no stored threshold.
+        let missing = |status: Status| match status.code() {
+            tonic::Code::InvalidArgument => Status::not_found(status.message()),
+            _ => status,
+        };
+        self.set_threshold(&request.rule_id, &request.r#match, None, &by).await.map_err(missing)?;
         Ok(Response::new(current::DeleteThresholdResponse::default()))
     }
 

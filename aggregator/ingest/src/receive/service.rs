@@ -15,6 +15,7 @@ use quorate_common::model::session::Epoch;
 use quorate_common::model::stream::{Observation, StreamEnd, StreamEvent};
 use quorate_common::shutdown::Shutdown;
 use quorate_identity::auth_cache::Principal;
+use quorate_identity::close_reason::Ending;
 use quorate_limits::peer::Peer;
 use quorate_limits::{AgentLimits, Current, Reason, Refusals, millis};
 use quorate_proto::convert::{RegisterLimits, SessionReader};
@@ -229,7 +230,7 @@ impl Ingest {
                 Some(question) = attached.questions.recv() => Step::Reply(question),
                 () = LeaseReporter::lost(&mut lease) => session.acknowledge_now(self.clock.now()),
                 why = &mut attached.ended => return ended(why.unwrap_or(SessionEndReason::Removed), caller),
-                reason = &mut expelled => return unauthenticated(&reason, caller),
+                reason = &mut expelled => return End::Ours(Reason::Unauthenticated, unauthenticated(&reason, &caller.peer.ending)),
                 () = &mut hello, if !session.is_live() => {
                     let text = format!("no hello within {:?}", millis(limits.hello_deadline_ms));
                     return End::Ours(Reason::HelloTimeout, Status::deadline_exceeded(text));
@@ -360,10 +361,22 @@ fn ended(why: SessionEndReason, caller: &Caller) -> End {
     }
 }
 
-fn unauthenticated(text: &str, caller: &Caller) -> End {
-    let status = match caller.peer.ending.is_not_enrolled() {
+fn unauthenticated(text: &str, ending: &Ending) -> Status {
+    match ending.is_not_enrolled() {
         true => status::ErrorReason::NotEnrolled.status(text),
         false => Status::unauthenticated(text),
-    };
-    End::Ours(Reason::Unauthenticated, status)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_node_is_told_by_a_reason_code() {
+        let ending = Ending::default();
+        assert!(unauthenticated("x", &ending).details().is_empty());
+        ending.set_not_enrolled();
+        assert!(String::from_utf8_lossy(unauthenticated("x", &ending).details()).contains("NOT_ENROLLED"));
+    }
 }

@@ -35,9 +35,12 @@ impl UserService for Admin {
     ) -> Result<Response<v1::InviteUserResponse>, Status> {
         let (actor, now) = (actor(&request)?, self.clock.now().wall);
         let v1::InviteUserRequest { name, role, lifetime: wanted, .. } = request.into_inner();
-        let role: Role = role
-            .parse()
-            .map_err(|_| status::field("role", "field `role` must be viewer, operator or admin"))?;
+        // Other methods take the enum, so its names work here too.
+        let role: Role =
+            role.strip_prefix("ROLE_")
+                .map_or_else(|| role.clone(), str::to_lowercase)
+                .parse()
+                .map_err(|_| status::field("role", "field `role` must be viewer, operator or admin"))?;
         let created =
             self.registry.create_invitation(&actor, (&name, role), wanted.map(lifetime).transpose()?, now);
         let token = created.await.map_err(|error| refused(&error))?;

@@ -2,7 +2,7 @@
 ALTER TABLE events ADD COLUMN automatic BIGINT NOT NULL DEFAULT 0;
 UPDATE events SET automatic = 1 WHERE kind = 'restart' AND actor = '' AND body LIKE '% restarted automatically%';
 
--- Who holds a node's maintenance. Until now, only its reason said so: `[reserved by USER, holder ID] TEXT`.
+-- Who holds a node's maintenance. 0.1.1 has it only in the reason: `[reserved by USER, holder ID] TEXT`.
 CREATE TABLE reservations (
     node BIGINT PRIMARY KEY NOT NULL REFERENCES nodes (id) ON DELETE CASCADE,
     reserved_by TEXT NOT NULL,
@@ -18,7 +18,7 @@ WITH prefixes (node, names) AS (
 INSERT INTO reservations SELECT * FROM parts
     WHERE length(holder) BETWEEN 1 AND 253 AND holder NOT GLOB '*[^A-Za-z0-9_.-]*' AND holder = trim(holder, '.-');
 
--- A rule's pause and thresholds. Until now, they were a row of `rules` named `overrides ID`.
+-- A rule's pause and thresholds. In 0.1.1, they are a row of `rules` named `overrides ID`.
 CREATE TABLE rule_overrides (
     -- The rule's ID.
     rule TEXT PRIMARY KEY NOT NULL,

@@ -140,7 +140,8 @@ fn remember_weights(quorum: &ServiceQuorum, memory: &mut QuorumMemory) {
     let before = std::mem::take(&mut memory.weights);
     for member in &quorum.members {
         let works = member.state == VoteState::Voting;
-        let weight = if works { Some(&member.votes) } else { before.get(&member.node) };
+        let weight =
+            if works { Some(&member.votes) } else { before.get(&member.node).max(Some(&member.votes)) };
         memory.weights.extend(weight.filter(|votes| **votes > 1).map(|votes| (member.node.clone(), *votes)));
     }
 }
@@ -204,4 +205,22 @@ fn describe_split(sides: &Sides<'_>, readings: &[Reading<'_>], observation: &mut
     let main = side(rest.collect(), observation.writes == Writes::Accepted);
     observation.quorum.sides = [vec![main], strays].concat();
     observation.strays = sides.strays.iter().flatten().map(|view| view.id.clone()).collect();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{from_value, json};
+
+    #[test]
+    fn only_a_working_member_lowers_its_weight() {
+        let mut memory = QuorumMemory::default();
+        for (state, votes, expect) in
+            [(VoteState::Failing, 3, Some(&3)), (VoteState::Dead, 0, Some(&3)), (VoteState::Voting, 1, None)]
+        {
+            let quorum = from_value(json!({"members": [{"node": "n1", "state": state, "votes": votes}]}));
+            remember_weights(&quorum.unwrap(), &mut memory);
+            assert_eq!(memory.weights.get("n1"), expect);
+        }
+    }
 }
