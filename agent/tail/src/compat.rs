@@ -86,12 +86,13 @@ impl AddedConfig {
     }
 }
 
-#[doc(hidden)]
 impl Settings {
+    #[doc(hidden)]
     pub fn new(config: &Config) -> Result<Settings, ConfigError> {
         Settings::from_config(&config.clone().into())
     }
 
+    #[doc(hidden)]
     pub fn compile(config: &FullConfig) -> Result<Settings, ConfigError> {
         Settings::from_config(&join(config))
     }

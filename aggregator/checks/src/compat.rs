@@ -42,23 +42,25 @@ pub fn validate_definition(check: &CheckDefinition) -> Result<(), CheckError> {
     validate_central(&check.clone().into())
 }
 
-#[doc(hidden)]
 impl Checks {
+    #[doc(hidden)]
     pub fn configure(&self, settings: Settings) {
         self.configure_with(settings, &[]);
     }
 
+    #[doc(hidden)]
     pub fn configure_with(&self, settings: Settings, added: &[AddedCheck]) {
         self.set_config(join(&settings.checks, added), settings.api);
     }
 }
 
-#[doc(hidden)]
 impl ServiceTask {
+    #[doc(hidden)]
     pub async fn open(inputs: Inputs) -> Result<(Checks, ServiceTask), RegistryError> {
         ServiceTask::open_with(inputs, &[]).await
     }
 
+    #[doc(hidden)]
     pub async fn open_with(
         inputs: Inputs,
         added: &[AddedCheck],

@@ -252,8 +252,8 @@ impl RemoteRead {
     }
 }
 
-#[doc(hidden)]
 impl Client {
+    #[doc(hidden)]
     pub fn new(
         destination: &Destination,
         headers: &[(&'static str, &'static str)],
@@ -262,19 +262,20 @@ impl Client {
     }
 }
 
-#[doc(hidden)]
 impl HttpTransport {
+    #[doc(hidden)]
     pub fn new(config: &RemoteRead) -> Result<HttpTransport, String> {
         HttpTransport::from_config(&config.clone().into())
     }
 
+    #[doc(hidden)]
     pub fn with_http(config: &RemoteRead, http: &HttpConfig) -> Result<HttpTransport, String> {
         HttpTransport::from_config(&config.join(http))
     }
 }
 
-#[doc(hidden)]
 impl Exporter {
+    #[doc(hidden)]
     pub fn open(
         destination: &Destination,
         (store, members): (Arc<Db>, Members),
@@ -284,6 +285,7 @@ impl Exporter {
         Exporter::from_config(&destination.clone().into(), Source::new(store, members), clock, stats)
     }
 
+    #[doc(hidden)]
     pub fn with_http(
         destination: &Destination,
         http: &HttpConfig,
@@ -295,8 +297,8 @@ impl Exporter {
     }
 }
 
-#[doc(hidden)]
 impl LogExporter {
+    #[doc(hidden)]
     pub async fn open(
         config: &LogDestination,
         follower: Follower,
@@ -305,6 +307,7 @@ impl LogExporter {
         LogExporter::from_config(&config.clone().into(), follower, clock, stats).await
     }
 
+    #[doc(hidden)]
     pub async fn with_http(
         config: &LogDestination,
         http: &HttpConfig,
@@ -316,8 +319,8 @@ impl LogExporter {
     }
 }
 
-#[doc(hidden)]
 impl LokiReader {
+    #[doc(hidden)]
     pub fn new(
         export: &LogDestination,
         http: &HttpConfig,

@@ -42,15 +42,15 @@ config_subset! {
     }
 }
 
-#[doc(hidden)]
 impl RoutingConfig {
+    #[doc(hidden)]
     pub fn new(config: &Config) -> Result<RoutingConfig, Vec<RoutingError>> {
         RoutingConfig::from_config(&config.clone().into())
     }
 }
 
-#[doc(hidden)]
 impl Templates {
+    #[doc(hidden)]
     pub fn load(config: &Config, added: &AddedConfig, dashboard: Option<&DashboardUrl>) -> Templates {
         let mut joined = config.clone().apply_to(added.clone().into());
         for (name, receiver) in &mut joined.receiver {

@@ -54,43 +54,46 @@ impl Assignment {
     }
 }
 
-#[doc(hidden)]
 impl Job {
+    #[doc(hidden)]
     pub fn local(check: Check) -> Job {
         Job::new(check.into())
     }
 
+    #[doc(hidden)]
     pub fn from_definition(check: CheckDefinition) -> Job {
         Job::new(check.into())
     }
 
+    #[doc(hidden)]
     pub fn assigned(id: &str, assigned: &AssignedCheck, dialer: &Dialer) -> Job {
         let AssignedCheck { check, store_series } = assigned.clone();
         Job::remote(id, &CheckAssignment { check: check.into(), store_series }, dialer)
     }
 
+    #[doc(hidden)]
     pub fn from_assignment(id: &str, assigned: &Assignment, dialer: &Dialer) -> Job {
         let Assignment { check, store_series } = assigned.clone();
         Job::remote(id, &CheckAssignment { check: check.into(), store_series }, dialer)
     }
 }
 
-#[doc(hidden)]
 impl CheckReport {
+    #[doc(hidden)]
     pub fn new(check: &Check, url: &str) -> CheckReport {
         CheckReport::pending(&check.config(), url)
     }
 }
 
-#[doc(hidden)]
 impl PostgresClient {
+    #[doc(hidden)]
     pub fn new(check: &Check, socket: Option<PathBuf>) -> Result<PostgresClient, String> {
         PostgresClient::for_check(&check.config(), socket)
     }
 }
 
-#[doc(hidden)]
 impl RedisClient {
+    #[doc(hidden)]
     pub fn new(check: &Check) -> Result<RedisClient, String> {
         RedisClient::for_check(&check.config())
     }
