@@ -312,5 +312,10 @@ fn is_yes(text: &str) -> bool {
     matches!(text.to_lowercase().as_str(), "1" | "true" | "yes" | "on")
 }
 
+/// Whether a value is its type's default, as for `skip_serializing_if`.
+pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
 #[cfg(test)]
 mod tests;

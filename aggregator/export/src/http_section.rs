@@ -34,7 +34,7 @@ macro_rules! http_section {
             $($(#[$field_attribute])* pub $field: $kind,)*
             $(
                 $(#[$option_attribute])*
-                #[serde(skip_serializing_if = "crate::http_section::is_default")]
+                #[serde(skip_serializing_if = "quorate_common::config::is_default")]
                 pub(crate) $option: $option_kind,
             )*
         }
@@ -72,10 +72,6 @@ macro_rules! http_section {
 }
 
 pub(crate) use http_section;
-
-pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
-}
 
 #[cfg(test)]
 mod tests {

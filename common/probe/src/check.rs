@@ -4,10 +4,11 @@
 //! refuses any other check, instead of ignoring the option.
 
 use crate::endpoint::{Scheme, display};
-use crate::options::{DnsOptions, HttpOptions, TcpOptions, is_default};
+use crate::options::{DnsOptions, HttpOptions, TcpOptions};
 use crate::protocol::process::ProcessOptions;
 use crate::protocol::systemd::SystemdOptions;
 use crate::restart::RestartOptions;
+use quorate_common::config::is_default;
 use quorate_common::quantity::Period;
 use quorate_fetch::{Authorization, BasicAuth, Header, HttpConfig, SecretText, TlsOptions, shape};
 use serde::{Deserialize, Serialize};

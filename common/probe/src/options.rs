@@ -1,5 +1,6 @@
 //! The options of the network protocols.
 
+use quorate_common::config::is_default;
 use quorate_common::quantity::Size;
 use quorate_fetch::SecretText;
 use serde::de::{DeserializeOwned, Error};
@@ -178,10 +179,6 @@ impl fmt::Display for StatusRange {
             StatusRange(low, high) => write!(f, "{low}-{high}"),
         }
     }
-}
-
-pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
 }
 
 /// Accepts a single value in place of a list.

@@ -2,7 +2,7 @@
 
 use crate::check::{CheckConfig, Require, Severity};
 use crate::endpoint;
-use crate::options::is_default;
+use quorate_common::config::is_default;
 use quorate_common::quantity::Period;
 use quorate_common::records::Record;
 use serde::{Deserialize, Serialize};

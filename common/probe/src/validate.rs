@@ -3,8 +3,8 @@
 use crate::adapter::{Adapter, TLS_SUFFIX};
 use crate::check::CheckConfig;
 use crate::endpoint::{SCHEMES, Scheme};
-use crate::options::is_default;
 use crate::protocol::Protocol;
+use quorate_common::config::is_default;
 use quorate_common::model::label::Labels;
 use quorate_common::quantity::Period;
 use quorate_common::terminal::text::{clean, steers};

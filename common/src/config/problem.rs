@@ -112,7 +112,9 @@ fn without_rust_types(line: &str) -> String {
 pub fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     let score = |known: &str| {
         let prefix = known.starts_with(name) || name.starts_with(known);
-        strsim::jaro_winkler(name, known) + if prefix { 1.0 } else { 0.0 }
+        // Jaro's measure misses swapped neighbours in a name of up to three letters.
+        let swapped = strsim::hamming(name, known) == Ok(2) && strsim::osa_distance(name, known) == 1;
+        strsim::jaro_winkler(name, known) + if prefix || swapped { 1.0 } else { 0.0 }
     };
     let nearest = known.iter().copied().max_by(|a, b| score(a).total_cmp(&score(b)));
     nearest.filter(|nearest| score(nearest) > 0.8)

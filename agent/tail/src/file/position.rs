@@ -8,6 +8,7 @@ use super::inherit::LastTime;
 use super::rewrite::RewriteDetector;
 use super::settings::FileSettings;
 use crate::multiline::{Ahead, Envelope};
+use quorate_common::config::is_default;
 use std::io;
 use std::path::Path;
 
@@ -118,8 +119,4 @@ pub(super) fn remember<T: PartialEq + Clone>(list: &mut Vec<T>, item: &T) {
         list.truncate(REMEMBERED_MAX - 1);
         list.insert(0, item.clone());
     }
-}
-
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
 }

@@ -1,10 +1,10 @@
 //! The released halves of [`CheckConfig`], and the type that paired them.
 
-use crate::options::is_default;
 use crate::{
     CheckConfig, CheckError, DnsOptions, HttpOptions, ProcessOptions, Require, RestartOptions, Severity,
     SystemdOptions, TcpOptions,
 };
+use quorate_common::config::is_default;
 use quorate_common::config_subset;
 use quorate_common::quantity::Period;
 use quorate_fetch::{Authorization, BasicAuth, Header, SecretText, TlsOptions};

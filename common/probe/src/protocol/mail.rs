@@ -4,8 +4,8 @@
 use super::{Failure, Run, excerpt};
 use crate::check::CheckConfig;
 use crate::endpoint::Endpoint;
-use crate::options::is_default;
 use crate::report::reason;
+use quorate_common::config::is_default;
 use quorate_common::net::Stream;
 use quorate_fetch::{TlsOptions, Trace};
 use std::io;
