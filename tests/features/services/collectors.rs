@@ -148,7 +148,7 @@ async fn a_server_that_hangs_or_refuses_the_login_fails_alone_with_the_reason() 
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn a_database_name_in_another_encoding_costs_no_other_database() {
+async fn databases_in_any_encoding_are_collected() {
     let start = |encoding: &str| {
         let server = quorate_db::testing::TestServer::start();
         server.sql("CREATE USER monitor CREATEDB PASSWORD 'hunter2' IN ROLE pg_monitor");
@@ -156,17 +156,16 @@ async fn a_database_name_in_another_encoding_costs_no_other_database() {
         server.sql(&format!("CREATE DATABASE postgres TEMPLATE template0 ENCODING '{encoding}'"));
         let address = format!("127.0.0.1:{}", server.port());
         let mut psql = std::process::Command::new("psql");
-        psql.arg(format!("postgres://monitor:hunter2@{address}/postgres?client_encoding={encoding}"));
+        psql.arg(format!("postgres://monitor:hunter2@{address}/postgres?client_encoding=LATIN1"));
         psql.arg("-Xc").arg(OsStr::from_bytes(b"CREATE DATABASE \"caf\xe9\""));
         assert!(psql.status().unwrap().success());
         (server, job(encoding, &address, "5s", "postgresql = { username = 'monitor', password = 'hunter2' }"))
     };
-    let servers = ["LATIN1", "SQL_ASCII"].map(start);
+    let servers = ["LATIN1", "SQL_ASCII", "MULE_INTERNAL"].map(start);
     let jobs: String = servers.iter().map(|(_, job)| job.as_str()).collect();
     let cluster = cluster(&[]).await;
     let _agent = start_agent(&cluster, &programs!().agent, "n1", &jobs);
     let api = PrometheusApi::of(&cluster).await;
-    api.until("count(pg_database_size_bytes{datname='quorate'})", &[2.0]).await;
-    api.until("count(pg_database_size_bytes{job='LATIN1',datname='café'})", &[1.0]).await;
-    until_target(&api, "SQL_ASCII", "up", "not UTF-8").await;
+    api.until("count(pg_database_size_bytes{datname='quorate'})", &[3.0]).await;
+    api.until("count(pg_database_size_bytes{datname=~'caf\u{fffd}+'})", &[3.0]).await;
 }

@@ -23,8 +23,6 @@ pub struct Rows {
     pub columns: Vec<String>,
     /// One value for each column. NULL is empty.
     pub rows: Vec<Vec<String>>,
-    /// The number of rows that are left out because a value is not UTF-8.
-    pub undecodable: usize,
 }
 
 impl PostgresClient {

@@ -1,6 +1,7 @@
 //! Checks a PostgreSQL server: with a user it logs in and runs `SELECT 1`, and without one it does what `pg_isready`
 //! does.
 
+mod encoding;
 pub(crate) mod session;
 mod transport;
 

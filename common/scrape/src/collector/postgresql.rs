@@ -88,11 +88,7 @@ const QUERIES: &[Query] = &[
         ..PLAIN
     },
 ];
-/// Otherwise a SQL_ASCII server fails a whole query for one name that is not UTF-8.
-const NO_CONVERSION: &str = "SET LOCAL client_encoding = 'SQL_ASCII'; ";
-const SESSION: &str = "SELECT pg_has_role('pg_read_all_stats', 'usage'), current_setting('server_encoding')";
-const UNDECODABLE: &str =
-    "a database whose name is not UTF-8 has no series: find it with `psql -l`, and rename it";
+const IS_GRANTED: &str = "SELECT pg_has_role('pg_read_all_stats', 'usage')";
 /// `setting` would show the collector's own `statement_timeout`.
 const SETTINGS: &str = "SELECT name, CASE name WHEN 'statement_timeout' THEN reset_val ELSE setting END, unit \
     FROM pg_settings WHERE vartype IN ('bool', 'integer', 'real')";
@@ -117,28 +113,21 @@ pub(super) async fn collect(
 ) -> Result<(), FetchError> {
     // Even if all queries are slow, the server has ended them before the scrape times out.
     let (mut left, mut warning) = (timeout * 3 / 4, None);
-    let mut undecodable = 0;
     let mut ask = async |what: &str, sql: &str| {
         let (limit_ms, start) = ((left / 2).as_millis().max(1), SystemClock.now().boot);
         let result = client.query(&format!("SET LOCAL statement_timeout = {limit_ms}; {sql}"), trace).await?;
-        undecodable += result.as_ref().map_or(0, |rows| rows.undecodable);
         left = left.saturating_sub(SystemClock.now().boot.since(start));
         let result =
             result.map_err(|error| _ = warning.get_or_insert(format!("{what}* is missing: {error}")));
         Ok::<_, FetchError>(result.unwrap_or_default())
     };
-    let session = ask("pg_stat_activity_", SESSION).await?.rows.concat();
-    let is_granted = session.first().is_some_and(|value| value == "t");
-    let setup =
-        if session.last().is_some_and(|encoding| encoding == "SQL_ASCII") { NO_CONVERSION } else { "" };
+    let is_granted = ask("pg_stat_activity_", IS_GRANTED).await?.rows.concat() == ["t"];
     convert_settings(&ask("pg_settings_", SETTINGS).await?, out);
     for query in QUERIES.iter().filter(|query| is_granted || !query.needs_grant) {
-        convert(query, &ask(query.prefix, &format!("{setup}{}", query.sql)).await?, out);
+        convert(query, &ask(query.prefix, query.sql).await?, out);
     }
     let ungranted = "sessions and replicas are missing: grant `pg_monitor` to the role in `username`";
-    out.warning = warning
-        .or((!is_granted).then(|| ungranted.to_owned()))
-        .or((undecodable > 0).then(|| UNDECODABLE.to_owned()));
+    out.warning = warning.or((!is_granted).then(|| ungranted.to_owned()));
     Ok(())
 }
 

@@ -132,11 +132,8 @@ async fn read_rows(client: &Client, sql: &str) -> Result<Option<Rows>, Error> {
                 result.columns = columns.iter().map(|column| column.name().to_owned()).collect();
             }
             SimpleQueryMessage::Row(row) => {
-                let text = |at: usize| Some(row.try_get(at).ok()?.unwrap_or_default().to_owned());
-                let Some(row) = (0..row.len()).map(text).collect::<Option<Vec<String>>>() else {
-                    result.undecodable += 1;
-                    continue;
-                };
+                let text = |at: usize| row.try_get(at).map(|text| text.unwrap_or_default().to_owned());
+                let row = (0..row.len()).map(text).collect::<Result<Vec<String>, Error>>()?;
                 bytes +=
                     size_of_val(&row) + row.iter().map(|text| size_of_val(text) + text.len()).sum::<usize>();
                 result.rows.push(row);
@@ -172,6 +169,7 @@ fn explain(error: &Error, transport: &Transport) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tokio::io::AsyncReadExt;
 
     #[tokio::test]
     async fn a_starting_or_full_server_fails_even_without_credentials() {
@@ -218,16 +216,30 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_undecodable_row_costs_no_other() {
+    async fn a_login_in_fragments_asks_for_no_encoding() {
+        let (client, mut server) = tokio::io::duplex(3);
+        let server = tokio::spawn(async move {
+            let mut startup = vec![0_u8; server.read_u32().await.unwrap() as usize - 4];
+            server.read_exact(&mut startup).await.unwrap();
+            assert_eq!(startup, b"\0\x03\0\0user\0app\0database\0postgres\0application_name\0quorate\0\0");
+            server.write_all(b"R\0\0\0\x08\0\0\0\0Z\0\0\0\x05I").await.unwrap();
+        });
+        let login = Login::new(Some("app"), None, "").unwrap();
+        assert!(login.open(Box::new(client)).await.unwrap().is_some());
+        server.await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn invalid_utf8_is_replaced() {
         let column = [&b"\0\x01a\0"[..], &[0; 18]].concat();
         let reply = [
             (b'T', &column[..]),
             (b'D', b"\0\x01\0\0\0\x01\xe9"),
             (b'D', b"\0\x01\0\0\0\x01b"),
+            (b'D', b"\0\x01\xff\xff\xff\xff"),
             (b'Z', b"I"),
         ];
         let rows = query(&reply).await.unwrap().unwrap();
-        assert_eq!(rows.rows, [["b"]]);
-        assert_eq!(rows.undecodable, 1);
+        assert_eq!(rows.rows, [["\u{fffd}"], ["b"], [""]]);
     }
 }

@@ -1,7 +1,9 @@
 //! The stream below tokio-postgres, which has no limit on a message and does not expose the kinds of its errors.
 
+use super::encoding;
 use crate::protocol::Failure;
 use crate::report::reason;
+use bytes::BytesMut;
 use quorate_common::net::Stream;
 use std::io;
 use std::pin::Pin;
@@ -20,6 +22,12 @@ pub(super) struct Transport(Arc<Mutex<State>>);
 
 struct State {
     stream: Box<dyn Stream>,
+    /// How much of the startup message is written; `None` once all is.
+    startup_bytes: Option<usize>,
+    /// The start of the server's next message.
+    partial: BytesMut,
+    /// Messages that the library has yet to read.
+    decoded: BytesMut,
     head: Vec<u8>,
     bytes: usize,
     bytes_max: usize,
@@ -31,6 +39,9 @@ impl Transport {
     pub(super) fn new(stream: Box<dyn Stream>) -> Transport {
         let state = State {
             stream,
+            startup_bytes: Some(0),
+            partial: BytesMut::new(),
+            decoded: BytesMut::new(),
             head: Vec::new(),
             bytes: 0,
             bytes_max: LOGIN_BYTES_MAX,
@@ -88,6 +99,8 @@ impl State {
         } else if bytes.is_empty() {
             Err(self.fail(broken(&io::ErrorKind::UnexpectedEof.into())))
         } else {
+            self.partial.extend_from_slice(bytes);
+            encoding::decode(&mut self.partial, &mut self.decoded);
             Ok(())
         }
     }
@@ -104,14 +117,35 @@ impl AsyncRead for Transport {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let start = buffer.filled().len();
-        ready!(self.poll(|stream| stream.poll_read(context, buffer)))?;
-        Poll::Ready(self.state().admit(&buffer.filled()[start..]))
+        while self.state().decoded.is_empty() {
+            ready!(self.poll(|stream| stream.poll_read(context, buffer)))?;
+            let admitted = self.state().admit(&buffer.filled()[start..]);
+            buffer.set_filled(start);
+            admitted?;
+        }
+        let mut state = self.state();
+        let count = state.decoded.len().min(buffer.remaining());
+        buffer.put_slice(&state.decoded.split_to(count));
+        Poll::Ready(Ok(()))
     }
 }
 
 impl AsyncWrite for Transport {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.poll(|stream| stream.poll_write(context, bytes))
+        let Some(mut written) = self.state().startup_bytes else {
+            return self.poll(|stream| stream.poll_write(context, bytes));
+        };
+        // The library offers the whole message until it is accepted.
+        let startup = encoding::without_conversion(bytes).unwrap_or_else(|| bytes.to_vec());
+        while written < startup.len() {
+            match ready!(self.poll(|stream| stream.poll_write(context, &startup[written..])))? {
+                0 => return Poll::Ready(Ok(0)),
+                count => written += count,
+            }
+            self.state().startup_bytes = Some(written);
+        }
+        self.state().startup_bytes = None;
+        Poll::Ready(Ok(bytes.len()))
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
