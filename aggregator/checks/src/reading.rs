@@ -8,7 +8,8 @@ use crate::{after, bounded};
 use quorate_common::model::cluster::{NodeVerdict, Snapshot};
 use quorate_common::model::node::{Liveness, NodeId};
 use quorate_common::model::time::WallTime;
-use quorate_probe::{CheckReport, ResponseBody, RestartReport, State, reason};
+use quorate_probe::{CheckReport, ResponseBody, RestartReport, RunReport, State, reason};
+use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
@@ -108,13 +109,13 @@ impl Reports {
     pub(crate) fn set<'a>(
         &mut self,
         node: Option<NodeId>,
-        reports: impl Iterator<Item = (&'a str, &'a CheckReport)>,
+        reports: impl Iterator<Item = (&'a str, Cow<'a, CheckReport>)>,
         now: WallTime,
     ) {
         let mut old = self.latest.remove(&node).unwrap_or_default();
-        let entry = |(id, report): (&str, &CheckReport)| {
-            let known = old.remove_entry(id).filter(|(_, (known, _))| known == report);
-            known.unwrap_or_else(|| (id.to_owned(), (report.clone(), now)))
+        let entry = |(id, report): (&str, Cow<'_, CheckReport>)| {
+            let known = old.remove_entry(id).filter(|(_, (known, _))| *known == *report);
+            known.unwrap_or_else(|| (id.to_owned(), (report.into_owned(), now)))
         };
         let new: BTreeMap<_, _> = reports.map(entry).collect();
         if !new.is_empty() {
@@ -226,6 +227,15 @@ pub(crate) fn collect_required<'a>(
     services
 }
 
+/// An agent's report as it is shown. The aggregator has accepted the URL, so an unknown scheme means an old agent.
+pub(crate) fn agent_report(run: &RunReport) -> Cow<'_, CheckReport> {
+    if !run.failure().has_unknown_scheme {
+        return Cow::Borrowed(&run.report);
+    }
+    let message = "the agent is too old for this kind of check: upgrade it".to_owned();
+    Cow::Owned(CheckReport { message, ..run.report.clone() })
+}
+
 fn is_own(report: &CheckReport) -> bool {
     report.assignment.is_none() && !report.service.is_empty()
 }
@@ -325,10 +335,6 @@ impl<'a> Sources<'a> {
             Some(report) if node.is_none() && report.reason == reason::NOT_ALLOWED => misconfigured(
                 "checks from the API may not contact this address: add it to `api_checks.allow`",
             ),
-            // The aggregator has accepted the URL, so the agent's release lacks its scheme.
-            Some(report) if report.has_unknown_scheme() => {
-                misconfigured("the agent is too old for this kind of check: upgrade it")
-            }
             Some(report @ CheckReport { state: None, .. }) => misconfigured(&report.message),
             _ if is_overdue => misconfigured("the check has stopped reporting: see the log at that location"),
             Some(report @ CheckReport { state: Some(state), .. }) => {

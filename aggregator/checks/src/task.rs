@@ -14,7 +14,7 @@ use crate::finding::{InstanceKey, Kind};
 use crate::handle::{Checks, Defined, HEARTBEAT_PREFIX, Shared, lock};
 use crate::heartbeat::{Heartbeat, Timing};
 use crate::problem::{Problem, Problems};
-use crate::reading::{Fleet, Reports, Sources};
+use crate::reading::{Fleet, Reports, Sources, agent_report};
 use crate::series::{ProblemSeries, SERVICE_WRITER, StateSeries};
 use crate::state_store::StateStore;
 use crate::storage;
@@ -27,7 +27,10 @@ use quorate_common::shutdown::Shutdown;
 use quorate_identity::auth_cache::AuthCache;
 use quorate_identity::registry::{Registry, RegistryError};
 use quorate_ingest::samples::{LocalAppendable, Writer};
-use quorate_probe::{CheckAssignment, CheckConfig, CheckReport, Dialer, HostPaths, RequiredEndpoint, Runner};
+use quorate_probe::{
+    CheckAssignment, CheckConfig, CheckReport, Dialer, HostPaths, RequiredEndpoint, RunReport, Runner,
+};
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Range;
@@ -52,7 +55,7 @@ pub struct ServiceTask {
     snapshots: watch::Receiver<Arc<Snapshot>>,
     records: FleetRecords,
     runner: Runner,
-    views: (RecordView<CheckReport>, FleetView<CheckReport>),
+    views: (RecordView<CheckReport>, FleetView<RunReport>),
     announced: FleetView<RequiredEndpoint>,
     /// By name.
     central: Vec<Central>,
@@ -293,16 +296,17 @@ impl ServiceTask {
     fn read_reports(&mut self, now: WallTime) {
         let (own, fleet) = &mut self.views;
         if own.refresh() {
-            self.reports.set(None, own.iter(), now);
+            self.reports.set(None, own.iter().map(|(id, report)| (id, Cow::Borrowed(report))), now);
         }
         if fleet.refresh() {
-            let is_ours = |(_, report): &(&str, &CheckReport)| {
-                report.assignment.as_ref().is_none_or(|id| id.starts_with(ASSIGNMENT_PREFIX))
+            let is_ours = |(_, run): &(&str, &RunReport)| {
+                run.report.assignment.as_ref().is_none_or(|id| id.starts_with(ASSIGNMENT_PREFIX))
             };
             self.reports.retain(|node| fleet.node(node).is_some());
             for node in self.shared.registry.auth_cache().borrow().members().iter().map(|member| member.id) {
                 let reports = fleet.node(node).into_iter().flat_map(RecordView::iter);
-                self.reports.set(Some(node), reports.filter(is_ours), now);
+                let reports = reports.filter(is_ours).map(|(id, run)| (id, agent_report(run)));
+                self.reports.set(Some(node), reports, now);
             }
         }
     }

@@ -137,7 +137,7 @@ impl World {
                 node.last_heard = Some(now);
             }
             for (node, reports) in &self.sent {
-                let reports = reports.iter().map(|(id, report)| (&**id, report));
+                let reports = reports.iter().map(|(id, report)| (&**id, std::borrow::Cow::Borrowed(report)));
                 self.reports.set((*node > 0).then_some(NodeId(*node)), reports, now);
             }
             let World { central, reports, restarts, snapshot, sessions: fleet, evaluator, .. } = &mut *self;
@@ -370,8 +370,10 @@ fn invalid_api_checks_name_the_fix() {
 fn an_agent_that_lacks_a_protocol_is_named_as_too_old() {
     let mut world = World::new(&[check("router", "icmp://10.9.9.9", "locations = 'node=\"n1\"'")]);
     let (id, settings) = world.central[0].endpoints[0].clone();
-    let message = CheckConfig::new("router", "newer://10.9.9.9").validate().unwrap_err().message;
-    let refusal = CheckReport { reason: reason::UNSUPPORTED.to_owned(), message, ..settings };
+    let mut run: quorate_probe::RunReport =
+        serde_json::from_str(r#"{"failure": {"has_unknown_scheme": true}}"#).unwrap();
+    run.report = CheckReport { reason: reason::UNSUPPORTED.to_owned(), ..settings };
+    let refusal = crate::reading::agent_report(&run).into_owned();
     world
         .sent
         .entry(1)

@@ -2,6 +2,7 @@
 
 use crate::adapter::View;
 use crate::check::CheckConfig;
+use crate::endpoint::Scheme;
 use crate::job::Job;
 use crate::protocol::{Failure, Protocol, Run};
 use crate::report::{CheckReport, ResponseBody, RunResult, State, reason};
@@ -134,7 +135,12 @@ impl Probe {
                 protocol.finish(&mut run);
                 outcome
             }
-            Err(refusal) => Err(refusal.clone()),
+            Err(refusal) => {
+                // An undecodable assignment has an empty URL.
+                run.failure.has_unknown_scheme =
+                    self.job.check.all_urls().any(|url| !url.is_empty() && Scheme::of(url).is_none());
+                Err(refusal.clone())
+            }
         };
         let (duration, time_ms) = (SystemClock.now().boot.since(start), clock.now().wall.as_millis());
         let Run { trace, failure, error_page, view, .. } = run;
@@ -228,4 +234,20 @@ fn verify_expiry(check: &CheckConfig, trace: &Trace, now_ms: i64) -> Result<(), 
             host.unwrap_or_default()
         ),
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{CheckAssignment, Dialer};
+
+    #[tokio::test]
+    async fn a_refusal_says_whether_the_scheme_is_unknown() {
+        for (url, expect) in [("newer://127.0.0.1", true), ("tcp://127.0.0.1", false), ("", false)] {
+            let assignment = CheckAssignment::new(CheckConfig::new("a", url));
+            let mut probe = Probe::new(Job::remote("a", &assignment, &Dialer::default()).into(), url);
+            probe.run(&HostPaths::default(), &SystemClock).await;
+            assert_eq!(probe.failure.unwrap().has_unknown_scheme, expect, "{url}");
+        }
+    }
 }

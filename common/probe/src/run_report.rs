@@ -27,6 +27,8 @@ pub struct FailureDetail {
     pub status: Option<u16>,
     /// The path of the JSON condition that did not hold.
     pub json_path: Option<String>,
+    /// Whether the location's release does not know the scheme of one of the check's URLs.
+    pub has_unknown_scheme: bool,
 }
 
 impl Record for RunReport {

@@ -177,7 +177,7 @@ impl Task {
     }
 
     /// A reader that sees a run also finds its body or its view.
-    fn publish(&self, id: &str, probe: &Probe) {
+    fn publish(&self, id: &str, probe: &mut Probe) {
         let reports = &self.shared.reports;
         if let Some(body) = &probe.body {
             reports.set(id, body);
@@ -185,7 +185,9 @@ impl Task {
         if let Some(view) = &probe.view {
             reports.set(id, &**view);
         }
-        reports.set(id, &RunReport { report: probe.report.clone(), failure: probe.failure.clone() });
+        let run = RunReport { report: std::mem::take(&mut probe.report), failure: probe.failure.take() };
+        reports.set(id, &run);
+        (probe.report, probe.failure) = (run.report, run.failure);
         if probe.view.is_none() {
             reports.remove::<View>(id);
         }

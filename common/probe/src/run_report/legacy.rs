@@ -12,13 +12,7 @@ pub(super) fn failure(report: &CheckReport) -> FailureDetail {
         was_connecting: timeout.starts_with("no TCP connection") || timeout.starts_with("failed to connect"),
         status,
         json_path: json_path.map(str::to_owned),
-    }
-}
-
-impl CheckReport {
-    /// Whether the location's release does not know the URL's scheme.
-    pub fn has_unknown_scheme(&self) -> bool {
-        self.reason == reason::UNSUPPORTED && self.message.contains("must start with a scheme")
+        has_unknown_scheme: message(reason::UNSUPPORTED).contains("must start with a scheme"),
     }
 }
 
@@ -34,6 +28,7 @@ mod tests {
             ("json", "`$.state` is missing", json!({"json_path": "$.state"})),
             ("timeout", "no TCP connection to 10.0.0.1:80 within 1s", json!({"was_connecting": true})),
             ("timeout", "no response within 1s", json!({})),
+            ("unsupported", "`url` must start with a scheme: http", json!({"has_unknown_scheme": true})),
             ("server_error", "HTTP 403", json!({})),
         ] {
             let old: RunReport = from_value(json!({"reason": reason, "message": message})).unwrap();
