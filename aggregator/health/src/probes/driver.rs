@@ -329,7 +329,8 @@ mod tests {
             (Some(""), Status::Failed),
             (None, Status::Refused),
         ] {
-            assert_eq!(status(reply).await, expect, "{reply:?}");
+            let found = tokio::time::timeout(Duration::from_secs(50), status(reply)).await;
+            assert_eq!(found, Ok(expect), "{reply:?}");
         }
     }
 }
