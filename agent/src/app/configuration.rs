@@ -53,7 +53,7 @@ pub(super) fn check(common: &Common) -> Result<(), Failure> {
             .and_then(|loaded| crate::check::verify_files(&loaded.value.check).map(|()| loaded))
             .map_err(|error| Failure::configuration(&error))
     })?;
-    Service::AGENT.describe_config(&loaded.files).iter().for_each(|line| print(line));
+    config.scrape.jobs().describe_config(Service::AGENT, &loaded.files).iter().for_each(|line| print(line));
     config.scrape.jobs().print_check();
     logs::print_check(&config, owner.as_ref())?;
     Ok(())

@@ -163,7 +163,8 @@ pub(crate) fn describe(loaded: &Loaded<AggregatorConfig>, rules: &RuleSet) -> Ve
     let rule_files = counts
         .iter()
         .map(|(file, count)| format!("{}: valid, {count} rule{}", file.display(), plural(*count)));
-    Service::AGGREGATOR.describe_config(&loaded.files).into_iter().chain(rule_files).collect()
+    let files = loaded.value.scrape.jobs().describe_config(Service::AGGREGATOR, &loaded.files);
+    files.into_iter().chain(rule_files).collect()
 }
 
 /// Runs `check-config`: reports all errors or, if there are none, prints the files and the upcoming maintenance windows.

@@ -17,6 +17,7 @@ use job::{Defaults, Job};
 use node::{Invalid, Node};
 use quorate_common::config::{ConfigError, Loaded, Problem};
 use quorate_common::program::print;
+use quorate_common::service::Service;
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -145,11 +146,24 @@ impl Jobs {
         self.valid.iter().flat_map(of_job).collect()
     }
 
+    /// One line for each file of the configuration that has these jobs. None says "valid" if a job is invalid.
+    pub fn describe_config(&self, service: Service, files: &[PathBuf]) -> Vec<String> {
+        if self.invalid.is_empty() || files.is_empty() {
+            return service.describe_config(files);
+        }
+        files.iter().map(|file| format!("{}: loaded", file.display())).collect()
+    }
+
     /// Prints the result of `check-config`. An invalid job is a warning, because a failed check also blocks a reload.
     pub fn print_check(&self) {
         let names: Vec<&str> = self.valid.iter().map(|job| job.name.as_str()).collect();
         if !names.is_empty() {
             print(&format!("scrape jobs: {}", names.join(", ").escape_debug()));
+        }
+        let skipped: Vec<String> =
+            self.invalid.iter().map(|(name, _)| format!("`{}`", name.escape_debug())).collect();
+        if !skipped.is_empty() {
+            print(&format!("invalid scrape jobs, which are skipped: {}", skipped.join(", ")));
         }
         self.notes().for_each(|note| print(&format!("note: {note}")));
         let of_files = self.valid.iter().flat_map(|job| crate::discovery::file_warnings(&job.files));

@@ -91,6 +91,7 @@ async fn check_config_reports_every_invalid_check() {
             &["unknown key `stauts`", "`status`"],
         ),
         ("[[check]]\nname = 'a'\nurl = 'redis://db'\npassword_file = 'absent'", &["failed to read `absent`"]),
+        ("[[check]]\nname = 'a'\nulr = 'http://db'", &["did you mean `url`?"]),
         ("remote_checks.allow = ['10.0.0/8']", &["`10.0.0/8` is not a network"]),
     ] {
         std::fs::write(&file, text).unwrap();
@@ -98,6 +99,22 @@ async fn check_config_reports_every_invalid_check() {
             run(&programs!().agent, &["check-config", "--config", file.path().to_str().unwrap()], &[]).await;
         assert_eq!(ended.code, Some(78), "{text}");
         assert!(expect.iter().all(|part| ended.stderr.contains(part)), "{}", ended.stderr);
+    }
+}
+
+#[tokio::test]
+async fn check_config_does_not_call_a_skipped_job_valid() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    for program in [programs!().agent, programs!().aggregator] {
+        for (key, is_valid) in [("metrics_path", true), ("metric_path", false)] {
+            std::fs::write(&file, format!("[[scrape.scrape_configs]]\njob_name = 'a'\n{key} = '/m'"))
+                .unwrap();
+            let ended =
+                run(&program, &["check-config", "--config", file.path().to_str().unwrap()], &[]).await;
+            assert_eq!(ended.code, Some(0), "{}", ended.stderr);
+            assert_eq!(ended.stdout.contains(": valid"), is_valid, "{}", ended.stdout);
+            assert_eq!(ended.stdout.contains("skipped: `a`"), !is_valid, "{}", ended.stdout);
+        }
     }
 }
 
