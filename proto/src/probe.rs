@@ -32,6 +32,8 @@ use tonic_health::pb::health_client::HealthClient;
 
 /// For the handshake and the call. Resolving and dialling have their own timeouts.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Starts the cause of a step that timed out, because [`Step`] has no field for the kind of a failure.
+const TIMED_OUT: &str = "not within";
 /// Clocks that differ more than this make a node degraded.
 pub const SKEW_MAX: Duration = Duration::from_secs(2);
 
@@ -75,7 +77,7 @@ impl Part {
                 "the server's certificate is from another CA: enrol again, or correct the address"
             }
             Part::Tls => "check that a Quorate aggregator listens there, with no proxy in between",
-            Part::Accepted if reports(&["unavailable", "not within"]) => "check the aggregator's log",
+            Part::Accepted if reports(&["unavailable", TIMED_OUT]) => "check the aggregator's log",
             Part::Accepted if reports(&["CertificateExpired", "BadCertificate"]) => {
                 "check the clocks of both machines; then when this node's certificate expires"
             }
@@ -224,7 +226,7 @@ fn millis(time: Duration) -> u64 {
 }
 
 async fn in_time<T>(work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
-    let late = |_| format!("not within {} s", STEP_TIMEOUT.as_secs());
+    let late = |_| format!("{TIMED_OUT} {} s", STEP_TIMEOUT.as_secs());
     tokio::time::timeout(STEP_TIMEOUT, work).await.map_err(late)?
 }
 

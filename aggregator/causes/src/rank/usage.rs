@@ -183,7 +183,11 @@ fn candidate(ranker: &Ranker<'_>, resource: Resource, found: &Use<'_>, total: f6
             format!("Process {name}{place} started {}, and its {what} reached {level}", window.timing(at))
         }
         Some(rise) => {
-            let before = resource.format(rise.before).replace(" of a core", "");
+            let before = if resource == Resource::Cpu {
+                format!("{:.0} %", 100.0 * rise.before)
+            } else {
+                resource.format(rise.before)
+            };
             format!(
                 "The {what} of process {name}{place} rose from {before} to {level}, starting {}",
                 window.timing(at)
