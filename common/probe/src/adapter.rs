@@ -14,6 +14,7 @@ mod etcd;
 mod galera;
 mod history;
 mod http_api;
+mod inventory;
 pub(crate) mod member;
 mod mongodb;
 mod nats;
@@ -80,6 +81,9 @@ type Reading<'a> = Pin<Box<dyn Future<Output = Result<View, FetchError>> + Send 
 /// port serves only the health check of the preset.
 trait Reader: Send {
     fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a>;
+
+    /// Adds to the view that it has just read what the server has lost in a restart.
+    fn report_losses(&mut self, _inventory: &mut inventory::Inventory, _view: &mut View) {}
 }
 
 impl Adapter {

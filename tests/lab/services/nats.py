@@ -2,6 +2,7 @@
 
 import json
 import signal
+import shutil
 import socket
 import uuid
 from collections.abc import Sequence
@@ -218,3 +219,16 @@ def renamed_server(lab: Lab, nats: Nats) -> None:
     lab.stop(follower)
     lab.expect_outage()
     lab.expect_status("lost")
+
+
+@scenario(Nats)
+def vanished_stream(lab: Lab, nats: Nats) -> None:
+    nats.add_unreplicated_stream(lab.hosts[0])
+    lab.expect_unsafe(lab.hosts[0], reason="stream single")
+    nats.streams = ("lab",)
+    lab.kill(*nats.hosts)
+    for host in nats.hosts:
+        shutil.rmtree(f"{host.directory}/nats")
+    nats.create()
+    lab.step("restart all servers without their data")
+    lab.expect_status(reason="stream single vanished")

@@ -218,8 +218,9 @@ def unchecked_etcd(lab: Lab, patroni: Patroni) -> None:
     lab.monitor.quorate("quorum", "remove", "etcd")
     replicas = patroni.others(patroni.leader())
     lab.expect_unsafe(*replicas, reason="etcd has no quorum check")
-    lab.expect_safe(replicas[0])
-    lab.expect_unsafe(replicas[1], reason="etcd has no quorum check")
+    patroni.dcs.freeze(replicas[0])
+    lab.step(f"freeze etcd on {replicas[0]}")
+    lab.expect_unsafe(replicas[1], reason="quorate quorum add etcd")
 
 
 @scenario(Patroni, start=False)

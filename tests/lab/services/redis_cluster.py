@@ -1,6 +1,8 @@
 """Redis Cluster with three masters. Fewer than six hosts have two servers each."""
 
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from threading import Event
 from typing import Any
 
 from ..hosts import Host
@@ -171,6 +173,22 @@ def interrupted_resharding(lab: Lab, cluster: RedisCluster) -> None:
     cluster.ask(source, f"MIGRATE {target.address} 6379 b 0 1000")
     cluster.ask(source, f"CLUSTER SETSLOT {slot} NODE {target_id}")
     lab.step("tell only the source that the slot has moved")
-    lab.expect_outage("redirect a slot")
+    done = Event()
+
+    def move_empty_slots() -> None:
+        for other in range(10923, 12000):
+            cluster.ask(source, f"CLUSTER SETSLOT {other} IMPORTING {cluster.ask(lab.hosts[2], 'CLUSTER MYID')}")
+            for host in (source, lab.hosts[2]):
+                cluster.ask(host, f"CLUSTER SETSLOT {other} NODE {source_id}")
+            if done.wait(0.3):
+                return
+
+    with ThreadPoolExecutor() as pool:
+        moves = pool.submit(move_empty_slots)
+        try:
+            lab.expect_outage("redirect a slot")
+        finally:
+            done.set()
+        moves.result()
     cluster.ask(target, f"CLUSTER SETSLOT {slot} NODE {target_id}")
     lab.expect_status("available")

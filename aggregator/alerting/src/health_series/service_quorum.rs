@@ -20,6 +20,13 @@ pub(super) fn series<'a>(
     in_clusters.flat_map(|(quorum, cluster)| of_quorum(quorum, cluster, name)).collect()
 }
 
+/// A quorum's own reasons leave out its failed members, which are the usual cause of a risk.
+fn causes(quorum: &ServiceQuorum) -> String {
+    let failed = quorum.failed().filter(|_| quorum.quorum.status == QuorumStatus::AtRisk);
+    let failed = failed.map(|member| format!("{} is {}: {}", member.name, member.state, member.detail));
+    quorum.reasons.iter().cloned().chain(failed).collect::<Vec<_>>().join("; ")
+}
+
 fn of_quorum(quorum: &ServiceQuorum, cluster: &str, name: &str) -> Vec<(LabelSet, f64)> {
     let labels = |more: &[(&str, &str)]| {
         LabelSet::new(
@@ -34,7 +41,7 @@ fn of_quorum(quorum: &ServiceQuorum, cluster: &str, name: &str) -> Vec<(LabelSet
             .map(|status| (labels(&[("status", status.as_str())]), yes(quorum.quorum.status == *status)))
             .collect()
     } else if name == catalog::SERVICE_QUORUM_INFO.name {
-        let reasons = quorum.reasons.join("; ");
+        let reasons = causes(quorum);
         let info = labels(&[
             ("kind", &quorum.kind),
             ("basis", &quorum.basis),
@@ -67,5 +74,22 @@ fn of_quorum(quorum: &ServiceQuorum, cluster: &str, name: &str) -> Vec<(LabelSet
             .filter(|(def, _)| def.name == name)
             .filter_map(|(_, value)| Some((labels(&[]), (*value)?)))
             .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_common::model::findings::VoteState;
+
+    #[test]
+    fn a_risk_names_the_failed_member() {
+        let mut member = QuorumMember::default();
+        (member.name, member.detail) = ("n3".into(), "database full".into());
+        (member.state, member.is_needed) = (VoteState::Failing, true);
+        let mut quorum = ServiceQuorum::default();
+        quorum.members.push(member);
+        quorum.quorum.status = QuorumStatus::AtRisk;
+        assert_eq!(causes(&quorum), "n3 is failing: database full");
     }
 }

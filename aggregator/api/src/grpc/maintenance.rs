@@ -149,9 +149,9 @@ impl MaintenanceHandler {
                     format!("quorum {}: its members gave no fresh views in time", quorum.title())
                 }));
             }
-            safety.reasons.extend(
-                self.quorums.iter().flat_map(|quorums| quorums.unchecked_reasons(check, members, stopping)),
-            );
+            safety
+                .reasons
+                .extend(self.quorums.iter().flat_map(|quorums| quorums.unchecked_reasons(members, stopping)));
             safety.notes.extend(unchecked);
             let valid_after =
                 |name: &str| check.results_valid_after(name).filter(|_| !check.is_in_maintenance(name));

@@ -1,8 +1,7 @@
 //! Finds the clustered services among the nodes' listeners that no quorum covers.
 
 use super::Quorums;
-use quorate_common::model::node::{Member, MemberRole};
-use quorate_health::SafetyCheck;
+use quorate_common::model::node::Member;
 use quorate_probe::ListeningService;
 use quorate_probe::adapter::clustered;
 use quorate_proto::current::UncheckedService;
@@ -33,57 +32,19 @@ impl Quorums {
         services.into_values().collect()
     }
 
-    /// A service quorum replaces the count of heartbeats, but an unchecked service beside it still needs a majority of its
-    /// hosts.
-    pub(crate) fn unchecked_reasons(
-        &self,
-        check: &SafetyCheck<'_>,
-        members: &[Member],
-        stopping: &[&Member],
-    ) -> BTreeSet<String> {
+    /// A service quorum replaces the count of heartbeats, so nothing protects an unchecked cluster beside it. Its other
+    /// listeners are no evidence: a member that hangs keeps its own, and a closed one is reported late.
+    pub(crate) fn unchecked_reasons(&self, members: &[Member], stopping: &[&Member]) -> BTreeSet<String> {
         let snapshot = self.snapshots.borrow().clone();
-        let is_stopping = |name: &String| stopping.iter().any(|node| node.name.as_str() == name);
-        // A node reports its listeners long after they close, so one with a failed member may have lost the others too.
-        let failed: BTreeSet<&str> = snapshot
-            .service_quorums()
-            .flat_map(|quorum| quorum.failed())
-            .map(|member| &*member.node)
-            .collect();
-        let works = |name: &str| {
-            !failed.contains(name)
-                && !check.is_in_maintenance(name)
-                && check.results_valid_after(name).is_some()
-        };
-        let stays = |name: &&String| !is_stopping(name) && works(name);
+        let names: Vec<&str> = stopping.iter().map(|node| node.name.as_str()).collect();
         let mut reasons = BTreeSet::new();
         for quorum in snapshot.service_quorums() {
             let is_related = |node: &&Member| quorum.clusters.contains(&*node.cluster);
             if !stopping.iter().any(is_related) {
                 continue;
             }
-            let related = members.iter().filter(is_related);
-            for UncheckedService { kind, nodes, command, .. } in self.unchecked(related.clone()) {
-                let mut hosts: BTreeSet<&str> = nodes.iter().map(String::as_str).collect();
-                if quorum.kind == "patroni" && clustered::is_dcs(&kind) {
-                    // A dead member has no listener, so every voter and Patroni node is assumed to have one.
-                    let voters = related.clone().filter(|node| node.role == MemberRole::Voter);
-                    hosts.extend(voters.map(|node| node.name.as_str()));
-                    hosts.extend(quorum.nodes.iter().map(String::as_str));
-                } else if hosts.len() < 3 {
-                    // No order of stops keeps a majority of two. But a node that is out may have been the third.
-                    let mut others =
-                        related.clone().map(|node| node.name.as_str()).filter(|name| !hosts.contains(name));
-                    if hosts.len() < 2 || others.all(works) {
-                        continue;
-                    }
-                }
-                let keeps_majority = nodes.iter().filter(stays).count() * 2 > hosts.len();
-                if nodes.iter().any(is_stopping) && !keeps_majority {
-                    reasons.insert(format!(
-                        "{kind} has no quorum check, and may lose the majority of its hosts: run `{command}`"
-                    ));
-                }
-            }
+            let services = self.unchecked(members.iter().filter(is_related));
+            reasons.extend(services.iter().filter_map(|service| refusal(&quorum.kind, service, &names)));
         }
         reasons
     }
@@ -96,5 +57,42 @@ impl Quorums {
         listeners
             .filter_map(|(_, listener)| clustered::kind(&listener.program, &listener.addresses))
             .collect()
+    }
+}
+
+/// A server on a single node is taken for a standalone one, unless Patroni may depend on it.
+fn refusal(checked_kind: &str, service: &UncheckedService, stopping: &[&str]) -> Option<String> {
+    let UncheckedService { kind, nodes, command, .. } = service;
+    let is_needed = nodes.len() > 1 || checked_kind == "patroni" && clustered::is_dcs(kind);
+    (is_needed && nodes.iter().any(|node| stopping.contains(&node.as_str()))).then(|| {
+        format!(
+            "{kind} has no quorum check, so it may not survive the stop: run `{command}`, \
+             or start the maintenance without `--if-safe` and `--wait`"
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_of_an_unchecked_cluster_may_not_stop() {
+        for (checked, kind, nodes, is_refused) in [
+            ("patroni", "etcd", "a b c", true),
+            ("patroni", "consul", "a", true),
+            ("patroni", "etcd", "b c d", false),
+            ("patroni", "nats", "a", false),
+            ("galera", "etcd", "a", false),
+            ("etcd", "patroni", "a b", true),
+            ("etcd", "nats", "a b c d e", true),
+        ] {
+            let mut service = UncheckedService::default();
+            service.nodes.extend(nodes.split(' ').map(str::to_owned));
+            service.kind = kind.into();
+            service.command = clustered::add_command(kind, "a");
+            let has_command = refusal(checked, &service, &["a"]).map(|why| why.contains(&service.command));
+            assert_eq!(has_command, is_refused.then_some(true), "{kind} on {nodes} beside {checked}");
+        }
     }
 }

@@ -76,10 +76,7 @@ impl<'a> SafetyCheck<'a> {
             safety.notes.push(applied.map_or_else(|| line("its leader keeps accepting writes"), tally));
             let leader =
                 quorum.members.iter().find(|member| member.name == quorum.leader && is_stopping(member));
-            safety.notes.extend(
-                leader
-                    .map(|leader| line(&format!("{} leads, so stopping it causes a failover", leader.name))),
-            );
+            safety.notes.extend(leader.map(|leader| line(&failover_note(&quorum.kind, &leader.name))));
             safety.notes.extend(abridge(quorum.notes.iter().map(|note| line(note)), NAMED_MAX));
             let mut all = self.snapshot.service_quorums();
             if quorum.kind == "patroni" && !all.any(|other| is_dcs(&other.kind)) {
@@ -174,6 +171,20 @@ fn may_host_unplaced(quorum: &ServiceQuorum, node: &Member) -> bool {
         && listed.all(|member| member.node != node.name.as_str())
 }
 
+/// Names what can prevent the failover although no member shows it.
+fn failover_note(kind: &str, leader: &str) -> String {
+    let unchecked = match kind {
+        "zookeeper" => {
+            "; the followers' data directories are not checked for write access: restart the followers first"
+        }
+        "patroni" => {
+            "; `pre_promote` and `restore_command` in local files are not checked: switch over first"
+        }
+        _ => "",
+    };
+    format!("{leader} leads, so stopping it causes a failover{unchecked}")
+}
+
 fn tally(requirement: &Requirement, left: u64) -> String {
     let Requirement { what, providers, need, .. } = requirement;
     match providers.iter().map(|(_, weight)| u64::from(*weight)).sum::<u64>() {
@@ -200,4 +211,16 @@ fn joiner_risk(
             "{name} may be rejoining, and its crash would then end the quorum: start another member first"
         )
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leaders_stop_names_what_is_not_checked() {
+        assert!(failover_note("zookeeper", "n1").contains("data directories"));
+        assert!(failover_note("patroni", "n1").contains("`pre_promote` and `restore_command`"));
+        assert_eq!(failover_note("etcd", "n1"), "n1 leads, so stopping it causes a failover");
+    }
 }

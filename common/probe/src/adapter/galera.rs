@@ -144,7 +144,8 @@ fn require_weight(
             votes.what = "votes besides garbd's".into();
         }
         assessment.modes.push("garbd".into());
-        assessment.notes.push("garbd's host and links are not known: its vote is assumed to remain".into());
+        let vote = if assumed > 0 { "is assumed to remain" } else { "is not counted" };
+        assessment.notes.push(format!("garbd's host and links are not known: its vote {vote}"));
     }
     let need = |total: u32| (total / 2 + 1).saturating_sub(assumed).max(1);
     // A starting member gets its vote before it opens its SQL port, so one that looks dead may vote at any moment.
@@ -205,15 +206,15 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    /// The votes of a component of synced servers with these details.
-    fn votes(servers: usize, details: &Value) -> Requirement {
+    /// A component of synced servers with these details.
+    fn component(servers: usize, details: &Value) -> Assessment {
         let peers: Vec<Value> = (0..servers).map(|id| json!({"id": id.to_string(), "votes": 1})).collect();
         let view = |peer: &Value| json!({"id": peer["id"], "side": "", "members": peers, "details": details});
         let views: Vec<View> = serde_json::from_value(peers.iter().map(view).collect()).unwrap();
         let views: Vec<&View> = views.iter().collect();
         let mut survey = Survey::new(&views, &views[0].members);
         survey.declared = 4;
-        assess(&survey).unwrap().requirements.remove(0)
+        assess(&survey).unwrap()
     }
 
     #[test]
@@ -223,7 +224,7 @@ mod tests {
         {
             let details =
                 json!({"weight": weight, "cluster_weight": servers * weight + garbd, "arbitrators": garbd});
-            let votes = votes(servers, &details);
+            let votes = component(servers, &details).requirements.remove(0);
             assert_eq!(votes.need_with_joiners(0), None);
             assert_eq!([1, 2].map(|count| votes.need_with_joiners(count).unwrap()), needs, "{details}");
         }
@@ -231,10 +232,12 @@ mod tests {
 
     #[test]
     fn garbd_counts_only_if_the_read_shows_it_alive() {
-        for (doubts, need) in [(false, 1), (true, 2)] {
+        for (doubts, need, note) in [(false, 1, "assumed to remain"), (true, 2, "not counted")] {
             let details =
                 json!({"weight": 1, "cluster_weight": 3, "arbitrators": 1, "doubts_arbitrators": doubts});
-            assert_eq!(votes(2, &details).need, need);
+            let Assessment { requirements, notes, .. } = component(2, &details);
+            assert_eq!(requirements[0].need, need);
+            assert!(notes[0].ends_with(note), "{notes:?}");
         }
     }
 }

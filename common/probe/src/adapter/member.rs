@@ -2,6 +2,7 @@
 
 use super::access::{Access, now};
 use super::history::History;
+use super::inventory::Inventory;
 use super::{Adapter, Reader, TLS_SUFFIX, View};
 use crate::check::CheckConfig;
 use crate::endpoint::Endpoint;
@@ -25,6 +26,7 @@ pub(crate) struct MemberProbe {
     idle: Option<(Box<dyn Reader>, Option<SocketAddr>)>,
     rejection: Option<(BootTime, Failure)>,
     positions: History,
+    inventory: Inventory,
 }
 
 impl MemberProbe {
@@ -37,7 +39,14 @@ impl MemberProbe {
         let tls = endpoint.url.scheme().ends_with(TLS_SUFFIX).then(|| check.tls.clone());
         let access =
             Access { endpoint, check: check.clone(), tls, dialer: dialer.clone(), refreshed_at: now() };
-        Ok(MemberProbe { adapter, access, idle: None, rejection: None, positions: History::default() })
+        Ok(MemberProbe {
+            adapter,
+            access,
+            idle: None,
+            rejection: None,
+            positions: History::default(),
+            inventory: Inventory::default(),
+        })
     }
 
     /// Takes over the connection and history of a probe whose check differs only in its labels.
@@ -47,6 +56,7 @@ impl MemberProbe {
             self.idle = earlier.idle;
             self.rejection = earlier.rejection;
             self.positions = earlier.positions;
+            self.inventory = earlier.inventory;
         }
     }
 
@@ -85,7 +95,8 @@ impl MemberProbe {
     }
 
     async fn read_with(&mut self, mut reader: Box<dyn Reader>, trace: &mut Trace) -> Result<View, Failure> {
-        let view = reader.read(&self.access, trace).await?;
+        let mut view = reader.read(&self.access, trace).await?;
+        reader.report_losses(&mut self.inventory, &mut view);
         self.idle = Some((reader, trace.address));
         Ok(view)
     }

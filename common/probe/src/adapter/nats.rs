@@ -9,6 +9,7 @@ mod read;
 mod rules;
 
 use super::Adapter;
+use super::inventory::Replicas;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -40,6 +41,8 @@ struct Details {
     placements: Vec<Placement>,
     /// A replicated stream whose Raft group does not run here.
     detached_stream: Option<String>,
+    /// The streams that it held before a restart, and has not held since.
+    lost_streams: Replicas,
     is_full: bool,
     refuses_clients: bool,
     /// By the other end's `server_id`.

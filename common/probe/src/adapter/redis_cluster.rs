@@ -2,11 +2,13 @@
 //! of the masters that have slots, among which the failed ones still count.
 
 mod read;
+mod slots;
 
 use super::redis_server::{DETECTION_SPREAD_MS_MAX, Replica, Server, assess_replicas};
 use super::{Adapter, Assessment, Survey, View, Writes};
 use quorate_common::model::service_quorum::{Peer, Requirement};
 use serde::{Deserialize, Serialize};
+use slots::{Claim, Slots};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -30,8 +32,7 @@ struct Details {
     /// The ID of the master that it replicates.
     master: Option<String>,
     has_unassigned_slots: bool,
-    /// How many slots it claims. `None` while that changes, because the members are read at different times.
-    own_slots: Option<u32>,
+    claim: Option<Claim>,
     /// 0 if it may not be read.
     node_timeout_ms: u64,
 }
@@ -118,12 +119,48 @@ fn writes(survey: &Survey<'_>, masters: &[&Peer], details: &AllDetails<'_>) -> W
             writes = Writes::Unknown(format!("the members disagree on whether {} is a master", master.name));
         }
     }
-    let claimed: Option<u64> =
-        masters.iter().map(|master| details.get(&*master.id)?.own_slots.map(u64::from)).sum();
-    if writes == Writes::Accepted && claimed.is_some_and(|slots| slots < SLOTS.into()) {
-        return Writes::Refused(
-            "the masters redirect a slot to each other: run `redis-cli --cluster fix`".into(),
-        );
+    if writes == Writes::Accepted { coverage(survey, masters, details) } else { writes }
+}
+
+/// Every table can assign a slot although no master takes it for its own.
+fn coverage(survey: &Survey<'_>, masters: &[&Peer], details: &AllDetails<'_>) -> Writes {
+    // A member that has just given away its last slot counts, but not a deposed master that is cut off.
+    let counted = survey.views.iter().filter_map(|view| {
+        details.get(&*view.id).filter(|member| view.problem.is_none() || !member.server.is_master)
+    });
+    let claims: Vec<&Claim> = counted.filter_map(|member| member.claim.as_ref()).collect();
+    if claims.is_empty() || Slots::union(claims.iter().map(|claim| &claim.slots)).is_complete() {
+        return Writes::Accepted;
     }
-    writes
+    // The former owner may have left before the new one was read again.
+    let lists_unread_owner =
+        |view: &View| view.members.iter().any(|peer| peer.votes > 0 && survey.view(&peer.id).is_none());
+    if claims.iter().any(|claim| claim.is_partial)
+        || masters.iter().filter_map(|master| survey.view(&master.id)).any(lists_unread_owner)
+    {
+        return Writes::Unknown("a slot is claimed by no master, but it may just have moved".into());
+    }
+    Writes::Refused("the masters redirect a slot to each other: run `redis-cli --cluster fix`".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slot_that_is_claimed_twice_hides_no_gap() {
+        let members = ["a", "b"].map(|id| Peer::new(id, id, id, "master", 1));
+        for (first, is_partial, expect) in
+            [(0, false, "Accepted"), (1, false, "Refused"), (1, true, "Unknown")]
+        {
+            let views = [("a", (first, 100)), ("b", (100, SLOTS - 1))].map(|(id, range)| {
+                let claim = Some(Claim { slots: Slots::new(&[range]), is_partial });
+                let mut details = Details { claim, ..Details::default() };
+                details.server.is_master = true;
+                View { id: id.into(), members: members.to_vec(), ..View::default() }.with_details(&details)
+            });
+            let writes = assess(&Survey::new(&views.each_ref(), &members)).unwrap().writes;
+            assert!(format!("{writes:?}").starts_with(expect), "{writes:?}");
+        }
+    }
 }

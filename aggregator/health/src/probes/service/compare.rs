@@ -3,6 +3,7 @@
 use quorate_common::model::service_quorum::QuorumMemory;
 use quorate_probe::adapter::View;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The views by side. Those of another cluster that accept no writes are in neither part.
 #[derive(Default)]
@@ -52,6 +53,37 @@ pub(super) fn compare<'a>(views: &[&'a View], memory: &QuorumMemory, declared: u
     let cluster_id = cluster_id.to_owned();
     main.extend(idle().filter(|view| is_of(view, &cluster_id)));
     Sides { main, strays, cluster_id }
+}
+
+/// Marks the outdated lists that have the right length, which their own members cannot notice.
+pub(super) fn doubt_outdated_lists<'a>(views: impl Iterator<Item = &'a mut Arc<View>>) {
+    let is_side_its_list = |view: &View| {
+        let ids = view.members.iter().map(|peer| peer.id.as_str());
+        view.side.as_ref().is_some_and(|side| side.split(',').eq(ids))
+    };
+    let views: Vec<&mut Arc<View>> =
+        views.filter(|view| !view.has_doubtful_members && is_side_its_list(view)).collect();
+    // The sides of a split brain do not list each other.
+    let are_together = |one: &View, other: &View| {
+        one.cluster_id == other.cluster_id
+            && one.term == other.term
+            && lists(one, &other.id)
+            && lists(other, &one.id)
+    };
+    let support = |view: &View| {
+        let confirms = |id: &str| views.iter().any(|other| other.id == id && are_together(view, other));
+        view.members.iter().filter(|peer| confirms(&peer.id)).count()
+    };
+    let refutes = |other: &View, view: &View| {
+        other.side != view.side
+            && other.members.len() == view.members.len()
+            && are_together(view, other)
+            && support(other) >= support(view)
+    };
+    let doubts: Vec<bool> = views.iter().map(|view| views.iter().any(|other| refutes(other, view))).collect();
+    for (view, _) in views.into_iter().zip(doubts).filter(|(_, is_doubtful)| *is_doubtful) {
+        Arc::make_mut(view).has_doubtful_members = true;
+    }
 }
 
 /// A member that may not know its side is on that of the members that list it.
@@ -112,6 +144,30 @@ mod tests {
                 assert_eq!(sides.strays.len(), strays, "{others} and {own}");
                 assert_eq!(View::most_trusted(sides.main).unwrap().members.len(), others.len());
             }
+        }
+    }
+
+    #[test]
+    fn an_outdated_list_of_the_same_length_is_no_side() {
+        for (listings, doubted, strays) in [
+            ("a=a,b,d d=a,b,d b=a,b,c", "b", 0),
+            ("a=a,b,d b=a,b,c", "ab", 0),
+            ("a=a,b b=a,b c=c,d d=c,d", "", 1),
+            ("a=a,b,d d=a,b,d b=a,b,c c=c", "b", 1),
+        ] {
+            let parse = |listing: &str| {
+                let (id, side) = listing.split_once('=').unwrap();
+                let mut view = view(id, &side.replace(',', ""), false);
+                view.side = Some(side.into());
+                Arc::new(view)
+            };
+            let mut views: Vec<Arc<View>> = listings.split(' ').map(parse).collect();
+            doubt_outdated_lists(views.iter_mut());
+            let views: Vec<&View> = views.iter().map(|view| &**view).collect();
+            let found: String =
+                views.iter().filter(|view| view.has_doubtful_members).map(|view| &*view.id).collect();
+            assert_eq!(found, doubted, "{listings}");
+            assert_eq!(compare(&views, &QuorumMemory::default(), 3).strays.len(), strays, "{listings}");
         }
     }
 }

@@ -4,7 +4,7 @@ mod members;
 
 pub(super) use members::spans_shards;
 
-use super::compare::{Sides, compare};
+use super::compare::{Sides, compare, doubt_outdated_lists};
 use super::gather::{Gatherer, Reading};
 use crate::probes::quorum_check::ServiceDefinition;
 use members::Matcher;
@@ -91,6 +91,7 @@ pub(super) fn observe<'a>(
     gatherer: &mut Gatherer<'a, '_>,
 ) -> Observation {
     members::identify(readings, memory, gatherer);
+    doubt_outdated_lists(readings.iter_mut().filter_map(|reading| reading.view.as_mut()));
     let mut views: Vec<&View> = readings.iter().filter_map(|reading| reading.view.as_deref()).collect();
     views.sort_by_key(|view| (&view.id, &view.cluster_id, std::cmp::Reverse(&view.side)));
     // Two readers of one member differ for a moment.

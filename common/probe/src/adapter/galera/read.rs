@@ -20,7 +20,7 @@ const STATUS: &str =
     "SHOW GLOBAL STATUS WHERE Variable_name LIKE 'wsrep%' OR Variable_name = 'Threads_connected'";
 const SETTINGS: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'read_only', 'pxc_maint_mode', \
     'tx_read_only', 'transaction_read_only', 'innodb_read_only', 'offline_mode', 'innodb_force_recovery', \
-    'max_connections', 'max_user_connections', \
+    'max_connections', 'max_user_connections', 'wsrep_node_incoming_address', \
     'wsrep_on', 'wsrep_desync', 'wsrep_reject_queries', 'wsrep_cluster_address', 'wsrep_provider_options')";
 const READ_ONLY: [&str; 6] = [
     "read_only",
@@ -200,7 +200,20 @@ impl Variables {
         self.number("wsrep_cluster_size").ok() == Some(self.addresses().count())
     }
 
+    /// In an outdated list of the right length, the index can point to another member.
     fn own_address(&self) -> Option<&str> {
+        self.configured_address().or_else(|| self.indexed_address())
+    }
+
+    /// The only entry that matches the member's own settings.
+    fn configured_address(&self) -> Option<&str> {
+        let own = peer(self.text("wsrep_node_incoming_address")).or_else(|| peer(self.text("base_host")))?;
+        let is_own = |listed: Peer| listed.host == own.host && (own.port.is_none() || listed.id == own.id);
+        let mut matches = self.addresses().filter(|address| peer(address).is_some_and(is_own));
+        matches.next().filter(|_| matches.next().is_none())
+    }
+
+    fn indexed_address(&self) -> Option<&str> {
         self.addresses().nth(self.number("wsrep_local_index").ok()?).filter(|_| self.is_list_whole())
     }
 
@@ -277,7 +290,7 @@ impl Variables {
             view.cluster_id = self.text("wsrep_cluster_state_uuid").into();
             view.term = self.number("wsrep_cluster_conf_id")?;
             view.members = self.members()?;
-            view.has_doubtful_members = !self.is_list_whole();
+            view.has_doubtful_members = !self.is_list_whole() || self.own_address() != self.indexed_address();
         }
         Ok(view)
     }
@@ -340,5 +353,27 @@ mod tests {
         assert_eq!(second_of("a,b").own_address(), None);
         assert_eq!(second_of("a,b").details().unwrap().arbitrators, 1);
         assert_eq!(second_of("a,,b").members().unwrap_err().reason, reason::CONFIG);
+    }
+
+    #[test]
+    fn its_settings_identify_a_member_in_an_outdated_list() {
+        for (list, incoming, id, is_doubtful) in [
+            ("a:0,b:0,c:0", "AUTO", "b", false),
+            ("b:0,a:0,c:0", "AUTO", "b", true),
+            ("b:1,b:2,b:3", "b:3", "b:3", true),
+            ("b:1,b:2,b:3", "AUTO", "b:2", false),
+        ] {
+            let values = [
+                ("wsrep_incoming_addresses", list),
+                ("wsrep_node_incoming_address", incoming),
+                ("base_host", "b"),
+                ("wsrep_cluster_size", "3"),
+                ("wsrep_cluster_conf_id", "7"),
+                ("wsrep_local_index", "1"),
+            ];
+            let variables = Variables(values.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+            let view = variables.view(State::Synced).unwrap();
+            assert_eq!((&*view.id, view.has_doubtful_members), (id, is_doubtful), "{list}");
+        }
     }
 }

@@ -1,9 +1,10 @@
 //! Reads one NATS server over its monitoring port.
 
-use super::api::{Healthz, Jsz, Routez, Varz, peer_id};
+use super::api::{Account, Healthz, Jsz, Routez, Stream, Varz, peer_id};
 use super::{Details, Follower, Placement, Route};
 use crate::adapter::access::{Access, now, verify_version};
 use crate::adapter::http_api::HttpApi;
+use crate::adapter::inventory::{Inventory, Replicas};
 use crate::adapter::{Reader, Reading, View};
 use quorate_common::model::time::BootTime;
 use quorate_fetch::{FetchError, Trace};
@@ -25,6 +26,8 @@ pub(super) struct NatsReader {
     varz_read_at: BootTime,
     routes: BTreeMap<String, Route>,
     streams: Option<Streams>,
+    /// The server's ID and streams, if the last read listed them.
+    listing: Option<(String, Replicas)>,
     /// `/healthz` visits every stream and consumer, and logs each failure.
     health: Option<(BootTime, Option<String>)>,
 }
@@ -38,6 +41,14 @@ struct Streams {
 impl Reader for NatsReader {
     fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a> {
         Box::pin(self.view(access, trace))
+    }
+
+    fn report_losses(&mut self, inventory: &mut Inventory, view: &mut View) {
+        // A server that starts or shuts down lists only some of its streams.
+        if let Some((server_id, held)) = self.listing.take().filter(|_| view.problem.is_none()) {
+            inventory.update(server_id, held, now());
+        }
+        view.details["lost_streams"] = serde_json::json!(inventory.lost());
     }
 }
 
@@ -54,6 +65,12 @@ impl NatsReader {
         self.read_routes(access, trace).await?;
         let (mut view, mut details) = describe(&varz, &jsz);
         details.routes.clone_from(&self.routes);
+        self.listing = known.is_none().then(|| {
+            let held = streams_by_name(&jsz)
+                .into_iter()
+                .map(|(name, (_, stream))| (name, stream.config.num_replicas));
+            (jsz.server_id.clone(), held.collect())
+        });
         let streams = known.unwrap_or_else(|| place_streams(&jsz, &view.id, &varz));
         details.placements.clone_from(&streams.placements);
         details.detached_stream.clone_from(&streams.detached);
@@ -152,8 +169,7 @@ fn describe(varz: &Varz, jsz: &Jsz) -> (View, Details) {
     (view, details)
 }
 
-fn place_streams(jsz: &Jsz, own_id: &str, varz: &Varz) -> Streams {
-    let mut detached = None;
+fn streams_by_name(jsz: &Jsz) -> BTreeMap<String, (&Account, &Stream)> {
     let mut streams = BTreeMap::new();
     for account in &jsz.account_details {
         let suffix =
@@ -165,8 +181,13 @@ fn place_streams(jsz: &Jsz, own_id: &str, varz: &Varz) -> Streams {
                 .map(|stream| (format!("{}{suffix}", stream.name), (account, stream))),
         );
     }
+    streams
+}
+
+fn place_streams(jsz: &Jsz, own_id: &str, varz: &Varz) -> Streams {
+    let mut detached = None;
     let mut placements = BTreeMap::new();
-    for (name, (account, stream)) in streams {
+    for (name, (account, stream)) in streams_by_name(jsz) {
         let group = &stream.cluster;
         let holders: BTreeSet<String> =
             group.replicas.iter().map(|replica| replica.id()).chain([own_id.into()]).collect();

@@ -39,6 +39,7 @@ pub(super) fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
         }
     }
     assess_streams(&mut assessment, &servers);
+    assessment.warnings.extend(vanished_stream(&servers));
     assess_routes(&mut assessment, &servers);
     assess_limits(&mut assessment, &servers);
     for peer in &members {
@@ -67,6 +68,15 @@ fn assess_streams(assessment: &mut Assessment, servers: &Servers<'_>) {
         }
         assessment.requirements.push(replicas);
     }
+}
+
+/// A stream that only some of its holders have lost was deleted or moved while those were down.
+fn vanished_stream(servers: &Servers<'_>) -> Option<String> {
+    let reports =
+        |name: &str| servers.values().filter(|server| server.lost_streams.contains_key(name)).count();
+    let mut lost = servers.values().flat_map(|server| &server.lost_streams);
+    let (name, _) = lost.find(|(name, replicas)| reports(name) >= **replicas)?;
+    Some(format!("stream {name} vanished when its servers restarted: check store_dir, and restore it"))
 }
 
 fn assess_limits(assessment: &mut Assessment, servers: &Servers<'_>) {
@@ -158,5 +168,22 @@ fn is_cut(one: &Details, other: &Details) -> bool {
             out.is_quiet && back.is_quiet && out.sent > back.received && back.sent > out.received
         }
         None => one.cluster == other.cluster,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stream_has_vanished_once_all_its_holders_have_lost_it() {
+        let mut servers = Servers::new();
+        for (id, has_vanished) in [("a", false), ("b", false), ("c", true)] {
+            servers.insert(
+                id,
+                Details { lost_streams: [("orders".to_owned(), 3)].into(), ..Details::default() },
+            );
+            assert_eq!(vanished_stream(&servers).is_some(), has_vanished, "{id}");
+        }
     }
 }

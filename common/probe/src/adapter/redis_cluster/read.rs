@@ -1,23 +1,27 @@
 //! Reads one member of a Redis Cluster: its replication, the cluster's state and its table of nodes.
 
+use super::slots::{SlotHistory, Slots};
 use super::{Details, REPLICA, SLOTS};
-use crate::adapter::access::{Access, unreadable};
+use crate::adapter::access::{Access, now, unreadable};
 use crate::adapter::redis_server::{Fields, History, advise, read_info, read_server};
 use crate::adapter::{Reader, Reading, View};
 use crate::protocol::redis::{CLUSTER_DOWN, Connection};
 use crate::report::reason;
 use quorate_common::model::service_quorum::Peer;
 use quorate_fetch::{FetchError, Trace};
+use std::time::Duration;
 
 const LOGIN: &str = "set `username` and `password` to a user who may run INFO, PING, CLUSTER INFO, CLUSTER NODES and CONFIG GET";
 /// An unanswered ping shows a broken bus link long before the node timeout does.
 const PING_AGE_MS_MAX: u64 = 3000;
+/// How late the aggregator lets a view be.
+const DELAY_MAX: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub(super) struct ClusterReader {
     idle: Option<Connection>,
     history: History,
-    own_slots: Option<u32>,
+    slots: SlotHistory,
 }
 
 /// A line of `CLUSTER NODES`.
@@ -32,7 +36,7 @@ struct Node<'a> {
     epoch: u64,
     is_connected: bool,
     first_slot: Option<u32>,
-    slots: u32,
+    ranges: Vec<(u32, u32)>,
 }
 
 impl Reader for ClusterReader {
@@ -87,23 +91,25 @@ impl ClusterReader {
             server.refusal = Some(why);
         }
         server.is_barred = own.flags.contains(&"nofailover");
+        let view_age_max = access
+            .check
+            .interval
+            .duration()
+            .saturating_add(access.check.effective_timeout().duration())
+            .saturating_add(DELAY_MAX);
         Ok(view.with_details(&Details {
             server,
             master: own.master.map(str::to_owned),
             has_unassigned_slots: state.number::<u32>("cluster_slots_assigned")? < SLOTS,
-            own_slots: self
-                .own_slots
-                .replace(own.slots)
-                .is_none_or(|before| before == own.slots)
-                .then_some(own.slots),
+            claim: Some(self.slots.claim(Slots::new(&own.ranges), now(), view_age_max)),
             node_timeout_ms: self.history.latent.node_timeout_ms,
         }))
     }
 }
 
-fn range_length(range: &str) -> Option<u32> {
+fn parse_range(range: &str) -> Option<(u32, u32)> {
     let (first, last) = range.split_once('-').unwrap_or((range, range));
-    last.parse::<u32>().ok()?.checked_sub(first.parse().ok()?)?.checked_add(1)
+    first.parse().ok().zip(last.parse().ok())
 }
 
 impl<'a> Node<'a> {
@@ -124,7 +130,7 @@ impl<'a> Node<'a> {
             is_connected: link == "connected",
             // A slot in brackets is being moved, and does not parse.
             first_slot: slots.iter().find_map(|range| range.split('-').next()?.parse().ok()),
-            slots: slots.iter().filter_map(|range| range_length(range)).fold(0, u32::saturating_add),
+            ranges: slots.iter().copied().filter_map(parse_range).collect(),
         })
     }
 
