@@ -12,7 +12,7 @@ mod error;
 mod event;
 mod evidence;
 mod gap;
-mod legacy;
+pub(crate) mod legacy;
 mod log;
 mod maintenance;
 mod notice;
@@ -112,13 +112,11 @@ impl Connection {
         let mut page_token = String::new();
         for _ in 0..PAGES_MAX {
             let request = v1::ListNodesRequest { cluster: cluster.to_owned(), page_size: 0, page_token };
-            let page = self.call("list nodes", self.cluster().list_nodes(self.request(request))).await?;
+            let mut page = self.call("list nodes", self.cluster().list_nodes(self.request(request))).await?;
             self.note_unreachable(&page.unreachable_shards, shard::Effect::Status);
+            legacy::complete_nodes(&mut page);
             for node in page.nodes {
-                let is_unreported = match &*page.unreported_nodes {
-                    [] => legacy::is_unreported(&node),
-                    names => names.contains(&node.name),
-                };
+                let is_unreported = page.unreported_nodes.contains(&node.name);
                 nodes.push(view::Node { is_unreported, ..node.into() });
             }
             page_token = page.next_page_token;

@@ -5,6 +5,7 @@ mod changes;
 mod database;
 mod disk;
 mod node;
+mod overrides;
 mod service;
 
 use crate::run::{Answers, Driver, Membership, Record, run};
@@ -57,7 +58,9 @@ async fn deploy_and_run(scenario: Scenario, programs: Programs) -> Record {
     let receiver = Sink::web(None, always(Turn::status(200))).await;
     let mut deployment = Deployment::start(dir.path(), scenario.setup, &receiver, programs).await;
     let record = run(scenario, &mut deployment, &receiver).await;
-    if !crate::oracle::check(&record).violations().is_empty() {
+    if crate::oracle::check(&record).violations().is_empty() {
+        overrides::check(&mut deployment.aggregators).await;
+    } else {
         println!("the logs of seed {} are in {}", record.seed, dir.path().display());
         dir.disable_cleanup(true);
     }
@@ -107,6 +110,7 @@ impl Deployment {
         std::fs::write(&dashboard, r#"{"uid": "own", "title": "Own", "panels": []}"#).unwrap();
         this.aggregators.cli(&format!("dashboards import {}", dashboard.display())).await.unwrap();
         this.aggregators.cli(&format!("quorum add consul {}", this.consul.address(0))).await.unwrap();
+        overrides::start(&this.aggregators).await;
         Deployment { began: now(), ..this }
     }
 

@@ -208,7 +208,7 @@ impl Alerts {
         new: &NewAck,
         person: &str,
     ) -> Result<Arc<Alert>, AlertError> {
-        let (ack, person) = (new.check(self.clock.now().wall)?, check_person(person)?);
+        let (ack, person) = (new.check(self.clock.now().wall)?, check_person("acknowledged_by", person)?);
         let before = self.get(id).await?;
         let is_reassigned =
             before.state == AlertState::Acknowledged && before.on_behalf_of() != person.as_ref();
@@ -242,7 +242,7 @@ impl Alerts {
         person: &str,
     ) -> Result<Arc<Alert>, AlertError> {
         let new = NewAck { by: by.to_owned(), message: message.to_owned(), ..NewAck::default() };
-        let (ack, person) = (new.check(self.clock.now().wall)?, check_person(person)?);
+        let (ack, person) = (new.check(self.clock.now().wall)?, check_person("acknowledged_by", person)?);
         let before = self.get(id).await?;
         match before.state {
             AlertState::Pending => return Err(AlertError::Pending(before.id.to_string())),

@@ -128,10 +128,13 @@ impl NewAck {
 }
 
 /// Validates the name of the person that a caller acts for; `None` if it is blank.
-pub(super) fn check_person(name: &str) -> Result<Option<Arc<str>>, AlertError> {
-    bound("acknowledged_by", name, TEXT_BYTES_MAX)?;
+///
+/// # Errors
+/// It is too long or has a control character. The error names `field`, which differs between the APIs.
+pub fn check_person(field: &'static str, name: &str) -> Result<Option<Arc<str>>, AlertError> {
+    bound(field, name, TEXT_BYTES_MAX)?;
     if name.contains(char::is_control) {
-        return invalid("acknowledged_by", "has a control character");
+        return invalid(field, "has a control character");
     }
     Ok(Some(name.trim()).filter(|name| !name.is_empty()).map(Arc::from))
 }

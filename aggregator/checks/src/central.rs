@@ -4,6 +4,7 @@ use crate::heartbeat::Timing;
 use crate::schedule::Schedule;
 use crate::selector::NodeSelector;
 use crate::service::Origin;
+use quorate_common::config::nearest;
 use quorate_common::model::node::Member;
 use quorate_common::model::time::WallTime;
 use quorate_identity::auth_cache::AuthCache;
@@ -55,12 +56,22 @@ pub fn validate_central(check: &CheckConfig) -> Result<(), CheckError> {
     check.validate_assigned()
 }
 
+/// Replaces serde's list of all keys with the one that was probably meant.
+fn with_suggestion(message: &str) -> String {
+    let unknown = message.strip_prefix("unknown field `").and_then(|rest| rest.split_once("`, "));
+    let suggestion = unknown.and_then(|(key, known)| {
+        let known: Vec<&str> = known.split('`').skip(1).step_by(2).collect();
+        Some(format!("unknown field `{key}`, did you mean `{}`?", nearest(key, &known)?))
+    });
+    suggestion.unwrap_or_else(|| message.to_owned())
+}
+
 /// Parses and validates a check from the API.
 pub(crate) fn parse(keys: &Map<String, Value>) -> Result<CheckConfig, String> {
     let json = Value::Object(keys.clone());
     let is_redacted = json.to_string().contains(SecretText::redacted().expose());
-    let check: CheckConfig =
-        serde_json::from_value(json).map_err(|error| format!("{:.1000}", error.to_string()))?;
+    let check: CheckConfig = serde_json::from_value(json)
+        .map_err(|error| format!("{:.1000}", with_suggestion(&error.to_string())))?;
     let is_of_host = |url: &str| CheckReport::pending(&check, url).host.is_empty();
     let valid = check.validate_assigned().and_then(|()| validate_central(&check)).and_then(|()| {
         if is_redacted {

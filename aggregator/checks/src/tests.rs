@@ -357,7 +357,9 @@ fn invalid_api_checks_name_the_fix() {
         (r#"{"url": "http://a/", "password": "<secret>"}"#, "send the secret itself"),
         (r#"{"url": "http://a/", "locations": "zone=a"}"#, "matchers with quoted values"),
         (r#"{"url": "push:", "locations": "zone=\"a\""}"#, "a push check has no `locations`"),
-        (r#"{"url": "http://a/", "intervall": "1s"}"#, "unknown field `intervall`"),
+        (r#"{"url": "http://a/", "intervall": "1s"}"#, "unknown field `intervall`, did you mean `interval`?"),
+        (r#"{"url": "http://a/", "http": {"heders": {}}}"#, "did you mean `headers`?"),
+        (r#"{"url": "http://a/", "zzz": 1}"#, "unknown field `zzz`, expected one of `name`"),
     ] {
         let mut keys: serde_json::Map<_, _> = serde_json::from_str(json).unwrap();
         keys.insert("name".to_owned(), "a".into());

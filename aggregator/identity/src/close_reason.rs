@@ -1,24 +1,45 @@
 //! The reason a connection is closing, so that its open streams can report it.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
+
+/// Why a connection closes, with the message for the peer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum CloseReason {
+    /// The peer is not in the registry.
+    NotEnrolled(Arc<str>),
+    /// Any other reason.
+    Other(Arc<str>),
+}
 
 /// Set once by the task that closes the connection, and seen by every stream on it. Clones share the value.
 #[derive(Clone, Debug, Default)]
 pub struct Ending {
-    reason: watch::Sender<Option<Arc<str>>>,
-    is_not_enrolled: Arc<AtomicBool>,
+    reason: watch::Sender<Option<CloseReason>>,
+}
+
+impl CloseReason {
+    /// The message for the peer.
+    pub fn text(&self) -> &str {
+        let (CloseReason::NotEnrolled(text) | CloseReason::Other(text)) = self;
+        text
+    }
 }
 
 impl Ending {
     /// Sets the reason unless one is set. Returns whether this call set it.
-    pub fn set_reason(&self, reason: &str) -> bool {
+    pub fn set(&self, reason: CloseReason) -> bool {
         self.reason.send_if_modified(|reported| {
             let is_first = reported.is_none();
-            reported.get_or_insert_with(|| reason.into());
+            reported.get_or_insert(reason);
             is_first
         })
+    }
+
+    /// As [`Ending::set`], for [`CloseReason::Other`].
+    pub fn set_reason(&self, reason: &str) -> bool {
+        self.set(CloseReason::Other(reason.into()))
     }
 
     #[doc(hidden)]
@@ -26,21 +47,17 @@ impl Ending {
         self.set_reason(reason)
     }
 
-    /// Records that the peer is not in the registry. Call it before setting the reason, which wakes the streams.
-    pub fn set_not_enrolled(&self) {
-        self.is_not_enrolled.store(true, Ordering::Release);
-    }
-
-    /// Whether the peer was found to be missing from the registry.
-    pub fn is_not_enrolled(&self) -> bool {
-        self.is_not_enrolled.load(Ordering::Acquire)
-    }
-
     /// Waits for the reason.
-    pub async fn reason(&self) -> Arc<str> {
+    pub async fn wait(&self) -> CloseReason {
         let mut reported = self.reason.subscribe();
         // Cannot fail: `self` holds a sender.
-        reported.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone()).unwrap_or_default()
+        let reason = reported.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone());
+        reason.unwrap_or_else(|| CloseReason::Other(Arc::default()))
+    }
+
+    /// Waits for the reason, and returns its message.
+    pub async fn reason(&self) -> Arc<str> {
+        self.wait().await.text().into()
     }
 
     #[doc(hidden)]
@@ -61,7 +78,8 @@ mod tests {
             async move { ending.reason().await }
         });
         assert!(ending.set_reason("revoked"));
-        assert!(!ending.set_reason("expired"));
+        assert!(!ending.set(CloseReason::NotEnrolled("forgotten".into())));
+        assert_eq!(ending.wait().await, CloseReason::Other("revoked".into()));
         assert_eq!(&*reason_task.await.unwrap(), "revoked");
         assert_eq!(&*ending.reason().await, "revoked");
     }

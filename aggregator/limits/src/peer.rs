@@ -3,7 +3,7 @@
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::{BootTime, Now, WallTime};
 use quorate_common::tls::PeerCertificate;
-use quorate_identity::close_reason::Ending;
+use quorate_identity::close_reason::{CloseReason, Ending};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -94,7 +94,12 @@ impl Peer {
 
     /// Signals the reason to the connection's streams, and closes it after a grace period.
     pub fn end(self: Arc<Self>, reason: &str) {
-        if self.ending.set_reason(reason) {
+        self.end_with(CloseReason::Other(reason.into()));
+    }
+
+    /// As [`Peer::end`], for any kind of reason.
+    pub fn end_with(self: Arc<Self>, reason: CloseReason) {
+        if self.ending.set(reason) {
             drop(tokio::spawn(async move {
                 tokio::time::sleep(FAREWELL).await;
                 self.close.cancel();

@@ -184,7 +184,7 @@ fn ago(then: Option<Stamp>, now: Option<Stamp>) -> String {
 /// Who acknowledged the alert, its stale and flapping flags, and its summary.
 pub(crate) fn notes(alert: &Alert) -> String {
     let by = alert.ack.as_ref().filter(|_| alert.state == Some(AlertState::Acknowledged));
-    let person = alert.annotations.get("ack_on_behalf_of").map(|person| format!(" for {person}"));
+    let person = by.and_then(|ack| ack.on_behalf_of.as_ref()).map(|person| format!(" for {person}"));
     let by = by.map(|ack| format!("acked by {}{}", ack.acknowledged_by, person.unwrap_or_default()));
     let flags = [(alert.stale, "stale"), (alert.flapping, "flapping")];
     let flags = flags.into_iter().filter(|(is, _)| *is).map(|(_, word)| word.to_owned());
@@ -301,7 +301,7 @@ DiskFull  ▲ acknowledged  ▲ warning   n1            1 h  00aa  acked by ada;
             severity: Some(severity),
             since: Some(Stamp::from_secs(0)),
             fired: (state != AlertState::Pending).then_some(Stamp::from_secs(48)),
-            ..quorate_proto::v1::Alert::default().into()
+            ..quorate_proto::current::Alert::default().into()
         };
         let alerts = vec![
             alert("C", AlertState::Pending, Severity::Critical),

@@ -327,8 +327,8 @@ quorate: disconnected from the aggregator: stream closed
     #[test]
     fn tracks_alert_until_resolved_or_removed() {
         let alert = |id: &str, state| {
-            let message = quorate_proto::v1::Alert { id: id.into(), name: id.into(), ..Default::default() };
-            Alert { state: Some(state), ..message.into() }
+            let message = quorate_proto::current::Alert::default();
+            Alert { id: id.into(), name: id.into(), state: Some(state), ..message.into() }
         };
         let (mut known, marks) = (WatchState::default(), Marks { unicode: true, width: None });
         let new = [alert("a", AlertState::Pending), alert("b", AlertState::Firing)];

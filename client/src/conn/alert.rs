@@ -4,8 +4,8 @@ use super::{CallError, Connection, PAGES_MAX, all};
 use crate::view::{self, FromWire, Stamp, stamp};
 use quorate_common::model::alert::{AlertState, Severity};
 use quorate_proto::convert::timestamp;
-use quorate_proto::v1;
-use quorate_proto::v1::alert_service_client::AlertServiceClient;
+use quorate_proto::current::alert_service_client::AlertServiceClient;
+use quorate_proto::{current, v1};
 use std::time::Duration;
 use tonic::transport::Channel;
 
@@ -90,16 +90,17 @@ impl Connection {
         message: &str,
         lasts: Option<Duration>,
     ) -> Result<view::Alert, CallError> {
-        let lasts = lasts.and_then(|lasts| lasts.try_into().ok());
-        let (alert_id, message) = (id.to_owned(), message.to_owned());
-        let request = v1::AcknowledgeAlertRequest { alert_id, message, lasts, auto_ack: false };
+        let mut request = current::AcknowledgeAlertRequest::default();
+        (request.alert_id, request.message) = (id.to_owned(), message.to_owned());
+        request.lasts = lasts.and_then(|lasts| lasts.try_into().ok());
         let action = "acknowledge the alert";
         whole(action, self.call(action, self.alert().acknowledge_alert(self.request(request))).await?.alert)
     }
 
     /// Resolves an alert manually.
     pub(crate) async fn resolve(&self, id: &str, message: &str) -> Result<view::Alert, CallError> {
-        let request = v1::ResolveAlertRequest { alert_id: id.to_owned(), message: message.to_owned() };
+        let mut request = current::ResolveAlertRequest::default();
+        (request.alert_id, request.message) = (id.to_owned(), message.to_owned());
         let action = "resolve the alert";
         whole(action, self.call(action, self.alert().resolve_alert(self.request(request))).await?.alert)
     }
@@ -109,12 +110,12 @@ impl Connection {
     }
 }
 
-fn whole(action: &'static str, alert: Option<v1::Alert>) -> Result<view::Alert, CallError> {
+fn whole(action: &'static str, alert: Option<current::Alert>) -> Result<view::Alert, CallError> {
     alert.map(Into::into).ok_or(CallError::Answer { action, problem: "has no alert" })
 }
 
-impl From<v1::AlertChange> for view::AlertChange {
-    fn from(message: v1::AlertChange) -> Self {
+impl From<current::AlertChange> for view::AlertChange {
+    fn from(message: current::AlertChange) -> Self {
         let ack = message.alert.and_then(|alert| alert.ack);
         let ack = ack.filter(|_| message.change == "acknowledged");
         let (by, text) = ack.map(|ack| (ack.acknowledged_by, ack.ack_message)).unwrap_or_default();

@@ -3,8 +3,9 @@
 use super::{CallError, Connection, all};
 use crate::view;
 use quorate_proto::convert::json;
+use quorate_proto::current::rule_service_client::RuleServiceClient;
+use quorate_proto::v1;
 use quorate_proto::v1::built_in_rule_service_client::BuiltInRuleServiceClient;
-use quorate_proto::v1::{self, rule_service_client::RuleServiceClient};
 use serde_json::{Map, Value};
 use tonic::transport::Channel;
 

@@ -2,15 +2,14 @@
 
 use super::CallError;
 use crate::view::WatchEvent;
-use quorate_proto::current::{self, watch_response};
-use quorate_proto::v1::{self, watch_alerts_response};
+use quorate_proto::current::{self, watch_alerts_response, watch_response};
 use tonic::{Status, Streaming};
 
 /// The merged stream. Each source starts with its full state, clusters first.
 #[derive(Debug)]
 pub(crate) struct Watch {
     pub(super) clusters: Streaming<current::WatchResponse>,
-    pub(super) alerts: Streaming<v1::WatchAlertsResponse>,
+    pub(super) alerts: Streaming<current::WatchAlertsResponse>,
     /// Number of messages received.
     pub(super) received: u64,
 }
@@ -47,9 +46,10 @@ fn of_cluster(message: Option<current::WatchResponse>) -> Option<Option<WatchEve
     })
 }
 
-fn of_alerts(message: Option<v1::WatchAlertsResponse>) -> Option<Option<WatchEvent>> {
+fn of_alerts(message: Option<current::WatchAlertsResponse>) -> Option<Option<WatchEvent>> {
     message.map(|message| match message.event? {
         watch_alerts_response::Event::Full(full) => Some(WatchEvent::Alerts(full.into())),
         watch_alerts_response::Event::Changes(new) => Some(WatchEvent::AlertChanges(new.into())),
+        _ => None,
     })
 }

@@ -2,8 +2,9 @@
 
 use super::wire::views;
 use super::{Number, Snapshot, Stamp};
+use crate::conn::legacy;
 use quorate_common::model::alert::{AlertState, Ending, Severity};
-use quorate_proto::v1;
+use quorate_proto::{current, v1};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ views! {
     }
 
     /// One alert.
-    struct Alert from v1::Alert {
+    struct Alert from current::Alert {
         id: String,
         rule: String,
         name: String,
@@ -29,18 +30,20 @@ views! {
         fired: Option<Stamp>,
         resolved: Option<Stamp>,
         ending: Option<Ending>,
-        ack: Option<AlertAck>,
+        ack: Option<AlertAck> => |it| legacy::completed_ack(it).map(AlertAck::from),
         stale: bool,
         flapping: bool,
     }
 
     /// An acknowledgement.
-    struct AlertAck from v1::AlertAck {
+    struct AlertAck from current::AlertAck {
         acknowledged_by: String,
         ack_message: String,
         auto_ack: bool,
         timestamp: Option<Stamp>,
         until: Option<Stamp>,
+        /// The person that the caller acted for.
+        on_behalf_of: Option<String>,
     }
 
     /// One alert and its history.
@@ -72,13 +75,13 @@ views! {
     }
 
     /// All unresolved alerts, sent at the start of a watch.
-    struct AlertsState from v1::AlertsState {
+    struct AlertsState from current::AlertsState {
         alerts: Vec<Alert>,
         missed: u64,
     }
 
     /// Alert changes since the previous message.
-    struct AlertsChanges from v1::AlertsChanges {
+    struct AlertsChanges from current::AlertsChanges {
         alerts: Vec<Alert>,
         removed_alerts: Vec<String>,
     }

@@ -194,7 +194,7 @@ async fn bad_chains(siege: &Siege, stolen: &Stolen) {
         chain.extend(std::iter::repeat_n(stolen.intermediate().clone(), copies));
         stolen.showing(chain, own.key.clone_key())
     };
-    let refused = (7, format!("role agent may not call {HEALTH}"));
+    let refused = (7, format!("role agent may not call {HEALTH}: it requires the viewer role"));
     assert_eq!(answer(siege, 12, &chain(4)).await, refused, "duplicates");
     let text = alert(siege, 12, &chain(400)).await;
     assert_ne!(text, "let in", "64 KiB and more");

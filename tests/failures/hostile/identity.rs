@@ -45,9 +45,9 @@ async fn agent_calls_admin_methods(siege: &Siege) {
     let files = siege.node("curious").await;
     let mut raw = Raw::open(from(14), siege.grpc(), &client(&files)).await.unwrap();
     let methods = ["AdminService/RevokeNode", "QueryService/QueryLatest", "DiagnosticService/GetStatus"];
-    for (stream, method) in (1..).step_by(2).zip(methods) {
+    for ((stream, method), role) in (1..).step_by(2).zip(methods).zip(["admin", "viewer", "viewer"]) {
         let path = format!("/quorate.v1.{method}");
-        let expect = (7, format!("role agent may not call {path}"));
+        let expect = (7, format!("role agent may not call {path}: it requires the {role} role"));
         assert_eq!(raw.call(stream, &path, b"").await.status(), expect);
     }
     siege.until_refused("forbidden", 2).await;

@@ -1,12 +1,14 @@
 //! Users, maintenance, rules, alerts and events through their typed gRPC methods.
 
 use quorate_common::clock::{Clock, SystemClock};
-use quorate_proto::convert::timestamp;
+use quorate_proto::convert::{json, timestamp};
 use quorate_proto::current::alert_service_client::AlertServiceClient;
 use quorate_proto::current::event_service_client::EventServiceClient;
 use quorate_proto::current::maintenance_service_client::MaintenanceServiceClient;
 use quorate_proto::current::rule_service_client::RuleServiceClient;
 use quorate_proto::current::user_service_client::UserServiceClient;
+use quorate_proto::identity::IdentityPaths;
+use quorate_proto::renew::{RenewError, rejoin};
 use quorate_proto::{current, status, v1};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::programs;
@@ -88,7 +90,16 @@ async fn only_delete_threshold_removes_a_threshold() {
     rules.delete_threshold(delete.clone()).await.unwrap();
     let listed = rules.list_thresholds(v1::ListThresholdsRequest::default()).await.unwrap();
     assert_eq!(listed.into_inner().thresholds, []);
-    assert_eq!(rules.delete_threshold(delete).await.unwrap_err().code(), Code::NotFound);
+    assert_eq!(rules.delete_threshold(delete.clone()).await.unwrap_err().code(), Code::NotFound);
+
+    let keys =
+        serde_json::json!({"name": "LoadHigh", "expr": "node_load1 > 8", "for": "5m", "severity": "warning"});
+    rules
+        .create_rule(v1::CreateRuleRequest { definition: keys.as_object().map(json::structure) })
+        .await
+        .unwrap();
+    delete.rule_id = "LoadHigh".into();
+    assert_eq!(rules.delete_threshold(delete).await.unwrap_err().code(), Code::InvalidArgument);
 }
 
 #[tokio::test]
@@ -110,6 +121,8 @@ async fn an_acknowledgement_names_the_caller_and_the_person() {
     let ack = alert.ack.unwrap();
     assert_eq!([ack.acknowledged_by, ack.on_behalf_of], ["bot", "ann"]);
     assert_eq!(alert.annotations["ack_on_behalf_of"], "ann");
+    let shown = cluster.cli(&format!("alerts show {} -o json", alert.id)).await;
+    assert_eq!(serde_json::from_str::<serde_json::Value>(&shown).unwrap()["ack"]["on_behalf_of"], "ann");
     until_audited(&cluster, |line| line.actor == "bot" && line.detail.contains("ann")).await;
 
     let mut request = current::ResolveAlertRequest::default();
@@ -149,4 +162,51 @@ async fn pages_list_simultaneous_events_once_and_each_is_found_by_id() {
     assert_eq!(events.get_event(get).await.unwrap().into_inner().event.as_ref(), all.last());
     assert!(cluster.cli(&format!("events show {}", all[4].id)).await.contains(&all[4].text));
     assert_eq!(cluster.cli("events --kind deploy -n 6000 -o csv").await.lines().count(), 6);
+}
+
+#[tokio::test]
+async fn a_forgotten_node_is_refused_a_rejoin_with_a_reason_code() {
+    let cluster = Cluster::start(programs!()).await;
+    cluster.enrol("n1", v1::MemberRole::Observer, "").await;
+    cluster.admin_service().forget_node(v1::ForgetNodeRequest { name: "n1".into() }).await.unwrap();
+    let paths = IdentityPaths::below(&cluster.agent_dir("n1"), "agent", "aggregators");
+    let error = rejoin(&cluster.ports.enrol, &paths, SystemClock.now().wall).await.err().unwrap();
+    let RenewError::Status(refusal) = &error else { panic!("{error:?}") };
+    assert_eq!(refusal.code(), Code::Unauthenticated);
+    // `ErrorReason::matches` would accept the wording too.
+    assert!(String::from_utf8_lossy(refusal.details()).contains("NOT_ENROLLED"), "{refusal:?}");
+}
+
+#[tokio::test]
+async fn an_invitation_takes_both_spellings_of_a_role() {
+    let cluster = Cluster::start(programs!()).await;
+    let invite = async |name: &str, role: &str| {
+        let mut request = v1::InviteUserRequest::default();
+        (request.name, request.role) = (name.into(), role.into());
+        UserServiceClient::new(cluster.channel.clone()).invite_user(request).await
+    };
+    for (name, role) in [("olga", "operator"), ("otto", "ROLE_OPERATOR")] {
+        invite(name, role).await.unwrap();
+        until_audited(&cluster, |line| {
+            let text = format!("{} {}", line.subject, line.detail);
+            text.contains(name) && text.contains("operator")
+        })
+        .await;
+    }
+    for role in ["ROLE_UNSPECIFIED", "ROLE_"] {
+        assert_eq!(status::fields(&invite("eve", role).await.unwrap_err())[0].0, "role");
+    }
+}
+
+#[tokio::test]
+async fn a_reload_audits_the_old_and_the_new_threshold() {
+    let config = |value: f64| format!("[[rules.threshold]]\nrule = '{RULE}'\nvalue = {value}\n");
+    let cluster = Cluster::configured(programs!(), &[], Some(&config(91.5))).await;
+    cluster.configure(&config(93.5));
+    cluster.aggregator.signal(rustix::process::Signal::HUP);
+    let parts = ["rules.threshold: ", RULE, "91.5", "93.5"];
+    until_audited(&cluster, |line| {
+        line.action == "reload" && parts.iter().all(|part| line.detail.contains(*part))
+    })
+    .await;
 }

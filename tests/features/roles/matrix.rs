@@ -41,7 +41,14 @@ fn expected(standing: &Standing, path: &str, row: Option<&Row>) -> Option<String
         (Standing::Nobody(text), _) => text.clone(),
         (Standing::Role(_), None) => format!("Unimplemented no method `{path}`"),
         (Standing::Role(role), Some(row)) if row.roles.contains(role) => row.answer.to_owned(),
-        (Standing::Role(role), Some(_)) => format!("PermissionDenied role {role} may not call {path}"),
+        (Standing::Role(role), Some(row)) => {
+            let advice = match row.roles.first() {
+                Some(lowest) => format!("it requires the {lowest} role"),
+                None if path.contains("ShardService") => "it requires the aggregator role".to_owned(),
+                None => "it is served on the enrolment port".to_owned(),
+            };
+            format!("PermissionDenied role {role} may not call {path}: {advice}")
+        }
     })
 }
 

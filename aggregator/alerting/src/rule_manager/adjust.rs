@@ -76,6 +76,28 @@ impl RuleManager {
         all
     }
 
+    /// Deletes the threshold that the API set for exactly these labels. Returns whether there was one.
+    ///
+    /// # Errors
+    /// The rule is unknown or not built in, its remaining thresholds are invalid, or the registry fails.
+    pub async fn delete_threshold(
+        &self,
+        id: &str,
+        labels: &BTreeMap<String, String>,
+        by: &str,
+    ) -> Result<bool, RuleError> {
+        let mut made = self.lock_current().await?;
+        let changes = Changes::removing_threshold(labels.clone());
+        let found = self.find_for(id, &changes)?;
+        let exists = Override::of(&made, &found.1.id).thresholds.iter().any(|it| it.labels == *labels);
+        if found.0.origin == Origin::Shipped && !exists {
+            return Ok(false);
+        }
+        self.store(&self.changed(&found, changes, &made, by)?, &mut made, by).await?;
+        self.publish(&made);
+        Ok(true)
+    }
+
     /// A built-in rule with its current thresholds, as a rule file. It may be disabled, paused or replaced.
     ///
     /// # Errors

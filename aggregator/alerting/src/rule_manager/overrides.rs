@@ -85,6 +85,10 @@ impl Changes {
         Ok(Changes { is_enabled, thresholds: thresholds.unwrap_or_default() })
     }
 
+    pub(super) fn removing_threshold(labels: BTreeMap<String, String>) -> Changes {
+        Changes { is_enabled: None, thresholds: vec![ThresholdChange { labels, value: None }] }
+    }
+
     pub(super) fn only_removes_thresholds(&self) -> bool {
         self.is_enabled.is_none() && !self.is_empty() && self.thresholds.iter().all(|it| it.value.is_none())
     }

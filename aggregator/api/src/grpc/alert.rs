@@ -20,7 +20,7 @@ use crate::dto::evidence;
 use crate::dto::evidence::convert::snapshot;
 use pagination::{ACTIVE, behind, token};
 use quorate_alerting::database::{Filter, Span};
-use quorate_alerting::request::{AlertError, NewAck, NewAlert};
+use quorate_alerting::request::{AlertError, NewAck, NewAlert, check_person};
 use quorate_analysis::explain::{ExplainError, ExplainQuery, Explainer};
 use quorate_common::error::Kind;
 use quorate_common::model::alert::{AlertState, Severity};
@@ -152,6 +152,7 @@ impl AlertService for AlertHandler {
         let lasts = lasts.map_err(|_| status::field("lasts", "field `lasts`: must be positive"))?;
         let new =
             NewAck { by, message, is_auto: auto_ack, until: lasts.map(|lasts| self.board.after(lasts)) };
+        check_person("on_behalf_of", &on_behalf_of).map_err(|error| refused(&error))?;
         let alert_id = self.full_id(alert_id).await?;
         let alert = self.board.alerts.acknowledge_for(&alert_id, &new, &on_behalf_of).await;
         let mut response = current::AcknowledgeAlertResponse::default();
@@ -165,6 +166,7 @@ impl AlertService for AlertHandler {
     ) -> Result<Response<current::ResolveAlertResponse>, Status> {
         let by = actor(&request)?;
         let current::ResolveAlertRequest { alert_id, message, on_behalf_of, .. } = request.into_inner();
+        check_person("on_behalf_of", &on_behalf_of).map_err(|error| refused(&error))?;
         let alert_id = self.full_id(alert_id).await?;
         let alert = self.board.alerts.resolve_for(&alert_id, &by, &message, &on_behalf_of).await;
         let mut response = current::ResolveAlertResponse::default();
@@ -245,11 +247,7 @@ fn filter(request: v1::ListAlertsRequest) -> Result<Filter, Status> {
 
 pub(super) fn refused(error: &AlertError) -> Status {
     match error {
-        AlertError::Invalid { field, problem } => {
-            // The engine names the person's field as REST does.
-            let field = if *field == "acknowledged_by" { "on_behalf_of" } else { field };
-            status::field(field, format!("field `{field}` {problem}"))
-        }
+        AlertError::Invalid { field, problem } => status::field(field, format!("field `{field}` {problem}")),
         error => status::of(kind(error), error),
     }
 }

@@ -156,6 +156,7 @@ impl ClusterService for Clusters {
         let next_page_token = nodes.last().filter(|_| more).map(|node| node.name.clone()).unwrap_or_default();
         let mut response = current::ListNodesResponse::default();
         response.nodes = nodes;
+        response.lists_unreported_nodes = true;
         response.next_page_token = next_page_token;
         Ok(Response::new(response))
     }

@@ -1,8 +1,11 @@
 //! `EventService`: change events.
 
+mod page_token;
+
 use super::admin::{actor, refused};
 use super::cause::CauseHandler;
 use super::query::within;
+use page_token::PageToken;
 use quorate_common::model::time::WallTime;
 use quorate_identity::registry::{Event, EventFilter};
 use quorate_proto::convert::{timestamp, wall_time};
@@ -23,18 +26,20 @@ impl EventService for CauseHandler {
         &self,
         request: Request<current::ListEventsRequest>,
     ) -> Result<Response<current::ListEventsResponse>, Status> {
-        let current::ListEventsRequest { start, end, node, service, kind, limit, page_token, .. } =
-            request.into_inner();
+        let request = request.into_inner();
+        let previous = PageToken::decode(&request)?;
+        let current::ListEventsRequest { start, end, node, service, kind, limit, .. } = request.clone();
         let (events, limit) = (self.causes().events(), within("limit", limit, LIMIT_DEFAULT, LIMIT_MAX)?);
         let mut filter = EventFilter::default();
         (filter.node, filter.service, filter.kind, filter.to) =
             (node, service, kind, end.as_ref().map(wall_time));
         let day_before = WallTime(filter.to.unwrap_or_else(|| events.now()).0.saturating_sub(DAY_NS));
-        filter.from = Some(start.as_ref().map_or(day_before, wall_time));
+        let start = start.as_ref().map(wall_time).or(previous.map(|it| it.start)).unwrap_or(day_before);
+        filter.from = Some(start);
         if filter.to.is_some() && filter.from > filter.to {
             return Err(status::field("start", "the start of the time range is after its end"));
         }
-        let found = events.list_before(&filter, cursor(&page_token)?, limit + 1).await;
+        let found = events.list_before(&filter, previous.map(|it| (it.time, it.id)), limit + 1).await;
         let found = found.map_err(|error| refused(&error))?;
         let (mut response, count, mut bytes) = (current::ListEventsResponse::default(), found.len(), 0);
         let fits = |event: &v1::ChangeEvent| {
@@ -44,7 +49,8 @@ impl EventService for CauseHandler {
         response.events = found.into_iter().take(limit as usize).map(message).take_while(fits).collect();
         response.limit_reached = response.events.len() < count;
         if let Some(last) = response.events.last().filter(|_| response.limit_reached) {
-            response.next_page_token = format!("{}-{}", wall_time(&last.time.unwrap_or_default()).0, last.id);
+            let time = wall_time(&last.time.unwrap_or_default());
+            response.next_page_token = PageToken { start, time, id: &last.id }.encode(&request);
         }
         Ok(Response::new(response))
     }
@@ -81,17 +87,6 @@ impl EventService for CauseHandler {
         let deleted = self.causes().events().delete(&actor(&request)?, &request.get_ref().id).await;
         deleted.map(|()| Response::new(v1::DeleteEventResponse::default())).map_err(|error| refused(&error))
     }
-}
-
-/// The time and the ID of the previous page's last event.
-fn cursor(token: &str) -> Result<Option<(WallTime, &str)>, Status> {
-    if token.is_empty() {
-        return Ok(None);
-    }
-    let is_id = |id: &str| id.len() == 16 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let parts = token.rsplit_once('-').filter(|(_, id)| is_id(id));
-    let cursor = parts.and_then(|(time_ns, id)| Some((WallTime(time_ns.parse().ok()?), id)));
-    cursor.map(Some).ok_or_else(|| status::field("page_token", "field `page_token`: invalid token"))
 }
 
 fn message(event: Event) -> v1::ChangeEvent {

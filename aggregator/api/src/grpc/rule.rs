@@ -203,7 +203,7 @@ impl RuleService for RuleHandler {
         let by = actor(&request)?;
         let request = request.into_inner();
         let value = request.value.ok_or_else(|| status::field("value", "field `value` is missing"))?;
-        let (_, rule) = self.set_threshold(&request.rule_id, &request.r#match, Some(value), &by).await?;
+        let (_, rule) = self.set_threshold(&request.rule_id, &request.r#match, value, &by).await?;
         let mut response = current::PutThresholdResponse::default();
         response.thresholds = self.threshold_messages().await;
         response.thresholds.retain(|threshold| *threshold.rule == *rule.name);
@@ -216,12 +216,13 @@ impl RuleService for RuleHandler {
     ) -> Result<Response<current::DeleteThresholdResponse>, Status> {
         let by = actor(&request)?;
         let request = request.into_inner();
-        // A change without a value is invalid only if it names no stored threshold.
-        let missing = |status: Status| match status.code() {
-            tonic::Code::InvalidArgument => Status::not_found(status.message()),
-            _ => status,
-        };
-        self.set_threshold(&request.rule_id, &request.r#match, None, &by).await.map_err(missing)?;
+        let (id, labels) = (request.rule_id, BTreeMap::from_iter(request.r#match));
+        let deleted = self.book.delete_threshold(&id, &labels, &by).await;
+        if !deleted.map_err(|error| status::of(error.kind(), &error))? {
+            let labels = format!("{labels:?}");
+            let text = format!("`{id}` has no threshold for {labels:.200} that was set through the API");
+            return Err(Status::not_found(text));
+        }
         Ok(Response::new(current::DeleteThresholdResponse::default()))
     }
 

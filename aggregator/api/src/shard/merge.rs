@@ -50,6 +50,7 @@ pub(super) fn node_pages(
         all.last().filter(|_| has_more).map(|last| last.name.clone()).unwrap_or_default();
     response.unreported_nodes =
         all.iter().map(|node| &node.name).filter(|name| !reported.contains(*name)).cloned().collect();
+    response.lists_unreported_nodes = true;
     response.nodes = all;
     response.unreachable_shards = unknown.unreachable.to_vec();
     response
@@ -150,6 +151,7 @@ pub(super) mod tests {
                 let page = node_pages(['a', 'b'].map(of_shard).into(), wanted, &unknown);
                 let names = page.nodes.iter().map(|node| &node.name);
                 assert!(names.filter(|name| name.ends_with('c')).eq(&page.unreported_nodes), "{page:?}");
+                assert!(page.lists_unreported_nodes);
                 listed.extend(page.nodes);
                 after = page.next_page_token;
                 if after.is_empty() {

@@ -15,7 +15,7 @@ use quorate_common::model::session::Epoch;
 use quorate_common::model::stream::{Observation, StreamEnd, StreamEvent};
 use quorate_common::shutdown::Shutdown;
 use quorate_identity::auth_cache::Principal;
-use quorate_identity::close_reason::Ending;
+use quorate_identity::close_reason::CloseReason;
 use quorate_limits::peer::Peer;
 use quorate_limits::{AgentLimits, Current, Reason, Refusals, millis};
 use quorate_proto::convert::{RegisterLimits, SessionReader};
@@ -203,7 +203,7 @@ impl Ingest {
         let limits_of_messages = RegisterLimits { series_max: limits.indices_max() as usize };
         let mut reader = SessionReader::new(limits_of_messages);
         let mut stopping = pin!(self.shutdown.asked());
-        let mut expelled = pin!(caller.peer.ending.reason());
+        let mut expelled = pin!(caller.peer.ending.wait());
         let mut hello = pin!(tokio::time::sleep(millis(limits.hello_deadline_ms)));
         let mut records: Option<Replication> = None;
         let mut buffer = BufferPin::default();
@@ -230,7 +230,7 @@ impl Ingest {
                 Some(question) = attached.questions.recv() => Step::Reply(question),
                 () = LeaseReporter::lost(&mut lease) => session.acknowledge_now(self.clock.now()),
                 why = &mut attached.ended => return ended(why.unwrap_or(SessionEndReason::Removed), caller),
-                reason = &mut expelled => return End::Ours(Reason::Unauthenticated, unauthenticated(&reason, &caller.peer.ending)),
+                reason = &mut expelled => return End::Ours(Reason::Unauthenticated, unauthenticated(&reason)),
                 () = &mut hello, if !session.is_live() => {
                     let text = format!("no hello within {:?}", millis(limits.hello_deadline_ms));
                     return End::Ours(Reason::HelloTimeout, Status::deadline_exceeded(text));
@@ -361,10 +361,10 @@ fn ended(why: SessionEndReason, caller: &Caller) -> End {
     }
 }
 
-fn unauthenticated(text: &str, ending: &Ending) -> Status {
-    match ending.is_not_enrolled() {
-        true => status::ErrorReason::NotEnrolled.status(text),
-        false => Status::unauthenticated(text),
+fn unauthenticated(reason: &CloseReason) -> Status {
+    match reason {
+        CloseReason::NotEnrolled(text) => status::ErrorReason::NotEnrolled.status(text),
+        _ => Status::unauthenticated(reason.text()),
     }
 }
 
@@ -374,9 +374,8 @@ mod tests {
 
     #[test]
     fn an_unknown_node_is_told_by_a_reason_code() {
-        let ending = Ending::default();
-        assert!(unauthenticated("x", &ending).details().is_empty());
-        ending.set_not_enrolled();
-        assert!(String::from_utf8_lossy(unauthenticated("x", &ending).details()).contains("NOT_ENROLLED"));
+        assert!(unauthenticated(&CloseReason::Other("x".into())).details().is_empty());
+        let status = unauthenticated(&CloseReason::NotEnrolled("x".into()));
+        assert!(String::from_utf8_lossy(status.details()).contains("NOT_ENROLLED"));
     }
 }

@@ -11,6 +11,7 @@
 mod campaign;
 mod connection;
 mod gate;
+mod holder;
 mod outage;
 mod peers;
 mod renewal;

@@ -36,8 +36,8 @@ export function useActiveAlerts(): Resource<Alert[]> {
 }
 
 /** The user or token that acknowledged or resolved an alert, with the person that it acted for. */
-export function acknowledgerOf({ ack, annotations }: Alert): string {
-  return [ack?.acknowledged_by, annotations.ack_on_behalf_of].filter(Boolean).join(" for ");
+export function acknowledgerOf({ ack }: Alert): string {
+  return [ack?.acknowledged_by, ack?.on_behalf_of].filter(Boolean).join(" for ");
 }
 
 /** Orders firing before acknowledged before pending alerts, and then by severity. */

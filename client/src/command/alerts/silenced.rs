@@ -42,14 +42,15 @@ fn parse_matcher(text: &str) -> Option<LabelMatcher> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_proto::v1;
+    use quorate_proto::{current, v1};
 
     #[test]
     fn matches_like_the_aggregator() {
         let labels =
             [("node", "db-3"), ("severity", "page")].map(|(name, value)| (name.into(), value.into()));
         let severity = v1::Severity::Critical.into();
-        let alert = Alert::from(v1::Alert { labels: labels.into(), severity, ..v1::Alert::default() });
+        let message = v1::Alert { labels: labels.into(), severity, ..v1::Alert::default() };
+        let alert = Alert::from(current::recode::<current::Alert>(&message));
         let check = |state: v1::SilenceState, matchers: &[&str], expect: bool| {
             let texts = matchers.iter().map(ToString::to_string).collect();
             let silence = v1::Silence { state: state.into(), matchers: texts, ..v1::Silence::default() };

@@ -47,15 +47,14 @@ impl RuleHandler {
         Ok(self.message(self.with_status(changed)).await)
     }
 
-    /// A `value` of `None` deletes the threshold.
     pub(super) async fn set_threshold(
         &self,
         id: &str,
         labels: &HashMap<String, String>,
-        value: Option<f64>,
+        value: f64,
         by: &str,
     ) -> Result<Placed, Status> {
-        if value.is_some_and(|value| !value.is_finite()) {
+        if !value.is_finite() {
             return Err(status::field("value", "field `value` must be a finite number"));
         }
         self.update_key(id, "thresholds", json!([{"match": labels, "value": value}]), by).await

@@ -18,6 +18,7 @@ use quorate_common::model::time::Now;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::tls::{PeerCertificate, PeerError};
 use quorate_identity::auth_cache::{AuthCache, ConnectionTimes, Denied, Principal};
+use quorate_identity::close_reason::CloseReason;
 use quorate_identity::generation::PresentedKey;
 use quorate_identity::key_usage::{KeyUse, KeyUseSender};
 use quorate_limits::peer::Peer;
@@ -36,7 +37,7 @@ const OPERATOR: &[Role] = &[Role::Operator, Role::Admin];
 const ADMIN: &[Role] = &[Role::Admin];
 const AGGREGATOR: &[Role] = &[Role::Aggregator];
 
-/// Every method that is served, and the roles that may call it.
+/// Every method that is served, and the roles that may call it, lowest first.
 pub const METHODS: &[(&str, &[Role])] = &[
     ("/quorate.v1.IngestService/Session", AGENT),
     ("/quorate.v1.IngestService/Answer", AGENT),
@@ -265,27 +266,27 @@ pub async fn enforce(connections: Arc<Connections>, gate: Gate, shutdown: Shutdo
         auth_cache.mark_unchanged();
         for peer in connections.peers() {
             if let Some(reason) = gate.objection(&peer) {
-                tracing::warn!(address = %peer.address, reason, "connection closed");
-                peer.end(&reason);
+                tracing::warn!(address = %peer.address, reason = reason.text(), "connection closed");
+                peer.end_with(reason);
             }
         }
     }
 }
 
 impl Gate {
-    /// Why a connection must close. Also marks the connection of a peer that is not enrolled.
-    fn objection(&self, peer: &Peer) -> Option<String> {
+    /// Why a connection must close.
+    fn objection(&self, peer: &Peer) -> Option<CloseReason> {
         // Connections without a certificate are bounded by the listener's timeouts.
         let certificate = peer.certificate.as_ref()?;
         let now = self.clock.now();
         if now.wall >= certificate.not_after {
-            return Some(format!("certificate expired at {}, renew", certificate.not_after));
+            let text = format!("certificate expired at {}, renew", certificate.not_after);
+            return Some(CloseReason::Other(text.into()));
         }
-        let denied = self.look(peer, certificate, now).err()?;
-        if matches!(denied, Denied::Unknown { .. }) {
-            peer.ending.set_not_enrolled();
-        }
-        Some(denied.to_string())
+        Some(match self.look(peer, certificate, now).err()? {
+            denied @ Denied::Unknown { .. } => CloseReason::NotEnrolled(denied.to_string().into()),
+            denied => CloseReason::Other(denied.to_string().into()),
+        })
     }
 
     #[allow(clippy::result_large_err, reason = "tonic requires `Status` errors")]
@@ -307,7 +308,12 @@ impl Gate {
             return Err(Status::unimplemented(format!("no method `{shown}`")));
         };
         if !roles.contains(&principal.role) {
-            return Err(Status::permission_denied(format!("role {} may not call {path}", principal.role)));
+            let advice = match roles.first() {
+                Some(lowest) => format!("it requires the {lowest} role"),
+                None => "it is served on the enrolment port".to_owned(),
+            };
+            let text = format!("role {} may not call {path}: {advice}", principal.role);
+            return Err(Status::permission_denied(text));
         }
         Ok(principal)
     }

@@ -1,5 +1,6 @@
 //! Asks the shard's aggregators whether they lead and for their alerts, for when the database cannot say.
 
+use super::holder::Holder;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use quorate_api::shard::{PeerLease, TlsSource, peer_alerts};
 use quorate_notify::standby::OpenAlerts;
@@ -41,7 +42,7 @@ impl Peers {
     }
 
     fn all<'a>(&'a self, names: &'a [String]) -> BTreeSet<&'a str> {
-        let named = names.iter().filter_map(|name| Some(name.rsplit_once(" at ")?.1));
+        let named = names.iter().filter_map(|name| Some(Holder::decode(name)?.address));
         self.addresses.iter().map(String::as_str).chain(named).collect()
     }
 }

@@ -7,6 +7,7 @@ mod current;
 
 use super::campaign::{self, Elected, Reporter, StandbyStatus};
 use super::connection::LeaseConnection;
+use super::holder::Holder;
 use super::renewal::{self, Host, Restart};
 use super::{Leader, outage};
 use crate::app::State;
@@ -230,7 +231,8 @@ impl Standby<'_> {
 /// This aggregator's name in the lease. Certificates may share a name, so it includes the address.
 pub(super) fn name(listeners: &Listeners) -> String {
     let host = listeners.advertised.hosts.first().map_or("localhost", String::as_str);
-    format!("{} at {}", listeners.name(), local_admin::with_port(host, listeners.grpc.1.port()))
+    let address = local_admin::with_port(host, listeners.grpc.1.port());
+    Holder { name: &listeners.name(), address: &address }.encode()
 }
 
 /// Closes new connections, except during a handover.

@@ -189,7 +189,8 @@ async fn enrolled_node_connects_with_agent_role_only() {
     let credential = world.enrol(&token, &key).await.unwrap();
     let again = world.enrol(&token, &key).await.unwrap();
     assert_ne!(credential.chain[0], again.chain[0], "repeating gives another leaf for the same key");
-    let refused = "PermissionDenied role agent may not call /grpc.health.v1.Health/Check";
+    let refused =
+        "PermissionDenied role agent may not call /grpc.health.v1.Health/Check: it requires the viewer role";
     assert_eq!(world.check(world.client(Some(credential))).await, refused);
     assert_eq!(world.check(world.client(Some(again))).await, refused);
     assert_eq!(world.check(world.client(Some(admin(&world)))).await, "ok");
