@@ -210,3 +210,26 @@ async fn a_reload_audits_the_old_and_the_new_threshold() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_backup_restores_a_holder_a_threshold_and_a_pause() {
+    let (mut cluster, _agents) = Cluster::with_voters(programs!(), &["n1", "n2", "n3"]).await;
+    let backup = cluster.dir().join("backup.tar").display().to_string();
+    cluster.cli("nodes maintenance n1 on --wait --holder job").await;
+    cluster.cli(&format!("rules thresholds set {RULE} 97 node=n2")).await;
+    cluster.cli(&format!("rules pause {RULE}")).await;
+    cluster.cli(&format!("backup {backup}")).await;
+    cluster.cli("nodes maintenance n1 off --holder job").await;
+    cluster.cli(&format!("rules thresholds set {RULE} 98 node=n2")).await;
+    cluster.cli(&format!("rules resume {RULE}")).await;
+    cluster.aggregator.signal(rustix::process::Signal::TERM);
+    cluster.aggregator.ended().await;
+    let restored = cluster.run_aggregator(&["restore", "--force", &backup]).await;
+    assert_eq!(restored.code, Some(0), "{}", restored.stderr);
+
+    let cluster = cluster.revive_aggregator().await;
+    let mut rules = RuleServiceClient::new(cluster.channel.clone());
+    let listed = rules.list_thresholds(v1::ListThresholdsRequest::default()).await.unwrap().into_inner();
+    assert_eq!((listed.thresholds[0].value, &*listed.thresholds[0].note), (97.0, "the rule is paused"));
+    assert!(cluster.cli("nodes maintenance n1 off --holder job").await.starts_with("Released"));
+}
