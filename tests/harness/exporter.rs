@@ -17,6 +17,8 @@ pub enum Reply {
     Status(u16),
     /// This status and body.
     Text(u16, &'static str),
+    /// Status 429, with a `Retry-After` of this many seconds.
+    Throttled(u64),
     /// No response.
     Hang,
     /// No response, and the connection closes.
@@ -81,6 +83,11 @@ async fn serve(stream: TcpStream, reply: &Handler) -> std::io::Result<()> {
             Reply::Body(body) => (200, "text/plain", body.into_bytes()),
             Reply::Typed(kind, body) => (200, kind, body),
             Reply::Status(status) => (status, "text/plain", Vec::new()),
+            Reply::Throttled(seconds) => {
+                let head = format!("HTTP/1.1 429 X\r\nRetry-After: {seconds}\r\nContent-Length: 0\r\n\r\n");
+                stream.write_all(head.as_bytes()).await?;
+                continue;
+            }
             Reply::Close => return Ok(()),
             Reply::Hang => return stream.read_line(&mut head).await.map(drop),
             Reply::Endless(text) => {

@@ -3,7 +3,7 @@
 use crate::client::{HttpClient, HttpOptions, Request};
 use crate::dialer::Dialer;
 use crate::error::{FetchError, reason};
-use crate::response::Response;
+use crate::response::{Response, retry_after};
 use crate::settings::HttpSettings;
 use crate::tls::TlsOptions;
 use crate::trace::Trace;
@@ -24,6 +24,8 @@ const ERROR_BYTES_MAX: usize = 4096;
 pub struct JsonApi {
     client: HttpClient,
     base: Request,
+    /// The status and `Retry-After` of the last response.
+    last: Option<(u16, Option<Duration>)>,
 }
 
 impl JsonApi {
@@ -40,7 +42,7 @@ impl JsonApi {
             ..HttpOptions::default()
         };
         let client = HttpClient::new(Dialer::default(), options).with_settings(settings);
-        JsonApi { client, base: Request::get(url) }
+        JsonApi { client, base: Request::get(url), last: None }
             .with_header(ACCEPT, HeaderValue::from_static("application/json"))
     }
 
@@ -51,8 +53,8 @@ impl JsonApi {
     pub fn at_socket(path: PathBuf) -> Result<JsonApi, FetchError> {
         let url = Url::parse("http://localhost").ok().filter(|_| path.is_absolute());
         let url = url.ok_or_else(|| FetchError::new(reason::CONFIG, "the socket's path must be absolute"))?;
-        let JsonApi { client, base } = JsonApi::new(url, Arc::default(), TlsOptions::default(), false);
-        Ok(JsonApi { client: client.with_socket(path), base })
+        let JsonApi { client, base, last } = JsonApi::new(url, Arc::default(), TlsOptions::default(), false);
+        Ok(JsonApi { client: client.with_socket(path), base, last })
     }
 
     /// Adds a header to all requests.
@@ -101,6 +103,16 @@ impl JsonApi {
         feed(b"\n")
     }
 
+    /// The HTTP status of the last request, if it got a response.
+    pub fn last_status(&self) -> Option<u16> {
+        self.last.map(|(status, _)| status)
+    }
+
+    /// The `Retry-After` of the response to the last request.
+    pub fn retry_after(&self) -> Option<Duration> {
+        self.last?.1
+    }
+
     fn request(&self, path: &[&str], query: &[(&str, &str)]) -> Request {
         let mut request = self.base.clone();
         if !path.is_empty()
@@ -121,8 +133,10 @@ impl JsonApi {
         feed: &mut (dyn FnMut(&[u8]) -> Result<(), FetchError> + Send),
     ) -> Result<(), FetchError> {
         let mut trace = Trace::default();
+        self.last = None;
         let read = async {
             let mut response = self.client.send(&request, &mut trace).await?;
+            self.last = Some((response.status.as_u16(), retry_after(&response.headers)));
             if response.status != http::StatusCode::OK {
                 return Err(refusal(&mut response).await);
             }

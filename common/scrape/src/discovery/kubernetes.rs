@@ -6,6 +6,7 @@
 
 mod access;
 mod object;
+mod plugin;
 mod targets;
 #[cfg(test)]
 mod tests;

@@ -2,14 +2,16 @@
 
 use super::super::scrape::until_target;
 use super::{Pair, cluster, start_agent, with_mounts};
+use quorate_common::clock::{Clock, SystemClock};
+use quorate_common::model::time::BootTime;
 use quorate_tests::exporter::{Exporter, Reply};
 use quorate_tests::kubernetes::{Kubernetes, TOKEN};
 use quorate_tests::scraping::PrometheusApi;
 use quorate_tests::servers::UPSTREAM_PROMETHEUS;
 use quorate_tests::wait::until;
 use serde_json::{Value, json};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::{Arc, Mutex};
 
 const MANIFEST: &str = include_str!("../../../../deploy/kubernetes/agent.yaml");
 const DEFAULT: &str = "/api/v1/namespaces/default";
@@ -221,4 +223,60 @@ async fn a_server_that_hangs_after_a_broken_watch_stays_failing() {
     // Longer than a watch must last to count as working.
     tokio::time::sleep(std::time::Duration::from_secs(4)).await;
     until_target(&api, "pods", "down", "failed to read pods").await;
+}
+
+/// The times and heads of an agent's first `count` requests, as a kubeconfig's `user`. `reply` gets their index.
+async fn requests_of(user: Value, count: usize, reply: fn(usize) -> Reply) -> Vec<(BootTime, String)> {
+    let requests = Arc::new(Mutex::new(Vec::<(BootTime, String)>::new()));
+    let recorded = requests.clone();
+    let server = Exporter::start(move |_, head| {
+        let mut recorded = recorded.lock().unwrap();
+        recorded.push((SystemClock.now().boot, head.to_owned()));
+        if recorded.len() < count { reply(recorded.len() - 1) } else { Reply::Hang }
+    })
+    .await;
+    let (file, url) = (tempfile::NamedTempFile::new().unwrap(), format!("http://{}", server.address));
+    let kubeconfig = json!({"current-context": "c", "contexts": [{"name": "c", "context": {"cluster": "k", "user": "u"}}],
+        "clusters": [{"name": "k", "cluster": {"server": url}}], "users": [{"name": "u", "user": user}]});
+    std::fs::write(file.path(), kubeconfig.to_string()).unwrap();
+    let config = format!(
+        "[[scrape.scrape_configs]]\njob_name = 'pods'\nkubernetes_sd_configs = [{{ role = 'pod', kubeconfig_file = {:?} }}]",
+        file.path()
+    );
+    let cluster = cluster(&[]).await;
+    let _agent = start_agent(&cluster, "", &config, &[]);
+    until("all requests", async || requests.lock().unwrap().len() >= count).await;
+    requests.lock().unwrap().clone()
+}
+
+fn empty_list() -> Reply {
+    Reply::Body(json!({"metadata": {"resourceVersion": "7"}, "items": []}).to_string())
+}
+
+#[tokio::test]
+async fn a_throttled_watch_is_repeated_after_the_delay_without_a_list() {
+    let requests =
+        requests_of(json!({}), 3, |at| if at == 0 { empty_list() } else { Reply::Throttled(3) }).await;
+    let (at, head) = &requests[2];
+    assert!(head.contains("watch=true") && head.contains("resourceVersion=7"), "{head}");
+    assert!(at.since(requests[1].0).as_secs() >= 3);
+}
+
+#[tokio::test]
+async fn an_exec_credential_is_kept_until_it_is_rejected_or_expires() {
+    let runs = tempfile::NamedTempFile::new().unwrap();
+    // Only the second token has expired.
+    let script = r#"echo >> "$RUNS"; run=$(wc -l < "$RUNS"); [ $run = 2 ] && year=2000 || year=2200
+        printf '{"status": {"token": "t%s", "expirationTimestamp": "%s-01-01T00:00:00Z"}}' $run $year"#;
+    let exec = json!({"apiVersion": "client.authentication.k8s.io/v1", "command": "/bin/sh", "args": ["-c", script],
+        "env": [{"name": "RUNS", "value": runs.path()}]});
+    let requests = requests_of(json!({"exec": exec}), 4, |at| match at {
+        0 => Reply::Status(401),
+        1 => empty_list(),
+        _ => Reply::Status(200),
+    })
+    .await;
+    for ((_, head), token) in requests.iter().zip(["t1", "t2", "t3", "t3"]) {
+        assert!(head.contains(&format!("Bearer {token}\r\n")), "{token}: {head}");
+    }
 }

@@ -9,6 +9,8 @@
 use super::access::Access;
 use super::object::{Key, Kind, Object};
 use crate::discovery::meta::text;
+use kube::core::params::{ListParams, WatchParams};
+use kube::core::request::{self, Request};
 use quorate_common::rng::{Rng, SystemRng};
 use quorate_fetch::{FetchError, JsonApi, reason};
 use serde::Deserialize;
@@ -21,15 +23,20 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-const PAGE_OBJECTS: &str = "500";
+const PAGE_OBJECTS: u32 = 500;
 /// The server ends each watch after this, so a dead connection is noticed by the deadline.
-const WATCH_SECONDS: &str = "60";
+const WATCH_SECONDS: u32 = 60;
 const WATCH_DEADLINE: Duration = Duration::from_secs(75);
 /// The least time between two watches or lists, and the most after failures.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(15);
 /// The pause after two failures in a row. From then on, expiry is reported like any failure.
 const PAUSE_EXPIRED: Duration = Duration::from_secs(4);
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
+/// This many throttled watches in a row are a failure, because the copy is becoming stale.
+const THROTTLED_MAX: u32 = 3;
+/// The reason of an error event with code 429.
+const THROTTLED: &str = "throttled";
 
 type Objects = BTreeMap<Key, Object>;
 
@@ -61,6 +68,9 @@ struct Page {
     items: Option<Vec<Box<RawValue>>>,
 }
 
+/// The parameters of a request that kube has built.
+struct Query(Vec<(String, String)>);
+
 struct Watcher {
     resource: Resource,
     store: watch::Sender<Store>,
@@ -84,9 +94,36 @@ impl Resource {
         [group, scope, &[self.kind.plural()]].concat()
     }
 
-    fn query<'a>(&'a self, more: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
-        let selectors = ["labelSelector", "fieldSelector"].into_iter().zip(self.selectors.iter().flatten());
-        selectors.map(|(name, text)| (name, text.as_str())).chain(more.iter().copied()).collect()
+    fn selectors(&self) -> [Option<String>; 2] {
+        self.selectors.clone().unwrap_or_default().map(|text| (!text.is_empty()).then_some(text))
+    }
+
+    fn list_query(&self, token: &str) -> Result<Query, FetchError> {
+        let [label_selector, field_selector] = self.selectors();
+        // The server's cache has an index for one node's pods, which etcd lacks. It does not page.
+        let is_of_node = field_selector.as_ref().is_some_and(|it| it.contains("spec.nodeName="));
+        let mut params = ListParams::default().continue_token(token);
+        (params.label_selector, params.field_selector) = (label_selector, field_selector);
+        let params = if is_of_node { params.at("0") } else { params.limit(PAGE_OBJECTS) };
+        Query::of(Request::new("/").list(&params))
+    }
+
+    fn watch_query(&self, version: &str) -> Result<Query, FetchError> {
+        let [label_selector, field_selector] = self.selectors();
+        let params = WatchParams { label_selector, field_selector, ..WatchParams::default() };
+        Query::of(Request::new("/").watch(&params.timeout(WATCH_SECONDS), version))
+    }
+}
+
+impl Query {
+    fn of(request: Result<http::Request<Vec<u8>>, request::Error>) -> Result<Query, FetchError> {
+        let request = request.map_err(|error| FetchError::new(reason::PROTOCOL, error.to_string()))?;
+        let query = request.uri().query().unwrap_or_default();
+        Ok(Query(url::form_urlencoded::parse(query.as_bytes()).into_owned().collect()))
+    }
+
+    fn pairs(&self) -> Vec<(&str, &str)> {
+        self.0.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
     }
 }
 
@@ -133,7 +170,16 @@ pub(super) async fn run(resource: Resource, access: Arc<Access>, store: watch::S
     let mut watcher = Watcher { resource, store, at, pause: PAUSE_MIN };
     let mut version = String::new();
     loop {
-        let Err(error) = watcher.follow(&access, &mut version).await;
+        let (error, wait) = match access.api().await {
+            Ok(mut api) => {
+                let Err(error) = watcher.follow(&access, &mut api, &mut version).await;
+                if let (Some(plugin), Some(401)) = (access.plugin(), api.last_status()) {
+                    plugin.forget().await;
+                }
+                (error, retry_after(&api))
+            }
+            Err(error) => (error, Duration::ZERO),
+        };
         // After a lost connection, a list from every agent at once would load the server.
         // After a long outage, the server may have been restored to an earlier version.
         if [JsonApi::GONE, reason::PROTOCOL].contains(&error.reason) || watcher.pause >= PAUSE_MAX {
@@ -141,33 +187,43 @@ pub(super) async fn run(resource: Resource, access: Arc<Access>, store: watch::S
         }
         // Versions and page tokens expire in normal operation, but a URL that does not exist is `GONE` too.
         if error.reason != JsonApi::GONE || watcher.pause >= PAUSE_EXPIRED {
-            watcher.set_error(Some(format!("failed to read {}: {error}", watcher.resource.kind.plural())));
+            watcher.report(&error);
         }
         watcher.pause = PAUSE_MAX.min(2 * watcher.pause);
         // Every agent loses the server at the same time.
         let pause = SystemRng.jitter(PAUSE_MIN / 2, watcher.pause);
-        sleep(pause).await;
+        sleep(wait + pause).await;
     }
+}
+
+fn retry_after(api: &JsonApi) -> Duration {
+    api.retry_after().unwrap_or_default().min(RETRY_AFTER_MAX)
 }
 
 impl Watcher {
     /// Watches from `version` until an error. If that is empty, it lists first.
-    async fn follow(&mut self, access: &Access, version: &mut String) -> Result<Infallible, FetchError> {
-        let mut api = access.api()?;
+    async fn follow(
+        &mut self,
+        access: &Access,
+        api: &mut JsonApi,
+        version: &mut String,
+    ) -> Result<Infallible, FetchError> {
         // Until the server has answered, a watch that seems to last may still be connecting.
         let mut has_answered = version.is_empty();
         if version.is_empty() {
-            *version = self.list(&mut api).await?;
+            *version = self.list(api).await?;
         }
+        let mut throttled = 0;
         loop {
+            if let Some(plugin) = access.plugin()
+                && plugin.is_used().await
+            {
+                *api = access.api().await?;
+            }
             let mut pause = std::pin::pin!(sleep(PAUSE_MIN));
-            let (from, mut has_lasted) = (version.clone(), false);
-            let options =
-                [("watch", "true"), ("allowWatchBookmarks", "true"), ("timeoutSeconds", WATCH_SECONDS)];
-            let mut query = self.resource.query(&options);
-            query.push(("resourceVersion", &from));
+            let (query, mut has_lasted) = (self.resource.watch_query(version)?, false);
             let outcome = {
-                let path = self.resource.path();
+                let (path, query) = (self.resource.path(), query.pairs());
                 let watched = api.stream(&path, &query, WATCH_DEADLINE, |event| self.apply(&event, version));
                 let mut watched = std::pin::pin!(watched);
                 // A watch that lasts shows that it is permitted, which a list does not.
@@ -183,8 +239,22 @@ impl Watcher {
             if has_lasted || outcome.is_ok() {
                 self.pause = PAUSE_MIN;
             }
-            outcome?;
             has_answered = true;
+            if let Err(error) = &outcome
+                && (api.last_status() == Some(429) || error.reason == THROTTLED)
+            {
+                throttled += 1;
+                if throttled >= THROTTLED_MAX {
+                    self.report(error);
+                }
+                // The version is still valid, and a list would add to the server's load.
+                let wait =
+                    retry_after(api) + SystemRng.jitter(PAUSE_MIN / 2, PAUSE_MAX.min(throttled * PAUSE_MIN));
+                sleep(wait).await;
+                continue;
+            }
+            outcome?;
+            throttled = 0;
             self.set_error(None);
             pause.await;
         }
@@ -194,16 +264,8 @@ impl Watcher {
     async fn list(&self, api: &mut JsonApi) -> Result<String, FetchError> {
         let (mut objects, mut token) = (Objects::new(), String::new());
         loop {
-            // The server's cache has an index for one node's pods, which etcd lacks. It does not page.
-            let is_of_node =
-                self.resource.selectors.as_ref().is_some_and(|it| it[1].contains("spec.nodeName="));
-            let from = if is_of_node && token.is_empty() { "0" } else { "" };
-            let query = self.resource.query(&[
-                ("limit", PAGE_OBJECTS),
-                ("continue", &token),
-                ("resourceVersion", from),
-            ]);
-            let page: Page = api.get(&self.resource.path(), &query).await?;
+            let query = self.resource.list_query(&token)?;
+            let page: Page = api.get(&self.resource.path(), &query.pairs()).await?;
             for item in page.items.iter().flatten().filter_map(|item| serde_json::from_str(item.get()).ok()) {
                 objects.insert(Key::of(&item), Object::read(self.resource.kind, &item));
                 tokio::task::coop::consume_budget().await;
@@ -223,7 +285,11 @@ impl Watcher {
             Some("DELETED") => Some(None),
             Some("BOOKMARK") => None,
             _ => {
-                let reason = if item["code"] == 410 { JsonApi::GONE } else { reason::PROTOCOL };
+                let reason = match item["code"].as_u64() {
+                    Some(410) => JsonApi::GONE,
+                    Some(429) => THROTTLED,
+                    _ => reason::PROTOCOL,
+                };
                 return Err(FetchError::new(reason, format!("the watch failed: {}", text(&item["message"]))));
             }
         };
@@ -240,6 +306,10 @@ impl Watcher {
             is_changed
         });
         Ok(())
+    }
+
+    fn report(&self, error: &FetchError) {
+        self.set_error(Some(format!("failed to read {}: {error}", self.resource.kind.plural())));
     }
 
     fn set_error(&self, error: Option<String>) {
