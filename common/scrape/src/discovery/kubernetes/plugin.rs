@@ -9,6 +9,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::io;
+use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
@@ -22,8 +23,9 @@ const OUTPUT_BYTES_MAX: u64 = 1 << 20;
 const MARGIN_NS: i128 = 30_000_000_000;
 
 /// The credential that all watches of a source share, with the settings that it was issued for.
+/// The public `Config` contains it, and must keep its auto traits.
 #[derive(Default)]
-pub(super) struct Plugin(Mutex<Option<(Value, Credential)>>);
+pub(super) struct Plugin(AssertUnwindSafe<Mutex<Option<(Value, Credential)>>>);
 
 #[derive(Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
