@@ -131,9 +131,16 @@ fn examine(common: &Common, json: bool) -> Result<(), Failure> {
     let environment = Environment::capture();
     let read = || {
         let loaded = load_with_drop_ins::<AgentConfig>("agent", common.config.as_deref(), &environment);
-        let files = loaded.as_ref().ok().map(|loaded| Service::AGENT.describe_config(&loaded.files));
-        let config = loaded.map(|loaded| loaded.value);
-        (doctor::Examination::new(config, |config| apply(common, config)), files)
+        let scrape = loaded.as_ref().ok().map(|loaded| loaded.value.scrape.resolved(loaded));
+        let files = loaded.as_ref().map(|loaded| loaded.files.clone()).unwrap_or_default();
+        let mut examined =
+            doctor::Examination::new(loaded.map(|loaded| loaded.value), |config| apply(common, config));
+        match scrape {
+            Some(Ok(scrape)) => examined.config.scrape = scrape,
+            Some(Err(error)) => examined.errors.extend(error.problems.iter().map(ToString::to_string)),
+            None => {}
+        }
+        (examined, files)
     };
     if let Some(owner) = Service::AGENT.account(&read().0.config.state_dir) {
         owner.enter()?;
@@ -143,7 +150,8 @@ fn examine(common: &Common, json: bool) -> Result<(), Failure> {
     let mut report = runtime.block_on(examined.run(&environment, &SystemClock));
     // A hung DNS lookup or mount must not delay the exit.
     runtime.shutdown_background();
-    if let Some(files) = files.filter(|_| examined.errors.is_empty()) {
+    if examined.errors.is_empty() {
+        let files = examined.config.scrape.jobs().describe_config(Service::AGENT, &files);
         let findings = report.findings.iter_mut().filter(|finding| finding.check == "configuration");
         findings.for_each(|finding| finding.text = files.join("; "));
     }

@@ -64,6 +64,7 @@ impl Examination {
     pub(crate) async fn run(&self, environment: &Environment, clock: &dyn Clock) -> Report {
         let (config, root) = (&self.config, Path::new("/"));
         let mut findings = configuration(&self.errors);
+        findings.extend(config.scrape.jobs().findings());
         findings.extend(state::check(&config.state_dir));
         let identity = identity::Identity::load(&config.state_dir);
         findings.extend(identity.findings(clock.now().wall));

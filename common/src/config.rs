@@ -21,7 +21,7 @@ mod subset;
 
 #[doc(hidden)]
 pub use crate::compat::extended::Extended;
-pub use problem::{ConfigError, Problem, nearest};
+pub use problem::{ConfigError, Problem, nearest, with_suggestion};
 pub use rename::documented_key;
 
 use crate::quantity::Period;

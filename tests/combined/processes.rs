@@ -55,14 +55,15 @@ fn long_failures_are_paged_and_resolved_and_uptime_is_true() {
 #[allow(clippy::print_stdout, reason = "a failed run names its logs")]
 async fn deploy_and_run(scenario: Scenario, programs: Programs) -> Record {
     let mut dir = tempfile::Builder::new().prefix("quorate-combined-").tempdir().unwrap();
+    // Set first, so that a panic keeps the logs too.
+    dir.disable_cleanup(true);
+    println!("if seed {} fails, its logs stay in {}", scenario.seed, dir.path().display());
     let receiver = Sink::web(None, always(Turn::status(200))).await;
     let mut deployment = Deployment::start(dir.path(), scenario.setup, &receiver, programs).await;
     let record = run(scenario, &mut deployment, &receiver).await;
     if crate::oracle::check(&record).violations().is_empty() {
         overrides::check(&mut deployment.aggregators).await;
-    } else {
-        println!("the logs of seed {} are in {}", record.seed, dir.path().display());
-        dir.disable_cleanup(true);
+        dir.disable_cleanup(false);
     }
     record
 }

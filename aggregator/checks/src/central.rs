@@ -4,7 +4,7 @@ use crate::heartbeat::Timing;
 use crate::schedule::Schedule;
 use crate::selector::NodeSelector;
 use crate::service::Origin;
-use quorate_common::config::nearest;
+use quorate_common::config::with_suggestion;
 use quorate_common::model::node::Member;
 use quorate_common::model::time::WallTime;
 use quorate_identity::auth_cache::AuthCache;
@@ -54,16 +54,6 @@ pub fn validate_central(check: &CheckConfig) -> Result<(), CheckError> {
     }
     NodeSelector::parse(&check.locations).map_err(|problem| check.error(&problem))?;
     check.validate_assigned()
-}
-
-/// Replaces serde's list of all keys with the one that was probably meant.
-fn with_suggestion(message: &str) -> String {
-    let unknown = message.strip_prefix("unknown field `").and_then(|rest| rest.split_once("`, "));
-    let suggestion = unknown.and_then(|(key, known)| {
-        let known: Vec<&str> = known.split('`').skip(1).step_by(2).collect();
-        Some(format!("unknown field `{key}`, did you mean `{}`?", nearest(key, &known)?))
-    });
-    suggestion.unwrap_or_else(|| message.to_owned())
 }
 
 /// Parses and validates a check from the API.

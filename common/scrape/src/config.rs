@@ -18,6 +18,7 @@ use node::{Invalid, Node};
 use quorate_common::config::{ConfigError, Loaded, Problem};
 use quorate_common::program::print;
 use quorate_common::service::Service;
+use quorate_common::terminal::finding::Finding;
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -121,6 +122,11 @@ impl Jobs {
     /// One line for each job that is not scraped, with its location and the cause.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         self.invalid.iter().map(|(_, problem)| format!("{}: {}", problem.place, problem.message))
+    }
+
+    /// A warning for `doctor` about each job that is not scraped.
+    pub fn findings(&self) -> impl Iterator<Item = Finding> {
+        self.warnings().map(|text| Finding::warning("scrape", text).advise("fix the job, then reload"))
     }
 
     /// One line for each file with settings that have no effect.

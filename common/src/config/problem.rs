@@ -77,14 +77,26 @@ impl Problem {
 /// Rewords the parser's message to name the key and suggest the nearest known one.
 pub(super) fn phrase(key: &str, message: &str) -> String {
     let line = message.lines().next().unwrap_or_default();
-    let Some((field, known)) = line.strip_prefix("unknown field `").and_then(|rest| rest.split_once("`, "))
-    else {
+    let Some((field, known)) = unknown_field(line) else {
         let line = without_rust_types(line);
         return if key.is_empty() { line } else { format!("`{key}`: {line}") };
     };
     let section = key.strip_suffix(field).and_then(|section| section.strip_suffix('.'));
     let place = section.map(|section| format!(" in [{section}]")).unwrap_or_default();
     format!("unknown key `{field}`{place}, {}", advice(field, known))
+}
+
+/// Replaces the list of all keys in serde's error message with the one that was probably meant.
+pub fn with_suggestion(message: &str) -> String {
+    let suggestion = unknown_field(message).and_then(|(key, known)| {
+        Some(format!("unknown field `{key}`, did you mean `{}`?", nearest(key, &listed_keys(known))?))
+    });
+    suggestion.unwrap_or_else(|| message.to_owned())
+}
+
+/// Splits the parser's message into the unknown key and the list of known ones.
+fn unknown_field(message: &str) -> Option<(&str, &str)> {
+    message.strip_prefix("unknown field `")?.split_once("`, ")
 }
 
 /// Replaces the Rust type at the end of the parser's message with what to write instead.

@@ -158,6 +158,7 @@ async fn databases_in_any_encoding_are_collected() {
         let mut psql = std::process::Command::new("psql");
         psql.arg(format!("postgres://monitor:hunter2@{address}/postgres?client_encoding=LATIN1"));
         psql.arg("-Xc").arg(OsStr::from_bytes(b"CREATE DATABASE \"caf\xe9\""));
+        psql.arg("-c").arg(OsStr::from_bytes(b"CREATE DATABASE \"caf\xe8\""));
         assert!(psql.status().unwrap().success());
         (server, job(encoding, &address, "5s", "postgresql = { username = 'monitor', password = 'hunter2' }"))
     };

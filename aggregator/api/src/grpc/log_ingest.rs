@@ -11,6 +11,7 @@ use futures_util::stream::{self, BoxStream, StreamExt};
 use quorate_common::shutdown::Shutdown;
 use quorate_identity::auth_cache::Principal;
 use quorate_identity::close_reason::Ending;
+use quorate_ingest::receive::service::unauthenticated;
 use quorate_logstore::{AppendError, LogStore, Origin, SpoolState};
 use quorate_proto::current::ShipHeldLogsResponse;
 use quorate_proto::current::log_ingest_service_server::{LogIngestService, LogIngestServiceServer};
@@ -96,7 +97,7 @@ impl LogIngest {
         self.shutdown.spawn("log ingest", async move {
             let ended = tokio::select! {
                 biased;
-                reason = ending.reason() => Err(Status::unauthenticated(&*reason)),
+                reason = ending.wait() => Err(unauthenticated(&reason)),
                 () = shutdown.asked() => Err(Status::unavailable("the aggregator is stopping")),
                 ended = receive(&store, Batches { node, requests }, &replies) => ended,
             };

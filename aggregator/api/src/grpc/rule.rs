@@ -14,7 +14,7 @@ use quorate_analysis::plan::planner::Planner;
 use quorate_proto::convert::{json, timestamp};
 use quorate_proto::current::rule_service_server::RuleService;
 use quorate_proto::{current, status, v1};
-use quorate_rules::{Origin, RuleSet, preset};
+use quorate_rules::{LabelThreshold, Origin, RuleSet, preset};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tonic::{Request, Response, Status};
@@ -219,8 +219,10 @@ impl RuleService for RuleHandler {
         let (id, labels) = (request.rule_id, BTreeMap::from_iter(request.r#match));
         let deleted = self.book.delete_threshold(&id, &labels, &by).await;
         if !deleted.map_err(|error| status::of(error.kind(), &error))? {
-            let labels = format!("{labels:?}");
-            let text = format!("`{id}` has no threshold for {labels:.200} that was set through the API");
+            let labels = LabelThreshold::new(&id, labels, 0.0).selector();
+            let text = format!(
+                "`{id}` has no threshold for {labels:.200} that was set through the API: `quorate rules thresholds` lists them"
+            );
             return Err(Status::not_found(text));
         }
         Ok(Response::new(current::DeleteThresholdResponse::default()))

@@ -361,7 +361,8 @@ fn ended(why: SessionEndReason, caller: &Caller) -> End {
     }
 }
 
-fn unauthenticated(reason: &CloseReason) -> Status {
+/// The status that ends a stream whose connection closes.
+pub fn unauthenticated(reason: &CloseReason) -> Status {
     match reason {
         CloseReason::NotEnrolled(text) => status::ErrorReason::NotEnrolled.status(text),
         _ => Status::unauthenticated(reason.text()),

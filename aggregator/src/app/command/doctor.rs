@@ -48,13 +48,15 @@ fn configuration(common: &Common) -> Vec<Finding> {
         let (rules, _) = made(&loaded, None).map_err(|error| Failure::configuration(&error))?;
         let problems = crate::app::alerting::pages::template_problems(&loaded);
         if problems.is_empty() {
-            Ok(describe(&loaded, &rules))
+            Ok((describe(&loaded, &rules), loaded.value.scrape.jobs()))
         } else {
             Err(Failure::configuration(&quorate_common::config::ConfigError { problems }))
         }
     });
     match checked {
-        Ok(files) => files.into_iter().map(|file| Finding::ok(CHECK, file)).collect(),
+        Ok((files, jobs)) => {
+            files.into_iter().map(|file| Finding::ok(CHECK, file)).chain(jobs.findings()).collect()
+        }
         Err(Failure::Configuration(text) | Failure::Failed(text)) => {
             let advice = "fix it, then run `quorate-aggregator check-config`";
             text.lines().map(|line| Finding::failed(CHECK, line).advise(advice)).collect()

@@ -6,6 +6,7 @@ use super::Collected;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_fetch::{FetchError, Trace};
 use quorate_probe::client::{PostgresClient, Rows};
+use std::collections::HashSet;
 use std::time::Duration;
 
 /// Each numeric column is a metric, named `prefix`, column and `suffix`.
@@ -84,7 +85,7 @@ const QUERIES: &[Query] = &[
         prefix: "pg_database_",
         labels: &["datname"],
         sql: "SELECT datname, pg_database_size(oid) AS size_bytes FROM pg_database \
-              WHERE has_database_privilege(oid, 'connect') OR pg_has_role('pg_read_all_stats', 'usage')",
+              WHERE has_database_privilege(oid, 'connect') OR pg_has_role('pg_read_all_stats', 'usage') ORDER BY 1",
         ..PLAIN
     },
 ];
@@ -127,14 +128,23 @@ pub(super) async fn collect(
         convert(query, &ask(query.prefix, query.sql).await?, out);
     }
     let ungranted = "sessions and replicas are missing: grant `pg_monitor` to the role in `username`";
-    out.warning = warning.or((!is_granted).then(|| ungranted.to_owned()));
+    out.warning = warning.or((!is_granted).then(|| ungranted.to_owned())).or(out.warning.take());
     Ok(())
 }
 
 fn convert(query: &Query, result: &Rows, out: &mut Collected) {
+    let mut seen = HashSet::new();
     for row in &result.rows {
         let cells = result.columns.iter().zip(row).map(|(column, text)| (column.as_str(), text.as_str()));
         let (labels, values): (Vec<_>, Vec<_>) = cells.partition(|(column, _)| query.labels.contains(column));
+        // Labels are a key of each query, but names can be equal once invalid UTF-8 is replaced.
+        if !seen.insert(labels.clone()) {
+            let pairs: Vec<String> = labels.iter().map(|(name, value)| format!("{name}={value:?}")).collect();
+            let series = format!("{}*{{{}}}", query.prefix, pairs.join(", "));
+            out.warning
+                .get_or_insert(format!("a duplicate of {series} is skipped: use names that are valid UTF-8"));
+            continue;
+        }
         for (column, value) in values.into_iter().filter_map(|(column, text)| Some((column, number(text)?))) {
             out.add(&format!("{}{column}{}", query.prefix, query.suffix), &labels, value);
         }

@@ -1,6 +1,6 @@
 //! Runs one backfill stream.
 
-use super::{Caller, Ingest};
+use super::{Caller, Ingest, unauthenticated};
 use crate::receive::backfill::Backfill;
 use crate::receive::lease::replication;
 use quorate_common::model::backfill::{self, Known};
@@ -22,12 +22,12 @@ impl Ingest {
         replies: mpsc::Sender<Result<v1::BackfillResponse, Status>>,
     ) {
         let mut stopping = pin!(self.shutdown.asked());
-        let mut expelled = pin!(caller.peer.ending.reason());
+        let mut expelled = pin!(caller.peer.ending.wait());
         let mut commits = self.store.commits();
         loop {
             let message = tokio::select! {
                 message = inbound.message() => message,
-                reason = &mut expelled => Err(Status::unauthenticated(&*reason)),
+                reason = &mut expelled => Err(unauthenticated(&reason)),
                 () = &mut stopping => Err(Status::unavailable("the aggregator is stopping")),
             };
             let reply = match message {
@@ -40,7 +40,7 @@ impl Ingest {
                     known = self.take_earlier(&mut backfill, &mut commits, message) => Ok(known),
                     // The agent is no longer waiting for the reply.
                     () = replies.closed() => return,
-                    reason = &mut expelled => Err(Status::unauthenticated(&*reason)),
+                    reason = &mut expelled => Err(unauthenticated(&reason)),
                     () = &mut stopping => Err(Status::unavailable("the aggregator is stopping")),
                 },
                 Err(status) => Err(status),
