@@ -28,7 +28,7 @@ use quorate_common::telemetry::{Colour, colour_choice};
 use quorate_common::terminal::finding::{Finding, Level, Report};
 use quorate_common::terminal::mark::Marks;
 use quorate_common::tls;
-use quorate_proto::probe::{clock_finding, probe};
+use quorate_proto::probe::{clock_finding, diagnose};
 use std::io::{IsTerminal, Write};
 use std::path::Path;
 use std::sync::Arc;
@@ -116,7 +116,7 @@ async fn reach(config: &AgentConfig, identity: &identity::Identity, clock: &dyn 
             let mut probed = Vec::new();
             let mut has_time = false;
             for address in addresses {
-                let probe = probe(&address, tls.clone(), clock).await;
+                let probe = diagnose(&address, tls.clone(), clock).await;
                 has_time |= probe.skew.is_some();
                 probed.push(probe.findings());
             }

@@ -5,6 +5,7 @@
 //! [`renew`] replaces that. [`probe`] tests the connection for `doctor`.
 
 pub mod codec;
+mod compat;
 pub mod connect;
 pub mod convert;
 pub mod enrol;

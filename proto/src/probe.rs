@@ -30,10 +30,10 @@ use tonic::{Code, Status};
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_client::HealthClient;
 
+pub use crate::compat::{Probe, Step, probe};
+
 /// For the handshake and the call. Resolving and dialling have their own timeouts.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
-/// Starts the cause of a step that timed out, because [`Step`] has no field for the kind of a failure.
-const TIMED_OUT: &str = "not within";
 /// Clocks that differ more than this make a node degraded.
 pub const SKEW_MAX: Duration = Duration::from_secs(2);
 
@@ -61,8 +61,9 @@ impl Part {
     }
 
     /// What to do when the step failed with this cause.
-    fn advice(self, cause: &str) -> &'static str {
-        let reports = |words: &[&str]| words.iter().any(|word| cause.contains(word));
+    fn advice(self, cause: &Cause) -> &'static str {
+        // These words come from the operating system and rustls.
+        let reports = |words: &[&str]| words.iter().any(|word| cause.text.contains(word));
         match self {
             Part::Name => "check the address, and the resolver of this machine",
             Part::Tcp if reports(&["refused"]) => "start the aggregator there, or correct the port",
@@ -77,7 +78,7 @@ impl Part {
                 "the server's certificate is from another CA: enrol again, or correct the address"
             }
             Part::Tls => "check that a Quorate aggregator listens there, with no proxy in between",
-            Part::Accepted if reports(&["unavailable", TIMED_OUT]) => "check the aggregator's log",
+            Part::Accepted if cause.is_unavailable => "check the aggregator's log",
             Part::Accepted if reports(&["CertificateExpired", "BadCertificate"]) => {
                 "check the clocks of both machines; then when this node's certificate expires"
             }
@@ -86,15 +87,27 @@ impl Part {
     }
 }
 
+/// Why a stage failed.
+#[derive(Clone, Debug)]
+pub(crate) struct Cause {
+    pub text: String,
+    /// The aggregator did not respond in time, or responded that it cannot serve.
+    pub is_unavailable: bool,
+}
+
+impl From<String> for Cause {
+    fn from(text: String) -> Cause {
+        Cause { text, is_unavailable: false }
+    }
+}
+
 /// The outcome of one stage.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Step {
-    /// The stage.
+#[derive(Debug)]
+pub(crate) struct Outcome {
     pub part: Part,
-    /// How long it took.
     pub took_ms: u64,
-    /// Details on success, or the cause of failure.
-    pub result: Result<String, String>,
+    /// Details on success.
+    pub result: Result<String, Cause>,
 }
 
 /// The difference of two clocks.
@@ -107,26 +120,25 @@ pub struct Skew {
 }
 
 /// The result of probing one aggregator.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Probe {
+#[derive(Debug)]
+pub struct Diagnosis {
     /// The aggregator's `host:port`.
-    pub address: String,
+    pub(crate) address: String,
     /// The stages that were attempted.
-    pub steps: Vec<Step>,
+    pub(crate) steps: Vec<Outcome>,
     /// The skew, if the last step gave it.
     pub skew: Option<Skew>,
 }
 
-impl Probe {
+impl Diagnosis {
     /// One finding for each step, and one for the clock.
     pub fn findings(&self) -> Vec<Finding> {
-        let step = |step: &Step| {
+        let step = |step: &Outcome| {
             let (name, ms) = (format!("{} {}", self.address, step.part.word()), step.took_ms);
             match &step.result {
                 Ok(text) => Finding::ok(name, format!("{text} ({ms} ms)")),
-                Err(cause) => {
-                    Finding::failed(name, format!("{cause} (after {ms} ms)")).advise(step.part.advice(cause))
-                }
+                Err(cause) => Finding::failed(name, format!("{} (after {ms} ms)", cause.text))
+                    .advise(step.part.advice(cause)),
             }
         };
         let clock = self.skew.map(|skew| skew.finding(&self.address));
@@ -178,9 +190,9 @@ pub async fn clock_of(enrolment: &str, tls: Arc<ClientConfig>, clock: &dyn Clock
 }
 
 /// Probes the aggregator at `address`, stopping at the first failure.
-pub async fn probe(address: &str, tls: Arc<ClientConfig>, clock: &dyn Clock) -> Probe {
+pub async fn diagnose(address: &str, tls: Arc<ClientConfig>, clock: &dyn Clock) -> Diagnosis {
     let mut walk =
-        Walk { clock, probe: Probe { address: address.to_owned(), steps: Vec::new(), skew: None } };
+        Walk { clock, probe: Diagnosis { address: address.to_owned(), steps: Vec::new(), skew: None } };
     // The list of steps records any failure.
     walk.go(tls).await;
     walk.probe
@@ -188,13 +200,14 @@ pub async fn probe(address: &str, tls: Arc<ClientConfig>, clock: &dyn Clock) -> 
 
 struct Walk<'a> {
     clock: &'a dyn Clock,
-    probe: Probe,
+    probe: Diagnosis,
 }
 
 impl Walk<'_> {
     async fn go(&mut self, tls: Arc<ClientConfig>) -> Option<()> {
         let address = self.probe.address.clone();
-        let resolved = Resolver::system().resolve_address(&address);
+        let resolved =
+            async { Resolver::system().resolve_address(&address).await.map_err(|error| error.to_string()) };
         let found = self.step(Part::Name, resolved, |all| join(all)).await?;
         let dialled =
             async { dial::connect(&found, None, dial::TIMEOUT).await.map_err(|error| chain(&error)) };
@@ -206,17 +219,17 @@ impl Walk<'_> {
         Some(())
     }
 
-    async fn step<T, E: Display>(
+    async fn step<T, E: Into<Cause>>(
         &mut self,
         part: Part,
         work: impl Future<Output = Result<T, E>>,
         report: impl FnOnce(&T) -> String,
     ) -> Option<T> {
         let start = self.clock.now().boot;
-        let result = work.await.map_err(|error| error.to_string());
+        let result: Result<T, Cause> = work.await.map_err(Into::into);
         let took_ms = millis(self.clock.now().boot.since(start));
         let outcome = result.as_ref().map(report).map_err(Clone::clone);
-        self.probe.steps.push(Step { part, took_ms, result: outcome });
+        self.probe.steps.push(Outcome { part, took_ms, result: outcome });
         result.ok()
     }
 }
@@ -225,8 +238,8 @@ fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-async fn in_time<T>(work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
-    let late = |_| format!("{TIMED_OUT} {} s", STEP_TIMEOUT.as_secs());
+async fn in_time<T>(work: impl Future<Output = Result<T, Cause>>) -> Result<T, Cause> {
+    let late = |_| Cause { text: format!("not within {} s", STEP_TIMEOUT.as_secs()), is_unavailable: true };
     tokio::time::timeout(STEP_TIMEOUT, work).await.map_err(late)?
 }
 
@@ -239,7 +252,7 @@ fn peer(stream: &TcpStream) -> String {
 }
 
 /// Returns the TLS version and the subject of the aggregator's certificate.
-async fn handshake(address: &str, stream: TcpStream, tls: Arc<ClientConfig>) -> Result<String, String> {
+async fn handshake(address: &str, stream: TcpStream, tls: Arc<ClientConfig>) -> Result<String, Cause> {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let server = ServerName::try_from(host.to_owned()).map_err(|error| error.to_string())?;
@@ -252,7 +265,7 @@ async fn handshake(address: &str, stream: TcpStream, tls: Arc<ClientConfig>) -> 
     Ok(format!("{version} with {subject}"))
 }
 
-async fn call(address: &str, tls: Arc<ClientConfig>, clock: &dyn Clock) -> Result<Option<Skew>, String> {
+async fn call(address: &str, tls: Arc<ClientConfig>, clock: &dyn Clock) -> Result<Option<Skew>, Cause> {
     let channel = connect::channel(address, tls, Options::CALL).await.map_err(|error| chain(&error))?;
     let start = clock.now();
     let answer = HealthClient::new(channel).check(HealthCheckRequest::default()).await;
@@ -270,10 +283,13 @@ async fn call(address: &str, tls: Arc<ClientConfig>, clock: &dyn Clock) -> Resul
     }
 }
 
-fn describe(status: &Status) -> String {
+fn describe(status: &Status) -> Cause {
     match std::error::Error::source(status) {
-        Some(cause) => chain(cause),
-        None => format!("{}: {}", status.code(), status.message()),
+        Some(cause) => chain(cause).into(),
+        None => Cause {
+            text: format!("{}: {}", status.code(), status.message()),
+            is_unavailable: status.code() == Code::Unavailable,
+        },
     }
 }
 
@@ -345,6 +361,13 @@ mod tests {
     }
 
     #[test]
+    fn advice_follows_the_status_code() {
+        let advice = |status: Status| Part::Accepted.advice(&describe(&status));
+        assert_eq!(advice(Status::unavailable("stopping")), "check the aggregator's log");
+        assert!(advice(Status::unauthenticated("node unavailable-1 is revoked")).ends_with("enrol again"));
+    }
+
+    #[test]
     fn skew_uses_midpoints() {
         let mut answer = MetadataMap::new();
         assert_eq!(skew(&answer, (BootTime(0), BootTime(0)), WallTime(0)), None);
@@ -358,7 +381,7 @@ mod tests {
     async fn stops_at_first_failure() {
         let check = async |address: &str, parts: &[Part], reports: &str| {
             let config = Arc::new(tls::pinned_config([0; 32]).unwrap());
-            let probe = probe(address, config, &SystemClock).await;
+            let probe = diagnose(address, config, &SystemClock).await;
             assert_eq!(probe.steps.iter().map(|step| step.part).collect::<Vec<_>>(), parts, "{probe:?}");
             let last = probe.findings().pop().unwrap();
             assert_eq!(last.level, Level::Failed);

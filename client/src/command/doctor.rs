@@ -17,7 +17,7 @@ use quorate_common::model::node::{Health, Liveness};
 use quorate_common::model::time::WallTime;
 use quorate_common::terminal::finding::{Finding, Level, Report};
 use quorate_common::tls::{Credential, client_config, load_certificates, peer_identity, validity};
-use quorate_proto::probe::probe;
+use quorate_proto::probe::diagnose;
 use std::sync::Arc;
 
 /// Maximum number of nodes whose collectors are checked; each costs one request.
@@ -66,7 +66,7 @@ async fn examine(targets: &Targets, format: Format, findings: &mut Vec<Finding>)
     };
     let mut failed = Vec::new();
     for address in targets.addresses() {
-        let steps = probe(&address, tls.clone(), &SystemClock).await.findings();
+        let steps = diagnose(&address, tls.clone(), &SystemClock).await.findings();
         if steps.iter().all(|finding| finding.level != Level::Failed) {
             // A standby refuses connections, so its address is no fault.
             failed.clear();

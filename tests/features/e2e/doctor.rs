@@ -1,6 +1,7 @@
 //! Runs both `doctor` commands on a healthy cluster and with the aggregator down.
 
 use quorate_tests::cluster::Cluster;
+use quorate_tests::process::Process;
 use quorate_tests::programs;
 use quorate_tests::scraping::free_address;
 use quorate_tests::wait::WAIT_MAX;
@@ -43,4 +44,32 @@ async fn doctors_pass_when_healthy_and_report_faults() {
     std::fs::write(hosts, format!("{nobody}\n")).unwrap();
     let (code, report) = of_agent(&cluster, "n1").await;
     assert_eq!((code, level(&report, " tcp")), (Some(2), "failed"));
+}
+
+#[tokio::test]
+async fn doctors_report_a_skipped_scrape_job_and_a_missing_scrape_file() {
+    let (temporary, programs) = (tempfile::tempdir().unwrap(), programs!());
+    let (dir, file) = (temporary.path(), temporary.path().join("config.toml"));
+    let args = [
+        "doctor".as_ref(),
+        "--json".as_ref(),
+        "--config".as_ref(),
+        file.as_os_str(),
+        "--dir".as_ref(),
+        dir.as_os_str(),
+    ];
+    let job = "[[scrape.scrape_configs]]\njob_name = 'typo'\nscrape_interval = 'soon'";
+    for (config, check, expected, text) in [
+        (job, "scrape", "warning", "typo"),
+        ("[scrape]\nconfig_file = 'absent.yml'", "configuration", "failed", "absent.yml"),
+    ] {
+        std::fs::write(&file, config).unwrap();
+        for (name, program) in [("agent", &programs.agent), ("aggregator", &programs.aggregator)] {
+            let ended = Process::run(dir, &format!("{name}-{check}"), program, &args).await;
+            let report: Value = serde_json::from_str(&ended.stdout).unwrap();
+            assert_eq!(level(&report, check), expected, "{name}: {report}");
+            assert!(ended.stdout.contains(text), "{name}: {report}");
+            assert!(!ended.stdout.contains("config.toml: valid"), "{name}: {report}");
+        }
+    }
 }

@@ -90,7 +90,10 @@ async fn only_delete_threshold_removes_a_threshold() {
     rules.delete_threshold(delete.clone()).await.unwrap();
     let listed = rules.list_thresholds(v1::ListThresholdsRequest::default()).await.unwrap();
     assert_eq!(listed.into_inner().thresholds, []);
-    assert_eq!(rules.delete_threshold(delete.clone()).await.unwrap_err().code(), Code::NotFound);
+    let missing = rules.delete_threshold(delete.clone()).await.unwrap_err();
+    assert_eq!(missing.code(), Code::NotFound);
+    assert!(missing.message().contains("=\""), "{missing:?}");
+    assert!(missing.message().contains("`quorate rules thresholds`"), "{missing:?}");
 
     let keys =
         serde_json::json!({"name": "LoadHigh", "expr": "node_load1 > 8", "for": "5m", "severity": "warning"});

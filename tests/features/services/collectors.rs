@@ -169,4 +169,7 @@ async fn databases_in_any_encoding_are_collected() {
     let api = PrometheusApi::of(&cluster).await;
     api.until("count(pg_database_size_bytes{datname='quorate'})", &[3.0]).await;
     api.until("count(pg_database_size_bytes{datname=~'caf\u{fffd}+'})", &[3.0]).await;
+    for pool in ["LATIN1", "SQL_ASCII", "MULE_INTERNAL"] {
+        until_target(&api, pool, "up", "is skipped: use names that are valid UTF-8").await;
+    }
 }
