@@ -121,6 +121,7 @@ pub struct Skew {
 
 /// The result of probing one aggregator.
 #[derive(Debug)]
+#[non_exhaustive]
 pub struct Diagnosis {
     /// The aggregator's `host:port`.
     pub(crate) address: String,

@@ -11,7 +11,7 @@ use futures_util::stream::{self, BoxStream, StreamExt};
 use quorate_common::shutdown::Shutdown;
 use quorate_identity::auth_cache::Principal;
 use quorate_identity::close_reason::Ending;
-use quorate_ingest::receive::service::unauthenticated;
+use quorate_ingest::close_status::unauthenticated;
 use quorate_logstore::{AppendError, LogStore, Origin, SpoolState};
 use quorate_proto::current::ShipHeldLogsResponse;
 use quorate_proto::current::log_ingest_service_server::{LogIngestService, LogIngestServiceServer};

@@ -7,6 +7,7 @@ use super::buffer_pin::BufferPin;
 use super::lease::{LeaseReporter, check_term, legacy_departure, record_departure};
 use super::records::Replication;
 use super::session::{NodeHandle, Refusal, Session, Step};
+use crate::close_status::unauthenticated;
 use crate::connections::{Agents, Arrival, Attached, SessionEndReason};
 use prost::Message;
 use quorate_common::clock::Clock;
@@ -15,7 +16,6 @@ use quorate_common::model::session::Epoch;
 use quorate_common::model::stream::{Observation, StreamEnd, StreamEvent};
 use quorate_common::shutdown::Shutdown;
 use quorate_identity::auth_cache::Principal;
-use quorate_identity::close_reason::CloseReason;
 use quorate_limits::peer::Peer;
 use quorate_limits::{AgentLimits, Current, Reason, Refusals, millis};
 use quorate_proto::convert::{RegisterLimits, SessionReader};
@@ -358,25 +358,5 @@ fn ended(why: SessionEndReason, caller: &Caller) -> End {
             let text = format!("node {} was revoked, forgotten or moved to another shard", caller.name);
             End::Ours(Reason::Unauthenticated, Status::unauthenticated(text))
         }
-    }
-}
-
-/// The status that ends a stream whose connection closes.
-pub fn unauthenticated(reason: &CloseReason) -> Status {
-    match reason {
-        CloseReason::NotEnrolled(text) => status::ErrorReason::NotEnrolled.status(text),
-        _ => Status::unauthenticated(reason.text()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_unknown_node_is_told_by_a_reason_code() {
-        assert!(unauthenticated(&CloseReason::Other("x".into())).details().is_empty());
-        let status = unauthenticated(&CloseReason::NotEnrolled("x".into()));
-        assert!(String::from_utf8_lossy(status.details()).contains("NOT_ENROLLED"));
     }
 }
