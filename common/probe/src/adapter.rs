@@ -14,8 +14,8 @@ mod etcd;
 mod galera;
 mod history;
 mod http_api;
-mod inventory;
 pub(crate) mod member;
+mod memory;
 mod mongodb;
 mod nats;
 mod patroni;
@@ -82,8 +82,8 @@ type Reading<'a> = Pin<Box<dyn Future<Output = Result<View, FetchError>> + Send 
 trait Reader: Send {
     fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a>;
 
-    /// Adds to the view that it has just read what the server has lost in a restart.
-    fn report_losses(&mut self, _inventory: &mut inventory::Inventory, _view: &mut View) {}
+    /// Completes the view that it has just read with what earlier reads found, also those of earlier connections.
+    fn recall(&mut self, _memory: &mut memory::Memory, _view: &mut View) {}
 }
 
 impl Adapter {

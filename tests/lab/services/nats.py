@@ -1,8 +1,8 @@
 """NATS with JetStream. The writer publishes to every stream, and updates one, which takes the meta group."""
 
 import json
-import signal
 import shutil
+import signal
 import socket
 import uuid
 from collections.abc import Sequence
@@ -223,12 +223,18 @@ def renamed_server(lab: Lab, nats: Nats) -> None:
 
 @scenario(Nats)
 def vanished_stream(lab: Lab, nats: Nats) -> None:
-    nats.add_unreplicated_stream(lab.hosts[0])
-    lab.expect_unsafe(lab.hosts[0], reason="stream single")
-    nats.streams = ("lab",)
+    extra = STREAM | {"name": "extra"}
+    nats.admin("STREAM.CREATE.extra", extra)
+    wait_for("all replicas", lambda: all(nats.get(host, "/jsz")["streams"] == 2 for host in nats.hosts))
+    wait_for("sound servers", nats.is_sound)
+    # The question makes Quorate read every server again.
+    lab.expect_unsafe(*nats.hosts[:2])
+    lab.expect_status("available", margin=1)
     lab.kill(*nats.hosts)
     for host in nats.hosts:
         shutil.rmtree(f"{host.directory}/nats")
     nats.create()
     lab.step("restart all servers without their data")
-    lab.expect_status(reason="stream single vanished")
+    lab.expect_status("unknown", reason="stream extra vanished")
+    nats.admin("STREAM.CREATE.extra", extra)
+    lab.expect_status("available")

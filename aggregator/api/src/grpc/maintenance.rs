@@ -136,6 +136,9 @@ impl MaintenanceHandler {
 
     fn can_stop(&self, members: &[Member], stopping: &[&Member], evidence: &Evidence) -> v1::Safety {
         let unchecked = self.unchecked_notes(stopping);
+        // This borrows the settings, so it must not run within `decide`.
+        let refusals: Vec<_> =
+            self.quorums.iter().flat_map(|quorums| quorums.unchecked_reasons(members, stopping)).collect();
         self.decide(members, |check, services| {
             let full_nodes = evidence.full_nodes.as_deref().unwrap_or_default();
             let mut safety = check.with_full_filesystems(full_nodes).without(stopping);
@@ -149,9 +152,10 @@ impl MaintenanceHandler {
                     format!("quorum {}: its members gave no fresh views in time", quorum.title())
                 }));
             }
-            safety
-                .reasons
-                .extend(self.quorums.iter().flat_map(|quorums| quorums.unchecked_reasons(members, stopping)));
+            for (why, is_permanent) in refusals {
+                safety.is_permanent |= is_permanent;
+                safety.reasons.push(why);
+            }
             safety.notes.extend(unchecked);
             let valid_after =
                 |name: &str| check.results_valid_after(name).filter(|_| !check.is_in_maintenance(name));

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-/// A kind, a default port that only its clustered servers open, and their programs. An agent that cannot name a
+/// A kind, the default port that its clustered servers open, and their programs. An agent that cannot name a
 /// program reports an empty name, and an older one takes Patroni for PostgreSQL.
 const SIGNS: &[(&str, u16, &[&str])] = &[
     ("etcd", 2380, &["etcd", ""]),
@@ -25,6 +25,19 @@ pub fn kind(program: &str, addresses: &[String]) -> Option<&'static str> {
         .map(|(kind, ..)| *kind)
 }
 
+/// The same, if other hosts can reach its cluster port.
+pub fn reachable_kind(program: &str, addresses: &[String]) -> Option<&'static str> {
+    let is_reachable = |text: &&String| {
+        text.parse::<SocketAddr>().is_ok_and(|address| !address.ip().to_canonical().is_loopback())
+    };
+    kind(program, &addresses.iter().filter(is_reachable).cloned().collect::<Vec<_>>())
+}
+
+/// Whether a standalone server of this kind opens the cluster port too.
+pub fn may_be_standalone(kind: &str) -> bool {
+    ["etcd", "consul"].contains(&kind)
+}
+
 /// Whether Patroni can keep its state in this kind of service.
 pub fn is_dcs(kind: &str) -> bool {
     ["etcd", "consul", "zookeeper"].contains(&kind)
@@ -44,5 +57,12 @@ mod tests {
         assert_eq!(kind("consul", &["[::]:8300".into()]), Some("consul"));
         assert_eq!(kind("consul", &["127.0.0.1:8500".into(), "[::]:8301".into()]), None);
         assert_eq!(kind("nginx", &["0.0.0.0:8008".into()]), None);
+    }
+
+    #[test]
+    fn a_cluster_port_on_loopback_is_not_reachable() {
+        for (host, expect) in [("127.0.0.1", None), ("[::ffff:127.0.0.1]", None), ("[::]", Some("etcd"))] {
+            assert_eq!(reachable_kind("etcd", &["0.0.0.0:2379".into(), format!("{host}:2380")]), expect);
+        }
     }
 }

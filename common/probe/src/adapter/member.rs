@@ -2,7 +2,7 @@
 
 use super::access::{Access, now};
 use super::history::History;
-use super::inventory::Inventory;
+use super::memory::Memory;
 use super::{Adapter, Reader, TLS_SUFFIX, View};
 use crate::check::CheckConfig;
 use crate::endpoint::Endpoint;
@@ -26,7 +26,7 @@ pub(crate) struct MemberProbe {
     idle: Option<(Box<dyn Reader>, Option<SocketAddr>)>,
     rejection: Option<(BootTime, Failure)>,
     positions: History,
-    inventory: Inventory,
+    memory: Memory,
 }
 
 impl MemberProbe {
@@ -45,7 +45,7 @@ impl MemberProbe {
             idle: None,
             rejection: None,
             positions: History::default(),
-            inventory: Inventory::default(),
+            memory: Memory::default(),
         })
     }
 
@@ -56,7 +56,7 @@ impl MemberProbe {
             self.idle = earlier.idle;
             self.rejection = earlier.rejection;
             self.positions = earlier.positions;
-            self.inventory = earlier.inventory;
+            self.memory = earlier.memory;
         }
     }
 
@@ -96,7 +96,7 @@ impl MemberProbe {
 
     async fn read_with(&mut self, mut reader: Box<dyn Reader>, trace: &mut Trace) -> Result<View, Failure> {
         let mut view = reader.read(&self.access, trace).await?;
-        reader.report_losses(&mut self.inventory, &mut view);
+        reader.recall(&mut self.memory, &mut view);
         self.idle = Some((reader, trace.address));
         Ok(view)
     }

@@ -4,12 +4,13 @@
 //! has no members: the rules derive them from all views and the last known members.
 
 mod api;
+mod inventory;
 mod members;
 mod read;
 mod rules;
 
 use super::Adapter;
-use super::inventory::Replicas;
+use inventory::Replicas;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -41,7 +42,7 @@ struct Details {
     placements: Vec<Placement>,
     /// A replicated stream whose Raft group does not run here.
     detached_stream: Option<String>,
-    /// The streams that it held before a restart, and has not held since.
+    /// The file streams that it held before a restart, and has not held since.
     lost_streams: Replicas,
     is_full: bool,
     refuses_clients: bool,

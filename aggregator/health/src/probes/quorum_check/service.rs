@@ -50,11 +50,22 @@ impl QuorumCheck {
     }
 
     /// Whether it expects a node to have a member, given its name.
-    pub(crate) fn declares(&self, name: &str, member: &Member) -> bool {
+    pub fn declares(&self, name: &str, member: &Member) -> bool {
         match self.cluster(name) {
             Some(cluster) => member.role == MemberRole::Voter && *member.cluster == *cluster,
             None => self.nodes.iter().any(|node| node == member.name.as_str()),
         }
+    }
+
+    /// Whether it checks this kind of service, given its name. Without a preset, it is named `KIND` or `KIND-…`.
+    pub fn is_for(&self, name: &str, kind: &str) -> bool {
+        let name = self.name.as_deref().unwrap_or(name);
+        self.preset.map_or(name.split('-').next() == Some(kind), |preset| preset.kind() == kind)
+    }
+
+    /// Whether it always counts passes, and so never gives a service quorum.
+    pub fn only_counts_passes(&self) -> bool {
+        self.adapter().is_none() && self.expr.is_none()
     }
 
     /// Whether it can count the voters of the cluster of its name that pass a check.

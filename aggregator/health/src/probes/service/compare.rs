@@ -1,6 +1,6 @@
 //! Compares the members' views, and separates the monitored cluster from those that have split off. Pure.
 
-use quorate_common::model::service_quorum::QuorumMemory;
+use quorate_common::model::service_quorum::{Peer, QuorumMemory};
 use quorate_probe::adapter::View;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -63,12 +63,14 @@ pub(super) fn doubt_outdated_lists<'a>(views: impl Iterator<Item = &'a mut Arc<V
     };
     let views: Vec<&mut Arc<View>> =
         views.filter(|view| !view.has_doubtful_members && is_side_its_list(view)).collect();
-    // The sides of a split brain do not list each other.
+    // The sides of a split brain do not list each other, or only as unreachable.
     let are_together = |one: &View, other: &View| {
         one.cluster_id == other.cluster_id
             && one.term == other.term
             && lists(one, &other.id)
             && lists(other, &one.id)
+            && !one.unreachable.contains(&other.id)
+            && !other.unreachable.contains(&one.id)
     };
     let support = |view: &View| {
         let confirms = |id: &str| views.iter().any(|other| other.id == id && are_together(view, other));
@@ -84,6 +86,18 @@ pub(super) fn doubt_outdated_lists<'a>(views: impl Iterator<Item = &'a mut Arc<V
     for (view, _) in views.into_iter().zip(doubts).filter(|(_, is_doubtful)| *is_doubtful) {
         Arc::make_mut(view).has_doubtful_members = true;
     }
+}
+
+/// The new members in doubted lists, while no list is trusted. Their views can tell which one is current.
+pub(super) fn possible_peers<'a>(views: impl Iterator<Item = &'a View>, memory: &QuorumMemory) -> Vec<Peer> {
+    let views: Vec<&View> = views.filter(|view| is_of(view, &memory.cluster_id)).collect();
+    if View::most_trusted(views.iter().copied()).is_none_or(|view| !view.has_doubtful_members) {
+        return Vec::new();
+    }
+    let listed = views.iter().filter(|view| view.has_doubtful_members).flat_map(|view| &view.members);
+    let mut peers: BTreeMap<&str, &Peer> = listed.map(|peer| (peer.id.as_str(), peer)).collect();
+    peers.retain(|id, _| memory.peers.iter().all(|known| known.id != *id));
+    peers.into_values().take(View::MEMBERS_MAX).cloned().collect()
 }
 
 /// A member that may not know its side is on that of the members that list it.
@@ -168,6 +182,30 @@ mod tests {
                 views.iter().filter(|view| view.has_doubtful_members).map(|view| &*view.id).collect();
             assert_eq!(found, doubted, "{listings}");
             assert_eq!(compare(&views, &QuorumMemory::default(), 3).strays.len(), strays, "{listings}");
+        }
+    }
+
+    #[test]
+    fn sides_that_cannot_reach_each_other_are_not_doubted() {
+        let mut views = [("a", "a,b,d", "b"), ("b", "a,b,c", "a")].map(|(id, side, other)| {
+            let mut view = view(id, &side.replace(',', ""), false);
+            view.side = Some(side.into());
+            view.unreachable.extend([other.to_owned()]);
+            Arc::new(view)
+        });
+        doubt_outdated_lists(views.iter_mut());
+        assert!(views.iter().all(|view| !view.has_doubtful_members));
+    }
+
+    #[test]
+    fn all_doubted_lists_are_read_until_one_is_trusted() {
+        for (is_doubtful, known, expect) in [(true, "abc", "d"), (true, "abd", "c"), (false, "abd", "")] {
+            let views = [view("a", "abd", is_doubtful), view("b", "abc", true)];
+            let mut memory = QuorumMemory::default();
+            memory.peers.extend(view("a", known, false).members);
+            let found: String =
+                possible_peers(views.iter(), &memory).into_iter().map(|peer| peer.id).collect();
+            assert_eq!(found, expect, "{known}");
         }
     }
 }

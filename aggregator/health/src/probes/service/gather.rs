@@ -65,14 +65,27 @@ impl<'a> Gatherer<'a, '_> {
         for node in self.declared.clone() {
             readings.extend(self.read_node(node));
         }
-        let uses_agent_checks =
-            readings.iter().any(|reading| reading.endpoint.is_none() && reading.view.is_some());
         readings.extend(
             self.definition.start.clone().map(|start| self.read(None, Ok(start.host), start.port, false)),
         );
-        let endpoints = || readings.iter().filter_map(|reading| reading.endpoint.as_ref());
-        let is_local = endpoints().any(|endpoint| endpoint.host.is_loopback());
-        for peer in &memory.peers {
+        self.read_peers(&memory.peers, memory, &mut readings);
+        readings
+    }
+
+    /// Adds a reading for each of these members that has not responded at a declared node.
+    pub(super) fn read_peers(
+        &mut self,
+        peers: &[Peer],
+        memory: &QuorumMemory,
+        readings: &mut Vec<Reading<'a>>,
+    ) {
+        let declared = || readings.iter().filter(|reading| reading.peer.is_none());
+        let uses_agent_checks =
+            declared().any(|reading| reading.endpoint.is_none() && reading.view.is_some());
+        let is_local = declared()
+            .filter_map(|reading| reading.endpoint.as_ref())
+            .any(|endpoint| endpoint.host.is_loopback());
+        for peer in peers {
             let port = peer.port.unwrap_or_else(|| self.definition.port());
             let is_answered = |reading: &Reading<'_>| reading.peer.is_none() && reading.is_from(&peer.id);
             if uses_agent_checks || readings.iter().any(is_answered) {
@@ -88,7 +101,6 @@ impl<'a> Gatherer<'a, '_> {
             let reading = self.read(node, host, port, peer.has_own_login);
             readings.push(Reading { peer: Some(peer.id.clone()), ..reading });
         }
-        readings
     }
 
     /// An agent's own check has one URL for each member on its node.

@@ -4,7 +4,7 @@ mod members;
 
 pub(super) use members::spans_shards;
 
-use super::compare::{Sides, compare, doubt_outdated_lists};
+use super::compare::{Sides, compare, doubt_outdated_lists, possible_peers};
 use super::gather::{Gatherer, Reading};
 use crate::probes::quorum_check::ServiceDefinition;
 use members::Matcher;
@@ -86,12 +86,15 @@ fn texts(all: &[String]) -> Vec<String> {
 /// Applies a service's rules to its readings, and updates what is known about it.
 pub(super) fn observe<'a>(
     adapter: &Adapter,
-    readings: &mut [Reading<'a>],
+    readings: &mut Vec<Reading<'a>>,
     memory: &mut QuorumMemory,
     gatherer: &mut Gatherer<'a, '_>,
 ) -> Observation {
     members::identify(readings, memory, gatherer);
     doubt_outdated_lists(readings.iter_mut().filter_map(|reading| reading.view.as_mut()));
+    let possible = possible_peers(readings.iter().filter_map(|reading| reading.view.as_deref()), memory);
+    gatherer.read_peers(&possible, memory, readings);
+    members::identify(readings, memory, gatherer);
     let mut views: Vec<&View> = readings.iter().filter_map(|reading| reading.view.as_deref()).collect();
     views.sort_by_key(|view| (&view.id, &view.cluster_id, std::cmp::Reverse(&view.side)));
     // Two readers of one member differ for a moment.

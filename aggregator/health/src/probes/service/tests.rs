@@ -333,6 +333,17 @@ fn a_refresh_waits_for_new_readers() {
     assert!(world.stability.has_refreshed(&["a".into()], number));
 }
 
+#[test]
+fn a_check_that_is_named_after_a_kind_protects_it_beside_a_preset() {
+    let quorums = json!({"a": {"preset": "etcd"}, "nats-a": {"cluster": "a", "expr": "up"}});
+    let world = World::with(3, quorums);
+    let checks = &world.evaluator.config.quorum;
+    assert_eq!(checks["nats-a"].validate(), Ok(()));
+    assert!(checks["nats-a"].is_for("nats-a", "nats") && !checks["a"].is_for("nats", "nats"));
+    assert_eq!(world.shown.service_quorums().filter(|quorum| quorum.nodes.contains("n1")).count(), 2);
+    assert!(world.refusal(&[1]).contains("nats-a"));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 48, rng_seed: prop::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
 

@@ -87,7 +87,7 @@ pub(super) struct StreamConfig {
     #[serde(default)]
     pub sealed: bool,
     discard: String,
-    storage: String,
+    pub storage: String,
     max_msgs: i128,
     max_bytes: i128,
 }

@@ -1,10 +1,11 @@
 //! Reads one NATS server over its monitoring port.
 
 use super::api::{Account, Healthz, Jsz, Routez, Stream, Varz, peer_id};
+use super::inventory::{Inventory, Replicas};
 use super::{Details, Follower, Placement, Route};
 use crate::adapter::access::{Access, now, verify_version};
 use crate::adapter::http_api::HttpApi;
-use crate::adapter::inventory::{Inventory, Replicas};
+use crate::adapter::memory::Memory;
 use crate::adapter::{Reader, Reading, View};
 use quorate_common::model::time::BootTime;
 use quorate_fetch::{FetchError, Trace};
@@ -26,7 +27,7 @@ pub(super) struct NatsReader {
     varz_read_at: BootTime,
     routes: BTreeMap<String, Route>,
     streams: Option<Streams>,
-    /// The server's ID and streams, if the last read listed them.
+    /// The server's ID and file streams, if the last read listed them.
     listing: Option<(String, Replicas)>,
     /// `/healthz` visits every stream and consumer, and logs each failure.
     health: Option<(BootTime, Option<String>)>,
@@ -43,12 +44,14 @@ impl Reader for NatsReader {
         Box::pin(self.view(access, trace))
     }
 
-    fn report_losses(&mut self, inventory: &mut Inventory, view: &mut View) {
-        // A server that starts or shuts down lists only some of its streams.
-        if let Some((server_id, held)) = self.listing.take().filter(|_| view.problem.is_none()) {
-            inventory.update(server_id, held, now());
-        }
-        view.details["lost_streams"] = serde_json::json!(inventory.lost());
+    fn recall(&mut self, memory: &mut Memory, view: &mut View) {
+        memory.with(|inventory: &mut Inventory| {
+            // A server that starts or shuts down lists only some of its streams.
+            if let Some((server_id, held)) = self.listing.take().filter(|_| view.problem.is_none()) {
+                inventory.update(server_id, held, now());
+            }
+            view.details["lost_streams"] = serde_json::json!(inventory.lost());
+        });
     }
 }
 
@@ -68,6 +71,7 @@ impl NatsReader {
         self.listing = known.is_none().then(|| {
             let held = streams_by_name(&jsz)
                 .into_iter()
+                .filter(|(_, (_, stream))| stream.config.storage != "memory")
                 .map(|(name, (_, stream))| (name, stream.config.num_replicas));
             (jsz.server_id.clone(), held.collect())
         });

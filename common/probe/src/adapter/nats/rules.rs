@@ -39,12 +39,12 @@ pub(super) fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
         }
     }
     assess_streams(&mut assessment, &servers);
-    assessment.warnings.extend(vanished_stream(&servers));
     assess_routes(&mut assessment, &servers);
     assess_limits(&mut assessment, &servers);
     for peer in &members {
         assess_holder(&mut assessment, peer, &servers, leader);
     }
+    assess_losses(&mut assessment, &servers);
     Ok(assessment)
 }
 
@@ -71,12 +71,23 @@ fn assess_streams(assessment: &mut Assessment, servers: &Servers<'_>) {
 }
 
 /// A stream that only some of its holders have lost was deleted or moved while those were down.
-fn vanished_stream(servers: &Servers<'_>) -> Option<String> {
+fn assess_losses(assessment: &mut Assessment, servers: &Servers<'_>) {
     let reports =
         |name: &str| servers.values().filter(|server| server.lost_streams.contains_key(name)).count();
-    let mut lost = servers.values().flat_map(|server| &server.lost_streams);
-    let (name, _) = lost.find(|(name, replicas)| reports(name) >= **replicas)?;
-    Some(format!("stream {name} vanished when its servers restarted: check store_dir, and restore it"))
+    let lost = servers.values().flat_map(|server| &server.lost_streams);
+    let vanished = lost.filter(|(name, replicas)| reports(name) >= **replicas);
+    let Some((name, &replicas)) = vanished.max_by_key(|(_, replicas)| **replicas) else { return };
+    let why = format!(
+        "stream {name} vanished when its servers restarted: check store_dir and restore it, \
+         or recreate and delete it to accept the loss"
+    );
+    if replicas > 1 && assessment.writes == Writes::Accepted {
+        assessment.writes = Writes::Unknown(why);
+    } else if replicas > 1 || servers.values().all(|server| !server.lost_streams.is_empty()) {
+        assessment.warnings.push(why);
+    } else {
+        assessment.notes.push(format!("stream {name} was deleted, moved or lost while its server was down"));
+    }
 }
 
 fn assess_limits(assessment: &mut Assessment, servers: &Servers<'_>) {
@@ -177,13 +188,22 @@ mod tests {
 
     #[test]
     fn a_stream_has_vanished_once_all_its_holders_have_lost_it() {
-        let mut servers = Servers::new();
-        for (id, has_vanished) in [("a", false), ("b", false), ("c", true)] {
-            servers.insert(
-                id,
-                Details { lost_streams: [("orders".to_owned(), 3)].into(), ..Details::default() },
-            );
-            assert_eq!(vanished_stream(&servers).is_some(), has_vanished, "{id}");
+        for (lost, replicas, expect) in [
+            ("xx-", 3, (false, 0, 0)),
+            ("xxx", 3, (true, 0, 0)),
+            ("x--", 1, (false, 0, 1)),
+            ("xyz", 1, (false, 1, 0)),
+        ] {
+            let details = lost.chars().map(|name| Details {
+                lost_streams: (name != '-').then(|| (name.to_string(), replicas)).into_iter().collect(),
+                ..Details::default()
+            });
+            let servers: Servers<'_> = ["a", "b", "c"].into_iter().zip(details).collect();
+            let mut found = Assessment::majority(&Survey::new(&[], &[]));
+            found.writes = Writes::Accepted;
+            assess_losses(&mut found, &servers);
+            let is_unknown = matches!(found.writes, Writes::Unknown(_));
+            assert_eq!((is_unknown, found.warnings.len(), found.notes.len()), expect, "{lost}");
         }
     }
 }

@@ -3,6 +3,7 @@
 use super::slots::{SlotHistory, Slots};
 use super::{Details, REPLICA, SLOTS};
 use crate::adapter::access::{Access, now, unreadable};
+use crate::adapter::memory::Memory;
 use crate::adapter::redis_server::{Fields, History, advise, read_info, read_server};
 use crate::adapter::{Reader, Reading, View};
 use crate::protocol::redis::{CLUSTER_DOWN, Connection};
@@ -21,7 +22,9 @@ const DELAY_MAX: Duration = Duration::from_secs(3);
 pub(super) struct ClusterReader {
     idle: Option<Connection>,
     history: History,
-    slots: SlotHistory,
+    /// The member's slots at the last read.
+    owned: Slots,
+    view_age_max: Duration,
 }
 
 /// A line of `CLUSTER NODES`.
@@ -42,6 +45,12 @@ struct Node<'a> {
 impl Reader for ClusterReader {
     fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a> {
         Box::pin(async move { self.view(access, trace).await.map_err(|error| advise(error, LOGIN)) })
+    }
+
+    fn recall(&mut self, memory: &mut Memory, view: &mut View) {
+        let owned = std::mem::take(&mut self.owned);
+        let claim = memory.with(|slots: &mut SlotHistory| slots.claim(owned, now(), self.view_age_max));
+        view.details["claim"] = serde_json::json!(claim);
     }
 }
 
@@ -91,7 +100,8 @@ impl ClusterReader {
             server.refusal = Some(why);
         }
         server.is_barred = own.flags.contains(&"nofailover");
-        let view_age_max = access
+        self.owned = Slots::new(&own.ranges);
+        self.view_age_max = access
             .check
             .interval
             .duration()
@@ -101,7 +111,7 @@ impl ClusterReader {
             server,
             master: own.master.map(str::to_owned),
             has_unassigned_slots: state.number::<u32>("cluster_slots_assigned")? < SLOTS,
-            claim: Some(self.slots.claim(Slots::new(&own.ranges), now(), view_age_max)),
+            claim: None,
             node_timeout_ms: self.history.latent.node_timeout_ms,
         }))
     }
@@ -149,5 +159,21 @@ impl<'a> Node<'a> {
         let mut peer = Peer::new(self.id, &format!("{host}:{}", self.port), host, role, votes);
         peer.port = Some(self.port).filter(|port| *port != 0);
         peer
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_claim_outlives_the_connection() {
+        let (mut memory, mut view) = (Memory::default(), View::default());
+        for range in [(0, 99), (100, 199)] {
+            let (owned, view_age_max) = (Slots::new(&[range]), Duration::from_secs(60));
+            let mut reader = ClusterReader { owned, view_age_max, ..ClusterReader::default() };
+            reader.recall(&mut memory, &mut view);
+        }
+        assert_eq!(view.details["claim"]["slots"], serde_json::json!(Slots::new(&[(0, 199)])));
     }
 }

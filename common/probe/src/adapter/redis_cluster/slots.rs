@@ -47,7 +47,7 @@ impl Slots {
 #[serde(default)]
 pub(super) struct Claim {
     pub slots: Slots,
-    /// The reader is too new to know what the member has just given away.
+    /// The check is too new to know what the member has just given away.
     pub is_partial: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Finds the streams that a server has lost in a restart. It outlives the readers, which end with their connections.
+//! Finds the streams that a server has lost in a restart.
 
 use quorate_common::model::time::BootTime;
 use std::collections::BTreeMap;
@@ -30,7 +30,10 @@ impl Inventory {
     }
 
     pub(super) fn lost(&self) -> Replicas {
-        self.lost.iter().take(REPORTED_MAX).map(|(name, (_, replicas))| (name.clone(), *replicas)).collect()
+        let mut lost: Vec<_> = self.lost.iter().map(|(name, (_, replicas))| (name, *replicas)).collect();
+        // Only replicated streams decide the status.
+        lost.sort_by_key(|(_, replicas)| std::cmp::Reverse(*replicas));
+        lost.into_iter().take(REPORTED_MAX).map(|(name, replicas)| (name.clone(), replicas)).collect()
     }
 }
 
