@@ -14,7 +14,6 @@ const EDGES: &[&str] = &[
     "agent/src/send/",
     "agent/src/enrol.rs",
     "agent/src/enrol/",
-    "aggregator/ingest/src/close_status.rs",
     "aggregator/ingest/src/compat.rs",
     "aggregator/ingest/src/receive/buffer_pin.rs",
     "aggregator/ingest/src/receive/lease.rs",
