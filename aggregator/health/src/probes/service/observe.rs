@@ -93,8 +93,10 @@ pub(super) fn observe<'a>(
     members::identify(readings, memory, gatherer);
     doubt_outdated_lists(readings.iter_mut().filter_map(|reading| reading.view.as_mut()));
     let possible = possible_peers(readings.iter().filter_map(|reading| reading.view.as_deref()), memory);
-    gatherer.read_peers(&possible, memory, readings);
-    members::identify(readings, memory, gatherer);
+    if !possible.is_empty() {
+        gatherer.read_peers(&possible, memory, readings);
+        members::identify(readings, memory, gatherer);
+    }
     let mut views: Vec<&View> = readings.iter().filter_map(|reading| reading.view.as_deref()).collect();
     views.sort_by_key(|view| (&view.id, &view.cluster_id, std::cmp::Reverse(&view.side)));
     // Two readers of one member differ for a moment.
