@@ -265,18 +265,18 @@ async fn a_throttled_watch_is_repeated_after_the_delay_without_a_list() {
 #[tokio::test]
 async fn an_exec_credential_is_kept_until_it_is_rejected_or_expires() {
     let runs = tempfile::NamedTempFile::new().unwrap();
-    // Only the second token has expired.
-    let script = r#"echo >> "$RUNS"; run=$(wc -l < "$RUNS"); [ $run = 2 ] && year=2000 || year=2200
+    // Only the first token has expired.
+    let script = r#"echo >> "$RUNS"; run=$(wc -l < "$RUNS"); [ $run = 1 ] && year=2000 || year=2200
         printf '{"status": {"token": "t%s", "expirationTimestamp": "%s-01-01T00:00:00Z"}}' $run $year"#;
     let exec = json!({"apiVersion": "client.authentication.k8s.io/v1", "command": "/bin/sh", "args": ["-c", script],
         "env": [{"name": "RUNS", "value": runs.path()}]});
     let requests = requests_of(json!({"exec": exec}), 4, |at| match at {
-        0 => Reply::Status(401),
-        1 => empty_list(),
+        0 => empty_list(),
+        2 => Reply::Status(401),
         _ => Reply::Status(200),
     })
     .await;
-    for ((_, head), token) in requests.iter().zip(["t1", "t2", "t3", "t3"]) {
+    for ((_, head), token) in requests.iter().zip(["t1", "t2", "t2", "t3"]) {
         assert!(head.contains(&format!("Bearer {token}\r\n")), "{token}: {head}");
     }
 }

@@ -1,16 +1,15 @@
 //! How to reach the API server: at `api_server`, as a kubeconfig file says, or as the pod's service account.
 
-use super::plugin::Plugin;
+use super::plugin::{Exec, Plugin};
 use crate::config::client::ClientConfig;
 use crate::config::fields::Fields;
-use crate::config::node::{self, Invalid};
+use crate::config::node::{self, Invalid, Node};
 use crate::discovery::meta::address;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kube::config::{AuthInfo, Cluster, Kubeconfig, KubeconfigError};
 use quorate_common::config::Environment;
 use quorate_fetch::{FetchError, HttpConfig, JsonApi, Url, reason};
-use secrecy::{ExposeSecret, SecretString};
+use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -58,9 +57,9 @@ impl Access {
     pub(super) async fn api(&self) -> Result<JsonApi, FetchError> {
         let found = match self {
             Access::Server(server) => return Ok(server.1.api(server.0.clone())),
-            Access::Kubeconfig(file, plugin) => {
-                kubeconfig(file, plugin).await.map_err(|error| format!("{}: {error}", file.display()))
-            }
+            Access::Kubeconfig(file, plugin) => kubeconfig(file, plugin).await.map_err(|error| {
+                format!("{}: {}", node::place(&error, &file.display().to_string()), error.message)
+            }),
             Access::InCluster => in_cluster(&Environment::capture()),
         };
         let invalid = |message: String| FetchError::new(reason::CONFIG, message);
@@ -80,102 +79,114 @@ fn in_cluster(environment: &Environment) -> Result<(Url, HttpConfig), String> {
 }
 
 /// The server and the credentials of a kubeconfig's current context.
-async fn kubeconfig(file: &Path, plugin: &Plugin) -> Result<(Url, HttpConfig), String> {
-    let (cluster, user) = current_context(&node::read_text(file).map_err(|error| error.message)?)?;
-    let url = Url::parse(cluster.server.as_deref().ok_or("`server` is missing")?).ok();
-    let url = url.filter(|url| matches!(url.scheme(), "http" | "https"));
-    let url = url.ok_or("`server` must be an http or https URL")?;
+async fn kubeconfig(file: &Path, plugin: &Plugin) -> Result<(Url, HttpConfig), Invalid> {
+    let root = node::from_yaml(&node::read_text(file)?)?;
+    let mut context =
+        entry(&root, ("contexts", "context"), Fields::of(&root, "the file")?.required("current-context")?)?;
+    let mut cluster = entry(&root, ("clusters", "cluster"), context.required("cluster")?)?;
+    let url = cluster.url("server")?.ok_or_else(|| cluster.node.invalid("`server` is missing"))?;
     let (mut http, dir) = (HttpConfig::default(), file.parent().unwrap_or(Path::new("")));
-    let path = |file: &Option<String>| nonempty(file).map(|file| dir.join(file));
-    http.proxy_url = nonempty(&cluster.proxy_url).unwrap_or_default().into();
-    let token_file = path(&user.token_file);
-    http.bearer_token = exposed(&user.token).filter(|_| token_file.is_none()).map(Into::into);
-    let has_token = token_file.is_some() || http.bearer_token.is_some();
-    http.bearer_token_file = token_file.unwrap_or_default();
+    let path = |fields: &mut Fields, key| fields.nonempty(key).map(|file| file.map(|file| dir.join(file)));
+    http.proxy_url = cluster.text("proxy-url")?.unwrap_or_default().into();
     let tls = &mut http.tls_config;
-    tls.ca = decoded("certificate-authority-data", nonempty(&cluster.certificate_authority_data))?;
-    tls.ca_file = path(&cluster.certificate_authority);
-    tls.server_name = nonempty(&cluster.tls_server_name).map(String::from);
-    tls.insecure_skip_verify = cluster.insecure_skip_tls_verify.unwrap_or(false);
-    tls.cert = decoded("client-certificate-data", nonempty(&user.client_certificate_data))?;
-    tls.key = decoded("client-key-data", exposed(&user.client_key_data))?.map(Into::into);
-    (tls.cert_file, tls.key_file) = (path(&user.client_certificate), path(&user.client_key));
-    // As in kubectl, credentials in the file take precedence.
-    if let Some(exec) =
-        user.exec.as_ref().filter(|_| !has_token && tls.cert.is_none() && tls.cert_file.is_none())
-    {
-        let certificate_authority = tls.ca_file.as_ref().map(|file| file.display().to_string());
-        let issued = plugin.credential(exec, &Cluster { certificate_authority, ..cluster }, dir).await?;
-        tls.cert = nonempty(&issued.client_certificate_data).map(String::from);
-        tls.key = nonempty(&issued.client_key_data).map(Into::into);
-        http.bearer_token = nonempty(&issued.token).map(Into::into);
+    tls.ca = decoded(&mut cluster, "certificate-authority-data")?;
+    tls.ca_file = path(&mut cluster, "certificate-authority")?;
+    tls.server_name = cluster.nonempty("tls-server-name")?.map(String::from);
+    tls.insecure_skip_verify = cluster.flag("insecure-skip-tls-verify")?.unwrap_or(false);
+    if let Some(name) = context.nonempty("user")? {
+        let mut user = entry(&root, ("users", "user"), name)?;
+        (tls.cert, tls.cert_file) =
+            (decoded(&mut user, "client-certificate-data")?, path(&mut user, "client-certificate")?);
+        (tls.key, tls.key_file) =
+            (decoded(&mut user, "client-key-data")?.map(Into::into), path(&mut user, "client-key")?);
+        let token_file = path(&mut user, "tokenFile")?;
+        http.bearer_token = user.nonempty("token")?.filter(|_| token_file.is_none()).map(Into::into);
+        let has_token = token_file.is_some() || http.bearer_token.is_some();
+        // As in kubectl, credentials in the file take precedence.
+        let exec =
+            user.table("exec")?.filter(|_| !has_token && tls.cert.is_none() && tls.cert_file.is_none());
+        http.bearer_token_file = token_file.unwrap_or_default();
+        user.get("extensions");
+        user.finish().map_err(|error| Invalid {
+            message: format!("{}; give the user a token, a client certificate or `exec`", error.message),
+            ..error
+        })?;
+        if let Some(mut fields) = exec {
+            let exec = Exec::read(&mut fields, dir, || cluster_info(&mut cluster, dir))?;
+            let issued = plugin.credential(exec).await.map_err(|error| fields.node.invalid(error))?;
+            tls.cert = issued.client_certificate_data.filter(|pem| !pem.is_empty());
+            tls.key = issued.client_key_data.filter(|pem| !pem.is_empty()).map(Into::into);
+            http.bearer_token = issued.token.filter(|token| !token.is_empty()).map(Into::into);
+        }
     }
     Ok((url, http))
 }
 
-/// `kube::Config` would apply `HTTPS_PROXY`, and treat a misspelt user as anonymous.
-fn current_context(text: &str) -> Result<(Cluster, AuthInfo), String> {
-    let config = Kubeconfig::from_yaml(text).map_err(|error| match error {
-        // The parser's message quotes the file, which holds credentials.
-        KubeconfigError::Parse(error) => {
-            let line = error.location().map(|at| format!(" at line {}", at.line()));
-            format!("invalid kubeconfig{}", line.unwrap_or_default())
-        }
-        error => error.to_string(),
-    })?;
-    let missing = |list: &str, name: &str| format!("`{list}` has no entry named {name:?}");
-    let name = config.current_context.ok_or("`current-context` is missing")?;
-    let context = config.contexts.into_iter().find(|it| it.name == name).and_then(|it| it.context);
-    let context = context.ok_or_else(|| missing("contexts", &name))?;
-    let cluster = config.clusters.into_iter().find(|it| it.name == context.cluster).and_then(|it| it.cluster);
-    let cluster = cluster.ok_or_else(|| missing("clusters", &context.cluster))?;
-    let Some(name) = nonempty(&context.user) else { return Ok((cluster, AuthInfo::default())) };
-    let user = config.auth_infos.into_iter().find(|it| it.name == name).and_then(|it| it.auth_info);
-    let user = user.ok_or_else(|| missing("users", name))?;
-    let unsupported = [
-        user.auth_provider.as_ref().map(|_| "auth-provider"),
-        user.username.as_ref().map(|_| "username"),
-        user.impersonate.as_ref().map(|_| "as"),
-        user.impersonate_groups.as_ref().map(|_| "as-groups"),
-        user.other.keys().next().map(String::as_str),
-    ];
-    if let Some(key) = unsupported.iter().flatten().next() {
-        return Err(format!(
-            "`{key}` is not supported; give the user a token, a client certificate or `exec`"
-        ));
+/// What `provideClusterInfo` passes to a plugin.
+fn cluster_info(cluster: &mut Fields, dir: &Path) -> Result<Value, Invalid> {
+    let is_insecure = cluster.flag("insecure-skip-tls-verify")?.unwrap_or(false);
+    let mut info = json!({"insecure-skip-tls-verify": is_insecure});
+    if let Some(file) = cluster.nonempty("certificate-authority")? {
+        let pem = node::read_text(&dir.join(file))
+            .map_err(|error| cluster.node.invalid(format!("{file}: {error}")))?;
+        info["certificate-authority-data"] = STANDARD.encode(pem).into();
     }
-    Ok((cluster, user))
+    for key in ["server", "tls-server-name", "proxy-url", "certificate-authority-data"] {
+        if let Some(text) = cluster.nonempty(key)? {
+            info[key] = text.into();
+        }
+    }
+    Ok(info)
 }
 
-fn nonempty(text: &Option<String>) -> Option<&str> {
-    text.as_deref().filter(|text| !text.is_empty())
+/// The settings of the entry with a name, in one of a kubeconfig's lists.
+fn entry<'a>(
+    root: &'a Node,
+    (list, key): (&'static str, &'static str),
+    name: &str,
+) -> Result<Fields<'a>, Invalid> {
+    for node in Fields::of(root, "the file")?.list(list)? {
+        let mut entry = Fields::of(node, &format!("an entry of `{list}`"))?;
+        if entry.text("name")? == Some(name) {
+            return entry.table(key)?.ok_or_else(|| node.invalid(format!("`{key}` is missing")));
+        }
+    }
+    Err(root.invalid(format!("`{list}` has no entry named {name:?}")))
 }
 
-fn exposed(secret: &Option<SecretString>) -> Option<&str> {
-    let text: &str = secret.as_ref()?.expose_secret();
-    (!text.is_empty()).then_some(text)
-}
-
-fn decoded(key: &str, text: Option<&str>) -> Result<Option<String>, String> {
-    let decode = |text: &str| String::from_utf8(STANDARD.decode(text).ok()?).ok();
-    text.map(|text| decode(text).ok_or_else(|| format!("`{key}` must be PEM in base64"))).transpose()
+fn decoded(fields: &mut Fields, key: &'static str) -> Result<Option<String>, Invalid> {
+    let pem =
+        fields.parsed(key, "PEM in base64", |text| String::from_utf8(STANDARD.decode(text).ok()?).ok())?;
+    Ok(pem.filter(|pem| !pem.is_empty()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn kubeconfig_errors_name_the_fault_but_no_secret() {
+    #[tokio::test]
+    async fn kubeconfig_errors_are_short_and_name_the_line_but_no_secret() {
         let head = "current-context: c\ncontexts: [{name: c, context: {cluster: k, user: u}}]\n\
-                    clusters: [{name: k, cluster: {}}]";
+                    clusters: [{name: k, cluster: {server: 'http://127.0.0.1'}}]";
+        let file = tempfile::NamedTempFile::new().unwrap();
         for (user, expected) in [
-            ("{name: u, user: {token: [secret]}}", "invalid kubeconfig at line 4"),
-            ("{name: v, user: {token: secret}}", "`users` has no entry named \"u\""),
-            ("{name: u, user: {token: secret, as: admin}}", "`as` is not supported"),
+            ("token: [secret]", "`token`: expected a single value"),
+            ("token: secret, as: admin", "`as` is not supported"),
+            ("exec: {}", "`command` is missing"),
+            ("exec: {command: sh, interactiveMode: Always}", "there is no terminal"),
+            ("exec: {command: /no/plugin, args: null, env: null, installHint: get it}", "; get it"),
+            (r#"exec: {command: sh, args: [-c, 'printf "\033%09000d" 0 >&2; exit 1']}"#, r"\u{1b}000"),
+            (
+                "exec: {command: sh, provideClusterInfo: true, \
+                 args: [-c, 'printenv KUBERNETES_EXEC_INFO | grep -o http.* >&2; exit 1']}",
+                "http://127.0.0.1",
+            ),
         ] {
-            let error = current_context(&format!("{head}\nusers: [{user}]")).unwrap_err();
-            assert!(error.contains(expected) && !error.contains("secret"), "{error}");
+            std::fs::write(file.path(), format!("{head}\nusers: [{{name: u, user: {{{user}}}}}]")).unwrap();
+            let access = Access::Kubeconfig(file.path().to_owned(), Box::default());
+            let error = access.api().await.map(drop).unwrap_err().to_string();
+            assert!(error.contains(":4: ") && error.contains(expected), "{error}");
+            assert!(error.len() < 2000 && !error.contains("secret"), "{error}");
         }
     }
 }

@@ -1,10 +1,9 @@
 //! Gets credentials from the `exec` plugin of a kubeconfig.
-//!
-//! kube's own runner cannot kill a plugin that hangs, and its errors quote the plugin's standard output.
 
-use kube::config::{Cluster, ExecAuthCluster, ExecConfig, ExecInteractiveMode};
+use crate::config::fields::Fields;
+use crate::config::node::Invalid;
 use quorate_common::clock::{Clock, SystemClock};
-use quorate_common::model::time::parse_rfc3339;
+use quorate_common::model::time::{BootTime, parse_rfc3339};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -18,14 +17,33 @@ use tokio::process::{Child, Command};
 use tokio::sync::Mutex;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// The least time between runs while the plugin fails or its credentials are rejected.
+const RETRY_PAUSE: Duration = Duration::from_secs(15);
 const OUTPUT_BYTES_MAX: u64 = 1 << 20;
 /// A credential is renewed this long before it expires.
 const MARGIN_NS: i128 = 30_000_000_000;
 
-/// The credential that all watches of a source share, with the settings that it was issued for.
+/// The last run of the plugin, which all watches of a source share.
 /// The public `Config` contains it, and must keep its auto traits.
 #[derive(Default)]
-pub(super) struct Plugin(AssertUnwindSafe<Mutex<Option<(Value, Credential)>>>);
+pub(super) struct Plugin(AssertUnwindSafe<Mutex<Option<Run>>>);
+
+struct Run {
+    exec: Exec,
+    outcome: Result<Credential, String>,
+    is_rejected: bool,
+    /// Until then, the outcome is used even if it is bad.
+    held_until: BootTime,
+}
+
+/// The `exec` table of a user.
+#[derive(PartialEq)]
+pub(super) struct Exec {
+    program: PathBuf,
+    args: Vec<String>,
+    env: Vec<(String, String)>,
+    install_hint: Option<String>,
+}
 
 #[derive(Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -40,24 +58,16 @@ pub(super) struct Credential {
 struct Running(Child);
 
 impl Plugin {
-    pub(super) async fn credential(
-        &self,
-        exec: &ExecConfig,
-        cluster: &Cluster,
-        dir: &Path,
-    ) -> Result<Credential, String> {
-        let settings = json!([exec, cluster]);
-        let mut cached = self.0.lock().await;
-        if let Some((_, known)) = cached.as_ref().filter(|it| it.0 == settings && !it.1.is_expiring()) {
-            return Ok(known.clone());
+    pub(super) async fn credential(&self, exec: Exec) -> Result<Credential, String> {
+        let mut last = self.0.lock().await;
+        if let Some(known) = last.as_ref().filter(|it| it.exec == exec && it.is_current()) {
+            return known.outcome.clone();
         }
-        let name = exec.command.as_deref().ok_or("`exec` has no `command`")?;
-        let program = if name.contains('/') { dir.join(name) } else { PathBuf::from(name) };
-        let command = command(&program, exec, cluster)?;
-        let issued =
-            run(command, TIMEOUT).await.map_err(|error| format!("`exec` plugin `{name}` failed: {error}"))?;
-        *cached = Some((settings, issued.clone()));
-        Ok(issued)
+        let outcome = exec.issue().await;
+        let is_failing = outcome.is_err() || last.as_ref().is_some_and(|it| it.is_rejected);
+        let held_until = SystemClock.now().boot + if is_failing { RETRY_PAUSE } else { Duration::ZERO };
+        *last = Some(Run { exec, outcome: outcome.clone(), is_rejected: false, held_until });
+        outcome
     }
 
     /// Whether the credential is replaced from time to time.
@@ -65,9 +75,62 @@ impl Plugin {
         self.0.lock().await.is_some()
     }
 
-    /// Discards a credential that the server has rejected.
-    pub(super) async fn forget(&self) {
-        *self.0.lock().await = None;
+    /// Records that the server has rejected the credential.
+    pub(super) async fn reject(&self) {
+        if let Some(last) = self.0.lock().await.as_mut() {
+            last.is_rejected = true;
+        }
+    }
+}
+
+impl Run {
+    fn is_current(&self) -> bool {
+        let is_valid = !self.is_rejected && self.outcome.as_ref().is_ok_and(|it| !it.is_expiring());
+        is_valid || SystemClock.now().boot < self.held_until
+    }
+}
+
+impl Exec {
+    /// Like kubectl, it ignores unknown keys.
+    pub(super) fn read(
+        fields: &mut Fields,
+        dir: &Path,
+        cluster_info: impl FnOnce() -> Result<Value, Invalid>,
+    ) -> Result<Exec, Invalid> {
+        let (name, version) = (fields.required("command")?, fields.nonempty("apiVersion")?);
+        fields.parsed("interactiveMode", "Never or IfAvailable: there is no terminal", |mode| {
+            matches!(mode, "" | "Never" | "IfAvailable").then_some(())
+        })?;
+        let mut input =
+            json!({"apiVersion": version, "kind": "ExecCredential", "spec": {"interactive": false}});
+        if fields.flag("provideClusterInfo")? == Some(true) {
+            input["spec"]["cluster"] = cluster_info()?;
+        }
+        let mut env = Vec::new();
+        for node in fields.list("env")? {
+            let mut entry = Fields::of(node, "an entry of `env`")?;
+            env.push((
+                entry.required("name")?.to_owned(),
+                entry.text("value")?.unwrap_or_default().to_owned(),
+            ));
+        }
+        env.push(("KUBERNETES_EXEC_INFO".to_owned(), input.to_string()));
+        Ok(Exec {
+            program: if name.contains('/') { dir.join(name) } else { PathBuf::from(name) },
+            args: fields.texts("args")?.into_iter().map(String::from).collect(),
+            env,
+            install_hint: fields.nonempty("installHint")?.map(String::from),
+        })
+    }
+
+    async fn issue(&self) -> Result<Credential, String> {
+        let mut command = Command::new(&self.program);
+        command.args(&self.args).envs(self.env.clone());
+        run(command, TIMEOUT).await.map_err(|error| {
+            let hint = self.install_hint.as_ref().filter(|_| error.kind() == io::ErrorKind::NotFound);
+            let hint = hint.map(|hint| format!("; {hint}")).unwrap_or_default();
+            format!("`exec` plugin `{}` failed: {error}{hint}", self.program.display())
+        })
     }
 }
 
@@ -86,25 +149,6 @@ impl Drop for Running {
     }
 }
 
-fn command(program: &Path, exec: &ExecConfig, cluster: &Cluster) -> Result<Command, String> {
-    if exec.interactive_mode == Some(ExecInteractiveMode::Always) {
-        return Err(
-            "`interactiveMode: Always` needs a terminal: use a plugin that does not prompt".to_owned()
-        );
-    }
-    let mut input =
-        json!({"apiVersion": exec.api_version, "kind": "ExecCredential", "spec": {"interactive": false}});
-    if exec.provide_cluster_info {
-        let cluster = ExecAuthCluster::try_from(cluster).map_err(|error| error.to_string())?;
-        input["spec"]["cluster"] = json!(cluster);
-    }
-    let mut command = Command::new(program);
-    command.args(exec.args.iter().flatten());
-    command.envs(exec.env.iter().flatten().filter_map(|it| it.get("name").zip(it.get("value"))));
-    command.env("KUBERNETES_EXEC_INFO", input.to_string());
-    Ok(command)
-}
-
 async fn run(mut command: Command, timeout: Duration) -> io::Result<Credential> {
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0);
     let mut running = Running(command.spawn()?);
@@ -119,7 +163,7 @@ async fn run(mut command: Command, timeout: Duration) -> io::Result<Credential> 
     if !status.success() {
         let errors = String::from_utf8_lossy(&errors);
         let last = errors.trim().lines().next_back().unwrap_or("no message");
-        return Err(io::Error::other(format!("{last} ({status})")));
+        return Err(io::Error::other(format!("{last:.200} ({status})")));
     }
     let output: Value = serde_json::from_slice(&output).unwrap_or_default();
     Credential::deserialize(&output["status"])
@@ -142,6 +186,21 @@ async fn read(pipe: Option<impl AsyncRead + Unpin>) -> io::Result<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn repeated_failures_and_rejections_do_not_repeat_the_plugin() {
+        for (script, expected) in [("exit 1", 1), (r#"echo '{"status": {"token": "t"}}'"#, 2)] {
+            let (plugin, runs) = (Plugin::default(), tempfile::NamedTempFile::new().unwrap());
+            for _ in 0..5 {
+                let args = vec!["-c".to_owned(), format!("echo >> '{}'; {script}", runs.path().display())];
+                let exec = Exec { program: "sh".into(), args, env: Vec::new(), install_hint: None };
+                plugin.credential(exec).await.ok();
+                plugin.reject().await;
+                assert!(plugin.is_used().await);
+            }
+            assert_eq!(std::fs::read(runs.path()).unwrap().len(), expected, "{script}");
+        }
+    }
 
     #[tokio::test]
     async fn a_broken_plugin_fails_without_showing_its_output() {

@@ -9,8 +9,6 @@
 use super::access::Access;
 use super::object::{Key, Kind, Object};
 use crate::discovery::meta::text;
-use kube::core::params::{ListParams, WatchParams};
-use kube::core::request::{self, Request};
 use quorate_common::rng::{Rng, SystemRng};
 use quorate_fetch::{FetchError, JsonApi, reason};
 use serde::Deserialize;
@@ -23,9 +21,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-const PAGE_OBJECTS: u32 = 500;
+const PAGE_OBJECTS: &str = "500";
 /// The server ends each watch after this, so a dead connection is noticed by the deadline.
-const WATCH_SECONDS: u32 = 60;
+const WATCH_SECONDS: &str = "60";
 const WATCH_DEADLINE: Duration = Duration::from_secs(75);
 /// The least time between two watches or lists, and the most after failures.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -68,9 +66,6 @@ struct Page {
     items: Option<Vec<Box<RawValue>>>,
 }
 
-/// The parameters of a request that kube has built.
-struct Query(Vec<(String, String)>);
-
 struct Watcher {
     resource: Resource,
     store: watch::Sender<Store>,
@@ -94,36 +89,9 @@ impl Resource {
         [group, scope, &[self.kind.plural()]].concat()
     }
 
-    fn selectors(&self) -> [Option<String>; 2] {
-        self.selectors.clone().unwrap_or_default().map(|text| (!text.is_empty()).then_some(text))
-    }
-
-    fn list_query(&self, token: &str) -> Result<Query, FetchError> {
-        let [label_selector, field_selector] = self.selectors();
-        // The server's cache has an index for one node's pods, which etcd lacks. It does not page.
-        let is_of_node = field_selector.as_ref().is_some_and(|it| it.contains("spec.nodeName="));
-        let mut params = ListParams::default().continue_token(token);
-        (params.label_selector, params.field_selector) = (label_selector, field_selector);
-        let params = if is_of_node { params.at("0") } else { params.limit(PAGE_OBJECTS) };
-        Query::of(Request::new("/").list(&params))
-    }
-
-    fn watch_query(&self, version: &str) -> Result<Query, FetchError> {
-        let [label_selector, field_selector] = self.selectors();
-        let params = WatchParams { label_selector, field_selector, ..WatchParams::default() };
-        Query::of(Request::new("/").watch(&params.timeout(WATCH_SECONDS), version))
-    }
-}
-
-impl Query {
-    fn of(request: Result<http::Request<Vec<u8>>, request::Error>) -> Result<Query, FetchError> {
-        let request = request.map_err(|error| FetchError::new(reason::PROTOCOL, error.to_string()))?;
-        let query = request.uri().query().unwrap_or_default();
-        Ok(Query(url::form_urlencoded::parse(query.as_bytes()).into_owned().collect()))
-    }
-
-    fn pairs(&self) -> Vec<(&str, &str)> {
-        self.0.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
+    fn query<'a>(&'a self, more: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
+        let selectors = ["labelSelector", "fieldSelector"].into_iter().zip(self.selectors.iter().flatten());
+        selectors.map(|(name, text)| (name, text.as_str())).chain(more.iter().copied()).collect()
     }
 }
 
@@ -174,7 +142,7 @@ pub(super) async fn run(resource: Resource, access: Arc<Access>, store: watch::S
             Ok(mut api) => {
                 let Err(error) = watcher.follow(&access, &mut api, &mut version).await;
                 if let (Some(plugin), Some(401)) = (access.plugin(), api.last_status()) {
-                    plugin.forget().await;
+                    plugin.reject().await;
                 }
                 (error, retry_after(&api))
             }
@@ -221,9 +189,13 @@ impl Watcher {
                 *api = access.api().await?;
             }
             let mut pause = std::pin::pin!(sleep(PAUSE_MIN));
-            let (query, mut has_lasted) = (self.resource.watch_query(version)?, false);
+            let (from, mut has_lasted) = (version.clone(), false);
+            let options =
+                [("watch", "true"), ("allowWatchBookmarks", "true"), ("timeoutSeconds", WATCH_SECONDS)];
+            let mut query = self.resource.query(&options);
+            query.push(("resourceVersion", &from));
             let outcome = {
-                let (path, query) = (self.resource.path(), query.pairs());
+                let path = self.resource.path();
                 let watched = api.stream(&path, &query, WATCH_DEADLINE, |event| self.apply(&event, version));
                 let mut watched = std::pin::pin!(watched);
                 // A watch that lasts shows that it is permitted, which a list does not.
@@ -239,7 +211,8 @@ impl Watcher {
             if has_lasted || outcome.is_ok() {
                 self.pause = PAUSE_MIN;
             }
-            has_answered = true;
+            // A server may queue a request before it throttles it, which must not clear the error.
+            has_answered = outcome.is_ok();
             if let Err(error) = &outcome
                 && (api.last_status() == Some(429) || error.reason == THROTTLED)
             {
@@ -264,8 +237,16 @@ impl Watcher {
     async fn list(&self, api: &mut JsonApi) -> Result<String, FetchError> {
         let (mut objects, mut token) = (Objects::new(), String::new());
         loop {
-            let query = self.resource.list_query(&token)?;
-            let page: Page = api.get(&self.resource.path(), &query.pairs()).await?;
+            // The server's cache has an index for one node's pods, which etcd lacks. It does not page.
+            let is_of_node =
+                self.resource.selectors.as_ref().is_some_and(|it| it[1].contains("spec.nodeName="));
+            let from = if is_of_node && token.is_empty() { "0" } else { "" };
+            let query = self.resource.query(&[
+                ("limit", PAGE_OBJECTS),
+                ("continue", &token),
+                ("resourceVersion", from),
+            ]);
+            let page: Page = api.get(&self.resource.path(), &query).await?;
             for item in page.items.iter().flatten().filter_map(|item| serde_json::from_str(item.get()).ok()) {
                 objects.insert(Key::of(&item), Object::read(self.resource.kind, &item));
                 tokio::task::coop::consume_budget().await;
