@@ -10,18 +10,18 @@ use quorate_proto::current::UncheckedService;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Gives the kind of a listener from its program and addresses.
-type Recognise = fn(&str, &[String]) -> Option<&'static str>;
+type Recognise<'a> = &'a dyn Fn(&str, &[String]) -> Option<&'static str>;
 
 impl Quorums {
     /// One entry for each kind that runs unchecked on some of these nodes.
     pub(crate) fn unchecked<'a>(&self, nodes: impl Iterator<Item = &'a Member>) -> Vec<UncheckedService> {
-        self.find_unchecked(nodes, clustered::kind)
+        self.find_unchecked(nodes, &clustered::kind)
     }
 
     fn find_unchecked<'a>(
         &self,
         nodes: impl Iterator<Item = &'a Member>,
-        recognise: Recognise,
+        recognise: Recognise<'_>,
     ) -> Vec<UncheckedService> {
         let snapshot = self.snapshots.borrow().clone();
         let quorums: Vec<_> = snapshot.service_quorums().collect();
@@ -70,7 +70,9 @@ impl Quorums {
                 continue;
             }
             let related: Vec<&Member> = members.iter().filter(is_related).collect();
-            for service in self.find_unchecked(related.iter().copied(), clustered::reachable_kind) {
+            let recognise =
+                |program: &str, addresses: &[String]| shared_kind(&quorum.kind, program, addresses);
+            for service in self.find_unchecked(related.iter().copied(), &recognise) {
                 let Some(why) = refusal(&quorum.kind, &service, &names) else { continue };
                 let config = self.merged.borrow();
                 let is_pending = config.quorum.iter().any(|(title, check)| {
@@ -89,13 +91,21 @@ impl Quorums {
         reasons
     }
 
-    fn kinds_on(&self, node: &Member, recognise: Recognise) -> BTreeSet<&'static str> {
+    fn kinds_on(&self, node: &Member, recognise: Recognise<'_>) -> BTreeSet<&'static str> {
         let Some(records) = self.fleet.get(node.id) else { return BTreeSet::new() };
         let mut view = records.reported.view::<ListeningService>();
         view.refresh();
         let listeners = view.iter().take(ListeningService::MAX);
         listeners.filter_map(|(_, listener)| recognise(&listener.program, &listener.addresses)).collect()
     }
+}
+
+/// The kind of a listener that other nodes may depend on. Patroni's members meet at their DCS's client port, so a
+/// cluster port on loopback excuses neither.
+fn shared_kind(checked_kind: &str, program: &str, addresses: &[String]) -> Option<&'static str> {
+    clustered::kind(program, addresses)
+        .filter(|kind| *kind == "patroni" || checked_kind == "patroni" && clustered::is_dcs(kind))
+        .or_else(|| clustered::reachable_kind(program, addresses))
 }
 
 /// Until a quorum has been read, its service may list nodes that it does not declare.
@@ -143,6 +153,14 @@ mod tests {
             let has_command = refusal(checked, &service, &["a"]).map(|why| why.contains(&service.command));
             assert_eq!(has_command, is_refused.then_some(true), "{kind} on {nodes} beside {checked}");
         }
+    }
+
+    #[test]
+    fn loopback_excuses_neither_patroni_nor_its_dcs() {
+        let etcd = ["0.0.0.0:2379".into(), "127.0.0.1:2380".into()];
+        assert_eq!(shared_kind("patroni", "etcd", &etcd), Some("etcd"));
+        assert_eq!(shared_kind("galera", "etcd", &etcd), None);
+        assert_eq!(shared_kind("etcd", "patroni", &["127.0.0.1:8008".into()]), Some("patroni"));
     }
 
     #[test]

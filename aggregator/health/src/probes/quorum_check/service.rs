@@ -59,7 +59,8 @@ impl QuorumCheck {
 
     /// Whether it checks this kind of service, given its name. Without a preset, it is named `KIND` or `KIND-…`.
     pub fn is_for(&self, name: &str, kind: &str) -> bool {
-        let name = self.name.as_deref().unwrap_or(name);
+        // A section that counts passes has its cluster's name, which says nothing about what it checks.
+        let name = self.name.as_deref().or(self.expr.as_ref().map(|_| name)).unwrap_or_default();
         self.preset.map_or(name.split('-').next() == Some(kind), |preset| preset.kind() == kind)
     }
 

@@ -342,6 +342,12 @@ fn a_check_that_is_named_after_a_kind_protects_it_beside_a_preset() {
     assert!(checks["nats-a"].is_for("nats-a", "nats") && !checks["a"].is_for("nats", "nats"));
     assert_eq!(world.shown.service_quorums().filter(|quorum| quorum.nodes.contains("n1")).count(), 2);
     assert!(world.refusal(&[1]).contains("nats-a"));
+
+    let mut passes = checks["nats-a"].clone();
+    passes.expr = None;
+    assert!(!passes.is_for("nats-a", "nats"));
+    passes.name = Some("nats".into());
+    assert!(passes.is_for("a", "nats"));
 }
 
 proptest! {
