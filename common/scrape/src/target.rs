@@ -159,9 +159,14 @@ fn url(job: &Job, labels: &LabelMap) -> Result<Url, String> {
     let get = |name| labels.get(name).map_or("", String::as_str);
     let (scheme, address) = (get(SCHEME), get(ADDRESS));
     if address.is_empty() || address.contains(['/', '@', '?', '#', '\\']) {
-        return Err(
-            "a target must be `host:port`: set `scheme`, `metrics_path` and `basic_auth` in the job".into()
-        );
+        let keys = match &job.collector {
+            Some(collector::Config::Postgres(_)) => {
+                "`username`, `password_file` and `database` in `postgresql`"
+            }
+            Some(collector::Config::Redis { .. }) => "`username`, `password_file` and `tls` in `redis`",
+            _ => "`scheme`, `metrics_path` and `basic_auth` in the job",
+        };
+        return Err(format!("a target must be `host:port`: set {keys}"));
     }
     let parse = |scheme| {
         Url::parse(&format!("{scheme}://{address}")).map_err(|error| format!("invalid address: {error}"))
@@ -224,6 +229,7 @@ mod tests {
             ),
             ("relabel_configs: [{action: drop}]", "a:1", "dropped"),
             ("", "http://a:1/metrics", "a target must be `host:port`"),
+            ("redis: {}", "redis://a:1", "a target must be `host:port`: set `username`, `password_file`"),
             ("", "a:99999", "invalid address: invalid port number"),
             (
                 "relabel_configs: [{target_label: job, replacement: quorate}]",

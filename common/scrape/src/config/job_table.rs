@@ -9,7 +9,6 @@ use std::fmt;
 /// Keys whose values may hold credentials.
 const SECRET_KEYS: [&str; 7] =
     ["proxy_url", "url", "password", "credentials", "bearer_token", "token", "client_secret"];
-const URL_KEYS: [&str; 3] = ["api_server", "host", "server"];
 const SECRET_TABLES: [&str; 6] =
     ["proxy_connect_header", "http_headers", "params", "labels", "tls_config", "oauth2"];
 
@@ -46,18 +45,12 @@ impl Serialize for JobTable {
         let entry = |(key, value): &(Node, Node)| {
             let is_secret = matches!(&key.value, Value::Scalar(key)
                 if SECRET_KEYS.contains(&&**key) || SECRET_TABLES.contains(&&**key));
-            let shown = match (&key.value, &value.value) {
-                _ if is_secret => scalar("<secret>"),
-                (Value::Scalar(key), Value::Scalar(url)) if URL_KEYS.contains(&&**key) => {
-                    scalar(&quorate_fetch::redact_url(url))
-                }
-                _ => value.clone(),
-            };
+            let shown = if is_secret { scalar("<secret>") } else { value.clone() };
             (JobTable(key.clone()), JobTable(shown))
         };
         match &self.0.value {
             Value::Nothing => serializer.serialize_unit(),
-            Value::Scalar(text) => serializer.serialize_str(text),
+            Value::Scalar(text) => serializer.serialize_str(&redacted(text)),
             Value::List(items) => serializer.collect_seq(items.iter().cloned().map(JobTable)),
             Value::Table(pairs) => serializer.collect_map(pairs.iter().map(entry)),
         }
@@ -68,6 +61,13 @@ impl<'de> Deserialize<'de> for JobTable {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<JobTable, D::Error> {
         serde_json::Value::deserialize(deserializer).map(|value| JobTable(node(value)))
     }
+}
+
+/// Any text may be a URL or a DSN, such as a target of a multi-target exporter. Its password may be unescaped.
+fn redacted(text: &str) -> String {
+    let (scheme, rest) = text.split_at(text.find("://").map_or(0, |at| at + 3));
+    let rest = quorate_fetch::redact_url(rest);
+    format!("{scheme}{}", rest.rsplit('@').next().unwrap_or_default())
 }
 
 fn scalar(text: &str) -> Node {
@@ -85,4 +85,24 @@ fn node(value: serde_json::Value) -> Node {
         other => Value::Scalar(other.to_string().into()),
     };
     Node { place: Place::default(), value }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn credentials_in_any_text_are_hidden() {
+        let job = |text: &str| json!({"targets": [text], "replacement": text, "api_server": text});
+        for (text, shown) in [
+            ("postgresql://app:hunter2@db:5432/shop", "postgresql://db:5432/shop"),
+            ("redis://:hun/ter#2@db", "redis://db"),
+            ("app:hunter2@tcp(db)/", "tcp(db)/"),
+            ("https://shop/health?token=hun@ter2", "https://shop/health?token=xxxxx"),
+            ("([^:]+)(?::[0-9]+)?", "([^:]+)(?::[0-9]+)?"),
+        ] {
+            assert_eq!(json!(JobTable(node(job(text)))), job(shown));
+        }
+    }
 }

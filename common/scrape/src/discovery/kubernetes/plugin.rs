@@ -165,7 +165,8 @@ async fn run(mut command: Command, timeout: Duration) -> io::Result<Credential> 
         let last = errors.trim().lines().next_back().unwrap_or("no message");
         return Err(io::Error::other(format!("{last:.200} ({status})")));
     }
-    let output: Value = serde_json::from_slice(&output).unwrap_or_default();
+    let output: Value = serde_json::from_slice(&output)
+        .map_err(|error| io::Error::other(format!("its standard output is not JSON: {error}")))?;
     Credential::deserialize(&output["status"])
         .ok()
         .filter(|it| it.token.iter().chain(&it.client_certificate_data).any(|text| !text.is_empty()))
@@ -207,7 +208,8 @@ mod tests {
         for (script, timeout, expected) in [
             ("sleep 600", Duration::from_millis(50), "timed out after 50ms"),
             ("yes secret", TIMEOUT, "more than 1048576 bytes"),
-            ("echo secret", TIMEOUT, "no ExecCredential"),
+            ("echo secret; echo {}", TIMEOUT, "not JSON: expected value at line 1"),
+            ("echo {}", TIMEOUT, "no ExecCredential"),
             ("echo secret; echo log in >&2; exit 3", TIMEOUT, "log in (exit status: 3)"),
         ] {
             let mut command = Command::new("sh");
