@@ -60,8 +60,13 @@ pub fn validate_central(check: &CheckConfig) -> Result<(), CheckError> {
 pub(crate) fn parse(keys: &Map<String, Value>) -> Result<CheckConfig, String> {
     let json = Value::Object(keys.clone());
     let is_redacted = json.to_string().contains(SecretText::redacted().expose());
-    let check: CheckConfig = serde_json::from_value(json)
-        .map_err(|error| format!("{:.1000}", with_suggestion(&error.to_string())))?;
+    let check: CheckConfig = serde_path_to_error::deserialize(json).map_err(|error| {
+        let message = with_suggestion(&error.inner().to_string());
+        match error.path().iter().next() {
+            Some(_) => format!("`{:.200}`: {message:.1000}", error.path().to_string()),
+            None => format!("{message:.1000}"),
+        }
+    })?;
     let is_of_host = |url: &str| CheckReport::pending(&check, url).host.is_empty();
     let valid = check.validate_assigned().and_then(|()| validate_central(&check)).and_then(|()| {
         if is_redacted {

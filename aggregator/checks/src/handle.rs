@@ -50,7 +50,9 @@ pub enum CheckError {
     #[error("check `{0}` is not defined on the aggregator")]
     NoCheck(String),
     /// The name is taken.
-    #[error("check `{0}` already exists: replace it with --replace or PUT, or choose another name")]
+    #[error(
+        "check `{0}` already exists: choose another name, or replace it with --replace, with PUT or without `create_only`"
+    )]
     Exists(String),
     /// The check is from the configuration.
     #[error("check `{0}` is defined in the aggregator's configuration or SERVICE_ENDPOINTS: change it there")]

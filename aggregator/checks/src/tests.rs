@@ -359,6 +359,7 @@ fn invalid_api_checks_name_the_fix() {
         (r#"{"url": "push:", "locations": "zone=\"a\""}"#, "a push check has no `locations`"),
         (r#"{"url": "http://a/", "intervall": "1s"}"#, "unknown field `intervall`, did you mean `interval`?"),
         (r#"{"url": "http://a/", "http": {"heders": {}}}"#, "did you mean `headers`?"),
+        (r#"{"url": "http://a/", "interval": 15}"#, "`interval`: invalid type: integer `15`"),
         (r#"{"url": "http://a/", "zzz": 1}"#, "unknown field `zzz`, expected one of `name`"),
     ] {
         let mut keys: serde_json::Map<_, _> = serde_json::from_str(json).unwrap();

@@ -97,7 +97,11 @@ fn message(status: &Status) -> String {
     }
     for (field, problem) in quorate_proto::status::fields(status) {
         // Most servers put the only violation into the message as well.
-        if !parts.iter().any(|part| part.contains(&problem) && part.contains(&field)) {
+        // The CLI builds a `definition` from its flags, so that name would tell the user nothing.
+        if !parts
+            .iter()
+            .any(|part| part.contains(&problem) && (part.contains(&field) || field == "definition"))
+        {
             parts.retain(|part| *part != problem);
             parts.push(format!("`{field}`: {problem}"));
         }

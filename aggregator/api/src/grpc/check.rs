@@ -200,7 +200,10 @@ impl CheckService for CheckHandler {
         let (by, request) = (actor(&request)?, request.into_inner());
         let keys = request.definition.map(json::object);
         let keys = keys.ok_or_else(|| status::field("definition", "field `definition` is missing"))?;
-        let stored = self.checks.put(&by, keys, request.create_only).await.map_err(refused)?;
+        let stored = self.checks.put(&by, keys, request.create_only).await.map_err(|error| match error {
+            CheckError::Invalid(problem) => status::field("definition", problem),
+            error => refused(error),
+        })?;
         Ok(Response::new(v1::PutCheckResponse { check: Some(definition(stored)) }))
     }
 
