@@ -343,11 +343,11 @@ fn a_check_that_is_named_after_a_kind_protects_it_beside_a_preset() {
     assert_eq!(world.shown.service_quorums().filter(|quorum| quorum.nodes.contains("n1")).count(), 2);
     assert!(world.refusal(&[1]).contains("nats-a"));
 
-    let mut passes = checks["nats-a"].clone();
-    passes.expr = None;
-    assert!(!passes.is_for("nats-a", "nats"));
-    passes.name = Some("nats".into());
-    assert!(passes.is_for("a", "nats"));
+    for (name, expect) in [(None, false), (Some("nats"), true)] {
+        let keys = json!({"url": "http://127.0.0.1:2379/health", "name": name});
+        let passes: crate::probes::quorum_check::QuorumCheck = serde_json::from_value(keys).unwrap();
+        assert_eq!(passes.is_for("nats-a", "nats"), expect);
+    }
 }
 
 proptest! {
