@@ -97,7 +97,7 @@ fn reports_all_problems_with_the_keys_of_both_types() {
     let expect = [
         "0.toml:1:1: unknown key `regoin`, did you mean `region`?",
         "0.toml:2:1: unknown key `zzz`, expected one of name, log, notify, check, region, cache",
-        "0.toml:4:1: unknown key `ulr` in [notify.receiver.ops], expected one of url, priority",
+        "0.toml:4:1: unknown key `ulr` in [notify.receiver.ops], did you mean `url`?",
         "0.toml:5:1: unknown key `prio` in [notify.receiver.ops], did you mean `priority`?",
         "0.toml:7:8: `check.port`: invalid type: string \"x\", expected a whole number from 0 to 65535",
         "0.toml:9:1: unknown key `zzz` in [check], expected one of name, port, jitter",
