@@ -44,6 +44,8 @@ struct Details {
     detached_stream: Option<String>,
     /// The file streams that it held before a restart, and has not held since.
     lost_streams: Replicas,
+    /// How many more did not fit in that list.
+    unlisted_losses: usize,
     is_full: bool,
     refuses_clients: bool,
     /// By the other end's `server_id`.

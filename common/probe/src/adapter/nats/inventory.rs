@@ -29,6 +29,10 @@ impl Inventory {
         self.lost.retain(|name, (at, _)| !self.held.contains_key(name) && read_at.since(*at) < REPORT_FOR);
     }
 
+    pub(super) fn unlisted(&self) -> usize {
+        self.lost.len().saturating_sub(REPORTED_MAX)
+    }
+
     pub(super) fn lost(&self) -> Replicas {
         let mut lost: Vec<_> = self.lost.iter().map(|(name, (_, replicas))| (name, *replicas)).collect();
         // Only replicated streams decide the status.
@@ -40,6 +44,14 @@ impl Inventory {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn losses_beyond_the_limit_are_counted() {
+        let mut inventory = Inventory::default();
+        inventory.update("first".into(), (0..25).map(|at| (at.to_string(), 3)).collect(), BootTime(0));
+        inventory.update("second".into(), Replicas::new(), BootTime(0));
+        assert_eq!((inventory.lost().len(), inventory.unlisted()), (20, 5));
+    }
 
     #[test]
     fn only_a_restart_loses_a_stream() {

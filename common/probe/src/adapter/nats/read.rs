@@ -51,6 +51,7 @@ impl Reader for NatsReader {
                 inventory.update(server_id, held, now());
             }
             view.details["lost_streams"] = serde_json::json!(inventory.lost());
+            view.details["unlisted_losses"] = inventory.unlisted().into();
         });
     }
 }

@@ -72,6 +72,10 @@ fn assess_streams(assessment: &mut Assessment, servers: &Servers<'_>) {
 
 /// A stream that only some of its holders have lost was deleted or moved while those were down.
 fn assess_losses(assessment: &mut Assessment, servers: &Servers<'_>) {
+    let unlisted = servers.values().map(|server| server.unlisted_losses).max().unwrap_or_default();
+    if unlisted > 0 {
+        assessment.notes.push(format!("{unlisted} streams that a server no longer has after its restart are not checked for loss: run `nats stream ls`"));
+    }
     let reports =
         |name: &str| servers.values().filter(|server| server.lost_streams.contains_key(name)).count();
     let lost = servers.values().flat_map(|server| &server.lost_streams);
@@ -79,7 +83,7 @@ fn assess_losses(assessment: &mut Assessment, servers: &Servers<'_>) {
     let Some((name, &replicas)) = vanished.max_by_key(|(_, replicas)| **replicas) else { return };
     let why = format!(
         "stream {name} vanished when its servers restarted: check store_dir and restore it, \
-         or recreate and delete it to accept the loss"
+         or recreate it on those servers with file storage and delete it to accept the loss"
     );
     if replicas > 1 && assessment.writes == Writes::Accepted {
         assessment.writes = Writes::Unknown(why);
@@ -185,6 +189,14 @@ fn is_cut(one: &Details, other: &Details) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn unlisted_losses_are_named_as_unchecked() {
+        let servers = [("a", Details { unlisted_losses: 5, ..Details::default() })].into();
+        let mut found = Assessment::majority(&Survey::new(&[], &[]));
+        assess_losses(&mut found, &servers);
+        assert!(found.notes[0].starts_with("5 streams"), "{:?}", found.notes);
+    }
 
     #[test]
     fn a_stream_has_vanished_once_all_its_holders_have_lost_it() {
