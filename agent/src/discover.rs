@@ -219,7 +219,10 @@ impl Service {
     fn saved<'a>(&self, instances: &'a Instances) -> Option<(&'a String, &'a InstanceConfig)> {
         let is_same = |it: &InstanceConfig| {
             if let Some(worker) = self.worker.as_ref().filter(|_| self.container.is_empty()) {
-                return it.unit.is_empty() && it.process == worker.process && it.script == worker.script;
+                return it.unit.is_empty()
+                    && it.process == worker.process
+                    && it.script == worker.script
+                    && (it.command.is_empty() || it.command == worker.command);
             }
             let has_port = self.addresses.iter().any(|address| it.ports.contains(&address.port()));
             let has_supervisor = self.is_supervised()

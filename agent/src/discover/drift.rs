@@ -113,6 +113,12 @@ fn owns(saved: &InstanceConfig, process: &Process, paths: &HostPaths) -> bool {
     if process.container_id().is_none() && process.is_transient() {
         return false;
     }
+    if !saved.command.is_empty()
+        && (saved.process != "*" && saved.process != process.name
+            || Worker::read(process, paths).command != saved.command)
+    {
+        return false;
+    }
     match saved.script.as_str() {
         "" => saved.process == process.name,
         script => {

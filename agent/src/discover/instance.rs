@@ -20,6 +20,8 @@ pub struct InstanceConfig {
     pub(crate) process: String,
     /// The script or module, if `process` is an interpreter.
     pub(crate) script: String,
+    /// The fingerprint of a worker's command line.
+    pub(crate) command: String,
     pub(crate) ports: Vec<u16>,
     /// The ports that must listen on more than loopback.
     pub(crate) outside_ports: Vec<u16>,

@@ -146,12 +146,13 @@ impl Recipe {
     fn add_instance(&mut self, service: &Service, coverage: &Coverage<'_>) {
         writeln!(self.sections, "\n[instance.{:?}]", self.name).ok();
         let Service { unit, container, process, .. } = service;
-        let keys: [(&str, &str); 5] = [
+        let keys: [(&str, &str); 6] = [
             ("kind", service.program_name()),
             ("unit", unit),
             ("container", container),
             ("process", process),
             ("script", service.worker.as_ref().map_or("", |it| it.script.as_str())),
+            ("command", service.worker.as_ref().map_or("", |it| it.command.as_str())),
         ];
         for (key, value) in keys.into_iter().filter(|(_, value)| !value.is_empty()) {
             writeln!(self.sections, "{key} = {}", json!(clean(value))).ok();

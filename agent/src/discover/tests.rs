@@ -420,6 +420,34 @@ fn workers_without_a_port_are_instances() {
 }
 
 #[test]
+fn a_late_look_alike_is_told_apart_or_is_a_blind_spot() {
+    let ambiguous = "the check a cannot tell its worker from a look-alike";
+    let surplus = "the check a matches 2 processes, and passes if one of them exits";
+    for (first, late, expected) in [
+        ("php /shop/artisan mail", "php /blog/artisan mail", ""),
+        ("php /shop/artisan mail", "php /shop/artisan bills", ""),
+        ("php /shop/artisan mail", "php /shop/artisan mail", surplus),
+        ("php artisan mail", "php other", ambiguous),
+        ("mailer: idle", "php other", ambiguous),
+    ] {
+        let mut host = Host::new();
+        host.start(10, "supervisord", "supervisor.service", &[]);
+        let start = |pid: u32, line: &str| {
+            host.write(format!("proc/{pid}/status"), "Name:\tphp\nPPid:\t10\nUid:\t0\t0\n");
+            host.write(format!("proc/{pid}/cmdline"), line);
+            host.open(pid, 0, "/dev/null");
+            services(&[], &host.config())
+        };
+        let worker = start(11, first).into_iter().find_map(|it| it.worker).unwrap();
+        host.write("agent.toml", &worker.draft(false).unwrap().text("a"));
+        let spots = blind_spots(&start(12, late), &Coverage::of(&host.config()), true);
+        let text: String =
+            spots.iter().filter(|it| it.check == "worker").map(|it| it.text.as_str()).collect();
+        assert_eq!(text, expected, "{first}, {late}");
+    }
+}
+
+#[test]
 fn a_container_that_may_be_a_batch_job_is_left_to_the_runtime() {
     let mut host = Host::new();
     host.start(10, "conmon", "machine.slice/conmon.scope", &[]);

@@ -6,7 +6,7 @@ use super::program::Program;
 use super::{Service, Socket, read_text};
 use crate::config::AgentConfig;
 use crate::sample::HostPaths;
-use quorate_probe::CheckConfig;
+use quorate_probe::{CheckConfig, ProcessOptions};
 
 const SUPERVISORS: &str = "supervisord runsv s6-supervise supervise supervise-daemo circusd PM2";
 const HELPERS: &str = "svlogd s6-log multilog logger sleep finish ps docker podman";
@@ -25,6 +25,10 @@ pub(super) struct Worker {
     pub script: String,
     /// For the command line; empty if the name is enough.
     pattern: String,
+    /// The fingerprint of its command line; empty for a title, which changes while it runs.
+    pub command: String,
+    /// Whether its command lacks the program's directory. Only root and its own user can read its working directory.
+    is_relative: bool,
     /// The name of its supervisor, which tells it from its forks and from other runs of its program.
     parent: String,
     /// It is a container that may be a batch job. A process check cannot tell its success from a crash.
@@ -90,7 +94,15 @@ impl Worker {
             title.map(|it| (format!("^([^ ]*[^ a-zA-Z])?{it}([^a-zA-Z]|$)"), it.to_owned()))
         };
         let (pattern, script) = found.filter(|(_, script)| !script.is_empty()).unwrap_or_default();
+        let has_title =
+            !is_interpreter(first) && (!script.is_empty() || !line.split('\0').next().is_some_and(is_plain));
+        let program = words
+            .iter()
+            .skip(usize::from(is_interpreter(first)))
+            .find(|it| file_name(it).starts_with(&script));
         Worker {
+            command: if has_title { String::new() } else { ProcessOptions::fingerprint(line) },
+            is_relative: !program.is_some_and(|it| it.starts_with('/')),
             process: if is_plain(name) { name } else { "*" }.to_owned(),
             script,
             pattern,
@@ -105,7 +117,8 @@ impl Worker {
 
     fn url(&self) -> String {
         let key = if self.parent.is_empty() { "" } else { "?parent=" };
-        format!("process:{}{key}{}", self.process, self.parent)
+        let url = format!("process:{}{key}{}", self.process, self.parent);
+        if self.command.is_empty() { url } else { format!("{url}&command={}", self.command) }
     }
 
     /// Whether one check counts both.
@@ -114,7 +127,9 @@ impl Worker {
     }
 
     pub(super) fn is_checked_by(&self, check: &CheckConfig) -> bool {
-        [Some(self.url()), Some(format!("process:{}", self.process))].contains(&check.url)
+        let url = self.url();
+        let rest = check.url.as_deref().and_then(|it| url.strip_prefix(it));
+        rest.is_some_and(|it| it.is_empty() || it.starts_with(['?', '&']))
             && check.process.cmdline.as_deref().unwrap_or_default() == self.pattern
     }
 
@@ -127,6 +142,24 @@ impl Worker {
         // Replacing a container may include pulling its image.
         (!is_vague).then(|| if is_container { draft.with("for", "3m") } else { draft })
     }
+}
+
+/// How many processes a check matches, if so many that it passes without one of them.
+pub(super) fn surplus(check: &CheckConfig, services: &[Service]) -> Option<u32> {
+    let count: u32 = checked(check, services).map(|it| it.count).sum();
+    (count > check.process.min.unwrap_or(1)).then_some(count)
+}
+
+/// Whether another application could pass the check of a worker. Different containers may have equal paths.
+pub(super) fn is_ambiguous(check: &CheckConfig, services: &[Service]) -> bool {
+    let query = check.url.as_deref().and_then(|it| it.strip_prefix("process:")?.split_once("?parent="));
+    let Some((_, query)) = query else { return false };
+    query.split_once("&command=").is_none_or(|(parent, _)| !is_in(SUPERVISORS, parent))
+        || checked(check, services).any(|it| it.is_relative)
+}
+
+fn checked<'a>(check: &'a CheckConfig, services: &'a [Service]) -> impl Iterator<Item = &'a Worker> {
+    services.iter().filter_map(|it| it.worker.as_ref()).filter(move |it| it.is_checked_by(check))
 }
 
 /// The workers that are not part of a known service. Blocks.

@@ -74,6 +74,11 @@ impl CheckConfig {
                  runs the check: match by name and `process.user`, or use a systemd check",
             ));
         }
+        let is_process = |url: &str| url.to_ascii_lowercase().starts_with("process:");
+        if self.all_urls().any(|url| is_process(url) && url.contains("&command=")) {
+            return Err(self
+                .error("`&command=` is only allowed in the configuration of the host that runs the check"));
+        }
         if self.reads_files() {
             return Err(self.error(
                 "`*_file` options are only allowed in the configuration of the host that runs the check: use \

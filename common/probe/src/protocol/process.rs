@@ -7,6 +7,7 @@ use crate::probe::HostPaths;
 use crate::report::reason;
 use regex::bytes::Regex;
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 use std::io::{ErrorKind, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -39,6 +40,41 @@ pub struct ProcessOptions {
     pub max: Option<u32>,
 }
 
+impl ProcessOptions {
+    /// The value of `&command=` for a command line. It ignores credentials and what changes with each release, and is
+    /// too short to identify a secret that was not recognised.
+    pub fn fingerprint(line: &str) -> String {
+        let (mut hash, mut skips_value) = (Sha256::new(), false);
+        for word in line.split(['\0', ' ']).filter(|it| !it.is_empty()) {
+            let key = word.split('=').next().unwrap_or(word).to_ascii_lowercase();
+            let is_ignored = matches!(key.as_str(), "-cp" | "-classpath" | "--class-path")
+                || (word.starts_with('-') || word.contains('='))
+                    && ["pass", "secret", "token", "key"].into_iter().any(|it| key.contains(it));
+            let is_value = std::mem::replace(&mut skips_value, is_ignored && !word.contains('='));
+            if is_ignored || is_value || word.contains("://") {
+                continue;
+            }
+            let mut parent = "";
+            for part in word.split('/') {
+                if parent != "releases" && !names_release(part) {
+                    hash.update(format!("{part}/"));
+                }
+                parent = part;
+            }
+        }
+        let digest = hash.finalize();
+        format!("{:02x}{:02x}", digest[0], digest[1])
+    }
+}
+
+/// Whether an argument or a part of a path may be a version, a date, a commit or a deployment slot.
+fn names_release(part: &str) -> bool {
+    let is_commit = |it: &str| it.len() >= 7 && it.bytes().all(|byte| byte.is_ascii_hexdigit());
+    part.contains(|c: char| c.is_ascii_digit())
+        || matches!(part, "releases" | "current")
+        || part.split(['-', '_', '.', '=']).any(|it| is_commit(it) || matches!(it, "blue" | "green"))
+}
+
 pub(crate) struct ProcessProbe {
     matcher: Arc<Matcher>,
     /// A scan that outlived its run. Reading the command line of a stuck process can block for good, so there is never
@@ -50,6 +86,8 @@ struct Matcher {
     name: Option<String>,
     /// The name of the parent process, or its first word.
     parent: Option<String>,
+    /// See [`ProcessOptions::fingerprint`].
+    command: Option<String>,
     cmdline: Option<Regex>,
     options: ProcessOptions,
     min: u32,
@@ -59,6 +97,13 @@ impl ProcessProbe {
     /// `name` is the URL after `process:` or `process://`; `*` matches any name.
     pub(crate) fn new(name: &str, options: &ProcessOptions) -> Result<ProcessProbe, String> {
         let (name, parent) = name.split_once("?parent=").map_or((name, None), |(name, it)| (name, Some(it)));
+        let both = parent.and_then(|it| it.split_once("&command="));
+        let (parent, command) = both.map_or((parent, None), |(parent, it)| (Some(parent), Some(it)));
+        if let Some(command) =
+            command.filter(|it| it.len() != 4 || !it.bytes().all(|b| b.is_ascii_hexdigit()))
+        {
+            return Err(format!("`command` must be 4 hexadecimal digits, not {command:?}"));
+        }
         if let Some(parent) = parent.filter(|it| it.is_empty() || it.contains(['/', '&', '?'])) {
             return Err(format!("`parent` must be a program name without a path, not {parent:?}"));
         }
@@ -83,6 +128,7 @@ impl ProcessProbe {
         let matcher = Matcher {
             name: (name != "*").then(|| decode(name)),
             parent: parent.map(decode),
+            command: command.map(str::to_ascii_lowercase),
             cmdline,
             options: options.clone(),
             min,
@@ -143,10 +189,16 @@ impl Matcher {
         {
             return Ok(false);
         }
-        let Some(pattern) = &self.cmdline else { return Ok(true) };
+        if self.cmdline.is_none() && self.command.is_none() {
+            return Ok(true);
+        }
         let mut line = read(&process.join("cmdline"))?;
         line.iter_mut().filter(|byte| **byte == 0).for_each(|byte| *byte = b' ');
-        Ok(pattern.is_match(line.trim_ascii_end()))
+        Ok(self.cmdline.as_ref().is_none_or(|it| it.is_match(line.trim_ascii_end()))
+            && self
+                .command
+                .as_ref()
+                .is_none_or(|it| *it == ProcessOptions::fingerprint(&String::from_utf8_lossy(&line))))
     }
 
     fn evaluate(&self, count: u32) -> Result<(), Failure> {
@@ -159,6 +211,7 @@ impl Matcher {
         let conditions = [
             self.name.as_ref().map(|name| format!(" named `{name}`")),
             self.parent.as_ref().map(|parent| format!(" with parent `{parent}`")),
+            self.command.as_ref().map(|_| " and the command that `discover` saw".to_owned()),
             self.options.user.as_ref().map(|user| format!(" of user `{user}`")),
             self.options.pid_file.as_ref().map(|path| format!(" from `{}`", path.display())),
             self.cmdline.as_ref().map(|_| " matching `process.cmdline`".to_owned()),
@@ -364,5 +417,27 @@ mod tests {
         assert_eq!(outcome(root.path(), "a?parent=PM2", ""), message);
         assert!(outcome(root.path(), "a?parent=", "").starts_with("`parent` must be"));
         crate::CheckConfig::new("a", "process:a?parent=PM2").validate().unwrap();
+    }
+
+    #[test]
+    fn a_command_survives_a_redeploy_and_excludes_look_alikes() {
+        let root = host();
+        std::fs::write(root.path().join("proc/2/stat"), format!("2 (php) S {}", "1 ".repeat(18))).unwrap();
+        let saved = ProcessOptions::fingerprint("php /shop/releases/7/artisan mail --token old");
+        let name = format!("php?parent=init&command={saved}");
+        for (line, passes) in [
+            ("php /shop/releases/oak/artisan mail --token new", true),
+            ("php /shop/current/artisan mail --sleep=3 redis://:a@b", true),
+            ("php /shop/deadbeef/artisan mail", true),
+            ("php /blog/releases/7/artisan mail --token old", false),
+            ("php /shop/releases/7/artisan bills --token old", false),
+        ] {
+            std::fs::write(root.path().join("proc/2/cmdline"), line.replace(' ', "\0")).unwrap();
+            assert_eq!(outcome(root.path(), &name, "").is_empty(), passes, "{line}");
+        }
+        assert!(outcome(root.path(), "a?parent=b&command=c", "").starts_with("`command` must be"));
+        let check = crate::CheckConfig::new("a", "process:a?parent=b&command=12ab");
+        check.validate().unwrap();
+        assert!(check.validate_assigned().is_err());
     }
 }
