@@ -15,7 +15,7 @@
 //!
 //! Rules on liveness (`up`, `quorate_node_*`, quorum) are evaluated while their node is down or stopped: the aggregator
 //! derives those series itself. They only wait while the node is suspect or its state is not known, and
-//! while an ephemeral node is absent.
+//! while an ephemeral node is absent. A clone makes its node suspect, so a result from `quorate_node_cloned` never waits.
 //!
 //! For log rules, stored lines count whatever the node's state. Only the lack of a result is unknown while it is not up
 //! or its lines are late.
@@ -71,6 +71,7 @@ impl ConditionEvaluator<'_> {
             (_, DataSource::Logs) => {
                 value.is_none() && (trace == Some(&WriterActivity::Lost) || self.may_lack_lines(node))
             }
+            (Some(_), _) if value.is_some() && self.reads_only_clones(labels) => false,
             (Some(node), _) if node.is_departed() => true,
             (Some(node), _) if node.liveness == Liveness::Suspect || node.health == Health::Unknown => true,
             (Some(_), DataSource::Verdicts) => false,
@@ -193,6 +194,11 @@ impl ConditionEvaluator<'_> {
         };
         let mut inputs = self.sight.inputs.behind(labels);
         inputs.any(|input| health_series::is_about_liveness(metric(input)) && !is_old_target(input))
+    }
+
+    fn reads_only_clones(&self, labels: &LabelSet) -> bool {
+        let mut inputs = self.sight.inputs.behind(labels).peekable();
+        inputs.peek().is_some() && inputs.all(|input| metric(input) == catalog::NODE_CLONED.name)
     }
 
     /// Whether an aggregate over liveness, such as `sum(up) < 3`, misses nodes that may only not have reconnected yet.

@@ -10,7 +10,6 @@ use quorate_tests::wait::until;
 use quorate_tests::{programs, scraping};
 use std::io::Write;
 use std::path::Path;
-use std::time::Duration;
 
 /// The configuration of a source that reads what [`append`] writes for `job`.
 pub fn source(cluster: &Cluster, job: &str) -> String {
@@ -62,8 +61,6 @@ async fn a_reverted_agent_loses_no_lines() {
 async fn supervise(cluster: &Cluster, name: &str) {
     loop {
         start(cluster, name).ended().await;
-        // Lets the node settle as down: the rule has no result while it is suspect.
-        tokio::time::sleep(Duration::from_secs(3)).await;
     }
 }
 

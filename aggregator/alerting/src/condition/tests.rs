@@ -249,3 +249,12 @@ fn a_log_alert_with_late_lines_is_unknown() {
     case.check("node=a", None, Event::Seen(Finding::Unknown));
     case.check("node=b", None, Event::Seen(Finding::Clear));
 }
+
+#[test]
+fn a_clone_is_reported_in_any_state_of_its_node() {
+    for nodes in ["a up", "a suspect", "a down", "a unknown"] {
+        let result = result(DataSource::History, &[("__name__=quorate_node_cloned node=a", 1.0)]);
+        let case = Case { nodes, mass_loss: None, result, is_mass_loss: false, life: Lifecycle::default() };
+        case.check("node=a", Some(1.0), HOLDS);
+    }
+}
