@@ -216,6 +216,8 @@ async fn a_refused_minority_is_counted_and_alerts_on_agent_and_aggregator() {
     for node in ["", "n1"] {
         let labels = format!("job='app',source_job='app',instance='{}',node='{node}'", exporter.address);
         api.until(&format!("count(quorate_series_churn_refused{{{labels}}} > 1400 <= 1500)"), &[1.0]).await;
+        let dropped = format!("quorate_samples_dropped_total{{cause='churn',job='app',node='{node}'}}");
+        api.until(&format!("count({dropped} > 1500)"), &[1.0]).await;
         let alert = format!("ALERTS{{alertname='SeriesChurnLimited',alertstate='firing',{labels}}}");
         api.until(&alert, &[1.0]).await;
     }

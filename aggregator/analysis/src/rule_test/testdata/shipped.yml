@@ -354,6 +354,7 @@ tests:
   # Both the first loss for a cause and a later one fire.
   - interval: 1m
     input_series:
+      - {series: 'quorate_samples_dropped_total{node="a",cause="churn"}', values: '_x5 9+9x60'}
       - {series: 'quorate_samples_dropped_total{node="a",cause="overflow"}', values: '_x5 70x30 210x30'}
     alert_rule_test:
       - eval_time: 7m

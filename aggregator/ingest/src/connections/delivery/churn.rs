@@ -29,6 +29,7 @@ const EXEMPT_METRICS: &[&str] = &[
     "scrape_series_added",
     "scrape_interval_seconds",
     quorate_common::catalog::SERIES_CHURN_REFUSED.name,
+    quorate_common::catalog::SAMPLES_DROPPED.name,
     "mysql_up",
     "nginx_up",
     "pg_up",
