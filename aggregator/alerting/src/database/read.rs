@@ -72,6 +72,23 @@ impl Filter {
             && self.behind.as_ref().is_none_or(begins_behind)
     }
 
+    /// Appends the conditions for which SQLite has the indexes of `0031_label_indexes.sql`.
+    pub(super) fn push_indexed(&self, sql: &mut db::Query) {
+        for (name, value) in &self.labels {
+            if matches!(name.as_str(), "alertname" | "service" | "node")
+                && !value.is_empty()
+                && let Ok(pair) = serde_json::to_string(&(name, value))
+                && let Some((key, _)) = pair.split_once("\"]")
+            {
+                let at = format!("instr(body, '[\"{name}\",')");
+                sql.push(&format!(
+                    " AND {at} > 0 AND substr(body, {at}, instr(substr(body, {at}), '\"]')) = "
+                ));
+                sql.push_bind(format!("{key}\""));
+            }
+        }
+    }
+
     /// Appends the conditions that SQL can check.
     fn push(&self, sql: &mut db::Query) {
         let states = self.states.iter().map(|state| format!("'{state}'")).collect::<Vec<_>>();
@@ -165,6 +182,9 @@ impl Database {
     ) -> Result<Vec<Alert>, DatabaseError> {
         let mut sql = db::query("SELECT body FROM alerts WHERE life IS NULL");
         filter.push(&mut sql);
+        if self.reader.postgres().is_none() {
+            filter.push_indexed(&mut sql);
+        }
         if let Some((since, id)) = behind {
             sql.push(" AND (since_ms, id) < (").push_bind(since.as_millis());
             sql.push(", ").push_bind(id.to_string()).push(")");

@@ -101,7 +101,7 @@ async fn filters_paginates_and_expires_past_alerts() {
 async fn label_filter_is_exact_and_decodes_no_other_rows() {
     let dir = tempfile::tempdir().unwrap();
     let database = open(&dir).await;
-    let nodes = ["a", "A", "%", "_", "!", "a\"b'", "a\\b", "é\n"];
+    let nodes = ["a", "A", "%", "_", "!", "]", "a\"]b", "a\"b'", "a\\b", "é\n"];
     let past = |node: &str| StoredAlert { alert: Arc::new(over(alert(node, 1), 5)), memory: None };
     let alerts = nodes.into_iter().chain(["z"]).map(past).collect();
     database.write(&Batch { alerts, ..Batch::default() }).await.unwrap();
@@ -116,5 +116,19 @@ async fn label_filter_is_exact_and_decodes_no_other_rows() {
     assert_eq!(undecodable.execute(database.write_pool()).await.unwrap(), 1);
     for node in nodes {
         assert_eq!(find("node", node).await, [node]);
+    }
+}
+
+#[tokio::test]
+async fn sqlite_finds_past_alerts_by_an_index() {
+    let pool = SqlitePoolOptions::new().max_connections(1).connect("sqlite::memory:").await.unwrap();
+    db::SQLITE_ALERTS.run(&pool).await.unwrap();
+    let pool = Pool::from(pool);
+    for name in ["alertname", "service", "node"] {
+        let mut sql = db::query("EXPLAIN QUERY PLAN SELECT body FROM alerts WHERE life IS NULL");
+        Filter { labels: vec![(name.into(), "a".into())], ..Filter::default() }.push_indexed(&mut sql);
+        let row = sql.fetch_one(&pool).await.unwrap();
+        let plan: &str = row.try_get("detail").unwrap();
+        assert!(plan.starts_with("SEARCH") && plan.contains(&format!("alerts_{name}")), "{plan}");
     }
 }
