@@ -94,7 +94,9 @@ pub(crate) fn pause(attempt: u32, random: u64) -> Duration {
 
 pub(crate) fn is_passing(error: &anyhow::Error) -> bool {
     let call = error.downcast_ref::<CallError>().map(CallError::is_passing);
-    let open = error.downcast_ref::<OpenError>().map(|error| matches!(error, OpenError::Connect(..)));
+    let open = error
+        .downcast_ref::<OpenError>()
+        .map(|error| matches!(error, OpenError::Connect(..) | OpenError::Expired(..)));
     call.or(open).unwrap_or(false)
 }
 

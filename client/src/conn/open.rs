@@ -24,6 +24,9 @@ pub(crate) enum OpenError {
     /// The aggregator is unreachable, or the handshake failed.
     #[error("failed to connect to {0}: {1}")]
     Connect(String, String),
+    /// By the aggregator's clock, the user's certificate is outside its validity period.
+    #[error("failed to connect to {0}: {1}")]
+    Expired(String, String),
 }
 
 /// Connects to the first address that accepts the connection, presenting the client credential.
@@ -45,7 +48,10 @@ pub(crate) async fn open(targets: &Targets) -> Result<Channel, OpenError> {
                     "no leader at any of these addresses ({address}: {cause}); a takeover takes a few seconds, so try again, and then check PostgreSQL"
                 ),
             };
-            Err(OpenError::Connect(targets.to_string(), cause))
+            Err(match quorate_proto::renew::is_expired(&source) {
+                true => OpenError::Expired(targets.to_string(), cause),
+                false => OpenError::Connect(targets.to_string(), cause),
+            })
         }
     }
 }
@@ -93,6 +99,24 @@ mod tests {
         let address = Fake::default().serve_tls(dir.path()).await;
         let conn = Connection::open(&target(dir.path(), &address.to_string())).await.unwrap();
         assert_eq!(conn.nodes("").await.unwrap().nodes.len(), 4);
+    }
+
+    #[tokio::test]
+    async fn recognises_the_alert_for_an_expired_certificate() {
+        use std::io::Write;
+        let dir = tempfile::tempdir().unwrap();
+        Fake::default().serve_tls(dir.path()).await;
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().flatten() {
+                // A TLS record with the fatal alert `certificate_expired`.
+                stream.write_all(&[21, 3, 3, 0, 2, 2, 45]).unwrap();
+                io::copy(&mut stream, &mut io::sink()).ok();
+            }
+        });
+        let error = open(&target(dir.path(), &address).into()).await.unwrap_err();
+        assert!(matches!(error, OpenError::Expired(..)), "{error}");
     }
 
     #[tokio::test]

@@ -117,9 +117,8 @@ fn is_tls_failure(error: &anyhow::Error) -> bool {
 /// The cause alone, because the banner already names the address.
 fn cause(error: &anyhow::Error) -> String {
     match (error.downcast_ref(), error.downcast_ref()) {
-        (Some(OpenError::Connect(_, cause)), _) | (_, Some(CallError::Refused { message: cause, .. })) => {
-            cause.clone()
-        }
+        (Some(OpenError::Connect(_, cause) | OpenError::Expired(_, cause)), _)
+        | (_, Some(CallError::Refused { message: cause, .. })) => cause.clone(),
         _ => "no response".to_owned(),
     }
 }
