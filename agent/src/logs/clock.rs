@@ -78,7 +78,7 @@ impl Skew {
         let (wait, skew_ns) = match state.measurement {
             Some(last) => {
                 let wait = if has_stepped(last.at, now) { STEP_WAIT } else { Duration::ZERO };
-                (wait, last.booted_ns.saturating_sub(booted_ns(now)))
+                (wait, last.booted_ns.saturating_sub(now.booted_ns()))
             }
             None if behind_ns > UNSET_NS => {
                 if is_first {
@@ -114,12 +114,8 @@ impl State {
     }
 }
 
-fn booted_ns(at: Now) -> i64 {
-    at.wall.0.saturating_sub_unsigned(at.boot.0)
-}
-
 fn has_stepped(then: Now, now: Now) -> bool {
-    booted_ns(now).abs_diff(booted_ns(then)) > TOLERANCE_NS / 2
+    now.booted_ns().abs_diff(then.booted_ns()) > TOLERANCE_NS / 2
 }
 
 #[cfg(test)]

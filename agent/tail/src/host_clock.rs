@@ -28,11 +28,11 @@ struct FormerPeriod {
 
 impl HostClock {
     pub(crate) fn new(now: Now) -> HostClock {
-        HostClock { now, start_ns: booted_ns(now).saturating_sub(ROUNDING_NS), skew_ns: None, former: None }
+        HostClock { now, start_ns: now.booted_ns().saturating_sub(ROUNDING_NS), skew_ns: None, former: None }
     }
 
     pub(crate) fn advance(&mut self, now: Now, skew_ns: Option<i64>) {
-        let step_ns = booted_ns(now).saturating_sub(booted_ns(self.now));
+        let step_ns = now.booted_ns().saturating_sub(self.now.booted_ns());
         if step_ns.saturating_abs() > STEP_NS_MIN {
             // The step lies anywhere between the two readings.
             let times_ns = self.start_ns..=now.wall.0.saturating_sub(step_ns);
@@ -77,10 +77,6 @@ impl HostClock {
         let is_future = self.skew_ns == Some(0) && stored_ns > self.now.wall.0.saturating_add(FUTURE_NS_MAX);
         if is_future { self.now.wall.0.saturating_sub(1) } else { stored_ns }
     }
-}
-
-fn booted_ns(now: Now) -> i64 {
-    now.wall.0.saturating_sub_unsigned(now.boot.0)
 }
 
 #[cfg(test)]

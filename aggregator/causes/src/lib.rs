@@ -32,7 +32,7 @@ pub use candidate::{Candidate, ErrorPattern, Ranking};
 pub use events::Events;
 pub use handle::{Answer, CauseError, Causes, Question};
 pub use notifications::Notifications;
-pub use storage::{trim_causes, trim_events};
+pub use storage::{CAUSES_AGE_MAX, trim_causes, trim_events};
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -6,6 +6,7 @@ use quorate_common::model::time::WallTime;
 use quorate_db::{self as db, Row};
 use quorate_identity::registry::storage::{Audit, found, from_millis, insert_events};
 use quorate_identity::registry::{Event, EventFilter, Registry, RegistryError};
+use std::time::Duration;
 
 /// The newest events that users made, and as many that were detected. Neither kind pushes out the other.
 const EVENTS_MAX: i64 = 100_000;
@@ -14,7 +15,7 @@ const ROWS_MAX: usize = 200;
 /// As many as there are snapshots of evidence.
 const RANKINGS_MAX: i64 = 10_000;
 /// Rankings hold log lines, which must not be kept for ever.
-const AGE_MAX_MS: i64 = 30 * 86_400_000;
+pub const CAUSES_AGE_MAX: Duration = Duration::from_secs(30 * 86_400);
 
 /// Lists up to `limit` events, newest first and then by ID, that follow the time and ID in `cursor`.
 pub(crate) async fn list_events(
@@ -112,7 +113,7 @@ pub async fn trim_causes(registry: &Registry, now: WallTime) -> Result<(), Regis
                (SELECT at_ms FROM alert_causes ORDER BY at_ms DESC LIMIT 1 OFFSET $1)";
     db::query(sql)
         .bind(RANKINGS_MAX - 1)
-        .bind(now.as_millis() - AGE_MAX_MS)
+        .bind(now.as_millis() - CAUSES_AGE_MAX.as_secs().cast_signed() * 1_000)
         .execute(registry.write_pool())
         .await?;
     Ok(())

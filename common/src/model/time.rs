@@ -106,6 +106,13 @@ pub struct Now {
     pub wall: WallTime,
 }
 
+impl Now {
+    /// The wall time of the boot. It changes when the wall clock steps.
+    pub fn booted_ns(self) -> i64 {
+        self.wall.0.saturating_sub_unsigned(self.boot.0)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

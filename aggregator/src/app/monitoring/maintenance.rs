@@ -1,6 +1,6 @@
 //! Periodic registry tasks: ends expired maintenance and trims the audit log.
 
-use quorate_causes::{trim_causes, trim_events};
+use quorate_causes::{CAUSES_AGE_MAX, trim_causes, trim_events};
 use quorate_common::clock::Clock;
 use quorate_common::error::chain;
 use quorate_common::model::time::WallTime;
@@ -15,8 +15,6 @@ const EVERY: Duration = Duration::from_secs(1);
 const WRITE_WAIT_NS: i64 = 3_000_000_000;
 /// Interval between trims of the audit log.
 const TRIM_EVERY: Duration = Duration::from_secs(3600);
-/// The age at which [`trim_causes`] removes a ranking.
-const CAUSES_AGE_MAX: Duration = Duration::from_secs(30 * 86_400);
 
 /// Runs the tasks until shutdown.
 pub(crate) async fn run(registry: Registry, clock: Arc<dyn Clock>, own: Arc<dyn Clock>, shutdown: Shutdown) {
