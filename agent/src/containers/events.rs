@@ -3,6 +3,7 @@
 //! The stream stays open. Docker replays only its last 256 events, and Podman's service exits when it has no client.
 //!
 //! Podman omits `stop` if the container's exit is recorded before the stopping process has its lock again.
+//! `rm -f` then has the same events as a SIGKILL with `--rm`, so only persistence tells a loop from deployments.
 
 use super::runtime::{Api, CONTAINERS_MAX, Container, Found, KILLED, Loop, OomKill, is_failure, text};
 use quorate_common::clock::Clock;
@@ -14,13 +15,20 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// How far back a stream starts, so that a restart of the agent resolves no alert.
-const REPLAY_S: i64 = 900;
+const REPLAY_S: i64 = 1_800;
+/// How long an exit code counts as evidence for or against a job.
+const JOB_S: i64 = 900;
 const STREAM_TIMEOUT: Duration = Duration::from_secs(3_600);
-const FILTERS: &str = r#"{"type":["container"],"event":["oom","die","died","stop","kill","cleanup"]}"#;
+const FILTERS: &str =
+    r#"{"type":["container"],"event":["oom","die","died","stop","kill","cleanup","create"]}"#;
 /// A loop is this many failed containers of one name within [`LOOP_S`].
 const FAILURES_MIN: usize = 3;
 const FAILURES_MAX: usize = 100;
 const LOOP_S: i64 = 600;
+/// Replacements that may be deployments are a loop only if there are also this many within [`REPLAY_S`].
+const REPLACEMENTS_MIN: usize = 6;
+/// A script that runs `podman stop` after a crash creates the next container within this time.
+const REPLACE_S: i64 = 30;
 /// How far a stop event can be from the end that it caused.
 const STOP_S: u64 = 5;
 /// SIGHUP, SIGUSR1 and SIGUSR2. A container that is stopped with one also has a `stop` event.
@@ -54,6 +62,10 @@ struct History {
     failures_s: BTreeMap<String, i64>,
     /// Podman's ends by SIGKILL, as after `rm -f` or `--replace`. Only an OOM kill makes one a failure.
     sigkills_s: BTreeMap<String, i64>,
+    /// The last `stop` event, `kill` event or clean exit. Unlike a second cleanup, none of them follows a crash.
+    intended_end_s: Option<i64>,
+    /// When Podman replaced a container that may have failed, since the last stable run.
+    replacements_s: Vec<i64>,
     end: End,
 }
 
@@ -65,15 +77,23 @@ struct End {
     is_in_unit: bool,
     may_be_stop: bool,
     first_cleanup_ns: Option<i64>,
+    /// It may be a failure under Podman, and is not yet in `replacements_s`.
+    awaits_replacement: bool,
 }
 
 impl End {
-    /// Whether a cleanup shows a stop: conmon cleans up after every end, and `podman stop` does so again.
+    fn at_s(&self) -> i64 {
+        self.at_ns / 1_000_000_000
+    }
+
+    /// Whether a cleanup shows a stop: conmon cleans up after every end, and a stop by CLI or API does so again.
+    /// The first does the work, so it can be late.
     fn add_cleanup(&mut self, id: &str, at_ns: i64) -> bool {
         self.may_be_stop
             && self.id == id
-            && (0..=STOP_S as i64 * 1_000_000_000).contains(&at_ns.saturating_sub(self.at_ns))
-            && *self.first_cleanup_ns.get_or_insert(at_ns) != at_ns
+            && at_ns >= self.at_ns
+            && (1..=STOP_S * 1_000_000_000)
+                .contains(&at_ns.abs_diff(*self.first_cleanup_ns.get_or_insert(at_ns)))
     }
 }
 
@@ -121,6 +141,7 @@ impl Events {
         let code =
             ["exitCode", "containerExitCode"].into_iter().find_map(|key| attribute(key).parse::<i64>().ok());
         let (id, at_ns) = (text(&event["Actor"]["ID"]), event["timeNano"].as_i64().unwrap_or(0));
+        let is_podman = !attribute("containerExitCode").is_empty();
         if matches!(event["Action"].as_str(), Some("die" | "died")) {
             let exit_s = if code == Some(0) { &mut it.clean_exit_s } else { &mut it.other_exit_s };
             *exit_s = (*exit_s).max(Some(at_s));
@@ -128,7 +149,15 @@ impl Events {
                 // A unit may run `podman stop` after a crash.
                 let is_in_unit = !attribute("PODMAN_SYSTEMD_UNIT").is_empty();
                 let may_be_stop = code == Some(KILLED) || !is_in_unit;
-                it.end = End { id: id.clone(), at_ns, is_in_unit, may_be_stop, first_cleanup_ns: None };
+                let awaits_replacement = is_podman && code.is_some_and(is_failure);
+                it.end = End {
+                    id: id.clone(),
+                    at_ns,
+                    is_in_unit,
+                    may_be_stop,
+                    first_cleanup_ns: None,
+                    awaits_replacement,
+                };
             }
         }
         let shows_stop = event["Action"] == "cleanup" && it.end.add_cleanup(&id, at_ns);
@@ -137,14 +166,18 @@ impl Events {
             (Some("oom"), _) => it.oom_kill_s = it.oom_kill_s.max(Some(at_s)),
             (Some("kill"), _) if RELOAD_SIGNALS.contains(&attribute("signal").as_str()) => {}
             (Some("cleanup"), _) if !shows_stop => {}
-            (Some("cleanup"), _) if it.end.is_in_unit => it.unit_stop_s = Some(at_s),
-            (Some("stop" | "kill" | "cleanup"), _) => {
-                (it.stop_s, it.good_s) = (it.stop_s.max(Some(at_s)), it.good_s.max(at_s))
+            (Some("cleanup"), _) if it.end.is_in_unit => it.unit_stop_s = Some(it.end.at_s()),
+            (Some("cleanup"), _) => {
+                (it.stop_s, it.good_s) = (it.stop_s.max(Some(it.end.at_s())), it.good_s.max(at_s))
             }
-            (Some("die" | "died"), Some(0)) => it.good_s = it.good_s.max(at_s),
+            (Some("stop" | "kill"), _) => {
+                it.stop_s = it.stop_s.max(Some(at_s));
+                it.add_intended_end(at_s);
+            }
+            (Some("create"), _) if at_ns > it.end.at_ns => it.add_replacement(at_s),
+            (Some("die" | "died"), Some(0)) => it.add_intended_end(at_s),
             (Some("die" | "died"), Some(code)) if is_failure(code) && !was_stopped => {
                 it.unit = attribute("PODMAN_SYSTEMD_UNIT");
-                let is_podman = !attribute("containerExitCode").is_empty();
                 let ends_s =
                     if is_podman && code == KILLED { &mut it.sigkills_s } else { &mut it.failures_s };
                 if ends_s.len() >= FAILURES_MAX {
@@ -172,7 +205,7 @@ impl Events {
             let kill = |at_s| OomKill { name: name.clone(), image: it.image.clone(), at_s };
             found.kills.extend(it.oom_kill_s.map(kill));
             for (id, &at_s) in &it.sigkills_s {
-                if found.host_kills.may_include(at_s)
+                if found.host_kills.includes(at_s)
                     || it.oom_kill_s.is_some_and(|kill_s| kill_s.abs_diff(at_s) <= STOP_S)
                 {
                     it.failures_s.insert(id.clone(), at_s);
@@ -180,12 +213,11 @@ impl Events {
             }
             it.sigkills_s.retain(|_, at_s| now_s - *at_s < LOOP_S);
             it.failures_s.retain(|_, at_s| *at_s > it.good_s && now_s - *at_s < LOOP_S);
-            if it.failures_s.len() >= FAILURES_MIN {
-                found.loops.push(Loop {
-                    name: name.clone(),
-                    unit: it.unit.clone(),
-                    failures: it.failures_s.len(),
-                });
+            it.replacements_s.retain(|at_s| now_s - *at_s < REPLAY_S);
+            let persists = it.replacements_s.len() >= REPLACEMENTS_MIN;
+            let failures = it.failures_s.len().max(if persists { it.recent_replacements(now_s) } else { 0 });
+            if failures >= FAILURES_MIN {
+                found.loops.push(Loop { name: name.clone(), unit: it.unit.clone(), failures });
             }
         }
         found.warning = found.warning.take().or_else(|| self.error.clone());
@@ -193,6 +225,36 @@ impl Events {
 }
 
 impl History {
+    fn add_intended_end(&mut self, at_s: i64) {
+        (self.intended_end_s, self.good_s) = (self.intended_end_s.max(Some(at_s)), self.good_s.max(at_s));
+        self.replacements_s.retain(|replaced_s| *replaced_s > at_s);
+    }
+
+    fn add_replacement(&mut self, at_s: i64) {
+        let end_s = self.end.at_s();
+        let was_intended = self.intended_end_s >= Some(end_s - STOP_S as i64);
+        let stayed_stopped = self.stop_s.max(self.unit_stop_s) >= Some(end_s) && at_s - end_s > REPLACE_S;
+        if !std::mem::take(&mut self.end.awaits_replacement) || was_intended || stayed_stopped {
+            return;
+        }
+        // No poll has seen the stable runs in a replay.
+        if self
+            .replacements_s
+            .last()
+            .is_some_and(|last_s| is_stable(end_s - last_s, self.replacements_s.iter()))
+        {
+            self.replacements_s.clear();
+        }
+        if self.replacements_s.len() >= FAILURES_MAX {
+            self.replacements_s.remove(0);
+        }
+        self.replacements_s.push(at_s);
+    }
+
+    fn recent_replacements(&self, now_s: i64) -> usize {
+        self.replacements_s.iter().filter(|at_s| now_s - **at_s < LOOP_S).count()
+    }
+
     /// Notes that the container exists, and returns when it was last stopped.
     fn observe(&mut self, container: &mut Container, now_s: i64) -> Option<i64> {
         self.last_s = now_s;
@@ -201,22 +263,30 @@ impl History {
         }
         let has_stayed_up =
             self.stayed_up.as_ref().is_some_and(|(id, at_s)| *id == container.id && now_s - *at_s < LOOP_S);
-        let is_recent = |at_s: Option<i64>| at_s.is_some_and(|at_s| now_s - at_s < REPLAY_S);
+        let is_recent = |at_s: Option<i64>| at_s.is_some_and(|at_s| now_s - at_s < JOB_S);
         container.exits_cleanly = has_stayed_up
             && !container.has_ports
             && is_recent(self.clean_exit_s)
             && !is_recent(self.other_exit_s);
-        // A run is stable once it has outlasted the time between failures twice.
-        let times = self.failures_s.values();
-        let span_s = times.clone().max().zip(times.clone().min()).map_or(0, |(last, first)| last - first);
-        if container.state == "running"
-            && times.len() >= FAILURES_MIN
-            && now_s - container.started_s as i64 >= (2 * span_s / (times.len() as i64 - 1)).max(60)
-        {
+        let run_s = if container.state == "running" { now_s - container.started_s as i64 } else { 0 };
+        if is_stable(run_s, self.failures_s.values()) {
             self.good_s = container.started_s as i64;
+        }
+        if is_stable(run_s, self.replacements_s.iter()) {
+            self.replacements_s.clear();
+        }
+        if container.health.is_empty() && self.recent_replacements(now_s) >= FAILURES_MIN {
+            container.health = "unknown".into();
         }
         self.stop_s.max(self.unit_stop_s.filter(|_| !container.was_oom_killed))
     }
+}
+
+/// Whether a run has outlasted the time between the failures of a loop twice.
+fn is_stable<'a>(run_s: i64, times_s: impl ExactSizeIterator<Item = &'a i64> + Clone) -> bool {
+    let count = times_s.len();
+    let span_s = times_s.clone().max().zip(times_s.min()).map_or(0, |(last, first)| last - first);
+    count >= FAILURES_MIN && run_s >= (2 * span_s / (count as i64 - 1)).max(60)
 }
 
 #[cfg(test)]
@@ -333,7 +403,8 @@ mod tests {
             ("died cleanup cleanup", 100, false),
             ("died cleanup", 100, true),
             ("died cleanup died cleanup", 100, true),
-            ("died cleanup cleanup", 4_000, true),
+            ("died cleanup cleanup", 4_000, false),
+            ("died cleanup cleanup", 6_000, true),
         ] {
             let mut events = Events { since_s: Some(0), ..Events::default() };
             for _ in 0..2 {
@@ -361,8 +432,80 @@ mod tests {
         }
     }
 
+    // Recorded with Podman 4.3.1, in milliseconds after the end.
+    const SIGKILL: &str = "die@0 cleanup@29 remove@1034";
+    const SIGKILL_WITH_RM: &str = "die@0 remove@41";
+    const SIGKILL_THEN_STOP: &str = "die@0 cleanup@83 cleanup@657 remove@1218";
+    const FORCED_REMOVAL: &str = "die@0 remove@42";
+    const API_REMOVAL: &str = "die@0 cleanup@36 remove@40";
+    const API_STOP: &str = "die@0 cleanup@35 cleanup@96";
+    const API_KILL: &str = "kill@-42 die@0 cleanup@149";
+
+    fn play(events: &mut Events, sequence: &str, end_s: i64) {
+        for (action, after_ms) in sequence.split(' ').map(|it| it.split_once('@').unwrap()) {
+            events.add(&of_podman(action, end_s, "137", end_s * 1_000 + after_ms.parse::<i64>().unwrap()));
+        }
+    }
+
+    /// Replaces the container `pause_s` after each end. Checks `loop` or the health, once the last has run for `run_s`.
+    fn check_replacements(sequence: &str, ends_s: &[i64], pause_s: i64, run_s: i64, expect: &str) {
+        let (mut events, started_s) = (Events::default(), ends_s[ends_s.len() - 1] + pause_s);
+        for replays in 0..2 {
+            for &end_s in ends_s {
+                play(&mut events, sequence, end_s);
+                play(&mut events, "create@0", end_s + pause_s);
+            }
+            let web = Container {
+                name: "web".into(),
+                state: "running".into(),
+                started_s: started_s as f64,
+                ..Container::default()
+            };
+            let mut found = Found { containers: vec![web], ..Found::default() };
+            found.host_kills.update("oom_kill 7", started_s + run_s);
+            events.apply(&mut found, started_s + run_s);
+            let result = if found.loops.is_empty() { found.containers[0].health.as_str() } else { "loop" };
+            assert_eq!(result, expect, "{sequence} {ends_s:?} {run_s} {replays}");
+        }
+    }
+
     #[test]
-    fn podmans_sigkills_are_a_loop_only_with_oom_kills() {
+    fn sigkills_that_persist_are_a_loop_until_a_container_stays_up() {
+        for sequence in [SIGKILL, SIGKILL_WITH_RM, SIGKILL_THEN_STOP] {
+            for period_s in [3, 40, 280] {
+                let ends_s = [1, 2, 3, 4, 5, 6].map(|count| count * period_s);
+                check_replacements(sequence, &ends_s[..5], 2, 1, "unknown");
+                check_replacements(sequence, &ends_s, 2, 1, "loop");
+                check_replacements(sequence, &ends_s, 2, 60 + 2 * period_s, "");
+            }
+        }
+    }
+
+    #[test]
+    fn deployments_and_regular_stops_are_no_loop() {
+        for sequence in [FORCED_REMOVAL, API_REMOVAL, API_STOP] {
+            check_replacements(sequence, &[10, 20, 30], 1, 1, "unknown");
+            check_replacements(sequence, &[10, 20, 30], 1, 60, "");
+            check_replacements(sequence, &[10, 20, 30, 210, 220, 230], 1, 1, "unknown");
+        }
+        for (sequence, pause_s) in [(API_STOP, 60), (API_KILL, 1)] {
+            check_replacements(sequence, &[100, 200, 300, 400, 500, 600], pause_s, 1, "");
+        }
+    }
+
+    #[test]
+    fn a_stop_through_the_api_is_no_failure_even_if_its_cleanup_is_slow() {
+        for (sequence, expect) in
+            [(API_STOP, false), ("die@0 cleanup@8000 cleanup@8060", false), ("die@0 cleanup@29", true)]
+        {
+            let mut events = Events { since_s: Some(0), ..Events::default() };
+            play(&mut events, sequence, 10);
+            assert_eq!(poll(&mut events, failed(10), 20).is_dead, expect, "{sequence}");
+        }
+    }
+
+    #[test]
+    fn three_of_podmans_sigkills_are_enough_with_oom_kills() {
         for (code, vmstat, loops) in
             [("137", "oom_kill 0", 0), ("137", "oom_kill 3", 1), ("1", "oom_kill 0", 1)]
         {

@@ -7,8 +7,6 @@ const DELAY_S: i64 = 2;
 
 #[derive(Clone, Default)]
 pub(super) struct HostKills {
-    /// The first count, and its time.
-    first: Option<(u64, i64)>,
     /// The last count, and its time.
     last: Option<(u64, i64)>,
     /// The latest interval in which the count rose.
@@ -26,12 +24,6 @@ impl HostKills {
             self.latest_s = Some(joined.map_or(before_s, |latest| *latest.start())..=now_s + DELAY_S);
         }
         self.last = count.map(|count| (count, now_s));
-        self.first = self.first.or(self.last);
-    }
-
-    /// As [`HostKills::includes`], but the kills before the agent's start may have been at any time.
-    pub(super) fn may_include(&self, at_s: i64) -> bool {
-        self.includes(at_s) || self.first.is_some_and(|(count, first_s)| count > 0 && at_s < first_s)
     }
 
     /// Whether a kill can explain an end at this time.
@@ -51,6 +43,5 @@ mod tests {
             kills.update(&format!("pgfault 1\noom_kill {count}\n"), now_s);
         }
         assert_eq!([10, 20, 40, 55].map(|at_s| kills.includes(at_s)), [false, true, true, false]);
-        assert_eq!([-5, 10].map(|at_s| kills.may_include(at_s)), [true, false]);
     }
 }
