@@ -30,22 +30,32 @@ const STORM_EVERY: Duration = Duration::from_secs(5);
 #[derive(Clone, Debug, clap::Args)]
 #[group(id = "memory")]
 pub struct Flags {
-    /// Minutes of process churn in `--part memory`.
-    #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(4..=10_080))]
+    /// Minutes of process churn in `--part memory`; 0 skips it.
+    #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(0..=10_080))]
     memory_minutes: u64,
-    /// Minutes of each storm in `--part memory`, before the restart.
-    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(3..=1_440))]
+    /// Minutes of each storm in `--part memory`, before the restart; 0 skips them.
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(0..=1_440))]
     memory_storm_minutes: u64,
 }
 
 /// Runs the process churn, and then both storms.
 pub async fn measure(flags: &Flags, programs: &Programs) -> anyhow::Result<Vec<Figure>> {
     let Flags { memory_minutes, memory_storm_minutes } = *flags;
-    let mut figures = process_churn(programs, memory_minutes).await?;
+    ensure!(!(1..4).contains(&memory_minutes), "--memory-minutes is {memory_minutes}: use 0, or at least 4");
+    ensure!(
+        !(1..3).contains(&memory_storm_minutes),
+        "--memory-storm-minutes is {memory_storm_minutes}: use 0, or at least 3"
+    );
+    ensure!(memory_minutes + memory_storm_minutes > 0, "both loads of --part memory are skipped");
+    let mut figures =
+        if memory_minutes > 0 { process_churn(programs, memory_minutes).await? } else { Vec::new() };
     for (is_scraped, peak_name, page_name) in [
         (true, "memory.storm_peak_mib", "memory.storm_page_ms"),
         (false, "memory.textfile_storm_peak_mib", "memory.textfile_storm_page_ms"),
     ] {
+        if memory_storm_minutes == 0 {
+            break;
+        }
         let (peak, page) = storm(programs, is_scraped, memory_storm_minutes).await?;
         println!("{peak_name}: {peak:.1}, paged in {page:?}");
         figures.extend([

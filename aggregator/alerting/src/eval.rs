@@ -282,6 +282,11 @@ impl InputTrackingSource<'_> {
     fn drop_outdated(&self, selection: &Selection, read: &mut Vec<SourceSeries>) {
         let EvalContext { world, store, .. } = self.context;
         let writer = Owner::Writer(Writer::own().id());
+        if store.has_many_ended(writer.id())
+            && !read.iter().any(|(labels, _)| health_series::is_outdated(&world.snapshot, labels))
+        {
+            return;
+        }
         let stored = Selector::from(selection.clone()).select(store, writer);
         let stored = stored.iter().map(|(_, spec)| LabelSet::new(seen(writer, spec)));
         let outdated: HashSet<LabelSet> =

@@ -154,6 +154,21 @@ impl Selector {
         self.search(store, owner, &|spec| self.matches_series(owner, spec))
     }
 
+    /// Like `select`, but may skip ended series that have no samples in a scope. It may read block indexes.
+    pub fn select_within<'a>(
+        &self,
+        store: &dyn Select,
+        owner: impl Into<Owner<'a>>,
+        scope: Scope,
+    ) -> Vec<(SeriesId, SeriesSpec)> {
+        let owner: Owner<'a> = owner.into();
+        if store.has_many_ended(owner.id()) {
+            self.clone().within(scope).select_while(store, owner, &|| true)
+        } else {
+            self.select(store, owner)
+        }
+    }
+
     /// Like `select`, but polls `may_go_on` for each series and stops when it returns false.
     pub fn select_while<'a>(
         &self,

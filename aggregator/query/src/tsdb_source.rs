@@ -183,7 +183,16 @@ impl TsdbSource<'_> {
             budget.fetch()?;
         }
         let (mut all, mut done) = (Vec::new(), Ok(()));
-        selector.each(self.store, self.members_for(selector), |member, found| {
+        let members = self.members_for(selector);
+        if members.iter().any(|member| self.store.has_many_ended(member.id)) {
+            budget.fetch()?;
+            for member in members.iter().filter(|member| selector.may_match(*member)) {
+                let found = selector.select_within(self.store, member, scope_of(span_ms));
+                self.add((Owner::Node(member), &found), span_ms, &mut all, budget)?;
+            }
+            return Ok(all);
+        }
+        selector.each(self.store, members, |member, found| {
             if done.is_ok() {
                 done = self.add((Owner::Node(member), found), span_ms, &mut all, budget);
             }

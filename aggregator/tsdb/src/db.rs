@@ -82,7 +82,7 @@ impl Db {
         self.attachment.get_or_init(|| Box::new(attachment));
     }
 
-    /// The number of ended series in memory, for each node and writer that has any.
+    /// The number of ended series, for each node and writer that has any.
     pub fn ended_series(&self) -> Vec<(NodeId, usize)> {
         let counts = crate::engine::all(&self.nodes).into_iter().map(|head| {
             let head = head.lock().unwrap_or_else(PoisonError::into_inner);
@@ -91,15 +91,21 @@ impl Db {
         counts.filter(|(_, count)| *count > 0).collect()
     }
 
+    /// The memory that ended series take, in bytes. The cache of their files has its own budget.
+    pub fn ended_series_bytes(&self) -> usize {
+        let heads = crate::engine::all(&self.nodes).into_iter();
+        heads.map(|head| head.lock().unwrap_or_else(PoisonError::into_inner).dictionary.archive_bytes()).sum()
+    }
+
     /// The highest ID of a node that has series.
     pub fn last_node(&self) -> Option<NodeId> {
         let nodes = self.nodes.read().unwrap_or_else(PoisonError::into_inner);
         nodes.keys().map(|node| node.0).filter(|id| *id > 0).max().map(NodeId)
     }
 
-    /// Chunks that could not be read since the start.
+    /// Chunks and pages of ended series that could not be read since the start.
     pub fn damaged(&self) -> u64 {
-        self.engine.as_ref().map_or(0, |engine| engine.blocks.damaged())
+        self.engine.as_ref().map_or(0, |engine| engine.blocks.damaged() + engine.spill.failed_reads())
     }
 
     /// What retention has deleted since the start, and up to when it has ever deleted.
@@ -126,7 +132,7 @@ impl Db {
         let engine = self.engine.as_ref()?;
         let usage = engine.usage();
         let blocks = engine.blocks.all();
-        let beside = usage.wal_bytes + usage.scratch_bytes + engine.reserve.bytes();
+        let beside = usage.wal_bytes + usage.scratch_bytes + engine.spill.bytes() + engine.reserve.bytes();
         Some(DiskStatus {
             files: blocks.len() as u64,
             bytes: blocks.iter().fold(beside, |bytes, block| bytes + block.size()),

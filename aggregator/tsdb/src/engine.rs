@@ -24,6 +24,7 @@ use crate::maintenance::disk_reserve::{Reserve, is_full};
 use crate::maintenance::retention::Deletions;
 use crate::maintenance::seal;
 use crate::maintenance::verify::Verify;
+use crate::series::dictionary::spill::Spill;
 use crate::snapshot::Snapshot;
 use crate::wal::buffer::{FileNumber, Log};
 use crate::wal::ledgers::Ledgers;
@@ -35,10 +36,8 @@ use quorate_common::clock::Clock;
 use quorate_common::error::chain;
 use quorate_common::journal::JournalError;
 use quorate_common::model::node::NodeId;
-use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::BootTime;
 use quorate_common::rng::Rng;
-use std::collections::HashMap;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -83,6 +82,7 @@ pub(crate) struct Engine {
     deletions: Mutex<Deletions>,
     pub(super) reserve: Reserve,
     pub(super) scratch: Mutex<Scratch>,
+    pub(super) spill: Arc<Spill>,
     /// Failed reads of scratch files.
     pub(super) unread_scratch: Arc<AtomicU64>,
     pub(super) is_stalled: AtomicBool,
@@ -98,12 +98,13 @@ pub(crate) struct Parts {
     pub clock: Arc<dyn Clock>,
     pub rng: Box<dyn Rng>,
     pub reserve: Reserve,
+    pub spill: Arc<Spill>,
 }
 
 impl Engine {
     /// Assembles an engine.
     pub(crate) fn new(config: Config, parts: Parts) -> Engine {
-        let Parts { log, blocks, durable, writer, clock, rng, reserve } = parts;
+        let Parts { log, blocks, durable, writer, clock, rng, reserve, spill } = parts;
         let upkeep = Mutex::new(Upkeep::new(rng));
         let commits = watch::Sender::new(Commits::default());
         let deletions = Mutex::default();
@@ -124,6 +125,7 @@ impl Engine {
             deletions,
             reserve,
             scratch,
+            spill,
             unread_scratch,
             is_stalled: AtomicBool::default(),
             last_usage: Mutex::default(),
@@ -292,8 +294,7 @@ impl Engine {
                 (history.node(), segments, piles, ids, history.dictionary.view())
             };
             // Decoding many ended series under the lock would delay the node's heartbeats.
-            let specs: HashMap<SeriesId, SeriesSpec> =
-                ids.into_iter().filter_map(move |id| Some((id, view.get(id)?))).collect();
+            let specs = view.into_sort_keys(ids);
             let loaded =
                 segments.iter().map(Segment::load).collect::<io::Result<Vec<_>>>().map_err(|source| {
                     JournalError::Disk { what: READ_SCRATCH, path: self.blocks.directory.clone(), source }
@@ -327,7 +328,7 @@ impl Engine {
 
     /// Disk usage excluding blocks.
     pub(super) fn beside(&self) -> u64 {
-        let scratch = self.scratch().bytes();
+        let scratch = self.scratch().bytes() + self.spill.bytes();
         self.writer().bytes().saturating_add(self.reserve.bytes()).saturating_add(scratch)
     }
 

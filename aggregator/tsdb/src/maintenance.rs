@@ -44,6 +44,9 @@ const GRACE: Duration = Duration::from_secs(30);
 const LATE_MAX: Duration = Duration::from_secs(3_600);
 /// Limit on unsealed late data across all windows. It occupies memory, also after a restart.
 const LATE_BYTES_MAX: usize = 64 << 20;
+/// A window is sealed early once its refused columns would take this much memory at a restart, which replays them.
+const REFUSED_BYTES_MAX: usize = if cfg!(test) { 256 << 10 } else { 512 << 20 };
+const REFUSED_COLUMN_BYTES: usize = 64;
 /// Data that is not in the WAL is dropped after this long.
 const UNLOGGED_MAX: Duration = Duration::from_secs(15 * 60);
 /// The same for the series of services, which are few and have no other copy.
@@ -127,6 +130,9 @@ impl Engine {
         for history in all(nodes) {
             Head::tidy_series(&history, now.wall, is_periodic);
         }
+        if is_periodic {
+            self.spill_ended(nodes, self.spill.resident_bytes_max);
+        }
         if is_due(upkeep.named_at, now, NAMES_EVERY) {
             match self.rewrite_names(nodes) {
                 Ok(()) => upkeep.named_at = Some(now.boot),
@@ -144,10 +150,11 @@ impl Engine {
     /// The windows that are to be sealed now, oldest first.
     fn due(&self, upkeep: &mut Upkeep, nodes: &Nodes, now: Now) -> Vec<Span> {
         let mut frames: BTreeMap<Span, usize> = BTreeMap::new();
-        let mut backfilled = HashSet::new();
+        let (mut backfilled, mut refused) = (HashSet::new(), BTreeMap::<Span, usize>::new());
         for history in all(nodes) {
             let history = history.lock().unwrap_or_else(PoisonError::into_inner);
             backfilled.extend(history.piles.backfilled());
+            history.refused().for_each(|(span, count)| *refused.entry(span).or_default() += count);
             history.spans().for_each(|(span, count)| *frames.entry(span).or_default() += count);
         }
         let over = |span: Span| span.end().0.saturating_add(GRACE.as_nanos() as i64) <= now.wall.0;
@@ -177,6 +184,11 @@ impl Engine {
             due.extend(late.extract_if(.., |(_, span)| is_idle(span)).map(|(_, span)| span));
         }
         due.extend(crowded(late));
+        let refused_max = memory::share(8, REFUSED_BYTES_MAX) / REFUSED_COLUMN_BYTES;
+        refused.retain(|span, count| {
+            *count > refused_max && span.may_seal_early() && span.start() <= now.wall && !due.contains(span)
+        });
+        due.extend(refused.into_keys());
         due
     }
 
@@ -304,7 +316,8 @@ impl Engine {
             history.dictionary.seen(kept.into_iter(), now);
             history.dictionary.records(history.node()).map(|records| framed(records.into_iter()))
         });
-        Ok(writer.rewrite_names(parts)?)
+        let failed = self.spill.failed_reads();
+        Ok(writer.rewrite_names(parts, || self.spill.failed_reads() == failed)?)
     }
 }
 

@@ -43,6 +43,11 @@ impl Span {
         WallTime(self.start_s.saturating_add(length_s(self.window)).saturating_mul(SECOND))
     }
 
+    /// Whether its blocks may be written before it ends.
+    pub(crate) fn may_seal_early(self) -> bool {
+        self.window != Window::Short && !self.is_compacted
+    }
+
     /// The file name stem, with prefix `what`.
     pub fn stem(self, what: &str) -> String {
         let window: &dyn Display = if self.is_compacted { &COMPACTED } else { &self.window };

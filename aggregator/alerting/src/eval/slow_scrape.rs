@@ -10,6 +10,7 @@ use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::WallTime;
 use quorate_promql::{LabelSet, Query};
 use quorate_query::selector::{Owner, Selector};
+use quorate_query::tsdb_source::scope_of;
 use quorate_rules::Rule;
 use quorate_tsdb::SeriesId;
 use std::collections::HashMap;
@@ -70,8 +71,7 @@ pub(super) fn awaiting_agents<'a>(
             continue;
         }
         let selectors = query.selections().into_iter().map(|(selection, _)| Selector::from(selection));
-        let mut found: Vec<_> =
-            selectors.flat_map(|selector| selector.select(context.store, owner)).collect();
+        let mut found: Vec<_> = selectors.flat_map(|selector| recent(context, &selector, owner)).collect();
         found.retain(|(_, spec)| targets.intervals.iter().any(|(_, other)| is_same_target(spec, other)));
         for &alert in lists.into_iter().flatten().flatten() {
             let behind = found.iter().filter(|(_, spec)| is_behind(owner, spec, alert));
@@ -86,7 +86,7 @@ pub(super) fn awaiting_agents<'a>(
 
 impl<'a> SlowTargets<'a> {
     pub(super) fn of(context: EvalContext<'a>, owner: Owner<'_>) -> SlowTargets<'a> {
-        let intervals = INTERVAL.iter().flat_map(|selector| selector.select(context.store, owner)).collect();
+        let intervals = INTERVAL.iter().flat_map(|selector| recent(context, selector, owner)).collect();
         SlowTargets { context, owner: owner.id(), intervals }
     }
 
@@ -113,6 +113,10 @@ impl<'a> SlowTargets<'a> {
         let at = |ms: i64| WallTime(ms.saturating_mul(1_000_000));
         (at(self.context.at_ms - LOOKBACK_MS), at(self.context.at_ms))
     }
+}
+
+fn recent(context: EvalContext<'_>, selector: &Selector, owner: Owner<'_>) -> Vec<(SeriesId, SeriesSpec)> {
+    selector.select_within(context.store, owner, scope_of((context.at_ms - LOOKBACK_MS, context.at_ms)))
 }
 
 fn is_same_target(one: &SeriesSpec, other: &SeriesSpec) -> bool {

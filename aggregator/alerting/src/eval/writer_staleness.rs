@@ -19,8 +19,8 @@ use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::WallTime;
 use quorate_promql::{LabelSet, Options, Query, Sample};
 use quorate_query::selector::{Owner, Selector, owners, value_of};
-use quorate_tsdb::SeriesId;
 use quorate_tsdb::owner::Writer;
+use quorate_tsdb::{Scope, Search, SeriesId};
 use std::cell::LazyCell;
 use std::collections::{HashMap, HashSet};
 
@@ -52,7 +52,7 @@ pub fn written(
     let targets = LazyCell::new(|| SlowTargets::of(context, Owner::Writer(scrape)));
     for selector in query.selections().into_iter().map(|(selection, _)| Selector::from(selection)) {
         for writer in owners(&[], context.store).filter(|writer| !own.contains(&writer.id())) {
-            let found = selector.select(context.store, writer);
+            let found = candidates(context, &selector, writer, &over);
             for alert in &over {
                 let behind = found.iter().filter(|(_, spec)| is_behind(writer, spec, alert));
                 let (behind, specs): (Vec<SeriesId>, Vec<_>) = behind.map(|(id, spec)| (*id, spec)).unzip();
@@ -72,6 +72,34 @@ pub fn written(
     }
     traces.extend(awaiting_agents(context, query, &evaluation.inputs, over));
     traces
+}
+
+/// A writer's series that may be behind some alerts. Older ones are searched only for alerts without a recent one.
+fn candidates(
+    context: EvalContext<'_>,
+    selector: &Selector,
+    writer: Owner<'_>,
+    alerts: &[&LabelSet],
+) -> Vec<(SeriesId, SeriesSpec)> {
+    let (store, (from, to)) = (context.store, lookback(context));
+    let mut found = selector.select_within(store, writer, Scope::all(from, to));
+    // The samples of a slow scrape job are further apart than the lookback.
+    let is_scraper = writer.id() == Writer::local(Writer::SCRAPE).id();
+    let lacks_series =
+        |alert: &&LabelSet| is_scraper || !found.iter().any(|(_, spec)| is_behind(writer, spec, alert));
+    if store.has_many_ended(writer.id()) && alerts.iter().any(lacks_series) {
+        found.clear();
+        let search = Search { name: selector.selection().metric(), ..Search::default() };
+        store.search(writer.id(), search, &mut |id, spec| {
+            if selector.matches_series(writer, spec)
+                && alerts.iter().any(|alert| is_behind(writer, spec, alert))
+            {
+                found.push((id, spec.clone()));
+            }
+            true
+        });
+    }
+    found
 }
 
 /// Whether a series can be an input of an alert: their labels do not conflict.

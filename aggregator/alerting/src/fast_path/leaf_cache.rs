@@ -195,6 +195,7 @@ impl LeafCache {
         let has_series = |term: &Term| term.is_active && term.selector.has_any(context.store, member);
         if !self.nodes.contains_key(&member.id)
             && self.terms.len() <= SEARCHED_LEAVES_MAX
+            && !context.store.has_many_ended(member.id)
             && !self.terms.iter().any(has_series)
         {
             return Some(true);
@@ -204,7 +205,7 @@ impl LeafCache {
             Node { state, labels: Vec::new(), label_bytes: 0, memory: self.pool.reservation() }
         });
         if node.state.update(&self.terms, member, context.store, context.at_ms)? == Update::Reloaded {
-            node.build_labels(&self.terms, member, context.store);
+            node.build_labels(&self.terms, member, context.store, context.at_ms);
         }
         let is_kept = node.memory.resize(node.state.bytes() + node.label_bytes);
         for ((part, window), labels) in node.state.parts().zip(&node.labels) {
@@ -226,9 +227,9 @@ impl LeafCache {
 
 impl Node {
     /// Builds the labels of the series that have samples or may get some. Many of a node's series may have ended.
-    fn build_labels(&mut self, terms: &[Term], member: &Member, store: &dyn Select) {
+    fn build_labels(&mut self, terms: &[Term], member: &Member, store: &dyn Select, at_ms: i64) {
         let active = terms.iter().filter(|term| term.is_active);
-        let specs: HashMap<_, _> = active.flat_map(|term| term.selector.select(store, member)).collect();
+        let specs: HashMap<_, _> = active.flat_map(|term| term.select(store, member, at_ms)).collect();
         self.labels.clear();
         for (part, window) in self.state.parts() {
             let all = window.view((i64::MIN, i64::MAX));

@@ -88,7 +88,8 @@ impl NodeState {
             layout.columns.iter().skip(std::mem::replace(&mut self.columns, layout.columns.len()));
         let has_ended = self.plan.parts.iter().any(|part| part.group.is_none());
         let may_have_missed = has_ended && added.any(|column| column.id.is_none());
-        let is_same = !may_have_missed && Plan::new(terms, &self.member, store, &layout) == *self.plan;
+        let is_same =
+            !may_have_missed && Plan::new(terms, &self.member, store, &layout, self.at_ms) == *self.plan;
         if is_same {
             self.collector.accept(layout.shape);
         }
@@ -97,7 +98,7 @@ impl NodeState {
 
     fn read(&mut self, terms: &[Term], store: &dyn Select, at_ms: i64) -> Option<()> {
         let layout = self.subscribe(store)?;
-        self.plan = Arc::new(Plan::new(terms, &self.member, store, &layout));
+        self.plan = Arc::new(Plan::new(terms, &self.member, store, &layout, at_ms));
         self.columns = layout.columns.len();
         // Subscribe before reading, so that no sample is missed. Duplicates are dropped.
         self.collector.begin(self.plan.clone(), layout.shape);

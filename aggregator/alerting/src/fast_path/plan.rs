@@ -2,10 +2,12 @@
 
 use quorate_common::cell::{GroupId, Index};
 use quorate_common::model::node::Member;
-use quorate_common::model::series::CellForm;
+use quorate_common::model::series::{CellForm, SeriesSpec};
+use quorate_common::model::time::WallTime;
 use quorate_promql::SeriesReduction;
-use quorate_query::selector::Selector;
-use quorate_tsdb::{Select, SeriesId, SessionLayout};
+use quorate_query::selector::{Owner, Selector};
+use quorate_query::tsdb_source::begin_of;
+use quorate_tsdb::{Scope, Select, SeriesId, SessionLayout};
 use std::collections::{BTreeMap, HashMap};
 
 /// Which samples of a series are retained. Each variant also serves those before it.
@@ -57,6 +59,19 @@ pub(crate) struct Term {
     pub is_active: bool,
 }
 
+impl Term {
+    /// An owner's matching series, without most of those that ended before the range at `at_ms`.
+    pub(crate) fn select<'a>(
+        &self,
+        store: &dyn Select,
+        owner: impl Into<Owner<'a>>,
+        at_ms: i64,
+    ) -> Vec<(SeriesId, SeriesSpec)> {
+        let from = begin_of(at_ms.saturating_sub(self.retention.back_ms));
+        self.selector.select_within(store, owner, Scope::all(from, WallTime(i64::MAX)))
+    }
+}
+
 /// A series in a sample window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Column {
@@ -97,12 +112,18 @@ pub(crate) struct Plan {
 
 impl Plan {
     /// Plans for a node with the given frame layout.
-    pub(crate) fn new(terms: &[Term], member: &Member, store: &dyn Select, layout: &SessionLayout) -> Plan {
+    pub(crate) fn new(
+        terms: &[Term],
+        member: &Member,
+        store: &dyn Select,
+        layout: &SessionLayout,
+        at_ms: i64,
+    ) -> Plan {
         let mut selected = Vec::new();
         let mut retentions: HashMap<SeriesId, Retention> = HashMap::new();
         let is_needed = |(_, term): &(usize, &Term)| term.is_active && term.selector.may_match(member);
         for (place, term) in terms.iter().enumerate().filter(is_needed) {
-            for (id, _) in term.selector.select(store, member) {
+            for (id, _) in term.select(store, member, at_ms) {
                 let retention = retentions.entry(id).or_default();
                 *retention = retention.union(term.retention);
                 selected.push((place, id));
@@ -141,5 +162,32 @@ impl Plan {
     pub(crate) fn bytes(&self) -> usize {
         let bytes = |part: &Part| size_of::<Part>() + size_of_val(&*part.columns) + size_of_val(&*part.picks);
         self.parts.iter().map(bytes).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_common::model::label::Labels;
+    use quorate_common::model::node::NodeId;
+    use quorate_common::model::series::SeriesClass;
+    use quorate_promql::cell::STALE;
+    use quorate_tsdb::db::Db;
+    use quorate_tsdb::owner::series;
+    use quorate_tsdb::{Append, Sample, UnframedSample};
+
+    #[test]
+    fn a_term_skips_series_that_ended_before_its_range() {
+        let (store, writer) = (Db::default(), NodeId(-1));
+        let ended = |n: u32| {
+            let id = store.intern(writer, &series("m".into(), Labels::new([("n", n.to_string())]).unwrap()));
+            UnframedSample { id, sample: Sample { at: begin_of(100_000), value: STALE } }
+        };
+        store.put(writer, SeriesClass::Other, &(0..5_000).map(ended).collect::<Vec<_>>());
+        let retention = Retention { back_ms: 60_000, keep: Keep::All };
+        let term = Term { selector: Selector::parse("m").unwrap(), retention, is_active: true };
+        let count = |at_ms: i64| term.select(&store, Owner::Writer(writer), at_ms).len();
+        assert_eq!(count(150_000), 5_000);
+        assert!(count(170_000) < 2_100);
     }
 }

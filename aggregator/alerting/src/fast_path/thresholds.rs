@@ -86,7 +86,13 @@ impl Thresholds {
         for writer in owners(&[], store) {
             for (threshold, term) in self.thresholds.iter().zip(&self.terms) {
                 if let Some(is_prompt) = is_prompt.get_mut(threshold.rule).filter(|is_prompt| **is_prompt) {
-                    *is_prompt = !term.selector.has_any(store, writer);
+                    // Ruling out every ended series by its labels would take longer as they accumulate.
+                    *is_prompt = match term.selector.selection().name.as_deref() {
+                        Some(name) if store.has_many_ended(writer.id()) => {
+                            !store.any(writer.id(), (name, &[]), &|_| true)
+                        }
+                        _ => !term.selector.has_any(store, writer),
+                    };
                 }
             }
         }
@@ -165,7 +171,7 @@ impl Thresholds {
         let node = self.nodes.entry(member.id).or_insert_with(new);
         if node.state.update(&self.terms, member, context.store, context.at_ms)? == Update::Reloaded {
             let all = self.thresholds.iter().zip(&self.terms);
-            let twins = all.filter(|(_, term)| has_twins(&term.selector, member, context.store));
+            let twins = all.filter(|(_, term)| has_twins(term, member, context));
             node.twins = twins.map(|(threshold, _)| threshold.rule).collect();
         }
         Some(node.state.bytes())
@@ -203,7 +209,8 @@ impl Thresholds {
     ) {
         for (place, threshold) in self.of_rule(rule) {
             let Some(term) = self.terms.get(place) else { continue };
-            let specs: HashMap<_, _> = term.selector.select(context.store, member).into_iter().collect();
+            let specs: HashMap<_, _> =
+                term.select(context.store, member, context.at_ms).into_iter().collect();
             for (part, window) in node.parts() {
                 let view = window.view((context.at_ms.saturating_sub(term.retention.back_ms), context.at_ms));
                 let from = part.picks.partition_point(|pick| pick.term < place);
@@ -233,7 +240,7 @@ impl Threshold {
     }
 }
 
-fn has_twins(selector: &Selector, member: &Member, store: &dyn Select) -> bool {
-    let (found, mut labels) = (selector.select(store, member), HashSet::new());
+fn has_twins(term: &Term, member: &Member, context: EvalContext<'_>) -> bool {
+    let (found, mut labels) = (term.select(context.store, member, context.at_ms), HashSet::new());
     found.len() > 1 && !found.iter().all(|(_, spec)| labels.insert(LabelSet::new(seen(member, spec))))
 }

@@ -57,7 +57,7 @@ impl WriterState {
 
     /// Appends the collected samples and selects new series. Returns `None` if the store does not support observers.
     pub(crate) fn update(&mut self, terms: &[Term], store: &dyn Select, at_ms: i64) -> Option<()> {
-        let collected = self.collector.take();
+        let (collected, owner) = (self.collector.take(), Owner::Writer(self.id));
         self.buffer_bytes = size_of_val(&*collected.samples);
         if self.at_ms.replace(at_ms).is_none_or(|before| at_ms < before) || collected.is_lost {
             // Subscribe before selecting, so that no series is missed.
@@ -65,15 +65,37 @@ impl WriterState {
             let observer: Arc<dyn Observer> = self.collector.clone();
             store.listen(self.id, &observer)?;
             self.series.clear();
-            self.select(terms, store, &|_| true);
+            self.select(terms, |term| term.select(store, owner, at_ms), &|_| true);
             return Some(());
         }
         let mut new: HashSet<SeriesId> = collected.new.into_iter().collect();
         self.append(collected.samples, at_ms, &mut new);
-        if !new.is_empty() {
-            self.select(terms, store, &|id| new.contains(&id));
+        if new.is_empty() {
+            return Some(());
+        }
+        if store.has_many_ended(self.id) {
+            self.add_by_id(terms, store, new);
+        } else {
+            self.select(terms, |term| term.selector.select(store, owner), &|id| new.contains(&id));
         }
         Some(())
+    }
+
+    /// Adds the matching series of `new`. A search by time would skip one with only old samples, and the collector
+    /// reports each series only once.
+    fn add_by_id(&mut self, terms: &[Term], store: &dyn Select, mut new: HashSet<SeriesId>) {
+        let (known, owner) = (std::mem::take(&mut self.series), Owner::Writer(self.id));
+        new.retain(|id| known.binary_search_by_key(id, |series| series.id).is_err());
+        let specs: Vec<_> = new.into_iter().flat_map(|id| store.series_from(owner.id(), id, 1).0).collect();
+        self.select(
+            terms,
+            |term| {
+                specs.iter().filter(|(_, spec)| term.selector.matches_series(owner, spec)).cloned().collect()
+            },
+            &|_| true,
+        );
+        self.series.extend(known);
+        self.series.sort_by_key(|series| series.id);
     }
 
     /// Appends samples. Adds the series that were dropped since their collection to `new`.
@@ -94,11 +116,15 @@ impl WriterState {
     }
 
     /// Adds the selected series that are new, and drops those that the store no longer has.
-    fn select(&mut self, terms: &[Term], store: &dyn Select, is_new: &dyn Fn(SeriesId) -> bool) {
+    fn select(
+        &mut self,
+        terms: &[Term],
+        find: impl Fn(&Term) -> Vec<(SeriesId, SeriesSpec)>,
+        is_new: &dyn Fn(SeriesId) -> bool,
+    ) {
         let mut selected = Vec::new();
         for (place, term) in terms.iter().enumerate().filter(|(_, term)| term.is_active) {
-            let found = term.selector.select(store, Owner::Writer(self.id));
-            selected.extend(found.into_iter().map(|(id, spec)| (id, place, term.retention, spec)));
+            selected.extend(find(term).into_iter().map(|(id, spec)| (id, place, term.retention, spec)));
         }
         selected.sort_by_key(|(id, ..)| *id);
         let mut before = std::mem::take(&mut self.series).into_iter().peekable();

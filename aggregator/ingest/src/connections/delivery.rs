@@ -12,6 +12,7 @@ mod fence;
 mod frame;
 mod offset;
 
+pub(crate) use churn::ChurnBudget;
 pub use churn::ChurnRefusal;
 pub use frame::{Arrival, Content, FrameCounts};
 
@@ -62,7 +63,7 @@ pub struct Delivery {
     node: NodeId,
     store: Arc<dyn Append>,
     inner: Mutex<Inner>,
-    churn: [Mutex<churn::ChurnBudget>; 2],
+    churn: [Mutex<ChurnBudget>; 2],
 }
 
 impl fmt::Debug for Delivery {

@@ -14,8 +14,9 @@ pub use outcome::Outcome;
 
 use super::active_series::{ActiveSeries, NEVER};
 use super::batch::{Batch, SeriesKey};
+use crate::connections::delivery::ChurnBudget;
 use quorate_common::model::series::SeriesSpec;
-use quorate_common::model::time::WallTime;
+use quorate_common::model::time::{BootTime, WallTime};
 use quorate_common::words;
 use quorate_promql::cell::is_stale;
 use quorate_query::selector::text_of;
@@ -99,6 +100,7 @@ struct WriterState {
     series: ActiveSeries,
     /// The series that its native histograms were converted to.
     histograms: ActiveSeries,
+    churn: ChurnBudget,
     /// When rejections were last logged.
     logged: Option<WallTime>,
     total: Outcome,
@@ -114,6 +116,8 @@ struct Account<'a> {
 struct Admission<'a> {
     writer: &'a Writer,
     active: &'a mut ActiveSeries,
+    /// `None` for a native histogram, which is charged as a whole.
+    churn: Option<&'a mut ChurnBudget>,
     admitted: &'a mut Vec<UnframedSample>,
     outcome: &'a mut Outcome,
 }
@@ -154,7 +158,8 @@ impl Intake {
         let state = self.state_of(writer);
         let mut state = lock(&state);
         state.evict_idle(settings.now);
-        let active = if is_histogram { &mut state.histograms } else { &mut state.series };
+        let WriterState { series: plain, histograms, churn, .. } = &mut *state;
+        let active = if is_histogram { histograms } else { plain };
         let (mut outcome, mut runs) = (Outcome::default(), Vec::with_capacity(series.len()));
         let (mut admitted, now) = (Vec::with_capacity(series.len()), settings.now);
         for (at, (key, samples)) in series.enumerate() {
@@ -166,7 +171,9 @@ impl Intake {
             {
                 admitted.push(UnframedSample { id, sample });
             } else {
-                let admission = Admission { writer, active, admitted: &mut admitted, outcome: &mut outcome };
+                let churn = (!is_histogram).then_some(&mut *churn);
+                let admission =
+                    Admission { writer, active, churn, admitted: &mut admitted, outcome: &mut outcome };
                 self.admit(admission, key, samples, || decode(at), settings);
             }
             runs.push((key, first..admitted.len()));
@@ -184,7 +191,7 @@ impl Intake {
     /// staleness marker frees it.
     fn admit(
         &self,
-        Admission { writer, active, admitted, outcome }: Admission<'_>,
+        Admission { writer, active, churn, admitted, outcome }: Admission<'_>,
         key: SeriesKey,
         samples: &[Sample],
         decode: impl FnOnce() -> Result<SeriesSpec, String>,
@@ -212,6 +219,12 @@ impl Intake {
         if count == 0 {
             return;
         }
+        if let Some(churn) = churn.filter(|_| has_value && known.is_none() && active.count() < series_max)
+            && let Ok(new) = &*spec
+            && let Err(why) = self.charge(writer, churn, (new, 1), WriteSettings { series_max, now })
+        {
+            return outcome.refuse(Refusal::Series, count as u64, || format!("{}: {why}", shortened(&spec)));
+        }
         let id = if has_value {
             let intern = || Some(self.store.intern(writer.id(), spec.as_ref().ok()?));
             active.admit(key, series_max, now, intern)
@@ -237,6 +250,20 @@ impl Intake {
         if is_stale(last.value) && last.at >= newest {
             active.remove(key);
         }
+    }
+
+    /// Applies the churn limit to a remote writer's series, unless the store knows it.
+    fn charge(
+        &self,
+        writer: &Writer,
+        churn: &mut ChurnBudget,
+        (spec, count): (&SeriesSpec, usize),
+        settings: WriteSettings,
+    ) -> Result<(), String> {
+        if !writer.name().starts_with("rw:") || self.store.series_id(writer.id(), spec).is_some() {
+            return Ok(());
+        }
+        churn.charge(spec, count, settings.series_max, BootTime(settings.now.0.max(0).cast_unsigned()))
     }
 
     /// Counts samples that were rejected before admission.

@@ -269,3 +269,21 @@ fn single_samples_are_admitted_as_by_the_general_path() {
     assert_eq!(once, twice);
     assert_eq!(intakes[0].writer_stats()[0].total.refused.len(), 4, "old, future, conflict and quota");
 }
+
+#[test]
+fn the_churn_limit_names_the_job_and_spares_other_series() {
+    let (intake, writer) = (Intake::new(Arc::new(Db::default())), Writer::caller("token:a"));
+    let take = |job: &str, numbers: std::ops::Range<usize>, second: i64| {
+        let short_lived = |n: usize| Incoming {
+            spec: series(format!("m{n}").into(), Labels::new([("job", job)]).unwrap()),
+            ..incoming(n, &[(second, 1.0), (second + 1, STALE)])
+        };
+        let all: Vec<_> = numbers.map(short_lived).collect();
+        intake.take(&writer, &all, WriteSettings { series_max: 5, now: WallTime(second * SECOND) })
+    };
+    let outcome = take("storm", 0..20_100, NOW_S);
+    assert_eq!((outcome.kept, outcome.refused[&Refusal::Series]), (40_000, 200));
+    assert!(outcome.first.unwrap().contains("job `storm` replaces its series too fast, over 10000 new"));
+    assert_eq!((take("storm", 0..1, NOW_S).kept, take("calm", 0..1, NOW_S).kept), (2, 2));
+    assert_eq!(take("storm", 20_000..20_100, NOW_S + 40).kept, 200);
+}

@@ -60,9 +60,12 @@ pub(crate) async fn open(
 
 /// When data was last received from a node: the stored time, or that of a later sample.
 fn newest(store: &dyn Select, node: NodeId, last: LastFrame, started: WallTime) -> LastFrame {
-    let series: Vec<SeriesId> =
-        store.find(node, &|_| true).into_iter().map(|(id, _)| id).take(SERIES_MAX).collect();
     let until = WallTime(last.at.0.saturating_add(NOTE_NS)).min(started);
+    let all = || store.find(node, &|_| true).into_iter().map(|(id, _)| id).collect();
+    let mut series: Vec<SeriesId> =
+        store.present(node, last.at, until).unwrap_or_else(all).into_iter().collect();
+    series.sort_unstable();
+    series.truncate(SERIES_MAX);
     let samples = store.samples(node, &series, last.at, until);
     let at = samples.iter().flatten().map(|sample| sample.at).fold(last.at, WallTime::max);
     LastFrame { at, ..last }

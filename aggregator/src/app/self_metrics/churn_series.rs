@@ -15,8 +15,6 @@ use std::time::Duration;
 
 /// The same interval as the aggregator's other series.
 const EVERY: Duration = Duration::from_secs(15);
-/// The typical memory of an ended series.
-const ENDED_SERIES_BYTES: usize = 64;
 
 type Names<'a> = HashMap<NodeId, &'a str>;
 
@@ -36,7 +34,7 @@ pub(crate) fn start(services: &Services, store: Arc<Db>, shutdown: &Shutdown) {
             let nodes = roster.borrow().clone();
             let names: Names<'_> = nodes.members().iter().map(|it| (it.id, it.name.as_str())).collect();
             let mut values = refused(&known, &names, &previous);
-            values.extend(ended(&store.ended_series(), &names));
+            values.extend(ended(&store.ended_series(), store.ended_series_bytes(), &names));
             if !(values.is_empty() && previous.is_empty()) {
                 previous.clone_from(&values);
                 writer.keep(InternalBatch { source: "churn".into(), at: clock.now().wall, values });
@@ -64,7 +62,7 @@ fn refused(known: &[KnownNode], names: &Names<'_>, previous: &[Value]) -> Vec<Va
 }
 
 /// The series of writers are summed without a `node`.
-fn ended(counts: &[(NodeId, usize)], names: &Names<'_>) -> Vec<Value> {
+fn ended(counts: &[(NodeId, usize)], bytes: usize, names: &Names<'_>) -> Vec<Value> {
     let mut by_node: BTreeMap<Option<&str>, usize> = BTreeMap::new();
     for (id, count) in counts {
         *by_node.entry(names.get(id).copied()).or_default() += count;
@@ -72,7 +70,8 @@ fn ended(counts: &[(NodeId, usize)], names: &Names<'_>) -> Vec<Value> {
     let values = by_node.into_iter().filter_map(|(name, count)| {
         Some(gauge(&catalog::ENDED_SERIES, Labels::new(name.map(|name| ("node", name))).ok()?, count))
     });
-    let budget = memory::share(8, usize::MAX) / ENDED_SERIES_BYTES;
+    let total: usize = counts.iter().map(|(_, count)| count).sum();
+    let budget = memory::share(8, usize::MAX).saturating_mul(total) / bytes.max(1);
     let budget =
         (!counts.is_empty()).then(|| gauge(&catalog::ENDED_SERIES_BUDGET, Labels::default(), budget));
     values.chain(budget).collect()
@@ -89,10 +88,10 @@ mod tests {
     #[test]
     fn counts_ended_series_by_node_and_sums_those_of_writers() {
         let names = Names::from([(NodeId(1), "a")]);
-        let values = ended(&[(NodeId(-2), 1), (NodeId(-1), 2), (NodeId(1), 7)], &names);
+        let values = ended(&[(NodeId(-2), 1), (NodeId(-1), 2), (NodeId(1), 7)], 640, &names);
         let counts: Vec<_> = values[..2].iter().map(|it| (it.labels.get("node"), it.value)).collect();
         assert_eq!(counts, [(None, 3.0), (Some("a"), 7.0)]);
         assert_eq!(&*values[2].metric, catalog::ENDED_SERIES_BUDGET.name);
-        assert!(ended(&[], &names).is_empty());
+        assert!(ended(&[], 0, &names).is_empty());
     }
 }

@@ -1,4 +1,4 @@
-//! Packs the head's finished segments, and loads them again for sealing.
+//! Packs the head's finished segments, and loads them again for sealing. Also moves ended series to files.
 //!
 //! ```text
 //!   open ─────full────→ closed ──committed──→ packed ──over the budget──→ in a scratch file
@@ -34,12 +34,33 @@ impl Engine {
                 if self.log.is_over() {
                     return;
                 }
-                let mut packed = segment.pack().into_owned();
+                let (mut packed, pool) = (segment.pack().into_owned(), lock(&head).pool.clone());
+                let trimmed = segment.trim(&mut packed, &pool);
                 let has_room = self.reserve.state() == ReserveState::Held;
                 self.scratch().place(segment.span, &mut packed, has_room, rng);
-                let packed = segment.with_packed(packed);
+                let packed = trimmed.as_ref().unwrap_or(&*segment).with_packed(packed);
                 lock(&head).replace(&segment, Some(packed));
             }
+        }
+    }
+
+    /// Moves pages of ended series to files until the rest fit in `bytes_max`.
+    pub(crate) fn spill_ended(&self, nodes: &Nodes, bytes_max: usize) {
+        self.spill.delete_unused();
+        let mut pages = Vec::new();
+        for head in all(nodes) {
+            let own = lock(&head).dictionary.resident_pages();
+            pages.extend(own.into_iter().map(|page| (head.clone(), page)));
+        }
+        let mut bytes: usize = pages.iter().map(|(_, page)| page.bytes()).sum();
+        pages.sort_by_cached_key(|(_, page)| page.spill_order());
+        for (head, page) in pages {
+            if bytes <= bytes_max || self.log.is_over() || self.reserve.state() != ReserveState::Held {
+                return;
+            }
+            bytes -= page.bytes();
+            let Some(written) = page.write(&self.spill) else { return };
+            lock(&head).dictionary.release_page(written);
         }
     }
 
@@ -74,6 +95,13 @@ impl Engine {
     /// Locks the scratch files.
     pub(crate) fn scratch(&self) -> MutexGuard<'_, Scratch> {
         self.scratch.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Head {
+    /// The window of each closed segment in the WAL, and the refused columns that packing has trimmed from it.
+    pub(crate) fn refused(&self) -> impl Iterator<Item = (Span, usize)> {
+        self.closed.iter().filter(|segment| segment.number > 0).map(|segment| (segment.span, segment.refused))
     }
 }
 

@@ -69,6 +69,8 @@ pub(crate) struct Segment {
     pub frames: usize,
     /// Sequence number of the last frame.
     pub newest: u64,
+    /// The refused columns that [`Segment::trim`] has dropped. The WAL still has them.
+    pub refused: usize,
 }
 
 /// The samples. A frame is its groups and cells, length-prefixed as in a record.
@@ -127,6 +129,7 @@ impl Segment {
             entries: Vec::new(),
             content: Content::Own(Vec::new()),
             frames: 1,
+            refused: 0,
             newest: frame.head.seq,
         }
     }

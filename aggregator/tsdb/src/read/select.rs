@@ -94,7 +94,9 @@ impl Select for Db {
     }
 
     fn unread(&self) -> u64 {
-        self.engine.as_ref().map_or(0, |engine| engine.blocks.unread() + engine.unread_scratch.load(Relaxed))
+        self.engine.as_ref().map_or(0, |engine| {
+            engine.blocks.unread() + engine.unread_scratch.load(Relaxed) + engine.spill.failed_reads()
+        })
     }
 
     fn edition(&self, node: NodeId) -> Option<DataVersion> {

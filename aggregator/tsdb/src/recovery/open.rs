@@ -25,6 +25,7 @@ use crate::recovery::replay::{Replay, ReplayedNode, Report};
 use crate::recovery::salvage::salvage;
 use crate::series::dictionary::Dictionary;
 use crate::series::dictionary::interner::Pool;
+use crate::series::dictionary::spill::Spill;
 use crate::wal::buffer::{FileNumber, Log};
 use crate::wal::writer::{CHECKPOINT, Durable, ExistingFiles, LOG, NAMES, Writer};
 use crate::window::Span;
@@ -111,6 +112,8 @@ impl Db {
     ) -> Result<(Db, Report), StoreError> {
         let mut opening = Opening::new(disk.clone(), directory);
         let names = opening.list()?;
+        let spill =
+            opening.pool.spill.get_or_init(|| Arc::new(Spill::new(disk.clone(), directory, &names))).clone();
         opening.volumes(&names)?;
         opening.journals(&names)?;
         opening.blocks.load_boundaries(clock.now().wall);
@@ -120,8 +123,11 @@ impl Db {
             .boots
             .retain(|(_, boot)| !crate::maintenance::future_samples::is_ahead(boot, clock.now().wall));
         let (mut report, ledgers, found) = replay.finish();
-        // Only windows that had ended by the aggregator's clock are sealed.
-        let sealed = blocks.all().into_iter().map(|volume| volume.contents.end());
+        // The aggregator's clock had reached these times.
+        let sealed = blocks.all().into_iter().map(|volume| match volume.contents.span() {
+            Some(span) if span.may_seal_early() => span.start(),
+            _ => volume.contents.end(),
+        });
         report.newest = sealed.fold(report.newest, WallTime::max);
         let damaged = report.damaged.iter().map(|(name, _)| directory.join(name)).collect();
         let left = ExistingFiles { damaged, ..left };
@@ -129,7 +135,8 @@ impl Db {
         let reserve = Reserve::new(disk.clone(), directory, config.reserve.bytes(), &mut *for_upkeep);
         let durable: Durable = Arc::new(Mutex::new(ledgers));
         let writer = Writer::new(disk, directory, for_writer, durable.clone(), left);
-        let parts = Parts { log: Log::new(next), blocks, durable, writer, clock, rng: for_upkeep, reserve };
+        let parts =
+            Parts { log: Log::new(next), blocks, durable, writer, clock, rng: for_upkeep, reserve, spill };
         let engine = Engine::new(config, parts).fitted();
         let (nodes, engine) = (histories(found, &pool), Some(engine));
         Ok((Db { nodes, pool, engine, ..Db::default() }, report))

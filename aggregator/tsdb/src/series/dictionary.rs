@@ -17,6 +17,7 @@ mod order;
 mod page;
 mod restore;
 mod rows;
+pub(crate) mod spill;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -25,12 +26,13 @@ pub(crate) use restore::{DecodedSeries, RestoredSeries};
 
 use crate::wal::record::Record;
 use crate::{Exact, Search, SeriesId};
-use archive::{Archive, batch_ranges};
+use archive::{Archive, Content, Written, batch_ranges};
 use interner::Pool;
+use quorate_common::model::label::Labels;
 use quorate_common::model::node::NodeId;
 use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::WallTime;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use table::Table;
 
@@ -155,12 +157,28 @@ impl Dictionary {
         Arc::make_mut(&mut self.archive).compact();
     }
 
+    /// The archive's size in memory.
+    pub(crate) fn archive_bytes(&self) -> usize {
+        self.archive.bytes()
+    }
+
+    /// The archive's pages in memory.
+    pub(crate) fn resident_pages(&self) -> Vec<Content> {
+        self.archive.resident().cloned().collect()
+    }
+
+    /// See [`Archive::release`].
+    pub(crate) fn release_page(&mut self, page: Written) {
+        Arc::make_mut(&mut self.archive).release(page);
+    }
+
     /// Drops all series below `floor` and never reassigns those IDs, since their samples may still be on disk.
     pub(crate) fn forget(&mut self, floor: SeriesId) {
         self.floor = self.floor.max(floor.0);
         self.next = self.next.max(floor.0);
         let floor = self.floor;
-        self.retain(|id, _| id.0 >= floor);
+        Arc::make_mut(&mut self.archive).forget(SeriesId(floor));
+        self.retain_live(|id, _| id.0 >= floor);
     }
 
     /// The ID that the next new series gets.
@@ -210,11 +228,12 @@ impl Dictionary {
 
     /// Drops series not seen since `before` and not in `kept`.
     pub(crate) fn expire(&mut self, before: WallTime, kept: &HashSet<SeriesId>) {
-        self.retain(|id, seen| time(seen) >= before || kept.contains(&id));
+        let keep = |id: SeriesId, seen: u32| time(seen) >= before || kept.contains(&id);
+        Arc::make_mut(&mut self.archive).retain(|file| time(file.seen_bounds.0) < before, keep);
+        self.retain_live(keep);
     }
 
-    fn retain(&mut self, keep: impl Fn(SeriesId, u32) -> bool) {
-        Arc::make_mut(&mut self.archive).retain(&keep);
+    fn retain_live(&mut self, keep: impl Fn(SeriesId, u32) -> bool) {
         let keeps = self.keeps(keep);
         if keeps.contains(&false) {
             self.keep_only(&keeps);
@@ -232,9 +251,26 @@ impl Dictionary {
 }
 
 impl View {
-    /// Looks up a series by ID.
-    pub(crate) fn get(&self, id: SeriesId) -> Option<SeriesSpec> {
-        spec_of(&self.table, &self.archive, id)
+    /// The series by which a seal orders its columns. Ended ones may be many, so they come without labels.
+    pub(crate) fn into_sort_keys(self, ids: Vec<SeriesId>) -> HashMap<SeriesId, SeriesSpec> {
+        let mut bare: HashMap<Arc<str>, SeriesSpec> = HashMap::new();
+        let key = |id: SeriesId| {
+            let mut spec = spec_of(&self.table, &self.archive, id)?;
+            if self.table.place(id).is_none() {
+                spec.labels = Labels::default();
+                spec = bare.entry(spec.metric.name.clone()).or_insert(spec).clone();
+            }
+            Some((id, spec))
+        };
+        ids.into_iter().filter_map(key).collect()
+    }
+
+    /// See [`Archive::narrowed`].
+    pub(crate) fn narrowed(mut self, name: Option<&str>, is_wanted: impl Fn(&[(u32, u64)]) -> bool) -> View {
+        if let Some(archive) = self.archive.narrowed(name, is_wanted) {
+            self.archive = Arc::new(archive);
+        }
+        self
     }
 
     /// Equal for views that are known to have the same series. Unique only while the view exists.

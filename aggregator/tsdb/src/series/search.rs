@@ -70,6 +70,11 @@ impl IdSet {
         self.0.get_mut(id.0 as usize / 64).into_iter().for_each(|word| *word |= 1 << (id.0 % 64));
     }
 
+    /// Whether it shares an ID with some words of another bitmap.
+    fn intersects(&self, words: &[(u32, u64)]) -> bool {
+        words.iter().any(|(at, bits)| self.0.get(*at as usize).is_none_or(|word| word & bits != 0))
+    }
+
     fn contains(&self, id: SeriesId) -> bool {
         self.0.get(id.0 as usize / 64).is_none_or(|word| word >> (id.0 % 64) & 1 == 1)
     }
@@ -96,6 +101,10 @@ impl Db {
         });
         let is_present = |id| present.as_ref().is_none_or(|present| present.contains(id));
         let (needed, mut count) = (LazyCell::new(|| self.needed(node, search.scope?)), 0);
+        let view = view.narrowed(search.name, |ids| {
+            present.as_ref().is_none_or(|present| present.intersects(ids))
+                && (search.distinct.is_some() || needed.as_ref().is_none_or(|needed| needed.intersects(ids)))
+        });
         let mut is_needed = |id| {
             if let Some(distinct) = search.distinct {
                 return distinct.among.is_none_or(|among| among.contains(&id));

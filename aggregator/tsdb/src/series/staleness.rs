@@ -8,7 +8,7 @@
 //! Integer cells cannot hold a marker, so it is stored as an unframed sample, which reads merge with the frames.
 
 use crate::head::layout::Layout;
-use crate::{Sample, Select, SeriesId, UnframedSample};
+use crate::{Sample, Scope, Search, Select, SeriesId, UnframedSample};
 use quorate_common::appender::STALE_BITS;
 use quorate_common::cell::{Decoder, Index};
 use quorate_common::model::node::NodeId;
@@ -43,7 +43,16 @@ pub(crate) fn markers(
 
 /// See [`crate::Append::unended`].
 pub(crate) fn unended(store: &dyn Select, writer: NodeId, from: WallTime, to: WallTime) -> Vec<SeriesSpec> {
-    let found = store.find(writer, &|_| true);
+    let mut found = Vec::new();
+    store.search(
+        writer,
+        Search { scope: Some(Scope::all(from, to)), ..Search::default() },
+        &mut |id, spec| {
+            found.push((id, spec.clone()));
+            true
+        },
+    );
+    found.sort_unstable_by_key(|(id, _)| *id);
     let ids: Vec<SeriesId> = found.iter().map(|(id, _)| *id).collect();
     let is_unended = |samples: &[Sample]| samples.last().is_some_and(|it| it.value.to_bits() != STALE_BITS);
     let series = found.into_iter().zip(store.samples(writer, &ids, from, to));

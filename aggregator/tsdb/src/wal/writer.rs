@@ -212,14 +212,25 @@ impl Writer {
 
     /// Rewrites the dictionary from `parts`, encoded by [`frame`]. Parts are compressed as they arrive, since holding
     /// them all would add a third to the series' memory use.
-    pub(crate) fn rewrite_names(&mut self, parts: impl Iterator<Item = Vec<u8>>) -> Result<(), JournalError> {
+    pub(crate) fn rewrite_names(
+        &mut self,
+        mut parts: impl Iterator<Item = Vec<u8>>,
+        is_complete: impl FnOnce() -> bool,
+    ) -> Result<(), JournalError> {
         let (mut journals, mut records) = (self.begin_names(), Vec::new());
-        for mut part in parts {
+        let pushed = parts.try_for_each(|mut part| -> Result<(), JournalError> {
             if records.len() + part.len() > PIECE_BYTES {
                 push_names(&mut journals, &records)?;
+                journals.iter_mut().try_for_each(Journal::write)?;
                 records.clear();
             }
             records.append(&mut part);
+            Ok(())
+        });
+        // The old files have the series that could not be read.
+        if pushed.is_err() || !is_complete() {
+            journals.iter().for_each(|journal| drop(self.disk.remove(journal.path())));
+            return pushed;
         }
         sync_names(&mut journals, &records)?;
         let old = std::mem::take(&mut self.old_names);

@@ -35,6 +35,8 @@ const EXEMPT_METRICS: &[&str] = &[
     "pg_up",
     "redis_up",
 ];
+/// A time that goes back further is a clock step.
+const REORDERED_MAX: Duration = Duration::from_secs(60);
 const RECONNECT_EVERY: Duration = Duration::from_secs(600);
 /// An agent may replace a session that has retired more series than this.
 const FRAGMENTED_MIN: usize = 15_000;
@@ -53,7 +55,7 @@ pub struct ChurnRefusal {
     pub example: SeriesSpec,
 }
 
-/// The buckets of one lane.
+/// The buckets of one lane, or of a remote writer.
 #[derive(Default)]
 pub(crate) struct ChurnBudget {
     hourly: f64,
@@ -116,14 +118,45 @@ impl ChurnBudget {
         });
     }
 
-    /// Whether to store a new series.
-    pub(crate) fn admit(&mut self, index: u32, spec: &SeriesSpec) -> bool {
+    /// The bucket of a series; `None` if it is exempt.
+    fn job_of<'a>(&self, spec: &'a SeriesSpec) -> Option<&'a str> {
         let job = spec.labels.get("job").unwrap_or("(none)");
         // Pages depend on these.
         if job == "check" || EXEMPT_METRICS.contains(&&*spec.metric.name) {
-            return true;
+            return None;
         }
-        let job = if self.jobs.len() < JOBS_MAX || self.jobs.contains_key(job) { job } else { "(others)" };
+        Some(if self.jobs.len() < JOBS_MAX || self.jobs.contains_key(job) { job } else { "(others)" })
+    }
+
+    /// Charges `count` new series of a remote writer, or says why they do not fit. A refusal costs nothing, since the
+    /// writer offers the same series again with each sample.
+    pub(crate) fn charge(
+        &mut self,
+        spec: &SeriesSpec,
+        count: usize,
+        quota: usize,
+        now: BootTime,
+    ) -> Result<(), String> {
+        self.hourly = quota.max(HOURLY_MIN as usize) as f64;
+        // Concurrent requests are slightly out of order, which must not count the same time twice.
+        if now > self.now || self.now.since(now) > REORDERED_MAX {
+            self.advance(now);
+        }
+        let Some(job) = self.job_of(spec) else { return Ok(()) };
+        let (bucket, hourly) = (self.jobs.entry(job.into()).or_default(), self.hourly);
+        if bucket.spent + count as f64 <= BURST_HOURS * hourly {
+            bucket.spent += count as f64;
+        } else if !spec.labels.get("instance").is_some_and(|it| (0..count).all(|_| bucket.take_reserve(it))) {
+            return Err(format!(
+                "job `{job:.100}` replaces its series too fast, over {hourly} new ones an hour"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Whether to store a new series.
+    pub(crate) fn admit(&mut self, index: u32, spec: &SeriesSpec) -> bool {
+        let Some(job) = self.job_of(spec) else { return true };
         let (bucket, size) = (self.jobs.entry(job.into()).or_default(), BURST_HOURS * self.hourly);
         bucket.spent = (bucket.spent + 1.0).min(size + self.hourly / 60.0);
         if bucket.spent <= size || spec.labels.get("instance").is_some_and(|it| bucket.take_reserve(it)) {

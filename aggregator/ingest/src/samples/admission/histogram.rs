@@ -17,27 +17,40 @@ impl Intake {
         decode: &dyn Fn(usize) -> Result<SeriesSpec, String>,
     ) -> Outcome {
         let mut outcome = Outcome::default();
-        if self.has_room(writer, batch, settings) {
+        let Err(why) = self.reserve(writer, batch, settings, || decode(0).ok()) else {
             let settings = WriteSettings { series_max: usize::MAX, ..settings };
             return self.take_all(Account { writer, is_histogram: true }, batch.series(), settings, decode);
-        }
+        };
         outcome.refuse(Refusal::Series, batch.sample_count() as u64, || {
-            let (first, limit) = (shortened(&decode(0)), settings.series_max);
-            format!("{first}: the limit of {limit} series leaves no room for this native histogram")
+            format!("{}: {why}", shortened(&decode(0)))
         });
         self.refuse(writer, &outcome);
         outcome
     }
 
-    /// Whether the histogram fits. If not, its series stop counting.
-    fn has_room(&self, writer: &Writer, batch: &Batch, settings: WriteSettings) -> bool {
+    /// Applies the quota and the churn limit. If the histogram does not fit, its series stop counting.
+    fn reserve(
+        &self,
+        writer: &Writer,
+        batch: &Batch,
+        settings: WriteSettings,
+        first: impl FnOnce() -> Option<SeriesSpec>,
+    ) -> Result<(), String> {
         let state = self.state_of(writer);
         let mut state = lock(&state);
         state.evict_idle(settings.now);
         let is_ending = batch.series().flat_map(|(_, samples)| samples).all(|sample| is_stale(sample.value));
         let new = batch.series().filter(|(key, _)| state.histograms.newest(*key).is_none()).count();
-        let fits = is_ending || state.active_count() + new <= settings.series_max;
-        if !fits {
+        let limit = settings.series_max;
+        let fits = if is_ending {
+            Ok(())
+        } else if state.active_count() + new > limit {
+            Err(format!("the limit of {limit} series leaves no room for this native histogram"))
+        } else {
+            let spec = (new > 0).then(first).flatten();
+            spec.map_or(Ok(()), |spec| self.charge(writer, &mut state.churn, (&spec, new), settings))
+        };
+        if fits.is_err() {
             batch.series().for_each(|(key, _)| state.histograms.remove(key));
         }
         fits

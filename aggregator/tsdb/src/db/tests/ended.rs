@@ -88,3 +88,77 @@ fn a_nodes_retired_series_are_archived() {
     let found = world.store.named(feed.node, "m", &|it| *it == spec(200));
     assert_eq!(world.store.samples(feed.node, &[found[0].0], ALL.0, ALL.1)[0][0].value, 200.0);
 }
+
+fn with_ended_in_a_file() -> World {
+    let world = World::new(1);
+    world.clock.put(0);
+    write(&world, 0..ENDED, 10, 1.0);
+    write(&world, 0..ENDED, 20, f64::from_bits(STALE_BITS));
+    assert!(world.commit() && world.keep_up(30));
+    world.engine().spill_ended(&world.store.nodes, 0);
+    assert_eq!(world.names("ended-").len(), 1);
+    world
+}
+
+#[test]
+fn ended_series_leave_memory_and_stay_readable() {
+    let world = with_ended_in_a_file();
+    assert!(world.store.ended_series_bytes() < 4 * ENDED as usize);
+    assert_eq!(searched(&world, 0, 15, 15).len(), ENDED as usize);
+    assert_eq!(world.store.intern(WRITER, &spec(7)), SeriesId(7));
+    assert!(world.keep_up(86_500));
+    let world = world.restart();
+    assert_eq!((world.store.find(WRITER, &|_| true).len(), world.names("ended-").len()), (ENDED as usize, 0));
+}
+
+#[test]
+fn a_lost_file_of_ended_series_is_reported_and_rebuilt() {
+    let world = with_ended_in_a_file();
+    world.disk.remove(&Path::new("d").join(&world.names("ended-")[0])).unwrap();
+    assert_eq!((searched(&world, 700, 900, 0).len(), world.store.unread()), (0, 0), "it is not needed");
+    assert!(searched(&world, 0, 15, 15).is_empty());
+    assert_eq!((world.store.unread(), world.store.damaged()), (1, 1));
+    assert!(world.keep_up(86_500));
+    assert_eq!(world.restart().store.find(WRITER, &|_| true).len(), ENDED as usize);
+}
+
+/// A session of one frame, whose only admitted series follows a thousand refused ones.
+fn storm_session(store: &Db, second: i64) {
+    let (node, window, seq) = (NodeId(1), Window::Medium, second.cast_unsigned());
+    let mut columns = vec![Column { id: None, form: CellForm::COUNT, group: 0 }; 1_001];
+    columns[1_000].id = Some(store.intern(node, &spec(1)));
+    let (mut encoder, mut decoder) = (Encoder::new(), Decoder::new(2_000, 10));
+    let (forms, mut row) = (vec![Form::Integer; columns.len()], vec![-1; columns.len()]);
+    row[1_000] = second;
+    encoder.register(0, window, &forms).unwrap();
+    decoder.register(0, window, 0, &forms).unwrap();
+    store.begin(node, Lane::Live);
+    store.register(
+        node,
+        Lane::Live,
+        &NewColumns { group: 0, window, class: SeriesClass::Other, first: 0, columns },
+    );
+    let frame = encoder.encode(seq, window, &[0], &row, false).unwrap();
+    let head = FrameHead { seq, predecessor: frame.predecessor, window };
+    decoder.decode(head, &frame.groups, &frame.cells).unwrap();
+    let record =
+        FrameRecord { at: at(second), head, groups: &frame.groups, cells: &frame.cells, again: false };
+    assert!(store.keep((node, Lane::Live), None, record, &decoder));
+}
+
+#[test]
+fn refused_columns_leave_memory_and_the_wal_before_their_window_ends() {
+    let (world, node) = (World::new(1), NodeId(1));
+    for second in 1..=10 {
+        storm_session(&world.store, second);
+        assert!(world.commit() && world.keep_up(second));
+        let closed = world.store.with(node, |head| head.closed(|_| true));
+        assert!(closed.iter().all(|segment| segment.columns().count() == 1));
+        assert_eq!(world.seconds(node), Vec::from_iter(1..=second));
+    }
+    let world = world.restart();
+    assert_eq!((world.report.frames, world.report.newest), (3, at(10)));
+    assert_eq!(world.seconds(node), Vec::from_iter(1..=10));
+    assert!(world.keep_up(631) && world.keep_up(700));
+    assert_eq!((world.seconds(node), world.names("log-medium").len()), (Vec::from_iter(1..=10), 0));
+}

@@ -6,16 +6,21 @@
 
 use super::column::{self, Encoded, ROWS_MAX, first_rows, rows_of};
 use super::sparse::Cursor;
-use super::{Segment, has_group};
+use super::{Entry, Segment, has_group};
 use crate::Sample;
+use crate::head::layout::Layout;
 use crate::head::scratch::{Extent, Wait};
+use crate::series::dictionary::interner::Pool;
 use quorate_common::model::time::WallTime;
 use std::borrow::Cow;
 use std::io;
 use std::ops::Range;
+use std::sync::Arc;
 
 /// Columns per page, the unit of reading and checksumming.
 const PAGE_COLUMNS: usize = 32;
+/// Fewer refused and retired columns are not worth a layout of their own.
+const TRIMMED_MIN: usize = 256;
 
 /// A segment's samples, by column.
 #[derive(Clone, Debug)]
@@ -50,6 +55,15 @@ impl Buffer {
         (0..self.pages.len()).map(|page| self.page(page))
     }
 
+    /// Appends the column with this index.
+    fn push(&mut self, index: usize, present: u64, all: u64, cells: &[i64]) {
+        if index.is_multiple_of(PAGE_COLUMNS) {
+            self.pages.push(self.bytes.len()..self.bytes.len());
+        }
+        column::put(&mut self.bytes, present, all, cells);
+        self.pages.last_mut().into_iter().for_each(|page| page.end = self.bytes.len());
+    }
+
     fn page(&self, page: usize) -> &[u8] {
         self.pages.get(page).and_then(|range| self.bytes.get(range.clone())).unwrap_or_default()
     }
@@ -60,7 +74,7 @@ impl Buffer {
 struct Rows {
     times: Vec<WallTime>,
     cells: Vec<i64>,
-    /// Where each row begins, and its length. Later rows may be longer.
+    /// Where each row begins, and its length with all columns. Later rows may be longer.
     starts: Vec<usize>,
     lengths: Vec<usize>,
     /// The rows that sampled each group.
@@ -68,8 +82,9 @@ struct Rows {
 }
 
 impl Rows {
-    fn of(segment: &Segment) -> Rows {
-        let cells = Vec::with_capacity(segment.frames * segment.layout.columns.len());
+    /// Holds only the cells at the ascending indices `kept`.
+    fn of(segment: &Segment, kept: &[usize]) -> Rows {
+        let cells = Vec::with_capacity(segment.frames * kept.len());
         let mut rows = Rows { cells, ..Rows::default() };
         let done = segment.replay(|at, groups, decoder| {
             rows.sampled.resize(rows.sampled.len().max(groups.len() * 8), 0);
@@ -79,7 +94,10 @@ impl Rows {
             rows.times.push(at);
             rows.starts.push(rows.cells.len());
             rows.lengths.push(decoder.row().len());
-            rows.cells.extend_from_slice(decoder.row());
+            let row = decoder.row();
+            rows.cells.extend(
+                kept[..kept.partition_point(|index| *index < row.len())].iter().map(|index| row[*index]),
+            );
         });
         // Received frames always decode again. A segment from a corrupt file just ends early.
         done.ok();
@@ -87,10 +105,42 @@ impl Rows {
     }
 }
 
+impl Segment {
+    /// If many columns are refused or retired, drops all without samples from `packed`. Returns a copy with the
+    /// remaining columns, which [`Segment::with_packed`] completes.
+    pub(crate) fn trim(&self, packed: &mut Packed, pool: &Pool) -> Option<Segment> {
+        let refused = self.columns().filter(|column| column.id.is_none()).count();
+        if refused + self.layout.retired.len() < TRIMMED_MIN {
+            return None;
+        }
+        let mut layout = Layout { groups: self.layout.groups.clone(), ..Layout::default() };
+        for entry in &self.entries {
+            if let Entry::Register(new) = entry {
+                layout.register(new);
+            }
+        }
+        let (mut buffer, mut columns, mut cells) = (Buffer::default(), Vec::new(), [0; ROWS_MAX]);
+        let all = first_rows(packed.times.len());
+        for (column, encoded) in self.columns().zip(packed.columns()).filter(|(_, it)| it.present != 0) {
+            buffer.push(columns.len(), encoded.present, all, encoded.cells(&mut cells));
+            columns.push(column);
+        }
+        buffer.bytes.shrink_to_fit();
+        columns.shrink_to_fit();
+        packed.pages = Pages::Memory(buffer);
+        let layout = pool.layouts.share(Arc::new(Layout { columns, ..layout }));
+        Some(Segment { layout, entries: Vec::new(), refused, ..self.clone() })
+    }
+}
+
 impl Packed {
     /// Transposes a segment's frames.
     pub(super) fn of(segment: &Segment) -> Packed {
-        let (rows, ends) = (Rows::of(segment), segment.ends());
+        let ends = segment.ends();
+        let admitted = segment.columns().enumerate().filter(|(_, column)| column.id.is_some());
+        let kept: Vec<usize> =
+            admitted.map(|(index, _)| index).filter(|index| ends.get(&(*index as u32)) != Some(&0)).collect();
+        let (rows, mut slot) = (Rows::of(segment, &kept), 0_usize);
         let all = first_rows(rows.times.len());
         let (mut buffer, mut cells) = (Buffer::default(), Vec::with_capacity(ROWS_MAX));
         for (index, column) in segment.columns().enumerate() {
@@ -98,18 +148,15 @@ impl Packed {
             let live = ends.get(&(index as u32)).map_or(all, |end| first_rows(*end)) & registered;
             let sampled = rows.sampled.get(column.group as usize).filter(|_| column.id.is_some());
             let present = sampled.map_or(0, |sampled| sampled & live);
-            let cell = |start: &usize| rows.cells.get(start + index).copied().unwrap_or_default();
+            let cell = |start: &usize| rows.cells.get(start + slot).copied().unwrap_or_default();
             cells.clear();
             if present == all {
                 cells.extend(rows.starts.iter().map(cell));
             } else {
                 cells.extend(rows_of(present).filter_map(|row| rows.starts.get(row)).map(cell));
             }
-            if index % PAGE_COLUMNS == 0 {
-                buffer.pages.push(buffer.bytes.len()..buffer.bytes.len());
-            }
-            column::put(&mut buffer.bytes, present, all, &cells);
-            buffer.pages.last_mut().into_iter().for_each(|page| page.end = buffer.bytes.len());
+            buffer.push(index, present, all, &cells);
+            slot += usize::from(kept.get(slot) == Some(&index));
         }
         buffer.bytes.shrink_to_fit();
         Packed { times: rows.times.into(), pages: Pages::Memory(buffer) }

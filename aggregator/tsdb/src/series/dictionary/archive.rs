@@ -1,16 +1,23 @@
-//! The archive: a node's ended series, compressed in memory to a few tens of bytes each. They are decoded only when a
-//! query selects them.
+//! The archive: a node's ended series, compressed to a few tens of bytes each. They are decoded only when a
+//! query selects them. Beyond a memory budget, pages move to files: see [`super::spill`].
 //!
 //! Pages are immutable. A series that returns or expires is only marked as removed, until its page is rewritten.
 
 use super::page::{Page, PageBuilder, ROWS_MAX, hash};
+use super::spill::{Spill, SpilledPage};
 use crate::{Search, SeriesId};
 use quorate_common::model::series::SeriesSpec;
+use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 /// The last-seen time of a removed row.
-const REMOVED: u32 = 0;
+pub(super) const REMOVED: u32 = 0;
+/// A smaller page is not worth a file.
+const SPILLED_ROWS_MIN: usize = 2_048;
+/// A page in a file returns to memory once this many of its rows have changed.
+const CHANGED_MAX: usize = 1_024;
 
 /// A series with its ID and its last-seen time in seconds.
 pub(crate) type Archived = (SeriesId, SeriesSpec, u32);
@@ -23,11 +30,111 @@ pub(crate) struct Archive(Vec<Part>);
 
 #[derive(Clone, Debug)]
 struct Part {
-    page: Arc<Page>,
-    /// The last-seen time of each row.
-    seen: Arc<Vec<u32>>,
+    storage: Storage,
     /// Rows that are not removed.
     count: usize,
+}
+
+#[derive(Clone, Debug)]
+enum Storage {
+    Memory(Content),
+    /// With the last-seen times that have changed since it was written, by row.
+    File(Arc<SpilledPage>, Arc<BTreeMap<u16, u32>>),
+}
+
+/// A page and the last-seen time of each row.
+#[derive(Clone, Debug)]
+pub(crate) struct Content {
+    pub(super) page: Arc<Page>,
+    pub(super) seen: Arc<Vec<u32>>,
+}
+
+/// A page that is written to a file, but not yet released from memory.
+pub(crate) struct Written(Content, SpilledPage);
+
+impl Content {
+    /// Its size in memory.
+    pub(crate) fn bytes(&self) -> usize {
+        self.page.bytes() + size_of_val(self.seen.as_slice())
+    }
+
+    /// The order in which pages move to files: large ones first, and of those the oldest.
+    pub(crate) fn spill_order(&self) -> (usize, Option<u32>) {
+        ((ROWS_MAX / 4).saturating_sub(self.seen.len()), self.seen.iter().copied().max())
+    }
+
+    /// Writes it to a file; `None` if it is too small, or the disk fails.
+    pub(crate) fn write(self, spill: &Arc<Spill>) -> Option<Written> {
+        if self.seen.len() < SPILLED_ROWS_MIN {
+            return None;
+        }
+        let file = spill.write(&self)?;
+        Some(Written(self, file))
+    }
+}
+
+impl Part {
+    fn resident(&self) -> Option<&Content> {
+        if let Storage::Memory(content) = &self.storage { Some(content) } else { None }
+    }
+
+    fn file(&self) -> Option<&SpilledPage> {
+        if let Storage::File(file, _) = &self.storage { Some(&**file) } else { None }
+    }
+
+    fn may_have_metric(&self, name: Option<&str>) -> bool {
+        self.file().zip(name).is_none_or(|(file, name)| file.may_have(hash(name)))
+    }
+
+    /// Its content without later changes, for the lookup of one row.
+    fn stored(&self) -> Option<Cow<'_, Content>> {
+        self.resident().map(Cow::Borrowed).or_else(|| self.file()?.load(true).map(Cow::Owned))
+    }
+
+    /// Its current content.
+    fn load(&self, is_reused: bool) -> Option<Content> {
+        let Storage::File(file, changed) = &self.storage else { return self.resident().cloned() };
+        let mut content = file.load(is_reused)?;
+        for (row, seen) in changed.iter() {
+            Arc::make_mut(&mut content.seen)[usize::from(*row)] = *seen;
+        }
+        Some(content)
+    }
+
+    /// A row's last-seen time, or an upper bound if its file is unreadable.
+    fn seen(&self, row: usize) -> u32 {
+        match &self.storage {
+            Storage::Memory(content) => content.seen[row],
+            Storage::File(file, changed) => {
+                let stored = || file.load(true).map_or(file.seen_bounds.1, |content| content.seen[row]);
+                changed.get(&(row as u16)).copied().unwrap_or_else(stored)
+            }
+        }
+    }
+
+    fn set_seen(&mut self, row: usize, seen: u32) {
+        if matches!(&self.storage, Storage::File(_, changed) if changed.len() >= CHANGED_MAX)
+            && let Some(content) = self.load(false)
+        {
+            self.storage = Storage::Memory(content);
+        }
+        match &mut self.storage {
+            Storage::Memory(content) => Arc::make_mut(&mut content.seen)[row] = seen,
+            Storage::File(_, changed) => {
+                Arc::make_mut(changed).insert(row as u16, seen);
+            }
+        }
+    }
+
+    fn retain(&mut self, keep: impl Fn(SeriesId, u32) -> bool) {
+        let Some(Content { page, seen }) = self.load(false) else { return };
+        for (row, id) in page.ids().iter().enumerate() {
+            if seen[row] != REMOVED && !keep(*id, seen[row]) {
+                self.set_seen(row, REMOVED);
+                self.count -= 1;
+            }
+        }
+    }
 }
 
 impl Archive {
@@ -43,7 +150,10 @@ impl Archive {
         series: impl Iterator<Item = (SeriesId, &'a SeriesSpec, u32)>,
     ) {
         let (mut total, mut merged) = (count, Archive::default());
-        while let Some(part) = self.0.pop_if(|part| part.count <= total && part.count + total <= ROWS_MAX) {
+        while let Some(part) = self
+            .0
+            .pop_if(|part| part.file().is_none() && part.count <= total && part.count + total <= ROWS_MAX)
+        {
             total += part.count;
             merged.0.push(part);
         }
@@ -65,42 +175,91 @@ impl Archive {
     pub(crate) fn finish(&mut self, builder: PageBuilder) {
         if builder.count() > 0 {
             let (page, seen) = builder.finish();
-            self.0.push(Part { page: Arc::new(page), count: seen.len(), seen: Arc::new(seen) });
+            let (count, content) = (seen.len(), Content { page: Arc::new(page), seen: Arc::new(seen) });
+            self.0.push(Part { storage: Storage::Memory(content), count });
         }
+    }
+
+    /// Its size in memory.
+    pub(crate) fn bytes(&self) -> usize {
+        let files = self.0.iter().filter_map(Part::file).map(SpilledPage::resident_bytes);
+        self.resident().map(Content::bytes).chain(files).sum()
+    }
+
+    /// The pages in memory.
+    pub(crate) fn resident(&self) -> impl Iterator<Item = &Content> {
+        self.0.iter().filter_map(Part::resident)
+    }
+
+    /// Releases a written page from memory, unless it has changed meanwhile.
+    pub(crate) fn release(&mut self, Written(content, file): Written) {
+        let is_same = |own: &Content| Arc::ptr_eq(&own.seen, &content.seen);
+        if let Some(part) = self.0.iter_mut().find(|part| part.resident().is_some_and(is_same)) {
+            part.storage = Storage::File(Arc::new(file), Arc::default());
+        }
+    }
+
+    /// Moves the page that startup has just built to a file, if it exceeds the budget.
+    pub(super) fn spill_restored(&mut self, spill: &Arc<Spill>) {
+        let over = self.0.last().and_then(Part::resident).filter(|content| !spill.fits_restored(content));
+        if let Some(written) = over.and_then(|content| content.clone().write(spill)) {
+            self.release(written);
+        }
+    }
+
+    /// A copy without the files that lack a metric, or whose ID bitmap `is_wanted` rejects; `None` if it has no files.
+    pub(super) fn narrowed(
+        &self,
+        name: Option<&str>,
+        is_wanted: impl Fn(&[(u32, u64)]) -> bool,
+    ) -> Option<Archive> {
+        self.0.iter().find_map(Part::file)?;
+        let keep =
+            |part: &&Part| part.may_have_metric(name) && part.file().is_none_or(|file| is_wanted(&file.ids));
+        Some(Archive(self.0.iter().filter(keep).cloned().collect()))
     }
 
     /// Finds a series.
     pub(crate) fn find(&self, spec: &SeriesSpec) -> Option<(SeriesId, Place)> {
         let hash = self.0.first().map(|_| hash(spec))?;
-        let (at, row) = self.locate(|page| page.row_of(spec, hash))?;
-        Some((self.0[at].page.ids()[row], (at, row)))
+        self.locate(|file| file.may_have(hash), |page| page.row_of(spec, hash))
     }
 
     /// Finds a series by ID.
     pub(crate) fn place(&self, id: SeriesId) -> Option<Place> {
-        self.locate(|page| page.row_of_id(id))
+        self.locate(|file| file.has_id(id), |page| page.row_of_id(id)).map(|(_, place)| place)
     }
 
-    fn locate(&self, row_in: impl Fn(&Page) -> Option<usize>) -> Option<Place> {
-        let row = |part: &Part| row_in(&part.page).filter(|row| part.seen[*row] != REMOVED);
-        self.0.iter().enumerate().rev().find_map(|(at, part)| Some((at, row(part)?)))
+    fn locate(
+        &self,
+        may_have: impl Fn(&SpilledPage) -> bool,
+        row_in: impl Fn(&Page) -> Option<usize>,
+    ) -> Option<(SeriesId, Place)> {
+        let mut parts = self.0.iter().enumerate().rev().filter(|(_, part)| part.file().is_none_or(&may_have));
+        parts.find_map(|(at, part)| {
+            let content = part.stored()?;
+            let row = row_in(&content.page).filter(|row| part.seen(*row) != REMOVED)?;
+            Some((content.page.ids()[row], (at, row)))
+        })
     }
 
     /// Decodes a series.
     pub(crate) fn spec(&self, (at, row): Place) -> Option<SeriesSpec> {
-        self.0.get(at)?.page.decoder().spec(row)
+        self.0.get(at)?.stored()?.page.decoder().spec(row)
     }
 
     /// Advances a series' last-seen time.
     pub(crate) fn touch(&mut self, (at, row): Place, seen: u32) {
-        let known = &mut Arc::make_mut(&mut self.0[at].seen)[row];
-        *known = seen.max(*known);
+        if seen > self.0[at].seen(row) {
+            self.0[at].set_seen(row, seen);
+        }
     }
 
     /// Removes a series and returns its last-seen time.
     pub(crate) fn remove(&mut self, (at, row): Place) -> u32 {
         let part = &mut self.0[at];
-        let seen = std::mem::replace(&mut Arc::make_mut(&mut part.seen)[row], REMOVED);
+        let seen = part.seen(row);
+        part.set_seen(row, REMOVED);
         part.count -= 1;
         if part.count == 0 {
             self.0.remove(at);
@@ -108,29 +267,37 @@ impl Archive {
         seen
     }
 
-    /// Removes the series whose ID and last-seen time `keep` rejects.
-    pub(crate) fn retain(&mut self, keep: impl Fn(SeriesId, u32) -> bool) {
-        self.0.retain_mut(|Part { page, seen, count }| {
-            for (row, id) in page.ids().iter().enumerate() {
-                if seen[row] != REMOVED && !keep(*id, seen[row]) {
-                    Arc::make_mut(seen)[row] = REMOVED;
-                    *count -= 1;
-                }
+    /// Removes the series with IDs below `floor`.
+    pub(crate) fn forget(&mut self, floor: SeriesId) {
+        self.0.retain(|part| part.file().is_none_or(|file| file.id_bounds.1 >= floor));
+        self.retain(|file| file.id_bounds.0 < floor, |id, _| id >= floor);
+    }
+
+    /// Removes the series whose ID and last-seen time `keep` rejects. Reads only the files that `is_affected` accepts.
+    pub(super) fn retain(
+        &mut self,
+        is_affected: impl Fn(&SpilledPage) -> bool,
+        keep: impl Fn(SeriesId, u32) -> bool,
+    ) {
+        self.0.retain_mut(|part| {
+            if part.file().is_none_or(&is_affected) {
+                part.retain(&keep);
             }
-            *count > 0
+            part.count > 0
         });
     }
 
     /// Rewrites one page that is mostly removed rows, if there is one.
     pub(crate) fn compact(&mut self) {
-        let Some(at) = self.0.iter().position(|part| part.count < part.seen.len() / 2) else { return };
+        let is_sparse = |part: &Part| part.resident().is_some_and(|it| part.count < it.seen.len() / 2);
+        let Some(at) = self.0.iter().position(is_sparse) else { return };
         let left: Vec<Archived> = Archive(vec![self.0.remove(at)]).batches().flatten().collect();
         self.extend(left.len(), left.iter().map(|(id, spec, seen)| (*id, spec, *seen)));
     }
 
     /// Decodes all series, a few at a time.
     pub(crate) fn batches(self) -> impl Iterator<Item = Vec<Archived>> {
-        self.0.into_iter().flat_map(|part| {
+        self.0.into_iter().filter_map(|part| part.load(false)).flat_map(|part| {
             batch_ranges(part.seen.len()).map(move |rows| {
                 let mut decoder = part.page.decoder();
                 let rows = rows.filter(|row| part.seen[*row] != REMOVED);
@@ -148,7 +315,8 @@ impl Archive {
         is_wanted: &mut dyn FnMut(SeriesId) -> bool,
         visit: &mut dyn FnMut(SeriesId, &SeriesSpec) -> bool,
     ) -> bool {
-        self.0.iter().all(|Part { page, seen, .. }| {
+        let parts = self.0.iter().filter(|part| part.may_have_metric(search.name));
+        parts.filter_map(|part| part.load(search.scope.is_some())).all(|Content { page, seen }| {
             let (ids, mut decoder) = (page.ids(), page.decoder());
             page.each(
                 search,

@@ -1,6 +1,7 @@
 //! An immutable sorted list of byte strings. Each omits the prefix that it shares with its predecessor, except at the
 //! start of a group, where a search can begin.
 
+use super::spill::{put_numbers, take_numbers};
 use crate::wal::record::Reader;
 use crate::wal::record::write::put_bytes;
 use quorate_common::cell::varint::put;
@@ -39,6 +40,19 @@ impl FrontCoded {
             before = string;
         }
         FrontCoded { bytes: bytes.as_slice().into(), groups: groups.into() }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes.len() + size_of_val(&*self.groups)
+    }
+
+    pub(super) fn write(&self, out: &mut Vec<u8>) {
+        put_bytes(out, &self.bytes);
+        put_numbers(out, self.groups.iter().copied());
+    }
+
+    pub(super) fn read(reader: &mut Reader<'_>) -> Option<FrontCoded> {
+        Some(FrontCoded { bytes: reader.bytes().ok()?.into(), groups: take_numbers(reader)? })
     }
 
     /// A cursor at the start.

@@ -1,13 +1,14 @@
 //! Interns what the nodes' dictionaries share. Identical machines have identical series, so each series, label set,
 //! name, label value and series table is stored once.
 
+use super::spill::Spill;
 use super::table::Table;
 use crate::head::layout::Layout;
 use crate::series::interner::Alike;
 use quorate_common::model::label::Labels;
 use quorate_common::model::series::SeriesSpec;
 use std::collections::HashSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 /// Minimum growth between sweeps of unreferenced series.
 const SWEEP_EVERY: usize = 4_096;
@@ -20,6 +21,8 @@ pub(crate) struct Pool {
     pub(crate) tables: Alike<Table>,
     /// Session layouts.
     pub(crate) layouts: Alike<Layout>,
+    /// The files of ended series; unset in an in-memory store.
+    pub(crate) spill: OnceLock<Arc<Spill>>,
 }
 
 #[derive(Debug, Default)]

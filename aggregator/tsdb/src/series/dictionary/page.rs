@@ -8,6 +8,7 @@
 
 use super::front_coded::{Cursor, FrontCoded};
 use super::rows::{RowFilter, Rows, name_of};
+use super::spill::{put_numbers, take_numbers};
 use crate::series::search::METRIC_LABEL;
 use crate::wal::record::Reader;
 use crate::wal::record::write::put_form;
@@ -16,7 +17,7 @@ use hashlink::DefaultHashBuilder;
 use quorate_common::model::label::{LABELS_MAX, Labels};
 use quorate_common::model::series::{Metric, MetricKind, SeriesSpec};
 use std::collections::HashMap;
-use std::hash::BuildHasher;
+use std::hash::{BuildHasher, Hash};
 use std::ops::Range;
 use std::sync::{Arc, LazyLock};
 
@@ -121,6 +122,27 @@ impl PageBuilder {
 }
 
 impl Page {
+    /// Its size in memory.
+    pub(super) fn bytes(&self) -> usize {
+        let indexes = size_of_val(&*self.ids) + size_of_val(&*self.by_id) + size_of_val(&*self.filter);
+        self.symbols.bytes() + self.rows.bytes() + indexes
+    }
+
+    /// Encodes it for this process only, since the filter depends on the hasher's seed.
+    pub(super) fn write(&self, out: &mut Vec<u8>) {
+        self.symbols.write(out);
+        self.rows.write(out);
+        put_numbers(out, self.ids.iter().map(|id| id.0));
+        put_numbers(out, self.by_id.iter().copied());
+        put_numbers(out, self.filter.iter().copied());
+    }
+
+    pub(super) fn read(reader: &mut Reader<'_>) -> Option<Page> {
+        let (symbols, rows) = (FrontCoded::read(reader)?, Rows::read(reader)?);
+        let ids = take_numbers::<u32>(reader)?.iter().copied().map(SeriesId).collect();
+        Some(Page { symbols, rows, ids, by_id: take_numbers(reader)?, filter: take_numbers(reader)? })
+    }
+
     /// The ID in each row.
     pub(crate) fn ids(&self) -> &[SeriesId] {
         &self.ids
@@ -227,8 +249,8 @@ impl RowDecoder<'_> {
 }
 
 /// The hash that the filters use.
-pub(crate) fn hash(spec: &SeriesSpec) -> u64 {
-    let hash = HASHER.hash_one(spec);
+pub(crate) fn hash<T: Hash + ?Sized>(key: &T) -> u64 {
+    let hash = HASHER.hash_one(key);
     // The hasher mixes too little for the filter to use every bit.
     (hash ^ hash >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }

@@ -55,6 +55,9 @@ impl RestoredSeries {
             self.distinct += 1;
         } else {
             self.add_to_archive(id, &record.spec()?, seen);
+            if let Some(spill) = pool.spill.get().filter(|_| self.builder.count() == 0) {
+                self.archive.spill_restored(spill);
+            }
         }
         self.next = self.next.max(id.0.saturating_add(1));
         Ok(())
@@ -84,7 +87,7 @@ impl Dictionary {
     pub(crate) fn restore(floor: SeriesId, records: RestoredSeries, pool: &Pool) -> Dictionary {
         let RestoredSeries { mut decoded, mut archive, builder, next, .. } = records;
         archive.finish(builder);
-        archive.retain(|id, _| id >= floor);
+        archive.forget(floor);
         for (id, spec, seen) in &mut decoded {
             if let Some((other, place)) = archive.find(spec) {
                 (*id, *seen) = (other.max(*id), archive.remove(place).max(*seen));

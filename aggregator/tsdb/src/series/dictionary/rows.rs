@@ -7,6 +7,10 @@
 //!
 //! The symbols of one label name are consecutive. A name is identified by its first symbol, and metrics have name 0.
 
+use super::spill::{put_numbers, take_numbers};
+use crate::wal::record::Reader;
+use crate::wal::record::write::put_bytes;
+use quorate_common::cell::varint::put;
 use std::ops::Range;
 
 /// A search with more possible combinations of values visits every row.
@@ -73,6 +77,42 @@ impl Rows {
             first += rows.len();
         }
         Rows { names: names.into(), shapes: shapes.into(), bits: bits.as_slice().into() }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        let shapes = self.shapes.iter().map(|shape| size_of::<Shape>() + size_of_val(&*shape.columns));
+        self.bits.len() + shapes.sum::<usize>()
+    }
+
+    pub(super) fn write(&self, out: &mut Vec<u8>) {
+        put_numbers(out, self.names.iter().copied());
+        put_bytes(out, &self.bits);
+        put(out, self.shapes.len() as u64);
+        for Shape { rows, columns } in &self.shapes {
+            for number in [rows.start, rows.end, columns.len()] {
+                put(out, number as u64);
+            }
+            for column in columns {
+                for number in [column.name, column.least, column.spread, column.width] {
+                    put(out, u64::from(number));
+                }
+                put(out, u64::from(column.offset));
+            }
+        }
+    }
+
+    pub(super) fn read(reader: &mut Reader<'_>) -> Option<Rows> {
+        let (names, bits) = (take_numbers(reader)?, reader.bytes().ok()?.into());
+        let (mut next, mut shapes) = (|| reader.number().ok(), Vec::new());
+        for _ in 0..next()? {
+            let (rows, mut columns) = (next()? as usize..next()? as usize, Vec::new());
+            for _ in 0..next()? {
+                let [name, least, spread, width] = [next()?, next()?, next()?, next()?].map(|it| it as u16);
+                columns.push(Column { name, least, spread, width, offset: next()? as u32 });
+            }
+            shapes.push(Shape { rows, columns: columns.into() });
+        }
+        Some(Rows { names, shapes: shapes.into(), bits })
     }
 
     /// The symbols of a row, the metric first.

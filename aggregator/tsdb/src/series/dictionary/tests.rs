@@ -231,3 +231,21 @@ fn series_keep_their_ids_if_they_change_while_a_batch_is_compressed() {
         );
     }
 }
+
+#[test]
+fn a_restart_moves_pages_to_files_where_series_return_and_expire() {
+    let mut files =
+        spill::Spill::new(Arc::new(quorate_common::disk::MemoryDisk::default()), "d".as_ref(), &[]);
+    files.resident_bytes_max = 0;
+    let pool = Pool::default();
+    let files = pool.spill.get_or_init(|| Arc::new(files));
+    let mut dictionary = replayed(&pool, 0, (0..8_192).map(|n| record(n, varied(n.into()))));
+    let resident: usize = dictionary.resident_pages().iter().map(|page| page.seen.len()).sum();
+    assert_eq!((dictionary.view().archived(), resident), (4_096, 2_048));
+    assert_eq!(dictionary.intern(&varied(8_000), time(9), &pool), (SeriesId(8_000), false));
+    dictionary.seen([SeriesId(8_001)].into_iter(), time(9));
+    let all: Vec<_> = (0..8_192).map(|n| (SeriesId(n), varied(n.into()))).collect();
+    assert!(dictionary.view().find(None, &[], &|_| true) == all);
+    dictionary.expire(time(5), &HashSet::new());
+    assert_eq!((ids(&dictionary), files.bytes(), files.failed_reads()), (vec![8_000, 8_001], 0, 0));
+}

@@ -163,7 +163,7 @@ fn retries_failed_dictionary_writes() {
         }
         assert_eq!(found, (0..=6).collect(), "{stem}");
     }
-    world.writer.rewrite_names([framed([name(9)].into_iter())].into_iter()).unwrap();
+    world.writer.rewrite_names([framed([name(9)].into_iter())].into_iter(), || true).unwrap();
     assert_eq!(world.disk.list(Path::new("d")).unwrap().len(), 2, "the old ones are gone");
 }
 
