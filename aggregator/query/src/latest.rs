@@ -26,7 +26,11 @@ pub(crate) fn current(
 ) -> Option<Result<Vec<SourceSeries>, Error>> {
     let (mut all, mut rest, mut newer) = (Vec::new(), Vec::new(), 0);
     let since = WallTime(from_ms.saturating_mul(1_000_000));
-    selector.each(stored.store, stored.members_for(selector), |member, found| {
+    let scoped = match stored.scoped(selector, (from_ms, to_ms), budget) {
+        Ok(scoped) => scoped,
+        Err(error) => return Some(Err(error)),
+    };
+    scoped.each(stored.store, stored.members_for(selector), |member, found| {
         if newer > NEWER_MAX {
             return;
         }

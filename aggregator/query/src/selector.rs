@@ -187,7 +187,7 @@ impl Selector {
         found
     }
 
-    /// Lets `select_while` skip ended series that have no samples in a scope.
+    /// Lets `select_while` and `each` skip ended series that have no samples in a scope.
     pub fn within(self, scope: Scope) -> Selector {
         Selector(self.0, Some(scope))
     }
@@ -322,6 +322,12 @@ impl Selector {
         members: &'a [Member],
         mut show: impl FnMut(&'a Member, &[(SeriesId, SeriesSpec)]),
     ) {
+        if let Some(scope) = self.1.filter(|_| members.iter().any(|member| store.has_many_ended(member.id))) {
+            for member in members.iter().filter(|member| self.may_match(*member)) {
+                show(member, &self.select_within(store, member, scope));
+            }
+            return;
+        }
         let members = self.nodes(store, members);
         let is_uniform = self.0.matchers.or_matchers.is_empty()
             && !self.reads_labels_of(&members)

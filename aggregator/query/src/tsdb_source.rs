@@ -172,6 +172,21 @@ impl TsdbSource<'_> {
         self.store.writers().into_iter().any(|writer| self.store.has_many_ended(writer))
     }
 
+    /// Limits a search of nodes to a span. Skipping their ended series may read the disk.
+    pub(crate) fn scoped(
+        &self,
+        selector: &Selector,
+        span_ms: (i64, i64),
+        budget: &Budget<'_>,
+    ) -> Result<Selector, Error> {
+        if budget.is_in_memory()
+            && self.members_for(selector).iter().any(|it| self.store.has_many_ended(it.id))
+        {
+            budget.fetch()?;
+        }
+        Ok(selector.clone().within(scope_of(span_ms)))
+    }
+
     /// Reads the matching series of all nodes.
     fn of_nodes(
         &self,
@@ -183,20 +198,15 @@ impl TsdbSource<'_> {
             budget.fetch()?;
         }
         let (mut all, mut done) = (Vec::new(), Ok(()));
-        let members = self.members_for(selector);
-        if members.iter().any(|member| self.store.has_many_ended(member.id)) {
-            budget.fetch()?;
-            for member in members.iter().filter(|member| selector.may_match(*member)) {
-                let found = selector.select_within(self.store, member, scope_of(span_ms));
-                self.add((Owner::Node(member), &found), span_ms, &mut all, budget)?;
-            }
-            return Ok(all);
-        }
-        selector.each(self.store, members, |member, found| {
-            if done.is_ok() {
-                done = self.add((Owner::Node(member), found), span_ms, &mut all, budget);
-            }
-        });
+        self.scoped(selector, span_ms, budget)?.each(
+            self.store,
+            self.members_for(selector),
+            |member, found| {
+                if done.is_ok() {
+                    done = self.add((Owner::Node(member), found), span_ms, &mut all, budget);
+                }
+            },
+        );
         done.map(|()| all)
     }
 
