@@ -124,7 +124,7 @@ impl Shipper {
         let Call { outbox, mut replies, leader, .. } = call;
         self.spool().follow(leader);
         let mut progress = self.logs.clock.now().boot;
-        let (end, mut sent, mut in_flight) = (progress + CONNECTION_LIFETIME, 0, VecDeque::new());
+        let (mut end, mut sent, mut in_flight) = (progress + CONNECTION_LIFETIME, 0, VecDeque::new());
         let (mut marker, mut last_id) = (self.spool().marker()?, None);
         loop {
             let now = self.logs.clock.now();
@@ -151,14 +151,22 @@ impl Shipper {
                     return Err(Ended::Silent);
                 }
             };
-            if reply.stored.is_some()
+            let (now, mut confirmed) = (self.logs.clock.now(), 0);
+            if let Some(stored) = &reply.stored
                 && let Some(batch) = in_flight.pop_front()
-                && self.spool().renew_id_if_reused(batch, reply.known_sequence)
             {
-                return Ok(());
+                let mut spool = self.spool();
+                if spool.renew_id_if_reused(batch, reply.known_sequence) {
+                    return Ok(());
+                }
+                if spool.is_unconfirmed(batch, reply.known_sequence) {
+                    // A new connection would begin with the same batches.
+                    end = now.boot + CONNECTION_LIFETIME;
+                } else if stored.sequence >= batch.sequence() {
+                    confirmed = stored.sequence.min(sent);
+                }
             }
-            let now = self.logs.clock.now();
-            self.record(&reply, sent, now);
+            self.record(&reply, confirmed, now);
             if let Some(stored) = reply.stored {
                 self.accepted(&stored.warnings, now);
                 progress = now.boot;
@@ -166,8 +174,7 @@ impl Shipper {
         }
     }
 
-    fn record(&self, reply: &ShipHeldLogsResponse, sent: u64, now: Now) {
-        let sequence = reply.stored.as_ref().map_or(0, |stored| stored.sequence.min(sent));
+    fn record(&self, reply: &ShipHeldLogsResponse, sequence: u64, now: Now) {
         match call::hold_back(reply) {
             Some(report) => self.spool().hold_back(sequence, report, now.wall.0),
             None => self.spool().acknowledge(sequence, now.wall.0),

@@ -124,7 +124,7 @@ impl Spool {
         // Any batch on disk may have been sent: a failing disk could not have recorded that.
         spool.state.sent_max = spool.state.sequence;
         if is_new {
-            spool.checkpoint()?;
+            spool.create_checkpoint(now_ns)?;
         } else if let Err(error) = spool.checkpoint() {
             // Numbers must not be written to a segment before a checkpoint has their ID.
             spool.enter_memory(error);

@@ -29,6 +29,8 @@ pub(crate) struct Watermark {
     pub at_ns: i64,
     /// When it was stored, if this process stored it.
     pub arrived: Option<BootTime>,
+    /// Of its content; 0 if unknown.
+    pub digest: u64,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -64,7 +66,13 @@ impl Deliveries {
                 }
                 let marks = self.nodes.entry(node.clone()).or_default();
                 marks.retain(|mark| mark.spool_id != *spool_id);
-                marks.push(Watermark { spool_id: *spool_id, sequence: *sequence, at_ns, arrived: None });
+                marks.push(Watermark {
+                    spool_id: *spool_id,
+                    sequence: *sequence,
+                    at_ns,
+                    arrived: None,
+                    digest: 0,
+                });
                 marks.drain(..marks.len().saturating_sub(SPOOLS_MAX));
             }
             BatchId::Push { digest } => {
@@ -84,6 +92,17 @@ impl Deliveries {
         }
     }
 
+    /// Records the digest of a batch, after its insertion.
+    pub(crate) fn note_digest(&mut self, id: &BatchId, digest: u64) {
+        if let BatchId::Agent { node, spool_id, sequence } = id
+            && let Some(marks) = self.nodes.get_mut(node)
+            && let Some(mark) =
+                marks.iter_mut().find(|mark| mark.spool_id == *spool_id && mark.sequence == *sequence)
+        {
+            mark.digest = digest;
+        }
+    }
+
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         put(out, self.nodes.len() as u64);
         for (node, marks) in &self.nodes {
@@ -97,6 +116,8 @@ impl Deliveries {
         }
         put(out, self.pushes.len() as u64);
         self.pushes.iter().for_each(|digest| put(out, *digest));
+        // Last, because release 0.1.1 neither writes nor reads them.
+        self.nodes.values().flatten().for_each(|mark| put(out, mark.digest));
     }
 
     pub(crate) fn decode(rest: &mut &[u8]) -> Option<Deliveries> {
@@ -106,9 +127,13 @@ impl Deliveries {
                 sequence: take(rest)?,
                 at_ns: take_signed(rest)?,
                 arrived: None,
+                digest: 0,
             })
         };
         let nodes = take_list(rest, |rest| Some((take_text(rest)?.into(), take_list(rest, mark)?)))?;
-        Some(Deliveries { nodes: nodes.into_iter().collect(), pushes: take_list(rest, take)?.into() })
+        let mut all =
+            Deliveries { nodes: nodes.into_iter().collect(), pushes: take_list(rest, take)?.into() };
+        all.nodes.values_mut().flatten().for_each(|mark| mark.digest = take(rest).unwrap_or(0));
+        Some(all)
     }
 }

@@ -150,7 +150,7 @@ impl Replay {
         Ok(content.len() as u64)
     }
 
-    fn record(&mut self, Record { id, arrival_ns, losses, batches }: Record) {
+    fn record(&mut self, Record { id, arrival_ns, losses, batches, digest }: Record) {
         if !self.seen.insert(id.clone()) {
             return;
         }
@@ -179,6 +179,7 @@ impl Replay {
         }
         self.last_ns = oldest_ns(&parts, arrival_ns);
         self.writer.deliveries.insert(&id, self.last_ns);
+        self.writer.deliveries.note_digest(&id, digest);
         self.writer.head.since_ns.get_or_insert(arrival_ns);
         self.writer.head.add(parts);
         self.declare(losses, arrival_ns);

@@ -323,7 +323,7 @@ fn commit_group(writer: &mut Writer, queued: impl Iterator<Item = Work>) {
     for work in queued {
         match work {
             Work::Append(Queued { request, reply, slots }) => {
-                let known = request.origin.as_ref().map_or(0, |origin| writer.known_sequence(origin, &group));
+                let known = writer.known_sequence(&request, &group);
                 waiting.push((
                     writer.stage(request, &mut group).map(|appended| (appended, known)),
                     reply,

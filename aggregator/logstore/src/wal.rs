@@ -1,7 +1,7 @@
 //! The write-ahead log: journal files with one record for each batch.
 //!
 //! ```text
-//!   record: arrival time │ node, spool, sequence or a digest │ losses │ encoded batches
+//!   record: arrival time │ node, spool, sequence or a digest │ losses │ encoded batches │ optional digest
 //! ```
 //!
 //! An agent's batch is stored as it arrived, so replay sets its `node` label again.
@@ -26,6 +26,8 @@ pub(crate) struct Record {
     pub arrival_ns: i64,
     pub losses: Vec<Loss>,
     pub batches: Vec<Vec<u8>>,
+    /// Of an agent's batch as it arrived; 0 if unknown.
+    pub digest: u64,
 }
 
 impl Record {
@@ -50,6 +52,9 @@ impl Record {
         put_bytes(&mut out, &if losses.is_empty() { Vec::new() } else { losses.encode()? });
         put(&mut out, self.batches.len() as u64);
         self.batches.iter().for_each(|batch| put_bytes(&mut out, batch));
+        if self.digest != 0 {
+            put(&mut out, self.digest);
+        }
         Ok((kind, out))
     }
 
@@ -77,6 +82,7 @@ impl Record {
             arrival_ns,
             losses,
             batches: take_list(rest, |rest| Some(take_bytes(rest)?.to_vec()))?,
+            digest: take(rest).unwrap_or(0),
         })
     }
 }

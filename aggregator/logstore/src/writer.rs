@@ -43,6 +43,7 @@ pub(crate) struct Group {
     records: Vec<(u8, Vec<u8>)>,
     /// Each batch, and the time of its oldest line.
     ids: Vec<(BatchId, i64)>,
+    digests: Vec<(BatchId, u64)>,
     /// The lines of each batch.
     parts: Vec<Vec<Part>>,
     losses: Vec<Loss>,
@@ -54,6 +55,7 @@ pub(crate) struct Group {
 impl Writer {
     /// Adds a request to a group. The outcome holds only once the group is committed.
     pub(crate) fn stage(&mut self, request: Request, group: &mut Group) -> Result<Appended, AppendError> {
+        let digest = rollback::digest(&request);
         let (Request { payload, origin, deleted, detects_rollback }, limits) =
             (request, self.shared.limits());
         let is_known =
@@ -97,7 +99,7 @@ impl Writer {
             (parts, batches) = (Vec::new(), Vec::new());
             id = push_id(&(limits.now_ns, group.ids.len(), rejected.first().map(|first| &first.message)));
         }
-        let record = Record { id, arrival_ns: limits.now_ns, losses, batches };
+        let record = Record { id, arrival_ns: limits.now_ns, losses, batches, digest };
         let (kind, payload) = record.encode().map_err(failed)?;
         if payload.len() > PAYLOAD_BYTES_MAX {
             let text =
@@ -107,6 +109,7 @@ impl Writer {
         let stored = parts.iter().map(|part| part.batch.len() as u64).sum();
         group.bytes += payload.len() + parts.iter().map(|part| part.batch.bytes()).sum::<usize>();
         group.records.push((kind, payload));
+        group.digests.push((record.id.clone(), digest));
         group.ids.push((record.id, oldest_ns(&parts, limits.now_ns)));
         group.parts.push(parts);
         group.losses.extend(record.losses);
@@ -177,6 +180,7 @@ impl Writer {
             self.deliveries.insert(id, *at_ns);
             self.deliveries.note_arrival(id, arrived);
         }
+        group.digests.iter().for_each(|(id, digest)| self.deliveries.note_digest(id, *digest));
         group.losses.into_iter().for_each(|loss| self.gaps.add(loss, now_ns, &mut declared));
         {
             let mut state = self.shared.state();

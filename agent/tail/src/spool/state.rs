@@ -1,10 +1,10 @@
 //! What the spool keeps between runs: the checkpoint, and a copy that can be saved on a full disk.
 
 use super::hold_back::DeletedRange;
-use super::{FILE_BYTES_MAX, Positions};
+use super::{FILE_BYTES_MAX, Positions, Record, Spool};
 use quorate_common::disk::Disk;
 use quorate_common::rng::{Rng, SystemRng};
-use quorate_logs::LeaderRun;
+use quorate_logs::{Batch, Gap, LeaderRun};
 use serde_json::Value;
 use std::io;
 use std::path::Path;
@@ -50,6 +50,9 @@ pub(super) struct State {
 pub(super) struct IdRange {
     pub id: u64,
     pub last: u64,
+    /// No later batch was sent under this ID. Batches in memory may have been, and so may those of a clone.
+    #[serde(default)]
+    pub is_complete: bool,
 }
 
 impl State {
@@ -72,8 +75,8 @@ impl State {
             parsed.ok()
         });
         let Some(checkpoint) = checkpoint else {
-            // It may describe a spool that was deleted.
-            disk.remove(&directory.join(RESERVE)).ok();
+            // It may describe a spool that was deleted. The empty file still shows the loss.
+            disk.shorten(&directory.join(RESERVE), 0).ok();
             return Ok(None);
         };
         let reserve = disk.read(&directory.join(RESERVE), FILE_BYTES_MAX).ok();
@@ -117,15 +120,25 @@ impl State {
     /// Ends the current ID, and begins a range for batches that are not on disk. After a crash their numbers go to
     /// other lines, which the aggregator would ignore under the same ID.
     pub(super) fn begin_memory_range(&mut self) {
-        self.end_id(self.sequence);
-        self.earlier_ids.push(IdRange { id: SystemRng.u64(), last: self.sequence });
+        self.end_id(self.sequence, true);
+        self.earlier_ids.push(IdRange { id: SystemRng.u64(), last: self.sequence, is_complete: false });
+    }
+
+    /// Gives the batches of `id` after `stored` a new ID.
+    pub(super) fn replace_id(&mut self, id: u64, stored: u64) {
+        let at = self.earlier_ids.iter().take_while(|range| range.id != id).count();
+        let last = self.earlier_ids[..at].iter().map(|range| range.last).fold(stored, u64::max);
+        let Some(range) = self.earlier_ids.get_mut(at) else { return self.end_id(last, false) };
+        range.id = SystemRng.u64();
+        let kept = IdRange { id, last: last.min(range.last), is_complete: false };
+        self.earlier_ids.insert(at, kept);
     }
 
     /// Takes a new ID for the batches after `last`.
-    pub(super) fn end_id(&mut self, last: u64) {
+    fn end_id(&mut self, last: u64, is_complete: bool) {
         let acknowledged = self.acknowledged;
         self.earlier_ids.retain(|range| range.last >= acknowledged);
-        self.earlier_ids.push(IdRange { id: self.id, last });
+        self.earlier_ids.push(IdRange { id: self.id, last, is_complete });
         self.id = SystemRng.u64();
     }
 
@@ -133,6 +146,28 @@ impl State {
     pub(super) fn end_ranges_at_sequence(&mut self) {
         self.earlier_ids.iter_mut().for_each(|range| range.last = range.last.min(self.sequence));
         self.stored = self.stored.min(self.sequence);
+    }
+}
+
+impl Spool {
+    /// Writes the first checkpoint. If there was one before, spools a gap first: sources may now skip lines.
+    pub(super) fn create_checkpoint(&mut self, now_ns: i64) -> io::Result<()> {
+        let is_present = |name: &&str| self.disk.length(&self.directory.join(name)).is_ok();
+        if !self.segments.is_empty() || [CHECKPOINT, RESERVE].iter().any(is_present) {
+            let last = self.read(self.state.sequence).ok().flatten();
+            let times = last.and_then(|encoded| Batch::decode(&encoded).ok()?.times());
+            let from_ns = times.map_or(0, |(oldest_ns, _)| oldest_ns).min(now_ns);
+            let file = self.directory.join(CHECKPOINT);
+            let detail = format!("the log positions in `{}` were lost: check the disk", file.display());
+            let (cause, mut batch) = ("spool_corrupt".to_owned(), Batch::default());
+            Gap { cause, detail, from_ns, to_ns: now_ns, ..Gap::default() }.push_to(&mut batch, "");
+            self.append(&[Record {
+                batch: Some(batch.encode()?),
+                positions: Positions::new(),
+                times: None,
+            }])?;
+        }
+        self.checkpoint()
     }
 }
 

@@ -20,6 +20,7 @@ fn record(numbers: std::ops::Range<u64>) -> Record {
 #[derive(Default)]
 struct Receiver {
     watermarks: BTreeMap<u64, u64>,
+    last_batches: BTreeMap<u64, Vec<u8>>,
     stored: Vec<u64>,
     renewals: usize,
 }
@@ -32,7 +33,9 @@ impl Receiver {
             let last = self.watermarks.entry(shipment.spool_id).or_default();
             assert!(shipment.acknowledged <= *last, "the aggregator would declare a gap");
             let batch = spool.note_sent(&shipment);
-            if spool.renew_id_if_reused(batch, *last) {
+            let differs = sent == *last && self.last_batches[&shipment.spool_id] != shipment.batch;
+            let known = if differs { u64::MAX } else { *last };
+            if spool.renew_id_if_reused(batch, known) {
                 self.renewals += 1;
                 sent = 0;
                 continue;
@@ -41,9 +44,12 @@ impl Receiver {
                 assert!(*last == 0 || sent == *last + 1);
                 self.stored.extend(serde_json::from_slice::<Vec<u64>>(&shipment.batch).unwrap());
                 *last = sent;
+                self.last_batches.insert(shipment.spool_id, shipment.batch);
+            }
+            if is_acknowledged && !spool.is_unconfirmed(batch, known) {
+                spool.acknowledge(sent, 0);
             }
         }
-        spool.acknowledge(if is_acknowledged { sent } else { 0 }, 0);
     }
 }
 
@@ -247,20 +253,46 @@ fn a_backlog_sent_from_an_unwritable_disk_is_stored_once() {
 }
 
 #[test]
-fn an_offline_restart_hides_a_revert_only_if_all_reused_numbers_are_spooled() {
-    // The manual lists the loss in the second case.
-    for (spooled, expected, renewals) in [(1, vec![0, 1, 2, 3, 4, 5], 1), (2, vec![0, 1, 2, 5], 0)] {
+fn no_restart_lost_reply_or_full_disk_hides_a_revert() {
+    for (spooled, event) in
+        (1..=3).flat_map(|count| ["restart", "lost replies", "full disk"].map(|it| (count, it)))
+    {
         let (mut original, copy, mut receiver) = forked();
         original.commit(&mut vec![record(2..3)]);
         receiver.deliver(&mut original, true);
-        let mut records = vec![record(3..4), record(4..5), record(5..6)];
+        let mut records = vec![record(3..4), record(4..5), record(5..6), record(6..7)];
         let mut later = records.split_off(spooled);
-        open(&copy).commit(&mut records);
-        let mut restarted = open(&copy);
-        restarted.commit(&mut later);
-        receiver.deliver(&mut restarted, false);
-        receiver.deliver(&mut open(&copy), true);
-        assert_eq!((receiver.stored, receiver.renewals), (expected, renewals));
+        let mut spool = open(&copy);
+        spool.commit(&mut records);
+        match event {
+            "restart" => spool = open(&copy),
+            "lost replies" => spool.state.sent_max = spool.last_sequence(),
+            _ => copy.limit(Some(0)),
+        }
+        spool.commit(&mut later);
+        receiver.deliver(&mut spool, true);
+        assert_eq!(
+            (receiver.stored, receiver.renewals),
+            (vec![0, 1, 2, 3, 4, 5, 6], 1),
+            "{spooled}, {event}"
+        );
+        assert!(due(&spool).is_empty());
+    }
+}
+
+#[test]
+fn lost_positions_are_declared_once() {
+    for content in [None, Some(""), Some("{")] {
+        let (disk, path) = (MemoryDisk::default(), Path::new("/logs/checkpoint.json"));
+        assert!(due(&open(&disk)).is_empty());
+        content.map_or_else(|| disk.remove(path), |text| disk.write_atomic(path, text.as_bytes())).unwrap();
+        for _ in 0..2 {
+            let spool = open(&disk);
+            assert_eq!(due(&spool), [1]);
+            let batch = Batch::decode(&spool.next(0, 0).unwrap().unwrap().batch).unwrap();
+            let gap = Gap::parse(batch.entries().next().unwrap().1.line).unwrap();
+            assert!(gap.detail.contains("checkpoint.json"), "{}", gap.detail);
+        }
     }
 }
 

@@ -6,26 +6,41 @@ use super::{Group, Writer, push_id};
 use crate::admission::{FUTURE_MINUTES, Limits};
 use crate::delivery::BatchId;
 use crate::gaps::Loss;
-use crate::request::{AppendError, Origin};
+use crate::request::{AppendError, Origin, Payload, Request};
 use crate::wal::Record;
 use quorate_logs::{Batch, Gap};
 
 /// How far a stored line's time can be ahead of its arrival.
 const AHEAD_NS_MAX: i64 = FUTURE_MINUTES * 60_000_000_000;
 
+/// Identifies the content of an agent's batch. 0 for a marker, which has only the number of an acknowledged batch.
+pub(super) fn digest(request: &Request) -> u64 {
+    match (&request.origin, &request.payload) {
+        (Some(origin), Payload::Encoded(encoded)) if origin.sequence > origin.acknowledged => {
+            ((encoded.len() as u64) << 32) | u64::from(crc32c::crc32c(encoded))
+        }
+        _ => 0,
+    }
+}
+
 impl Writer {
-    /// The highest number of a spool that is stored or staged; 0 if there is none.
-    pub(crate) fn known_sequence(&self, origin: &Origin, group: &Group) -> u64 {
-        let stored = self.deliveries.watermark(&origin.node, origin.spool_id).map_or(0, |mark| mark.sequence);
-        let staged = group.ids.iter().filter_map(|(id, _)| match id {
+    /// The highest number of a spool that is stored or staged; 0 if there is none. `u64::MAX` if the request has that
+    /// number and other content.
+    pub(crate) fn known_sequence(&self, request: &Request, group: &Group) -> u64 {
+        let Some(origin) = &request.origin else { return 0 };
+        let stored =
+            self.deliveries.watermark(&origin.node, origin.spool_id).map(|mark| (mark.sequence, mark.digest));
+        let staged = group.digests.iter().filter_map(|(id, digest)| match id {
             BatchId::Agent { node, spool_id, sequence }
                 if *spool_id == origin.spool_id && *node == origin.node =>
             {
-                Some(*sequence)
+                Some((*sequence, *digest))
             }
             _ => None,
         });
-        staged.fold(stored, u64::max)
+        let (sequence, known) = staged.chain(stored).max().unwrap_or_default();
+        let differs = sequence == origin.sequence && known != 0 && ![0, known].contains(&digest(request));
+        if differs { u64::MAX } else { sequence }
     }
 
     /// Stages a gap if a batch with a known number cannot be a duplicate.
@@ -39,7 +54,7 @@ impl Writer {
         let Some(gap) = self.reverted_gap(origin, encoded, limits) else { return Ok(()) };
         let id = push_id(&(limits.now_ns, &origin.node, origin.sequence));
         let losses = vec![Loss { node: origin.node.clone(), gap }];
-        let record = Record { id, arrival_ns: limits.now_ns, losses, batches: Vec::new() };
+        let record = Record { id, arrival_ns: limits.now_ns, losses, batches: Vec::new(), digest: 0 };
         let (kind, payload) = record
             .encode()
             .map_err(|error| AppendError::Storage(format!("failed to encode a log gap: {error}")))?;
