@@ -9,6 +9,7 @@
 //! A block's name holds its time range, so opening the store reads no block and a damaged one still expires.
 
 use quorate_common::journal;
+use quorate_common::model::time::WallTime;
 use std::ffi::OsStr;
 
 pub(crate) const CHECKPOINT: &str = "checkpoint.qlc1";
@@ -48,6 +49,11 @@ impl BlockName {
             BlockName { number: next()?, min_ns: next()?.cast_signed(), max_ns: next()?.cast_signed() };
         (block.file_name() == name).then_some(block)
     }
+}
+
+/// The times of the oldest and newest line in a file of the store, if its name has them.
+pub fn file_time_range(name: &str) -> Option<(WallTime, WallTime)> {
+    BlockName::parse(name).map(|block| (WallTime(block.min_ns), WallTime(block.max_ns)))
 }
 
 pub(crate) fn wal_stem(number: u64) -> String {

@@ -38,6 +38,7 @@ mod writer;
 pub use backup::BackupFile;
 pub use config::Config;
 pub use cursor::Cursor;
+pub use layout::file_time_range;
 pub use pair::Term;
 pub use request::{AppendError, Appended, Origin, REJECTION_REASONS, Rejection, SpoolState};
 pub use shared::Stats;

@@ -8,6 +8,7 @@ pub(crate) mod integrity;
 pub(crate) mod log_export;
 pub(crate) mod log_takeover;
 pub(crate) mod logs;
+pub(crate) mod manifest;
 pub(crate) mod recover;
 pub(crate) mod remote_read;
 pub(crate) mod reserve;
@@ -50,9 +51,13 @@ impl History {
         last: Option<WallTime>,
     ) -> Result<History, Failure> {
         let (directory, of_store, history) = (directory.to_owned(), clock.clone(), config.history);
+        let state_dir = config.state_dir.clone();
+        let manifest = Arc::new(blocking(move || manifest::Manifest::load(&state_dir)).await?);
+        manifest.watch();
+        let disk = manifest.clone();
         let open = move || {
             let dice: [Box<dyn Rng>; 2] = [Box::new(SystemRng), Box::new(SystemRng)];
-            Db::open(&directory, history, of_store, dice).map_err(|error| match error {
+            Db::open_locked(disk, &directory, history, of_store, dice).map_err(|error| match error {
                 // The data was written by a newer version, so restarting would not help.
                 StoreError::Later { .. } => Failure::configuration(&error),
                 _ => Failure::failed(&error),
@@ -69,7 +74,7 @@ impl History {
         if last.is_none_or(|last| report.newest.0 <= last.0.saturating_add(UNRECORDED_NS)) {
             clock.reach(report.newest);
         }
-        let logs = super::storage::logs::open(config, clock).await?;
+        let logs = super::storage::logs::open(manifest, config, clock).await?;
         Ok(History { store, logs, running })
     }
 

@@ -1,7 +1,7 @@
 //! Writes a series for each damaged file that the state directory keeps.
 
 use crate::app::listeners::Services;
-use crate::app::storage::blocking;
+use crate::app::storage::{blocking, manifest};
 use quorate_common::model::label::Labels;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::{catalog, damaged};
@@ -19,18 +19,22 @@ pub(crate) fn start(state_dir: &Path, services: &Services, shutdown: &Shutdown) 
     shutdown.spawn(SOURCE, async move {
         while !stop.is_asked() {
             let dir = state_dir.clone();
-            let files = tokio::select! {
+            let list =
+                move || damaged::list(&dir).iter().filter_map(|file| value(&dir, file)).collect::<Vec<_>>();
+            let values = tokio::select! {
                 () = stop.asked() => return,
-                files = blocking(move || damaged::list(&dir)) => files.unwrap_or_default(),
+                values = blocking(list) => values.unwrap_or_default(),
             };
-            let values = files.iter().filter_map(|file| value(file)).collect();
             writer.keep(InternalBatch { source: SOURCE.into(), at: clock.now().wall, values });
             tokio::time::timeout(EVERY, stop.asked()).await.ok();
         }
     });
 }
 
-fn value(file: &str) -> Option<Value> {
-    let labels = Labels::new([("file", file)]).ok()?;
+fn value(state_dir: &Path, file: &str) -> Option<Value> {
+    let affects = manifest::affected(state_dir, file);
+    let labels =
+        Labels::new(affects.as_deref().map(|text| ("affects", text)).into_iter().chain([("file", file)]))
+            .ok()?;
     Some(Value { metric: catalog::STATE_FILE_DAMAGED.name.into(), labels, value: 1.0 })
 }

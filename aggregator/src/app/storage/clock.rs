@@ -127,7 +127,15 @@ async fn set_back(
 
 async fn set_aside(paths: &StatePaths, after: WallTime) -> Result<usize, Failure> {
     let history = paths.history.clone();
-    blocking(move || set_aside_future(&history, after).map_err(failed)).await?
+    let move_files = move || -> Result<usize, Failure> {
+        let files = set_aside_future(&history, after).map_err(failed)?;
+        if let Some(state_dir) = history.parent().filter(|_| files > 0) {
+            // Drops their entries now, because `future` may be deleted before the next start.
+            super::manifest::Manifest::load(state_dir);
+        }
+        Ok(files)
+    };
+    blocking(move_files).await?
 }
 
 fn replace_future_certificate(paths: &StatePaths, now: WallTime) -> Result<(), Failure> {

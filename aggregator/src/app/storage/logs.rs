@@ -6,7 +6,7 @@ use crate::app::self_metrics::periodic_series;
 use crate::config::AggregatorConfig;
 use quorate_common::catalog::{self, MetricDef};
 use quorate_common::clock::Clock;
-use quorate_common::disk::SystemDisk;
+use quorate_common::disk::Disk;
 use quorate_common::model::label::Labels;
 use quorate_common::program::Failure;
 use quorate_common::shutdown::Shutdown;
@@ -16,9 +16,13 @@ use std::sync::Arc;
 use tonic::service::Routes;
 
 /// Opens the store. A broken directory does not fail this, so that monitoring goes on without logs.
-pub(crate) async fn open(config: &AggregatorConfig, clock: Arc<dyn Clock>) -> Result<Arc<LogStore>, Failure> {
+pub(crate) async fn open(
+    disk: Arc<dyn Disk>,
+    config: &AggregatorConfig,
+    clock: Arc<dyn Clock>,
+) -> Result<Arc<LogStore>, Failure> {
     let (directory, config) = (config.state_dir.join(DIRECTORY), config.logs);
-    let opened = blocking(move || LogStore::open(Arc::new(SystemDisk), &directory, config, clock)).await?;
+    let opened = blocking(move || LogStore::open(disk, &directory, config, clock)).await?;
     opened.map(Arc::new).map_err(|error| Failure::failed(&error))
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A sound database is never replaced: an operator may have put it back, or an earlier release may have written it.
 
-use super::integrity::{ALERTS_VERSION, Integrity, REGISTRY_VERSION, can_page, examine};
+use super::integrity::{ALERTS_VERSION, Integrity, REGISTRY_VERSION, can_page, examine, is_missing_or_empty};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::error::chain;
 use quorate_common::program::Failure;
@@ -110,7 +110,7 @@ pub(crate) async fn registry(file: &Path) -> Result<(), Failure> {
 /// Recovers the alerts database if needed, or else removes it. Needs the directory's lock.
 pub(crate) async fn alerts(file: &Path) -> Result<(), Failure> {
     let Ok(Some(mut fault)) = Fault::find(file, ALERTS_VERSION).await else { return Ok(()) };
-    if fault.is_new(file) {
+    if fault.is_new(file) && !is_lost_after_run(file).await {
         return Ok(());
     }
     if fault.is_behind {
@@ -133,15 +133,22 @@ pub(crate) async fn alerts(file: &Path) -> Result<(), Failure> {
     replace(file, &fault)
 }
 
+/// Whether the alerts database is gone although the registry records a run. A run creates the file before that record.
+async fn is_lost_after_run(alerts: &Path) -> bool {
+    let registry = alerts.with_file_name("registry.db");
+    is_missing_or_empty(alerts) && examine(&registry, "SELECT COUNT(*) FROM ran").await == Integrity::Sound(1)
+}
+
 /// The problems of both databases, for `doctor`. The aggregator may be running.
 pub(crate) async fn findings(paths: &StatePaths) -> Vec<Finding> {
     let restart = "restart the aggregator, which sets it aside and uses the automatic copy";
     let mut findings = Vec::new();
     for (file, version) in [(&paths.registry, REGISTRY_VERSION), (&paths.alerts, ALERTS_VERSION)] {
         let is_registry = *file == paths.registry;
+        let is_expected = if is_registry { file.is_file() } else { is_lost_after_run(file).await };
         match Fault::find(file, version).await {
             Ok(Some(fault)) if fault.is_behind => findings.push(Finding::warning("database", fault.reason)),
-            Ok(Some(fault)) if !fault.is_new(file) || is_registry && file.is_file() => {
+            Ok(Some(fault)) if !fault.is_new(file) || is_expected => {
                 let advice = match (fault.has_copy, is_registry) {
                     (true, _) => restart.to_owned(),
                     (false, true) => manual_fix(file),
@@ -384,6 +391,16 @@ mod tests {
             assert_eq!(file.is_file(), stays, "{table}");
             assert_eq!(damaged::list(dir.path()), ["alerts.db"]);
         }
+    }
+
+    #[tokio::test]
+    async fn missing_alerts_are_damage_only_after_a_run() {
+        let (dir, _, open, _) = copied().await;
+        let file = dir.path().join("alerts.db");
+        assert!(alerts(&file).await.is_ok() && damaged::list(dir.path()).is_empty());
+        db::query("INSERT INTO ran (id, at_ms) VALUES (1, 1)").execute(open.write_pool()).await.unwrap();
+        assert!(alerts(&file).await.is_ok());
+        assert_eq!(damaged::list(dir.path()), ["alerts.db"]);
     }
 
     #[test]

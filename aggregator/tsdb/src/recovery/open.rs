@@ -86,6 +86,20 @@ impl Db {
         clock: Arc<dyn Clock>,
         dice: FileNameRngs,
     ) -> Result<(Db, Report), StoreError> {
+        Db::open_locked(Arc::new(SystemDisk), directory, config, clock, dice)
+    }
+
+    /// As [`Db::open`], through a wrapper of the real filesystem.
+    ///
+    /// # Errors
+    /// As for [`Db::open`].
+    pub fn open_locked(
+        disk: Arc<dyn Disk>,
+        directory: &Path,
+        config: Config,
+        clock: Arc<dyn Clock>,
+        dice: FileNameRngs,
+    ) -> Result<(Db, Report), StoreError> {
         let quarantine = directory.join(QUARANTINE);
         std::fs::DirBuilder::new()
             .recursive(true)
@@ -93,7 +107,7 @@ impl Db {
             .create(&quarantine)
             .map_err(|source| StoreError::Disk { what: "create", path: quarantine, source })?;
         let lock = StateLock::take(directory)?;
-        let (mut store, report) = Db::open_on(Arc::new(SystemDisk), directory, config, clock, dice)?;
+        let (mut store, report) = Db::open_on(disk, directory, config, clock, dice)?;
         format_marker::write(&SystemDisk, directory);
         store.lock = Some(lock);
         Ok((store, report))
@@ -347,6 +361,12 @@ impl<'a> Opening<'a> {
         }
         (dictionary, others)
     }
+}
+
+/// The time range of a block or WAL file, from its name.
+pub fn file_time_range(name: &str) -> Option<(WallTime, WallTime)> {
+    let block = parse_chunks(OsStr::new(name)).map(|(contents, ..)| (contents.start(), contents.end()));
+    block.or_else(|| log_span(name).map(|span| (span.start(), span.end())))
 }
 
 pub(crate) fn log_span(name: impl AsRef<OsStr>) -> Option<Span> {
