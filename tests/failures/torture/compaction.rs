@@ -21,7 +21,7 @@ use std::time::Duration;
 const NODE: NodeId = NodeId(1);
 const SECOND: i64 = 1_000_000_000;
 
-fn open(history: &Path) -> Db {
+pub(super) fn open(history: &Path) -> Db {
     let seed = SystemClock.now().wall.0.cast_unsigned();
     let rngs: FileNameRngs = [seed, !seed].map(|seed| Box::new(SeededRng::new(seed)) as Box<dyn Rng>);
     let (store, report) = Db::open(history, Config::default(), Arc::new(SystemClock), rngs).unwrap();
@@ -34,7 +34,7 @@ fn cell(series: usize, second: i64) -> i64 {
 }
 
 /// Stores a frame for each second, in five-minute blocks.
-fn fill(store: &Db, series: usize, seconds: Range<i64>) -> Vec<SeriesId> {
+pub(super) fn fill(store: &Db, series: usize, seconds: Range<i64>) -> Vec<SeriesId> {
     let (window, form, forms) = (Window::Short, CellForm::COUNT, vec![Form::Integer; series]);
     let metric = Metric { name: "x".into(), kind: MetricKind::Counter, form };
     let spec = |n: usize| SeriesSpec {
@@ -65,7 +65,7 @@ fn fill(store: &Db, series: usize, seconds: Range<i64>) -> Vec<SeriesId> {
     ids
 }
 
-fn files(history: &Path, prefix: &str) -> Vec<String> {
+pub(super) fn files(history: &Path, prefix: &str) -> Vec<String> {
     let names =
         std::fs::read_dir(history).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
     names.filter(|name| name.starts_with(prefix)).collect()
@@ -103,6 +103,8 @@ async fn kills_during_compaction_lose_nothing() {
         let covered = files(&history, "chunks-short").len() + 12 * files(&history, "chunks-compacted").len();
         (kills, interrupted) = (kills + 1, interrupted + usize::from(covered > 12 * hours as usize));
     }
+    let reported = quorate_common::damaged::list(&cluster.dir().join("aggregator"));
+    assert!(reported.is_empty(), "{reported:?}");
     let (store, all) = (open(&history), (WallTime(0), WallTime(end * SECOND)));
     for (n, id) in ids.iter().enumerate() {
         let found = store.samples(NODE, &[*id], all.0, all.1).remove(0);

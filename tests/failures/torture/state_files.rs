@@ -2,10 +2,16 @@
 //!
 //! The short form damages the dispensable files together. The long form also damages each of them alone.
 
+use crate::torture::compaction;
 use crate::torture::verdict::{is_long, verdict};
-use Outcome::{Alerts, Edit, Exits, Keeps, Runs};
+use Outcome::{Alerts, Edit, Exits, Keeps, Loses, Runs};
 use quorate_common::clock::{Clock, SystemClock};
+use quorate_common::disk::SystemDisk;
+use quorate_common::model::label::Labels;
+use quorate_common::model::time::{Now, WallTime};
 use quorate_common::{atomic_file, damaged};
+use quorate_logs::{Batch, Entry, Level};
+use quorate_logstore::{Config, LogStore};
 use quorate_proto::v1::{MemberRole, Role};
 use quorate_tests::cluster::Cluster;
 use quorate_tests::http::get;
@@ -22,6 +28,7 @@ use std::fs;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use std::sync::Arc;
 
 const AGGREGATOR: &str = "aggregator/";
 const AGENT: &str = "agents/n1/";
@@ -43,6 +50,8 @@ enum Outcome {
     Alerts,
     /// The damaged content is also kept.
     Keeps,
+    /// If durable data is gone, `StateDamaged` names the file, or its store if there are many.
+    Loses,
     /// The program exits, and names the file and this fix.
     Exits(&'static str),
     /// The result is a valid edit, and is not tried.
@@ -68,6 +77,13 @@ const TABLE: &[(&str, [Outcome; 4])] = &[
     ("aggregator/hosts", [Alerts, Edit, Alerts, Alerts]),
     ("aggregator/admin/*", [Runs; 4]),
     ("aggregator/*.json", [Runs; 4]),
+    ("aggregator/manifest/*", [Runs; 4]),
+    ("aggregator/history/log-*", [Loses; 4]),
+    ("aggregator/history/series-*", [Loses; 4]),
+    ("aggregator/logs/wal-*", [Loses; 4]),
+    // Zeros in a block are found when it is read.
+    ("aggregator/history/chunks-*", [Loses, Loses, Runs, Loses]),
+    ("aggregator/logs/block-*", [Loses, Loses, Runs, Loses]),
     ("aggregator/history/*", [Runs; 4]),
     ("aggregator/logs/*", [Runs; 4]),
     ("agents/n1/agent.key", [Exits("quorate token create"); 4]),
@@ -81,8 +97,8 @@ const TABLE: &[(&str, [Outcome; 4])] = &[
     ("agents/n1/logs/checkpoint.json", [Keeps, Keeps, Keeps, Runs]),
     ("agents/n1/logs/*.qj1", [Runs; 4]),
 ];
-/// Others are recovered from these, so they are only damaged alone.
-const SOURCES: [&str; 2] = ["aggregator/copies/*", "aggregator/server.crt"];
+/// Others are recovered or checked with these, so they are only damaged alone.
+const SOURCES: [&str; 3] = ["aggregator/copies/*", "aggregator/manifest/*", "aggregator/server.crt"];
 
 fn is_match(pattern: &str, file: &str) -> bool {
     pattern
@@ -121,6 +137,7 @@ impl Fixture {
         let config = "history.reserve = '1MiB'\nrules.presets = ['cluster']\n";
         let mut cluster = Cluster::configured(programs!(), &[], Some(config)).await;
         cluster.enrol("n1", MemberRole::Observer, "").await;
+        let mut cluster = with_blocks(cluster).await;
         let mut agent = start_node(&cluster);
         let token = cluster.http_token("kept", Role::Viewer).await.token;
         let revoked = cluster.http_token("leaked", Role::Viewer).await;
@@ -133,6 +150,11 @@ impl Fixture {
         })
         .await;
         let copies = cluster.dir().join("aggregator/copies");
+        let manifest = cluster.dir().join("aggregator/manifest");
+        until("a durable sample", async || {
+            compaction::files(&manifest, "log-").iter().any(|name| !name.ends_with(".0"))
+        })
+        .await;
         until("both copies", async || {
             let alerts = fs::read(copies.join("alerts.db")).unwrap_or_default();
             copies.join("registry.db").is_file() && String::from_utf8_lossy(&alerts).contains(COMMENT)
@@ -142,6 +164,7 @@ impl Fixture {
             process.kill();
             process.ended().await;
         }
+        assert_eq!(damaged::list(&cluster.dir().join(AGGREGATOR)), Vec::<String>::new());
         let mut files = BTreeMap::new();
         for directory in [AGGREGATOR, AGENT] {
             read_tree(cluster.dir(), directory, &mut files);
@@ -150,6 +173,36 @@ impl Fixture {
             assert!(files.contains_key(*pattern), "`{pattern}` does not exist");
         }
         Fixture { cluster, files, token, revoked: revoked.token }
+    }
+
+    /// The length of a file according to the manifest.
+    fn durable_bytes(&self, file: &str) -> usize {
+        let prefix = format!("aggregator/manifest/{}.", file.rsplit('/').next().unwrap());
+        self.files.keys().find_map(|entry| entry.strip_prefix(&prefix)?.parse().ok()).unwrap_or(0)
+    }
+
+    /// The `file` labels of the alerts for lost data.
+    fn losses<'a>(&self, victims: &[&'a str], damage: Damage) -> Vec<&'a str> {
+        let is_lost = |file: &&str| {
+            let content = &self.files[*file];
+            damage.outcome(file) == Loses
+                && !damage
+                    .apply(file, content)
+                    .unwrap_or_default()
+                    .starts_with(&content[..self.durable_bytes(file)])
+        };
+        let mut labels = Vec::new();
+        for store in ["history", "logs"] {
+            let prefix = format!("{AGGREGATOR}{store}/");
+            let names: Vec<_> = victims
+                .iter()
+                .copied()
+                .filter(is_lost)
+                .filter_map(|file| file.strip_prefix(&prefix))
+                .collect();
+            labels.extend(if names.len() > 10 { vec![store] } else { names });
+        }
+        labels
     }
 
     /// Puts the state back, with `victims` damaged.
@@ -207,7 +260,13 @@ impl Fixture {
         };
         paged("alertname", "NewSample").await;
         paged("alertname", "NewLine").await;
-        for file in victims.iter().copied().filter(|file| damage.outcome(file) != Runs) {
+        for label in self.losses(victims, damage) {
+            paged("file", label).await;
+            let is_described =
+                |alert: &Value| alert["labels"]["file"] == label && alert["labels"]["affects"].is_string();
+            assert!(notified_alerts(&sink.received()).iter().any(is_described), "{damage:?} {label}");
+        }
+        for file in victims.iter().copied().filter(|file| matches!(damage.outcome(file), Alerts | Keeps)) {
             paged("file", file.trim_start_matches(AGGREGATOR).trim_start_matches(AGENT)).await;
             if damage.outcome(file) == Keeps {
                 let kept = fs::read(damaged::kept_path(&cluster.dir().join(file))).unwrap();
@@ -228,6 +287,38 @@ impl Fixture {
         aggregator.kill();
         aggregator.ended().await;
     }
+}
+
+struct Yesterday;
+
+impl Clock for Yesterday {
+    fn now(&self) -> Now {
+        let now = SystemClock.now();
+        Now { wall: WallTime(now.wall.0 - 86_400_000_000_000), ..now }
+    }
+}
+
+/// Adds old samples and an old line, as a release without a manifest would, and waits until both are in blocks.
+async fn with_blocks(mut cluster: Cluster) -> Cluster {
+    cluster.aggregator.kill();
+    cluster.aggregator.ended().await;
+    let [history, logs] = ["history", "logs"].map(|name| cluster.dir().join(AGGREGATOR).join(name));
+    let start = (SystemClock.now().wall.0 / 3_600_000_000_000 - 2) * 3_600;
+    compaction::fill(&compaction::open(&history), 1, start..start + 600);
+    // The fixture would hold all of the default reserve in memory.
+    fs::remove_file(history.join(quorate_tsdb::db::RESERVE_FILE)).ok();
+    let store = LogStore::open(Arc::new(SystemDisk), &logs, Config::default(), Arc::new(Yesterday)).unwrap();
+    let mut batch = Batch::default();
+    let stream = batch.stream(&Labels::new([("job", "old")]).unwrap());
+    batch.push(stream, Entry::new(Yesterday.now().wall.0, Level::Warn, "sealed"));
+    store.append(batch, None).await.unwrap();
+    store.close();
+    let cluster = cluster.revive_aggregator().await;
+    until("a log block", async || {
+        compaction::files(&logs, "block-").iter().any(|name| name.ends_with(".qlb1"))
+    })
+    .await;
+    cluster
 }
 
 fn read_tree(root: &Path, directory: &str, files: &mut BTreeMap<String, Vec<u8>>) {
@@ -274,11 +365,15 @@ fn configure(cluster: &Cluster, sink: &Sink, now_s: &str) {
 
 async fn check(damage: Damage) {
     let fixture = Fixture::new().await;
+    for (pattern, _) in TABLE.iter().filter(|(_, outcomes)| outcomes.contains(&Loses)) {
+        let is_entered = |file: &String| is_match(pattern, file) && fixture.durable_bytes(file) > 0;
+        assert!(fixture.files.keys().any(is_entered), "the manifest has no `{pattern}`");
+    }
     let mut dispensable = Vec::new();
     for file in fixture.files.keys() {
         match damage.outcome(file) {
             Exits(fix) => fixture.check_exit(file, damage, fix).await,
-            Runs | Alerts | Keeps => dispensable.push(file.as_str()),
+            Runs | Alerts | Keeps | Loses => dispensable.push(file.as_str()),
             Edit => {}
         }
     }

@@ -2,14 +2,35 @@
 
 use super::*;
 
+fn request(origin: Origin, line: &str) -> Request {
+    Request::new(Payload::Encoded(batch(&[("a", START, line)]).encode().unwrap()), Some(origin))
+}
+
 #[test]
-fn the_known_sequence_includes_staged_batches() {
+fn the_known_sequence_shows_other_content_when_staged_replayed_and_sealed() {
+    let check = |store: &Fixture, group: &Group| {
+        let marker = Origin { acknowledged: 2, ..origin("n1", 2) };
+        for (origin, line, expected) in [
+            (origin("n1", 1), "other", 2),
+            (origin("n1", 2), "line", 2),
+            (origin("n1", 2), "other", u64::MAX),
+            (marker, "other", 2),
+            (origin("n2", 2), "other", 0),
+        ] {
+            assert_eq!(store.writer.known_sequence(&request(origin, line), group), expected);
+        }
+    };
     let (mut store, mut group) = (Fixture::new(config()), Group::default());
-    let sent = batch(&[("a", START, "line")]);
-    store.ship("n1", 1, &sent).unwrap();
-    assert_eq!(store.writer.known_sequence(&origin("n1", 2), &group), 1);
-    store.writer.stage(Request::new(Payload::Decoded(sent), Some(origin("n1", 2))), &mut group).unwrap();
-    assert_eq!(["n1", "n2"].map(|node| store.writer.known_sequence(&origin(node, 2), &group)), [2, 0]);
+    store.ship("n1", 1, &batch(&[("a", START, "first")])).unwrap();
+    store.writer.stage(request(origin("n1", 2), "line"), &mut group).unwrap();
+    check(&store, &group);
+    store.writer.commit(group).unwrap();
+    check(&store, &Group::default());
+    store.restart();
+    check(&store, &Group::default());
+    assert!(store.seal());
+    store.restart();
+    check(&store, &Group::default());
 }
 
 #[test]
