@@ -70,6 +70,13 @@ pub(super) fn command(common: &Common, write: bool) -> Result<(), Failure> {
         config = save(&file, &text, &directory, &located)?;
         names.push(volumes.name.clone());
     }
+    let counts = config.state_dir.join(super::checks::PROCESS_COUNTS);
+    if write
+        && counts.is_dir()
+        && let Err(error) = std::fs::remove_dir_all(&counts)
+    {
+        print(&format!("Failed to reset the usual process counts in {}: {error}", quoted(&counts)));
+    }
     let coverage = Coverage::of(&config);
     let rows: Vec<_> = found.iter().map(|service| coverage.describe(service)).collect();
     print_table(&rows);

@@ -9,7 +9,7 @@ use super::runtime::{Api, CONTAINERS_MAX, Container, Found, KILLED, Loop, OomKil
 use quorate_common::clock::Clock;
 use quorate_fetch::reason;
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -19,9 +19,8 @@ const REPLAY_S: i64 = 1_800;
 /// How long an exit code counts as evidence for or against a job.
 const JOB_S: i64 = 900;
 const STREAM_TIMEOUT: Duration = Duration::from_secs(3_600);
-const FILTERS: &str =
-    r#"{"type":["container"],"event":["oom","die","died","stop","kill","cleanup","create"]}"#;
-/// A loop is this many failed containers of one name within [`LOOP_S`].
+const FILTERS: &str = r#"{"type":["container"],"event":["oom","die","died","stop","kill","cleanup","create","start","restart"]}"#;
+/// A loop is this many failures under one name within [`LOOP_S`].
 const FAILURES_MIN: usize = 3;
 const FAILURES_MAX: usize = 100;
 const LOOP_S: i64 = 600;
@@ -58,14 +57,21 @@ struct History {
     stayed_up: Option<(String, i64)>,
     /// The last clean exit, stop or stable run. Failures until then do not count.
     good_s: i64,
-    /// The last failure of each container ID.
-    failures_s: BTreeMap<String, i64>,
-    /// Podman's ends by SIGKILL, as after `rm -f` or `--replace`. Only an OOM kill makes one a failure.
-    sigkills_s: BTreeMap<String, i64>,
+    /// By the time in nanoseconds and the container ID.
+    failures_s: BTreeMap<(i64, String), i64>,
+    /// Podman's ends by SIGKILL, as after `rm -f` or `--replace`. An OOM kill or a new start makes one a failure.
+    sigkills_s: BTreeMap<(i64, String), i64>,
     /// The last `stop` event, `kill` event or clean exit. Unlike a second cleanup, none of them follows a crash.
     intended_end_s: Option<i64>,
     /// When Podman replaced a container that may have failed, since the last stable run.
     replacements_s: Vec<i64>,
+    /// Whether the last poll reported those as a loop.
+    is_replaced_in_loop: bool,
+    /// An ID and its highest restart count during the current failures. A manual start resets the runtime's count.
+    policy_restarts: (String, usize),
+    start_ns: i64,
+    /// `podman restart` has no `stop` event. Its end lies between `restart` and `start`.
+    restart_ns: i64,
     end: End,
 }
 
@@ -162,6 +168,7 @@ impl Events {
         }
         let shows_stop = event["Action"] == "cleanup" && it.end.add_cleanup(&id, at_ns);
         let was_stopped = it.stop_s.is_some_and(|stop_s| stop_s.abs_diff(at_s) <= STOP_S);
+        let was_restarted = is_podman && it.start_ns < it.restart_ns && it.restart_ns < at_ns;
         match (event["Action"].as_str(), code) {
             (Some("oom"), _) => it.oom_kill_s = it.oom_kill_s.max(Some(at_s)),
             (Some("kill"), _) if RELOAD_SIGNALS.contains(&attribute("signal").as_str()) => {}
@@ -175,15 +182,14 @@ impl Events {
                 it.add_intended_end(at_s);
             }
             (Some("create"), _) if at_ns > it.end.at_ns => it.add_replacement(at_s),
-            (Some("die" | "died"), Some(0)) => it.add_intended_end(at_s),
+            (Some("start"), _) => it.add_start(id, at_ns),
+            (Some("restart"), _) => it.restart_ns = it.restart_ns.max(at_ns),
+            (Some("die" | "died"), Some(code)) if code == 0 || was_restarted => it.add_intended_end(at_s),
             (Some("die" | "died"), Some(code)) if is_failure(code) && !was_stopped => {
                 it.unit = attribute("PODMAN_SYSTEMD_UNIT");
                 let ends_s =
                     if is_podman && code == KILLED { &mut it.sigkills_s } else { &mut it.failures_s };
-                if ends_s.len() >= FAILURES_MAX {
-                    ends_s.pop_first();
-                }
-                ends_s.insert(id, at_s);
+                insert_end(ends_s, (at_ns, id), at_s);
             }
             _ => {}
         }
@@ -191,6 +197,8 @@ impl Events {
 
     /// Adds OOM kills and loops to a poll, and decides which of its containers are dead.
     pub(super) fn apply(&mut self, found: &mut Found, now_s: i64) {
+        // A replay brings old failures back, which must not decide whether a run is stable.
+        self.by_name.values_mut().for_each(|it| it.expire(now_s));
         for container in &mut found.containers {
             let stop_s = self.by_name.get_mut(&container.name).and_then(|it| it.observe(container, now_s));
             let was_stopped = stop_s.is_some_and(|stop_s| stop_s.abs_diff(container.finished_s) <= STOP_S);
@@ -204,18 +212,20 @@ impl Events {
         for (name, it) in &mut self.by_name {
             let kill = |at_s| OomKill { name: name.clone(), image: it.image.clone(), at_s };
             found.kills.extend(it.oom_kill_s.map(kill));
-            for (id, &at_s) in &it.sigkills_s {
+            for (key, &at_s) in &it.sigkills_s {
                 if found.host_kills.includes(at_s)
                     || it.oom_kill_s.is_some_and(|kill_s| kill_s.abs_diff(at_s) <= STOP_S)
                 {
-                    it.failures_s.insert(id.clone(), at_s);
+                    insert_end(&mut it.failures_s, key.clone(), at_s);
                 }
             }
-            it.sigkills_s.retain(|_, at_s| now_s - *at_s < LOOP_S);
-            it.failures_s.retain(|_, at_s| *at_s > it.good_s && now_s - *at_s < LOOP_S);
-            it.replacements_s.retain(|at_s| now_s - *at_s < REPLAY_S);
-            let persists = it.replacements_s.len() >= REPLACEMENTS_MIN;
-            let failures = it.failures_s.len().max(if persists { it.recent_replacements(now_s) } else { 0 });
+            it.expire(now_s);
+            // A slow loop has one less just before each replacement.
+            let recent = it.recent_replacements(now_s);
+            it.is_replaced_in_loop = it.replacements_s.len() >= REPLACEMENTS_MIN
+                && recent + usize::from(it.is_replaced_in_loop) >= FAILURES_MIN;
+            let replacements = if it.is_replaced_in_loop { recent.max(FAILURES_MIN) } else { 0 };
+            let failures = it.failures(&found.containers).max(replacements);
             if failures >= FAILURES_MIN {
                 found.loops.push(Loop { name: name.clone(), unit: it.unit.clone(), failures });
             }
@@ -225,6 +235,35 @@ impl Events {
 }
 
 impl History {
+    fn expire(&mut self, now_s: i64) {
+        self.sigkills_s.retain(|_, at_s| now_s - *at_s < LOOP_S);
+        self.failures_s.retain(|_, at_s| *at_s > self.good_s && now_s - *at_s < LOOP_S);
+        self.replacements_s.retain(|at_s| now_s - *at_s < REPLAY_S);
+    }
+
+    /// Each container counts once. One that exists also counts for each failure that its restart count leaves out.
+    fn failures(&self, containers: &[Container]) -> usize {
+        let (id, restarts) = &self.policy_restarts;
+        let ids = || self.failures_s.keys().map(|key| &key.1);
+        let repeats = ids().filter(|it| *it == id).skip(1).count().saturating_sub(*restarts);
+        let is_repeating = repeats > 0 && containers.iter().any(|it| it.id == *id);
+        ids().collect::<BTreeSet<_>>().len() + if is_repeating { repeats } else { 0 }
+    }
+
+    /// A container that starts again was not removed, so its SIGKILL was no deployment.
+    fn add_start(&mut self, id: String, at_ns: i64) {
+        self.start_ns = self.start_ns.max(at_ns);
+        if id != self.end.id || at_ns <= self.end.at_ns {
+            return;
+        }
+        if self.stop_s.max(self.unit_stop_s) >= Some(self.end.at_s()) {
+            self.add_replacement(at_ns / 1_000_000_000);
+        } else if let Some((key, at_s)) = self.sigkills_s.remove_entry(&(self.end.at_ns, id)) {
+            insert_end(&mut self.failures_s, key, at_s);
+        }
+        self.end.awaits_replacement = false;
+    }
+
     fn add_intended_end(&mut self, at_s: i64) {
         (self.intended_end_s, self.good_s) = (self.intended_end_s.max(Some(at_s)), self.good_s.max(at_s));
         self.replacements_s.retain(|replaced_s| *replaced_s > at_s);
@@ -258,6 +297,10 @@ impl History {
     /// Notes that the container exists, and returns when it was last stopped.
     fn observe(&mut self, container: &mut Container, now_s: i64) -> Option<i64> {
         self.last_s = now_s;
+        if self.policy_restarts.0 != container.id || self.failures_s.is_empty() {
+            self.policy_restarts = (container.id.clone(), 0);
+        }
+        self.policy_restarts.1 = self.policy_restarts.1.max(container.restarts as usize);
         if container.state == "running" && now_s - container.started_s as i64 >= 2 {
             self.stayed_up = Some((container.id.clone(), now_s));
         }
@@ -279,6 +322,14 @@ impl History {
             container.health = "unknown".into();
         }
         self.stop_s.max(self.unit_stop_s.filter(|_| !container.was_oom_killed))
+    }
+}
+
+/// Drops the oldest after inserting, so that a replayed end displaces nothing.
+fn insert_end(ends_s: &mut BTreeMap<(i64, String), i64>, key: (i64, String), at_s: i64) {
+    ends_s.insert(key, at_s);
+    if ends_s.len() > FAILURES_MAX {
+        ends_s.pop_first();
     }
 }
 
@@ -517,6 +568,56 @@ mod tests {
             found.host_kills.update(vmstat, 40);
             events.apply(&mut found, 40);
             assert_eq!(found.loops.len(), loops, "{code} {vmstat}");
+        }
+    }
+
+    /// Plays each of `runs` runs of one container, and replays them before each poll. Returns the loops' failures.
+    fn run_repeatedly(actions: &str, code: &str, runs: i64, restarts: &[f64]) -> Vec<usize> {
+        let (mut events, mut failures) = (Events::default(), Vec::new());
+        for &restarts in restarts {
+            for run in 1..=runs {
+                for (at_ms, action) in (run * 10_000..).zip(actions.split(' ')) {
+                    events.add(&of_podman(action, 1, code, at_ms));
+                }
+            }
+            let web = Container { id: "1".into(), name: "web".into(), restarts, ..Container::default() };
+            let mut found = Found { containers: vec![web], ..Found::default() };
+            events.apply(&mut found, runs * 10 + 1);
+            failures.extend(found.loops.iter().map(|it| it.failures));
+        }
+        failures
+    }
+
+    #[test]
+    fn a_container_that_a_script_keeps_starting_is_a_loop() {
+        for (actions, runs, restarts, expect) in [
+            ("die cleanup start", 2, [0.0, 0.0], vec![]),
+            ("die cleanup start", 3, [0.0, 0.0], vec![3, 3]),
+            ("die cleanup start", 150, [0.0, 0.0], vec![60, 60]),
+            ("die cleanup restart start", 3, [0.0, 0.0], vec![3, 3]),
+            ("die cleanup cleanup start", 3, [0.0, 0.0], vec![]),
+            ("die cleanup cleanup start", 6, [0.0, 0.0], vec![6, 6]),
+            // A policy restarts it, and then a manual start resets the count.
+            ("die restart start", 9, [8.0, 0.0], vec![]),
+            ("restart die start", 9, [0.0, 0.0], vec![]),
+            ("kill die stop start", 9, [0.0, 0.0], vec![]),
+        ] {
+            for code in ["1", "137"] {
+                assert_eq!(run_repeatedly(actions, code, runs, &restarts), expect, "{actions} {code} {runs}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_slow_loop_lasts_between_its_replacements() {
+        let mut events = Events::default();
+        for count in 1..=6 {
+            play(&mut events, "die@0 create@1000", count * 280);
+        }
+        for (now_s, loops) in [(1_690, 1), (1_950, 1), (2_100, 0)] {
+            let mut found = Found::default();
+            events.apply(&mut found, now_s);
+            assert_eq!(found.loops.len(), loops, "{now_s}");
         }
     }
 }

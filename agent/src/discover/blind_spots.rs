@@ -5,13 +5,12 @@
 use super::mounts::{can_search, mount_grants};
 use super::nginx::Nginx;
 use super::program::Kind;
-use super::{Coverage, Service, entries, worker};
+use super::{Coverage, Service, entries};
 use crate::config::AgentConfig;
 use quorate_common::appender::{SeriesList, series};
 use quorate_common::catalog::FINDING;
 use quorate_common::model::label::Labels;
 use quorate_common::terminal::finding::{Finding, Level};
-use quorate_probe::CheckConfig;
 
 const DISCOVER: &str = "run `sudo quorate-agent discover --write`";
 /// The second is where the manual moves Podman's socket.
@@ -49,23 +48,7 @@ pub(crate) fn blind_spots(
         spots.push(Finding::ok("limits", text).advise(fix));
     }
     spots.extend(services.iter().flat_map(|service| of_service(service, coverage)));
-    spots.extend(coverage.config.check.iter().filter_map(|check| of_look_alikes(check, services)));
     spots
-}
-
-fn of_look_alikes(check: &CheckConfig, services: &[Service]) -> Option<Finding> {
-    let name = &check.name;
-    if let Some(count) = worker::surplus(check, services) {
-        let text = format!("the check {name} matches {count} processes, and passes if one of them exits");
-        return Some(Finding::warning("worker", text).advise(format!("set its `process.min = {count}`")));
-    }
-    worker::is_ambiguous(check, services).then(|| {
-        let fix = format!(
-            "give the worker a unit or an absolute path on the host, delete its file, and {DISCOVER}"
-        );
-        Finding::ok("worker", format!("the check {name} cannot tell its worker from a look-alike"))
-            .advise(fix)
-    })
 }
 
 pub(crate) fn lacks_runtime_socket(config: &AgentConfig) -> bool {

@@ -20,7 +20,7 @@ pub struct InstanceConfig {
     pub(crate) process: String,
     /// The script or module, if `process` is an interpreter.
     pub(crate) script: String,
-    /// The fingerprint of a worker's command line.
+    /// The fingerprint of a worker's directory.
     pub(crate) command: String,
     pub(crate) ports: Vec<u16>,
     /// The ports that must listen on more than loopback.

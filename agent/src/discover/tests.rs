@@ -420,15 +420,12 @@ fn workers_without_a_port_are_instances() {
 }
 
 #[test]
-fn a_late_look_alike_is_told_apart_or_is_a_blind_spot() {
-    let ambiguous = "the check a cannot tell its worker from a look-alike";
-    let surplus = "the check a matches 2 processes, and passes if one of them exits";
+fn a_late_look_alike_is_told_apart_or_counted() {
     for (first, late, expected) in [
-        ("php /shop/artisan mail", "php /blog/artisan mail", ""),
-        ("php /shop/artisan mail", "php /shop/artisan bills", ""),
-        ("php /shop/artisan mail", "php /shop/artisan mail", surplus),
-        ("php artisan mail", "php other", ambiguous),
-        ("mailer: idle", "php other", ambiguous),
+        ("php /shop/artisan mail", "php /blog/artisan mail", vec![false, true]),
+        ("php /app1/artisan mail", "php /app2/artisan mail", vec![false, true]),
+        ("php /shop/artisan mail", "/opt/php /shop/artisan bills", vec![true]),
+        ("mailer: idle", "mailer: busy", vec![true]),
     ] {
         let mut host = Host::new();
         host.start(10, "supervisord", "supervisor.service", &[]);
@@ -440,10 +437,12 @@ fn a_late_look_alike_is_told_apart_or_is_a_blind_spot() {
         };
         let worker = start(11, first).into_iter().find_map(|it| it.worker).unwrap();
         host.write("agent.toml", &worker.draft(false).unwrap().text("a"));
-        let spots = blind_spots(&start(12, late), &Coverage::of(&host.config()), true);
-        let text: String =
-            spots.iter().filter(|it| it.check == "worker").map(|it| it.text.as_str()).collect();
-        assert_eq!(text, expected, "{first}, {late}");
+        let check = host.config().check[0].clone();
+        assert!(check.url.as_deref().unwrap().ends_with("&learn"), "{first}");
+        let workers = start(12, late).into_iter().filter_map(|it| it.worker);
+        let mut checked: Vec<bool> = workers.map(|it| it.is_checked_by(&check)).collect();
+        checked.sort_unstable();
+        assert_eq!(checked, expected, "{first}, {late}");
     }
 }
 

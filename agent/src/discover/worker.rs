@@ -25,10 +25,8 @@ pub(super) struct Worker {
     pub script: String,
     /// For the command line; empty if the name is enough.
     pattern: String,
-    /// The fingerprint of its command line; empty for a title, which changes while it runs.
+    /// The fingerprint of its program's directory; empty for a title or a container.
     pub command: String,
-    /// Whether its command lacks the program's directory. Only root and its own user can read its working directory.
-    is_relative: bool,
     /// The name of its supervisor, which tells it from its forks and from other runs of its program.
     parent: String,
     /// It is a container that may be a batch job. A process check cannot tell its success from a crash.
@@ -96,19 +94,27 @@ impl Worker {
         let (pattern, script) = found.filter(|(_, script)| !script.is_empty()).unwrap_or_default();
         let has_title =
             !is_interpreter(first) && (!script.is_empty() || !line.split('\0').next().is_some_and(is_plain));
-        let program = words
-            .iter()
-            .skip(usize::from(is_interpreter(first)))
-            .find(|it| file_name(it).starts_with(&script));
+        let process = if is_plain(name) { name } else { "*" };
+        let regex = if has_title || pattern.is_empty() { None } else { regex::Regex::new(&pattern).ok() };
+        let matches = regex.map(|it| move |word: &str| it.is_match(word));
         Worker {
-            command: if has_title { String::new() } else { ProcessOptions::fingerprint(line) },
-            is_relative: !program.is_some_and(|it| it.starts_with('/')),
-            process: if is_plain(name) { name } else { "*" }.to_owned(),
+            command: if has_title {
+                String::new()
+            } else {
+                ProcessOptions::fingerprint(line, process, matches)
+            },
+            process: process.to_owned(),
             script,
             pattern,
             count: 1,
             ..Worker::default()
         }
+    }
+
+    /// A container's paths may change with each image.
+    fn below(self, parent: &str) -> Worker {
+        let command = if is_in(SUPERVISORS, parent) { self.command } else { String::new() };
+        Worker { parent: parent.to_owned(), command, ..self }
     }
 
     pub(super) fn name(&self) -> &str {
@@ -128,7 +134,7 @@ impl Worker {
 
     pub(super) fn is_checked_by(&self, check: &CheckConfig) -> bool {
         let url = self.url();
-        let rest = check.url.as_deref().and_then(|it| url.strip_prefix(it));
+        let rest = check.url.as_deref().and_then(|it| url.strip_prefix(it.trim_end_matches("&learn")));
         rest.is_some_and(|it| it.is_empty() || it.starts_with(['?', '&']))
             && check.process.cmdline.as_deref().unwrap_or_default() == self.pattern
     }
@@ -136,30 +142,14 @@ impl Worker {
     /// `None` if any process of its interpreter would pass.
     pub(super) fn draft(&self, is_container: bool) -> Option<Draft> {
         let is_vague = self.pattern.is_empty() && (self.process == "*" || is_interpreter(&self.process));
-        let draft = Draft::new(self.url())
+        // Podman's monitor is matched by the container's name, so it has no twin.
+        let learn = if self.parent.is_empty() { "" } else { "&learn" };
+        let draft = Draft::new(self.url() + learn)
             .with("process.cmdline", self.pattern.as_str())
             .with("process.min", self.count);
         // Replacing a container may include pulling its image.
         (!is_vague).then(|| if is_container { draft.with("for", "3m") } else { draft })
     }
-}
-
-/// How many processes a check matches, if so many that it passes without one of them.
-pub(super) fn surplus(check: &CheckConfig, services: &[Service]) -> Option<u32> {
-    let count: u32 = checked(check, services).map(|it| it.count).sum();
-    (count > check.process.min.unwrap_or(1)).then_some(count)
-}
-
-/// Whether another application could pass the check of a worker. Different containers may have equal paths.
-pub(super) fn is_ambiguous(check: &CheckConfig, services: &[Service]) -> bool {
-    let query = check.url.as_deref().and_then(|it| it.strip_prefix("process:")?.split_once("?parent="));
-    let Some((_, query)) = query else { return false };
-    query.split_once("&command=").is_none_or(|(parent, _)| !is_in(SUPERVISORS, parent))
-        || checked(check, services).any(|it| it.is_relative)
-}
-
-fn checked<'a>(check: &'a CheckConfig, services: &'a [Service]) -> impl Iterator<Item = &'a Worker> {
-    services.iter().filter_map(|it| it.worker.as_ref()).filter(move |it| it.is_checked_by(check))
 }
 
 /// The workers that are not part of a known service. Blocks.
@@ -201,8 +191,7 @@ pub(super) fn workers(
     }
     // The check also matches servers that look alike and have the same supervisor.
     for process in servers {
-        let server =
-            Worker { parent: parent_name(process, all).to_owned(), ..Worker::read(process, &config.path) };
+        let server = Worker::read(process, &config.path).below(parent_name(process, all));
         for worker in found.iter_mut().filter_map(|it| it.worker.as_mut()) {
             worker.count += u32::from(worker.is_like(&server));
         }
@@ -238,7 +227,7 @@ fn is_permanent(process: &Process, paths: &HostPaths) -> bool {
 
 fn candidate(process: &Process, all: &[Process], paths: &HostPaths) -> Option<Service> {
     let above = parent_name(process, all);
-    let child = || Worker { parent: above.to_owned(), ..Worker::read(process, paths) };
+    let child = || Worker::read(process, paths).below(above);
     let is_init = |name: &str| is_in("docker-init tini dumb-init", name);
     let is_main = (above == "containerd-shim" || is_init(above)) && !is_init(&process.name);
     let (container, mut worker) = if process.name == "conmon" {
@@ -293,6 +282,15 @@ mod tests {
             assert_eq!(worker.draft(false).map(|_| worker.name()), expected, "{line}");
             assert!(regex::Regex::new(&worker.pattern).unwrap().is_match(line), "{line}");
             assert!(!format!("{worker:?}").contains("hunter2"), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_container_may_move_its_program() {
+        for (parent, expect) in [("containerd-shim", true), ("runsv", false)] {
+            let [old, new] =
+                ["php /app/a.php", "php /srv/a.php"].map(|it| Worker::new("php", it).below(parent));
+            assert_eq!(old.is_like(&new), expect, "{parent}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Warns that the user's certificate expires. It refuses nothing, because the local clock may be wrong.
 
-use crate::conn::OpenError;
+use crate::conn::{CallError, OpenError};
 use crate::output::Output;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::WallTime;
@@ -17,7 +17,10 @@ pub(super) fn warn(path: &Path, error: Option<&anyhow::Error>, output: &mut Outp
     }
     let chain = load_certificates(path).unwrap_or_default();
     let dates: Vec<_> = chain.iter().filter_map(|one| validity(one).ok()).collect();
-    let is_rejected = error.is_some_and(|error| matches!(error.downcast_ref(), Some(OpenError::Expired(..))));
+    let is_rejected = error.is_some_and(|error| {
+        matches!(error.downcast_ref(), Some(OpenError::Expired(..)))
+            || error.downcast_ref::<CallError>().is_some_and(CallError::is_certificate_expired)
+    });
     output.warn(warning(path, &dates, is_rejected, SystemClock.now().wall).as_slice());
 }
 

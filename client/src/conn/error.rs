@@ -72,6 +72,11 @@ impl CallError {
         self.has_code(Code::InvalidArgument)
     }
 
+    /// Whether the aggregator rejected the certificate as expired. HTTP/2 keeps only the text of a TLS error.
+    pub(crate) fn is_certificate_expired(&self) -> bool {
+        matches!(self, CallError::Refused { message, .. } if message.contains("alert: CertificateExpired"))
+    }
+
     fn has_code(&self, wanted: Code) -> bool {
         matches!(self, CallError::Refused { code, .. } if *code == words(wanted).0)
     }
@@ -164,5 +169,15 @@ mod tests {
             "failed to list nodes: unknown error: connection reset",
             true,
         );
+    }
+
+    #[test]
+    fn recognises_a_late_alert_for_an_expired_certificate() {
+        use rustls::AlertDescription::{CertificateExpired, UnknownCA};
+        for (alert, expect) in [(CertificateExpired, true), (UnknownCA, false)] {
+            let cause = std::io::Error::other(rustls::Error::AlertReceived(alert).to_string());
+            let error = CallError::refused("list nodes", &Status::from_error(Box::new(cause)));
+            assert_eq!(error.is_certificate_expired(), expect, "{error}");
+        }
     }
 }

@@ -4,6 +4,8 @@ use crate::check::CheckConfig;
 use quorate_common::records::Record;
 use quorate_fetch::Dialer;
 use serde::{Deserialize, Serialize};
+use std::path::Path;
+use std::sync::Arc;
 
 /// A check that the aggregator asks an agent to run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -25,6 +27,7 @@ pub struct Job {
     pub(crate) dialer: Dialer,
     /// Why it cannot run here.
     pub(crate) refusal: Option<String>,
+    pub(crate) process_counts: Option<Arc<Path>>,
 }
 
 impl Record for CheckAssignment {
@@ -53,7 +56,14 @@ impl CheckAssignment {
 impl Job {
     /// A check that this program defines. It may contact anything.
     pub fn new(check: CheckConfig) -> Job {
-        Job { check, assignment: None, store_series: true, dialer: Dialer::default(), refusal: None }
+        Job {
+            check,
+            assignment: None,
+            store_series: true,
+            dialer: Dialer::default(),
+            refusal: None,
+            process_counts: None,
+        }
     }
 
     /// Makes it report its state, and build no series.
@@ -66,6 +76,12 @@ impl Job {
     #[must_use]
     pub fn with_dialer(self, dialer: Dialer) -> Job {
         Job { dialer, ..self }
+    }
+
+    /// Saves what a process check with `&learn` has learned in `directory`. An assigned check writes no file.
+    #[must_use]
+    pub fn with_process_counts(self, directory: Arc<Path>) -> Job {
+        Job { process_counts: self.assignment.is_none().then_some(directory), ..self }
     }
 
     /// The ID of the report for a local check's endpoint, counted from 0.
@@ -81,6 +97,7 @@ impl Job {
             store_series: assigned.store_series,
             dialer: dialer.clone(),
             refusal: assigned.check.validate_assigned().err().map(|error| error.message),
+            process_counts: None,
         }
     }
 

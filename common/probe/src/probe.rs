@@ -103,10 +103,13 @@ pub(crate) struct Probe {
 
 impl Probe {
     pub(crate) fn new(job: Arc<Job>, url: &str) -> Probe {
-        let protocol = job
+        let mut protocol = job
             .refusal
             .clone()
             .map_or_else(|| Protocol::new(url, &job.check, &job.check.http_config(), &job.dialer), Err);
+        if let (Ok(Protocol::Process(probe)), Some(directory)) = (&mut protocol, &job.process_counts) {
+            probe.save_in(directory, &job.check.name, url);
+        }
         Probe {
             protocol: protocol.map_err(|message| Failure::new(reason::UNSUPPORTED, message)),
             report: CheckReport {
@@ -238,6 +241,9 @@ fn evaluate(
         Err(failure) if reason::is_inconclusive(failure.reason) => (None, Some(failure)),
         Err(failure) if failure.reason == reason::TIMEOUT => {
             (Some((RunResult::Timeout, State::Down)), Some(failure))
+        }
+        Err(failure) if failure.reason == reason::PROCESS_MISSING => {
+            (Some((RunResult::Pass, State::Degraded)), Some(failure))
         }
         Err(failure) => (Some((RunResult::Fail, State::Down)), Some(failure)),
         Ok(()) if duration > check.down_after.duration() => slow(State::Down, "down_after", check.down_after),

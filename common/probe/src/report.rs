@@ -45,6 +45,8 @@ pub mod reason {
     pub const NOT_RUNNING: &str = "not_running";
     /// Too few or too many processes match.
     pub const PROCESS_COUNT: &str = "process_count";
+    /// The run passed, but fewer processes match than usual.
+    pub(crate) const PROCESS_MISSING: &str = "process_missing";
     /// The systemd unit is not in an accepted state.
     pub const UNIT_STATE: &str = "unit_state";
     /// The systemd unit does not exist.
@@ -76,7 +78,7 @@ pub enum RunResult {
 pub enum State {
     /// It passed in time.
     Up,
-    /// It passed slowly.
+    /// It passed slowly, or with fewer processes than usual.
     Degraded,
     /// It failed, or took longer than `down_after`.
     Down,

@@ -1,6 +1,6 @@
 //! Scrapes one target at its interval, and stores its samples together with `up` and the other report series.
 
-use crate::churn::{ChurnBudget, hourly_limit};
+use crate::churn::{ChurnBudget, DropCounter, hourly_limit, refusal_series};
 use crate::client;
 use crate::collector::{Collected, Collector};
 use crate::error::ScrapeError;
@@ -12,10 +12,8 @@ use crate::scraper::{Destination, Sinks, SourceAppender};
 use crate::target::Target;
 use crate::timestamps::{LineSample, TimestampedSeries};
 use quorate_common::appender::{AppendError, SeriesList, series};
-use quorate_common::catalog::{SAMPLES_DROPPED, SERIES_CHURN_REFUSED};
 use quorate_common::clock::watch_stall;
 use quorate_common::model::label::Labels;
-use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::Now;
 use quorate_fetch::{HttpClient, Trace};
 use std::sync::Arc;
@@ -53,7 +51,7 @@ pub(crate) struct ScrapeLoop {
     report_series: SeriesList,
     cache: SeriesCache,
     churn: ChurnBudget,
-    churn_dropped: u64,
+    churn_dropped: Option<Box<DropCounter>>,
     /// Whether `appender` accepts a packed cache.
     may_pack: bool,
     /// Metadata is read only after the series changed.
@@ -80,21 +78,18 @@ struct Scraped {
 }
 
 impl Scraped {
-    /// Leaves out the series of `list` at the sorted positions `refused`, and adds their number and the `total` as series.
-    fn leave_out(&mut self, list: &SeriesList, refused: &[usize], total: u64, error: ScrapeError) {
+    /// Leaves out the series of `list` at the sorted positions `refused`, and adds their number as a series.
+    fn leave_out(&mut self, list: &SeriesList, refused: &[usize], error: ScrapeError) {
         let slots = || (0..list.len()).filter(|slot| refused.binary_search(slot).is_err());
         let mut admitted: Vec<_> = slots().map(|slot| list[slot].clone()).collect();
         self.values = slots().map(|slot| self.values[slot]).collect();
         // The first series is `up`, which has the target's labels.
-        for (own, count) in
-            refusal_series(&list[0].labels).into_iter().zip([refused.len() as f64, total as f64])
-        {
-            if let Some(slot) = admitted.iter().position(|spec| *spec == own) {
-                self.values[slot] = count;
-            } else {
-                admitted.push(own);
-                self.values.push(count);
-            }
+        let (own, count) = (refusal_series(&list[0].labels), refused.len() as f64);
+        if let Some(slot) = admitted.iter().position(|spec| *spec == own) {
+            self.values[slot] = count;
+        } else {
+            admitted.push(own);
+            self.values.push(count);
         }
         self.admitted = Some(admitted.into());
         if let Some(lines) = &mut self.lines {
@@ -141,7 +136,7 @@ impl ScrapeLoop {
             report_series,
             cache,
             churn: ChurnBudget::default(),
-            churn_dropped: 0,
+            churn_dropped: None,
             may_pack: sinks.packed.is_some(),
             wants_metadata: true,
             report,
@@ -184,6 +179,9 @@ impl ScrapeLoop {
                 let values = [0.0, duration_s, 0.0, 0.0, 0.0, self.target.interval.as_secs_f64()];
                 self.appender.append(&self.report_series, &values[..self.report_series.len()]).ok();
                 self.miss_timestamped();
+            }
+            if let Some(counter) = &mut self.churn_dropped {
+                counter.store();
             }
             (self.report.scraped_at_ns, self.report.duration_s) = (Some(start.wall.0), duration_s);
             if self.report.discovered_labels != latest.borrow().discovered {
@@ -315,8 +313,11 @@ impl ScrapeLoop {
         if let Some(slot) = refused.first() {
             let example = list[*slot].to_string();
             let error = ScrapeError::Churn { limit, refused: refused.len(), example, setting };
-            self.churn_dropped += refused.len() as u64;
-            scraped.leave_out(&list, &refused, self.churn_dropped, error);
+            let counter = self.churn_dropped.get_or_insert_with(|| {
+                Box::new(DropCounter::new(self.destination.appender(self.target.interval), &list[0].labels))
+            });
+            counter.total += refused.len() as u64;
+            scraped.leave_out(&list, &refused, error);
         }
     }
 
@@ -388,15 +389,6 @@ fn report_series(target: &Target) -> SeriesList {
     REPORT_SERIES.into_iter().take(count).map(|name| series(name.into(), labels.clone())).collect()
 }
 
-/// The gauge of refused series and the counter of their samples. Each has one more label, if there is room.
-fn refusal_series(target: &Labels) -> [SeriesSpec; 2] {
-    let job = ("source_job", target.get("job").unwrap_or("(none)"));
-    [(SERIES_CHURN_REFUSED.name, job), (SAMPLES_DROPPED.name, ("cause", "churn"))].map(|(metric, own)| {
-        let labels = Labels::new(target.iter().filter(|(name, _)| *name != own.0).chain([own]));
-        series(metric.into(), labels.unwrap_or_else(|_| target.clone()))
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -409,11 +401,11 @@ mod tests {
             let lines = Some(Vec::from([5, 7].map(|slot| LineSample { slot, value: 0.0, at_ms: None })));
             let mut scraped =
                 Scraped { values: (0..8_u8).map(f64::from).collect(), lines, ..Scraped::default() };
-            scraped.leave_out(&list, &refused, 9, ScrapeError::Truncated);
-            let [gauge, counter] = refusal_series(&list[0].labels);
+            scraped.leave_out(&list, &refused, ScrapeError::Truncated);
+            let gauge = refusal_series(&list[0].labels);
             let slot = 7 - refused.len();
-            assert_eq!(scraped.admitted.unwrap()[slot..], [list[7].clone(), gauge, counter]);
-            assert_eq!(scraped.values[slot..].to_vec(), vec![7.0, refused.len() as f64, 9.0]);
+            assert_eq!(scraped.admitted.unwrap()[slot..], [list[7].clone(), gauge]);
+            assert_eq!(scraped.values[slot..].to_vec(), vec![7.0, refused.len() as f64]);
             assert_eq!(scraped.lines.unwrap().iter().map(|line| line.slot).collect::<Vec<_>>(), [slot]);
             assert_eq!([scraped.is_down, scraped.failure.is_some(), scraped.warning.is_none()], [is_down; 3]);
         }

@@ -226,6 +226,8 @@ async fn a_refused_minority_is_counted_and_alerts_on_agent_and_aggregator() {
     until_target(&api, "app", "up", "churn limit exceeded").await;
     changing.store(0, SeqCst);
     api.until("count(steady) unless on () quorate_series_churn_refused", &[3_200.0]).await;
+    let dropped = "quorate_samples_dropped_total{cause='churn',job='app'}";
+    api.until(&format!("count({dropped} > 1500 and min_over_time({dropped}[10m]) == 0)"), &[2.0]).await;
 }
 
 #[tokio::test]

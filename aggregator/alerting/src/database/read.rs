@@ -11,8 +11,6 @@ use std::sync::Arc;
 const LOOKED_AT_MAX: usize = 100_000;
 /// Rows per query.
 const PAGE: usize = 1_000;
-/// SQLite limits the length of a pattern, so longer labels are compared only after decoding.
-const LABEL_BYTES_MAX: usize = 1_024;
 
 /// Selects alerts. Unset fields match everything.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -90,7 +88,7 @@ impl Filter {
     }
 
     /// Appends the conditions that SQL can check.
-    fn push(&self, sql: &mut db::Query) {
+    fn push(&self, sql: &mut db::Query, is_postgres: bool) {
         let states = self.states.iter().map(|state| format!("'{state}'")).collect::<Vec<_>>();
         let severities = self.severities.iter().map(|one| (*one as i64).to_string()).collect::<Vec<_>>();
         for (column, words) in [("state", states), ("severity", severities)] {
@@ -101,8 +99,12 @@ impl Filter {
         if let Some(rule) = &self.rule {
             sql.push(" AND rule = ").push_bind(rule.clone());
         }
-        for pattern in self.labels.iter().filter_map(|(name, value)| label_pattern(name, value)) {
-            sql.push(" AND body LIKE ").push_bind(pattern).push(" ESCAPE '!'");
+        // PostgreSQL has no index for labels, and its LIKE takes over twice as long.
+        let find = if is_postgres { " AND strpos(body, " } else { " AND instr(body, " };
+        // An empty value selects alerts without the label.
+        let labels = self.labels.iter().filter(|(_, value)| !value.is_empty());
+        for pair in labels.filter_map(|pair| serde_json::to_string(pair).ok()) {
+            sql.push(find).push_bind(pair).push(") > 0");
         }
         // Bounds are inclusive at millisecond precision; `matches` applies the exact ones.
         if let Some(from) = self.from {
@@ -181,7 +183,7 @@ impl Database {
         behind: Option<&(WallTime, Arc<str>)>,
     ) -> Result<Vec<Alert>, DatabaseError> {
         let mut sql = db::query("SELECT body FROM alerts WHERE life IS NULL");
-        filter.push(&mut sql);
+        filter.push(&mut sql, self.reader.postgres().is_some());
         if self.reader.postgres().is_none() {
             filter.push_indexed(&mut sql);
         }
@@ -211,15 +213,6 @@ impl Database {
     pub async fn told(&self, span: Span, limit: u32) -> Result<Vec<AlertTimestamps>, DatabaseError> {
         self.fired_alerts(span, limit).await
     }
-}
-
-/// A `LIKE` pattern that every body with this label matches. An empty value selects alerts without the label.
-fn label_pattern(name: &str, value: &str) -> Option<String> {
-    if value.is_empty() || name.len() + value.len() > LABEL_BYTES_MAX {
-        return None;
-    }
-    let pair = serde_json::to_string(&(name, value)).ok()?;
-    Some(format!("%{}%", pair.replace('!', "!!").replace('%', "!%").replace('_', "!_")))
 }
 
 fn transition(row: &Row) -> Result<Transition, DatabaseError> {

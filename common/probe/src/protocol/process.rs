@@ -1,10 +1,13 @@
 //! Checks how many processes match a name, command line, PID file and user. Messages never quote a command line or a
 //! file, which may hold secrets.
 
+mod usual_count;
+
 use super::{Failure, Run, compile};
 use crate::endpoint::decode;
 use crate::probe::HostPaths;
 use crate::report::reason;
+use quorate_common::clock::{Clock, SystemClock};
 use regex::bytes::Regex;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -13,6 +16,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::task::JoinHandle;
+use usual_count::UsualCount;
 
 /// The kernel truncates the name of a process.
 const NAME_BYTES_MAX: usize = 15;
@@ -41,25 +45,23 @@ pub struct ProcessOptions {
 }
 
 impl ProcessOptions {
-    /// The value of `&command=` for a command line. It ignores credentials and what changes with each release, and is
-    /// too short to identify a secret that was not recognised.
-    pub fn fingerprint(line: &str) -> String {
-        let (mut hash, mut skips_value) = (Sha256::new(), false);
-        for word in line.split(['\0', ' ']).filter(|it| !it.is_empty()) {
-            let key = word.split('=').next().unwrap_or(word).to_ascii_lowercase();
-            let is_ignored = matches!(key.as_str(), "-cp" | "-classpath" | "--class-path")
-                || (word.starts_with('-') || word.contains('='))
-                    && ["pass", "secret", "token", "key"].into_iter().any(|it| key.contains(it));
-            let is_value = std::mem::replace(&mut skips_value, is_ignored && !word.contains('='));
-            if is_ignored || is_value || word.contains("://") {
-                continue;
-            }
-            let mut parent = "";
-            for part in word.split('/') {
-                if parent != "releases" && !names_release(part) {
-                    hash.update(format!("{part}/"));
+    /// The value of `&command=`: a hash of the program's directory, without what changes with each release.
+    ///
+    /// The program is the first word that `matches` the check's pattern, or without one, that has the process's `name`.
+    pub fn fingerprint(line: &str, name: &str, matches: Option<impl Fn(&str) -> bool>) -> String {
+        let words = || line.split(['\0', ' ']).filter(|it| !it.is_empty() && !it.starts_with('-'));
+        let program = words().find(|word| match &matches {
+            Some(matches) => matches(&format!(" {word}")),
+            None => word.rsplit('/').next().is_some_and(|it| it.starts_with(name)),
+        });
+        let program = program.or_else(|| words().next()).unwrap_or_default();
+        let directory = program.rsplit_once('/').map_or("", |it| it.0).replace("/nix/store/", "/releases/");
+        let (mut hash, mut parent) = (Sha256::new(), "");
+        for part in directory.split('/') {
+            if std::mem::replace(&mut parent, part) != "releases" {
+                for token in part.split(['-', '_', '.']).filter(|it| !is_release(it)) {
+                    hash.update(format!("{token}/"));
                 }
-                parent = part;
             }
         }
         let digest = hash.finalize();
@@ -67,12 +69,11 @@ impl ProcessOptions {
     }
 }
 
-/// Whether an argument or a part of a path may be a version, a date, a commit or a deployment slot.
-fn names_release(part: &str) -> bool {
-    let is_commit = |it: &str| it.len() >= 7 && it.bytes().all(|byte| byte.is_ascii_hexdigit());
-    part.contains(|c: char| c.is_ascii_digit())
-        || matches!(part, "releases" | "current")
-        || part.split(['-', '_', '.', '=']).any(|it| is_commit(it) || matches!(it, "blue" | "green"))
+/// Whether a token of a path may be a version, a date, a commit or a deployment slot.
+fn is_release(token: &str) -> bool {
+    token.trim_start_matches('v').bytes().all(|b| b.is_ascii_digit() || matches!(b, b'T' | b'Z'))
+        || token.len() >= 7 && token.bytes().all(|b| b.is_ascii_hexdigit())
+        || matches!(token, "releases" | "current" | "blue" | "green")
 }
 
 pub(crate) struct ProcessProbe {
@@ -80,6 +81,8 @@ pub(crate) struct ProcessProbe {
     /// A scan that outlived its run. Reading the command line of a stuck process can block for good, so there is never
     /// a second one.
     scan: Option<JoinHandle<Result<u32, Failure>>>,
+    /// Only with `&learn`.
+    usual: Option<UsualCount>,
 }
 
 struct Matcher {
@@ -97,6 +100,8 @@ impl ProcessProbe {
     /// `name` is the URL after `process:` or `process://`; `*` matches any name.
     pub(crate) fn new(name: &str, options: &ProcessOptions) -> Result<ProcessProbe, String> {
         let (name, parent) = name.split_once("?parent=").map_or((name, None), |(name, it)| (name, Some(it)));
+        let learning = parent.and_then(|it| it.strip_suffix("&learn"));
+        let (parent, usual) = (learning.or(parent), learning.map(|_| UsualCount::default()));
         let both = parent.and_then(|it| it.split_once("&command="));
         let (parent, command) = both.map_or((parent, None), |(parent, it)| (Some(parent), Some(it)));
         if let Some(command) =
@@ -133,7 +138,15 @@ impl ProcessProbe {
             options: options.clone(),
             min,
         };
-        Ok(ProcessProbe { matcher: Arc::new(matcher), scan: None })
+        Ok(ProcessProbe { matcher: Arc::new(matcher), scan: None, usual })
+    }
+
+    /// Saves the usual count in `directory`. An edit of what the check counts selects another file.
+    pub(crate) fn save_in(&mut self, directory: &Path, check: &str, url: &str) {
+        let Some(usual) = &mut self.usual else { return };
+        let digest = Sha256::digest(serde_json::json!([check, url, self.matcher.options]).to_string());
+        let key = digest.iter().take(8).fold(0_u64, |key, byte| (key << 8) | u64::from(*byte));
+        usual.path = Some(directory.join(format!("{key:016x}")));
     }
 
     pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
@@ -145,7 +158,19 @@ impl ProcessProbe {
         self.scan = None;
         let count = scanned.map_err(|error| Failure::new(reason::LOCAL_RESOURCES, error.to_string()))??;
         run.gauges.set("probe_process_count", f64::from(count));
-        self.matcher.evaluate(count)
+        let usual = match &mut self.usual {
+            Some(usual) => usual.update(count, SystemClock.now().boot).await,
+            None => 0,
+        };
+        self.matcher.evaluate(count)?;
+        if count >= usual {
+            return Ok(());
+        }
+        let message = format!(
+            "found {count} of the usual {usual} processes: start the missing worker. If it was removed, run \
+             `sudo quorate-agent discover --write`. If the pool autoscales, remove `&learn` from the check's URL"
+        );
+        Err(Failure::new(reason::PROCESS_MISSING, message))
     }
 }
 
@@ -194,11 +219,13 @@ impl Matcher {
         }
         let mut line = read(&process.join("cmdline"))?;
         line.iter_mut().filter(|byte| **byte == 0).for_each(|byte| *byte = b' ');
+        let matches = self.cmdline.as_ref().map(|it| move |word: &str| it.is_match(word.as_bytes()));
+        let (text, name) = (String::from_utf8_lossy(&line), self.name.as_deref().unwrap_or("*"));
         Ok(self.cmdline.as_ref().is_none_or(|it| it.is_match(line.trim_ascii_end()))
             && self
                 .command
                 .as_ref()
-                .is_none_or(|it| *it == ProcessOptions::fingerprint(&String::from_utf8_lossy(&line))))
+                .is_none_or(|it| *it == ProcessOptions::fingerprint(&text, name, matches)))
     }
 
     fn evaluate(&self, count: u32) -> Result<(), Failure> {
@@ -211,7 +238,7 @@ impl Matcher {
         let conditions = [
             self.name.as_ref().map(|name| format!(" named `{name}`")),
             self.parent.as_ref().map(|parent| format!(" with parent `{parent}`")),
-            self.command.as_ref().map(|_| " and the command that `discover` saw".to_owned()),
+            self.command.as_ref().map(|_| " in the directory that `discover` saw".to_owned()),
             self.options.user.as_ref().map(|user| format!(" of user `{user}`")),
             self.options.pid_file.as_ref().map(|path| format!(" from `{}`", path.display())),
             self.cmdline.as_ref().map(|_| " matching `process.cmdline`".to_owned()),
@@ -423,21 +450,55 @@ mod tests {
     fn a_command_survives_a_redeploy_and_excludes_look_alikes() {
         let root = host();
         std::fs::write(root.path().join("proc/2/stat"), format!("2 (php) S {}", "1 ".repeat(18))).unwrap();
-        let saved = ProcessOptions::fingerprint("php /shop/releases/7/artisan mail --token old");
-        let name = format!("php?parent=init&command={saved}");
-        for (line, passes) in [
-            ("php /shop/releases/oak/artisan mail --token new", true),
-            ("php /shop/current/artisan mail --sleep=3 redis://:a@b", true),
-            ("php /shop/deadbeef/artisan mail", true),
-            ("php /blog/releases/7/artisan mail --token old", false),
-            ("php /shop/releases/7/artisan bills --token old", false),
+        for (first, line, passes) in [
+            ("/shop/releases/7", "php /shop/releases/oak/artisan mail", true),
+            ("/shop/releases/7", "/opt/php /shop/current/artisan bills --sleep=3", true),
+            ("/shop/releases/7", "php -dlog=/var/artisan /shop/deadbeef/artisan mail", true),
+            ("/shop/releases/7", "php /blog/releases/7/artisan mail", false),
+            ("/srv/app1", "php /srv/app2/artisan mail", false),
+            ("/shop-1.2", "php /blog-1.2/artisan mail", false),
+            ("/shop-1.2", "php /shop-1.3/artisan mail", true),
+            ("/nix/store/x1y-shop", "php /nix/store/z2w-shop/artisan mail", true),
         ] {
+            let first = format!("php {first}/artisan mail");
+            let saved = ProcessOptions::fingerprint(&first, "artisan", None::<fn(&str) -> bool>);
+            let name = format!("php?parent=init&command={saved}&learn");
             std::fs::write(root.path().join("proc/2/cmdline"), line.replace(' ', "\0")).unwrap();
-            assert_eq!(outcome(root.path(), &name, "").is_empty(), passes, "{line}");
+            assert_eq!(
+                outcome(root.path(), &name, "cmdline = '[ /]artisan( |$)'").is_empty(),
+                passes,
+                "{line}"
+            );
         }
         assert!(outcome(root.path(), "a?parent=b&command=c", "").starts_with("`command` must be"));
         let check = crate::CheckConfig::new("a", "process:a?parent=b&command=12ab");
         check.validate().unwrap();
         assert!(check.validate_assigned().is_err());
+    }
+
+    #[tokio::test]
+    async fn fewer_than_usual_is_degraded_and_fewer_than_min_is_down() {
+        use crate::State::{Degraded, Down, Up};
+        let root = host();
+        let paths = HostPaths { procfs: root.path().join("proc"), ..HostPaths::default() };
+        std::fs::write(paths.procfs.join("2/stat"), format!("2 (php) S {}", "1 ".repeat(18))).unwrap();
+        let learning = "process:php?parent=init&learn";
+        let mut earlier = ProcessProbe::new("php?parent=init&learn", &ProcessOptions::default()).unwrap();
+        earlier.save_in(root.path(), "a", learning);
+        std::fs::write(earlier.usual.unwrap().path.unwrap(), "2").unwrap();
+        for (url, min, state, reason) in [
+            (learning, None, Degraded, "process_missing"),
+            (learning, Some(1), Up, ""),
+            (learning, Some(2), Down, "process_count"),
+            ("process:php?parent=init", None, Up, ""),
+        ] {
+            let mut check = crate::CheckConfig::new("a", url);
+            (check.process.min, check.degraded_after) = (min, check.down_after);
+            check.validate().unwrap();
+            let job = crate::Job::new(check).with_process_counts(root.path().into());
+            let mut probe = crate::probe::Probe::new(job.into(), url);
+            probe.run(&paths, &SystemClock).await;
+            assert_eq!((probe.report.state, probe.report.reason.as_str()), (Some(state), reason), "{url}");
+        }
     }
 }
