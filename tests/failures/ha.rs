@@ -1,5 +1,6 @@
 //! Export, PostgreSQL, failover and sharding, against real PostgreSQL and VictoriaMetrics servers.
 
+mod ageing;
 mod deposed;
 mod export;
 mod failover;

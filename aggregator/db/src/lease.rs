@@ -93,6 +93,15 @@ impl LeaseClient {
         Ok((taken.rows_affected() == 1).then_some(seen + 1))
     }
 
+    /// Begins the term after `term` for the same holder, whose previous process has ended. Returns whether it did.
+    pub async fn resume(&mut self, term: u64, duration: Duration) -> sqlx::Result<bool> {
+        let sql = "UPDATE leases SET term = term + 1, stopping = false, \
+                   expires = clock_timestamp() + make_interval(secs => $3) \
+                   WHERE shard = $1 AND term = $2 AND NOT released";
+        let resume = sqlx::query(sql).bind(self.postgres.shard()).bind(term.cast_signed());
+        Ok(resume.bind(duration.as_secs_f64()).execute(&mut self.connection).await?.rows_affected() == 1)
+    }
+
     /// Extends the lease, even after it has expired. Returns false if it has another term.
     pub async fn renew(&mut self, term: u64, duration: Duration) -> sqlx::Result<bool> {
         let sql = "UPDATE leases SET expires = clock_timestamp() + make_interval(secs => $3), renewals = renewals + 1 \

@@ -13,7 +13,8 @@ const SQLITE_COLUMNS: &str = "SELECT t.name, c.name, c.type FROM sqlite_schema t
 const POSTGRES_COLUMNS: &str = "SELECT t.relname::text, c.attname::text, upper(format_type(c.atttypid, NULL)) \
     FROM pg_class t JOIN pg_attribute c ON c.attrelid = t.oid JOIN pg_namespace n ON n.oid = t.relnamespace \
     WHERE n.nspname = ANY (current_schemas(false)) AND t.relkind = 'r' AND c.attnum > 0 AND NOT c.attisdropped \
-    AND t.relname NOT IN ('_sqlx_migrations', 'roots', 'revisions') ORDER BY t.relname, c.attnum";
+    AND t.relname NOT IN ('_sqlx_migrations', 'roots', 'intermediates', 'revisions') \
+    ORDER BY t.relname, c.attnum";
 
 /// A column's type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

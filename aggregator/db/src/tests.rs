@@ -53,7 +53,7 @@ async fn both_backends_have_the_same_tables_and_columns() {
     assert!(tables.len() > 20, "{tables:?}");
 
     let columns = "FROM information_schema.columns WHERE table_schema IN ('quorate', 'quorate_shard_default') \
-                   AND table_name NOT IN ('_sqlx_migrations', 'roots', 'revisions', 'rules')";
+                   AND table_name NOT IN ('_sqlx_migrations', 'roots', 'intermediates', 'revisions', 'rules')";
     let sql = format!(
         "SELECT table_name || '.' || column_name || ' ' || (is_nullable = 'NO')::int || ' ' \
          || replace(COALESCE(column_default, ''), '::text', '') {columns}"

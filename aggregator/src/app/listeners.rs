@@ -74,7 +74,7 @@ pub(crate) enum ListenError {
     /// An intermediate or a root has expired.
     #[error(
         "certificate {subject} expired at {at}: if the clock is right, put `ca/root.key` back and try again; \
-         with PostgreSQL, run `quorate-aggregator ca roll`; for a root, run `ca roll` unless one is in progress, \
+         for a root, run `quorate-aggregator ca roll` unless one is in progress, \
          then `ca retire --force`"
     )]
     CaExpired {

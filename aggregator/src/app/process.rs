@@ -1,7 +1,9 @@
-//! The async runtime, and the file that reports readiness.
+//! The async runtime, the file that reports readiness, and restarting in place.
 
 use quorate_common::atomic_file;
 use quorate_common::program::Failure;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 
 /// A full disk must not prevent the start.
 pub(super) fn write_ready(path: &std::path::Path, ready: &impl serde::Serialize) -> Result<(), Failure> {
@@ -21,4 +23,25 @@ pub(super) fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
         .max_blocking_threads(8)
         .build()
         .map_err(|error| Failure::failed(&error))
+}
+
+/// This process's executable, or the one that an upgrade has put in its place.
+pub(super) fn program() -> std::io::Result<&'static PathBuf> {
+    // The first answer stays, because the kernel's follows a file that an upgrade renames.
+    static PROGRAM: std::sync::OnceLock<PathBuf> = std::sync::OnceLock::new();
+    let running = std::env::current_exe()?;
+    let replaced = running.to_str().and_then(|path| path.strip_suffix(" (deleted)")).map(PathBuf::from);
+    let program = PROGRAM.get_or_init(|| replaced.unwrap_or(running));
+    program.metadata().map(|_| program)
+}
+
+/// Replaces the process with a new one that has the same arguments. Returns only an error.
+pub(super) fn restart() -> String {
+    match program() {
+        Ok(program) => {
+            let error = std::process::Command::new(program).args(std::env::args_os().skip(1)).exec();
+            format!("failed to restart `{}`: {error}", program.display())
+        }
+        Err(error) => format!("failed to find the program to restart: {error}"),
+    }
 }

@@ -55,7 +55,7 @@ impl Stop<'_> {
         finished && timeout(STOP_DEADLINE, close).await.is_ok()
     }
 
-    /// Holds the lease until the end, so that the term fences the reset and the next leader reads the right time.
+    /// The term fences the reset. The lease is then kept for the restart, because a standby's clock may still be wrong.
     async fn close_and_reset(self, reset: &Reset, shutdown: &Shutdown) -> Result<(), Failure> {
         let finished = shutdown.finished(RESET_DEADLINE).await;
         export::drain(self.export.as_ref()).await;
@@ -67,8 +67,15 @@ impl Stop<'_> {
         } else {
             Err(late("stopping", RESET_DEADLINE))
         };
-        let release = OptionFuture::from(self.leader.map(Leader::release));
-        timeout(STOP_DEADLINE, join(release, self.reserves.checkpoint())).await.ok();
+        let is_reset = outcome.is_ok();
+        let lease = async {
+            match self.leader {
+                Some(leader) if is_reset => leader.keep_for_restart().await,
+                Some(leader) => leader.release().await,
+                None => {}
+            }
+        };
+        timeout(STOP_DEADLINE, join(lease, self.reserves.checkpoint())).await.ok();
         outcome
     }
 }

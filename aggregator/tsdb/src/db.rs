@@ -13,6 +13,7 @@ pub use crate::maintenance::disk_reserve::NAME as RESERVE_FILE;
 pub use crate::maintenance::disk_reserve::ReserveState;
 pub use crate::maintenance::future_samples::set_aside_future;
 pub use crate::maintenance::retention::{Deletions, Tally};
+pub use crate::maintenance::trim::trim_future;
 pub use crate::recovery::open::{FileNameRngs, StoreError, file_time_range};
 pub use crate::recovery::replay::Report;
 pub use crate::snapshot::{Snapshot, SnapshotFile};

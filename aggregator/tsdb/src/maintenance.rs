@@ -13,6 +13,7 @@ pub(crate) mod future_samples;
 pub(crate) mod retention;
 pub(crate) mod seal;
 pub(crate) mod transpose;
+pub(crate) mod trim;
 pub(crate) mod verify;
 
 use crate::block::meta::Contents;

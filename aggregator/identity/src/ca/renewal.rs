@@ -6,20 +6,57 @@
 use super::rotation::beside;
 use super::{Authority, CaError, Paths, SERVER_LEAF, intermediate, sign_intermediate};
 use crate::init::{InitError, StatePaths, replace};
+use quorate_common::model::identity::Role;
 use quorate_common::model::time::WallTime;
 use quorate_common::tls::{
     Validity, certificates_from_pem, load_certificates, load_key, sha256, spki_sha256, validity,
 };
 use rcgen::{CertificateParams, DnType, Issuer, KeyPair, PublicKeyData, date_time_ymd};
-use rustls::pki_types::CertificateDer;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::WebPkiClientVerifier;
 use std::path::Path;
 use std::time::Duration;
 
-/// Renews the intermediate if it is due and the root key is present. Returns whether it did.
+/// Renews the intermediate if it is due and the root key is present, and drops an expired cross-signature. Returns
+/// whether the file changed.
 pub fn renew_intermediate(paths: &StatePaths, now: WallTime) -> Result<bool, InitError> {
     let Some(pem) = sign_if_due(&paths.authority, now)? else { return Ok(false) };
     replace(&Paths::below(&paths.authority).intermediate_certificate, &pem)?;
     Ok(true)
+}
+
+/// Replaces the intermediate with `pem` from another aggregator, if that is a valid renewal. Returns whether it did.
+pub fn adopt_intermediate(paths: &StatePaths, pem: &str, now: WallTime) -> Result<bool, InitError> {
+    if !is_renewal(&paths.authority, pem, now)? {
+        return Ok(false);
+    }
+    replace(&Paths::below(&paths.authority).intermediate_certificate, pem)?;
+    Ok(true)
+}
+
+fn is_renewal(dir: &Path, pem: &str, now: WallTime) -> Result<bool, CaError> {
+    let own = Paths::below(dir);
+    let current = load_certificates(&own.intermediate_certificate)?;
+    let Ok(offered) = certificates_from_pem(pem.as_bytes(), "intermediate") else { return Ok(false) };
+    let (Ok(old), Ok(new)) = (validity(&current[0]), validity(&offered[0])) else { return Ok(false) };
+    let has_key = offered.iter().all(|one| spki_sha256(one).ok() == spki_sha256(&current[0]).ok());
+    let is_better = new.not_after > old.not_after || old.not_before > now;
+    if !has_key || !is_better || offered.len() > 2 {
+        return Ok(false);
+    }
+    // Verifying a leaf checks the subject, the dates and the root's signature.
+    let authority = Authority::load(dir)?;
+    let issued = authority.issue_client(&authority.identity(Role::Agent, "trial"), now)?;
+    let leaf = certificates_from_pem(issued.chain_pem.as_bytes(), "trial")?.remove(0);
+    Ok(is_trusted(&load_certificates(&own.root_certificate)?[0], &[leaf, offered[0].clone()], now))
+}
+
+fn is_trusted(root: &CertificateDer<'static>, chain: &[CertificateDer<'static>], now: WallTime) -> bool {
+    let mut store = rustls::RootCertStore::empty();
+    store.add_parsable_certificates([root.clone()]);
+    let builder = WebPkiClientVerifier::builder_with_provider(store.into(), quorate_common::tls::provider());
+    let at = UnixTime::since_unix_epoch(since_epoch(now));
+    builder.build().is_ok_and(|verifier| verifier.verify_client_cert(&chain[0], &chain[1..], at).is_ok())
 }
 
 fn sign_if_due(dir: &Path, now: WallTime) -> Result<Option<String>, CaError> {
@@ -29,9 +66,20 @@ fn sign_if_due(dir: &Path, now: WallTime) -> Result<Option<String>, CaError> {
     let foreign = || CaError::Foreign(own.intermediate_certificate.clone());
     let old = validity(&chain[0]).map_err(|_| foreign())?;
     let root = validity(&roots[0]).map_err(|_| CaError::Foreign(own.root_certificate.clone()))?;
-    let can_extend = old.not_after < root.not_after || old.not_before > now;
-    if !(can_extend && is_due(&old, now) && authority.is_valid_at(now)? && own.root_key.is_file()) {
+    if !authority.is_valid_at(now)? {
         return Ok(None);
+    }
+    let text = &authority.intermediate_pem;
+    let (first, cross) =
+        text.split_at(text.match_indices("-----BEGIN").nth(1).map_or(text.len(), |(at, _)| at));
+    // Earlier releases cross-signed for two years. An expired certificate would prevent a start.
+    let is_cross_expired = chain.get(1).is_some_and(|one| validity(one).is_ok_and(|it| it.not_after <= now));
+    if is_cross_expired {
+        tracing::warn!(class = "action", "the old root's signature has expired: give clients `ca/root.crt`");
+    }
+    let can_extend = old.not_after < root.not_after || old.not_before > now;
+    if !(can_extend && is_due(&old, now) && own.root_key.is_file()) {
+        return Ok(is_cross_expired.then(|| first.to_owned()));
     }
     let mut params = intermediate(&authority.trust_domain, now)?;
     params.distinguished_name.push(DnType::CommonName, common_name(&chain[0]).ok_or_else(foreign)?);
@@ -40,19 +88,12 @@ fn sign_if_due(dir: &Path, now: WallTime) -> Result<Option<String>, CaError> {
     params.not_after = params.not_after.min(date(root.not_after)).max(date(old.not_after));
     let key = authority.issuer.key();
     let mut pem = sign_intermediate(&params, key, &root_issuer(&roots[0], &own.root_key)?)?;
-    // Without the old root's key the cross-signature is dropped: once expired, it would prevent a start.
     let old_key = Paths::below(&beside(dir, "before")).root_key;
-    match roots.get(1).map(|old_root| root_issuer(old_root, &old_key)).transpose() {
-        Ok(Some(issuer)) => pem.push_str(&sign_intermediate(&params, key, &issuer)?),
-        unusable if chain.len() > 1 => {
-            let error = unusable.err().map(|error| quorate_common::error::chain(&error));
-            tracing::warn!(
-                class = "action",
-                error,
-                "dropping the old root's signature: give clients `ca/root.crt`"
-            );
-        }
-        _ => {}
+    params.not_after = date(root.not_after);
+    match roots.get(1).and_then(|old_root| root_issuer(old_root, &old_key).ok()) {
+        Some(issuer) => pem.push_str(&sign_intermediate(&params, key, &issuer)?),
+        None if is_cross_expired => {}
+        None => pem.push_str(cross),
     }
     Ok(Some(pem))
 }
@@ -116,8 +157,6 @@ mod tests {
     use crate::ca::local::renew_admin;
     use crate::ca::rotation::{renew_server, retire, roll};
     use crate::init::{Options, init};
-    use rustls::pki_types::UnixTime;
-    use rustls::server::WebPkiClientVerifier;
 
     fn day(day: i64) -> WallTime {
         WallTime((1_795_000_000 + day * 86_400) * 1_000_000_000)
@@ -141,12 +180,7 @@ mod tests {
     }
 
     fn verifies(root: &CertificateDer<'static>, chain: &[CertificateDer<'static>], on: i64) -> bool {
-        let mut store = rustls::RootCertStore::empty();
-        store.add(root.clone()).unwrap();
-        let builder =
-            WebPkiClientVerifier::builder_with_provider(store.into(), quorate_common::tls::provider());
-        let at = UnixTime::since_unix_epoch(since_epoch(day(on)));
-        builder.build().unwrap().verify_client_cert(&chain[0], &chain[1..], at).is_ok()
+        is_trusted(root, chain, day(on))
     }
 
     #[tokio::test]
@@ -191,7 +225,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn cross_signature_is_renewed_until_the_old_root_is_retired() {
+    async fn cross_signature_outlasts_the_retirement_of_the_old_root() {
         let dir = tempfile::tempdir().unwrap();
         let paths = state(dir.path()).await;
         roll(&paths, day(1)).unwrap();
@@ -202,7 +236,9 @@ mod tests {
         assert_eq!(trusted(&paths.server_chain, 800), [true, true]);
         retire(&paths).unwrap();
         assert_eq!(renew(&paths, 1400), [true; 3]);
-        assert_eq!(trusted(&paths.server_chain, 1400), [true, false]);
+        assert_eq!(trusted(&paths.server_chain, 1400), [true, true]);
+        assert_eq!(renew(&paths, 3000), [true; 3]);
+        assert_eq!(trusted(&paths.server_chain, 3000), [true, true]);
     }
 
     #[tokio::test]
@@ -220,6 +256,33 @@ mod tests {
         roll(&paths, day(1)).unwrap();
         std::fs::write(Paths::below(&beside(&paths.authority, "before")).root_key, "").unwrap();
         assert_eq!(renew(&paths, 800), [true; 3]);
-        assert!(verifies(&load(&paths.admin_roots)[0], &load(&paths.server_chain), 800));
+        assert!(load(&paths.admin_roots).iter().all(|root| verifies(root, &load(&paths.server_chain), 800)));
+    }
+
+    #[tokio::test]
+    async fn short_cross_signature_stays_until_it_expires() {
+        let dir = tempfile::tempdir().unwrap();
+        let paths = state(dir.path()).await;
+        let file = Paths::below(&paths.authority).intermediate_certificate;
+        replace(&file, &std::fs::read_to_string(&file).unwrap().repeat(2)).unwrap();
+        for (on, certificates) in [(500, 3), (731, 2)] {
+            assert_eq!((renew(&paths, on), load(&paths.server_chain).len()), ([true; 3], certificates));
+        }
+    }
+
+    #[tokio::test]
+    async fn adopts_only_a_valid_renewal_of_its_own_intermediate() {
+        let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let (paths, other) = (state(dirs[0].path()).await, state(dirs[1].path()).await);
+        let signed = |paths: &StatePaths, on| sign_if_due(&paths.authority, day(on)).unwrap().unwrap();
+        for (case, pem, is_adopted) in [
+            ("no certificate", "text".to_owned(), false),
+            ("another CA", signed(&other, 500), false),
+            ("not yet valid", signed(&paths, 2000), false),
+            ("renewed", signed(&paths, 500), true),
+            ("older", signed(&paths, 490), false),
+        ] {
+            assert_eq!(adopt_intermediate(&paths, &pem, day(500)).unwrap(), is_adopted, "{case}");
+        }
     }
 }

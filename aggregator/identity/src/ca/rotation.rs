@@ -15,8 +15,8 @@ use super::leaf::BACKDATED_MAX;
 use super::local::{read_hosts, renew_admin};
 use super::renewal::{is_due, keep_start, root_issuer};
 use super::{
-    Authority, CaError, Files, Paths, intermediate, new_key, new_root, read, sign_intermediate,
-    trust_domain_of,
+    Authority, CaError, Files, INTERMEDIATE, Paths, ROOT, intermediate, new_key, new_root, read,
+    sign_intermediate, trust_domain_of,
 };
 use crate::init::{InitError, StatePaths, replace};
 use quorate_common::atomic_file;
@@ -123,8 +123,10 @@ fn follow(dir: &Path, now: WallTime) -> Result<Files, CaError> {
     let old_issuer = root_issuer(old, &own.root_key)?;
     let (root, root_key) = new_root(&trust_domain, now)?;
     let (key, intermediate_key) = new_key("intermediate")?;
-    let params = intermediate(&trust_domain, now)?;
+    let mut params = intermediate(&trust_domain, now)?;
     let under_new = sign_intermediate(&params, &key, &root)?;
+    // It ends with the new root, because `retire` deletes the key that could renew it.
+    params.not_after += ROOT - INTERMEDIATE;
     let under_old = sign_intermediate(&params, &key, &old_issuer)?;
     Ok(Files {
         root_certificates: root.pem() + &read(&own.root_certificate)?,

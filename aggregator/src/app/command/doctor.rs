@@ -92,7 +92,7 @@ fn state(dir: &Path, now: WallTime) -> Vec<Finding> {
     let advice = "remove server.crt and server.key and restart the aggregator, which issues new ones";
     match Credential::load(&paths.server_chain, &paths.server_key) {
         Ok(own) => {
-            let renew = "put `ca/root.key` back and reload; with PostgreSQL, or near the root's end, \
+            let renew = "put `ca/root.key` back and reload; near the root's end, \
                          run `quorate-aggregator ca roll`";
             let checks = [("certificate", advice), ("intermediate", renew)];
             let dates = own.chain.iter().filter_map(|certificate| validity(certificate).ok());

@@ -28,6 +28,8 @@ pub(crate) fn start(run: &Run, wall: Arc<dyn Clock>) -> Result<(), Failure> {
         common: run.common.clone(),
         listen: [run.listen_grpc, run.listen_enrol, run.listen_http],
     };
+    // Before an upgrade can move the file. A restart reports any failure.
+    crate::app::process::program().ok();
     let loaded = configure(&loading)?;
     quorate_query::host_job::set(&loaded.value.host_job);
     let environment = Environment::capture();
@@ -73,7 +75,7 @@ async fn serve(
             hangups: &mut hangups,
             log_level: &log_level,
             notifier: &notifier,
-            wall: &*wall,
+            wall: &wall,
         };
         let Some(promoted) = standby.run(postgres, &shutdown).await.map_err(explain)? else { return Ok(()) };
         promotion = promoted;
@@ -118,7 +120,7 @@ pub(crate) async fn open_listeners(
             "failed to repair `hosts`"
         );
     }
-    certificate::prepare(paths, config, now);
+    certificate::prepare(paths, now);
     let is_new = standby.is_none();
     let listeners = Listeners::open(config, paths, standby, now).await;
     let listeners = listeners.map_err(|error| Failure::failed(&error))?;

@@ -76,6 +76,7 @@ pub(crate) struct Leader {
     succession: Succession,
     state: watch::Receiver<renewal::LeaseState>,
     release: mpsc::Sender<()>,
+    is_restarting: watch::Sender<bool>,
     peers: peers::Peers,
     leader_status: watch::Sender<LeaderStatus>,
     restart: renewal::Restart,
@@ -139,6 +140,13 @@ impl Leader {
             let is_held = *held.borrow() && state.tenure.is_some_and(|tenure| tenure.may_notify(now()));
             LeaseStatus { leader: state.name, term, is_held, standbys }
         })
+    }
+
+    /// Waits until the lease lasts long enough for this aggregator's next process to resume it.
+    pub(crate) async fn keep_for_restart(&self) {
+        self.is_restarting.send_replace(true);
+        let mut state = self.state.clone();
+        state.wait_for(|state| state.outlasts_restart).await.ok();
     }
 
     /// Gives up the lease, and waits for the outcome. Later calls do nothing.

@@ -39,7 +39,6 @@ pub(crate) struct Certificate {
     paths: StatePaths,
     lives: quorate_identity::Config,
     web: Web,
-    renews_ca: bool,
     /// The wall time of the last attempt to renew.
     attempt_ms: AtomicI64,
     /// Whether a renewal is on disk but not installed.
@@ -115,7 +114,6 @@ impl Certificate {
             paths: paths.clone(),
             lives,
             web,
-            renews_ca: renews_ca(config),
             attempt_ms: AtomicI64::new(i64::MIN),
             is_pending: AtomicBool::new(false),
             authority: watch::Sender::new(authority),
@@ -161,7 +159,7 @@ impl Certificate {
     /// Prepares a reload: renews the intermediate if it is due, and makes the server certificate on disk match the
     /// `hosts` file. Returns the hosts.
     pub(crate) fn follow_hosts(&self, now: WallTime) -> Result<Vec<String>, InitError> {
-        if self.renews_ca && log_renewal("intermediate", renew_intermediate(&self.paths, now)) {
+        if log_renewal("intermediate", renew_intermediate(&self.paths, now)) {
             renew_leaves(&self.paths, now);
             self.is_pending.store(true, Ordering::Relaxed);
         }
@@ -184,7 +182,7 @@ impl Certificate {
             tracing::warn!(class = "action", "the CA has changed: reload the aggregator");
             return;
         }
-        self.is_pending.fetch_or(renew_files(&self.paths, self.renews_ca, now), Ordering::Relaxed);
+        self.is_pending.fetch_or(renew_files(&self.paths, now), Ordering::Relaxed);
         if !self.is_pending.load(Ordering::Relaxed) {
             return;
         }
@@ -229,13 +227,13 @@ impl Certificate {
 
 /// Updates the certificates on disk before they are loaded at startup. A failure, as on a full disk, leaves the
 /// existing ones in use.
-pub(crate) fn prepare(paths: &StatePaths, config: &AggregatorConfig, now: WallTime) {
+pub(crate) fn prepare(paths: &StatePaths, now: WallTime) {
     // Loading the certificates reports this error.
     let Ok(authority) = Authority::load(&paths.authority) else { return };
     if let Err(error) = follow_hosts(&authority, paths, now) {
         tracing::error!(class = "failure", error = chain(&error), "failed to reissue the server certificate");
     }
-    renew_files(paths, renews_ca(config), now);
+    renew_files(paths, now);
 }
 
 fn follow_hosts(authority: &Authority, paths: &StatePaths, now: WallTime) -> Result<Vec<String>, InitError> {
@@ -246,15 +244,9 @@ fn follow_hosts(authority: &Authority, paths: &StatePaths, now: WallTime) -> Res
     Ok(hosts)
 }
 
-/// With PostgreSQL, other aggregators hold copies of the intermediate. Renewing this one would silence
-/// `AuthorityExpires` while theirs expire.
-fn renews_ca(config: &AggregatorConfig) -> bool {
-    matches!(config.postgres(), Ok(None))
-}
-
 /// Returns whether the intermediate or the server certificate changed.
-fn renew_files(paths: &StatePaths, renews_ca: bool, now: WallTime) -> bool {
-    let is_ca_renewed = renews_ca && log_renewal("intermediate", renew_intermediate(paths, now));
+fn renew_files(paths: &StatePaths, now: WallTime) -> bool {
+    let is_ca_renewed = log_renewal("intermediate", renew_intermediate(paths, now));
     renew_leaves(paths, now) || is_ca_renewed
 }
 
@@ -387,10 +379,10 @@ mod tests {
         let authority = Authority::create(&paths.authority, "q", NOW).unwrap();
         issue(&authority, "agg", [&paths.server_chain, &paths.server_key], NOW);
         std::fs::write(&paths.hosts, "localhost").unwrap();
-        renew_files(&paths, false, days(800));
+        renew_leaves(&paths, days(800));
         let error = Certificate::load(&paths, &config, days(800)).err().unwrap().to_string();
         assert!(error.contains("ca roll"), "{error}");
-        prepare(&paths, &config, days(800));
+        prepare(&paths, days(800));
         let certificate = Certificate::load(&paths, &config, days(800)).unwrap();
         for now in [days(2000), days(801)] {
             certificate.renew(now);

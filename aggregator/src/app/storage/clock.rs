@@ -22,12 +22,14 @@ use quorate_db::{Pool, Postgres, transfer};
 use quorate_identity::ca::Authority;
 use quorate_identity::ca::rotation::renew_server_if;
 use quorate_identity::init::StatePaths;
-use quorate_identity::registry::Registry;
-use quorate_tsdb::db::set_aside_future;
+use quorate_identity::registry::{AuditFilter, AuditLine, Registry};
+use quorate_tsdb::db::{set_aside_future, trim_future};
 use rewind::Rewind;
 use std::sync::Arc;
 
 const RESET_ACTION: &str = "reset_clock";
+/// A takeover this soon after a reset also trims the current windows, which means reading them twice.
+const RECENT_RESET_MS: u64 = 86_400_000;
 
 /// The clock, continuing where the previous run ended, and when that was.
 pub(crate) async fn resume(
@@ -43,8 +45,11 @@ pub(crate) async fn resume(
     clock.skip(last.map(|last| last..clock.now().wall));
     if last.is_some() && leader.is_some_and(|leader| leader.is_takeover) {
         // Another leader may have reset the clock. The limit is not the system time, which may be behind.
-        let limit = WallTime(clock.now().wall.0.saturating_add(verdict::AHEAD_MS_MIN * 1_000_000));
-        match set_aside(paths, limit).await {
+        let (now, reset) = (clock.now().wall, newest_entry(registry, RESET_ACTION).await?);
+        let is_recent =
+            reset.is_some_and(|reset| reset.at.as_millis().abs_diff(now.as_millis()) < RECENT_RESET_MS);
+        let margin_ms = if is_recent { 0 } else { verdict::AHEAD_MS_MIN };
+        match set_aside(paths, WallTime(now.0.saturating_add(margin_ms * 1_000_000)), is_recent).await {
             Ok(0) => {}
             Ok(files) => tracing::warn!(class = "action", files, "moved files to history/future"),
             Err(error) => tracing::error!(class = "failure", ?error, "failed to set future history aside"),
@@ -86,8 +91,8 @@ fn reset_state(
 async fn reset_stopped(state: &State, last: WallTime, now: WallTime, force: bool) -> Result<(), Failure> {
     let State { paths, registry, .. } = state;
     let jumps = registry.clock_jumps().await.map_err(failed)?;
-    let is_explained =
-        jumps.iter().any(|jump| jump.contains(&now)) && verdict::explain(&jumps, last, now).is_some();
+    let is_explained = verdict::explain(&jumps, last, now)
+        .is_some_and(|(jump, ran)| jump.contains(&now) || ran <= verdict::Support::Majority.run_time_max());
     if !is_explained && !force {
         return Err(Failure::Failed(format!(
             "the aggregator ran until {last}, and no recorded clock jump passed over the system time {now}: \
@@ -112,10 +117,11 @@ async fn set_back(
     now: WallTime,
 ) -> Result<(), Failure> {
     let jumps = registry.clock_jumps().await.map_err(failed)?;
-    let jump = jumps.into_iter().find(|jump| jump.contains(&now)).unwrap_or(now..now);
+    let explained = verdict::explain(&jumps, last, now).map(|(jump, _)| jump);
+    let jump = explained.or_else(|| jumps.into_iter().find(|jump| jump.contains(&now))).unwrap_or(now..now);
     let mut rewind = Rewind::new(jump, last, now);
     rewind.read_earlier_silences(registry.write_pool()).await.map_err(failed)?;
-    let files = set_aside(paths, now).await?;
+    let files = set_aside(paths, rewind.history_end(), true).await?;
     if let Some(alerts) = alerts {
         rewind.alerts(alerts).await.map_err(failed)?;
     }
@@ -125,10 +131,13 @@ async fn set_back(
     registry.note_local(RESET_ACTION, ("aggregator", detail), now).await.map_err(failed)
 }
 
-async fn set_aside(paths: &StatePaths, after: WallTime) -> Result<usize, Failure> {
+async fn set_aside(paths: &StatePaths, after: WallTime, trims: bool) -> Result<usize, Failure> {
     let history = paths.history.clone();
     let move_files = move || -> Result<usize, Failure> {
-        let files = set_aside_future(&history, after).map_err(failed)?;
+        let mut files = set_aside_future(&history, after).map_err(failed)?;
+        if trims {
+            files += trim_future(&history, after).map_err(failed)?;
+        }
         if let Some(state_dir) = history.parent().filter(|_| files > 0) {
             // Drops their entries now, because `future` may be deleted before the next start.
             super::manifest::Manifest::load(state_dir);
@@ -136,6 +145,11 @@ async fn set_aside(paths: &StatePaths, after: WallTime) -> Result<usize, Failure
         Ok(files)
     };
     blocking(move_files).await?
+}
+
+async fn newest_entry(registry: &Registry, action: &str) -> Result<Option<AuditLine>, Failure> {
+    let filter = AuditFilter { action: Some(action.to_owned()), ..AuditFilter::default() };
+    Ok(registry.list_audit(&filter, 1).await.map_err(failed)?.pop())
 }
 
 fn replace_future_certificate(paths: &StatePaths, now: WallTime) -> Result<(), Failure> {

@@ -1,15 +1,16 @@
 //! Polls the lease until this aggregator has taken it.
 
 use super::connection::LeaseConnection;
-use super::now;
+use super::{has_held, now};
 use crate::app::storage::database;
 use quorate_common::error::chain;
 use quorate_common::model::time::BootTime;
 use quorate_common::program::Failure;
 use quorate_common::systemd::Pulse;
-use quorate_db::election::{Candidate, Claim, POLL_EVERY};
+use quorate_db::election::{Candidate, Claim, POLL_EVERY, Succession};
 use quorate_db::{LeaseClient, OpenError, Postgres};
 use quorate_identity::init::StatePaths;
+use std::path::Path;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -120,7 +121,7 @@ pub(super) async fn prepare(
 pub(super) async fn run(
     mut connection: LeaseConnection,
     mut prepared: Result<(), String>,
-    paths: &StatePaths,
+    dir: &Path,
     name: String,
     mut reporter: Reporter,
 ) -> Result<Elected, Failure> {
@@ -128,10 +129,10 @@ pub(super) async fn run(
     while let Err(error) = prepared {
         reporter.report(&candidate, Some(error));
         tokio::time::sleep(PREPARE_EVERY).await;
-        prepared = prepare(&connection.postgres, paths, PREPARE_LIMIT).await?;
+        prepared = prepare(&connection.postgres, &StatePaths::below(dir), PREPARE_LIMIT).await?;
     }
     loop {
-        match poll(&mut connection, &mut candidate, &name, &mut announced).await {
+        match poll(&mut connection, &mut candidate, &name, dir, &mut announced).await {
             Ok(Some((claim, began))) => return Ok(Elected { connection, claim, began }),
             Ok(None) => reporter.report(&candidate, None),
             Err(error) => {
@@ -147,10 +148,21 @@ async fn poll(
     connection: &mut LeaseConnection,
     candidate: &mut Candidate,
     name: &str,
+    dir: &Path,
     announced: &mut BootTime,
 ) -> Result<Option<(Claim, BootTime)>, String> {
     let lease = connection.run(|client| Box::pin(client.read())).await?;
     let (name, duration) = (name.to_owned(), connection.timing.lease);
+    // This process has locked the state directory, so the one that was stopping has ended.
+    if let Some(own) =
+        lease.as_ref().filter(|lease| lease.is_stopping && !lease.is_expired && lease.holder == name)
+        && has_held(dir, &connection.postgres, own.term)
+    {
+        let (previous_term, began) = (own.term, now());
+        let is_resumed =
+            connection.run(move |client| Box::pin(client.resume(previous_term, duration))).await?;
+        return Ok(is_resumed.then_some((Claim { previous_term, succession: Succession::Unobserved }, began)));
+    }
     if let Some(claim) = candidate.observe(lease, now()) {
         let began = now();
         let term = connection.run(move |client| {

@@ -8,7 +8,6 @@ use quorate_common::program::{FAILURE, SUCCESS};
 use quorate_common::shutdown::Shutdown;
 use quorate_db::election::{POLL_EVERY, Tenure};
 use quorate_notify::standby::LeaderStatus;
-use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -17,6 +16,8 @@ use tokio::sync::{mpsc, watch};
 const STANDBY_FRESH: Duration = Duration::from_secs(5);
 /// How long a stopping leader waits for a standby to take the lease.
 const SUCCESSOR_WAIT: Duration = Duration::from_secs(1);
+/// How long a standby waits for a leader that restarts in place.
+const RESTART_LEASE: Duration = Duration::from_secs(20);
 
 /// The lease, as the renewal task last saw it.
 #[derive(Clone, Debug)]
@@ -25,6 +26,8 @@ pub(super) struct LeaseState {
     pub(super) tenure: Option<Tenure>,
     /// The leader's name.
     pub(super) name: String,
+    /// Whether the last renewal was for [`RESTART_LEASE`].
+    pub(super) outlasts_restart: bool,
     /// All aggregators that have stood by, each with whether it did so recently.
     announced: Vec<(String, bool)>,
 }
@@ -47,6 +50,7 @@ struct Renewal {
     tenure: Tenure,
     state: watch::Sender<LeaseState>,
     held: watch::Sender<bool>,
+    is_restarting: watch::Receiver<bool>,
     restart: Restart,
 }
 
@@ -64,8 +68,6 @@ pub(super) struct Host {
 /// Replaces the process with a standby.
 #[derive(Clone)]
 pub(super) struct Restart {
-    /// This process's executable.
-    pub(super) program: PathBuf,
     pub(super) shutdown: Shutdown,
 }
 
@@ -77,7 +79,7 @@ impl Restart {
         if self.shutdown.is_asked() {
             std::process::exit(self.shutdown.failed().map_or(SUCCESS, |_| FAILURE).into());
         }
-        let error = std::process::Command::new(&self.program).args(std::env::args_os().skip(1)).exec();
+        let error = crate::app::process::restart();
         tracing::error!(class = "failure", %error, "failed to restart as a standby");
         std::process::exit(FAILURE.into());
     }
@@ -88,7 +90,12 @@ pub(super) fn start(elected: Elected, Host { name, dir, peers, leader_status, re
     let Elected { connection, claim, began } = elected;
     let (term, timing) = (claim.previous_term + 1, connection.timing);
     let tenure = Tenure::new(timing, began);
-    let state = watch::Sender::new(LeaseState { tenure: Some(tenure), name, announced: Vec::new() });
+    let state = watch::Sender::new(LeaseState {
+        tenure: Some(tenure),
+        name,
+        outlasts_restart: false,
+        announced: Vec::new(),
+    });
     let (held, (release, released)) = (watch::Sender::new(true), mpsc::channel(1));
     let leader = Leader {
         postgres: connection.postgres.with_term(term),
@@ -99,6 +106,7 @@ pub(super) fn start(elected: Elected, Host { name, dir, peers, leader_status, re
         succession: claim.succession,
         state: state.subscribe(),
         release,
+        is_restarting: watch::Sender::new(false),
         dir,
         peers,
         leader_status,
@@ -106,7 +114,8 @@ pub(super) fn start(elected: Elected, Host { name, dir, peers, leader_status, re
     };
     tracing::info!(class = "success", term, takeover = leader.is_takeover, "took the lease");
     let shutdown = restart.shutdown.clone();
-    let renewal = Renewal { connection, term, tenure, state, held, restart };
+    let is_restarting = leader.is_restarting.subscribe();
+    let renewal = Renewal { connection, term, tenure, state, held, is_restarting, restart };
     // The lease must outlast the tasks that shutdown waits for.
     shutdown.watch("lease", renewal.run(released));
     leader
@@ -133,13 +142,19 @@ impl Renewal {
     /// Makes one attempt, and returns the time until the next.
     async fn renew(&mut self) -> Duration {
         let (term, timing) = (self.term, self.connection.timing);
+        let is_restarting = *self.is_restarting.borrow();
+        // Only a lease that is marked as stopping can be resumed.
+        let outlasts_restart = is_restarting
+            && self.connection.run(move |client| Box::pin(client.announce_stop(term))).await.is_ok();
+        let duration = if outlasts_restart { timing.lease.max(RESTART_LEASE) } else { timing.lease };
         let (began, is_reused) = (now(), self.connection.is_open());
-        match self.connection.run(move |client| Box::pin(client.renew(term, timing.lease))).await {
+        match self.connection.run(move |client| Box::pin(client.renew(term, duration))).await {
             Ok(true) => {
                 if !self.tenure.is_held() {
                     tracing::info!(class = "success", term, "renewed the lease again");
                 }
                 self.tenure.renew(began);
+                self.state.send_modify(|state| state.outlasts_restart = outlasts_restart);
                 self.publish();
                 let listed = self.connection.run(|client| Box::pin(client.standbys(STANDBY_FRESH))).await;
                 if let Ok(announced) = listed {

@@ -14,7 +14,7 @@ use crate::app::State;
 use crate::app::command::run::open_listeners;
 use crate::app::configuration::reload::{LOOK_EVERY, text};
 use crate::app::configuration::{ConfigSource, configure};
-use crate::app::ha::shards;
+use crate::app::ha::{intermediates, shards};
 use crate::app::listeners::Listeners;
 use crate::app::listeners::local_admin;
 use crate::app::process::write_ready;
@@ -71,7 +71,7 @@ pub(in crate::app) struct Standby<'a> {
     pub(in crate::app) hangups: &'a mut Signal,
     pub(in crate::app) log_level: &'a LogLevelHandle,
     pub(in crate::app) notifier: &'a Notifier,
-    pub(in crate::app) wall: &'a dyn Clock,
+    pub(in crate::app) wall: &'a Arc<dyn Clock>,
 }
 
 /// The wait for the lease, and what it reports.
@@ -88,12 +88,15 @@ impl Standby<'_> {
         postgres: Postgres,
         shutdown: &Shutdown,
     ) -> Result<Option<Promotion>, Failure> {
-        // Now, because after an upgrade the kernel reports the file as deleted.
-        let program = std::env::current_exe().map_err(|error| Failure::failed(&error))?;
         let dir = self.loaded.value.state_dir.clone();
         let (lock, paths) = (State::lock(&self.loaded.value)?, StatePaths::below(&dir));
         let prepared = campaign::prepare(&postgres, &paths, campaign::FIRST_PREPARE_LIMIT).await?;
+        if prepared.is_ok() {
+            // This host's copy may have expired while it was stopped.
+            intermediates::exchange(&postgres, &paths, self.now()).await;
+        }
         let listeners = open_listeners(&self.loaded.value, &paths, None, self.now()).await?;
+        shutdown.watch("intermediates", intermediates::run(postgres.clone(), paths, self.wall.clone()));
         let mut current = Current::new(self.loaded, &listeners)?;
         self.point_cli(&listeners);
         let timing = Timing { lease: self.loaded.value.ha.lease.duration() };
@@ -110,7 +113,7 @@ impl Standby<'_> {
         let outage = outage::watch(status.clone(), current.outage.subscribe(), timing, leader_status.clone());
         let election = async {
             tokio::select! {
-                elected = campaign::run(connection, prepared, &paths, name(&listeners), reporter) => elected,
+                elected = campaign::run(connection, prepared, &dir, name(&listeners), reporter) => elected,
                 never = outage => match never {},
             }
         };
@@ -122,7 +125,7 @@ impl Standby<'_> {
         };
         leader_status.send_replace(LeaderStatus::Unknown);
         let (peers, restart) =
-            (current.outage.borrow().peers.clone(), Restart { program, shutdown: shutdown.clone() });
+            (current.outage.borrow().peers.clone(), Restart { shutdown: shutdown.clone() });
         let leader = Some(renewal::start(
             elected,
             Host { name: name(&listeners), dir, peers, leader_status, restart },

@@ -1,15 +1,16 @@
 //! Resets an internal clock that is ahead, without a command.
 //!
 //! ```text
-//!   watch ── verdict ─► audit entry ─► graceful stop ─► set back ─► release the lease ─► exec
+//!   watch ── verdict ─► audit entry ─► graceful stop ─► set back ─► extend the lease ─► exec
 //! ```
 //!
 //! No running component sees the time go back. Without a verdict nothing changes, and `AggregatorClockWrong` fires.
 
 use super::verdict::{AHEAD_MS_MIN, Streak, Support, explain};
-use super::{RESET_ACTION, failed, replace_future_certificate, set_back};
+use super::{RESET_ACTION, failed, newest_entry, replace_future_certificate, set_back};
 use crate::app::Aggregator;
 use crate::app::configuration::{ConfigSource, configure, made};
+use crate::app::process::{program, restart};
 use crate::app::self_metrics::periodic_series;
 use crate::app::storage::blocking;
 use futures_util::FutureExt;
@@ -20,11 +21,9 @@ use quorate_common::program::Failure;
 use quorate_common::shutdown::Shutdown;
 use quorate_db::Pool;
 use quorate_identity::init::StatePaths;
-use quorate_identity::registry::{AuditFilter, AuditLine, Registry};
+use quorate_identity::registry::Registry;
 use quorate_ingest::samples::Value;
 use quorate_tsdb::latest::Live;
-use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -43,7 +42,6 @@ const HEAL_ACTION: &str = "heal_clock";
 pub(crate) struct Reset {
     healer: Arc<Healer>,
     ahead_ms: i64,
-    program: PathBuf,
     stop_signals: [Signal; 2],
 }
 
@@ -116,8 +114,7 @@ impl Reset {
         if self.stop_signals.iter_mut().any(|signal| signal.recv().now_or_never().is_some()) {
             return Ok(());
         }
-        let error = std::process::Command::new(&self.program).args(std::env::args_os().skip(1)).exec();
-        Err(Failure::Failed(format!("failed to restart `{}`: {error}", self.program.display())))
+        Err(Failure::Failed(restart()))
     }
 }
 
@@ -160,12 +157,8 @@ impl Healer {
     async fn prepare(self: &Arc<Self>, ahead_ms: i64, support: Support) -> Result<Reset, Failure> {
         let jumps = self.registry.clock_jumps().await.map_err(failed)?;
         let (last, now) = (self.own.now().wall, self.system.now().wall);
-        if explain(&jumps, last, now).is_none_or(|ran| ran > support.run_time_max()) {
+        if explain(&jumps, last, now).is_none_or(|(_, ran)| ran > support.run_time_max()) {
             return Err(Failure::Failed(format!("no recent clock jump leads from {now} to {last}")));
-        }
-        // Timestamps from before `now` would not move, so timers would restart and alerts resolve.
-        if !jumps.iter().any(|jump| jump.contains(&now)) {
-            return Err(Failure::Failed(format!("no clock jump passed over the system time {now}")));
         }
         self.check_last_attempt(now).await?;
         let healer = self.clone();
@@ -174,34 +167,23 @@ impl Healer {
             made(&loaded, None).map(drop).map_err(|error| Failure::configuration(&error))
         })
         .await??;
-        let program = program().map_err(failed)?;
+        program().map_err(failed)?;
         let terminate = signal(SignalKind::terminate()).map_err(failed)?;
         let interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
         // This also proves that the database accepts writes.
         let detail = format!("from {last} to {now}");
         self.registry.note_local(HEAL_ACTION, ("aggregator", detail), now).await.map_err(failed)?;
         tracing::warn!(class = "action", ahead_ms, "the internal clock is ahead: stopping to reset it");
-        Ok(Reset { healer: self.clone(), ahead_ms, program, stop_signals: [terminate, interrupt] })
+        Ok(Reset { healer: self.clone(), ahead_ms, stop_signals: [terminate, interrupt] })
     }
 
     async fn check_last_attempt(&self, now: WallTime) -> Result<(), Failure> {
-        let Some(attempt) = self.newest_entry(HEAL_ACTION).await? else { return Ok(()) };
-        let has_succeeded = self.newest_entry(RESET_ACTION).await?.is_some_and(|reset| reset.id > attempt.id);
+        let Some(attempt) = newest_entry(&self.registry, HEAL_ACTION).await? else { return Ok(()) };
+        let has_succeeded =
+            newest_entry(&self.registry, RESET_ACTION).await?.is_some_and(|reset| reset.id > attempt.id);
         if has_succeeded || attempt.at.as_millis().abs_diff(now.as_millis()) >= RETRY_MS {
             return Ok(());
         }
         Err(Failure::Failed(format!("the attempt at {} did not finish: waiting for an hour", attempt.at)))
     }
-
-    async fn newest_entry(&self, action: &str) -> Result<Option<AuditLine>, Failure> {
-        let filter = AuditFilter { action: Some(action.to_owned()), ..AuditFilter::default() };
-        Ok(self.registry.list_audit(&filter, 1).await.map_err(failed)?.pop())
-    }
-}
-
-/// This process's executable, or the one that an upgrade has put in its place.
-fn program() -> std::io::Result<PathBuf> {
-    let running = std::env::current_exe()?;
-    let replaced = running.to_str().and_then(|path| path.strip_suffix(" (deleted)")).map(PathBuf::from);
-    replaced.unwrap_or(running).canonicalize()
 }

@@ -17,6 +17,11 @@ const LEAD_MS_MIN: i64 = 120_000;
 const LEAD_MS_MAX: i64 = 3_600_000;
 /// Beyond this an integer means "never", or is no timestamp.
 const HORIZON_MS: i64 = 10 * 366 * 86_400_000;
+/// How far back a rule looks for a series' latest sample.
+const LOOKBACK_MS: i64 = 300_000;
+/// Past times in these tables stay: they match the samples that remain, or other shards wrote them.
+const DATED: [&str; 10] =
+    ["clock_jumps", "gaps", "heard", "ran", "events", "notices", "nodes", "users", "tokens", "access_tokens"];
 
 /// A mapping of future timestamps to present ones.
 pub(crate) struct Rewind {
@@ -26,6 +31,9 @@ pub(crate) struct Rewind {
     by_ms: i64,
     /// The last time before the jump. Nothing moves further back.
     floor_ms: i64,
+    now_ms: i64,
+    /// Whether the clock was ahead for longer than its offset, so that some wrong timestamps are in the past.
+    is_overtaken: bool,
     /// The IDs of the silences that were last changed before the jump.
     earlier_silences: HashSet<String>,
 }
@@ -35,14 +43,24 @@ impl Rewind {
     pub(crate) fn new(jump: Range<WallTime>, last: WallTime, now: WallTime) -> Rewind {
         let (last_ms, now_ms) = (last.as_millis(), now.as_millis());
         let lead_ms = ((jump.end.as_millis() - jump.start.as_millis()) / 10).clamp(LEAD_MS_MIN, LEAD_MS_MAX);
-        let future_ms = (jump.end.as_millis() - lead_ms).max(now_ms + 1)..last_ms + HORIZON_MS;
+        let is_overtaken = jump.end < now;
+        let real_ms = if is_overtaken { jump.start.as_millis() } else { now_ms };
+        let future_ms = (jump.end.as_millis() - lead_ms).max(real_ms + 1)..last_ms + HORIZON_MS;
         Rewind {
             future_ms,
             last_ms,
             by_ms: last_ms - now_ms,
             floor_ms: jump.start.as_millis(),
+            now_ms,
+            is_overtaken,
             earlier_silences: HashSet::new(),
         }
+    }
+
+    /// The time of the last sample to keep. Rules must not take an old sample with a wrong date for a current one.
+    pub(crate) fn history_end(&self) -> WallTime {
+        let lookback_ms = if self.is_overtaken { LOOKBACK_MS } else { 0 };
+        WallTime((self.now_ms - lookback_ms).max(self.floor_ms) * NS_PER_MS)
     }
 
     /// Reads the audit log, because a silence does not record when it was written.
@@ -64,15 +82,19 @@ impl Rewind {
     /// Converts `registry.db`, or all of a shard's tables in PostgreSQL, in one transaction.
     pub(crate) async fn registry(&self, pool: &Pool) -> sqlx::Result<()> {
         let mut change = pool.begin_exclusive().await?;
-        // Samples since the jump are set aside, so the next start reports that time as a gap.
+        db::query("DELETE FROM clock_jumps WHERE to_ms > $1")
+            .bind(self.floor_ms)
+            .execute(&mut change)
+            .await?;
+        // No later sample remains, so the next start reports that time as a gap.
+        let cut_ms = if self.is_overtaken { self.history_end().as_millis() } else { self.floor_ms };
         for sql in [
-            "DELETE FROM clock_jumps WHERE to_ms > $1",
             "DELETE FROM gaps WHERE from_ms > $1",
             "UPDATE gaps SET to_ms = $1 WHERE to_ms > $1",
             "UPDATE heard SET at_ms = $1 WHERE at_ms > $1",
             "UPDATE ran SET at_ms = $1",
         ] {
-            db::query(sql).bind(self.floor_ms).execute(&mut change).await?;
+            db::query(sql).bind(cut_ms).execute(&mut change).await?;
         }
         self.tables(&mut change).await?;
         change.commit().await
@@ -116,7 +138,10 @@ impl Rewind {
                     AND (other.at_ms = $2 OR other.at_ms > escalations.at_ms AND other.at_ms - $1 <= $2)))";
         }
         let update = db::query(sql).bind(self.by_ms).bind(self.floor_ms);
-        update.bind(self.future_ms.start).bind(self.future_ms.end).execute(change).await.map(drop)
+        let is_dated = DATED.contains(&table) && column != "maintenance_until_ms";
+        let start_ms =
+            if is_dated { self.future_ms.start.max(self.now_ms + 1) } else { self.future_ms.start };
+        update.bind(start_ms).bind(self.future_ms.end).execute(change).await.map(drop)
     }
 
     async fn json(&self, change: &mut Transaction, table: &str, column: &str) -> sqlx::Result<()> {
@@ -138,8 +163,8 @@ impl Rewind {
         let millis = |field: &str| silence[field].as_i64().unwrap_or_default() / NS_PER_MS;
         let spans_jump = millis("from") < self.future_ms.start && millis("until") > self.last_ms;
         let is_earlier = silence["id"].as_str().is_some_and(|id| self.earlier_silences.contains(id));
-        let was_scheduled = is_earlier && millis("from") > self.floor_ms;
-        spans_jump || was_scheduled || millis("from") > self.last_ms + LEAD_MS_MIN
+        let is_unchanged = is_earlier && (self.is_overtaken || millis("from") > self.floor_ms);
+        spans_jump || is_unchanged || millis("from") > self.last_ms + LEAD_MS_MIN
     }
 
     /// Moves the timestamps in a value, and returns how many.
@@ -278,5 +303,24 @@ mod tests {
         rewind.registry(registry.write_pool()).await.unwrap();
         let stored = db::query_scalar::<String>("SELECT value FROM service_state");
         assert_eq!(stored.fetch_one(registry.write_pool()).await.unwrap(), state(1));
+    }
+
+    #[tokio::test]
+    async fn ages_survive_a_clock_that_was_ahead_for_longer_than_its_offset() {
+        let dir = tempfile::tempdir().unwrap();
+        let registry =
+            Registry::open_at(&location(&dir.path().join("registry.db")).await, "q").await.unwrap();
+        let pool = registry.write_pool();
+        let minute = |minute: i64| WallTime(day(0).0 + minute * 60_000 * NS_PER_MS);
+        let state = |times: [i64; 3]| Value::from(times.map(|at| minute(at).0).to_vec()).to_string();
+        let insert = db::query("INSERT INTO service_state (name, value) VALUES ('heartbeat/a', $1)");
+        insert.bind(state([-10, 150, 210])).execute(pool).await.unwrap();
+        let insert = db::query("INSERT INTO ran (id, at_ms) VALUES (1, $1)");
+        insert.bind(minute(300).as_millis()).execute(pool).await.unwrap();
+        let rewind = Rewind::new(minute(0)..minute(120), minute(300), minute(180));
+        rewind.registry(pool).await.unwrap();
+        let stored = db::query_scalar::<String>("SELECT value FROM service_state");
+        assert_eq!(stored.fetch_one(pool).await.unwrap(), state([-10, 30, 90]));
+        assert_eq!([registry.last_time().await.unwrap().unwrap(), rewind.history_end()], [minute(175); 2]);
     }
 }

@@ -36,16 +36,20 @@ struct Observation {
     support: Support,
 }
 
-/// How long the aggregator has run since the newest jumps that explain why `last` is after `now`. The true time cannot
-/// be earlier than a jump's start plus the time run since, which refutes most system clocks that are behind.
-pub(super) fn explain(jumps: &[Range<WallTime>], last: WallTime, now: WallTime) -> Option<Duration> {
+/// The first of the newest jumps that explain why `last` is after `now`, and the time run since. The true time cannot
+/// be earlier than a jump's start plus that time, which refutes most system clocks that are behind.
+pub(super) fn explain(
+    jumps: &[Range<WallTime>],
+    last: WallTime,
+    now: WallTime,
+) -> Option<(Range<WallTime>, Duration)> {
     let mut skipped_ms = 0;
     for jump in jumps.iter().rev() {
         skipped_ms += jump.end.as_millis() - jump.start.as_millis();
         let ran_ms = (last.as_millis() - jump.start.as_millis() - skipped_ms).max(0);
         let explained_ms = skipped_ms + UNRECORDED_MS + ran_ms / 100;
         if jump.start <= now && explained_ms >= last.as_millis() - now.as_millis() {
-            return Some(Duration::from_millis(ran_ms.cast_unsigned()));
+            return Some((jump.clone(), Duration::from_millis(ran_ms.cast_unsigned())));
         }
     }
     None
@@ -114,7 +118,7 @@ mod tests {
         ] {
             let jumps: Vec<_> = jumps.into_iter().map(|(from, to)| minute(from)..minute(to)).collect();
             let found = explain(&jumps, minute(last), minute(now));
-            assert_eq!(found.map(|ran| ran.as_secs() / 60), ran, "{case}");
+            assert_eq!(found.map(|(_, ran)| ran.as_secs() / 60), ran, "{case}");
         }
     }
 

@@ -263,3 +263,28 @@ fn largest_series_and_its_neighbours_survive_replay_sealing_and_rollups() {
     assert_eq!(world.names("log-").len(), 0);
     check(&world.restart());
 }
+
+#[test]
+fn trimming_removes_only_later_samples_from_logs_and_blocks() {
+    for is_sealed in [false, true] {
+        let (world, dir) = (World::new(1), tempfile::tempdir().unwrap());
+        let (id, mut feed) = (world.store.intern(WRITER, &spec(1)), Feed::begin(&world.store, 1, 1));
+        put(&world.store, &[loose(id, 2_000, 0.5), loose(id, 9_000, 7.0)]);
+        (1..=9).for_each(|seq| feed.frame(&world.store, seq));
+        assert!(world.commit() && (!is_sealed || world.keep_up(HOUR_S + 31)));
+        assert_eq!(world.names("chunks-").is_empty(), !is_sealed);
+        for name in world.names("") {
+            let content = world.disk.read(&Path::new("d").join(&name), 1 << 30).unwrap();
+            std::fs::write(dir.path().join(name), content).unwrap();
+        }
+        world.clock.put(3);
+        let trim = || trim_future(dir.path(), world.clock.now().wall).unwrap();
+        assert_eq!([trim(), trim()], [2, 0]);
+        let dice: FileNameRngs = [7, 8].map(|seed| Box::new(SeededRng::new(seed)) as Box<dyn Rng>);
+        let (store, report) = Db::open(dir.path(), world.config, world.clock.clone(), dice).unwrap();
+        assert!(report.damaged.is_empty() && report.lost.is_empty(), "{report:?}");
+        let world = World { store, ..world };
+        assert_eq!(values(&world.store, id), [(2_000, 0.5)]);
+        assert_eq!(world.seconds(NodeId(1)), [1, 2, 3]);
+    }
+}
