@@ -67,7 +67,7 @@ impl FastPath {
 
     /// For each rule, whether it is a threshold on series that only nodes have now.
     pub fn is_prompt(&self, store: &dyn Select) -> Vec<bool> {
-        self.thresholds.is_prompt(store)
+        self.thresholds.is_prompt(store, None)
     }
 
     /// Evaluates the threshold rules; `None` for the others. `known` has the labels of each rule's alerts.

@@ -228,7 +228,12 @@ impl CachingSource<'_> {
     /// it has a matching series: it has no labels to filter by, and the aggregator's own samples change constantly.
     fn editions(&self, selector: &Selector) -> Option<Editions> {
         let store = self.stored.store;
-        let nodes = selector.nodes(store, self.stored.members_for(selector)).into_iter().map(Owner::Node);
+        let members = self.stored.members_for(selector);
+        // Ruling out a node by its series would search all its ended ones. A further version is harmless.
+        let is_large =
+            |it: &Member| !selector.matches_node(it) && selector.may_match(it) && store.has_many_ended(it.id);
+        let others = members.split(is_large).flat_map(|run| selector.nodes(store, run));
+        let nodes = others.chain(members.iter().filter(|it| is_large(it))).map(Owner::Node);
         let fitting = nodes.chain(owners(&[], store).filter(|writer| selector.has_any(store, *writer)));
         let mut editions: Vec<_> =
             fitting.map(|owner| Some((owner.id(), store.edition(owner.id())?))).collect::<Option<_>>()?;

@@ -142,10 +142,12 @@ impl<'a> TsdbSource<'a> {
     fn class_of(&self, selection: &Selection) -> Option<SeriesClass> {
         let Some(def) = catalog::find(selection.metric()?) else { return Some(SeriesClass::Other) };
         let selector = Selector::from(selection.clone());
-        let mut is_foreign = owners(&[], self.store).any(|writer| selector.has_any(self.store, writer));
-        selector.each(self.store, self.members_for(&selector), |_, found| {
-            is_foreign |= found.iter().any(|(_, spec)| is_target(spec));
-        });
+        let is_foreign = owners(&[], self.store).any(|writer| selector.has_any(self.store, writer))
+            || self.members_for(&selector).iter().filter(|it| selector.may_match(*it)).any(|member| {
+                self.store.any(member.id, (def.name, &[]), &|spec| {
+                    is_target(spec) && selector.matches_series(member, spec)
+                })
+            });
         (!is_foreign || def.class == SeriesClass::Other).then_some(def.class)
     }
 

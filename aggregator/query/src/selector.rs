@@ -21,7 +21,6 @@ use quorate_common::model::time::WallTime;
 use quorate_promql::complexity::Excess;
 use quorate_promql::{PatternBudget, QUERY_BYTES_MAX, Selection, SyntaxError, parse_expr};
 use quorate_tsdb::{Distinct, Exact, Scope, Search, Select, SeriesId};
-use std::cell::Cell;
 use std::collections::HashSet;
 
 /// The default value of `job` on everything that nodes collect themselves.
@@ -259,18 +258,29 @@ impl Selector {
     /// Whether an owner has any matching series.
     pub fn has_any<'a>(&self, store: &dyn Select, owner: impl Into<Owner<'a>>) -> bool {
         let owner = owner.into();
-        if let (Some(name), Owner::Writer(id)) = (self.0.metric(), owner) {
-            return store.any(id, (name, &self.indexed(id, name)), &|spec| self.matches_series(owner, spec));
-        }
-        let is_found = Cell::new(false);
-        let matches = |spec: &SeriesSpec| {
-            if !is_found.get() {
-                is_found.set(self.matches_series(owner, spec));
-            }
-            false
+        let Some(name) = self.0.metric() else {
+            return Selector::from(self.0.clone()).visits_any(store, owner);
         };
-        self.search(store, owner, &matches);
-        is_found.get()
+        let exact = if let Owner::Writer(id) = owner { self.indexed(id, name) } else { Vec::new() };
+        store.any(owner.id(), (name, &exact), &|spec| self.matches_series(owner, spec))
+    }
+
+    /// Whether `select_within` would find any series.
+    pub fn has_any_within(&self, store: &dyn Select, owner: Owner<'_>, scope: Scope) -> bool {
+        if store.has_many_ended(owner.id()) {
+            self.clone().within(scope).visits_any(store, owner)
+        } else {
+            self.has_any(store, owner)
+        }
+    }
+
+    fn visits_any(&self, store: &dyn Select, owner: Owner<'_>) -> bool {
+        let mut is_found = false;
+        self.visit(store, (owner, None), None, &mut |_, spec| {
+            is_found |= self.matches_series(owner, spec);
+            !is_found
+        });
+        is_found
     }
 
     /// The node name, if the selector can match the host series of only one node.
@@ -322,12 +332,25 @@ impl Selector {
         members: &'a [Member],
         mut show: impl FnMut(&'a Member, &[(SeriesId, SeriesSpec)]),
     ) {
-        if let Some(scope) = self.1.filter(|_| members.iter().any(|member| store.has_many_ended(member.id))) {
-            for member in members.iter().filter(|member| self.may_match(*member)) {
+        let mut first = 0;
+        for (at, member) in members.iter().enumerate() {
+            let Some(scope) = self.1.filter(|_| store.has_many_ended(member.id)) else { continue };
+            self.each_shared(store, &members[first..at], &mut show);
+            if self.may_match(member) {
                 show(member, &self.select_within(store, member, scope));
             }
-            return;
+            first = at + 1;
         }
+        self.each_shared(store, &members[first..], &mut show);
+    }
+
+    /// Like `each`, without the scope. Identical nodes share one search.
+    fn each_shared<'a>(
+        &self,
+        store: &dyn Select,
+        members: &'a [Member],
+        mut show: impl FnMut(&'a Member, &[(SeriesId, SeriesSpec)]),
+    ) {
         let members = self.nodes(store, members);
         let is_uniform = self.0.matchers.or_matchers.is_empty()
             && !self.reads_labels_of(&members)
@@ -583,5 +606,28 @@ mod tests {
             ("zone", "rack-a"),
         ];
         assert_eq!(labels, expect.map(|(name, value)| (Cow::Borrowed(name), value)));
+    }
+
+    #[test]
+    fn a_scope_skips_ended_series_and_keeps_matchers_and_node_order() {
+        use quorate_tsdb::{Sample, UnframedSample};
+        // Markers archive series at once only under a writer's ID.
+        let (store, members) = (Db::default(), [1, -2, 3].map(|id| Member { id: NodeId(id), ..member() }));
+        let sample = Sample { at: WallTime(0), value: quorate_promql::cell::STALE };
+        let ended = |n: u32| UnframedSample {
+            id: store.intern(NodeId(-2), &spec(&[("n", n.to_string().as_str())])),
+            sample,
+        };
+        let class = quorate_common::model::series::SeriesClass::Other;
+        store.put(NodeId(-2), class, &(0..5_000).map(ended).collect::<Vec<_>>());
+        members.iter().for_each(|member| _ = store.intern(member.id, &spec(&[("cpu", "0")])));
+        let (scope, mut shown) = (Scope::all(WallTime(1 << 40), WallTime(i64::MAX)), Vec::new());
+        let selector = Selector::parse("node_x").unwrap().within(scope);
+        selector.each(&store, &members, |member, found| shown.push((member.id.0, found.len() < 2_100)));
+        assert_eq!(shown, [(1, true), (-2, true), (3, true)]);
+        let has = |text: &str| {
+            Selector::parse(text).unwrap().has_any_within(&store, Owner::Writer(NodeId(-2)), scope)
+        };
+        assert_eq!([r#"node_x{cpu="0"}"#, r#"node_x{cpu="1"}"#].map(has), [true, false]);
     }
 }

@@ -6,7 +6,7 @@ use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::WallTime;
 use quorate_promql::cell::is_stale;
 use quorate_tsdb::latest::{Live, STALE_AFTER};
-use quorate_tsdb::{Sample, Select, SeriesId};
+use quorate_tsdb::{Sample, Scope, Select, SeriesId};
 use std::borrow::Cow;
 use std::time::Duration;
 
@@ -67,6 +67,7 @@ impl<'a> Answer<'a> {
 pub fn latest<'a>(source: Source<'a>, selector: &Selector, limit: usize) -> Answer<'a> {
     let mut answer = Answer::default();
     let since = before(source.now, STALE_AFTER);
+    let selector = selector.clone().within(Scope::all(since, WallTime(i64::MAX)));
     selector.each(source.store, source.members, |member, series| {
         let Some(row) = source.live.get(member.id) else { return };
         let ids = series.iter().map(|(id, _)| *id);
@@ -84,7 +85,7 @@ pub fn latest_of_all<'a>(source: Source<'a>, selector: &Selector, limit: usize) 
     let mut answer = latest(source, selector, limit);
     let since = before(source.now, STALE_AFTER);
     for owner in owners(&[], source.store) {
-        let series = selector.select(source.store, owner);
+        let series = selector.select_within(source.store, owner, Scope::all(since, source.now));
         let ids: Vec<SeriesId> = series.iter().map(|(id, _)| *id).collect();
         let samples = source.store.samples(owner.id(), &ids, since, source.now);
         for ((_, spec), samples) in series.iter().zip(samples) {
@@ -120,7 +121,7 @@ fn recent_of<'a>(
     let mut answer = Answer::default();
     let from = before(source.now, span);
     for owner in owners.filter(|owner| selector.may_match(*owner)) {
-        let mut series = selector.select(source.store, owner);
+        let mut series = selector.select_within(source.store, owner, Scope::all(from, WallTime(i64::MAX)));
         let room = limit.saturating_sub(answer.series.len());
         // Ended series stay registered for years and sort first, so they must not use up the limit.
         if series.len() > room

@@ -21,6 +21,7 @@ pub use crate::wal::writer::CommitError;
 
 use crate::engine::Engine;
 use crate::head::Head;
+use crate::series::dictionary::files;
 use crate::series::dictionary::interner::Pool;
 use crate::wal::buffer::{LedgerUpdate, Log};
 use crate::wal::ledgers::Ledgers;
@@ -205,15 +206,16 @@ impl Db {
     }
 
     pub(crate) fn with<T>(&self, node: NodeId, call: impl FnOnce(&mut Head) -> T) -> T {
-        let history = match self.get(node) {
-            Some(history) => history,
-            None => {
-                let mut nodes = self.nodes.write().unwrap_or_else(PoisonError::into_inner);
-                let new = || Arc::new(Mutex::new(Head::new(node, self.pool.clone())));
-                nodes.entry(node).or_insert_with(new).clone()
-            }
-        };
+        let history = self.get_or_create(node);
         call(&mut history.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    fn get_or_create(&self, node: NodeId) -> Arc<Mutex<Head>> {
+        self.get(node).unwrap_or_else(|| {
+            let mut nodes = self.nodes.write().unwrap_or_else(PoisonError::into_inner);
+            let new = || Arc::new(Mutex::new(Head::new(node, self.pool.clone())));
+            nodes.entry(node).or_insert_with(new).clone()
+        })
     }
 
     pub(crate) fn get(&self, node: NodeId) -> Option<Arc<Mutex<Head>>> {
@@ -223,18 +225,17 @@ impl Db {
 
 impl Append for Db {
     fn intern(&self, node: NodeId, spec: &SeriesSpec) -> SeriesId {
-        self.with(node, |history| {
-            let seen = self.engine.as_ref().map_or(WallTime(0), |engine| engine.clock.now().wall);
-            let (id, is_new) = history.intern(spec, seen);
-            if let (Some(log), true) = (self.log(), is_new) {
+        let seen = self.engine.as_ref().map_or(WallTime(0), |engine| engine.clock.now().wall);
+        files::intern(&self.get_or_create(node), spec, seen, &self.pool, |id| {
+            if let Some(log) = self.log() {
                 log.name(&Record::Series { node, id, seen, spec: spec.clone() });
             }
-            id
         })
     }
 
     fn series_id(&self, node: NodeId, spec: &SeriesSpec) -> Option<SeriesId> {
-        self.get(node)?.lock().unwrap_or_else(PoisonError::into_inner).dictionary.id_of(spec)
+        let head = self.get(node)?;
+        files::id_of(&head, spec)
     }
 
     fn begin(&self, node: NodeId, lane: Lane) {

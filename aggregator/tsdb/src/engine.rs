@@ -24,6 +24,7 @@ use crate::maintenance::disk_reserve::{Reserve, is_full};
 use crate::maintenance::retention::Deletions;
 use crate::maintenance::seal;
 use crate::maintenance::verify::Verify;
+use crate::series::dictionary::files;
 use crate::series::dictionary::spill::Spill;
 use crate::snapshot::Snapshot;
 use crate::wal::buffer::{FileNumber, Log};
@@ -280,19 +281,18 @@ impl Engine {
     ) -> Result<Vec<Sealed>, SealError> {
         let (order, mut sealed) = (self.blocks.next_order(), Vec::new());
         for history in all(nodes) {
-            let (node, segments, piles, ids, view) = {
+            let (node, segments, piles) = {
                 let mut history = history.lock().unwrap_or_else(PoisonError::into_inner);
                 let segments = history.ripe(span, below);
                 let piles = history.piles.ripe(span, below);
                 if segments.is_empty() && piles.is_empty() {
                     continue;
                 }
-                let ids = series_ids(&segments);
-                history.dictionary.seen(ids.iter().copied(), span.end());
-                let loose = piles.iter().flat_map(|pile| pile.series());
-                history.dictionary.seen(loose, span.end());
-                (history.node(), segments, piles, ids, history.dictionary.view())
+                (history.node(), segments, piles)
             };
+            let (ids, loose) = (series_ids(&segments), piles.iter().flat_map(|pile| pile.series()));
+            files::seen(&history, &loose.chain(ids.iter().copied()).collect::<Vec<_>>(), span.end());
+            let view = history.lock().unwrap_or_else(PoisonError::into_inner).dictionary.view();
             // Decoding many ended series under the lock would delay the node's heartbeats.
             let specs = view.into_sort_keys(ids);
             let loaded =

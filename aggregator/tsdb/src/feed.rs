@@ -112,9 +112,8 @@ impl Db {
 
     /// The metric and labels of each series; `None` for one that was removed.
     pub fn specs(&self, owner: NodeId, series: &[SeriesId]) -> Vec<Option<SeriesSpec>> {
-        let Some(head) = self.get(owner) else { return vec![None; series.len()] };
-        let head = head.lock().unwrap_or_else(PoisonError::into_inner);
-        series.iter().map(|id| head.dictionary.get(*id)).collect()
+        let Some(view) = self.view(owner) else { return vec![None; series.len()] };
+        series.iter().map(|id| view.get(*id)).collect()
     }
 
     /// The number of an owner's samples in some ranges. Beyond the last half hour, it is an estimate from the block

@@ -25,7 +25,7 @@ use crate::{
 };
 use quorate_common::cell::{Decoder, Index};
 use quorate_common::model::node::NodeId;
-use quorate_common::model::series::{SeriesClass, SeriesSpec, Window};
+use quorate_common::model::series::{SeriesClass, Window};
 use quorate_common::model::time::WallTime;
 use std::collections::{HashSet, VecDeque};
 use std::sync::{Arc, Weak};
@@ -67,11 +67,6 @@ impl Head {
         let (dictionary, piles, closed, live, late, edition) = Default::default();
         let (sessions, listeners) = Default::default();
         Head { node, pool, dictionary, piles, closed, live, late, edition, sessions, listeners }
-    }
-
-    /// Returns a series' ID and whether it was newly assigned.
-    pub(crate) fn intern(&mut self, spec: &SeriesSpec, now: WallTime) -> (SeriesId, bool) {
-        self.dictionary.intern(spec, now, &self.pool)
     }
 
     /// The current data version.

@@ -27,6 +27,7 @@ use crate::maintenance::retention::Reason;
 use crate::owner::Writer;
 use crate::rollup::period::Period;
 use crate::rollup::{self, BlockSet, rolled_into};
+use crate::series::dictionary::files;
 use crate::wal::buffer::FileNumber;
 use crate::wal::writer::framed;
 use crate::window::Span;
@@ -34,6 +35,7 @@ use quorate_common::memory;
 use quorate_common::model::series::Window;
 use quorate_common::model::time::{BootTime, Now, WallTime};
 use quorate_common::rng::Rng;
+use std::cell::Cell;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::{MutexGuard, PoisonError};
@@ -54,6 +56,8 @@ const UNLOGGED_MAX: Duration = Duration::from_secs(15 * 60);
 const SERVICES_UNLOGGED_MAX: Duration = Duration::from_secs(6 * 3_600);
 /// Interval between dictionary rewrites, which persist last-seen times.
 const NAMES_EVERY: Duration = Duration::from_secs(86_400);
+/// The same after a rewrite that could not read all series.
+const NAMES_RETRY: Duration = Duration::from_secs(3_600);
 /// A period is rolled up after this long without new blocks.
 const SETTLE: Duration = Duration::from_secs(300);
 /// Interval between rollup checks.
@@ -70,7 +74,8 @@ pub(super) struct Upkeep {
     unrolled: BTreeMap<Period, Waiting>,
     pub(super) compactions: Schedule,
     rolled_at: Option<BootTime>,
-    named_at: Option<BootTime>,
+    /// The last dictionary rewrite, and the time until the next.
+    named_at: Option<(BootTime, Duration)>,
     retained_at: Option<BootTime>,
 }
 
@@ -134,9 +139,13 @@ impl Engine {
         if is_periodic {
             self.spill_ended(nodes, self.spill.resident_bytes_max);
         }
-        if is_due(upkeep.named_at, now, NAMES_EVERY) {
+        if upkeep.named_at.is_none_or(|(at, wait)| now.boot.since(at) >= wait) {
             match self.rewrite_names(nodes) {
-                Ok(()) => upkeep.named_at = Some(now.boot),
+                Ok(true) => upkeep.named_at = Some((now.boot, NAMES_EVERY)),
+                Ok(false) => {
+                    tracing::warn!("ended series are unreadable; rewriting the dictionary in an hour");
+                    upkeep.named_at = Some((now.boot, NAMES_RETRY));
+                }
                 Err(error) => errors.push(error),
             }
         }
@@ -301,24 +310,33 @@ impl Engine {
         self.blocks.save_boundaries();
     }
 
-    /// Rewrites the dictionary without series that no stored data references.
-    fn rewrite_names(&self, nodes: &Nodes) -> Result<(), SealError> {
+    /// Rewrites the dictionary without series that no stored data references. Returns false if some were unreadable.
+    fn rewrite_names(&self, nodes: &Nodes) -> Result<bool, SealError> {
+        let oldest = self.blocks.all().iter().map(|volume| volume.contents.start()).min();
+        // Last-seen times are persisted daily, so they may be up to a day behind.
+        let (slack, now) = (NAMES_EVERY.as_nanos() as i64, self.clock.now().wall);
+        let before = WallTime(oldest.unwrap_or(now).min(now).0.saturating_sub(slack));
+        for history in all(nodes) {
+            let named = history.lock().unwrap_or_else(PoisonError::into_inner).named();
+            files::seen(&history, &Vec::from_iter(named), now);
+            files::expire(&history, before);
+        }
         let mut writer = self.writer();
         self.commit_with(nodes, &mut writer, true)?;
-        let oldest = self.blocks.all().iter().map(|volume| volume.contents.start()).min();
-        let parts = all(nodes).into_iter().flat_map(|history| {
+        let (expected, read) = (Cell::new(0_usize), Cell::new(0_usize));
+        let batches = all(nodes).into_iter().flat_map(|history| {
             let mut history = history.lock().unwrap_or_else(PoisonError::into_inner);
             let kept = history.named();
-            // Last-seen times are persisted daily, so they may be up to a day behind.
-            let slack = NAMES_EVERY.as_nanos() as i64;
-            let now = self.clock.now().wall;
-            let before = oldest.unwrap_or(now).min(now).0.saturating_sub(slack);
-            history.dictionary.expire(WallTime(before), &kept);
-            history.dictionary.seen(kept.into_iter(), now);
-            history.dictionary.records(history.node()).map(|records| framed(records.into_iter()))
+            history.dictionary.expire(before, &kept);
+            expected.set(expected.get() + history.dictionary.record_count());
+            history.dictionary.records(history.node())
         });
-        let failed = self.spill.failed_reads();
-        Ok(writer.rewrite_names(parts, || self.spill.failed_reads() == failed)?)
+        let parts = batches.map(|records| {
+            read.set(read.get() + records.len());
+            framed(records.into_iter())
+        });
+        writer.rewrite_names(parts, || read.get() == expected.get())?;
+        Ok(read.get() == expected.get())
     }
 }
 

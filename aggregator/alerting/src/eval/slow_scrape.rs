@@ -115,7 +115,11 @@ impl<'a> SlowTargets<'a> {
     }
 }
 
-fn recent(context: EvalContext<'_>, selector: &Selector, owner: Owner<'_>) -> Vec<(SeriesId, SeriesSpec)> {
+pub(super) fn recent(
+    context: EvalContext<'_>,
+    selector: &Selector,
+    owner: Owner<'_>,
+) -> Vec<(SeriesId, SeriesSpec)> {
     selector.select_within(context.store, owner, scope_of((context.at_ms - LOOKBACK_MS, context.at_ms)))
 }
 

@@ -11,7 +11,7 @@
 //! less often than the lookback, so they count as a writer that can stop: a check for as long as its service exists,
 //! and a target until its next scrape is overdue. The latter also applies to the slow targets of agents.
 
-use super::slow_scrape::{SlowTargets, awaiting_agents};
+use super::slow_scrape::{SlowTargets, awaiting_agents, recent};
 use super::{AGE_MAX, EvalContext, EvalResult, age};
 use crate::health_series::DataSource;
 use quorate_common::catalog;
@@ -82,23 +82,33 @@ fn candidates(
     alerts: &[&LabelSet],
 ) -> Vec<(SeriesId, SeriesSpec)> {
     let (store, (from, to)) = (context.store, lookback(context));
-    let mut found = selector.select_within(store, writer, Scope::all(from, to));
     // The samples of a slow scrape job are further apart than the lookback.
-    let is_scraper = writer.id() == Writer::local(Writer::SCRAPE).id();
-    let lacks_series =
-        |alert: &&LabelSet| is_scraper || !found.iter().any(|(_, spec)| is_behind(writer, spec, alert));
-    if store.has_many_ended(writer.id()) && alerts.iter().any(lacks_series) {
-        found.clear();
-        let search = Search { name: selector.selection().metric(), ..Search::default() };
-        store.search(writer.id(), search, &mut |id, spec| {
-            if selector.matches_series(writer, spec)
-                && alerts.iter().any(|alert| is_behind(writer, spec, alert))
-            {
-                found.push((id, spec.clone()));
-            }
-            true
-        });
+    let mut found = if writer.id() == Writer::local(Writer::SCRAPE).id() {
+        recent(context, selector, writer)
+    } else {
+        selector.select_within(store, writer, Scope::all(from, to))
+    };
+    let mut lacking = if store.has_many_ended(writer.id()) { alerts.to_vec() } else { Vec::new() };
+    lacking.retain(|alert| !found.iter().any(|(_, spec)| is_behind(writer, spec, alert)));
+    if lacking.is_empty() {
+        return found;
     }
+    let mut exact = selector.selection().exact();
+    let nodes: Vec<&str> = lacking.iter().copied().map(|alert| alert.get("node")).collect();
+    if !nodes.contains(&"") {
+        exact.push(("node", nodes));
+    }
+    // Any one of the checks behind an alert may still have its service.
+    let needs_all = writer.id() == Writer::local(Writer::CHECKS).id();
+    let search = Search { name: selector.selection().metric(), exact: &exact, ..Search::default() };
+    store.search(writer.id(), search, &mut |id, spec| {
+        if selector.matches_series(writer, spec) && lacking.iter().any(|alert| is_behind(writer, spec, alert))
+        {
+            found.push((id, spec.clone()));
+            lacking.retain(|alert| needs_all || !is_behind(writer, spec, alert));
+        }
+        !lacking.is_empty()
+    });
     found
 }
 

@@ -67,8 +67,12 @@ impl Term {
         owner: impl Into<Owner<'a>>,
         at_ms: i64,
     ) -> Vec<(SeriesId, SeriesSpec)> {
-        let from = begin_of(at_ms.saturating_sub(self.retention.back_ms));
-        self.selector.select_within(store, owner, Scope::all(from, WallTime(i64::MAX)))
+        self.selector.select_within(store, owner, self.scope(at_ms))
+    }
+
+    /// The samples that evaluations from `at_ms` on read.
+    pub(crate) fn scope(&self, at_ms: i64) -> Scope {
+        Scope::all(begin_of(at_ms.saturating_sub(self.retention.back_ms)), WallTime(i64::MAX))
     }
 }
 

@@ -80,18 +80,15 @@ impl Thresholds {
         self.is_plain.contains(&true)
     }
 
-    /// For each rule, whether it qualifies and only nodes have the series that it selects.
-    pub(crate) fn is_prompt(&self, store: &dyn Select) -> Vec<bool> {
+    /// For each rule, whether it qualifies and only nodes have the series that it selects, at `at_ms` or ever.
+    pub(crate) fn is_prompt(&self, store: &dyn Select, at_ms: Option<i64>) -> Vec<bool> {
         let mut is_prompt = self.is_plain.clone();
         for writer in owners(&[], store) {
             for (threshold, term) in self.thresholds.iter().zip(&self.terms) {
                 if let Some(is_prompt) = is_prompt.get_mut(threshold.rule).filter(|is_prompt| **is_prompt) {
-                    // Ruling out every ended series by its labels would take longer as they accumulate.
-                    *is_prompt = match term.selector.selection().name.as_deref() {
-                        Some(name) if store.has_many_ended(writer.id()) => {
-                            !store.any(writer.id(), (name, &[]), &|_| true)
-                        }
-                        _ => !term.selector.has_any(store, writer),
+                    *is_prompt = match at_ms {
+                        Some(at_ms) => !term.selector.has_any_within(store, writer, term.scope(at_ms)),
+                        None => !term.selector.has_any(store, writer),
                     };
                 }
             }
@@ -105,7 +102,7 @@ impl Thresholds {
         context: EvalContext<'_>,
         known: &[Vec<LabelSet>],
     ) -> Vec<Option<EvalResult>> {
-        let mut results = self.empty_results(context.store, known);
+        let mut results = self.empty_results(context, known);
         if results.iter().all(Option::is_none) {
             self.nodes.clear();
             return results;
@@ -148,7 +145,7 @@ impl Thresholds {
     }
 
     /// Empty results for the rules that qualify, except those with alerts that have no node.
-    fn empty_results(&self, store: &dyn Select, known: &[Vec<LabelSet>]) -> Vec<Option<EvalResult>> {
+    fn empty_results(&self, context: EvalContext<'_>, known: &[Vec<LabelSet>]) -> Vec<Option<EvalResult>> {
         let result = |(rule, is_prompt): (usize, bool)| {
             let mut alerts = known.get(rule).into_iter().flatten();
             (is_prompt && alerts.all(|labels| !labels.get("node").is_empty())).then(|| {
@@ -157,7 +154,16 @@ impl Thresholds {
                 EvalResult { ground: DataSource::History, rows, recovered, inputs, written }
             })
         };
-        self.is_prompt(store).into_iter().enumerate().map(result).collect()
+        // An alert may come from a writer's series that stopped long ago. Only the evaluator holds such an alert.
+        let mut is_prompt = self.is_prompt(context.store, Some(context.at_ms));
+        for (threshold, term) in self.thresholds.iter().zip(&self.terms) {
+            if is_prompt[threshold.rule] && known.get(threshold.rule).is_some_and(|alerts| !alerts.is_empty())
+            {
+                is_prompt[threshold.rule] =
+                    !owners(&[], context.store).any(|writer| term.selector.has_any(context.store, writer));
+            }
+        }
+        is_prompt.into_iter().enumerate().map(result).collect()
     }
 
     fn of_rule(&self, rule: usize) -> impl Iterator<Item = (usize, &Threshold)> {

@@ -224,3 +224,27 @@ impl Series {
         window + self.labels.as_ref().map_or(0, label_bytes) + size_of_val(&*self.terms)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fast_path::plan::Keep;
+    use quorate_common::model::label::Labels;
+    use quorate_query::selector::Selector;
+    use quorate_tsdb::Append;
+    use quorate_tsdb::db::Db;
+    use quorate_tsdb::owner::series;
+
+    #[test]
+    fn adds_each_matching_series_once_in_id_order() {
+        let (store, writer) = (Db::default(), NodeId(-1));
+        let ids = ["a", "b", "c"].map(|name| store.intern(writer, &series(name.into(), Labels::default())));
+        let selector = Selector::parse(r#"{__name__=~"a|c"}"#).unwrap();
+        let terms =
+            [Term { selector, retention: Retention { back_ms: 1, keep: Keep::All }, is_active: true }];
+        let mut state = WriterState::new(writer, &MemoryPool::default());
+        state.add_by_id(&terms, &store, HashSet::from([ids[0]]));
+        state.add_by_id(&terms, &store, HashSet::from(ids));
+        assert_eq!(state.series.iter().map(|it| it.id).collect::<Vec<_>>(), [ids[0], ids[2]]);
+    }
+}

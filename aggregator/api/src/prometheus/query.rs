@@ -141,7 +141,7 @@ fn lacks(query: &Query, gaps: &Gaps, grid: Grid, stored: &TsdbSource<'_>) -> Vec
     let selectors: Vec<Selector> =
         query.selections().into_iter().map(|(selection, _)| Selector::from(selection)).collect();
     let has_any = |member: &Member, selector: &Selector| {
-        selector.may_match(member) && !selector.select(stored.store, member).is_empty()
+        selector.may_match(member) && selector.has_any(stored.store, member)
     };
     let is_asked = |member: &Member| selectors.iter().any(|selector| has_any(member, selector));
     sentences(gaps, grid.start_ms, grid.end_ms(), stored.members.iter(), is_asked)

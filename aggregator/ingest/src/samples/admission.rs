@@ -7,6 +7,7 @@
 //!
 //! The time is an argument, and nothing here waits for the disk.
 
+mod churn;
 mod histogram;
 mod outcome;
 
@@ -14,9 +15,9 @@ pub use outcome::Outcome;
 
 use super::active_series::{ActiveSeries, NEVER};
 use super::batch::{Batch, SeriesKey};
-use crate::connections::delivery::ChurnBudget;
+use churn::WriterChurn;
 use quorate_common::model::series::SeriesSpec;
-use quorate_common::model::time::{BootTime, WallTime};
+use quorate_common::model::time::WallTime;
 use quorate_common::words;
 use quorate_promql::cell::is_stale;
 use quorate_query::selector::text_of;
@@ -100,7 +101,7 @@ struct WriterState {
     series: ActiveSeries,
     /// The series that its native histograms were converted to.
     histograms: ActiveSeries,
-    churn: ChurnBudget,
+    churn: WriterChurn,
     /// When rejections were last logged.
     logged: Option<WallTime>,
     total: Outcome,
@@ -117,7 +118,7 @@ struct Admission<'a> {
     writer: &'a Writer,
     active: &'a mut ActiveSeries,
     /// `None` for a native histogram, which is charged as a whole.
-    churn: Option<&'a mut ChurnBudget>,
+    churn: Option<&'a mut WriterChurn>,
     admitted: &'a mut Vec<UnframedSample>,
     outcome: &'a mut Outcome,
 }
@@ -221,7 +222,8 @@ impl Intake {
         }
         if let Some(churn) = churn.filter(|_| has_value && known.is_none() && active.count() < series_max)
             && let Ok(new) = &*spec
-            && let Err(why) = self.charge(writer, churn, (new, 1), WriteSettings { series_max, now })
+            && self.is_charged(writer, new)
+            && let Err(why) = churn.charge(new, 1, samples, WriteSettings { series_max, now })
         {
             return outcome.refuse(Refusal::Series, count as u64, || format!("{}: {why}", shortened(&spec)));
         }
@@ -252,18 +254,9 @@ impl Intake {
         }
     }
 
-    /// Applies the churn limit to a remote writer's series, unless the store knows it.
-    fn charge(
-        &self,
-        writer: &Writer,
-        churn: &mut ChurnBudget,
-        (spec, count): (&SeriesSpec, usize),
-        settings: WriteSettings,
-    ) -> Result<(), String> {
-        if !writer.name().starts_with("rw:") || self.store.series_id(writer.id(), spec).is_some() {
-            return Ok(());
-        }
-        churn.charge(spec, count, settings.series_max, BootTime(settings.now.0.max(0).cast_unsigned()))
+    /// Whether the churn limit applies: to a remote writer's series, unless the store knows it.
+    fn is_charged(&self, writer: &Writer, spec: &SeriesSpec) -> bool {
+        writer.name().starts_with("rw:") && self.store.series_id(writer.id(), spec).is_none()
     }
 
     /// Counts samples that were rejected before admission.

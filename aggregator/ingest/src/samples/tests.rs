@@ -287,3 +287,21 @@ fn the_churn_limit_names_the_job_and_spares_other_series() {
     assert_eq!((take("storm", 0..1, NOW_S).kept, take("calm", 0..1, NOW_S).kept), (2, 2));
     assert_eq!(take("storm", 20_000..20_100, NOW_S + 40).kept, 200);
 }
+
+#[test]
+fn the_churn_limit_takes_a_histogram_whole_or_not_at_all() {
+    let (intake, writer) = (Intake::new(Arc::new(Db::default())), Writer::caller("token:a"));
+    let take = |first: usize, second: i64| {
+        let spec = |n: usize| series(format!("m{}", first + n).into(), Labels::default());
+        let mut batch = Batch::with_capacity(90);
+        for n in 0..90 {
+            batch.push(Sample { at: WallTime(second * SECOND), value: 1.0 });
+            batch.push(Sample { at: WallTime((second + 1) * SECOND), value: STALE });
+            batch.finish_series(SeriesKey::of(&spec(n)));
+        }
+        let settings = WriteSettings { series_max: 100, now: WallTime(NOW_S * SECOND) };
+        intake.take_histogram(&writer, &batch, settings, &|n| Ok(spec(n))).kept
+    };
+    assert_eq!((0..223).map(|n| take(n * 90, NOW_S)).sum::<u64>(), 222 * 180);
+    assert_eq!(take(30_000, NOW_S - 3_600), 180, "a backlog has its own budget");
+}

@@ -3,7 +3,7 @@
 
 use super::Head;
 use crate::SeriesId;
-use crate::series::dictionary::EndedBatch;
+use crate::series::dictionary::{EndedBatch, files};
 use quorate_common::model::time::WallTime;
 use std::collections::HashSet;
 use std::sync::{Mutex, PoisonError};
@@ -47,6 +47,7 @@ impl Head {
             }
         }
         if is_periodic {
+            files::load_outdated(head);
             lock().dictionary.compact();
         }
     }

@@ -124,7 +124,11 @@ pub(crate) fn doomed(
             break;
         }
         bytes = bytes.saturating_sub(volume.size());
-        doomed.push((volume, Reason::Size));
+        // Deleting a block that was sealed early would mark current samples as deleted. It goes once its window ends,
+        // and no other block goes in its place.
+        if !volume.contents.span().is_some_and(|span| (span.start()..span.end()).contains(&now)) {
+            doomed.push((volume, Reason::Size));
+        }
     }
     doomed
 }
@@ -202,7 +206,7 @@ mod tests {
         let config = Config { system: hours(4), process: hours(1), other: hours(3), ..Config::default() };
         let found = doomed(&config, &blocks(), 0, WallTime(4 * HOUR));
         assert_eq!(names(&found), ["process 0 Age", "process 1 Age", "process 2 Age", "other 0 Age"]);
-        let all = doomed(&config, &blocks(), u64::MAX, WallTime(0));
+        let all = doomed(&config, &blocks(), u64::MAX, WallTime(4 * HOUR));
         assert_eq!(
             (all.len(), &names(&all)[12..]),
             (14, &["Minute Size".to_owned(), "Hour Size".to_owned()][..])
@@ -247,7 +251,7 @@ mod tests {
             (850, 0, vec!["process 0", "process 1", "process 2", "process 3", "other 0", "other 1"]),
         ] {
             let config = Config { size_max: Size::from_bytes(size_max), ..Config::default() };
-            let found = names(&doomed(&config, &blocks(), beside, WallTime(0)));
+            let found = names(&doomed(&config, &blocks(), beside, WallTime(4 * HOUR)));
             assert_eq!(found.len(), expect.len(), "{size_max}: {found:?}");
             assert!(found.iter().zip(&expect).all(|(name, expect)| name.starts_with(expect)), "{found:?}");
         }
@@ -261,5 +265,13 @@ mod tests {
         let mut deletions = Deletions::default();
         deletions.add(&raw(0, SeriesClass::Other), Reason::Size);
         assert_eq!((deletions.aged, deletions.crowded), (Tally::default(), Tally { files: 1, bytes: 90 }));
+    }
+
+    #[test]
+    fn size_limit_waits_for_the_end_of_a_window() {
+        let config = Config { size_max: Size::from_bytes(1_000), ..Config::default() };
+        let found = |now: i64| names(&doomed(&config, &blocks(), 0, WallTime(now)));
+        assert_eq!(found(3 * HOUR), ["process 0 Size", "process 1 Size", "process 2 Size"]);
+        assert_eq!(found(4 * HOUR).len(), 4);
     }
 }

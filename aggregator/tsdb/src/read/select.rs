@@ -44,7 +44,9 @@ impl Select for Db {
         let Some(history) = self.get(node) else { return (Vec::new(), first) };
         let history = history.lock().unwrap_or_else(PoisonError::into_inner);
         let end = history.dictionary.next().0.min(first.0.saturating_add(limit));
-        let found = (first.0..end).map(SeriesId).filter_map(|id| Some((id, history.dictionary.get(id)?)));
+        let view = history.dictionary.view();
+        drop(history);
+        let found = (first.0..end).map(SeriesId).filter_map(|id| Some((id, view.get(id)?)));
         (found.collect(), SeriesId(end))
     }
 
@@ -307,11 +309,8 @@ impl Db {
 
     /// The value encodings of some series.
     fn forms(&self, node: NodeId, series: &[SeriesId]) -> Vec<CellForm> {
-        let Some(history) = self.get(node) else { return vec![CellForm::Float; series.len()] };
-        let history = history.lock().unwrap_or_else(PoisonError::into_inner);
-        let form =
-            |id: &SeriesId| history.dictionary.get(*id).map_or(CellForm::Float, |spec| spec.metric.form);
-        series.iter().map(form).collect()
+        let Some(view) = self.view(node) else { return vec![CellForm::Float; series.len()] };
+        series.iter().map(|id| view.get(*id).map_or(CellForm::Float, |spec| spec.metric.form)).collect()
     }
 }
 

@@ -126,8 +126,8 @@ impl Db {
     ) -> Result<(Db, Report), StoreError> {
         let mut opening = Opening::new(disk.clone(), directory);
         let names = opening.list()?;
-        let spill =
-            opening.pool.spill.get_or_init(|| Arc::new(Spill::new(disk.clone(), directory, &names))).clone();
+        let spill = Spill::new(disk.clone(), directory, &names, config.reserve.bytes());
+        let spill = opening.pool.spill.get_or_init(|| Arc::new(spill)).clone();
         opening.volumes(&names)?;
         opening.journals(&names)?;
         opening.blocks.load_boundaries(clock.now().wall);

@@ -103,11 +103,11 @@ impl Engine {
 
     /// Takes value encodings from the dictionary, because a rollup chunk may have fallen back to floats.
     fn fill_forms(&self, nodes: &Nodes, node: NodeId, forms: &mut BTreeMap<SeriesId, CellForm>) {
-        let nodes = nodes.read().unwrap_or_else(PoisonError::into_inner);
-        let Some(history) = nodes.get(&node) else { return };
-        let history = history.lock().unwrap_or_else(PoisonError::into_inner);
+        let history = nodes.read().unwrap_or_else(PoisonError::into_inner).get(&node).cloned();
+        let Some(history) = history else { return };
+        let view = history.lock().unwrap_or_else(PoisonError::into_inner).dictionary.view();
         for (id, form) in forms {
-            *form = history.dictionary.get(*id).map_or(*form, |spec| spec.metric.form);
+            *form = view.get(*id).map_or(*form, |spec| spec.metric.form);
         }
     }
 

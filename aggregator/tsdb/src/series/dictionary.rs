@@ -8,9 +8,13 @@
 //!
 //! Identical nodes share a table, and all tables share series, so a live series takes four bytes on identical nodes.
 //! Lookups cover both parts: where a series is affects only their speed.
+//!
+//! A series that returns while its file is unreadable gets a second ID. The first stays in the archive with its
+//! samples, and queries merge the two, as they do for two encodings of a metric.
 
 mod archive;
 pub(crate) mod compress;
+pub(crate) mod files;
 mod front_coded;
 pub(crate) mod interner;
 mod order;
@@ -26,8 +30,9 @@ pub(crate) use restore::{DecodedSeries, RestoredSeries};
 
 use crate::wal::record::Record;
 use crate::{Exact, Search, SeriesId};
-use archive::{Archive, Content, Written, batch_ranges};
+use archive::{Archive, Content, Place, Written, batch_ranges};
 use interner::Pool;
+use order::Point;
 use quorate_common::model::label::Labels;
 use quorate_common::model::node::NodeId;
 use quorate_common::model::series::SeriesSpec;
@@ -85,19 +90,21 @@ impl EndedBatch {
 }
 
 impl Dictionary {
-    /// Returns a series' ID and whether it was newly assigned.
-    pub(crate) fn intern(&mut self, spec: &SeriesSpec, now: WallTime, pool: &Pool) -> (SeriesId, bool) {
-        let point = match self.table.search(spec) {
-            Ok(id) => return (id, false),
-            Err(point) => point,
-        };
-        let archived = self.archive.find(spec);
+    /// Adds a series to the table. Returns its ID and whether that was newly assigned.
+    fn insert(
+        &mut self,
+        point: Point,
+        spec: Arc<SeriesSpec>,
+        archived: Option<(SeriesId, Place)>,
+        now: WallTime,
+    ) -> (SeriesId, bool) {
+        let archived = archived.filter(|(id, _)| id.0 >= self.floor);
         let (id, seen) = match archived {
             Some((id, place)) => (id, Arc::make_mut(&mut self.archive).remove(place)),
             None => (SeriesId(self.next), 0),
         };
         self.next = self.next.max(id.0.saturating_add(1));
-        Arc::make_mut(&mut self.table).insert(point, (id, pool.share(spec)));
+        Arc::make_mut(&mut self.table).insert(point, (id, spec));
         self.seen.push(seconds(now).max(seen));
         self.is_shared = false;
         (id, archived.is_none())
@@ -191,14 +198,9 @@ impl Dictionary {
         View { table: self.table.clone(), archive: self.archive.clone() }
     }
 
-    /// A series' ID, if it has one.
-    pub(crate) fn id_of(&self, spec: &SeriesSpec) -> Option<SeriesId> {
-        self.table.search(spec).ok().or_else(|| Some(self.archive.find(spec)?.0))
-    }
-
-    /// Looks up a series by ID.
-    pub(crate) fn get(&self, id: SeriesId) -> Option<SeriesSpec> {
-        spec_of(&self.table, &self.archive, id)
+    /// The number of [`Dictionary::records`], if all files are readable.
+    pub(crate) fn record_count(&self) -> usize {
+        usize::from(self.floor > 0) + self.live() + self.archive.count()
     }
 
     /// The records that restore the dictionary as it is now. They are decoded lazily, a few at a time.
@@ -214,22 +216,22 @@ impl Dictionary {
         floor.into_iter().chain(all.map(move |batch: Vec<_>| batch.into_iter().map(record).collect()))
     }
 
-    /// Advances the last-seen time of some series.
+    /// Advances the last-seen time of some series, except those in files: see [`files::seen`].
     pub(crate) fn seen(&mut self, ids: impl Iterator<Item = SeriesId>, at: WallTime) {
         let at = seconds(at);
         for id in ids {
             if let Some(seen) = self.table.place(id).and_then(|place| self.seen.get_mut(place)) {
                 *seen = at.max(*seen);
-            } else if let Some(place) = self.archive.place(id) {
+            } else if let Some(place) = self.archive.resident_place(id) {
                 Arc::make_mut(&mut self.archive).touch(place, at);
             }
         }
     }
 
-    /// Drops series not seen since `before` and not in `kept`.
+    /// Drops series not seen since `before` and not in `kept`, except those in files: see [`files::expire`].
     pub(crate) fn expire(&mut self, before: WallTime, kept: &HashSet<SeriesId>) {
         let keep = |id: SeriesId, seen: u32| time(seen) >= before || kept.contains(&id);
-        Arc::make_mut(&mut self.archive).retain(|file| time(file.seen_bounds.0) < before, keep);
+        Arc::make_mut(&mut self.archive).retain(keep);
         self.retain_live(keep);
     }
 
@@ -251,11 +253,19 @@ impl Dictionary {
 }
 
 impl View {
+    /// Looks up a series by ID.
+    pub(crate) fn get(&self, id: SeriesId) -> Option<SeriesSpec> {
+        match self.table.place(id) {
+            Some(place) => self.table.series().get(place).map(|(_, spec)| (**spec).clone()),
+            None => self.archive.spec(self.archive.place(id)?),
+        }
+    }
+
     /// The series by which a seal orders its columns. Ended ones may be many, so they come without labels.
     pub(crate) fn into_sort_keys(self, ids: Vec<SeriesId>) -> HashMap<SeriesId, SeriesSpec> {
         let mut bare: HashMap<Arc<str>, SeriesSpec> = HashMap::new();
         let key = |id: SeriesId| {
-            let mut spec = spec_of(&self.table, &self.archive, id)?;
+            let mut spec = self.get(id)?;
             if self.table.place(id).is_none() {
                 spec.labels = Labels::default();
                 spec = bare.entry(spec.metric.name.clone()).or_insert(spec).clone();
@@ -265,12 +275,19 @@ impl View {
         ids.into_iter().filter_map(key).collect()
     }
 
-    /// See [`Archive::narrowed`].
-    pub(crate) fn narrowed(mut self, name: Option<&str>, is_wanted: impl Fn(&[(u32, u64)]) -> bool) -> View {
-        if let Some(archive) = self.archive.narrowed(name, is_wanted) {
-            self.archive = Arc::new(archive);
+    /// Like [`View::each`], without the files whose ID bitmap `has_wanted` rejects. That test may be costly, so it
+    /// follows the live series.
+    pub(crate) fn each_narrowed(
+        &self,
+        search: Search<'_>,
+        has_wanted: impl Fn(&[(u32, u64)]) -> bool,
+        is_wanted: &mut dyn FnMut(SeriesId) -> bool,
+        visit: &mut dyn FnMut(SeriesId, &SeriesSpec) -> bool,
+    ) {
+        if self.table.each(search.name, search.exact, visit) {
+            let narrowed = self.archive.narrowed(search.name, has_wanted);
+            narrowed.as_ref().unwrap_or(&*self.archive).each(search, is_wanted, visit);
         }
-        self
     }
 
     /// Equal for views that are known to have the same series. Unique only while the view exists.
@@ -321,13 +338,6 @@ impl View {
     /// Whether a label lookup can proceed without updating the postings.
     pub(crate) fn is_indexed(&self) -> bool {
         self.table.is_indexed()
-    }
-}
-
-fn spec_of(table: &Table, archive: &Archive, id: SeriesId) -> Option<SeriesSpec> {
-    match table.place(id) {
-        Some(place) => table.series().get(place).map(|(_, spec)| (**spec).clone()),
-        None => archive.spec(archive.place(id)?),
     }
 }
 

@@ -101,10 +101,10 @@ impl Db {
         });
         let is_present = |id| present.as_ref().is_none_or(|present| present.contains(id));
         let (needed, mut count) = (LazyCell::new(|| self.needed(node, search.scope?)), 0);
-        let view = view.narrowed(search.name, |ids| {
+        let has_wanted = |ids: &[(u32, u64)]| {
             present.as_ref().is_none_or(|present| present.intersects(ids))
                 && (search.distinct.is_some() || needed.as_ref().is_none_or(|needed| needed.intersects(ids)))
-        });
+        };
         let mut is_needed = |id| {
             if let Some(distinct) = search.distinct {
                 return distinct.among.is_none_or(|among| among.contains(&id));
@@ -112,7 +112,7 @@ impl Db {
             count += 1;
             count <= UNFILTERED_MAX || needed.as_ref().is_none_or(|needed| needed.contains(id))
         };
-        view.each(search, &mut |id| is_present(id) && is_needed(id), &mut |id, spec| {
+        view.each_narrowed(search, has_wanted, &mut |id| is_present(id) && is_needed(id), &mut |id, spec| {
             !is_present(id) || visit(id, spec)
         });
     }

@@ -228,11 +228,12 @@ impl Writer {
             Ok(())
         });
         // The old files have the series that could not be read.
-        if pushed.is_err() || !is_complete() {
+        let is_whole = pushed.is_ok() && is_complete();
+        let synced = if is_whole { sync_names(&mut journals, &records) } else { pushed };
+        if !is_whole || synced.is_err() {
             journals.iter().for_each(|journal| drop(self.disk.remove(journal.path())));
-            return pushed;
+            return synced;
         }
-        sync_names(&mut journals, &records)?;
         let old = std::mem::take(&mut self.old_names);
         self.use_names(journals);
         old.iter().for_each(|path| self.discard(path));

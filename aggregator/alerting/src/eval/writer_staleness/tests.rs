@@ -183,3 +183,18 @@ fn ignores_offset_samples_when_checking_staleness() {
         ["firing", "firing stale", "firing stale"]
     );
 }
+
+#[test]
+fn finds_the_old_series_of_an_alert_among_many_ended_ones() {
+    let fixture = WriterFixture::new(Writer::caller("token:a"), &[]);
+    let spec = |n: u32| series("x".into(), Labels::new([("node", n.to_string())]).unwrap());
+    let sample = Sample { at: at(0), value: STALE };
+    let ended = |n: u32| UnframedSample { id: fixture.store.intern(fixture.owner, &spec(n)), sample };
+    fixture.store.put(fixture.owner, SeriesClass::Other, &(0..5_000).map(ended).collect::<Vec<_>>());
+    let context =
+        EvalContext { world: &fixture.world, store: &fixture.store, at_ms: at(9_000).as_millis(), made: &[] };
+    let (writer, last) = (super::Owner::Writer(fixture.owner), spec(999));
+    let alert = super::LabelSet::new(quorate_query::selector::seen(writer, &last));
+    let found = super::candidates(context, &super::Selector::parse("x").unwrap(), writer, &[&alert]);
+    assert!(found.len() < 2_100 && found.iter().any(|(_, spec)| *spec == last));
+}

@@ -59,6 +59,8 @@ pub struct ChurnRefusal {
 #[derive(Default)]
 pub(crate) struct ChurnBudget {
     hourly: f64,
+    /// What a remote writer's buckets hold beyond `BURST_HOURS`.
+    backlog_hours: f64,
     now: BootTime,
     jobs: BTreeMap<Arc<str>, Bucket>,
     /// The job of each live index of the current stream that was refused.
@@ -101,6 +103,11 @@ impl Delivery {
 }
 
 impl ChurnBudget {
+    /// A budget for a remote writer that sends the series of many hours at once.
+    pub(crate) fn for_backlog(backlog_hours: f64) -> ChurnBudget {
+        ChurnBudget { backlog_hours, ..ChurnBudget::default() }
+    }
+
     /// Starts a stream, which registers all its series again.
     pub(crate) fn begin(&mut self, quota: u32) {
         (self.hourly, self.retired) = (f64::from(quota.max(HOURLY_MIN)), 0);
@@ -144,7 +151,7 @@ impl ChurnBudget {
         }
         let Some(job) = self.job_of(spec) else { return Ok(()) };
         let (bucket, hourly) = (self.jobs.entry(job.into()).or_default(), self.hourly);
-        if bucket.spent + count as f64 <= BURST_HOURS * hourly {
+        if bucket.spent + count as f64 <= (BURST_HOURS + self.backlog_hours) * hourly {
             bucket.spent += count as f64;
         } else if !spec.labels.get("instance").is_some_and(|it| (0..count).all(|_| bucket.take_reserve(it))) {
             return Err(format!(

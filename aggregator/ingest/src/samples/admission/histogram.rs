@@ -47,8 +47,9 @@ impl Intake {
         } else if state.active_count() + new > limit {
             Err(format!("the limit of {limit} series leaves no room for this native histogram"))
         } else {
-            let spec = (new > 0).then(first).flatten();
-            spec.map_or(Ok(()), |spec| self.charge(writer, &mut state.churn, (&spec, new), settings))
+            let spec = (new > 0).then(first).flatten().filter(|spec| self.is_charged(writer, spec));
+            let samples = batch.series().next().map(|(_, samples)| samples).unwrap_or_default();
+            spec.map_or(Ok(()), |spec| state.churn.charge(&spec, new, samples, settings))
         };
         if fits.is_err() {
             batch.series().for_each(|(key, _)| state.histograms.remove(key));

@@ -122,6 +122,39 @@ fn a_lost_file_of_ended_series_is_reported_and_rebuilt() {
     assert_eq!(world.restart().store.find(WRITER, &|_| true).len(), ENDED as usize);
 }
 
+#[test]
+fn a_series_that_returns_during_a_read_error_keeps_its_history() {
+    let mut world = with_ended_in_a_file();
+    // A restart decodes the first, and archives the second.
+    for n in [7, 4_150] {
+        world.disk.fail(Fault { operation: Operation::Read, after: 0, error: io::ErrorKind::Other });
+        write(&world, n..n + 1, 40, 2.0);
+    }
+    assert!(world.commit() && world.store.unread() == 2);
+    for second in [50, 60] {
+        world = world.restart();
+        for n in [7, 4_150] {
+            let ids: Vec<_> = world.store.find(WRITER, &|it| *it == spec(n)).iter().map(|it| it.0).collect();
+            let samples = world.store.samples(WRITER, &ids, ALL.0, ALL.1).concat();
+            assert_eq!(samples.iter().map(|it| it.at).collect::<Vec<_>>(), [10, 20, 40].map(at));
+        }
+        assert!(world.keep_up(second));
+    }
+}
+
+#[test]
+fn an_abandoned_dictionary_rewrite_is_retried_in_an_hour() {
+    let world = with_ended_in_a_file();
+    let (path, names) = (Path::new("d").join(&world.names("ended-")[0]), world.names("series-"));
+    let content = world.disk.read(&path, u64::MAX).unwrap();
+    world.disk.remove(&path).unwrap();
+    assert!(world.keep_up(86_500));
+    assert_eq!(world.names("series-"), names);
+    world.disk.write_atomic(&path, &content).unwrap();
+    assert!(world.keep_up(90_100));
+    assert_ne!(world.names("series-"), names);
+}
+
 /// A session of one frame, whose only admitted series follows a thousand refused ones.
 fn storm_session(store: &Db, second: i64) {
     let (node, window, seq) = (NodeId(1), Window::Medium, second.cast_unsigned());

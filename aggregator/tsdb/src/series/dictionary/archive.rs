@@ -21,10 +21,10 @@ const CHANGED_MAX: usize = 1_024;
 
 /// A series with its ID and its last-seen time in seconds.
 pub(crate) type Archived = (SeriesId, SeriesSpec, u32);
-/// A page and a row.
-pub(crate) type Place = (usize, usize);
+/// A page, a row, and its last-seen time.
+pub(crate) type Place = (usize, usize, u32);
 
-/// The pages, oldest first. A clone shares them.
+/// The pages. A clone shares them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Archive(Vec<Part>);
 
@@ -101,23 +101,14 @@ impl Part {
         Some(content)
     }
 
-    /// A row's last-seen time, or an upper bound if its file is unreadable.
-    fn seen(&self, row: usize) -> u32 {
-        match &self.storage {
-            Storage::Memory(content) => content.seen[row],
-            Storage::File(file, changed) => {
-                let stored = || file.load(true).map_or(file.seen_bounds.1, |content| content.seen[row]);
-                changed.get(&(row as u16)).copied().unwrap_or_else(stored)
-            }
-        }
+    /// A row's last-seen time, given the result of [`Part::stored`].
+    fn seen(&self, stored: &Content, row: usize) -> u32 {
+        let Storage::File(_, changed) = &self.storage else { return stored.seen[row] };
+        changed.get(&(row as u16)).copied().unwrap_or(stored.seen[row])
     }
 
     fn set_seen(&mut self, row: usize, seen: u32) {
-        if matches!(&self.storage, Storage::File(_, changed) if changed.len() >= CHANGED_MAX)
-            && let Some(content) = self.load(false)
-        {
-            self.storage = Storage::Memory(content);
-        }
+        self.count -= usize::from(seen == REMOVED);
         match &mut self.storage {
             Storage::Memory(content) => Arc::make_mut(&mut content.seen)[row] = seen,
             Storage::File(_, changed) => {
@@ -126,13 +117,21 @@ impl Part {
         }
     }
 
-    fn retain(&mut self, keep: impl Fn(SeriesId, u32) -> bool) {
-        let Some(Content { page, seen }) = self.load(false) else { return };
-        for (row, id) in page.ids().iter().enumerate() {
-            if seen[row] != REMOVED && !keep(*id, seen[row]) {
-                self.set_seen(row, REMOVED);
-                self.count -= 1;
+    fn is_outdated(&self) -> bool {
+        matches!(&self.storage, Storage::File(_, changed) if changed.len() >= CHANGED_MAX)
+    }
+
+    fn revise(&mut self, stored: &Content, revise: impl Fn(SeriesId, u32) -> u32) {
+        for (row, id) in stored.page.ids().iter().enumerate() {
+            let old = self.seen(stored, row);
+            let new = if old == REMOVED { old } else { revise(*id, old) };
+            if new != old {
+                self.set_seen(row, new);
             }
+        }
+        if self.is_outdated() {
+            let seen = Arc::new((0..stored.seen.len()).map(|row| self.seen(stored, row)).collect::<Vec<_>>());
+            self.storage = Storage::Memory(Content { page: stored.page.clone(), seen });
         }
     }
 }
@@ -197,6 +196,8 @@ impl Archive {
         if let Some(part) = self.0.iter_mut().find(|part| part.resident().is_some_and(is_same)) {
             part.storage = Storage::File(Arc::new(file), Arc::default());
         }
+        // Only the pages after the last file can merge.
+        self.0.sort_by_key(|part| part.file().is_none());
     }
 
     /// Moves the page that startup has just built to a file, if it exceeds the budget.
@@ -219,7 +220,21 @@ impl Archive {
         Some(Archive(self.0.iter().filter(keep).cloned().collect()))
     }
 
-    /// Finds a series.
+    /// Whether [`Archive::find`] may read a file.
+    pub(super) fn may_read(&self, spec: &SeriesSpec) -> bool {
+        let key = std::cell::LazyCell::new(|| hash(spec));
+        self.0.iter().filter_map(Part::file).any(|file| file.may_have(*key))
+    }
+
+    /// Removes a series if it has this ID, and returns its last-seen time.
+    pub(super) fn take(&mut self, id: SeriesId, spec: &SeriesSpec) -> Option<u32> {
+        let hash = self.0.first().map(|_| hash(spec))?;
+        let row_in = |page: &Page| page.row_of(spec, hash).and_then(|_| page.row_of_id(id));
+        let (_, place) = self.locate(|file| file.has_id(id), row_in)?;
+        Some(self.remove(place))
+    }
+
+    /// Finds a series, unless its file is unreadable.
     pub(crate) fn find(&self, spec: &SeriesSpec) -> Option<(SeriesId, Place)> {
         let hash = self.0.first().map(|_| hash(spec))?;
         self.locate(|file| file.may_have(hash), |page| page.row_of(spec, hash))
@@ -238,29 +253,33 @@ impl Archive {
         let mut parts = self.0.iter().enumerate().rev().filter(|(_, part)| part.file().is_none_or(&may_have));
         parts.find_map(|(at, part)| {
             let content = part.stored()?;
-            let row = row_in(&content.page).filter(|row| part.seen(*row) != REMOVED)?;
-            Some((content.page.ids()[row], (at, row)))
+            let row = row_in(&content.page)?;
+            let (id, seen) = (content.page.ids()[row], part.seen(&content, row));
+            (seen != REMOVED).then_some((id, (at, row, seen)))
         })
     }
 
     /// Decodes a series.
-    pub(crate) fn spec(&self, (at, row): Place) -> Option<SeriesSpec> {
+    pub(crate) fn spec(&self, (at, row, _): Place) -> Option<SeriesSpec> {
         self.0.get(at)?.stored()?.page.decoder().spec(row)
     }
 
+    /// Finds a series by ID, among the pages in memory.
+    pub(super) fn resident_place(&self, id: SeriesId) -> Option<Place> {
+        self.locate(|_| false, |page| page.row_of_id(id)).map(|(_, place)| place)
+    }
+
     /// Advances a series' last-seen time.
-    pub(crate) fn touch(&mut self, (at, row): Place, seen: u32) {
-        if seen > self.0[at].seen(row) {
+    pub(crate) fn touch(&mut self, (at, row, old): Place, seen: u32) {
+        if seen > old {
             self.0[at].set_seen(row, seen);
         }
     }
 
     /// Removes a series and returns its last-seen time.
-    pub(crate) fn remove(&mut self, (at, row): Place) -> u32 {
+    pub(crate) fn remove(&mut self, (at, row, seen): Place) -> u32 {
         let part = &mut self.0[at];
-        let seen = part.seen(row);
         part.set_seen(row, REMOVED);
-        part.count -= 1;
         if part.count == 0 {
             self.0.remove(at);
         }
@@ -270,18 +289,43 @@ impl Archive {
     /// Removes the series with IDs below `floor`.
     pub(crate) fn forget(&mut self, floor: SeriesId) {
         self.0.retain(|part| part.file().is_none_or(|file| file.id_bounds.1 >= floor));
-        self.retain(|file| file.id_bounds.0 < floor, |id, _| id >= floor);
+        self.retain(|id, _| id >= floor);
+        // Only startup has files with IDs on both sides.
+        for (file, _) in self.files().into_iter().filter(|(file, _)| file.id_bounds.0 < floor) {
+            let Some(stored) = file.load(false) else { continue };
+            self.revise(&file, &stored, |id, seen| if id >= floor { seen } else { REMOVED });
+        }
     }
 
-    /// Removes the series whose ID and last-seen time `keep` rejects. Reads only the files that `is_affected` accepts.
-    pub(super) fn retain(
+    /// Removes the series in memory whose ID and last-seen time `keep` rejects.
+    pub(super) fn retain(&mut self, keep: impl Fn(SeriesId, u32) -> bool) {
+        self.0.retain_mut(|part| {
+            if let Some(stored) = part.resident().cloned() {
+                part.revise(&stored, |id, seen| if keep(id, seen) { seen } else { REMOVED });
+            }
+            part.count > 0
+        });
+    }
+
+    /// Each file, and whether [`Archive::revise`] would return it to memory.
+    pub(super) fn files(&self) -> Vec<(Arc<SpilledPage>, bool)> {
+        let file = |part: &Part| match &part.storage {
+            Storage::File(file, _) => Some((file.clone(), part.is_outdated())),
+            Storage::Memory(_) => None,
+        };
+        self.0.iter().filter_map(file).collect()
+    }
+
+    /// Maps the last-seen times of a file that the caller has read.
+    pub(super) fn revise(
         &mut self,
-        is_affected: impl Fn(&SpilledPage) -> bool,
-        keep: impl Fn(SeriesId, u32) -> bool,
+        file: &SpilledPage,
+        stored: &Content,
+        revise: impl Fn(SeriesId, u32) -> u32,
     ) {
         self.0.retain_mut(|part| {
-            if part.file().is_none_or(&is_affected) {
-                part.retain(&keep);
+            if part.file().is_some_and(|own| std::ptr::eq(own, file)) {
+                part.revise(stored, &revise);
             }
             part.count > 0
         });
@@ -315,15 +359,20 @@ impl Archive {
         is_wanted: &mut dyn FnMut(SeriesId) -> bool,
         visit: &mut dyn FnMut(SeriesId, &SeriesSpec) -> bool,
     ) -> bool {
-        let parts = self.0.iter().filter(|part| part.may_have_metric(search.name));
-        parts.filter_map(|part| part.load(search.scope.is_some())).all(|Content { page, seen }| {
-            let (ids, mut decoder) = (page.ids(), page.decoder());
-            page.each(
-                search,
-                |row| seen[row] != REMOVED && is_wanted(ids[row]),
-                |row| decoder.spec(row).is_none_or(|spec| visit(ids[row], &spec)),
-            )
-        })
+        // A search that stops early is likeliest to do so in memory, or in a recent file.
+        let files =
+            self.0.iter().rev().filter(|part| part.file().is_some() && part.may_have_metric(search.name));
+        let parts = self.0.iter().filter(|part| part.file().is_none()).chain(files);
+        parts.filter_map(|part| part.load(search.scope.is_some() || search.name.is_some())).all(
+            |Content { page, seen }| {
+                let (ids, mut decoder) = (page.ids(), page.decoder());
+                page.each(
+                    search,
+                    |row| seen[row] != REMOVED && is_wanted(ids[row]),
+                    |row| decoder.spec(row).is_none_or(|spec| visit(ids[row], &spec)),
+                )
+            },
+        )
     }
 }
 

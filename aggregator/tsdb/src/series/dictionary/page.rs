@@ -82,7 +82,7 @@ impl PageBuilder {
         self.series.push(Pending { id, seen, hash: hash(spec), references: begin..self.references.len() });
     }
 
-    /// Returns the page and the last-seen time of each row. A series that was added twice keeps its newer ID.
+    /// Returns the page and the last-seen time of each row. A series has a row for each ID, newest first.
     pub(crate) fn finish(self) -> (Page, Vec<u32>) {
         let PageBuilder { symbols, mut references, mut series } = self;
         let mut symbols: Vec<(Box<[u8]>, u16)> = symbols.into_iter().collect();
@@ -95,11 +95,11 @@ impl PageBuilder {
         let names: Vec<u16> = firsts.map(|at| at as u16).collect();
         let shapes: Vec<u16> = references.iter().map(|symbol| name_of(&names, *symbol)).collect();
         let row = |one: &Pending| (&shapes[one.references.clone()], &references[one.references.clone()]);
-        series.sort_unstable_by_key(row);
+        series.sort_unstable_by_key(|one| (row(one), std::cmp::Reverse(one.id)));
         series.dedup_by(|other, kept| {
-            let is_same = row(other) == row(kept);
+            let is_same = other.id == kept.id && row(other) == row(kept);
             if is_same {
-                (kept.id, kept.seen) = (kept.id.max(other.id), kept.seen.max(other.seen));
+                kept.seen = kept.seen.max(other.seen);
             }
             is_same
         });

@@ -71,10 +71,8 @@ impl RestoredSeries {
         other.archive.batches().flatten().for_each(|(id, spec, seen)| self.add_to_archive(id, &spec, seen));
     }
 
-    fn add_to_archive(&mut self, mut id: SeriesId, spec: &SeriesSpec, mut seen: u32) {
-        if let Some((other, place)) = self.archive.find(spec) {
-            (id, seen) = (id.max(other), seen.max(self.archive.remove(place)));
-        }
+    fn add_to_archive(&mut self, id: SeriesId, spec: &SeriesSpec, seen: u32) {
+        let seen = seen.max(self.archive.take(id, spec).unwrap_or(0));
         self.archive.push(&mut self.builder, (id, spec, seen));
         if self.builder.count() >= FIRST_PAGE && self.builder.count() >= self.archive.count() {
             self.archive.finish(std::mem::take(&mut self.builder));
@@ -83,15 +81,13 @@ impl RestoredSeries {
 }
 
 impl Dictionary {
-    /// Builds the dictionary without IDs below `floor`. A series with two IDs keeps the newer.
+    /// Builds the dictionary without IDs below `floor`. A series with two IDs keeps both, since both may have samples.
     pub(crate) fn restore(floor: SeriesId, records: RestoredSeries, pool: &Pool) -> Dictionary {
         let RestoredSeries { mut decoded, mut archive, builder, next, .. } = records;
         archive.finish(builder);
         archive.forget(floor);
         for (id, spec, seen) in &mut decoded {
-            if let Some((other, place)) = archive.find(spec) {
-                (*id, *seen) = (other.max(*id), archive.remove(place).max(*seen));
-            }
+            *seen = archive.take(*id, spec).unwrap_or(0).max(*seen);
         }
         decoded.sort_by_key(|(id, ..)| *id);
         decoded.dedup_by(|(id, _, seen), (before, _, kept)| {
@@ -104,7 +100,10 @@ impl Dictionary {
         let mut newer =
             HashSet::with_capacity_and_hasher(decoded.len(), hashlink::DefaultHashBuilder::default());
         decoded.reverse();
-        decoded.retain(|(id, spec, _)| *id >= floor && newer.insert(Arc::as_ptr(spec).addr()));
+        decoded.retain(|(id, ..)| *id >= floor);
+        let older: Vec<_> =
+            decoded.extract_if(.., |(_, spec, _)| !newer.insert(Arc::as_ptr(spec).addr())).collect();
+        archive.extend(older.len(), older.iter().map(|(id, spec, seen)| (*id, &**spec, *seen)));
         let (series, seen) = decoded.into_iter().rev().map(|(id, spec, seen)| ((id, spec), seen)).unzip();
         let table = Table::unsorted(series);
         // Tables compare by their series, so only the first of several identical ones is sorted.

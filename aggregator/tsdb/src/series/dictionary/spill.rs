@@ -17,7 +17,7 @@ use quorate_common::rng::SeededRng;
 use std::collections::{BTreeMap, HashSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{fmt, io};
 
@@ -36,6 +36,8 @@ pub(crate) struct Spill {
     directory: PathBuf,
     /// The budget of the pages that have no file.
     pub(crate) resident_bytes_max: usize,
+    /// The free space that files must leave.
+    free_bytes_min: u64,
     restored_bytes: AtomicU64,
     file_bytes: AtomicU64,
     failed_reads: AtomicU64,
@@ -60,11 +62,18 @@ pub(super) struct SpilledPage {
     pub id_bounds: (SeriesId, SeriesId),
     /// Its least and greatest last-seen time.
     pub seen_bounds: (u32, u32),
+    /// The last-seen time that some series reached while the file was unreadable. It applies to all.
+    pub seen_min: AtomicU32,
 }
 
 impl Spill {
     /// Deletes the files of earlier processes among `names`.
-    pub(crate) fn new(disk: Arc<dyn Disk>, directory: &Path, names: &[OsString]) -> Spill {
+    pub(crate) fn new(
+        disk: Arc<dyn Disk>,
+        directory: &Path,
+        names: &[OsString],
+        reserve_bytes: u64,
+    ) -> Spill {
         for name in names.iter().filter(|name| parse_name(name).is_some_and(|(stem, _)| stem == STEM)) {
             // On failure, the next startup tries again.
             disk.remove(&directory.join(name)).ok();
@@ -75,6 +84,8 @@ impl Spill {
             disk,
             directory,
             resident_bytes_max,
+            // The reserve is taken only while twice its size is free.
+            free_bytes_min: reserve_bytes.saturating_mul(2),
             restored_bytes,
             file_bytes,
             failed_reads,
@@ -108,7 +119,7 @@ impl Spill {
         self.restored_bytes.fetch_add(bytes, Relaxed) + bytes <= self.resident_bytes_max as u64
     }
 
-    /// Writes a page, and checks that it can be read back. A failure is logged.
+    /// Writes a page if the disk has room, and checks that it can be read back. A failure is logged.
     pub(super) fn write(self: &Arc<Spill>, content: &Content) -> Option<SpilledPage> {
         let mut rng = SeededRng::new(self.next.fetch_add(1, Relaxed));
         let mut journal = Journal::begin(self.disk.clone(), &self.directory, STEM, &mut rng);
@@ -116,8 +127,12 @@ impl Spill {
         content.page.write(&mut bytes);
         put_numbers(&mut bytes, content.seen.iter().copied());
         let pushed = bytes.chunks(PAYLOAD_BYTES_MAX).try_for_each(|part| journal.push(PAGE, part));
-        let synced = pushed.and_then(|()| journal.sync()).map_err(io::Error::other);
-        if let Err(error) = synced.and_then(|()| self.read(journal.path(), journal.bytes())) {
+        let needed = self.free_bytes_min.saturating_add(journal.bytes());
+        if self.disk.free(&self.directory).is_ok_and(|free| free < needed) {
+            return None;
+        }
+        let written = pushed.and_then(|()| journal.write()).map_err(io::Error::other);
+        if let Err(error) = written.and_then(|()| self.read(journal.path(), journal.bytes())) {
             tracing::warn!(error = chain(&error), "failed to write ended series; keeping them in memory");
             self.disk.remove(journal.path()).ok();
             return None;
@@ -158,7 +173,8 @@ impl SpilledPage {
             probes(key, filter.len()).for_each(|(byte, bit)| filter[byte] |= bit);
         }
         let (path, bytes) = (journal.path().to_owned(), journal.bytes());
-        SpilledPage { spill, path, bytes, filter, ids: ids.into_iter().collect(), id_bounds, seen_bounds }
+        let (ids, seen_min) = (ids.into_iter().collect(), AtomicU32::default());
+        SpilledPage { spill, path, bytes, filter, ids, id_bounds, seen_bounds, seen_min }
     }
 
     /// Whether it may have the series or metric name with this [`hash`].
@@ -178,6 +194,16 @@ impl SpilledPage {
 
     /// Reads the page, and caches it if it `is_reused`. A failure is counted.
     pub(super) fn load(&self, is_reused: bool) -> Option<Content> {
+        let (mut content, least) = (self.load_written(is_reused)?, self.seen_min.load(Relaxed));
+        if least > 0 {
+            for seen in Arc::make_mut(&mut content.seen).iter_mut().filter(|seen| **seen != REMOVED) {
+                *seen = least.max(*seen);
+            }
+        }
+        Some(content)
+    }
+
+    fn load_written(&self, is_reused: bool) -> Option<Content> {
         let cached = lock(&self.spill.cache).to_back(&self.path).cloned();
         if cached.is_some() {
             return cached;

@@ -9,6 +9,21 @@ use std::collections::HashMap;
 
 const NODE: NodeId = NodeId(1);
 
+/// The operations of `files`, without a head.
+impl Dictionary {
+    fn intern(&mut self, spec: &SeriesSpec, now: WallTime, pool: &Pool) -> (SeriesId, bool) {
+        let archived = self.archive.find(spec);
+        match self.table.search(spec) {
+            Ok(id) => (id, false),
+            Err(point) => self.insert(point, pool.share(spec), archived, now),
+        }
+    }
+
+    fn id_of(&self, spec: &SeriesSpec) -> Option<SeriesId> {
+        self.table.search(spec).ok().or_else(|| Some(self.archive.find(spec)?.0))
+    }
+}
+
 fn spec(name: &str) -> SeriesSpec {
     let metric = Metric { name: name.into(), kind: MetricKind::Gauge, form: CellForm::COUNT };
     SeriesSpec { metric, labels: Labels::default() }
@@ -44,12 +59,12 @@ fn ids_are_not_reused() {
         assert_eq!(dictionary.intern(&spec(name), time(1), &pool), (SeriesId(id), is_new));
     }
     dictionary.archive(dictionary.ended(1, |id, _| id.0 == 1), &pool);
-    assert_eq!(dictionary.get(SeriesId(1)), Some(spec("a")));
+    assert_eq!(dictionary.view().get(SeriesId(1)), Some(spec("a")));
     dictionary.forget(dictionary.next());
     assert_eq!(ids(&dictionary), [0_u32; 0]);
     assert_eq!(dictionary.intern(&spec("a"), time(9), &pool), (SeriesId(2), true));
     let mut dictionary = restored(&pool, 2, &[(1, "b")]);
-    assert_eq!(dictionary.get(SeriesId(1)), None, "another file still names it");
+    assert_eq!(dictionary.view().get(SeriesId(1)), None, "another file still names it");
     assert_eq!(dictionary.intern(&spec("b"), time(9), &pool), (SeriesId(2), true));
 }
 
@@ -122,7 +137,7 @@ fn lookups_agree_with_a_map_while_series_end_return_and_restart() {
             assert!(dictionary.view().find(Some(name), exact, &matches) == wanted, "{round} {name}");
             assert_eq!(dictionary.view().any(name, exact, &matches), !wanted.is_empty());
             for (id, spec) in wanted.into_iter().step_by(20) {
-                assert_eq!((dictionary.id_of(&spec), dictionary.get(id)), (Some(id), Some(spec)));
+                assert_eq!((dictionary.id_of(&spec), dictionary.view().get(id)), (Some(id), Some(spec)));
             }
         }
     }
@@ -179,13 +194,16 @@ fn archives_more_symbols_than_a_page_holds() {
 }
 
 #[test]
-fn newer_of_two_ids_wins() {
+fn a_series_keeps_all_its_ids_and_continues_with_the_newest() {
     let pool = Pool::default();
     for others in [0, 4_200] {
         let others = (0..others).map(|n| record(100 + n, varied(n.into())));
         let twins = [3, 1, 8, 3].map(|id| record(id, spec("twin")));
         let mut dictionary = replayed(&pool, 0, others.chain(twins));
-        assert_eq!(dictionary.view().find(Some("twin"), &[], &|_| true), [(SeriesId(8), spec("twin"))]);
+        assert_eq!(
+            dictionary.view().find(Some("twin"), &[], &|_| true),
+            [1, 3, 8].map(|id| (SeriesId(id), spec("twin")))
+        );
         assert_eq!(dictionary.intern(&spec("twin"), time(1), &pool), (SeriesId(8), false));
     }
     let mut dictionary = restored(&pool, 0, &[(8, "a"), (3, "a")]);
@@ -232,20 +250,46 @@ fn series_keep_their_ids_if_they_change_while_a_batch_is_compressed() {
     }
 }
 
+/// Restores 8,192 series without a memory budget, on a disk with a reserve of 1 MiB.
+fn restored_to_files(pool: &Pool, disk_bytes: u64) -> Dictionary {
+    let disk = quorate_common::disk::MemoryDisk::default();
+    disk.limit(Some(disk_bytes));
+    let mut spill = spill::Spill::new(Arc::new(disk), "d".as_ref(), &[], 1 << 20);
+    spill.resident_bytes_max = 0;
+    pool.spill.set(Arc::new(spill)).unwrap();
+    replayed(pool, 0, (0..8_192).map(|n| record(n, varied(n.into()))))
+}
+
+fn resident_rows(dictionary: &Dictionary) -> Vec<usize> {
+    dictionary.resident_pages().iter().map(|page| page.seen.len()).collect()
+}
+
 #[test]
 fn a_restart_moves_pages_to_files_where_series_return_and_expire() {
-    let mut files =
-        spill::Spill::new(Arc::new(quorate_common::disk::MemoryDisk::default()), "d".as_ref(), &[]);
-    files.resident_bytes_max = 0;
-    let pool = Pool::default();
-    let files = pool.spill.get_or_init(|| Arc::new(files));
-    let mut dictionary = replayed(&pool, 0, (0..8_192).map(|n| record(n, varied(n.into()))));
-    let resident: usize = dictionary.resident_pages().iter().map(|page| page.seen.len()).sum();
-    assert_eq!((dictionary.view().archived(), resident), (4_096, 2_048));
-    assert_eq!(dictionary.intern(&varied(8_000), time(9), &pool), (SeriesId(8_000), false));
-    dictionary.seen([SeriesId(8_001)].into_iter(), time(9));
+    let pool = Arc::new(Pool::default());
+    let mut head = crate::head::Head::new(NODE, pool.clone());
+    head.dictionary = restored_to_files(&pool, 4 << 20);
+    assert_eq!(resident_rows(&head.dictionary), [256, 256, 512, 1_024]);
+    let head = std::sync::Mutex::new(head);
+    assert_eq!(files::intern(&head, &varied(8_000), time(9), &pool, |_| {}), SeriesId(8_000));
+    files::seen(&head, &[SeriesId(8_001)], time(9));
     let all: Vec<_> = (0..8_192).map(|n| (SeriesId(n), varied(n.into()))).collect();
-    assert!(dictionary.view().find(None, &[], &|_| true) == all);
-    dictionary.expire(time(5), &HashSet::new());
-    assert_eq!((ids(&dictionary), files.bytes(), files.failed_reads()), (vec![8_000, 8_001], 0, 0));
+    assert!(head.lock().unwrap().dictionary.view().find(None, &[], &|_| true) == all);
+    files::expire(&head, time(5));
+    let (mut head, spill) = (head.into_inner().unwrap(), pool.spill.get().unwrap());
+    head.dictionary.expire(time(5), &HashSet::new());
+    assert_eq!((ids(&head.dictionary), spill.bytes(), spill.failed_reads()), (vec![8_000, 8_001], 0, 0));
+}
+
+#[test]
+fn a_restart_leaves_room_for_the_reserve() {
+    assert_eq!(resident_rows(&restored_to_files(&Pool::default(), 2 << 20)), [256, 256, 512, 1_024, 2_048]);
+}
+
+#[test]
+fn small_pages_merge_past_a_file() {
+    let pool = Pool::default();
+    let mut dictionary = restored_to_files(&pool, 4 << 20);
+    dictionary.archive(dictionary.ended(1, |id, _| id.0 < 1_024), &pool);
+    assert_eq!(resident_rows(&dictionary), [3_072]);
 }
