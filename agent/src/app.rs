@@ -289,7 +289,7 @@ fn build(
         expired: renewer.expired.clone(),
         rounds: inbox,
         answerer: answerer.with_paths(config.path),
-        spool: Spool::new(config.spool),
+        spool: Spool::new(config.spool).with_state_dir(&config.state_dir),
         keeper: worker,
         kept: 0,
         clock,

@@ -13,9 +13,7 @@ use crate::sample::Inbox;
 use crate::send::SendStatus;
 use clock::Skew;
 use quorate_common::appender::Appendable;
-use quorate_common::atomic_file;
 use quorate_common::clock::{Clock, worked};
-use quorate_common::disk::SystemDisk;
 use quorate_common::model::time::WallTime;
 use quorate_common::shutdown::Shutdown;
 use quorate_receiver::{LogExport, LogQueue};
@@ -159,8 +157,7 @@ impl Logs {
     fn open_spool(&self, sleep: impl Fn(Duration) -> bool) -> Option<Arc<Mutex<Spool>>> {
         let mut is_reported = false;
         loop {
-            let open = || Spool::open(Arc::new(SystemDisk), &self.directory, self.clock.now().wall.0);
-            match atomic_file::create_directory(&self.directory).and_then(|()| open()) {
+            match Spool::open_or_create(&self.directory, self.clock.now().wall.0) {
                 Ok(spool) => return Some(Arc::new(Mutex::new(spool))),
                 Err(error) if !std::mem::replace(&mut is_reported, true) => {
                     let (directory, advice) =

@@ -11,6 +11,7 @@ mod age;
 mod hold_back;
 mod log;
 mod loss;
+mod revert;
 mod segment;
 mod worker;
 
@@ -26,8 +27,10 @@ use age::LIVE_FOR;
 use quorate_common::model::session::{Ack, SeqRange};
 use quorate_common::model::time::BootTime;
 use quorate_common::quantity::Size;
+use revert::RevertDetector;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 /// Limits on buffering samples until the aggregator acknowledges them.
@@ -67,6 +70,7 @@ pub struct Spool {
     overflowed: u64,
     /// Ticks sampled before this time evict nothing.
     pinned_until: BootTime,
+    pub(crate) revert: RevertDetector,
 }
 
 impl Spool {
@@ -85,7 +89,14 @@ impl Spool {
             collected,
             overflowed,
             pinned_until,
+            revert: RevertDetector::default(),
         }
+    }
+
+    /// Raises `StateDamaged` in this directory for samples that a revert of the host loses.
+    pub(crate) fn with_state_dir(mut self, state_dir: &Path) -> Spool {
+        self.revert.subject = Some(state_dir.join("spool"));
+        self
     }
 
     /// Appends a tick, evicting the oldest if the queue is full.

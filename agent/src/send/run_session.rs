@@ -6,7 +6,7 @@ use super::stream::{Inbound, Stream};
 use super::successor::{Purpose, Successor};
 use super::{Dialled, Ended, Next, Route, Sender};
 use crate::session::{Effect, HeldFrames, Session};
-use crate::spool::Checkpoint;
+use crate::spool::{Checkpoint, SpoolWorker};
 use quorate_common::error::chain;
 use quorate_common::model::backfill::Known;
 use quorate_common::model::session::{
@@ -80,7 +80,7 @@ impl Sender {
             tokio::select! {
                 reply = stream.next() => match reply? {
                     Inbound::Message(reply) => {
-                        self.settle(&reply, stream.checkpoint);
+                        self.settle(&reply, stream.checkpoint, shutdown);
                         effect = session.receive(reply, &mut self.spool, self.clock.now())?;
                     }
                     Inbound::Records(batch) => records.receive(batch),
@@ -133,6 +133,10 @@ impl Sender {
     }
 
     async fn send_due(&mut self, session: &mut Session, stream: &mut Stream) -> Result<(), Ended> {
+        if session.is_live() {
+            let newest = self.spool.newest();
+            self.spool.revert.offer(newest);
+        }
         // The initial registration is unpacked in parts. A tick is unpacked whole.
         while let Some(messages) = session.register_part(&self.spool) {
             for message in messages {
@@ -183,16 +187,20 @@ impl Sender {
     /// The frame ranges to announce in the Hello.
     fn holding(&mut self, now: BootTime) -> HeldFrames {
         let shown = self.keeper.as_ref().map(|spool_worker| spool_worker.shown().borrow().clone());
-        match shown.filter(|shown| shown.is_there) {
+        let holding = match shown.filter(|shown| shown.is_there) {
             Some(shown) => HeldFrames::backed(self.me.epoch, &self.spool, shown.held, now),
             None => HeldFrames::pinned(self.me.epoch, &mut self.spool, now),
-        }
+        };
+        self.spool.revert.announce(self.me.epoch, &holding.held);
+        holding
     }
 
-    /// Forwards the quota to sampling, and an acknowledgement to the disk spool.
-    fn settle(&self, message: &AggregatorMessage, checkpoint: Checkpoint) {
+    /// Forwards the quota to sampling, and an acknowledgement to the disk spool. Checks a Welcome for a revert.
+    fn settle(&mut self, message: &AggregatorMessage, checkpoint: Checkpoint, shutdown: &Shutdown) {
         if let AggregatorMessage::Welcome(welcome) = message {
             self.answerer.set_quota(welcome.series_max);
+            self.spool.revert.offer(self.keeper.as_ref().map_or(0, SpoolWorker::offered));
+            self.spool.revert.check(welcome, shutdown);
         }
         let (durable, above) = match message {
             AggregatorMessage::Welcome(Welcome { durable, above, .. })

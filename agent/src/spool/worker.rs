@@ -49,6 +49,7 @@ pub struct SpoolWorker {
     shown: watch::Receiver<SpoolSummary>,
     /// The term of the session's leader.
     term: Arc<AtomicU64>,
+    offered: Arc<AtomicU64>,
 }
 
 impl SpoolWorker {
@@ -59,9 +60,11 @@ impl SpoolWorker {
     ) -> SpoolWorker {
         let (inbox, commands) = mpsc::channel(QUEUE_MAX);
         let (show, shown) = watch::channel(SpoolSummary::default());
+        let offered = Arc::new(AtomicU64::new(0));
+        let for_thread = offered.clone();
         shutdown.spawn("journal", async move {
             tokio::task::spawn_blocking(move || match open() {
-                Ok(log) => keep(log, commands, &show),
+                Ok(log) => keep(log, commands, &show, &for_thread),
                 Err(error) => {
                     tracing::warn!(class = "failure", %error, "disk spool unavailable: samples that cannot be sent immediately will be lost");
                     show.send_modify(|shown| shown.is_open = true);
@@ -70,7 +73,7 @@ impl SpoolWorker {
             .await
             .ok();
         });
-        SpoolWorker { inbox, shown, term: Arc::default() }
+        SpoolWorker { inbox, shown, term: Arc::default(), offered }
     }
 
     /// Queues a tick; `false` if the queue is full.
@@ -121,17 +124,29 @@ impl SpoolWorker {
         answer.await.ok()?
     }
 
+    /// The highest frame of this epoch that backfill may have sent. Backfill can outlast its session.
+    pub(crate) fn offered(&self) -> u64 {
+        self.offered.load(Ordering::SeqCst)
+    }
+
     /// Subscribes to the summary of the spool's contents.
     pub fn shown(&self) -> watch::Receiver<SpoolSummary> {
         self.shown.clone()
     }
 }
 
-fn keep(mut log: Log, mut commands: mpsc::Receiver<Command>, show: &watch::Sender<SpoolSummary>) {
+fn keep(
+    mut log: Log,
+    mut commands: mpsc::Receiver<Command>,
+    show: &watch::Sender<SpoolSummary>,
+    offered: &AtomicU64,
+) {
     publish(&log, show);
+    let mut newest = 0;
     while let Some(command) = commands.blocking_recv() {
         match command {
             Command::Tick { tick, is_live } => {
+                newest = tick.seq;
                 log.push(&tick);
                 if !is_live || log.is_late() {
                     log.sync();
@@ -140,7 +155,10 @@ fn keep(mut log: Log, mut commands: mpsc::Receiver<Command>, show: &watch::Sende
             Command::Rebase(base) => log.rebase_packed(base),
             Command::Acknowledged(known, checkpoint) => log.acknowledged(known, checkpoint),
             Command::Backfilled(known, checkpoint) => log.backfilled(known, checkpoint),
-            Command::Next(reply) => drop(reply.send(log.due())),
+            Command::Next(reply) => {
+                offered.store(newest, Ordering::SeqCst);
+                reply.send(log.due()).ok();
+            }
         }
         publish(&log, show);
     }

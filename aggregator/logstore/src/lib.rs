@@ -32,6 +32,7 @@ mod snapshot;
 mod store;
 mod streams;
 mod unstored;
+mod verifier;
 mod wal;
 mod writer;
 

@@ -5,6 +5,7 @@ use crate::checkpoint::Checkpoint;
 use crate::cursor::Cursor;
 use crate::layout::CHECKPOINT;
 use crate::shared::Shared;
+use crate::verifier::Verifier;
 use quorate_common::model::time::WallTime;
 use std::io;
 use std::path::Path;
@@ -19,11 +20,13 @@ pub(crate) struct Sealer {
     sealed: u64,
     /// Blocks that retention removed. Their files are deleted once no query or backup uses them.
     retired: Vec<Arc<Block>>,
+    verifier: Verifier,
 }
 
 impl Sealer {
     pub(crate) fn new(shared: Arc<Shared>, checkpoint: Checkpoint, sealed: u64) -> Sealer {
-        Sealer { shared, checkpoint, is_stale: false, sealed, retired: Vec::new() }
+        let verifier = Verifier::new(shared.clock.now().boot);
+        Sealer { shared, checkpoint, is_stale: false, sealed, retired: Vec::new(), verifier }
     }
 
     /// Does all pending work, and returns whether it succeeded. What failed is tried again on the next call.
@@ -42,6 +45,7 @@ impl Sealer {
         }
         let succeeded = failure.is_none();
         self.shared.update(|state| state.seal_failure = failure);
+        self.verifier.step(&shared);
         succeeded
     }
 

@@ -57,7 +57,8 @@ impl History {
         let disk = manifest.clone();
         let open = move || {
             let dice: [Box<dyn Rng>; 2] = [Box::new(SystemRng), Box::new(SystemRng)];
-            Db::open_locked(disk, &directory, history, of_store, dice).map_err(|error| match error {
+            let opened = Db::open_locked(disk.clone(), &directory, history, of_store, dice);
+            opened.inspect(|_| disk.adopt_blocks()).map_err(|error| match error {
                 // The data was written by a newer version, so restarting would not help.
                 StoreError::Later { .. } => Failure::configuration(&error),
                 _ => Failure::failed(&error),

@@ -78,6 +78,7 @@ async fn kills_during_compaction_lose_nothing() {
     cluster.enrol("n1", MemberRole::Voter, "z").await;
     cluster.aggregator.kill();
     cluster.aggregator.ended().await;
+    std::fs::remove_dir_all(cluster.dir().join("aggregator/manifest")).unwrap();
     let history = cluster.dir().join("aggregator/history");
     let end = (SystemClock.now().wall.0 / SECOND / 3_600 - 1) * 3_600;
     let seconds = end - hours * 3_600..end;

@@ -81,9 +81,8 @@ const TABLE: &[(&str, [Outcome; 4])] = &[
     ("aggregator/history/log-*", [Loses; 4]),
     ("aggregator/history/series-*", [Loses; 4]),
     ("aggregator/logs/wal-*", [Loses; 4]),
-    // Zeros in a block are found when it is read.
-    ("aggregator/history/chunks-*", [Loses, Loses, Runs, Loses]),
-    ("aggregator/logs/block-*", [Loses, Loses, Runs, Loses]),
+    ("aggregator/history/chunks-*", [Loses; 4]),
+    ("aggregator/logs/block-*", [Loses; 4]),
     ("aggregator/history/*", [Runs; 4]),
     ("aggregator/logs/*", [Runs; 4]),
     ("agents/n1/agent.key", [Exits("quorate token create"); 4]),
@@ -94,11 +93,13 @@ const TABLE: &[(&str, [Outcome; 4])] = &[
     ("agents/n1/epoch", [Keeps, Runs, Keeps, Runs]),
     ("agents/n1/crash-loops*", [Runs; 4]),
     ("agents/n1/spool/*", [Runs; 4]),
-    ("agents/n1/logs/checkpoint.json", [Keeps, Keeps, Keeps, Runs]),
+    ("agents/n1/logs/checkpoint.json", [Keeps; 4]),
+    ("agents/n1/logs.used", [Runs; 4]),
     ("agents/n1/logs/*.qj1", [Runs; 4]),
 ];
 /// Others are recovered or checked with these, so they are only damaged alone.
-const SOURCES: [&str; 3] = ["aggregator/copies/*", "aggregator/manifest/*", "aggregator/server.crt"];
+const SOURCES: [&str; 4] =
+    ["*.used", "aggregator/copies/*", "aggregator/manifest/*", "aggregator/server.crt"];
 
 fn is_match(pattern: &str, file: &str) -> bool {
     pattern
@@ -135,7 +136,7 @@ struct Fixture {
 impl Fixture {
     async fn new() -> Fixture {
         let config = "history.reserve = '1MiB'\nrules.presets = ['cluster']\n";
-        let mut cluster = Cluster::configured(programs!(), &[], Some(config)).await;
+        let cluster = Cluster::configured(programs!(), &[], Some(config)).await;
         cluster.enrol("n1", MemberRole::Observer, "").await;
         let mut cluster = with_blocks(cluster).await;
         let mut agent = start_node(&cluster);
@@ -302,6 +303,7 @@ impl Clock for Yesterday {
 async fn with_blocks(mut cluster: Cluster) -> Cluster {
     cluster.aggregator.kill();
     cluster.aggregator.ended().await;
+    fs::remove_dir_all(cluster.dir().join("aggregator/manifest")).unwrap();
     let [history, logs] = ["history", "logs"].map(|name| cluster.dir().join(AGGREGATOR).join(name));
     let start = (SystemClock.now().wall.0 / 3_600_000_000_000 - 2) * 3_600;
     compaction::fill(&compaction::open(&history), 1, start..start + 600);

@@ -4,6 +4,7 @@ use crate::logs::client::{Loki, SECOND_NS, now_ns};
 use quorate_common::model::label::Labels;
 use quorate_common::rng::{Rng, SeededRng};
 use quorate_logs::{Batch, Entry, Gap, Level};
+use quorate_proto::current;
 use quorate_proto::v1::log_ingest_service_client::LogIngestServiceClient;
 use quorate_proto::v1::{MemberRole, Role, ShipLogsRequest, ShipLogsResponse};
 use quorate_tests::cluster::Cluster;
@@ -123,4 +124,42 @@ async fn a_broken_log_directory_does_not_stop_monitoring() {
     std::fs::remove_file(&directory).unwrap();
     until("the repair", async || Shipper::connect(&cluster).await.ship(1, &lines).await.is_ok()).await;
     assert_eq!(loki.lines(r#"{job="app"}"#).await, ["line"]);
+}
+
+/// Sends a batch for each line, from number 1, without waiting. Returns each `known_sequence` and how the call ended.
+async fn ship_at_once(cluster: &Cluster, at_ns: i64, lines: &[&str]) -> (Vec<u64>, Code) {
+    let mut requests = Vec::new();
+    for (sequence, line) in (1..).zip(lines) {
+        let (mut batch, mut request) = (Batch::default(), current::ShipHeldLogsRequest::default());
+        let stream = batch.stream(&Labels::new([("job", "app")]).unwrap());
+        batch.push(stream, Entry::new(at_ns, Level::Info, line));
+        let batch = batch.encode().unwrap().into();
+        request.batch = Some(ShipLogsRequest { spool_id: 7, sequence, acknowledged: 0, batch });
+        request.detects_rollback = true;
+        requests.push(request);
+    }
+    let channel = cluster.node_files("n1").open(&cluster.ports.grpc).await.unwrap();
+    let mut client = current::log_ingest_service_client::LogIngestServiceClient::new(channel);
+    let mut replies = client.ship_held_logs(tokio_stream::iter(requests)).await.unwrap().into_inner();
+    let mut known = Vec::new();
+    loop {
+        match replies.message().await {
+            Ok(Some(reply)) => known.extend(reply.stored.is_some().then_some(reply.known_sequence)),
+            Ok(None) => return (known, Code::Ok),
+            Err(status) => return (known, status.code()),
+        }
+    }
+}
+
+#[tokio::test]
+async fn batches_in_flight_do_not_hide_a_reused_number() {
+    let ((cluster, loki), at_ns) = (start(&[], "").await, now_ns() - SECOND_NS);
+    assert_eq!(ship_at_once(&cluster, at_ns, &["original"]).await, (vec![0], Code::Ok));
+    for _ in 0..2 {
+        assert_eq!(
+            ship_at_once(&cluster, at_ns, &["reverted", "later"]).await,
+            (vec![u64::MAX], Code::Aborted)
+        );
+    }
+    assert_eq!(loki.lines(r#"{job="app"}"#).await, ["original"]);
 }

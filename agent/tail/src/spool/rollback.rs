@@ -32,7 +32,7 @@ impl Spool {
 
     /// Whether only the reply to a later batch can show that the aggregator has this one.
     pub fn is_unconfirmed(&self, sent: SentBatch, known_sequence: u64) -> bool {
-        known_sequence > sent.sequence && self.last_under(sent.spool_id).is_some()
+        (sent.sequence + 1..u64::MAX).contains(&known_sequence) && self.last_under(sent.spool_id).is_some()
     }
 
     /// The last number of a spool ID; `None` if the aggregator may rightly be ahead.
@@ -48,7 +48,13 @@ impl Spool {
     /// Checks the highest number that the aggregator had before a batch. If this returns `true`, that reply and all
     /// outstanding ones must be ignored, and the unacknowledged batches are due again under a new ID.
     pub fn renew_id_if_reused(&mut self, sent: SentBatch, known_sequence: u64) -> bool {
-        if self.last_under(sent.spool_id).is_none_or(|last| known_sequence <= last.min(sent.earlier_max)) {
+        let is_reused = if known_sequence == u64::MAX {
+            // The gap that replaces a corrupt batch also differs from what was sent before.
+            sent.sequence > sent.earlier_max || !matches!(self.read(sent.sequence), Ok(None))
+        } else {
+            self.last_under(sent.spool_id).is_some_and(|last| known_sequence > last.min(sent.earlier_max))
+        };
+        if !is_reused {
             return false;
         }
         tracing::warn!(

@@ -2,12 +2,14 @@
 
 use super::hold_back::DeletedRange;
 use super::{FILE_BYTES_MAX, Positions, Record, Spool};
-use quorate_common::disk::Disk;
+use quorate_common::atomic_file;
+use quorate_common::disk::{Disk, SystemDisk};
 use quorate_common::rng::{Rng, SystemRng};
 use quorate_logs::{Batch, Gap, LeaderRun};
 use serde_json::Value;
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 
 const CHECKPOINT: &str = "checkpoint.json";
 /// Allocated in advance and overwritten in place: a checksum in hexadecimal, the state as JSON, and padding.
@@ -150,6 +152,20 @@ impl State {
 }
 
 impl Spool {
+    /// Opens the spool on the real disk, and creates its directory. The empty file `DIRECTORY.used` distinguishes a
+    /// removed directory from a first start.
+    pub fn open_or_create(directory: &Path, now_ns: i64) -> io::Result<Spool> {
+        let used = directory.with_extension("used");
+        atomic_file::create_directory(directory)?;
+        if used.is_file() {
+            // A reserve without a checkpoint declares the loss. An existing one stays as it is.
+            atomic_file::create(&directory.join(RESERVE), &[], atomic_file::PRIVATE).ok();
+        }
+        let spool = Spool::open(Arc::new(SystemDisk), directory, now_ns)?;
+        atomic_file::create(&used, &[], atomic_file::PRIVATE).ok();
+        Ok(spool)
+    }
+
     /// Writes the first checkpoint. If there was one before, spools a gap first: sources may now skip lines.
     pub(super) fn create_checkpoint(&mut self, now_ns: i64) -> io::Result<()> {
         let is_present = |name: &&str| self.disk.length(&self.directory.join(name)).is_ok();

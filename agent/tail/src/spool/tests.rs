@@ -345,3 +345,42 @@ fn held_batches_keep_their_id_after_a_conflict() {
     assert_eq!(due(&spool), [3]);
     assert_eq!([1, 2, 3].map(|number| spool.state.id_of(number) == shipment.spool_id), [true, true, false]);
 }
+
+#[test]
+fn other_content_under_an_earlier_id_is_sent_again() {
+    let mut spool = open(&MemoryDisk::default());
+    spool.commit(&mut vec![record(0..1)]);
+    let id = spool.state.id;
+    spool.state.replace_id(id, 1);
+    let shipment = spool.next(0, 0).unwrap().unwrap();
+    assert_eq!(shipment.spool_id, id);
+    let batch = spool.note_sent(&shipment);
+    assert!(spool.renew_id_if_reused(batch, u64::MAX));
+    assert_ne!(spool.next(0, 0).unwrap().unwrap().spool_id, id);
+}
+
+#[test]
+fn a_batch_that_is_corrupted_after_its_delivery_is_no_revert() {
+    let (mut spool, mut receiver) = (open(&MemoryDisk::default()), Receiver::default());
+    spool.commit(&mut vec![record(0..1), record(1..2)]);
+    receiver.deliver(&mut spool, false);
+    let path = &spool.segments[0].path;
+    let mut content = spool.disk.read(path, FILE_BYTES_MAX).unwrap();
+    *content.last_mut().unwrap() ^= 1;
+    spool.disk.write_atomic(path, &content).unwrap();
+    receiver.deliver(&mut spool, true);
+    assert_eq!((receiver.stored, receiver.renewals), (vec![0, 1], 0));
+    assert!(due(&spool).is_empty());
+}
+
+#[test]
+fn a_removed_directory_is_declared() {
+    let state = tempfile::tempdir().unwrap();
+    let directory = state.path().join("logs");
+    for _ in 0..2 {
+        assert!(due(&Spool::open_or_create(&directory, 0).unwrap()).is_empty());
+    }
+    std::fs::remove_dir_all(&directory).unwrap();
+    assert_eq!(due(&Spool::open_or_create(&directory, 0).unwrap()), [1]);
+    assert_eq!(quorate_common::damaged::list(state.path()), ["logs/checkpoint.json"]);
+}

@@ -143,6 +143,10 @@ async fn receive<T>(
                 let warnings = appended.rejected.into_iter().map(|rejection| rejection.message).collect();
                 // If the agent has gone, so have its requests.
                 replies.send(Ok(respond(ShipLogsResponse { sequence: durable, warnings }, known))).await.ok();
+                // A later batch would replace the digest that shows the conflict.
+                if known == u64::MAX && spool.detects_rollback {
+                    return Err(Status::aborted(format!("batch {durable} differs from the stored one")));
+                }
                 continue;
             }
             Ok(Err(error)) => Some(error),

@@ -46,6 +46,22 @@ impl BlockFile {
         Index::decode(&self.index).ok_or_else(|| corrupt("the index"))
     }
 
+    /// Checks the parts whose damage loses lines. Queries can do without filters and fields.
+    pub(crate) fn verify(&self) -> io::Result<()> {
+        let index = self.index()?;
+        for chunk in &index.chunks {
+            self.read_text(chunk)?;
+            verified(&self.read_columns(&index, chunk.columns)?).ok_or_else(|| corrupt("a chunk"))?;
+        }
+        Ok(())
+    }
+
+    /// A chunk's compressed text.
+    fn read_text(&self, chunk: &Chunk) -> io::Result<Vec<u8>> {
+        let frame = self.read(chunk.text.0, chunk.text.1)?;
+        if crc32c::crc32c(&frame) == chunk.text_checksum { Ok(frame) } else { Err(corrupt("a chunk")) }
+    }
+
     fn read(&self, at: u64, bytes: usize) -> io::Result<Vec<u8>> {
         let fits = at.saturating_add(bytes as u64) <= self.bytes;
         if fits { self.file.read_part(at, bytes) } else { Err(corrupt("the index")) }
@@ -97,10 +113,7 @@ impl ChunkReader {
         needles: &mut Needles,
         visit: impl FnMut(usize, u64, Entry<'_>),
     ) -> io::Result<()> {
-        let frame = block.read(chunk.text.0, chunk.text.1)?;
-        if crc32c::crc32c(&frame) != chunk.text_checksum {
-            return Err(corrupt("a chunk"));
-        }
+        let frame = block.read_text(chunk)?;
         self.text.clear();
         self.text.reserve(chunk.text_bytes().min(PLAIN_BYTES_MAX as u64) as usize);
         self.decompressor.decompress_to_buffer(&frame, &mut self.text)?;

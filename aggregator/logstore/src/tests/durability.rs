@@ -157,3 +157,19 @@ fn a_backup_is_consistent_and_later_batches_become_a_gap() {
     let gaps: Vec<_> = restored.gaps().into_iter().map(|gap| (gap.cause, gap.from_ns, gap.to_ns)).collect();
     assert_eq!(gaps, [("restored".to_owned(), START, START + SECOND)]);
 }
+
+#[test]
+fn damage_inside_a_block_is_marked_without_a_query() {
+    let mut store = Fixture::new(config());
+    for sequence in 1..=2 {
+        store.ship("n1", sequence, &numbered(sequence)).unwrap();
+        store.seal();
+    }
+    let mut expected = store.files("block");
+    for block in [1, 0] {
+        flip(&store, &expected[block], 5);
+        (0..3).for_each(|_| store.advance(25 * HOUR));
+        expected.insert(block + 1, quorate_common::damaged::kept_path(&expected[block]));
+        assert_eq!(store.files("block"), expected);
+    }
+}

@@ -21,11 +21,13 @@ const DIRECTORY: &str = "manifest";
 const HISTORY: &str = "history";
 const LOGS: &str = quorate_logstore::DIRECTORY;
 const CHECK_EVERY: Duration = Duration::from_secs(60);
+/// Blocks are many, so most checks compare only their lengths.
+const CHECKS_PER_BLOCK_READ: u32 = 60;
 /// More files of a store share one alert.
 const ALERTS_MAX: usize = 10;
 /// Precedes the description in a `.damaged` file.
 const AFFECTS: &str = "affects ";
-/// The end of a journal record has a checksum, so this many zeros are damage.
+/// Journal records and blocks end in a checksum, so this many zeros are damage.
 const TAIL_BYTES: usize = 16;
 
 /// The real filesystem, with a record of what the stores have made durable on it.
@@ -36,7 +38,7 @@ pub(crate) struct Manifest {
 }
 
 impl Manifest {
-    /// Reports what is lost, and enters the files that have no entry. The stores must be closed.
+    /// Reports what is lost. The stores must be closed.
     pub(crate) fn load(state_dir: &Path) -> Manifest {
         let manifest = Manifest { state_dir: state_dir.to_owned(), entries: Mutex::default() };
         if let Err(error) = atomic_file::create_directory(&state_dir.join(DIRECTORY)) {
@@ -55,47 +57,48 @@ impl Manifest {
                 manifest.entries().insert(name.to_owned(), other.min(bytes));
             }
         }
-        let mut files = [HISTORY, LOGS].map(|store| manifest.names_in(store)).concat();
-        files.retain(|name| manifest.path(name).is_some_and(|path| path.is_file()));
-        // A journal is entered before it is created. So an earlier release wrote this one, and may have deleted others.
-        let is_outdated = files.iter().any(|name| is_journal(name) && manifest.get(name).is_none());
-        if !is_outdated {
-            manifest.check();
-        } else if !manifest.entries().is_empty() {
-            tracing::warn!("another release has written history or logs: rebuilding `manifest`");
-        }
+        manifest.check(true);
         let entries = manifest.entries().clone();
         for (name, bytes) in entries {
-            if is_outdated || bytes == 0 && manifest.path(&name).is_none_or(|path| !path.is_file()) {
+            if bytes == 0 && manifest.path(&name).is_none_or(|path| !path.is_file()) {
                 manifest.forget(&name);
             }
         }
         manifest.flush();
-        files.retain(|name| manifest.get(name).unwrap_or(0) == 0);
-        for path in files.iter().filter_map(|name| manifest.path(name)) {
-            // The store reports a file that it cannot use.
-            manifest.sync(&path).ok();
-        }
         manifest
+    }
+
+    /// Enters the blocks that have no entry. The stores enter their journals by syncing them.
+    ///
+    /// History must have been opened: only the first sync of a file reports a failed write, and recovery needs that.
+    pub(crate) fn adopt_blocks(&self) {
+        let mut names = [HISTORY, LOGS].map(|store| self.names_in(store)).concat();
+        names.retain(|name| !is_journal(name) && self.get(name).unwrap_or(0) == 0);
+        for path in names.iter().filter_map(|name| self.path(name)).filter(|path| path.is_file()) {
+            if let Err(error) = self.sync(&path) {
+                tracing::warn!(class = "failure", file = %path.display(), %error, "failed to sync a block");
+            }
+        }
     }
 
     /// Checks the files regularly, for as long as a store uses the manifest.
     pub(crate) fn watch(self: &Arc<Self>) {
         let weak = Arc::downgrade(self);
         tokio::spawn(async move {
-            loop {
+            for round in (1..=CHECKS_PER_BLOCK_READ).cycle() {
                 tokio::time::sleep(CHECK_EVERY).await;
                 let Some(manifest) = weak.upgrade() else { return };
-                super::blocking(move || manifest.check()).await.ok();
+                super::blocking(move || manifest.check(round == CHECKS_PER_BLOCK_READ)).await.ok();
             }
         });
     }
 
-    fn check(&self) {
+    fn check(&self, reads_blocks: bool) {
         let names: Vec<String> = self.entries().keys().cloned().collect();
         for store in [HISTORY, LOGS] {
             let own = names.iter().map(String::as_str).filter(|name| store_of(name) == Some(store));
-            let lost: Vec<&str> = own.filter(|name| self.is_lost(name)).collect();
+            let lost: Vec<&str> =
+                own.filter(|name| self.is_lost(name, reads_blocks || is_journal(name))).collect();
             if lost.len() > ALERTS_MAX {
                 self.report(store, &lost);
             } else {
@@ -104,10 +107,10 @@ impl Manifest {
         }
     }
 
-    fn is_lost(&self, name: &str) -> bool {
+    fn is_lost(&self, name: &str, reads_tail: bool) -> bool {
         let (Some(bytes @ 1..), Some(path)) = (self.get(name), self.path(name)) else { return false };
         let is_short = match SystemDisk.length(&path) {
-            Ok(length) => length < bytes || is_journal(name) && ends_in_zeros(&path, bytes),
+            Ok(length) => length < bytes || reads_tail && ends_in_zeros(&path, bytes),
             Err(error) => error.kind() == io::ErrorKind::NotFound,
         };
         // A reset of the clock has moved it.

@@ -152,6 +152,9 @@ pub(crate) async fn findings(paths: &StatePaths) -> Vec<Finding> {
                 let advice = match (fault.has_copy, is_registry) {
                     (true, _) => restart.to_owned(),
                     (false, true) => manual_fix(file),
+                    (false, false) if fault.is_absent => {
+                        "restore a backup, or restart to go on without alerts and silences".to_owned()
+                    }
                     (false, false) => ALERTS_FIX.to_owned(),
                 };
                 findings.push(Finding::failed("database", fault.reason).advise(advice));

@@ -16,7 +16,7 @@ impl Manifest {
     fn raise(&self, path: &Path, bytes: u64) {
         let Some(name) = self.name_of(path) else { return };
         // A power cut can leave zeros that never were data.
-        let bytes = if is_journal(name) && ends_in_zeros(path, bytes) { 0 } else { bytes };
+        let bytes = if ends_in_zeros(path, bytes) { 0 } else { bytes };
         if self.get(name) < Some(bytes) {
             self.set(name, bytes).ok();
         }
@@ -68,14 +68,10 @@ impl Disk for Manifest {
     }
 
     fn append(&self, path: &Path, content: &[u8]) -> io::Result<()> {
-        if let Some(name) = self.name_of(path).filter(|name| is_journal(name)) {
-            if self.get(name).is_none() {
-                self.set(name, 0).ok();
-                self.flush();
-            } else if self.is_lost(name) {
-                // Appending creates the file again, which would hide the loss.
-                self.report(name, &[name]);
-            }
+        if let Some(name) = self.name_of(path).filter(|name| is_journal(name) && self.is_lost(name, true)) {
+            self.report(name, &[name]);
+            // A record's checksum includes its offset, so the writer has to start a new file.
+            return Err(io::Error::new(io::ErrorKind::NotFound, "the file is missing or incomplete"));
         }
         SystemDisk.append(path, content)
     }

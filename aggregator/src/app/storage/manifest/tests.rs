@@ -29,13 +29,15 @@ fn alerts_after_restart(dir: &TempDir) -> Vec<String> {
 
 #[test]
 fn a_loss_is_reported_once_with_its_time_range() {
-    let changes: [Change; 6] = [
+    let changes: [Change; 7] = [
         |_, wal| fs::remove_file(wal),
         |_, wal| fs::remove_dir_all(wal.parent().unwrap()),
         |_, wal| fs::write(wal, ""),
         |_, wal| fs::write(wal, [1_u8; 99]),
         |_, wal| fs::write(wal, [0_u8; 100]),
-        |disk, wal| fs::remove_file(wal).and_then(|()| disk.append(wal, &[1; 200])),
+        |disk, wal| fs::remove_file(wal).map(|()| assert!(disk.append(wal, &[1; 200]).is_err())),
+        // The directory is from another time.
+        |_, wal| fs::rename(wal, wal.with_file_name(WAL.replace("300", "600"))),
     ];
     for (case, change) in changes.into_iter().enumerate() {
         let (dir, manifest, wal) = written();
@@ -49,17 +51,16 @@ fn a_loss_is_reported_once_with_its_time_range() {
 }
 
 #[test]
-fn own_changes_crashes_and_other_releases_are_no_loss() {
-    let changes: [Change; 7] = [
+fn own_changes_and_crashes_are_no_loss() {
+    let changes: [Change; 6] = [
         |disk, wal| disk.remove(wal),
         |disk, wal| disk.shorten(wal, 50),
         // Power cuts that undo an append, leave zeros for it, and undo a removal.
         |disk, wal| disk.append(wal, &[1; 50]).and_then(|()| SystemDisk.shorten(wal, 100)),
         |disk, wal| SystemDisk.append(wal, &[0; 50]).and_then(|()| disk.sync(wal)),
         |disk, wal| disk.remove(wal).and_then(|()| fs::write(wal, [1_u8; 100])),
-        // A reset of the clock, and a release without a manifest.
+        // A reset of the clock.
         |_, wal| fs::rename(wal, wal.with_file_name("future").join(WAL)),
-        |_, wal| fs::rename(wal, wal.with_file_name(WAL.replace("300", "600"))),
     ];
     for (case, change) in changes.into_iter().enumerate() {
         let (dir, manifest, wal) = written();
@@ -80,10 +81,22 @@ fn many_losses_share_an_alert_without_a_restart() {
         manifest.write_atomic(&manifest.path(&name).unwrap(), b"lines").unwrap();
     }
     fs::remove_dir_all(dir.path().join(LOGS)).unwrap();
-    manifest.check();
+    manifest.check(false);
     assert_eq!(damaged::list(dir.path()), [LOGS]);
     assert_eq!(
         affected(dir.path(), LOGS),
         Some(format!("logs from {} to {}", WallTime(0), WallTime(2_000_000_000)))
     );
+}
+
+#[test]
+fn only_blocks_are_adopted_and_a_zeroed_one_is_reported() {
+    let (dir, ..) = written();
+    fs::remove_dir_all(dir.path().join(DIRECTORY)).unwrap();
+    let manifest = Manifest::load(dir.path());
+    assert!(manifest.entries().is_empty(), "the first sync is left to the stores");
+    manifest.adopt_blocks();
+    assert_eq!([WAL, BLOCK].map(|name| manifest.get(name)), [None, Some(100)]);
+    fs::write(manifest.path(BLOCK).unwrap(), [0_u8; 100]).unwrap();
+    assert_eq!(alerts_after_restart(&dir), [BLOCK]);
 }
