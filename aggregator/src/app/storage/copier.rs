@@ -5,6 +5,7 @@ use crate::app::listeners::Services;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::disk::{Disk, SystemDisk};
 use quorate_common::error::chain;
+use quorate_common::model::time::BootTime;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::{atomic_file, damaged};
 use quorate_db::{self as db, Pool};
@@ -22,6 +23,13 @@ const REST_FACTOR: u32 = 20;
 const FREE_BYTES_MIN: u64 = 64 << 20;
 /// Changes when a silence is added, edited or ended.
 const SILENCES_DIGEST: &str = "SELECT COALESCE(SUM(until_ms % 1000000007 + LENGTH(body)), 0) FROM silences";
+/// Changes with each alert transition, and when a notification other than a canary is queued or delivered.
+const PAGES_DIGEST: &str = "SELECT (SELECT COALESCE(MAX(seq), 0) FROM judged) \
+    || ' ' || (SELECT TOTAL(LENGTH(body)) FROM page_cases) \
+    || ' ' || (SELECT TOTAL(key + 1) FROM page_letters WHERE json_extract(body, '$.page.kind') <> 'test')";
+/// The rate at which such changes may cause writes, after a burst of [`BURST_COPIES`].
+const BYTES_PER_MS: u64 = 100;
+const BURST_COPIES: u32 = 10;
 
 /// Spawns a task for each database, unless they are in PostgreSQL.
 pub(crate) fn start(services: &Services, shutdown: &Shutdown) {
@@ -31,6 +39,7 @@ pub(crate) fn start(services: &Services, shutdown: &Shutdown) {
     let registry = Copier::new(services.registry.write_pool(), REGISTRY_VERSION);
     let alerts =
         Copier::new(services.alerts.board.alerts.transitions().database().write_pool(), SILENCES_DIGEST);
+    let alerts = Copier { activity: Some(PAGES_DIGEST), ..alerts };
     for (name, copier) in [("registry copy", registry), ("alerts copy", alerts)] {
         let stop = shutdown.clone();
         shutdown.spawn(name, async move {
@@ -48,16 +57,39 @@ pub(super) struct Copier {
     file: PathBuf,
     /// Selects a number that changes with everything that must be copied at once.
     revision: &'static str,
+    /// Selects a text that changes with everything that is copied as soon as the [`Budget`] allows. Such a change does
+    /// not invalidate a copy in progress, or a busy database would get none.
+    activity: Option<&'static str>,
+}
+
+/// A leaky bucket of written bytes.
+#[derive(Default)]
+struct Budget {
+    empty_at: BootTime,
+}
+
+impl Budget {
+    fn allows(&self, bytes: u64, now: BootTime) -> bool {
+        self.empty_at <= now + Budget::cost(bytes) * (BURST_COPIES - 1)
+    }
+
+    fn spend(&mut self, bytes: u64, now: BootTime) {
+        self.empty_at = self.empty_at.max(now) + Budget::cost(bytes);
+    }
+
+    fn cost(bytes: u64) -> Duration {
+        Duration::from_millis(bytes / BYTES_PER_MS)
+    }
 }
 
 impl Copier {
     pub(super) fn new(writer: &Pool, revision: &'static str) -> Copier {
         let file = writer.sqlite().connect_options().get_filename().to_owned();
-        Copier { writer: writer.clone(), file, revision }
+        Copier { writer: writer.clone(), file, revision, activity: None }
     }
 
     async fn run(self) {
-        let mut copied = None;
+        let (mut copied, mut copied_activity, mut budget) = (None, None, Budget::default());
         let mut due = SystemClock.now().boot;
         let mut is_failing = false;
         loop {
@@ -65,15 +97,24 @@ impl Copier {
             let bytes = self.on_disk(|file| Ok(copies::current(file).metadata()?.len())).await;
             let revision = self.read_revision().await.ok();
             let began = SystemClock.now().boot;
-            if bytes.is_ok() && began < due && revision == copied {
+            let is_optional = bytes.is_ok() && began < due && revision == copied;
+            let bytes = bytes.unwrap_or(0);
+            if is_optional && !budget.allows(bytes, began) {
+                continue;
+            }
+            let activity = self.read_activity().await;
+            if is_optional && activity == copied_activity {
                 continue;
             }
             let outcome = self.copy().await;
             let rest = match &outcome {
                 Ok(revision) => {
-                    copied = *revision;
+                    (copied, copied_activity) = (*revision, activity);
+                    if is_optional {
+                        budget.spend(bytes, began);
+                    }
                     // Hourly, or less often so as to write at most 1 MiB a minute.
-                    due = began + Duration::from_secs(60 * (bytes.unwrap_or(0) >> 20).max(60));
+                    due = began + Duration::from_secs(60 * (bytes >> 20).max(60));
                     SystemClock.now().boot.since(began) * REST_FACTOR
                 }
                 Err(error) => {
@@ -139,6 +180,10 @@ impl Copier {
         db::query_scalar::<i64>(self.revision).fetch_one(&self.writer).await
     }
 
+    async fn read_activity(&self) -> Option<String> {
+        db::query_scalar::<String>(self.activity?).fetch_one(&self.writer).await.ok()
+    }
+
     async fn report(&self, error: &RegistryError, is_repeated: bool) {
         if !is_repeated {
             tracing::warn!(file = %self.file.display(), error = chain(error), "failed to copy a database, retrying");
@@ -179,4 +224,22 @@ fn create_unfinished(file: &Path) -> io::Result<()> {
     }
     atomic_file::create_directory(&copies::directory(file))?;
     atomic_file::create(&unfinished(file), &[], atomic_file::PRIVATE)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn constant_changes_get_a_burst_and_then_a_bounded_rate() {
+        let (mut budget, mut copies) = (Budget::default(), Vec::new());
+        for second in 0..150 {
+            let now = BootTime::default() + Duration::from_secs(second);
+            if budget.allows(6_000_000, now) {
+                budget.spend(6_000_000, now);
+                copies.push(second);
+            }
+        }
+        assert_eq!(copies, [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 60, 120]);
+    }
 }

@@ -40,10 +40,7 @@ pub(crate) struct Manifest {
 impl Manifest {
     /// Reports what is lost. The stores must be closed.
     pub(crate) fn load(state_dir: &Path) -> Manifest {
-        let manifest = Manifest { state_dir: state_dir.to_owned(), entries: Mutex::default() };
-        if let Err(error) = atomic_file::create_directory(&state_dir.join(DIRECTORY)) {
-            tracing::warn!(class = "failure", %error, "failed to create `manifest`: lost files are not detected");
-        }
+@@        let manifest = Manifest { state_dir: state_dir.to_owned(), entries: Mutex::default() };
         for entry in manifest.names_in(DIRECTORY) {
             let Some((name, Ok(bytes))) =
                 entry.rsplit_once('.').map(|(name, bytes)| (name, bytes.parse::<u64>()))

@@ -17,15 +17,13 @@ use sqlx::{ConnectOptions, Connection};
 use std::path::Path;
 use std::{fs, io};
 
-/// An alert that the copy has as notified or acknowledged would suppress the page of a new failure.
-const FORGET_OPEN_ALERTS: &[&str] = &[
-    "DELETE FROM transitions WHERE alert IN (SELECT id FROM alerts WHERE resolved_ms IS NULL)",
-    "DELETE FROM alerts WHERE resolved_ms IS NULL",
-    "UPDATE alerts SET life = NULL WHERE life IS NOT NULL",
-    "DELETE FROM page_incidents",
-    "DELETE FROM page_cases",
-    "DELETE FROM page_letters",
-    "INSERT OR REPLACE INTO page_mark (id, body) SELECT 1, json_object('seq', seq) FROM judged",
+/// An alert may have ended and failed anew since the copy. So what the copy has as acknowledged, dismissed or notified
+/// must not suppress a page. The lowest `due` makes the dispatcher notify again, as after a rise in severity.
+const PAGE_AGAIN: &[&str] = &[
+    "UPDATE alerts SET life = NULL WHERE life IS NOT NULL AND state = 'resolved'",
+    "UPDATE alerts SET life = json_set(life, '$.life.ack_until', 0) WHERE life IS NOT NULL AND state = 'acknowledged'",
+    "UPDATE page_cases SET body = json_set(body, '$.due', json('-9223372036854775808')) \
+     WHERE json_extract(body, '$.is_called') AND json_extract(body, '$.alert.state') <> 'resolved'",
 ];
 
 const ALERTS_FIX: &str =
@@ -109,7 +107,7 @@ pub(crate) async fn registry(file: &Path) -> Result<(), Failure> {
 
 /// Recovers the alerts database if needed, or else removes it. Needs the directory's lock.
 pub(crate) async fn alerts(file: &Path) -> Result<(), Failure> {
-    let Ok(Some(mut fault)) = Fault::find(file, ALERTS_VERSION).await else { return Ok(()) };
+    let Ok(Some(fault)) = Fault::find(file, ALERTS_VERSION).await else { return Ok(()) };
     if fault.is_new(file) && !is_lost_after_run(file).await {
         return Ok(());
     }
@@ -124,11 +122,9 @@ pub(crate) async fn alerts(file: &Path) -> Result<(), Failure> {
     }
     let copy = copies::current(file);
     if fault.has_copy
-        && let Err(error) = forget_open_alerts(&copy).await
+        && let Err(error) = page_again(&copy).await
     {
-        tracing::error!(class = "failure", file = %copy.display(), %error, "failed to use a copy");
-        damaged::keep_or_warn(&copy);
-        fault.has_copy = false;
+        tracing::error!(class = "failure", file = %copy.display(), %error, "failed to repeat the pages of open alerts");
     }
     replace(file, &fault)
 }
@@ -272,11 +268,11 @@ async fn audit(file: &Path, revocations: &Revocations, reason: String) -> Result
     kept.and(noted)
 }
 
-async fn forget_open_alerts(copy: &Path) -> sqlx::Result<()> {
+async fn page_again(copy: &Path) -> sqlx::Result<()> {
     // A full disk has no room for a journal file.
     let options = SqliteConnectOptions::new().filename(copy).journal_mode(SqliteJournalMode::Memory);
     let mut connection = options.connect().await?;
-    for statement in FORGET_OPEN_ALERTS {
+    for statement in PAGE_AGAIN {
         db::query(*statement).execute(&mut connection).await?;
     }
     connection.close().await
@@ -431,7 +427,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn recovered_alerts_are_only_the_resolved_ones() {
+    async fn recovery_keeps_open_alerts_and_queued_pages() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("alerts.db");
         fs::create_dir(copies::directory(&file)).unwrap();
@@ -440,16 +436,18 @@ mod tests {
         db::SQLITE_ALERTS.run(&mut copy).await.unwrap();
         for sql in [
             "INSERT INTO alerts (id, rule, state, severity, since_ms, resolved_ms, body, life) \
-             VALUES ('open', '', '', 0, 0, NULL, '', ''), ('past', '', '', 0, 0, 1, '', '')",
-            "INSERT INTO judged VALUES (1, 0, 0, 7)",
+             VALUES ('open', '', 'firing', 0, 0, NULL, '', ''), ('past', '', 'resolved', 0, 0, 1, '', '')",
+            "INSERT INTO page_letters VALUES (1, 'queued')",
         ] {
             db::query(sql).execute(&mut copy).await.unwrap();
         }
         copy.close().await.unwrap();
         assert!(alerts(&file).await.is_ok());
         let mut recovered = options.filename(&file).connect().await.unwrap();
-        let rows = db::query_scalar::<String>("SELECT id FROM alerts UNION ALL SELECT body FROM page_mark");
-        assert_eq!(rows.fetch_all(&mut recovered).await.unwrap(), ["past", r#"{"seq":7}"#]);
+        let rows = db::query_scalar::<String>(
+            "SELECT id FROM alerts WHERE life IS NOT NULL UNION ALL SELECT body FROM page_letters",
+        );
+        assert_eq!(rows.fetch_all(&mut recovered).await.unwrap(), ["open", "queued"]);
         assert_eq!(damaged::list(dir.path()), ["alerts.db"]);
     }
 }
