@@ -1,5 +1,6 @@
 //! The driver for real time: the three programs on loopback, with PostgreSQL for a pair. The operator uses the CLI.
 
+mod ageing;
 mod aggregators;
 mod changes;
 mod database;
@@ -62,7 +63,9 @@ async fn deploy_and_run(scenario: Scenario, programs: Programs) -> Record {
     let mut deployment = Deployment::start(dir.path(), scenario.setup, &receiver, programs).await;
     let record = run(scenario, &mut deployment, &receiver).await;
     if crate::oracle::check(&record).violations().is_empty() {
+        let token = ageing::check_health(&deployment.aggregators).await;
         overrides::check(&mut deployment.aggregators).await;
+        ageing::check(&mut deployment, record.setup, &token).await;
         dir.disable_cleanup(false);
     }
     record

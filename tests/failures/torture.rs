@@ -41,6 +41,7 @@ mod logs;
 mod node_disk;
 mod pause;
 mod power_cut;
+mod recovered_pages;
 mod state_files;
 mod unusual_input;
 mod verdict;

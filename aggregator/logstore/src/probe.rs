@@ -1,16 +1,11 @@
-//! Takes the self-check's batch through admission and the disk, without showing it to readers or counting it.
+//! Takes the self-check's batch through admission and the WAL, without showing it to readers or counting it.
 
 use crate::admission::admit;
 use crate::request::{AppendError, TOO_MANY_STREAMS};
 use crate::streams::ActiveStreams;
 use crate::writer::Writer;
-use quorate_common::disk::Disk;
 use quorate_logs::Batch;
 use std::io;
-use std::path::Path;
-
-/// Recovery and backups ignore this name.
-const FILE: &str = "self-check";
 
 impl Writer {
     /// Returns the batch as it was read back.
@@ -21,21 +16,20 @@ impl Writer {
             return Err(AppendError::Storage(rejection.message));
         }
         self.make_room()?;
-        let path = self.shared.directory.join(FILE);
-        round_trip(&*self.shared.disk, &path, batch).map_err(|error| match error.kind() {
+        self.round_trip(batch).map_err(|error| match error.kind() {
             // The free space reflects neither quotas nor inodes.
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
                 AppendError::DiskFull { free: 0, min: self.shared.state().config.disk_free_min }
             }
-            _ => AppendError::Storage(format!("failed to write and read `{}`: {error}", path.display())),
+            _ => AppendError::Storage(format!(
+                "failed to write and read the WAL in `{}`: {error}",
+                self.shared.directory.display()
+            )),
         })
     }
-}
 
-fn round_trip(disk: &dyn Disk, path: &Path, batch: &Batch) -> io::Result<Batch> {
-    let encoded = batch.encode()?;
-    disk.write_atomic(path, &encoded)?;
-    let read = disk.read(path, encoded.len() as u64);
-    disk.remove(path)?;
-    Batch::decode(&read?).map_err(|error| io::Error::other(error.to_string()))
+    fn round_trip(&mut self, batch: &Batch) -> io::Result<Batch> {
+        let read = self.wal.round_trip(&self.shared, &batch.encode()?)?;
+        Batch::decode(&read).map_err(|error| io::Error::other(error.to_string()))
+    }
 }

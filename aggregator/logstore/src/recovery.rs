@@ -142,7 +142,9 @@ impl Replay {
                     if damaged_bytes > 0 {
                         self.declare_damage(std::mem::take(&mut damaged_bytes), record.arrival_ns);
                     }
-                    self.record(record);
+                    if !record.is_canary() {
+                        self.record(record);
+                    }
                 }
             }
         }

@@ -176,7 +176,7 @@ impl LogStore {
         outcome.await.unwrap_or(Err(AppendError::Closed))
     }
 
-    /// Takes a small batch through the queue, the writer and the disk, and returns what was read back. Stores nothing.
+    /// Takes a small batch through the queue, the writer and the WAL, and returns what was read back. No query sees it.
     pub async fn probe(&self, batch: Batch) -> Result<Batch, AppendError> {
         let slot = self.slots.clone().acquire_owned().await.map_err(|_| AppendError::Closed)?;
         let (reply, outcome) = oneshot::channel();

@@ -13,13 +13,15 @@ use crate::layout::wal_stem;
 use crate::request::AppendError;
 use crate::shared::{Shared, WalFile};
 use quorate_common::error::chain;
-use quorate_common::journal::Journal;
+use quorate_common::journal::{self, Journal, JournalError};
 use quorate_common::rng::SystemRng;
 use quorate_logs::{Batch, Gap};
 use std::io;
 
 const AGENT_RECORD: u8 = 1;
 const PUSH_RECORD: u8 = 2;
+/// Marks the self-check's record. It is a push without batches, so earlier releases replay it as nothing.
+const CANARY: BatchId = BatchId::Push { digest: 0 };
 
 pub(crate) struct Record {
     pub id: BatchId,
@@ -31,6 +33,10 @@ pub(crate) struct Record {
 }
 
 impl Record {
+    pub(crate) fn is_canary(&self) -> bool {
+        self.id == CANARY && self.batches.is_empty() && self.losses.is_empty()
+    }
+
     /// The record's kind and payload.
     pub(crate) fn encode(&self) -> io::Result<(u8, Vec<u8>)> {
         let mut out = Vec::new();
@@ -103,6 +109,49 @@ impl Wal {
 
     /// Makes encoded records durable. After a failure, the next call starts a new file.
     pub(crate) fn write(&mut self, shared: &Shared, records: &[(u8, Vec<u8>)]) -> Result<(), AppendError> {
+        let journal = self.append(shared, records).map_err(|error| AppendError::Storage(chain(&error)))?;
+        self.keep(shared, journal, records);
+        Ok(())
+    }
+
+    /// Makes `content` durable where the next lines would go, and reads it back. A file that was begun for it is deleted,
+    /// so that an idle store stays empty.
+    pub(crate) fn round_trip(&mut self, shared: &Shared, content: &[u8]) -> io::Result<Vec<u8>> {
+        let arrival_ns = shared.clock.now().wall.0;
+        // Decoding ignores what follows a digest.
+        let record = Record { id: CANARY, arrival_ns, losses: Vec::new(), batches: Vec::new(), digest: 1 };
+        let (kind, header) = record.encode()?;
+        let records = [(kind, [header.as_slice(), content].concat())];
+        let at = self.journal.as_ref().map_or(0, Journal::bytes);
+        let journal = self.append(shared, &records).map_err(|error| match error {
+            JournalError::Disk { source, .. } => source,
+            error => io::Error::other(error),
+        })?;
+        let read =
+            shared.disk.read_part(journal.path(), at, (journal.bytes() - at) as usize).and_then(|bytes| {
+                let name = journal.path().file_name().and_then(journal::parse_name);
+                let record = name.and_then(|(_, salt)| journal::record_at(&bytes, salt, at));
+                let content = record.and_then(|(_, payload)| payload.strip_prefix(header.as_slice()));
+                content.map(<[u8]>::to_vec).ok_or_else(|| io::Error::other("the record is corrupt"))
+            });
+        let is_removed = at == 0 && shared.disk.remove(journal.path()).is_ok();
+        // Lines must not follow a record that cannot be read.
+        if !is_removed && read.is_ok() {
+            self.keep(shared, journal, &records);
+        }
+        read
+    }
+
+    /// Counts the records of [`Wal::append`], and continues with its file.
+    fn keep(&mut self, shared: &Shared, journal: Journal, records: &[(u8, Vec<u8>)]) {
+        let file = WalFile { path: journal.path().to_owned(), bytes: journal.bytes() };
+        shared.state().wal.insert(self.number, file);
+        self.journal = Some(journal);
+        self.unsealed_bytes += records.iter().map(|(_, payload)| payload.len()).sum::<usize>();
+    }
+
+    /// Takes the current file or begins one, and syncs the records to it.
+    fn append(&mut self, shared: &Shared, records: &[(u8, Vec<u8>)]) -> Result<Journal, JournalError> {
         let mut journal = self.journal.take().unwrap_or_else(|| {
             self.number += 1;
             Journal::begin(shared.disk.clone(), &shared.directory, &wal_stem(self.number), &mut SystemRng)
@@ -110,10 +159,7 @@ impl Wal {
         let (path, durable) = (journal.path().to_owned(), journal.bytes());
         let pushed = records.iter().try_for_each(|(kind, payload)| journal.push(*kind, payload));
         let Err(error) = pushed.and_then(|()| journal.sync()) else {
-            shared.state().wal.insert(self.number, WalFile { path, bytes: journal.bytes() });
-            self.journal = Some(journal);
-            self.unsealed_bytes += records.iter().map(|(_, payload)| payload.len()).sum::<usize>();
-            return Ok(());
+            return Ok(journal);
         };
         // If this fails too, replay finds the records and ignores their retries.
         let undone =
@@ -121,7 +167,7 @@ impl Wal {
         if undone.is_err_and(|error| error.kind() != io::ErrorKind::NotFound) && durable == 0 {
             shared.state().wal.insert(self.number, WalFile { path, bytes: 0 });
         }
-        Err(AppendError::Storage(chain(&error)))
+        Err(error)
     }
 
     /// Ends the current file, and returns a new number above all files so far.

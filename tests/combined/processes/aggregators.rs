@@ -55,6 +55,7 @@ impl Aggregators {
                 "advertise = {{ grpc = {grpc:?}, enrol = {enrol:?} }}\nevaluate.probe_port = {port}\n"
             );
             more += &format!("status_page = {{ enabled = true, service = [{public}] }}\n");
+            more += "limits.agent.application_series_max = 10000\n";
             if let Some(database) = &database {
                 let (file, url) =
                     (host.dir.join("database-url"), host.links.insert(database.links().await).url());
@@ -112,6 +113,22 @@ impl Aggregators {
         }
         self.hosts.last_mut().unwrap().start(&self.programs).await;
         self.channel().await;
+    }
+
+    /// The state directories, the leader's first.
+    pub fn states(&self) -> Vec<PathBuf> {
+        self.hosts.iter().map(|host| host.dir.join("aggregator")).collect()
+    }
+
+    /// Backs up the leader, stops it, and starts it from the backup.
+    pub async fn restore_leader(&mut self) {
+        self.hosts.iter().for_each(|host| host.disk.grow());
+        let file = self.dir.join("backup.tar").display().to_string();
+        self.cli(&format!("backup {file}")).await.unwrap();
+        self.stop_leader(false).await;
+        let flags = if self.database.is_some() { "--force --keep-database" } else { "--force" };
+        self.hosts.last().unwrap().run(&self.programs, &format!("restore {flags} {file}")).await;
+        self.recover().await;
     }
 
     pub fn database(&mut self) -> &mut Database {

@@ -21,6 +21,12 @@ impl Disk {
         Disk { volume, filler: None }
     }
 
+    /// Makes room for a restore and for the copies of the databases.
+    pub fn grow(&self) {
+        let mut mount = std::process::Command::new("mount");
+        assert!(mount.args(["-o", "remount,size=1g"]).arg(self.volume.place()).status().unwrap().success());
+    }
+
     pub fn set_full(&mut self, is_full: bool) {
         self.filler = is_full.then(|| tempfile::tempfile_in(self.volume.place()).unwrap());
         self.refill();

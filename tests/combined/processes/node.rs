@@ -67,13 +67,27 @@ impl Node {
 
     /// Empties the state directory and the log, and enrols.
     pub async fn rebuild(&mut self, token: &str) -> Result<(), String> {
-        for entry in std::fs::read_dir(self.dir.join("state")).into_iter().flatten() {
-            let path = entry.unwrap().path();
-            std::fs::remove_file(&path).or_else(|_| std::fs::remove_dir_all(&path)).unwrap();
-        }
+        self.clear_state();
         self.log.set_len(0).unwrap();
         let mut enrolment = self.start("enroll", &["enroll", "--no-start", "--token", token]);
         if enrolment.ended().await.success() { Ok(()) } else { Err(enrolment.log()) }
+    }
+
+    pub fn state(&self) -> PathBuf {
+        self.dir.join("state")
+    }
+
+    pub fn clear_state(&self) {
+        for entry in std::fs::read_dir(self.state()).into_iter().flatten() {
+            let path = entry.unwrap().path();
+            std::fs::remove_file(&path).or_else(|_| std::fs::remove_dir_all(&path)).unwrap();
+        }
+    }
+
+    /// Adds sections for the agent's next start.
+    pub fn configure(&self, sections: &str) {
+        let file = self.dir.join("agent.toml");
+        std::fs::write(&file, std::fs::read_to_string(&file).unwrap() + sections).unwrap();
     }
 
     /// Starts or kills the agent.
@@ -94,18 +108,21 @@ impl Node {
         self.disk.refill();
         self.write_problem();
         if self.agent.is_some() {
-            let time = jiff::Timestamp::from_nanosecond(SystemClock.now().wall.0.into())
-                .unwrap()
-                .to_zoned_datetime(jiff::tz::offset(-7).to_time_zone())
-                .strftime("%b %-d, %Y %-I:%M:%S%.3f %p MST");
-            writeln!(self.log, "{time} {}", if self.logs_errors { ERROR_LINE } else { "INFO took an order" })
-                .unwrap();
+            self.write_line(if self.logs_errors { ERROR_LINE } else { "INFO took an order" });
         }
         if self.log.metadata().unwrap().len() > ROTATE_BYTES {
             let log = self.dir.join("app.log");
             std::fs::rename(&log, self.dir.join(format!("archive-{}", now().0))).unwrap();
             self.log = File::options().append(true).create(true).open(log).unwrap();
         }
+    }
+
+    pub fn write_line(&self, line: &str) {
+        let time = jiff::Timestamp::from_nanosecond(SystemClock.now().wall.0.into())
+            .unwrap()
+            .to_zoned_datetime(jiff::tz::offset(-7).to_time_zone())
+            .strftime("%b %-d, %Y %-I:%M:%S%.3f %p MST");
+        (&self.log).write_all(format!("{time} {line}\n").as_bytes()).unwrap();
     }
 
     fn write_problem(&self) {

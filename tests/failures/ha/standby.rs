@@ -204,3 +204,24 @@ async fn check_standby_probes(address: &str) {
         assert_eq!((answer.status, &*answer.body), (503, body));
     }
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn leader_alerts_on_data_that_its_standby_has_lost() {
+    const BLOCK: &str = "block-1.qlb1";
+    let server = TestServer::start();
+    let url = server.url();
+    let variables = [("DATABASE_URL", &*url), ("QUORATE_HA__LEASE", "30s")];
+    let cluster = Cluster::configured(programs!(), &variables, Some("rules.interval = '1s'\n")).await;
+    let peer = Peer::provision(&cluster, "b").await;
+    let _standby = peer.start(&variables, "").await;
+    std::fs::create_dir_all(peer.state().join("manifest")).unwrap();
+    std::fs::write(peer.state().join(format!("manifest/{BLOCK}.100")), "").unwrap();
+
+    let api = PrometheusApi::of(&cluster).await;
+    let alert = format!("ALERTS{{alertname='StateDamaged',file='{BLOCK}',standby=~'b at .*'}}");
+    api.until(&alert, &[1.0]).await;
+    api.until("quorate_ha_standbys", &[1.0]).await;
+    std::fs::remove_file(peer.state().join(format!("{BLOCK}.damaged"))).unwrap();
+    api.until("absent(quorate_state_file_damaged)", &[1.0]).await;
+}

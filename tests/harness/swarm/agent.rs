@@ -116,7 +116,7 @@ impl Agent {
         self.route.failed(Failure { address, status, was_live }, backoff, (now().boot, &mut self.rng))
     }
 
-    /// One session. Returns the call to a newer leader, or `None` when the swarm was asked to stop.
+    /// One session. Returns the call that replaces it, or `None` when the swarm was asked to stop.
     async fn session(
         &mut self,
         mut link: Link,
@@ -155,7 +155,10 @@ impl Agent {
             self.standing.forgotten.store(self.machine.forgotten(), Relaxed);
             let now = now().boot;
             match request {
-                None => self.machine.check(now)?,
+                None => match self.machine.check(now) {
+                    Err(MachineError::Stuck) => return Ok(Some(self.replace(link).await)),
+                    checked => checked?,
+                },
                 Some(Reply::Question) => {}
                 Some(Reply::Welcome) => {
                     *was_live = true;
@@ -175,6 +178,14 @@ impl Agent {
                 }
             }
         }
+    }
+
+    /// Opens a new session beside the old one. Closing that first would make the node suspect, unlike a real agent.
+    async fn replace(&mut self, mut old: Link) -> Dialled {
+        let dialled = dial(self.route.reconnect(), self.tls.clone(), self.options, OUTBOX_MAX).await;
+        let superseded = async move { while old.next().await.is_ok() {} };
+        drop(tokio::spawn(tokio::time::timeout(FAREWELL, superseded)));
+        dialled
     }
 
     /// The next attempt to find a newer leader, if this one has lost its lease or is silent.

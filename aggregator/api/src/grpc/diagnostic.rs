@@ -114,6 +114,9 @@ impl DiagnosticService for Diagnostics {
         &self,
         request: Request<v1::GetStatusRequest>,
     ) -> Result<Response<v1::GetStatusResponse>, Status> {
+        // This waits for the disk's locks, which must not delay heartbeats.
+        let store = self.store.clone();
+        let condition = tokio::task::spawn_blocking(move || store.condition()).await.ok().flatten();
         let limits = self.limits.borrow().bounds();
         let refused = self.refusals.counts().filter(|(_, count)| *count > 0);
         Ok(Response::new(v1::GetStatusResponse {
@@ -129,7 +132,7 @@ impl DiagnosticService for Diagnostics {
             refused: refused.map(|(reason, count)| (reason.to_string(), count)).collect(),
             newer_agents: self.newer_agents(),
             clock_ahead_ms: self.clock.difference_ms(),
-            history: self.store.condition().map(history),
+            history: condition.map(history),
             lease: request.extensions().get::<LeaseSource>().map(|source| lease(source())),
             shards: Vec::new(),
         }))

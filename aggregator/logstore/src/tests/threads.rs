@@ -73,11 +73,34 @@ async fn a_probe_needs_the_disk_and_leaves_no_trace() {
     assert_eq!(lines(&MemorySource(vec![read])), ["canary"]);
     assert!(lines(&store.snapshot()).is_empty() && later.try_recv().is_err());
     // This would fail if the probe had left its file.
-    std::fs::create_dir(directory.path().join("logs/self-check")).unwrap();
+    std::fs::remove_dir(directory.path().join("logs")).unwrap();
     let error = store.probe(sent).await.err().unwrap().to_string();
     assert!(error.starts_with("failed to write and read"), "{error}");
     store.set_stalled(true);
     assert!(store.stats().failure.unwrap().ends_with("hangs"));
     store.set_stalled(false);
     assert_eq!(store.stats(), before);
+}
+
+#[tokio::test]
+async fn a_probe_uses_the_open_wal_and_is_not_replayed() {
+    let (directory, clock) = (tempfile::tempdir().unwrap(), Arc::default());
+    let start = |clock: &Arc<TestClock>| {
+        LogStore::open(Arc::new(SystemDisk), directory.path(), config(), clock.clone()).unwrap()
+    };
+    let (store, canary) = (start(&clock), batch(&[("a", START, "canary")]));
+    for line in ["one", "two"] {
+        store.append(batch(&[("a", START, line)]), None).await.unwrap();
+        store.probe(canary.clone()).await.unwrap();
+    }
+    store.close();
+    let store = start(&clock);
+    assert_eq!(lines(&store.snapshot()), ["one", "two"]);
+
+    store.append(batch(&[("a", START, "three")]), None).await.unwrap();
+    for entry in std::fs::read_dir(directory.path()).unwrap() {
+        std::fs::write(entry.unwrap().path(), "").unwrap();
+    }
+    assert!(store.probe(canary.clone()).await.is_err(), "a replay would not find the next line");
+    assert!(store.probe(canary).await.is_ok(), "a new file works");
 }

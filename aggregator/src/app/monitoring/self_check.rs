@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   sample ─► admission ─► WAL ─► PromQL ──────┐
-//!   log line ─► writer ─► disk ─► LogQL ───────┤
+//!   log line ─► writer ─► WAL ─► LogQL ────────┤
 //!   rules are evaluated and their results read ┼─► five misses ─► /health, heartbeat, AlertPathBroken
 //!   the internal clock is not ahead ───────────┘
 //! ```

@@ -1,26 +1,32 @@
 //! Writes a series for each damaged file that the state directory keeps.
 
+pub(crate) mod standby;
+
 use crate::app::listeners::Services;
 use crate::app::storage::{blocking, manifest};
 use quorate_common::model::label::Labels;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::{catalog, damaged};
 use quorate_ingest::samples::{InternalBatch, Value};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
 const SOURCE: &str = "damaged files";
 const EVERY: Duration = Duration::from_secs(15);
 
+/// The labels of a damaged file.
+type Damage = BTreeMap<String, String>;
+
 /// Spawns the task. It lists the directory on another thread, because the disk may hang.
 pub(crate) fn start(state_dir: &Path, services: &Services, shutdown: &Shutdown) {
+    standby::follow(services, shutdown);
     let (writer, clock) = (services.internal_writer.clone(), services.clusters.clock.clone());
     let (state_dir, stop) = (state_dir.to_owned(), shutdown.clone());
     shutdown.spawn(SOURCE, async move {
         while !stop.is_asked() {
             let dir = state_dir.clone();
-            let list =
-                move || damaged::list(&dir).iter().filter_map(|file| value(&dir, file)).collect::<Vec<_>>();
+            let list = move || find(&dir).iter().filter_map(value).collect::<Vec<_>>();
             let values = tokio::select! {
                 () = stop.asked() => return,
                 values = blocking(list) => values.unwrap_or_default(),
@@ -31,10 +37,15 @@ pub(crate) fn start(state_dir: &Path, services: &Services, shutdown: &Shutdown) 
     });
 }
 
-fn value(state_dir: &Path, file: &str) -> Option<Value> {
-    let affects = manifest::affected(state_dir, file);
-    let labels =
-        Labels::new(affects.as_deref().map(|text| ("affects", text)).into_iter().chain([("file", file)]))
-            .ok()?;
+fn find(state_dir: &Path) -> Vec<Damage> {
+    let describe = |file: String| {
+        let affects = manifest::affected(state_dir, &file).map(|text| ("affects".to_owned(), text));
+        affects.into_iter().chain([("file".to_owned(), file)]).collect::<Damage>()
+    };
+    damaged::list(state_dir).into_iter().map(describe).collect()
+}
+
+fn value(damage: &Damage) -> Option<Value> {
+    let labels = Labels::new(damage.iter().map(|(name, text)| (name.as_str(), text.as_str()))).ok()?;
     Some(Value { metric: catalog::STATE_FILE_DAMAGED.name.into(), labels, value: 1.0 })
 }

@@ -40,7 +40,28 @@ pub(crate) struct Manifest {
 impl Manifest {
     /// Reports what is lost. The stores must be closed.
     pub(crate) fn load(state_dir: &Path) -> Manifest {
-@@        let manifest = Manifest { state_dir: state_dir.to_owned(), entries: Mutex::default() };
+        if let Err(error) = atomic_file::create_directory(&state_dir.join(DIRECTORY)) {
+            tracing::warn!(class = "failure", %error, "failed to create `manifest`: lost files are not detected");
+        }
+        let manifest = Manifest::scan(state_dir);
+        manifest.check(true);
+        let entries = manifest.entries().clone();
+        for (name, bytes) in entries {
+            if bytes == 0 && manifest.path(&name).is_none_or(|path| !path.is_file()) {
+                manifest.forget(&name);
+            }
+        }
+        manifest.flush();
+        manifest
+    }
+
+    /// Only reports what is lost. It is for a standby, which has no open stores.
+    pub(crate) fn inspect(state_dir: &Path, reads_blocks: bool) {
+        Manifest::scan(state_dir).check(reads_blocks);
+    }
+
+    fn scan(state_dir: &Path) -> Manifest {
+        let manifest = Manifest { state_dir: state_dir.to_owned(), entries: Mutex::default() };
         for entry in manifest.names_in(DIRECTORY) {
             let Some((name, Ok(bytes))) =
                 entry.rsplit_once('.').map(|(name, bytes)| (name, bytes.parse::<u64>()))
@@ -54,14 +75,6 @@ impl Manifest {
                 manifest.entries().insert(name.to_owned(), other.min(bytes));
             }
         }
-        manifest.check(true);
-        let entries = manifest.entries().clone();
-        for (name, bytes) in entries {
-            if bytes == 0 && manifest.path(&name).is_none_or(|path| !path.is_file()) {
-                manifest.forget(&name);
-            }
-        }
-        manifest.flush();
         manifest
     }
 

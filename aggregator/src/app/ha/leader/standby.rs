@@ -18,6 +18,7 @@ use crate::app::ha::{intermediates, shards};
 use crate::app::listeners::Listeners;
 use crate::app::listeners::local_admin;
 use crate::app::process::write_ready;
+use crate::app::self_metrics::damaged_files;
 use crate::config::AggregatorConfig;
 use current::Current;
 use quorate_api::http::server::serve_standby;
@@ -109,12 +110,16 @@ impl Standby<'_> {
         let notify = notifier.run(leader_status.subscribe(), current.receivers.subscribe(), shutdown.clone());
         shutdown.spawn("standby pages", notify);
         let progress = Progress::default().with("election", &pulse, ATTEMPT_MAX.max(timing.timeout() * 5));
+        let seen = status.clone();
+        let has_leader = move || seen.borrow().has_leader;
+        let damage = damaged_files::standby::report(&dir, postgres.clone(), name(&listeners), has_leader);
         let (connection, reporter) = (LeaseConnection::new(postgres, timing), Reporter::new(publish, pulse));
         let outage = outage::watch(status.clone(), current.outage.subscribe(), timing, leader_status.clone());
         let election = async {
             tokio::select! {
                 elected = campaign::run(connection, prepared, &dir, name(&listeners), reporter) => elected,
                 never = outage => match never {},
+                never = damage => match never {},
             }
         };
         let campaign = Campaign { election, status, progress };

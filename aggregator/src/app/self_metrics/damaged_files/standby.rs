@@ -1,0 +1,107 @@
+//! Passes a standby's damaged files through PostgreSQL to the leader, whose rules alert on them.
+//!
+//! Each file is a row of `standbys`, with the shard `SHARD/damaged` and its labels as the name. Earlier releases ignore
+//! those rows. A new table would keep an earlier leader from restarting as soon as its standby is upgraded.
+
+use super::{Damage, find, value};
+use crate::app::listeners::Services;
+use crate::app::storage::blocking;
+use crate::app::storage::manifest::Manifest;
+use quorate_common::error::chain;
+use quorate_common::shutdown::Shutdown;
+use quorate_db::{self as db, OpenError, Postgres, Schema};
+use quorate_ingest::samples::InternalBatch;
+use sqlx::Connection;
+use std::convert::Infallible;
+use std::path::Path;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+const SOURCE: &str = "damaged files of standbys";
+const EVERY: Duration = Duration::from_secs(5);
+const DEADLINE: Duration = Duration::from_secs(10);
+/// After an outage of the database, standbys get this many rounds to report again.
+const GRACE_ROUNDS: u32 = 4;
+/// About an hour.
+const ROUNDS_PER_BLOCK_READ: u32 = 720;
+const READ: &str = "SELECT name FROM quorate_ha.standbys WHERE shard = $1 AND seen > clock_timestamp() - interval '30 seconds'";
+const WRITE: &str = "INSERT INTO standbys SELECT $1, unnest($2::text[]), clock_timestamp() \
+                     ON CONFLICT (shard, name) DO UPDATE SET seen = excluded.seen";
+const TRIM: &str = "DELETE FROM standbys WHERE shard = $1 AND seen < clock_timestamp() - interval '1 hour'";
+
+/// Checks the files of the standby `name`, and reports the damaged ones while another aggregator leads.
+pub(crate) async fn report(
+    state_dir: &Path,
+    postgres: Postgres,
+    name: String,
+    has_leader: impl Fn() -> bool,
+) -> Infallible {
+    let (mut was_failing, mut round) = (false, 0);
+    loop {
+        sleep(EVERY).await;
+        if !has_leader() {
+            continue;
+        }
+        let (dir, reads_blocks) = (state_dir.to_owned(), round == 0);
+        round = (round + 1) % ROUNDS_PER_BLOCK_READ;
+        let inspect = move || {
+            Manifest::inspect(&dir, reads_blocks);
+            find(&dir)
+        };
+        let encode = |mut damage: Damage| {
+            damage.insert("standby".to_owned(), name.clone());
+            serde_json::to_string(&damage).ok()
+        };
+        let rows: Vec<String> =
+            blocking(inspect).await.unwrap_or_default().into_iter().filter_map(encode).collect();
+        if rows.is_empty() {
+            continue;
+        }
+        let error = match timeout(DEADLINE, write(&postgres, rows)).await {
+            Ok(written) => written.err().map(|error| chain(&error)),
+            Err(_) => Some(format!("no answer within {DEADLINE:?}")),
+        };
+        if !std::mem::replace(&mut was_failing, error.is_some()) && error.is_some() {
+            tracing::warn!(class = "failure", error, "failed to report damaged files, retrying");
+        }
+    }
+}
+
+async fn write(postgres: &Postgres, rows: Vec<String>) -> Result<(), OpenError> {
+    let mut connection = postgres.connect(Schema::Leases).await?;
+    sqlx::query(WRITE).bind(key(postgres)).bind(rows).execute(&mut connection).await?;
+    sqlx::query(TRIM).bind(key(postgres)).execute(&mut connection).await?;
+    Ok(connection.close().await?)
+}
+
+/// With PostgreSQL, spawns the leader's task, which writes the reports as series.
+pub(super) fn follow(services: &Services, shutdown: &Shutdown) {
+    let Some(key) = services.registry.postgres().map(key) else { return };
+    let pool = services.alerts.board.alerts.transitions().database().read_pool().clone();
+    let (writer, clock) = (services.internal_writer.clone(), services.clusters.clock.clone());
+    let stop = shutdown.clone();
+    shutdown.spawn(SOURCE, async move {
+        let (mut reports, mut grace) = (Vec::<Damage>::new(), 0);
+        while !stop.is_asked() {
+            let read = db::query_scalar::<String>(READ).bind(key.as_str()).fetch_all(&pool);
+            let read = tokio::select! {
+                () = stop.asked() => return,
+                read = timeout(DEADLINE, read) => read,
+            };
+            match read {
+                Ok(Ok(_)) if grace > 0 => grace -= 1,
+                Ok(Ok(rows)) => {
+                    reports = rows.iter().filter_map(|row| serde_json::from_str(row).ok()).collect()
+                }
+                _ => grace = GRACE_ROUNDS,
+            }
+            let values = reports.iter().filter_map(value).collect();
+            writer.keep(InternalBatch { source: SOURCE.into(), at: clock.now().wall, values });
+            timeout(EVERY, stop.asked()).await.ok();
+        }
+    });
+}
+
+fn key(postgres: &Postgres) -> String {
+    format!("{}/damaged", postgres.shard())
+}
