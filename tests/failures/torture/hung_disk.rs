@@ -23,6 +23,14 @@ async fn hung_disk_blocks_only_the_writer() {
     let token = cluster.http_token("probe", Role::Viewer).await.token;
     let get = async |path: &str| http::get(&cluster.ports.http, path, &token).await;
 
+    // A node is suspect once its session ends. Only `real-1` is stopped.
+    let ended = || {
+        let mut lines = cluster.recorder.record().logged("session ended");
+        lines.retain(|line| line["name"] != "real-1");
+        lines
+    };
+    let ended_before = ended();
+
     volume.freeze();
     evaluates_health(&cluster, &mut fleet).await;
     for _ in 0..if is_long() { 30 } else { 5 } {
@@ -38,6 +46,7 @@ async fn hung_disk_blocks_only_the_writer() {
             until(alert, async || cluster.run_client(&["alerts"]).await.stdout.contains(alert)).await;
         }
     }
+    assert_eq!(ended(), ended_before);
     volume.thaw();
     until("health", async || get("/health").await.status == 200).await;
 

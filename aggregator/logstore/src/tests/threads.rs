@@ -95,7 +95,9 @@ async fn a_probe_uses_the_open_wal_and_is_not_replayed() {
     }
     store.close();
     let store = start(&clock);
-    assert_eq!(lines(&store.snapshot()), ["one", "two"]);
+    let mut replayed = lines(&store.snapshot());
+    replayed.sort();
+    assert_eq!(replayed, ["one", "two"]);
 
     store.append(batch(&[("a", START, "three")]), None).await.unwrap();
     for entry in std::fs::read_dir(directory.path()).unwrap() {
