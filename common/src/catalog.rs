@@ -406,6 +406,7 @@ catalog! {
     RESIDENT_MEMORY = Gauge "quorate_resident_memory_bytes" COUNT "bytes" Other "Resident memory of the aggregator.";
     RELOAD_SUCCESS = Gauge "quorate_config_last_reload_success" COUNT "" Other "Whether the last configuration reload succeeded; absent before the first.";
     RELOAD_TIME = Gauge "quorate_config_last_reload_success_timestamp_seconds" FLOAT "seconds" Other "When an agent last reloaded its configuration, in seconds since the Unix epoch; absent before the first reload.";
+    CONFIG_FILE_EMPTY = Gauge "quorate_config_file_empty" COUNT "" Other "Set to 1 for a configuration or rule `file` that was empty when it was loaded. Stored, but not at `/metrics`.";
     CERTIFICATE_END = Gauge "quorate_certificate_not_after_seconds" COUNT "seconds" Other "When a certificate of the aggregator expires, in seconds since the Unix epoch.";
     TOKEN_END = Gauge "quorate_token_not_after_seconds" COUNT "seconds" Other "When an API token expires, in seconds since the Unix epoch; only tokens valid for a month or longer.";
     STATE_FILE_DAMAGED = Gauge "quorate_state_file_damaged" COUNT "" Other "Set to 1 for a damaged `file` in the state directory of an agent or the aggregator. Stored, but not at `/metrics`.";
@@ -510,6 +511,7 @@ catalog! {
     DATABASE_QUERY_SECONDS = Counter "quorate_database_query_seconds_total" FLOAT "seconds" Other "Time that those statements took, including the wait for a connection.";
     REDIS_OPERATIONS = Counter "quorate_redis_operations_total" COUNT "operations" Other "Batches of commands that the aggregator sent to Redis, by `operation` and `result`.";
     REDIS_OPERATION_SECONDS = Counter "quorate_redis_operation_seconds_total" FLOAT "seconds" Other "Time that those batches took, including connecting and logging in.";
+    RULE_FAILING = Gauge "quorate_rule_failing" COUNT "" Other "Set to 1 for a `rule` that keeps failing or being skipped. Stored, but not at `/metrics`.";
     RULE_EVALUATION_SECONDS = Gauge "quorate_rule_evaluation_seconds" FLOAT "seconds" Other "Duration of the last evaluation of each rule, summed over all rules.";
 
     AGENT_LOG_LINES = Counter "quorate_agent_log_lines_total" COUNT "lines" System "Log lines that the agent read, by `source`.";

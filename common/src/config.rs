@@ -182,6 +182,17 @@ pub fn load_with_drop_ins<T: DeserializeOwned>(
     read_with_drop_ins(program, path, environment)
 }
 
+/// Whether a regular file has no bytes, as after a write to a full disk.
+pub fn is_empty_file(path: &Path) -> bool {
+    path.metadata().is_ok_and(|it| it.is_file() && it.len() == 0)
+}
+
+/// The empty files among those that [`load_with_drop_ins`] reads.
+pub fn empty_files(path: &Path) -> Vec<PathBuf> {
+    let places = std::iter::once(path.to_owned()).chain(drop_in_directory(path));
+    places.flat_map(|place| file::expand(&place, &mut Vec::new())).filter(|it| is_empty_file(it)).collect()
+}
+
 pub(crate) fn read_with_drop_ins<T: Decode>(
     program: &str,
     path: Option<&Path>,

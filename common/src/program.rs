@@ -1,6 +1,7 @@
 //! Process start-up and exit: exit codes, and printing of the final error.
 
 use crate::error::chain;
+use crate::telemetry;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::error::Error;
 use std::io::Write;
@@ -52,20 +53,18 @@ pub fn print(text: &str) {
 }
 
 /// Prints the failure, if any, and returns the exit code.
-#[allow(clippy::print_stderr, reason = "the final error must be printed even if logging is not set up")]
 pub fn exit(program: &str, result: Result<(), Failure>) -> ExitCode {
     let (text, code) = match result {
-        Ok(()) => return ExitCode::from(SUCCESS),
-        Err(Failure::Verdict(code)) => return ExitCode::from(code),
+        Ok(()) => (String::new(), SUCCESS),
+        Err(Failure::Verdict(code)) => (String::new(), code),
         Err(Failure::Configuration(text)) => (text, CONFIGURATION),
         Err(Failure::Failed(text)) => (text, FAILURE),
     };
     for line in text.lines() {
-        match crate::telemetry::fatal_json(line, code) {
-            Some(json) => eprint!("{json}"),
-            None => eprintln!("{program}: {line}"),
-        }
+        let line = telemetry::fatal_json(line, code).unwrap_or_else(|| format!("{program}: {line}\n"));
+        telemetry::Stderr.write_all(line.as_bytes()).ok();
     }
+    telemetry::flush();
     ExitCode::from(code)
 }
 

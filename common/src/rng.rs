@@ -37,6 +37,7 @@ impl Rng for SystemRng {
     fn fill(&mut self, buffer: &mut [u8]) {
         if aws_lc_rs::rand::fill(buffer).is_err() {
             tracing::error!("the system random number generator failed, stopping");
+            crate::telemetry::flush();
             std::process::abort();
         }
     }

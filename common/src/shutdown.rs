@@ -99,6 +99,7 @@ impl Shutdown {
             for round in 0.. {
                 tokio::select! { _ = terminate.recv() => {}, _ = interrupt.recv() => {} }
                 if round > 0 {
+                    crate::telemetry::flush();
                     std::process::exit(1);
                 }
                 shutdown.ask();

@@ -9,6 +9,7 @@
 //! Control characters are escaped, so an event cannot span lines or move the cursor.
 
 mod line;
+mod queue;
 
 #[doc(hidden)]
 pub use crate::compat::telemetry_aliases::*;
@@ -17,10 +18,14 @@ use crate::clock::{Clock, SystemClock};
 use crate::config::Environment;
 use crate::model::words;
 use line::{Fields, Style};
+use queue::Queue;
+use std::backtrace::{Backtrace, BacktraceStatus};
+use std::cell::Cell;
 use std::io::{IsTerminal, Write};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Subscriber};
 use tracing_subscriber::filter::{LevelFilter, Targets};
@@ -109,15 +114,73 @@ impl LogLevelHandle {
 
 /// Starts logging to standard error. Call it once per process.
 pub fn start(config: Config, environment: &Environment) -> Result<LogLevelHandle, TelemetryError> {
-    let terminal = std::io::stderr().is_terminal();
-    let style = match is_json(config.format) {
-        true => Style::Json,
-        false => Style::Text { coloured: colour_choice(config.colour, environment, terminal) },
-    };
     let (filter, handle) = reload::Layer::new(targets(config.level));
-    let subscriber = subscriber(filter, style, SystemClock, std::io::stderr());
+    let subscriber = subscriber(filter, style_of(config, environment), SystemClock, Stderr);
     tracing::subscriber::set_global_default(subscriber).map_err(TelemetryError::Started)?;
     Ok(LogLevelHandle(handle))
+}
+
+fn style_of(config: Config, environment: &Environment) -> Style {
+    let terminal = std::io::stderr().is_terminal();
+    match is_json(config.format) {
+        true => Style::Json,
+        false => Style::Text { coloured: colour_choice(config.colour, environment, terminal) },
+    }
+}
+
+/// Set in a daemon.
+static QUEUE: OnceLock<Arc<Queue>> = OnceLock::new();
+/// Short, because a deposed leader flushes before it restarts.
+const FLUSH_MAX: Duration = Duration::from_millis(250);
+
+thread_local! {
+    static EXITS_ON_PANIC: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Moves the writing of log lines and panic messages to a new thread, so that a hung reader cannot stop a daemon.
+pub fn write_in_background(config: Config, environment: &Environment) -> std::io::Result<()> {
+    QUEUE.set(Queue::start(style_of(config, environment), std::io::stderr())?).ok();
+    std::panic::set_hook(Box::new(|panic| {
+        let (thread, trace) = (std::thread::current(), Backtrace::capture());
+        let trace =
+            if trace.status() == BacktraceStatus::Captured { trace.to_string() } else { String::new() };
+        let text = format!("thread '{}' {panic}\n{trace}", thread.name().unwrap_or("<unnamed>"));
+        Stderr.write_all(text.as_bytes()).ok();
+        flush();
+        if EXITS_ON_PANIC.get() {
+            std::process::exit(crate::program::FAILURE.into());
+        }
+    }));
+    Ok(())
+}
+
+/// Makes a panic of the calling thread end a daemon, for a thread whose end nothing else would notice.
+pub fn exit_on_panic() {
+    EXITS_ON_PANIC.set(true);
+}
+
+/// Waits briefly for queued lines. Call it before the process exits or replaces itself.
+pub fn flush() {
+    if let Some(queue) = QUEUE.get() {
+        queue.flush(FLUSH_MAX);
+    }
+}
+
+/// Standard error, through the queue if there is one. Each write is one line.
+pub(crate) struct Stderr;
+
+impl Write for Stderr {
+    fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
+        match QUEUE.get() {
+            Some(queue) => queue.push(line),
+            None => std::io::stderr().write_all(line)?,
+        }
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
 }
 
 /// Starts logging for a command that prints its own summary. On a terminal, that replaces the `info` lines.
