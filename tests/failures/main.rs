@@ -8,3 +8,4 @@ mod ha;
 mod hostile;
 mod load;
 mod torture;
+mod years;

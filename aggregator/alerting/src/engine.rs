@@ -91,7 +91,8 @@ pub struct Engine {
     /// Engine time of the last evaluation of health rules; `None` if one is due.
     health_evaluated_ms: Option<u64>,
     recorded_ms: u64,
-    expired_ms: u64,
+    /// Engine time of the last deletion of old alerts in this run.
+    expired_ms: Option<u64>,
     /// Groups that are due.
     due: BTreeSet<usize>,
     /// Groups whose fast-path rules are due, which happens every second.
@@ -163,7 +164,7 @@ impl Engine {
             world: None,
             health_evaluated_ms: None,
             recorded_ms: 0,
-            expired_ms: mark.own_ms,
+            expired_ms: None,
             due: BTreeSet::new(),
             prompt: BTreeSet::new(),
             deferred: Vec::new(),

@@ -99,8 +99,10 @@ impl Engine {
         {
             self.health_evaluated_ms = None;
         }
-        if now.own_ms.saturating_sub(self.expired_ms) >= EXPIRE_EVERY_MS {
-            self.expired_ms = now.own_ms;
+        let is_due = self.expired_ms.is_none_or(|last| now.own_ms.saturating_sub(last) >= EXPIRE_EVERY_MS);
+        // The configured retention comes with the rules.
+        if is_due && self.rules.revision > 0 {
+            self.expired_ms = Some(now.own_ms);
             let kept = self.inputs.clock.retention(self.rules.alerts_kept);
             let kept_ns = i64::try_from(kept.as_nanos()).unwrap_or(i64::MAX);
             let (database, before) =

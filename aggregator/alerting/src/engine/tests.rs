@@ -198,6 +198,28 @@ async fn restart_resumes_without_renotifying() {
 }
 
 #[tokio::test]
+async fn deletes_old_alerts_at_startup() {
+    let dir = tempfile::tempdir().unwrap();
+    let location = quorate_db::testing::location(&dir.path().join("alerts.db")).await;
+    let database = Database::open_at(&location).await.unwrap();
+    let sql = "INSERT INTO alerts (id, rule, state, severity, since_ms, resolved_ms, body) \
+               VALUES ('old', 'r', 'resolved', 0, 1, 2, '{}'), ('new', 'r', 'resolved', 0, 1, $1, '{}')";
+    let yesterday_ms = SystemClock.now().wall.as_millis() - 86_400_000;
+    quorate_db::query(sql).bind(yesterday_ms).execute(database.write_pool()).await.unwrap();
+    database.close().await;
+    let running = start(&dir, Disk { hangs: None }).await;
+    let ids = async || {
+        let select = quorate_db::query_scalar::<String>("SELECT id FROM alerts WHERE rule = 'r'");
+        select.fetch_all(running.database.write_pool()).await.unwrap()
+    };
+    while ids().await.len() == 2 {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    assert_eq!(ids().await, ["new"]);
+    running.stop().await;
+}
+
+#[tokio::test]
 async fn notifies_from_memory_while_writes_block() {
     let dir = tempfile::tempdir().unwrap();
     let running = start(&dir, Disk { hangs: None }).await;

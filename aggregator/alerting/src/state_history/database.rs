@@ -90,13 +90,18 @@ impl StateHistory {
         self.last_evaluation().await
     }
 
-    /// Deletes events and superseded states older than `before`.
+    /// Deletes events, superseded states and removed subjects older than `before`.
     ///
     /// # Errors
     /// The write fails.
     pub async fn expire(&self, before: WallTime) -> Result<(), DatabaseError> {
         let sql = "DELETE FROM chronicle WHERE at_ms < $1 AND (kind IN ('alert', 'page', 'run') OR id NOT IN \
                    (SELECT MAX(id) FROM chronicle WHERE at_ms < $1 GROUP BY kind, subject))";
+        db::query(sql).bind(before.as_millis()).execute(self.0.write_pool()).await?;
+        // A removal must outlast the states that it ends.
+        let sql = "DELETE FROM chronicle WHERE at_ms < $1 AND body = 'null' AND NOT EXISTS \
+                   (SELECT 1 FROM chronicle AS earlier WHERE earlier.kind = chronicle.kind \
+                   AND earlier.subject = chronicle.subject AND earlier.id < chronicle.id)";
         db::query(sql).bind(before.as_millis()).execute(self.0.write_pool()).await?;
         Ok(())
     }

@@ -44,6 +44,9 @@ async fn rebuilds_past_state_from_changes() {
     history.expire(at(35)).await.unwrap();
     check(35, 99, &[(35, "a up, b down"), (40, "a up")]).await;
     assert_eq!(history.begins(Kind::Node).await.unwrap(), Some(at(10)), "current state is not expired");
+    history.expire(at(45)).await.unwrap();
+    check(45, 99, &[(45, "a up")]).await;
+    assert_eq!(history.of((Kind::Node, "b"), 9).await.unwrap(), []);
 }
 
 #[test]

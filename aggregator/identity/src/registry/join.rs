@@ -145,6 +145,7 @@ impl Registry {
         let token = NewToken::random(spec.lifetime, now)?;
         let mut change = self.begin().await?;
         user::check_caller(&mut change, actor).await?;
+        token::trim(&mut change, now).await?;
         token::insert(&token, &subject(spec), actor, now).bind(labels).execute(&mut change).await?;
         let update = db::query("UPDATE tokens SET expire_after_ms = $1, uses_max = $2 WHERE id = $3");
         let update = update.bind(spec.expire_after.map(attributes::millis));

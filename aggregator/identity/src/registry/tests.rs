@@ -57,6 +57,26 @@ fn later(by: Duration) -> WallTime {
 }
 
 #[tokio::test]
+async fn deletes_long_expired_tokens_that_nothing_needs() {
+    let dir = tempfile::tempdir().unwrap();
+    let registry = open(&dir).await;
+    let create = async |name: &str, day: i64| {
+        let now = WallTime(NOW.0 + day * 86_400_000_000_000);
+        registry.create_token("admin", &node(name, false), None, now).await.unwrap();
+    };
+    create("oldest", -1).await;
+    enrol(&registry, node("n1", false), KEY).await.unwrap();
+    enrol(&registry, Subject::User("ann".into(), Role::Viewer), OTHER).await.unwrap();
+    for (name, day) in [("unused", 0), ("recent", 2), ("new", 401)] {
+        create(name, day).await;
+    }
+    let tokens = registry.list_tokens(NOW).await.unwrap();
+    let mut names: Vec<&str> = tokens.iter().map(|token| token.name.as_str()).collect();
+    names.sort_unstable();
+    assert_eq!(names, ["ann", "n1", "new", "oldest", "recent"]);
+}
+
+#[tokio::test]
 async fn issues_no_certificate_with_clock_a_year_behind() {
     let dir = tempfile::tempdir().unwrap();
     let registry = open(&dir).await;

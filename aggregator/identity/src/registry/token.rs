@@ -15,13 +15,15 @@ use quorate_common::model::time::WallTime;
 use quorate_common::secret::Secret;
 use quorate_common::tls::sha256;
 use quorate_common::token::{SECRET_BYTES, Token};
-use quorate_db::{self as db, Row};
+use quorate_db::{self as db, Row, Transaction};
 use std::time::Duration;
 
 /// Default token lifetime.
 pub(crate) const LIFETIME_DEFAULT: Duration = Duration::from_secs(15 * 60);
 /// Maximum token lifetime.
 pub(crate) const LIFETIME_MAX: Duration = Duration::from_secs(24 * 3600);
+/// How long an expired token stays. Over a year, so that a clock with the wrong year deletes no valid token.
+const EXPIRED_KEPT_MS: i64 = 400 * 86_400_000;
 /// Revokes the token `$2` at `$1`, unless it is revoked already.
 pub(super) const REVOKE: &str = "UPDATE tokens SET revoked_ms = COALESCE(revoked_ms, $1) WHERE id = $2";
 
@@ -189,6 +191,7 @@ impl Registry {
                 return Err(RegistryError::Known(existing));
             }
         }
+        trim(&mut change, now).await?;
         insert(&token, subject, actor, now).bind(column).execute(&mut change).await?;
         let (role, name, declared) = parts(subject);
         let replaces = if declared.is_some_and(|node| node.replace) { ", may replace its key" } else { "" };
@@ -293,6 +296,15 @@ pub(super) fn listed(row: &Row, now: WallTime) -> Result<TokenRow, RegistryError
         () => TokenState::Unused,
     };
     Ok(TokenRow { id: row.try_get("id")?, role, name, created, expires, state })
+}
+
+/// Deletes tokens that expired long ago, except those that enrolled a user or a current node: revoking a user needs
+/// all their keys. The oldest stays too, because it dates the installation.
+pub(super) async fn trim(change: &mut Transaction, now: WallTime) -> Result<(), RegistryError> {
+    let sql = "DELETE FROM tokens WHERE expires_ms < $1 AND created_ms > (SELECT MIN(created_ms) FROM tokens) \
+               AND (used_spki IS NULL OR kind = 'agent' AND name NOT IN (SELECT name FROM nodes))";
+    db::query(sql).bind(now.as_millis() - EXPIRED_KEPT_MS).execute(change).await?;
+    Ok(())
 }
 
 /// The caller binds the last parameter, `labels`.
