@@ -6,6 +6,7 @@ mod configuration;
 mod containers;
 mod damage;
 mod discover;
+mod empty_files;
 mod logs;
 mod receiver;
 mod reload;
@@ -103,6 +104,7 @@ fn start(run: &Run) -> Result<(), Failure> {
     if let Some(owner) = Service::AGENT.account(&config.state_dir) {
         owner.enter()?;
     }
+    telemetry::write_in_background(config.log, &environment).map_err(|error| Failure::failed(&error))?;
     let runtime = runtime()?;
     let result = runtime.block_on(async {
         let shutdown = Shutdown::new();
@@ -115,6 +117,8 @@ fn start(run: &Run) -> Result<(), Failure> {
             "damaged files",
             damage::report(config.state_dir.clone(), agent.samples.clone(), shutdown.clone()),
         );
+        let empty = empty_files::report(run.common.clone(), publish.subscribe(), agent.samples.clone());
+        shutdown.watch("empty files", empty);
         let reload = reload::Reload {
             common: run.common.clone(),
             config,

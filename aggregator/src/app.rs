@@ -254,6 +254,8 @@ fn start_upkeep(services: &Services, config: &AggregatorConfig, wall: &Arc<dyn C
     database::follow(services, shutdown);
     storage::copier::start(services, shutdown);
     self_metrics::damaged_files::start(&config.state_dir, services, shutdown);
+    self_metrics::empty_files::start(services, shutdown);
+    self_metrics::failing_rules::start(services, shutdown);
     logs::export_metrics(services, shutdown);
     remote_read::report(services, shutdown);
     let expiry = node_expiry::NodeExpiry::new(services, &config.history);

@@ -33,6 +33,7 @@ mod resume;
 mod rules;
 mod self_check;
 mod setup;
+mod silent_failures;
 mod top;
 mod topic;
 mod watch;

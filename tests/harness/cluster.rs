@@ -122,7 +122,7 @@ impl Cluster {
         let mut init = Process::start_with(dir.path(), "init", &programs.aggregator, &init, &database);
         assert!(init.ended().await.success(), "init: {}", init.log());
         if let Some(text) = config {
-            std::fs::write(dir.path().join(CONFIG), text).unwrap();
+            std::fs::write(dir.path().join(CONFIG), non_empty(text)).unwrap();
         }
         let variables: Vec<_> =
             variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
@@ -139,7 +139,7 @@ impl Cluster {
     pub fn configure(&self, text: &str) {
         // Rename into place, so the aggregator never reads a partial file.
         let whole = self.dir().join("aggregator.toml.new");
-        std::fs::write(&whole, text).unwrap();
+        std::fs::write(&whole, non_empty(text)).unwrap();
         std::fs::rename(&whole, self.dir().join(CONFIG)).unwrap();
     }
 
@@ -363,4 +363,9 @@ impl Cluster {
         let at = self.recorder.until(&what, limit, |record| record.became(node, liveness, since)).await;
         at.since(since)
     }
+}
+
+/// An empty configuration file would raise `ConfigFileEmpty`.
+pub(crate) fn non_empty(config: &str) -> &str {
+    if config.is_empty() { "\n" } else { config }
 }

@@ -20,7 +20,7 @@ pub struct PrometheusApi {
 /// Writes `<name>.toml` in the cluster's directory, and starts that node's agent with it.
 pub fn start_agent(cluster: &Cluster, program: &Path, name: &str, config: &str) -> Process {
     let (dir, file) = (cluster.agent_dir(name), cluster.dir().join(format!("{name}.toml")));
-    std::fs::write(&file, config).unwrap();
+    std::fs::write(&file, crate::cluster::non_empty(config)).unwrap();
     let args =
         ["run", "--stop-on-stdin-eof", "--dir", dir.to_str().unwrap(), "--config", file.to_str().unwrap()];
     Process::start_with(cluster.dir(), name, program, &args.map(OsStr::new), &UNBOUND)

@@ -273,7 +273,10 @@ impl Drop for LogStore {
 fn try_open(shared: &Arc<Shared>) -> Option<(Writer, JoinHandle<()>)> {
     let opened = recover(shared).and_then(|(writer, sealer)| {
         let (shared, thread) = (shared.clone(), thread::Builder::new().name("log sealer".into()));
-        let thread = thread.spawn(move || run_sealer(&shared, sealer));
+        let thread = thread.spawn(move || {
+            quorate_common::telemetry::exit_on_panic();
+            run_sealer(&shared, sealer);
+        });
         Ok((writer, thread.map_err(|error| format!("failed to start a thread: {error}"))?))
     });
     let failure = opened.as_ref().err().map(|error| format!("log storage is unavailable: {error}"));

@@ -223,7 +223,13 @@ impl Dispatcher {
     fn sing(&mut self, now: WallTime) {
         let terms = self.terms.clone();
         let none = BTreeSet::new();
-        let receivers = if self.self_check.reasons.is_empty() { &terms.canaries } else { &none };
+        // Only a dead man's switch can report that every receiver of alerts is failing.
+        let is_failing =
+            |name: &Arc<str>| self.outbox.queues().get(name).and_then(|it| it.is_failing(now)) == Some(true);
+        let is_cut_off = terms.people().next().is_some()
+            && terms.people().all(|name| is_failing(name) && !terms.canaries.contains(name));
+        let receivers =
+            if self.self_check.reasons.is_empty() && !is_cut_off { &terms.canaries } else { &none };
         if !self.canaries.are_due(receivers, self.is_blind || self.self_check.needs_page, now) {
             return;
         }

@@ -1,8 +1,10 @@
 //! Finds rule files by Go's file name patterns, and reads their text.
 
+use crate::config::Config;
 use crate::document::FILE_BYTES_MAX;
-use quorate_common::config::Problem;
+use quorate_common::config::{Problem, is_empty_file};
 use regex::Regex;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::PermissionsExt;
@@ -19,6 +21,21 @@ pub(crate) enum Mode {
     Checked,
     /// For files that are only tested.
     Any,
+}
+
+/// The rule files without a byte, and the missing directories of configured patterns. Blocks.
+pub fn empty_files(config: &Config) -> BTreeSet<PathBuf> {
+    let mut empty = BTreeSet::new();
+    for pattern in config.files.iter().chain(&config.log_files) {
+        let files = find(pattern).unwrap_or_default();
+        if files.is_empty() && !Config::default().files.contains(pattern) {
+            let is_literal = |dir: &&Path| !dir.to_string_lossy().contains(WILDCARDS);
+            let dir = Path::new(pattern).ancestors().find(is_literal);
+            empty.extend(dir.filter(|dir| !Path::new(".").join(dir).is_dir()).map(Path::to_path_buf));
+        }
+        empty.extend(files.into_iter().filter(|file| is_empty_file(file)));
+    }
+    empty
 }
 
 /// The files that match a pattern, in order. A path without wildcards is returned even if it does not exist.
@@ -136,6 +153,17 @@ fn unreadable(path: &Path, error: &io::Error) -> Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn finds_empty_files_and_missing_directories() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| dir.path().join(name);
+        std::fs::write(path("a.yml"), "").unwrap();
+        std::fs::write(path("b.yml"), "# None.").unwrap();
+        let files = ["*.yml", "*.toml", "gone/*.yml"].map(|it| path(it).display().to_string()).to_vec();
+        let expect = BTreeSet::from(["a.yml", "gone"].map(path));
+        assert_eq!(empty_files(&Config { files, ..Config::default() }), expect);
+    }
 
     #[test]
     fn matches_patterns_in_names_and_directories() {

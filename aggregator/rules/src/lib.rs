@@ -34,6 +34,7 @@ mod warnings;
 pub use adjust::expression::condition_for;
 pub use adjust::{BuiltInRules, LabelThreshold};
 pub use export::to_toml;
+pub use files::empty_files;
 pub use load::{disabled, is_shipped_name};
 pub use load::{load, load_with_warnings, parse, read, revise, shipped, test_text, text};
 pub use log_rule::{Language, LogExpr, LogRecover, LogRule};

@@ -39,6 +39,7 @@ pub(super) fn program() -> std::io::Result<&'static PathBuf> {
 pub(super) fn restart() -> String {
     match program() {
         Ok(program) => {
+            quorate_common::telemetry::flush();
             let error = std::process::Command::new(program).args(std::env::args_os().skip(1)).exec();
             format!("failed to restart `{}`: {error}", program.display())
         }

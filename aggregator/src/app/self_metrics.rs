@@ -5,4 +5,6 @@ pub(crate) mod churn_series;
 pub(crate) mod config_series;
 pub(crate) mod damaged_files;
 pub(crate) mod durations;
+pub(crate) mod empty_files;
+pub(crate) mod failing_rules;
 pub(crate) mod periodic_series;

@@ -142,8 +142,15 @@ async fn ask(conn: &Connection, format: Format) -> Vec<Finding> {
     let running: Vec<&str> =
         nodes.iter().filter(|one| one.liveness == Liveness::Up).map(|one| one.name.as_str()).collect();
     findings.extend(super::blind_spots::of_fleet(conn, &running).await);
-    let rules = conn.rules(false).await.into_iter().flat_map(|list| list.rules);
-    findings.extend(rules.filter(super::rules::is_paused).map(|rule| {
+    let rules = conn.rules(false).await.map(|list| list.rules).unwrap_or_default();
+    findings.extend(rules.iter().filter_map(|rule| {
+        let text = format!("not evaluated: {}", rule.last_error.as_ref()?);
+        Some(
+            Finding::warning(format!("rule {}", rule.name), text)
+                .advise("inspect it with `quorate rules show`"),
+        )
+    }));
+    findings.extend(rules.into_iter().filter(super::rules::is_paused).map(|rule| {
         let note = rule.warnings.into_iter().next().unwrap_or_default();
         Finding::warning(format!("rule {}", rule.name), note).advise("resume it with `quorate rules resume`")
     }));
@@ -268,6 +275,7 @@ mod tests {
         assert_eq!(shape[6], (Level::Warning, "node n2", n2));
         assert_eq!((shape[7].0, shape[7].1), (Level::Failed, "node n3"));
         assert_eq!((shape[8].0, shape[8].1), (Level::Warning, "node n4"));
+        assert!(shape.contains(&(Level::Warning, "rule Odd", "not evaluated: many")), "{shape:?}");
     }
 
     #[tokio::test]

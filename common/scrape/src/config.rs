@@ -196,13 +196,19 @@ impl Jobs {
     }
 
     fn read_main_file(&mut self, path: &Path) -> Result<Defaults, Problem> {
-        let main = node::read_text(path).and_then(|text| self.add_main(&text, path));
+        let main = self.read_text(path).and_then(|text| self.add_main(&text, path));
         let (defaults, patterns) = main.map_err(|error| problem(path, error))?;
         let dir = path.parent().unwrap_or(Path::new(""));
         for pattern in patterns {
             let files = matching_files(dir, &pattern);
             let files = files.map_err(|message| problem(path, node::in_file(message)))?;
             if files.is_empty() {
+                if !pattern.contains(['*', '?', '[']) {
+                    self.add_lost(
+                        &dir.join(&pattern),
+                        "the file is missing: create it, or correct `scrape_config_files`",
+                    );
+                }
                 let (path, pattern) = (path.display(), pattern.escape_debug());
                 self.missing_files
                     .push(format!("{path}: no file matches `{pattern}` of `scrape_config_files`"));
@@ -212,6 +218,19 @@ impl Jobs {
             }
         }
         Ok(defaults)
+    }
+
+    fn read_text(&mut self, path: &Path) -> Result<String, Invalid> {
+        let text = node::read_text(path)?;
+        if text.is_empty() {
+            self.add_lost(path, "the file is empty: write `scrape_configs: []` for no jobs");
+        }
+        Ok(text)
+    }
+
+    /// Lists a file whose jobs are lost as an invalid job, which alerts.
+    fn add_lost(&mut self, path: &Path, message: &str) {
+        self.invalid.push((path.display().to_string(), problem(path, node::in_file(message.to_owned()))));
     }
 
     /// Returns the global settings and the patterns of further files.
@@ -230,7 +249,7 @@ impl Jobs {
     }
 
     fn read_job_file(&mut self, path: &Path, defaults: &Defaults) -> Result<(), Invalid> {
-        let root = node::from_yaml(&node::read_text(path)?)?;
+        let root = node::from_yaml(&self.read_text(path)?)?;
         self.add_from_file(Fields::of(&root, "the file")?, path, defaults)
     }
 

@@ -53,7 +53,10 @@ impl Listener {
             drop(entered);
             let ((stop, stopped), is_full) = (oneshot::channel(), Arc::new(AtomicBool::new(false)));
             let accepting = accept(tcp, queue, is_full.clone());
-            let run = move || runtime.block_on(run(datagrams, accepting, stopped));
+            let run = move || {
+                quorate_common::telemetry::exit_on_panic();
+                runtime.block_on(run(datagrams, accepting, stopped));
+            };
             let thread = std::thread::Builder::new().name("syslog".to_owned()).spawn(run)?;
             Ok(Listener { address, is_full, running: Some((stop, thread)) })
         };

@@ -37,6 +37,13 @@ pub struct RuleEvalStatus {
     pub error: Option<Arc<str>>,
 }
 
+impl RuleEvalStatus {
+    /// Whether the error only says that the rule waits for history, as after a takeover.
+    pub fn is_skipped(&self) -> bool {
+        self.error.as_deref().is_some_and(|error| error.contains(crate::history_gap::KEEP_STATE))
+    }
+}
+
 impl AlertSnapshot {
     /// Builds a snapshot from alerts in any order.
     pub fn new(

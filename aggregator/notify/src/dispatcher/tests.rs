@@ -371,6 +371,15 @@ fn sends_canary_every_minute() {
 }
 
 #[test]
+fn heartbeat_stops_while_every_receiver_of_alerts_fails() {
+    let config = "[receiver.h.heartbeat]\n[[route]]\nname = 'r'\nreceivers = ['a', 'b', 'c', 'd']\n";
+    let beats =
+        |refusing: &[&str]| play(config, "0 fire crit1", 150, refusing).iter().any(|it| it == "140 test h ");
+    assert!(beats(&["a", "b", "c"]));
+    assert!(!beats(&["a", "b", "c", "d"]));
+}
+
+#[test]
 fn failing_self_check_withholds_canaries_and_names_its_reason() {
     for needs_page in [true, false] {
         let mut pager =

@@ -35,14 +35,16 @@ pub(crate) fn start(run: &Run, wall: Arc<dyn Clock>) -> Result<(), Failure> {
     let environment = Environment::capture();
     let log_level =
         telemetry::start(loaded.value.log, &environment).map_err(|error| Failure::failed(&error))?;
-    // Each agent connection needs a file descriptor.
-    let descriptors = raise_descriptors();
-    tracing::info!(descriptors, "open file limit");
-    loaded.value.set_memory_total();
     // Before any other thread starts, so that all of them inherit the user.
     if let Some(owner) = Service::AGGREGATOR.account(&loaded.value.state_dir) {
         owner.enter()?;
     }
+    telemetry::write_in_background(loaded.value.log, &environment)
+        .map_err(|error| Failure::failed(&error))?;
+    // Each agent connection needs a file descriptor.
+    let descriptors = raise_descriptors();
+    tracing::info!(descriptors, "open file limit");
+    loaded.value.set_memory_total();
     let notifier = Notifier::from_environment(&environment).map_err(|error| Failure::failed(&error))?;
     runtime()?.block_on(serve(run, loading, loaded, Reporting { log_level, notifier }, wall))
 }

@@ -13,7 +13,7 @@ pub(crate) fn spawn(
     source: &'static str,
     services: &Services,
     shutdown: &Shutdown,
-    values: impl Fn() -> Vec<Value> + Send + 'static,
+    mut values: impl FnMut() -> Vec<Value> + Send + 'static,
 ) {
     let (writer, clock, stop) =
         (services.internal_writer.clone(), services.clusters.clock.clone(), shutdown.clone());

@@ -47,7 +47,10 @@ impl Running {
 
     fn spawn(&mut self, name: &str, work: fn(&Db, &Engine, &StopFlag)) -> io::Result<()> {
         let (store, over) = (self.store.clone(), self.is_over.clone());
-        let run = move || store.engine.iter().for_each(|engine| work(&store, engine, &over));
+        let run = move || {
+            quorate_common::telemetry::exit_on_panic();
+            store.engine.iter().for_each(|engine| work(&store, engine, &over));
+        };
         self.threads.push(thread::Builder::new().name(name.to_owned()).spawn(run)?);
         Ok(())
     }

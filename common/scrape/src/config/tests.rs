@@ -150,3 +150,15 @@ fn a_job_in_toml_is_located_by_its_name() {
     let path = file.path().display();
     assert_eq!(toml_place(&format!("{path}:1:1"), "b"), Some(format!("{path}:4")));
 }
+
+#[test]
+fn an_empty_or_missing_job_file_counts_as_an_invalid_job() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("prometheus.yml"), "scrape_config_files: [a.yml, b.yml, 'c*.yml']")
+        .unwrap();
+    std::fs::write(dir.path().join("a.yml"), "").unwrap();
+    let warnings: Vec<String> = resolve(dir.path()).unwrap().warnings().collect();
+    assert_eq!(warnings.len(), 2, "{warnings:?}");
+    assert!(warnings[0].contains("a.yml: the file is empty"), "{warnings:?}");
+    assert!(warnings[1].contains("b.yml: the file is missing"), "{warnings:?}");
+}

@@ -63,11 +63,14 @@ pub(crate) fn file_warnings(sources: &[FileDiscovery]) -> Vec<String> {
                 && missing(dir, pattern).is_none()
         };
         let unmatched = patterns.iter().filter(is_unmatched);
-        warnings.extend(
-            unmatched.map(|pattern| format!("{}: no target file matches", dir.join(pattern).display())),
-        );
+        warnings.extend(unmatched.map(|pattern| no_match(&dir.join(pattern))));
     }
+    warnings.dedup();
     warnings
+}
+
+fn no_match(pattern: &Path) -> String {
+    format!("{}: no target file matches; for no targets, write `[]` to one", pattern.display())
 }
 
 impl FileDiscovery {
@@ -104,8 +107,7 @@ impl TargetFiles {
                 }
             };
             if error.is_some() && !self.0.contains_key(&dir.join(pattern)) {
-                is_changed |= old.remove(&dir.join(pattern)).is_none_or(|file| file.error != error);
-                self.0.insert(dir.join(pattern), TargetFile { error, ..TargetFile::default() });
+                is_changed |= self.fail(dir.join(pattern), error, &mut old);
             }
             for path in paths {
                 let file =
@@ -117,7 +119,26 @@ impl TargetFiles {
         if !is_complete {
             self.0.append(&mut old);
         }
+        if self.0.is_empty()
+            && let Some(pattern) = sources.iter().find_map(|it| Some(it.dir.join(it.patterns.first()?)))
+        {
+            let error = no_match(&pattern);
+            is_changed |= self.fail(pattern, Some(error), &mut old);
+        }
         is_changed || !old.is_empty()
+    }
+
+    /// Sets the error of a path or pattern, which keeps its targets. Returns whether the error is new.
+    fn fail(
+        &mut self,
+        path: PathBuf,
+        error: Option<String>,
+        old: &mut BTreeMap<PathBuf, TargetFile>,
+    ) -> bool {
+        let before = old.remove(&path).unwrap_or_default();
+        let is_new = before.error != error;
+        self.0.insert(path, TargetFile { version: None, groups: before.groups, error });
+        is_new
     }
 
     pub(crate) fn groups(&self) -> impl Iterator<Item = &TargetGroup> {
@@ -137,10 +158,8 @@ impl TargetFile {
         }
         let name = path.display().to_string();
         let read = node::read_text(path).and_then(|text| match text.trim() {
-            // A writer that does not rename has just truncated it.
-            "" if name.to_lowercase().ends_with(".json") => {
-                Err(node::in_file("the file is empty: write `[]` for no targets".to_owned()))
-            }
+            // A writer that does not rename has just truncated it, or has found the disk full.
+            "" => Err(node::in_file("the file is empty: write `[]` for no targets".to_owned())),
             _ => groups(&text),
         });
         match read {
@@ -195,9 +214,25 @@ mod tests {
         check("a.json", Some("[{\"targets\": [\"a:"), ("a:1 b:1", 1));
         check("a.json", Some(""), ("a:1 b:1", 1));
         check("a.json", Some("[{\"targets\": [\"a:2\"]}]"), ("a:2 b:1", 0));
+        check("b.yml", Some(""), ("a:2 b:1", 1));
         check("b.yml", Some("# none\n"), ("a:2", 0));
-        check("a.json", None, ("", 1));
+        check("a.json", None, ("a:2", 1));
         check("a.json", Some("[]"), ("", 0));
+    }
+
+    #[test]
+    fn a_job_without_files_or_with_an_empty_one_fails_from_the_start() {
+        let dir = tempfile::tempdir().unwrap();
+        let source = node::from_yaml("files: ['*.yml']").unwrap();
+        let sources = [FileDiscovery::read(&source, dir.path()).unwrap()];
+        for expect in ["no target file matches", "the file is empty"] {
+            let mut files = TargetFiles::default();
+            assert!(files.refresh(&sources));
+            assert!(!files.refresh(&sources));
+            assert!(files.errors().any(|error| error.contains(expect)), "{files:?}");
+            assert_eq!(file_warnings(&sources).len(), 1);
+            std::fs::write(dir.path().join("a.yml"), "").unwrap();
+        }
     }
 
     #[test]

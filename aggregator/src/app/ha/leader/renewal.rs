@@ -77,10 +77,12 @@ impl Restart {
     pub(super) fn step_down(&self, term: u64, source: &str) -> ! {
         tracing::warn!(class = "action", term, source, "another aggregator has taken the lease");
         if self.shutdown.is_asked() {
+            quorate_common::telemetry::flush();
             std::process::exit(self.shutdown.failed().map_or(SUCCESS, |_| FAILURE).into());
         }
         let error = crate::app::process::restart();
         tracing::error!(class = "failure", %error, "failed to restart as a standby");
+        quorate_common::telemetry::flush();
         std::process::exit(FAILURE.into());
     }
 }
