@@ -38,7 +38,7 @@ use quorate_common::service::Service;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::systemd::{Notifier, Progress, Pulse};
 use quorate_common::telemetry;
-use quorate_common::{account, atomic_file};
+use quorate_common::{account, atomic_file, damaged};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
@@ -322,9 +322,13 @@ fn spool_worker(config: &AgentConfig, me: (Epoch, [u8; 16]), shutdown: &Shutdown
     if let Err(error) = enrol::discard_stale_spool(&config.state_dir, &directory) {
         tracing::warn!(class = "failure", %error, "failed to remove the spool of an earlier enrolment");
     }
-    let open = move || {
+    let open = move || -> std::io::Result<Log> {
         atomic_file::create_directory(&directory)?;
-        Log::open(Arc::new(SystemDisk), &directory, size_max, me, Box::new(SystemRng))
+        let mut log = Log::open(Arc::new(SystemDisk), &directory, size_max, me, Box::new(SystemRng))?;
+        if !log.verify() {
+            damaged::mark(&directory);
+        }
+        Ok(log)
     };
     (size_max > 0).then(|| SpoolWorker::start(open, shutdown))
 }

@@ -42,6 +42,9 @@ use stream::{OUTBOX_MAX, Stream};
 use tokio::sync::{Notify, mpsc, watch};
 use tonic::Status;
 
+/// How long a stop waits for the last rounds, and then for the stream to take them.
+const FLUSH_DEADLINE: Duration = Duration::from_secs(1);
+
 /// Why a session ended.
 #[derive(Debug, thiserror::Error)]
 enum Ended {
@@ -196,9 +199,22 @@ impl Sender {
                     self.take(round);
                     self.spool.pack();
                 }
-                () = shutdown.asked() => return None,
+                () = shutdown.asked() => {
+                    self.take_last_rounds().await;
+                    return None;
+                }
             }
         }
+    }
+
+    /// Spools the rounds that sampling produces until it has stopped.
+    async fn take_last_rounds(&mut self) {
+        let all = async {
+            while let Some(round) = self.rounds.recv().await {
+                self.take(round);
+            }
+        };
+        tokio::time::timeout(FLUSH_DEADLINE, all).await.ok();
     }
 
     /// Logs why a session ended and returns the reconnect delay.

@@ -11,6 +11,7 @@ mod age;
 mod hold_back;
 mod log;
 mod loss;
+mod manifest;
 mod revert;
 mod segment;
 mod worker;

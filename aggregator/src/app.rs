@@ -189,8 +189,9 @@ async fn build(
     let agents = agents.with_leadership(checkpoints.as_ref().map(|task| task.leadership()));
     let (verdicts, store) = (watch::Sender::new(Arc::new(Snapshot::empty())), history.store.clone());
     let (intake, writer) = history.writers(verdicts.subscribe())?;
-    let outage = last.unwrap_or(started)..clock.now().wall;
-    let logs = log_takeover::begin(&settings, &history.logs, leader.as_ref(), &registry, outage).await?;
+    let outage = || last.unwrap_or(started)..clock.now().wall;
+    let logs = log_takeover::begin(&settings, &history.logs, leader.as_ref(), &registry, outage()).await?;
+    alert::follow_logs(&logs, &history.logs, outage(), clock.clone(), shutdown).await;
     let rules = settings.open_rules(&registry, &wall).await?.with_logs(logs);
     let sources = alert::Sources {
         rules: rules.in_force(),

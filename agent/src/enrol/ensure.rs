@@ -82,6 +82,7 @@ pub(crate) fn discard_stale_spool(state_dir: &Path, spool: &Path) -> io::Result<
     if !marker.try_exists()? {
         return Ok(());
     }
+    std::fs::remove_file(spool.with_extension("synced")).ok();
     if spool.try_exists()? {
         std::fs::remove_dir_all(spool)?;
     }

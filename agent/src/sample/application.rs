@@ -47,6 +47,8 @@ struct Queues {
     /// The sources with something for the next round.
     by_source: BTreeMap<u64, Queue>,
     open: usize,
+    /// The sources end with the agent, which does not make their series stale.
+    is_stopping: bool,
     next_id: u64,
     pushed: push_queue::PushQueue,
     receiver_cpu: Duration,
@@ -91,6 +93,14 @@ impl Inbox {
 
     fn queues(&self) -> MutexGuard<'_, Queues> {
         self.0.queues.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Ignores the end of sources from now on, and returns whether samples still wait for a round.
+    pub(super) fn finish(&self) -> bool {
+        let mut queues = self.queues();
+        queues.is_stopping = true;
+        queues.by_source.retain(|_, queue| !queue.runs.is_empty());
+        !queues.by_source.is_empty() || !queues.pushed.is_empty()
     }
 
     /// The oldest run of each source; `None` for a source that was closed.
@@ -172,7 +182,9 @@ impl Drop for InboxAppender {
         self.inbox.0.quota.resize(self.held, 0).ok();
         let mut queues = self.inbox.queues();
         queues.open -= 1;
-        queues.by_source.entry(id).or_default().is_closed = true;
+        if !queues.is_stopping {
+            queues.by_source.entry(id).or_default().is_closed = true;
+        }
     }
 }
 

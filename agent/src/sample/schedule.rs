@@ -194,6 +194,7 @@ fn run(
     quota.set(DEFAULT_QUOTA);
     let thread = move || {
         schedule.run(&commanded);
+        stop::flush(schedule, commanded);
         drop(ended);
     };
     drop(std::thread::Builder::new().name("sample".into()).spawn(thread).map_err(StartError::Thread)?);
@@ -425,6 +426,24 @@ mod tests {
         while rounds.recv().await.is_some() {}
         assert_eq!(sampling.collect_now().await, Err(CommandError::Stopped));
         assert_eq!(sampling.process_table().await, Err(CommandError::Stopped));
+    }
+
+    #[tokio::test]
+    async fn a_stop_delivers_the_last_run_without_a_stale_marker() {
+        use quorate_common::appender::{Appendable, STALE_BITS, SeriesList, series};
+        let ((sender, mut rounds), shutdown) = (mpsc::channel::<Round>(4), Shutdown::new());
+        let config = Config { interval_ms: 60_000, deadline_ms: 10_000, ..Config::default() };
+        let sampling = start(&config, Path::new("/"), Arc::new(SystemClock), sender, &shutdown).unwrap();
+        rounds.recv().await.unwrap();
+        let list: SeriesList = std::iter::once(series("last".into(), Default::default())).collect();
+        sampling.inbox().appender(Duration::from_secs(1)).append(&list, &[42.5]).unwrap();
+        shutdown.ask();
+        let mut cells: Vec<i64> = Vec::new();
+        while let Some(round) = rounds.recv().await {
+            cells.extend(round.cells.iter());
+        }
+        assert!(cells.contains(&42.5_f64.to_bits().cast_signed()));
+        assert!(!cells.contains(&STALE_BITS.cast_signed()));
     }
 
     /// Moves only by hand.

@@ -4,7 +4,7 @@ use super::dial::announce_departure;
 use super::records::Replication;
 use super::stream::{Inbound, Stream};
 use super::successor::{Purpose, Successor};
-use super::{Dialled, Ended, Next, Route, Sender};
+use super::{Dialled, Ended, FLUSH_DEADLINE, Next, Route, Sender};
 use crate::session::{Effect, HeldFrames, Session};
 use crate::spool::{Checkpoint, SpoolWorker};
 use quorate_common::error::chain;
@@ -101,7 +101,7 @@ impl Sender {
                         return Ok(SessionExit::Replaced(Box::new(new)));
                     }
                 }
-                () = shutdown.asked() => return Ok(SessionExit::Farewell(ByeReason::Stop)),
+                () = shutdown.asked() => return Ok(self.stop(&mut session, stream).await),
             }
             match effect {
                 Effect::None => {}
@@ -130,6 +130,13 @@ impl Sender {
                 successor.start(Purpose::Search, self.dial(attempt));
             }
         }
+    }
+
+    /// Sends the last rounds. If that fails, the next run backfills them.
+    async fn stop(&mut self, session: &mut Session, stream: &mut Stream) -> SessionExit {
+        self.take_last_rounds().await;
+        tokio::time::timeout(FLUSH_DEADLINE, self.send_due(session, stream)).await.ok();
+        SessionExit::Farewell(ByeReason::Stop)
     }
 
     async fn send_due(&mut self, session: &mut Session, stream: &mut Stream) -> Result<(), Ended> {

@@ -16,6 +16,7 @@ mod due;
 use super::age::Age;
 use super::hold_back::{Checkpoint, HoldBack};
 use super::loss::Losses;
+use super::manifest::Manifest;
 use super::segment::{self, Entry, Open, PieceError, Run};
 use crate::encode::{Catalogue, PackedCatalogue, Tick};
 use quorate_common::disk::Disk;
@@ -62,6 +63,9 @@ pub struct Log {
     handed: Option<Entry>,
     /// Ranges of earlier epochs whose deleted files may reappear after a power cut.
     gone: Vec<Held>,
+    manifest: Option<Manifest>,
+    /// After a failed sync, it is unknown which frames are durable.
+    has_sync_failed: bool,
 }
 
 impl Log {
@@ -95,9 +99,26 @@ impl Log {
             rest_until: BootTime(0),
             handed: None,
             gone: Vec::new(),
+            manifest: None,
+            has_sync_failed: false,
         };
         log.look()?;
         Ok(log)
+    }
+
+    /// Starts keeping a manifest. Returns `false` if durable frames have vanished, which it records as lost.
+    pub(crate) fn verify(&mut self) -> bool {
+        let mut manifest = Manifest::open(self.disk.clone(), &self.directory, self.run.epoch.order);
+        let readable = self.closed.iter().filter(|entry| entry.collected_total > 0);
+        let held = readable.map(|&Entry { epoch, first, last, .. }| Held { epoch, first, last });
+        let missing = manifest.missing(held.collect());
+        for loss in &missing {
+            tracing::error!(class = "failure", loss.first, loss.last, "spooled frames are missing");
+            check_io("record a loss", &self.directory, self.losses.add(*loss));
+        }
+        manifest.renew(missing.is_empty());
+        self.manifest = Some(manifest);
+        missing.is_empty()
     }
 
     fn look(&mut self) -> io::Result<()> {
@@ -194,16 +215,24 @@ impl Log {
             if std::mem::replace(&mut entry.is_synced, true) {
                 continue;
             }
-            check_io("sync", &entry.path, self.disk.sync(&entry.path));
+            self.has_sync_failed |= !check_io("sync", &entry.path, self.disk.sync(&entry.path));
         }
         match self.open.as_mut().map(Open::sync) {
             Some(Err(error)) => {
                 tracing::warn!(class = "failure", error = chain(&error), "failed to sync the spool");
+                self.has_sync_failed = true;
                 self.close();
             }
             // Syncing the file also synced the directory.
             Some(Ok(())) => self.gone.clear(),
             None => {}
+        }
+        if let Some(manifest) = self.manifest.as_mut().filter(|_| !self.has_sync_failed) {
+            let segments = self.closed.iter().cloned().chain(self.open.as_ref().and_then(Open::entry));
+            manifest.record(segments.filter(|entry| {
+                let is_known = entry.epoch == self.known.epoch && self.known.covers(entry.first, entry.last);
+                entry.collected_total > 0 && !is_known
+            }));
         }
     }
 
@@ -230,7 +259,10 @@ impl Log {
         self.closed.remove(at).filter(|entry| self.remove(entry)).map(|entry| entry.bytes)
     }
 
-    fn remove(&self, entry: &Entry) -> bool {
+    fn remove(&mut self, entry: &Entry) -> bool {
+        if let Some(manifest) = &mut self.manifest {
+            manifest.release(entry);
+        }
         check_io("remove", &entry.path, self.disk.remove(&entry.path))
     }
 

@@ -65,15 +65,16 @@ impl Losses {
     }
 
     fn write(&self) -> io::Result<()> {
-        let line = |loss: &Loss| {
-            let Loss { epoch: Epoch { order, nonce }, first, last, collected_total, cause } = loss;
-            format!("{order} {nonce} {first} {last} {collected_total} {cause}\n")
-        };
         self.disk.write_atomic(&self.path, self.list.iter().map(line).collect::<String>().as_bytes())
     }
 }
 
-fn parse(line: &str) -> Option<Loss> {
+pub(super) fn line(loss: &Loss) -> String {
+    let Loss { epoch: Epoch { order, nonce }, first, last, collected_total, cause } = loss;
+    format!("{order} {nonce} {first} {last} {collected_total} {cause}\n")
+}
+
+pub(super) fn parse(line: &str) -> Option<Loss> {
     let mut words = line.split(' ');
     let mut number = || words.next()?.parse::<u64>().ok();
     let (order, nonce, first) = (number()?, number()?, number()?);

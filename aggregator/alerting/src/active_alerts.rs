@@ -9,6 +9,7 @@ mod alert;
 pub use alert::{AlertContent, BackfilledAlert};
 
 use crate::database::{AlertRuntimeState, Checkpoint, StoredAlert};
+use crate::log_catch_up;
 use crate::state::{Damping, Event, Finding, Lifecycle, Moment, RuleTimings, step};
 use crate::write_buffer::WriteBuffer;
 use crate::{Ack, Alert, Change, Transition};
@@ -16,6 +17,7 @@ use quorate_common::model::alert::Ending;
 use quorate_common::model::time::WallTime;
 use quorate_promql::LabelSet;
 use std::collections::{HashMap, HashSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// The rule id of API-created alerts. No real rule has it.
@@ -91,7 +93,7 @@ impl ActiveAlerts {
         for labels in self.labels_of(rule) {
             let draft = drafts.remove(&labels);
             let Some(instance) = self.instance(rule, &labels) else { continue };
-            instance.terms = Some(terms);
+            instance.terms = Some(log_catch_up::timings(terms, draft.as_ref()));
             let event = verdict(
                 &labels,
                 draft.as_ref().map(|draft| terms.deciding_value(draft.value)),
@@ -100,6 +102,7 @@ impl ActiveAlerts {
             self.happen(Place { rule, labels: &labels, now, start: None }, event, draft.as_ref());
         }
         for (labels, draft) in drafts {
+            let terms = log_catch_up::timings(terms, Some(&draft));
             let event = verdict(&labels, Some(terms.deciding_value(draft.value)), &Lifecycle::default());
             self.begin(Place { rule, labels: &labels, now, start: None }, event, terms, &draft);
         }
@@ -264,6 +267,16 @@ impl ActiveAlerts {
     /// The result labels of a rule's tracked alerts.
     pub fn labels_of(&self, rule: &str) -> Vec<LabelSet> {
         self.rules.get(rule).into_iter().flat_map(HashMap::keys).cloned().collect()
+    }
+
+    /// The result labels of a rule's tracked alerts that have fired, and the milliseconds in which they were open.
+    pub(crate) fn fired(&self, rule: &str) -> Vec<(LabelSet, Range<i64>)> {
+        let all = self.rules.get(rule).into_iter().flatten();
+        all.filter_map(|(labels, Instance { alert, .. })| {
+            let end_ms = alert.resolved.map_or(i64::MAX, |(at, _)| at.as_millis());
+            Some((labels.clone(), alert.fired?.as_millis()..end_ms))
+        })
+        .collect()
     }
 
     /// Gives an alert other result labels, unless an active alert has them.

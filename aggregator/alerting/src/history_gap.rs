@@ -13,7 +13,7 @@
 //! A rule is *monotonic* if more data cannot remove a result, see [`analysis`]. Log rules follow [`log_takeover`] in
 //! the run that took over.
 
-mod analysis;
+pub(crate) mod analysis;
 pub(crate) mod log_takeover;
 
 pub(crate) use analysis::operands;

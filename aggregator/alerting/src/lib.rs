@@ -27,6 +27,7 @@ pub mod handle;
 pub mod health_series;
 mod history_gap;
 mod late_lines;
+mod log_catch_up;
 pub mod log_eval;
 pub mod node_labels;
 mod on_behalf;

@@ -3,10 +3,11 @@
 use crate::eval::{EvalResult, Inputs};
 use crate::health_series::DataSource;
 use crate::history_gap::log_takeover::LogTakeover;
+use crate::log_catch_up::{AGE_MS_MAX, LogCatchUp};
 use crate::node_labels;
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::time::WallTime;
-use quorate_logs::{LogSource, MemorySource};
+use quorate_logs::{Batch, LogSource, MemorySource};
 use quorate_promql::{Budget, Error, LabelSet};
 use quorate_rules::{LogRecover, LogRule};
 use std::collections::{HashMap, HashSet};
@@ -18,12 +19,12 @@ pub const OFFSET_MS_MIN: u32 = 3_000;
 
 /// Access to stored logs. The default has none.
 #[derive(Clone)]
-pub struct Logs(Arc<dyn Fn() -> Box<dyn LogSource> + Send + Sync>, Option<Arc<LogTakeover>>);
+pub struct Logs(Arc<dyn Fn() -> Box<dyn LogSource> + Send + Sync>, Option<Arc<LogTakeover>>, Arc<LogCatchUp>);
 
 impl Logs {
     /// Reads from the snapshots that `snapshot` returns.
     pub fn new<S: LogSource + 'static>(snapshot: impl Fn() -> S + Send + Sync + 'static) -> Logs {
-        Logs(Arc::new(move || Box::new(snapshot())), None)
+        Logs(Arc::new(move || Box::new(snapshot())), None, Arc::default())
     }
 
     /// For a leader that has taken over. No rules were evaluated during `outage`, `is_awaiting_resends` says whether
@@ -35,7 +36,34 @@ impl Logs {
         is_awaiting_resends: impl Fn() -> bool + Send + Sync + 'static,
         has_remote: bool,
     ) -> Logs {
-        Logs(self.0, Some(Arc::new(LogTakeover::new(outage, Box::new(is_awaiting_resends), has_remote))))
+        Logs(
+            self.0,
+            Some(Arc::new(LogTakeover::new(outage, Box::new(is_awaiting_resends), has_remote))),
+            self.2,
+        )
+    }
+
+    /// Lets rules make up the evaluations of `outage`, which ended with this run's start. May block.
+    pub fn resume(&self, outage: Range<WallTime>) {
+        let recent = outage.start.0.saturating_sub(AGE_MS_MAX * 1_000_000)..outage.end.0;
+        // After a takeover, agents resend lines that the former leader has evaluated.
+        let streams = match self.takeover() {
+            Some(_) => Vec::new(),
+            None => self.snapshot().streams(&|_| true, recent).unwrap_or_default(),
+        };
+        self.2.resume(
+            outage.start.as_millis()..outage.end.as_millis(),
+            streams.into_iter().map(|it| it.labels),
+        );
+    }
+
+    /// Reports lines that were just stored, so that rules evaluate the late ones.
+    pub fn note_arrival(&self, batch: &Batch, now: WallTime) {
+        self.2.arrived(batch, now.as_millis());
+    }
+
+    pub(crate) fn catch_up(&self) -> &LogCatchUp {
+        &self.2
     }
 
     pub(crate) fn takeover(&self) -> Option<&LogTakeover> {

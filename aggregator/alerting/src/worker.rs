@@ -8,6 +8,7 @@
 //!              └─ job ─► stored logs ────┘
 //! ```
 
+mod log_rule;
 mod pool;
 
 pub use pool::Workers;
@@ -20,8 +21,7 @@ use crate::eval::{
 use crate::fast_path::{FastPath, Prefetched};
 use crate::health_series::DataSource;
 use crate::history_gap::{HistoryGap, Incomplete};
-use crate::late_lines;
-use crate::log_eval::{self, Logs};
+use crate::log_eval::Logs;
 use crate::node_labels;
 use crate::query_cache::QueryCache;
 use crate::render::{Expander, External};
@@ -29,7 +29,7 @@ use quorate_common::clock::Clock;
 use quorate_common::model::time::WallTime;
 use quorate_common::shutdown::Shutdown;
 use quorate_promql::labels::NAME;
-use quorate_promql::{Budget, Error, LabelSet, Limits, Overrun, Stop};
+use quorate_promql::{Budget, Error, LabelSet, Limits, Stop};
 use quorate_rules::{Kind, LogRule, Rule};
 use quorate_tsdb::Select;
 use std::collections::HashMap;
@@ -183,7 +183,7 @@ fn run(
                     node_labels::use_keys(&mut evaluation, &context.world.snapshot);
                     find(rule, NamedResult { evaluation, names: None }, context, options, &stop)
                 }
-                (None, Some(logql)) => evaluate_logs(
+                (None, Some(logql)) => log_rule::evaluate(
                     LogJob { rule, logql, known, offset_ms: job.offset_ms },
                     context,
                     logs,
@@ -292,31 +292,6 @@ pub(crate) struct LogJob<'a> {
     pub known: &'a [LabelSet],
     /// The query offset.
     pub offset_ms: u32,
-}
-
-fn evaluate_logs(
-    job @ LogJob { rule, logql, known, .. }: LogJob<'_>,
-    context: EvalContext<'_>,
-    logs: &Logs,
-    options: EvalOptions<'_>,
-    stop: &dyn Fn() -> Option<Stop>,
-) -> Result<RuleOutput, Error> {
-    let (nodes, mut budget) = (&*context.world.snapshot, Budget::new(LIMITS, stop));
-    let result = match logs.takeover() {
-        Some(takeover) => takeover.evaluate(&job, (logs, nodes), context.at_ms, &mut budget),
-        None => log_eval::evaluate((logql, known), (&*logs.snapshot(), nodes), context.at_ms, &mut budget),
-    };
-    let mut result = match result {
-        Err(Error::Overrun(Overrun::Stop(Stop::Deadline))) => Error::data(format!(
-            "the log query took more than {DEADLINE:?}: select fewer streams, shorten the range or add a line filter"
-        )),
-        result => result,
-    }?;
-    if matches!(rule.kind, Kind::Alert(_)) {
-        node_labels::use_keys(&mut result, nodes);
-        late_lines::mark(&mut result, job, context, logs, &mut budget);
-    }
-    find(rule, NamedResult { evaluation: result, names: Some(&[]) }, context, options, stop)
 }
 
 /// An evaluation result and its metric names. The fast path has none.

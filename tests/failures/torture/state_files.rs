@@ -92,7 +92,7 @@ const TABLE: &[(&str, [Outcome; 4])] = &[
     ("agents/n1/enrolment", [Runs, Keeps, Keeps, Runs]),
     ("agents/n1/epoch", [Keeps, Runs, Keeps, Runs]),
     ("agents/n1/crash-loops*", [Runs; 4]),
-    ("agents/n1/spool/*", [Runs; 4]),
+    ("agents/n1/spool*", [Runs; 4]),
     ("agents/n1/logs/checkpoint.json", [Keeps; 4]),
     ("agents/n1/logs.used", [Runs; 4]),
     ("agents/n1/logs/*.qj1", [Runs; 4]),

@@ -172,3 +172,31 @@ async fn a_dead_node_keeps_its_error_lines(api: &Api, sink: &Sink, lines: &Value
         assert_eq!((&*snapshot.snapshot_type, &*snapshot.error_lines[1].line), ("last_known", LINES[2]));
     }
 }
+
+#[tokio::test]
+async fn a_line_that_arrives_after_its_range_pages_as_late() {
+    let (sink, dir) = (Sink::web(None, always(Turn::status(200))).await, tempfile::tempdir().unwrap());
+    let rules = "groups: [{name: g, rules: [{alert: Fatal, for: 2s, \
+                 expr: 'sum(count_over_time({job=\"app\"} [8s])) > 0'}]}]";
+    atomic_file::create(&dir.path().join("loki.yml"), rules.as_bytes(), 0o600).unwrap();
+    let config = format!(
+        "[rules]\nlog_files = [\"{}/*.yml\"]\ninterval = \"250ms\"\npresets = [\"cluster\"]\n\
+         [notify.egress]\nallow = [\"127.0.0.0/8\"]\n[notify.receiver.team.webhook]\nurl = \"http://{}/\"\n\
+         [[notify.route]]\nname = \"all\"\nreceivers = [\"team\"]\n",
+        dir.path().display(),
+        sink.address
+    );
+    // The restart stores the time from which the outage counts.
+    let cluster = Cluster::configured(programs!(), &[], Some(&config)).await.restart_aggregator().await;
+    let token = cluster.http_token("tool", v1::Role::Operator).await.token;
+    let written = crate::logs::client::now_ns().to_string();
+    cluster.aggregator.kill();
+    // The outage outlasts the range and the query offset.
+    tokio::time::sleep(std::time::Duration::from_secs(12)).await;
+    let api = Api { cluster: cluster.revive_aggregator().await, token };
+    let streams = json!({"streams": [{"stream": {"job": "app"}, "values": [[written, "FATAL"]]}]});
+    assert_eq!(api.post("/loki/api/v1/push", streams).await.0, 204);
+    let alert = notified(&sink, "Fatal", "firing").await;
+    assert!(alert["annotations"]["detected_late"].is_string(), "{alert}");
+    notified(&sink, "Fatal", "resolved").await;
+}

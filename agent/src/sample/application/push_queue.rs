@@ -24,6 +24,10 @@ enum Step {
 }
 
 impl PushQueue {
+    pub(super) fn is_empty(&self) -> bool {
+        self.newest.is_empty() && self.sequences.is_empty()
+    }
+
     pub(super) fn push(&mut self, mut samples: Samples) {
         if !self.sequences.is_empty() {
             samples.retain(|spec, value| {

@@ -75,6 +75,7 @@ impl Engine {
         }
         let rules = &self.rules;
         self.active.retain(&|id| rules.has(id), now);
+        self.logs.catch_up().load(&rules.on_history, &self.active, now.at.as_millis());
         self.health_evaluated_ms = None;
         self.due.clear();
         self.prompt.clear();
@@ -90,6 +91,9 @@ impl Engine {
         self.due.extend(self.rules.schedule.due(now.at.as_millis()));
         if is_whole {
             self.active.pass(now);
+            if let Some(world) = &self.world {
+                self.logs.catch_up().observe(&world.snapshot, now.at.as_millis());
+            }
             let prompt = self.rules.groups.iter().enumerate().filter(|(_, group)| group.has_plain);
             self.prompt.extend(prompt.map(|(at, _)| at));
         }

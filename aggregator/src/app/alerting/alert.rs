@@ -21,7 +21,9 @@ use quorate_promql::LabelSet;
 use quorate_promql::labels::NAME;
 use quorate_rules::RuleSet;
 use quorate_tsdb::Select;
+use std::ops::Range;
 use std::sync::Arc;
+use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{mpsc, watch};
 
 /// Capacity of the queue of audit entries. Entries beyond it are logged and dropped.
@@ -64,6 +66,31 @@ pub(crate) struct Sources {
 pub(crate) fn logs(store: &Arc<LogStore>) -> Logs {
     let store = store.clone();
     Logs::new(move || store.snapshot())
+}
+
+/// Tells log rules of the `outage` before this run, and of every stored batch until shutdown.
+pub(crate) async fn follow_logs(
+    logs: &Logs,
+    store: &LogStore,
+    outage: Range<WallTime>,
+    clock: Arc<dyn Clock>,
+    shutdown: &Shutdown,
+) {
+    let (logs, resumed, stop) = (logs.clone(), logs.clone(), shutdown.clone());
+    tokio::task::spawn_blocking(move || resumed.resume(outage)).await.ok();
+    let mut batches = store.subscribe().1;
+    shutdown.spawn("late log lines", async move {
+        loop {
+            let received = tokio::select! { batch = batches.recv() => batch, () = stop.asked() => return };
+            match received {
+                Ok(batch) => logs.note_arrival(&batch, clock.now().wall),
+                Err(RecvError::Lagged(skipped)) => {
+                    tracing::warn!(class = "failure", skipped, "log batches were not checked for late lines");
+                }
+                Err(RecvError::Closed) => return,
+            }
+        }
+    });
 }
 
 /// The alert engine, not yet started.

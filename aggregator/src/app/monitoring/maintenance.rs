@@ -1,5 +1,7 @@
 //! Periodic registry tasks: ends expired maintenance and trims the audit log.
 
+mod deadlines;
+
 use quorate_causes::{CAUSES_AGE_MAX, trim_causes, trim_events};
 use quorate_common::clock::Clock;
 use quorate_common::error::chain;
@@ -19,12 +21,16 @@ const TRIM_EVERY: Duration = Duration::from_secs(3600);
 /// Runs the tasks until shutdown.
 pub(crate) async fn run(registry: Registry, clock: Arc<dyn Clock>, own: Arc<dyn Clock>, shutdown: Shutdown) {
     shutdown.spawn("maintenance expiry", expire(registry.clone(), clock.clone(), shutdown.clone()));
+    let mut deadlines = deadlines::Deadlines::default();
     let mut second = tokio::time::interval(EVERY);
     let mut hour = tokio::time::interval(TRIM_EVERY);
     loop {
         tokio::select! {
             () = shutdown.asked() => return,
-            _ = second.tick() => log_failure("end maintenance", registry.end_maintenance(clock.now().wall).await),
+            _ = second.tick() => {
+                log_failure("end maintenance", registry.end_maintenance(clock.now().wall).await);
+                log_failure("end maintenance", deadlines.enforce(&registry, &*clock, &*own).await);
+            }
             _ = hour.tick() => {
                 let trimmed = registry.trim_audit(AuditRetention::default(), clock.now().wall).await;
                 log_failure("trim the audit log", trimmed.map(drop));

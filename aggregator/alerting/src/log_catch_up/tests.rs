@@ -1,0 +1,108 @@
+//! A rule that is evaluated every five seconds, in a run that follows one that ended at second 1000.
+
+use super::*;
+use crate::log_eval::{self, Logs};
+use crate::test_util::snapshot;
+use quorate_logs::{Entry, Level, MemorySource};
+use quorate_promql::{Budget, Limits};
+
+const COUNT: &str = "sum by (node) (count_over_time({job=`app`} |= `FATAL` [1m])) > 0";
+
+struct Run {
+    logs: Logs,
+    batches: Arc<Mutex<Vec<Batch>>>,
+    rule: Arc<Rule>,
+    is_firing: bool,
+}
+
+impl Run {
+    fn new(expr: &str, pending: &str) -> Run {
+        let json = format!(r#"{{"name": "r", "language": "logql", "expr": "{expr}", "for": "{pending}"}}"#);
+        let rule = quorate_rules::called(&json, &Default::default()).unwrap().remove(0).rules.remove(0);
+        let batches = Arc::new(Mutex::new(Vec::<Batch>::new()));
+        let stored = batches.clone();
+        let logs = Logs::new(move || MemorySource(lock(&stored).clone()));
+        logs.catch_up().resume(1_000_000..1_000_000, std::iter::once(stream("known")));
+        logs.catch_up().load(&[(rule.clone(), 5_000)], &ActiveAlerts::default(), 1_000_000);
+        Run { logs, batches, rule, is_firing: false }
+    }
+
+    fn store(&self, file: &str, line: &str, written: i64, arrived: i64) {
+        let mut batch = Batch::default();
+        let number = batch.stream(&stream(file));
+        batch.push(number, Entry::new(written * 1_000_000_000, Level::Info, line));
+        self.logs.catch_up().arrived(&batch, arrived * 1_000);
+        lock(&self.batches).push(batch);
+    }
+
+    /// A letter for each time that a result appears: `L` if it is late, and otherwise `T`.
+    fn pages(&mut self, seconds: Range<i64>, nodes: &str) -> String {
+        let (nodes, mut pages) = (snapshot(1, nodes, None), String::new());
+        for at_ms in seconds.step_by(5).map(|second| second * 1_000) {
+            self.logs.catch_up().observe(&nodes, at_ms);
+            let mut budget = Budget::new(Limits::default(), &|| None);
+            let condition = &self.rule.logql.as_ref().unwrap().condition;
+            let rows = condition.instant(&*self.logs.snapshot(), at_ms, &mut budget).unwrap();
+            let mut result = log_eval::result(rows, None);
+            let context = ReplayContext { logs: &self.logs, nodes: &nodes, at_ms, offset_ms: 0, limit: 0 };
+            let replay = self.logs.catch_up().replay(&self.rule);
+            let notes = replay.map(|it| it.extend(&mut result, &context, &mut budget)).unwrap_or_default();
+            if !std::mem::replace(&mut self.is_firing, !result.rows.is_empty()) && self.is_firing {
+                pages.push(if notes.is_empty() { 'T' } else { 'L' });
+            }
+        }
+        pages
+    }
+}
+
+fn stream(file: &str) -> Labels {
+    Labels::new([("filename", file), ("job", "app"), ("node", "a")]).unwrap()
+}
+
+#[test]
+fn late_lines_page_once_unless_they_are_the_history_of_a_new_file() {
+    for (file, nodes, written, pending, expected) in [
+        ("known", "a up", 1310, "0s", "L"),
+        ("known", "a up", 1480, "0s", "T"),
+        ("new", "a up", 1310, "0s", ""),
+        ("new", "a down", 1310, "0s", "L"),
+        ("new", "a down", 1200, "0s", ""),
+        ("known", "a up", 1310, "30s", "L"),
+        ("known", "a up", 1310, "2m", ""),
+    ] {
+        let mut run = Run::new(COUNT, pending);
+        assert_eq!(run.pages(1000..1300, "a up"), "");
+        assert_eq!(run.pages(1300..1500, nodes), "");
+        run.store(file, "FATAL", written, 1500);
+        assert_eq!(run.pages(1500..1700, "a up"), expected, "{file}, {nodes}, {written}, {pending}");
+        assert!(!run.is_firing);
+        run.store(file, "fine", written - 20, 1700);
+        assert_eq!(run.pages(1700..1800, "a up"), "", "{file}, {nodes}, {written}, {pending}");
+    }
+}
+
+#[test]
+fn skipped_evaluations_are_made_up_after_a_restart_and_a_pause() {
+    let mut run = Run::new(COUNT, "0s");
+    run.store("known", "FATAL", 999, 1000);
+    assert_eq!(run.pages(1100..1300, "a up"), "L");
+    run.store("known", "FATAL", 9000, 9000);
+    assert_eq!(run.pages(10_000..10_200, "a up"), "L");
+}
+
+#[test]
+fn a_line_that_paged_before_a_pause_does_not_page_after_it() {
+    let mut run = Run::new(COUNT, "0s");
+    run.store("known", "FATAL", 1001, 1001);
+    assert_eq!(run.pages(1000..1020, "a up"), "T");
+    run.is_firing = false;
+    assert_eq!(run.pages(1200..1300, "a up"), "");
+}
+
+#[test]
+fn absence_is_not_replayed() {
+    let mut run = Run::new("absent_over_time({job=`app`} [1m])", "0s");
+    run.store("known", "fine", 999, 1000);
+    run.store("known", "fine", 1290, 1300);
+    assert_eq!(run.pages(1300..1330, "a up"), "");
+}

@@ -1,0 +1,47 @@
+//! Evaluates and renders one log rule, with the results that it had missed.
+
+use super::{DEADLINE, EvalOptions, LIMITS, LogJob, NamedResult, RuleOutput, find};
+use crate::eval::EvalContext;
+use crate::log_catch_up::{self, ReplayContext};
+use crate::log_eval::{self, Logs};
+use crate::{late_lines, node_labels};
+use quorate_promql::{Budget, Error, Overrun, Stop};
+use quorate_rules::Kind;
+
+pub(super) fn evaluate(
+    job @ LogJob { rule, logql, known, offset_ms }: LogJob<'_>,
+    context: EvalContext<'_>,
+    logs: &Logs,
+    options: EvalOptions<'_>,
+    stop: &dyn Fn() -> Option<Stop>,
+) -> Result<RuleOutput, Error> {
+    let (nodes, mut budget) = (&*context.world.snapshot, Budget::new(LIMITS, stop));
+    let result = match logs.takeover() {
+        Some(takeover) => takeover.evaluate(&job, (logs, nodes), context.at_ms, &mut budget),
+        None => log_eval::evaluate((logql, known), (&*logs.snapshot(), nodes), context.at_ms, &mut budget),
+    };
+    let mut result = match result {
+        Err(Error::Overrun(Overrun::Stop(Stop::Deadline))) => Error::data(format!(
+            "the log query took more than {DEADLINE:?}: select fewer streams, shorten the range or add a line filter"
+        )),
+        result => result,
+    }?;
+    if matches!(rule.kind, Kind::Alert(_)) {
+        node_labels::use_keys(&mut result, nodes);
+        late_lines::mark(&mut result, job, context, logs, &mut budget);
+    }
+    let notes = logs.catch_up().replay(rule).map(|replay| {
+        let context = ReplayContext { logs, nodes, at_ms: context.at_ms, offset_ms, limit: options.limit };
+        replay.extend(&mut result, &context, &mut Budget::new(LIMITS, stop))
+    });
+    let mut output =
+        find(rule, NamedResult { evaluation: result, names: Some(&[]) }, context, options, stop)?;
+    for (labels, note) in notes.into_iter().flatten() {
+        if let RuleOutput::Alerts(drafts, _) = &mut output
+            && let Some(draft) = drafts.get_mut(&labels)
+        {
+            log_catch_up::mark(draft, note);
+        }
+    }
+    Ok(output)
+}
