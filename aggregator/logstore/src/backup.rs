@@ -37,12 +37,12 @@ impl BackupFile {
 
 pub(crate) fn files(shared: &Shared) -> io::Result<Vec<BackupFile>> {
     let _files = shared.lock_files();
-    let (blocks, wal) = {
+    let (blocks, wal, resets) = {
         let state = shared.state();
         if let Some(failure) = &state.open_failure {
             return Err(io::Error::other(failure.clone()));
         }
-        (state.blocks.clone(), state.wal.clone())
+        (state.blocks.clone(), state.wal.clone(), state.resets.clone())
     };
     let open = |path: &Path, bytes: Option<u64>| {
         let file = shared.disk.open(path)?;
@@ -62,5 +62,10 @@ pub(crate) fn files(shared: &Shared) -> io::Result<Vec<BackupFile>> {
         };
         Ok(BackupFile { name, bytes: block.bytes, source })
     });
-    checkpoint.into_iter().chain(wal).chain(blocks).collect()
+    // A deleted one must not cost the backup its lines.
+    let resets = resets
+        .iter()
+        .map(|reset| open(&shared.directory.join(reset.file_name()), None))
+        .filter(Result::is_ok);
+    checkpoint.into_iter().chain(resets).chain(wal).chain(blocks).collect()
 }

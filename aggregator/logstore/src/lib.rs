@@ -14,6 +14,7 @@ mod admission;
 mod backup;
 mod block;
 mod checkpoint;
+mod clock_reset;
 mod config;
 mod cursor;
 mod delivery;
@@ -37,6 +38,7 @@ mod wal;
 mod writer;
 
 pub use backup::BackupFile;
+pub use clock_reset::record_clock_reset;
 pub use config::Config;
 pub use cursor::Cursor;
 pub use layout::file_time_range;

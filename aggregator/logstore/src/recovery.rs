@@ -3,6 +3,7 @@
 use crate::admission::{is_exempt, with_node};
 use crate::block::Block;
 use crate::checkpoint::Checkpoint;
+use crate::clock_reset::ClockReset;
 use crate::cursor::Cursor;
 use crate::delivery::BatchId;
 use crate::gaps::{GapCoalescer, Loss};
@@ -30,6 +31,7 @@ const EVICTED_AHEAD_NS_MAX: i64 = 3_600_000_000_000;
 /// Returns the writer and the sealer, or a message that names the file that cannot be used.
 pub(crate) fn recover(shared: &Arc<Shared>) -> Result<(Writer, Sealer), String> {
     let (mut blocks, mut journals, mut checkpoint) = (Vec::new(), BTreeMap::new(), Checkpoint::default());
+    let mut resets = Vec::<ClockReset>::new();
     for name in list(shared).map_err(|error| failed("open", &shared.directory, &error))? {
         let path = shared.directory.join(&name);
         match classify(&name) {
@@ -43,13 +45,19 @@ pub(crate) fn recover(shared: &Arc<Shared>) -> Result<(Writer, Sealer), String> 
                     path.display()
                 ));
             }
-            FileKind::Unrelated => {}
+            FileKind::Unrelated => resets.extend(ClockReset::parse(&name)),
         }
     }
     let sealed = blocks.iter().map(|block| block.name.number).max().unwrap_or_default();
+    let reset = resets.iter().map(|reset| reset.number).max().unwrap_or_default();
+    let last_before_reset = journals.keys().copied().rfind(|number| (sealed + 1..reset).contains(number));
+    let oldest = blocks.iter().map(|block| block.name.number).chain(journals.keys().copied()).min();
+    for unused in resets.extract_if(.., |reset| oldest.is_none_or(|oldest| oldest > reset.number)) {
+        shared.disk.remove(&shared.directory.join(unused.file_name())).ok();
+    }
     let writer = Writer {
         shared: shared.clone(),
-        wal: Wal::after(journals.keys().copied().fold(sealed, u64::max)),
+        wal: Wal::after(journals.keys().copied().fold(sealed.max(reset), u64::max)),
         head: Head::after(sealed),
         deliveries: checkpoint.deliveries.clone(),
         streams: ActiveStreams::default(),
@@ -68,6 +76,9 @@ pub(crate) fn recover(shared: &Arc<Shared>) -> Result<(Writer, Sealer), String> 
         // A file that is in a block only waits for its deletion.
         let bytes = if number > sealed { replay.file(&path, salt)? } else { 0 };
         wal.insert(number, WalFile { path, bytes });
+        if Some(number) == last_before_reset {
+            replay.writer.freeze_as(reset);
+        }
     }
     let writer = replay.finish();
     // If it cannot be read, the export reports that.
@@ -77,6 +88,7 @@ pub(crate) fn recover(shared: &Arc<Shared>) -> Result<(Writer, Sealer), String> 
         state.blocks = Arc::new(blocks.into_iter().map(Arc::new).collect());
         state.head.clone_from(&writer.head.segments);
         state.wal = wal;
+        state.resets = resets;
         state.evicted_ns = Some(checkpoint.evicted_ns).filter(|at_ns| *at_ns > i64::MIN);
         state.open_failure = None;
     });

@@ -2,6 +2,7 @@
 
 use crate::admission::Limits;
 use crate::block::Block;
+use crate::clock_reset::ClockReset;
 use crate::config::Config;
 use crate::cursor::Cursor;
 use crate::delivery::Deliveries;
@@ -82,6 +83,7 @@ pub(crate) struct State {
     pub frozen: Option<Arc<FrozenHead>>,
     pub head: Vec<Arc<Segment>>,
     pub unstored: Unstored,
+    pub resets: Vec<ClockReset>,
     pub wal: BTreeMap<u64, WalFile>,
     /// The newest line that was deleted for lack of space.
     pub evicted_ns: Option<i64>,

@@ -10,8 +10,9 @@ pub use follow::{Follower, Page};
 pub use remote::{RemoteLogs, RemotePage};
 
 use crate::block::{Block, BlockFile, Run};
+use crate::clock_reset::ClockReset;
 use crate::head::Segment;
-use crate::shared::{Shared, State};
+use crate::shared::{FrozenHead, Shared, State};
 use quorate_common::model::label::Labels;
 use quorate_common::model::time::WallTime;
 use quorate_logs::{
@@ -31,6 +32,9 @@ pub struct Snapshot {
     shared: Arc<Shared>,
     blocks: Arc<Vec<Arc<Block>>>,
     segments: Vec<Arc<Segment>>,
+    frozen: Option<Arc<FrozenHead>>,
+    /// The resets whose future lines scans leave out.
+    resets: Vec<ClockReset>,
     /// Older lines have expired, even if their block still exists.
     cutoff_ns: i64,
     evicted_ns: Option<i64>,
@@ -40,6 +44,30 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
+    /// Makes scans leave out the lines that a reset of the clock left in the future.
+    #[must_use]
+    pub fn without_misdated(mut self) -> Snapshot {
+        self.resets.clone_from(&self.shared.state().resets);
+        self
+    }
+
+    /// Limits a scan to the times that are visible in a block.
+    fn visible<'a>(&self, scan: &Scan<'a>, block: u64) -> Scan<'a> {
+        let later = self.resets.iter().filter(|reset| block <= reset.number);
+        let end = later.map(|reset| reset.at_ns.saturating_add(1)).fold(scan.range.end, i64::min);
+        Scan { range: scan.range.start..end, ..scan.clone() }
+    }
+
+    /// The number of the block that a segment is being sealed into; otherwise one above all blocks.
+    fn block_of(&self, segment: &Segment) -> u64 {
+        match &self.frozen {
+            Some(frozen) if frozen.segments.iter().any(|own| Arc::ptr_eq(&own.batch, &segment.batch)) => {
+                frozen.number
+            }
+            _ => u64::MAX,
+        }
+    }
+
     /// Takes a snapshot, and calls `meanwhile` before anything else is committed.
     pub(crate) fn take<T>(shared: &Arc<Shared>, meanwhile: impl FnOnce(&State) -> T) -> (Snapshot, T) {
         let cutoff_ns = shared.limits().cutoff_ns;
@@ -49,6 +77,8 @@ impl Snapshot {
             shared: shared.clone(),
             blocks: state.blocks.clone(),
             segments: frozen.chain(&state.head).cloned().collect(),
+            frozen: state.frozen.clone(),
+            resets: Vec::new(),
             cutoff_ns,
             evicted_ns: state.evicted_ns,
             failure: state.open_failure.clone(),

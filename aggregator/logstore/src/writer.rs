@@ -290,9 +290,15 @@ impl Writer {
 
     /// Hands the head to the sealer, which must be idle.
     pub(crate) fn freeze(&mut self) {
+        let number = self.wal.rotate();
+        self.freeze_as(number);
+    }
+
+    /// Like [`Writer::freeze`], for a head that has exactly the unsealed WAL files below `number`.
+    pub(crate) fn freeze_as(&mut self, number: u64) {
         // The WAL files that hold these losses are about to be deleted.
         self.flush_gaps(i64::MAX);
-        let number = self.wal.rotate();
+        self.wal.unsealed_bytes = 0;
         let segments = std::mem::replace(&mut self.head, Head::after(number)).segments;
         let frozen = Arc::new(FrozenHead { number, segments, deliveries: self.deliveries.clone() });
         self.shared.update(|state| {

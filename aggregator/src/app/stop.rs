@@ -61,16 +61,17 @@ impl Stop<'_> {
         export::drain(self.export.as_ref()).await;
         let late =
             |step: &str, limit: Duration| Failure::Failed(format!("{step} took over {} s", limit.as_secs()));
-        let outcome = if finished && timeout(RESET_DEADLINE, self.history.close()).await.is_ok() {
+        let is_stopped = finished && timeout(RESET_DEADLINE, self.history.close()).await.is_ok();
+        let outcome = if is_stopped {
             let applied = timeout(RESET_DEADLINE, reset.apply()).await;
             applied.unwrap_or_else(|_| Err(late("the reset", RESET_DEADLINE)))
         } else {
             Err(late("stopping", RESET_DEADLINE))
         };
-        let is_reset = outcome.is_ok();
+        // A reset that failed may have committed, so only a host that hangs hands over.
         let lease = async {
             match self.leader {
-                Some(leader) if is_reset => leader.keep_for_restart().await,
+                Some(leader) if is_stopped => leader.keep_for_restart().await,
                 Some(leader) => leader.release().await,
                 None => {}
             }

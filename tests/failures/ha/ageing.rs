@@ -8,6 +8,7 @@ use quorate_tests::connection::Connection;
 use quorate_tests::pair::{Peer, until_leading};
 use quorate_tests::process::Process;
 use quorate_tests::remote_write::{compress, encode_labels, put_series};
+use quorate_tests::scraping::PrometheusApi;
 use quorate_tests::sink::{Received, Sink, Turn, always};
 use quorate_tests::wait::{WAIT_MAX, eventually, until, until_some};
 use quorate_tests::{clock, programs};
@@ -49,6 +50,10 @@ async fn healed_leader_keeps_the_lease_from_a_standby_with_a_wrong_clock() {
     let jumps = "quorate_shard_default.clock_jumps";
     until("the jump", async || server.sql(&format!("SELECT count(*) FROM {jumps}")) != "0").await;
     server.sql(&format!("UPDATE {jumps} SET from_ms = from_ms - 10800000, to_ms = to_ms - 10800000"));
+    // A wrong time that the true time has already passed.
+    let (table, passed_ns) =
+        ("quorate_shard_default.service_state", SystemClock.now().wall.0 - 1_800_000_000_000);
+    server.sql(&format!("INSERT INTO {table} VALUES ('passed', '{passed_ns}')"));
     let ready = cluster.dir().join("ready.json");
     std::fs::remove_file(&ready).unwrap();
     clock::set(&own, 0);
@@ -56,6 +61,10 @@ async fn healed_leader_keeps_the_lease_from_a_standby_with_a_wrong_clock() {
     let written = until_some("the restart", async || std::fs::read(&ready).ok()).await;
     let healed: Ports = serde_json::from_slice(&written).unwrap();
     assert!(!standby.log().contains("took the lease"), "{}", standby.log());
+    let moved_ns: i64 =
+        server.sql(&format!("SELECT value FROM {table} WHERE name = 'passed'")).parse().unwrap();
+    let moved_s = (passed_ns - moved_ns) / 1_000_000_000;
+    assert!(moved_s.abs_diff(7_200) < 60, "{moved_s}");
 
     let (mut request, labels) = (Vec::new(), encode_labels([("__name__", "queued_jobs")].into_iter()));
     put_series(&mut request, &labels, [(SystemClock.now().wall.as_millis(), 7.0)].into_iter());
@@ -104,4 +113,23 @@ async fn standby_without_the_root_key_takes_over_after_the_first_intermediate_ha
 
     let _late = stopped.start(&variables, "").await;
     assert_ne!(intermediate(&stopped.state()), first);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn leader_alerts_on_a_standby_whose_intermediate_was_not_renewed() {
+    let (server, dir) = (TestServer::start(), tempfile::tempdir().unwrap());
+    let (url, offset) = (server.url(), dir.path().join("clock"));
+    let variables = [
+        ("DATABASE_URL", &*url),
+        ("QUORATE_HA__LEASE", "30s"),
+        ("TEST_CLOCK_FILE", offset.to_str().unwrap()),
+    ];
+    let cluster = Cluster::configured(programs!(), &variables[..2], Some("rules.interval = '1s'\n")).await;
+    let peer = Peer::provision(&cluster, "b").await;
+    let _standby = peer.start(&variables, "").await;
+    // Only the standby ages, so it gets no renewal.
+    clock::set(&offset, 710 * DAY_S);
+    let alert = "ALERTS{alertname='StateDamaged',file='ca/intermediate.crt',standby=~'b at .*',expires!=''}";
+    PrometheusApi::of(&cluster).await.until(alert, &[1.0]).await;
 }

@@ -16,6 +16,7 @@ use quorate_common::model::time::WallTime;
 use quorate_logs::{Direction, Entry, Flow, Projection, Scan, ScanStats, Visitor};
 use std::cmp::Reverse;
 use std::io;
+use std::ops::Range;
 
 const WARNINGS_MAX: usize = 10;
 
@@ -104,7 +105,9 @@ impl Scanner<'_> {
         }
     }
 
-    fn segment(&mut self, Segment { batch, first_order, .. }: &Segment) {
+    fn segment(&mut self, segment: &Segment) {
+        let Segment { batch, first_order, .. } = segment;
+        let scan = self.snapshot.visible(self.scan, self.snapshot.block_of(segment));
         let selected: Vec<bool> = batch.streams().iter().map(self.scan.streams).collect();
         if !selected.contains(&true) {
             return;
@@ -114,14 +117,18 @@ impl Scanner<'_> {
         for ((stream, entry), order) in batch.entries().zip(*first_order..) {
             self.stats.bytes += entry.line.len() as u64;
             // A visitor's own filter costs less than testing each line for the needles.
-            if selected[stream] && is_wanted(self.scan, &entry) {
+            if selected[stream] && is_wanted(&scan, &entry) {
                 self.visitor.entry(&batch.streams()[stream], order, entry);
             }
         }
     }
 
     fn block(&mut self, block: &Block, number: usize) -> io::Result<Flow> {
-        let (file, scan) = (self.snapshot.open(block)?, self.scan);
+        let scan = &self.snapshot.visible(self.scan, block.name.number);
+        if scan.range.is_empty() {
+            return Ok(Flow::Read);
+        }
+        let file = self.snapshot.open(block)?;
         let index = file.index()?;
         let selected = self.selection.of(&index);
         let is_relevant = |run: &&Run| {
@@ -152,7 +159,7 @@ impl Scanner<'_> {
             self.claims.count_read();
             let of_runs: Vec<Option<&Labels>> =
                 chunk.runs.iter().map(|run| selected[run.stream].as_ref()).collect();
-            if self.groups(&file, &index, chunk, &of_runs).is_some() {
+            if self.groups(&file, &index, chunk, &of_runs, &scan.range).is_some() {
                 continue;
             }
             self.stats.bytes += chunk.text_bytes();
@@ -175,11 +182,12 @@ impl Scanner<'_> {
         index: &Index<'_>,
         chunk: &Chunk,
         of_runs: &[Option<&Labels>],
+        range: &Range<i64>,
     ) -> Option<()> {
         let projection = self.projection.as_ref()?;
         let fields = self.reader.fields(file, index, chunk, projection)?;
         let columns = self.reader.columns(file, index, chunk)?;
-        let groups = Groups::new(&columns, &chunk.runs, |run| of_runs[run].is_some(), &self.scan.range)?;
+        let groups = Groups::new(&columns, &chunk.runs, |run| of_runs[run].is_some(), range)?;
         let groups = groups.split(projection, &fields)?;
         groups.visit(&fields, |run, group| {
             of_runs[run].into_iter().for_each(|labels| self.visitor.group(labels, group))

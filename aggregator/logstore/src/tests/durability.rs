@@ -173,3 +173,30 @@ fn damage_inside_a_block_is_marked_without_a_query() {
         assert_eq!(store.files("block"), expected);
     }
 }
+
+#[test]
+fn rules_do_not_see_lines_that_a_clock_reset_left_in_the_future() {
+    for is_sealed in [false, true] {
+        let (mut store, later) = (Fixture::new(config()), START + 30 * SECOND);
+        store.push(&batch(&[("a", START, "past"), ("a", later, "misdated")]));
+        assert!(!is_sealed || store.seal());
+        crate::record_clock_reset(&store.disk, Path::new(DIRECTORY), WallTime(START)).unwrap();
+        store.restart();
+        store.push(&batch(&[("a", later, "new")]));
+        for seals in [false, true, true, false, false] {
+            assert_eq!(lines(&store.snapshot().without_misdated()), ["past", "new"]);
+            assert_eq!(store.lines(), ["past", "misdated", "new"]);
+            if seals {
+                assert!(store.seal());
+            } else {
+                store.restart();
+            }
+        }
+        assert!(
+            crate::backup::files(&store.shared).unwrap().iter().any(|file| file.name.starts_with("reset-"))
+        );
+        store.advance(10_000 * HOUR);
+        store.restart();
+        assert!(store.files("reset-").is_empty());
+    }
+}

@@ -65,7 +65,7 @@ pub(crate) struct Sources {
 /// The log store, as rules and evidence read it.
 pub(crate) fn logs(store: &Arc<LogStore>) -> Logs {
     let store = store.clone();
-    Logs::new(move || store.snapshot())
+    Logs::new(move || store.snapshot().without_misdated())
 }
 
 /// Tells log rules of the `outage` before this run, and of every stored batch until shutdown.

@@ -3,6 +3,7 @@
 //! Leaders and standbys both take part. The next renewal of the server certificate, or a promotion, installs it.
 
 use crate::app::storage::blocking;
+use quorate_common::atomic_file;
 use quorate_common::clock::Clock;
 use quorate_common::error::chain;
 use quorate_common::model::time::WallTime;
@@ -34,8 +35,13 @@ pub(super) async fn run(postgres: Postgres, paths: StatePaths, clock: Arc<dyn Cl
 /// Publishes this host's certificate, and adopts a later one.
 pub(super) async fn exchange(postgres: &Postgres, paths: &StatePaths, now: WallTime) {
     let file = Paths::below(&paths.authority).intermediate_certificate;
+    let read = move || {
+        // For adopting a renewal on a full disk.
+        atomic_file::reserve(&file).ok();
+        std::fs::read_to_string(file)
+    };
     // Loading the CA reports an unreadable file.
-    let Ok(Ok(own)) = blocking(move || std::fs::read_to_string(file)).await else { return };
+    let Ok(Ok(own)) = blocking(read).await else { return };
     let others = match timeout(ANSWER_WITHIN, publish(postgres, &own)).await {
         Ok(Ok(others)) => others,
         // The election reports an outage. After an upgrade, the table is missing until a leader has started.

@@ -2,10 +2,12 @@
 
 pub(crate) mod diagnosis;
 pub(crate) mod heal;
+mod pending;
 mod rewind;
 mod verdict;
 
 use super::OwnClock;
+use super::manifest::Manifest;
 use super::{blocking, database};
 use crate::app::ha::leader::Leader;
 use crate::app::{State, configure, runtime};
@@ -17,7 +19,7 @@ use quorate_common::config::Environment;
 use quorate_common::model::time::WallTime;
 use quorate_common::program::Failure;
 use quorate_common::service::Service;
-use quorate_common::telemetry;
+use quorate_common::{damaged, telemetry};
 use quorate_db::{Pool, Postgres, transfer};
 use quorate_identity::ca::Authority;
 use quorate_identity::ca::rotation::renew_server_if;
@@ -38,6 +40,10 @@ pub(crate) async fn resume(
     paths: &StatePaths,
     leader: Option<&Leader>,
 ) -> Result<(OwnClock, Option<WallTime>), Failure> {
+    if let Err(error) = finish_interrupted(paths, registry).await {
+        // Paging with a wrong clock is better than none.
+        tracing::error!(class = "failure", ?error, "failed to finish the reset of the clock");
+    }
     let last = registry.last_time().await.map_err(failed)?;
     let clock = SlewedClock::new(wall, last.unwrap_or_default());
     clock.skip(registry.clock_jumps().await.map_err(failed)?);
@@ -52,7 +58,10 @@ pub(crate) async fn resume(
         match set_aside(paths, WallTime(now.0.saturating_add(margin_ms * 1_000_000)), is_recent).await {
             Ok(0) => {}
             Ok(files) => tracing::warn!(class = "action", files, "moved files to history/future"),
-            Err(error) => tracing::error!(class = "failure", ?error, "failed to set future history aside"),
+            Err(error) => {
+                tracing::error!(class = "failure", ?error, "failed to set future history aside");
+                damaged::mark(&paths.history);
+            }
         }
     }
     Ok((Arc::new(clock), last))
@@ -80,6 +89,7 @@ fn reset_state(
             transfer::ensure_unused(postgres, Some(postgres.shard())).await.map_err(failed)?;
         }
         let state = State::open(config, postgres, Some(lock)).await?;
+        finish_interrupted(&state.paths, &state.registry).await?;
         match state.registry.last_time().await.map_err(failed)?.filter(|last| *last > now) {
             Some(last) => reset_stopped(&state, last, now, force).await?,
             None => tracing::info!(%now, "the aggregator's clock is not ahead of the system time"),
@@ -108,6 +118,15 @@ async fn reset_stopped(state: &State, last: WallTime, now: WallTime, force: bool
     Ok(())
 }
 
+/// Must precede all other writes, which would add future times to alerts that are already converted.
+async fn finish_interrupted(paths: &StatePaths, registry: &Registry) -> Result<(), Failure> {
+    let Some((last, now)) = pending::read(registry).await? else { return Ok(()) };
+    let alerts = Database::open(&paths.alerts).await.map_err(failed)?;
+    set_back(paths, registry, Some(alerts.write_pool()), last, now).await?;
+    tracing::info!(class = "success", %now, "finished an interrupted reset of the clock");
+    Ok(())
+}
+
 /// With PostgreSQL, `alerts` is `None`: the registry's connection sees the alerts too.
 async fn set_back(
     paths: &StatePaths,
@@ -120,7 +139,11 @@ async fn set_back(
     let explained = verdict::explain(&jumps, last, now).map(|(jump, _)| jump);
     let jump = explained.or_else(|| jumps.into_iter().find(|jump| jump.contains(&now))).unwrap_or(now..now);
     let mut rewind = Rewind::new(jump, last, now);
+    rewind.is_sharded = registry.auth_cache().borrow().placement().is_some();
     rewind.read_earlier_silences(registry.write_pool()).await.map_err(failed)?;
+    if alerts.is_some() {
+        pending::record(registry, last, now).await?;
+    }
     let files = set_aside(paths, rewind.history_end(), true).await?;
     if let Some(alerts) = alerts {
         rewind.alerts(alerts).await.map_err(failed)?;
@@ -135,12 +158,19 @@ async fn set_aside(paths: &StatePaths, after: WallTime, trims: bool) -> Result<u
     let history = paths.history.clone();
     let move_files = move || -> Result<usize, Failure> {
         let mut files = set_aside_future(&history, after).map_err(failed)?;
+        let Some(state_dir) = history.parent().filter(|_| trims || files > 0) else { return Ok(files) };
+        // Drops the entries of the moved files now, because `future` may be deleted before the next start.
+        let manifest = Manifest::load(state_dir);
         if trims {
-            files += trim_future(&history, after).map_err(failed)?;
+            let (lower, report) =
+                (|name: &str| manifest.lower(name, 0), |name: &str| manifest.report(name, &[name]));
+            files += trim_future(&history, after, &lower, &report).map_err(failed)?;
         }
-        if let Some(state_dir) = history.parent().filter(|_| files > 0) {
-            // Drops their entries now, because `future` may be deleted before the next start.
-            super::manifest::Manifest::load(state_dir);
+        let logs = state_dir.join(quorate_logstore::DIRECTORY);
+        // Unusable logs must not keep the clock wrong.
+        if let Err(error) = quorate_logstore::record_clock_reset(&manifest, &logs, after) {
+            tracing::error!(class = "failure", %error, "failed to hide future log lines from rules");
+            damaged::mark(&logs);
         }
         Ok(files)
     };
@@ -168,7 +198,12 @@ fn failed(error: impl std::error::Error + 'static) -> Failure {
 mod tests {
     use super::*;
     use quorate_common::atomic_file::{PRIVATE, replace};
+    use quorate_common::clock::SystemClock;
+    use quorate_common::disk::SystemDisk;
+    use quorate_common::journal::Journal;
+    use quorate_common::rng::SystemRng;
     use quorate_common::tls::{load_certificates, validity};
+    use quorate_db::{self as db, Location};
 
     #[test]
     fn replaces_server_certificate_from_the_future() {
@@ -183,5 +218,47 @@ mod tests {
         replace_future_certificate(&paths, day(1)).unwrap();
         let chain = load_certificates(&paths.server_chain).unwrap();
         assert!(validity(&chain[0]).unwrap().not_before <= day(1));
+    }
+
+    #[tokio::test]
+    async fn a_start_finishes_an_interrupted_reset_and_moves_alerts_once() {
+        let hour = |hour: i64| WallTime((480_000 + hour) * 3_600_000_000_000);
+        for is_converted in [false, true] {
+            let dir = tempfile::tempdir().unwrap();
+            let paths = StatePaths::below(dir.path());
+            let registry = Registry::open_at(&Location::new(None, &paths.registry), "q").await.unwrap();
+            let database = Database::open(&paths.alerts).await.unwrap();
+            let (own, alerts) = (registry.write_pool(), database.write_pool());
+            for (pool, sql, at) in [
+                (own, "INSERT INTO clock_jumps (from_ms, to_ms) VALUES ($1 - 7200000, $1)", 2),
+                (own, "INSERT INTO ran (id, at_ms) VALUES (1, $1)", 8),
+                (alerts, "INSERT INTO escalations VALUES ('a', $1, 1, '{}')", 7),
+            ] {
+                db::query(sql).bind(hour(at).as_millis()).execute(pool).await.unwrap();
+            }
+            pending::record(&registry, hour(8), hour(6)).await.unwrap();
+            let rewind = Rewind::new(hour(0)..hour(2), hour(8), hour(6));
+            if is_converted {
+                rewind.alerts(alerts).await.unwrap();
+            }
+            let (_, last) = resume(&registry, Arc::new(SystemClock), &paths, None).await.unwrap();
+            assert_eq!(last, Some(rewind.history_end()));
+            let stored = db::query_scalar::<i64>("SELECT at_ms FROM escalations").fetch_one(alerts);
+            assert_eq!(stored.await.unwrap(), hour(5).as_millis());
+            assert_eq!(pending::read(&registry).await.unwrap(), None);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_file_that_cannot_be_trimmed_raises_the_alert() {
+        let dir = tempfile::tempdir().unwrap();
+        let paths = StatePaths::below(dir.path());
+        std::fs::create_dir(&paths.history).unwrap();
+        let mut wal = Journal::begin(Arc::new(SystemDisk), &paths.history, "log-short-300", &mut SystemRng);
+        wal.push(u8::MAX, b"").unwrap();
+        wal.sync().unwrap();
+        assert_eq!(set_aside(&paths, WallTime(400_000_000_000), true).await.unwrap(), 1);
+        assert_eq!(damaged::list(dir.path()), [wal.path().file_name().unwrap().to_str().unwrap()]);
+        assert!(!wal.path().is_file());
     }
 }

@@ -133,7 +133,7 @@ impl Manifest {
     }
 
     /// Raises one alert for files of one store.
-    fn report(&self, subject: &str, names: &[&str]) {
+    pub(super) fn report(&self, subject: &str, names: &[&str]) {
         for name in names {
             let affects = describe(&[*name]);
             tracing::error!(class = "failure", file = *name, affects, "a data file is missing or incomplete");
@@ -149,7 +149,7 @@ impl Manifest {
     }
 
     /// Durably limits what an entry claims.
-    fn lower(&self, name: &str, bytes: u64) {
+    pub(super) fn lower(&self, name: &str, bytes: u64) {
         if self.get(name).is_some_and(|known| known > bytes) {
             if self.set(name, bytes).is_err() {
                 self.forget(name);

@@ -5,7 +5,7 @@
 use crate::block::chunk::{Chunk, ChunkError, TICK_NS};
 use crate::block::chunk_reader::{ChunkReader, present};
 use crate::block::chunk_writer::ChunkWriter;
-use crate::block::meta::{parse_chunks, parse_index};
+use crate::block::meta::{Key, parse_chunks, parse_index};
 use crate::block::scan::END;
 use crate::head::unframed::EncodedRuns;
 use crate::recovery::open::{StoreError, failed, log_span};
@@ -17,10 +17,15 @@ use quorate_common::disk::{Disk, SystemDisk};
 use quorate_common::journal::{Journal, Piece, parse_name, pieces};
 use quorate_common::model::time::WallTime;
 use quorate_common::rng::Rng;
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::path::Path;
 use std::sync::Arc;
 use std::{fs, io};
+
+const ASIDE: &str = "future";
+const STAGING: &str = "future/next";
+/// The new file is written in parts of about this size.
+const WRITE_BYTES: u64 = 128 << 10;
 
 /// The kinds and payloads that replace a record; `None` if it stays.
 type Replacement = Option<Vec<(u8, Vec<u8>)>>;
@@ -34,75 +39,150 @@ impl Rng for Salt {
     }
 }
 
-/// Rewrites the files of the windows that contain `now` without their later samples, and returns how many. The
-/// originals go to the subdirectory `future`. A file that fails is logged and stays. The store must be closed.
-pub fn trim_future(directory: &Path, now: WallTime) -> Result<usize, StoreError> {
+/// Rewrites the files of the windows that contain `now` without their later samples, and returns how many changed. The
+/// originals become `future/NAME.untrimmed`. The store must be closed.
+///
+/// `before_change` gets each data file that is about to shrink or move without a loss. `before_loss` gets each that
+/// cannot be rewritten, which then moves to `future` whole.
+pub fn trim_future(
+    directory: &Path,
+    now: WallTime,
+    before_change: &dyn Fn(&str),
+    before_loss: &dyn Fn(&str),
+) -> Result<usize, StoreError> {
     let names = match SystemDisk.list(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
         listed => listed.map_err(|error| failed("list", directory, error))?,
     };
-    let mut count = 0;
-    for name in names {
-        let span = parse_chunks(&name).and_then(|(contents, ..)| contents.span()).or_else(|| log_span(&name));
+    let (trim, mut count) = (Trim { directory, names: &names, now, before_change }, 0);
+    for name in &names {
+        let span = parse_chunks(name).and_then(|(contents, ..)| contents.span()).or_else(|| log_span(name));
         let Some(span) = span.filter(|span| (span.start()..span.end()).contains(&now)) else { continue };
-        match trim_file(directory, &name, span, now) {
-            Ok(is_trimmed) => count += usize::from(is_trimmed),
+        let trimmed = trim.file(name, span);
+        fs::remove_dir_all(directory.join(STAGING)).ok();
+        let changed = trimmed.or_else(|error| {
+            tracing::error!(class = "failure", file = ?name, %error, "failed to remove future samples");
+            before_loss(&name.to_string_lossy());
+            trim.move_with_index(name).map(|()| true)
+        });
+        match changed {
+            Ok(is_changed) => count += usize::from(is_changed),
             Err(error) => {
-                tracing::error!(class = "failure", file = ?name, %error, "failed to remove future samples")
+                tracing::error!(class = "failure", file = ?name, %error, "failed to move a file aside")
             }
         }
     }
     Ok(count)
 }
 
-fn trim_file(directory: &Path, name: &OsStr, span: Span, now: WallTime) -> io::Result<bool> {
-    let Some((stem, salt)) = parse_name(name) else { return Ok(false) };
-    let (content, is_block) = (fs::read(directory.join(name))?, parse_chunks(name).is_some());
-    let staging = directory.join("future/next");
-    let mut journal = Journal::begin(Arc::new(SystemDisk), &staging, stem, &mut Salt(salt));
-    let mut is_trimmed = false;
-    for piece in pieces(&content, salt) {
-        let (kind, payload) = match piece {
-            Piece::Record { kind, payload, .. } => (kind, payload),
-            Piece::Damage { at, bytes } if !is_block && at + bytes == content.len() => break,
-            // A rewrite would hide the loss.
-            Piece::Damage { at, .. } => return Err(io::Error::other(format!("corrupt at byte {at}"))),
-        };
-        let replacement = match (is_block, kind) {
-            (true, END) => None,
-            (true, _) => trim_chunk(kind, payload, now).map_err(io::Error::other)?,
-            (false, _) => trim_record(kind, payload, span, now).map_err(io::Error::other)?,
-        };
-        is_trimmed |= replacement.is_some();
-        for (kind, payload) in replacement.unwrap_or_else(|| vec![(kind, payload.to_vec())]) {
-            journal.push(kind, &payload).map_err(io::Error::other)?;
-        }
-    }
-    if is_trimmed {
-        atomic_file::create_directory(&directory.join("future"))?;
-        atomic_file::create_directory(&staging)?;
-        let installed = install(directory, name, journal);
-        fs::remove_dir_all(&staging).ok();
-        installed?;
-    }
-    Ok(is_trimmed)
+struct Trim<'a> {
+    directory: &'a Path,
+    /// The files at the start. Some may have moved since.
+    names: &'a [OsString],
+    now: WallTime,
+    before_change: &'a dyn Fn(&str),
 }
 
-/// A crash at any step leaves the old or the new file, and never the old index with the new block.
-fn install(directory: &Path, name: &OsStr, mut journal: Journal) -> io::Result<()> {
-    let (path, aside) = (directory.join(name), directory.join("future"));
-    // An interrupted attempt may have left a part.
-    atomic_file::replace(journal.path(), &[], atomic_file::PRIVATE)?;
-    journal.sync().map_err(io::Error::other)?;
-    fs::copy(&path, aside.join(name))?;
-    if let Some((contents, order, _)) = parse_chunks(name) {
-        for index in SystemDisk.list(directory)? {
-            if parse_index(&index).is_some_and(|(of, own, _)| (of, own) == (contents, order)) {
-                atomic_file::rename(&directory.join(&index), &aside.join(&index))?;
+impl Trim<'_> {
+    fn file(&self, name: &OsStr, span: Span) -> io::Result<bool> {
+        let Some((stem, salt)) = parse_name(name) else { return Ok(false) };
+        // The next start deletes the output of an interrupted compaction.
+        if self.input(name).is_some() && self.indexes(name).is_empty() {
+            return Ok(false);
+        }
+        let content = match fs::read(self.directory.join(name)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
+            read => read?,
+        };
+        let is_block = parse_chunks(name).is_some();
+        let replace = |kind: u8, payload: &[u8]| match (is_block, kind) {
+            (true, END) => Ok(None),
+            (true, _) => trim_chunk(kind, payload, self.now).map_err(io::Error::other),
+            (false, _) => trim_record(kind, payload, span, self.now).map_err(io::Error::other),
+        };
+        let stays = |piece: Piece<'_>| match piece {
+            Piece::Record { kind, payload, .. } => matches!(replace(kind, payload), Ok(None)),
+            Piece::Damage { .. } => true,
+        };
+        if pieces(&content, salt).all(stays) {
+            return Ok(false);
+        }
+        let staging = self.directory.join(STAGING);
+        atomic_file::create_directory(&self.directory.join(ASIDE))?;
+        atomic_file::create_directory(&staging)?;
+        let (mut journal, mut written) =
+            (Journal::begin(Arc::new(SystemDisk), &staging, stem, &mut Salt(salt)), 0);
+        // An interrupted attempt may have left a part.
+        atomic_file::replace(journal.path(), &[], atomic_file::PRIVATE)?;
+        for piece in pieces(&content, salt) {
+            let (kind, payload) = match piece {
+                Piece::Record { kind, payload, .. } => (kind, payload),
+                Piece::Damage { at, bytes } if !is_block && at + bytes == content.len() => break,
+                // A rewrite would hide the loss.
+                Piece::Damage { at, .. } => return Err(io::Error::other(format!("corrupt at byte {at}"))),
+            };
+            for (kind, payload) in replace(kind, payload)?.unwrap_or_else(|| vec![(kind, payload.to_vec())]) {
+                journal.push(kind, &payload).map_err(io::Error::other)?;
+            }
+            if journal.bytes() - written >= WRITE_BYTES {
+                journal.write().map_err(io::Error::other)?;
+                written = journal.bytes();
             }
         }
+        journal.sync().map_err(io::Error::other)?;
+        self.install(name, journal.path()).map(|()| true)
     }
-    atomic_file::rename(journal.path(), &path)
+
+    /// A crash at any step leaves the old or the new file, and never the old index with the new block.
+    fn install(&self, name: &OsStr, staged: &Path) -> io::Result<()> {
+        let (path, aside) = (self.directory.join(name), self.directory.join(ASIDE));
+        // Under its own name, the original would excuse a later loss of the new file.
+        match fs::hard_link(&path, aside.join(format!("{}.untrimmed", name.display()))) {
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
+            _ => fs::File::open(&aside)?.sync_all()?,
+        }
+        if let Some(input) = self.input(name) {
+            (self.before_change)(&input.to_string_lossy());
+            self.move_with_index(input)?;
+        }
+        self.move_aside(self.indexes(name))?;
+        (self.before_change)(&name.to_string_lossy());
+        atomic_file::rename(staged, &path)
+    }
+
+    /// The leftover input that makes a compacted block without an index look unfinished.
+    fn input(&self, name: &OsStr) -> Option<&OsStr> {
+        self.related(name, |other| {
+            parse_chunks(other).and_then(|(of, order, _)| Some((of.compacted()?, order)))
+        })
+        .pop()
+    }
+
+    fn indexes(&self, name: &OsStr) -> Vec<&OsStr> {
+        self.related(name, |other| parse_index(other).map(|(of, order, _)| (of, order)))
+    }
+
+    /// The files whose `key` is that of a block.
+    fn related(&self, block: &OsStr, key: fn(&OsStr) -> Option<Key>) -> Vec<&OsStr> {
+        let Some((contents, order, _)) = parse_chunks(block) else { return Vec::new() };
+        let names = self.names.iter().map(OsString::as_os_str);
+        names
+            .filter(|name| key(name) == Some((contents, order)) && self.directory.join(name).is_file())
+            .collect()
+    }
+
+    fn move_with_index(&self, name: &OsStr) -> io::Result<()> {
+        self.move_aside([vec![name], self.indexes(name)].concat())
+    }
+
+    fn move_aside(&self, names: Vec<&OsStr>) -> io::Result<()> {
+        let aside = self.directory.join(ASIDE);
+        atomic_file::create_directory(&aside)?;
+        for name in names {
+            atomic_file::rename(&self.directory.join(name), &aside.join(name))?;
+        }
+        fs::File::open(self.directory)?.sync_all()
+    }
 }
 
 /// Replay ends a segment at its first missing frame.

@@ -227,7 +227,7 @@ tests:
             exp_annotations:
               summary: CA certificate spiffe://quorate expires in 10d 0h 0m 0s
               description: >-
-                Run `quorate-aggregator ca roll` to create a new CA. Every node must connect with a certificate from it before this one expires. For an intermediate, put ca/root.key back and reload instead.
+                Run `quorate-aggregator ca roll` to create a new CA. Every node must connect with a certificate from it before this one expires. For an intermediate, put ca/root.key back and reload instead. For the signature of a retired root, give clients ca/root.crt, delete the second certificate in each ca/intermediate.crt, and restart.
       - {eval_time: 0m, alertname: CertificateExpires}
       - eval_time: 0m
         alertname: TokenExpires

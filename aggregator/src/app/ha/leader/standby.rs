@@ -112,7 +112,10 @@ impl Standby<'_> {
         let progress = Progress::default().with("election", &pulse, ATTEMPT_MAX.max(timing.timeout() * 5));
         let seen = status.clone();
         let has_leader = move || seen.borrow().has_leader;
-        let damage = damaged_files::standby::report(&dir, postgres.clone(), name(&listeners), has_leader);
+        let (validities, wall) = (listeners.certificate.validities(), self.wall.clone());
+        let unrenewed = move || damaged_files::standby::unrenewed(&validities.borrow(), wall.now().wall);
+        let damage =
+            damaged_files::standby::report(&dir, postgres.clone(), name(&listeners), has_leader, unrenewed);
         let (connection, reporter) = (LeaseConnection::new(postgres, timing), Reporter::new(publish, pulse));
         let outage = outage::watch(status.clone(), current.outage.subscribe(), timing, leader_status.clone());
         let election = async {

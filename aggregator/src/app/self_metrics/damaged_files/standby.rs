@@ -8,7 +8,9 @@ use crate::app::listeners::Services;
 use crate::app::storage::blocking;
 use crate::app::storage::manifest::Manifest;
 use quorate_common::error::chain;
+use quorate_common::model::time::WallTime;
 use quorate_common::shutdown::Shutdown;
+use quorate_common::tls::Validity;
 use quorate_db::{self as db, OpenError, Postgres, Schema};
 use quorate_ingest::samples::InternalBatch;
 use sqlx::Connection;
@@ -24,6 +26,8 @@ const DEADLINE: Duration = Duration::from_secs(10);
 const GRACE_ROUNDS: u32 = 4;
 /// About an hour.
 const ROUNDS_PER_BLOCK_READ: u32 = 720;
+/// Renewal is due months earlier.
+const EXPIRES_WITHIN_MS: i64 = 30 * 86_400_000;
 const READ: &str = "SELECT name FROM quorate_ha.standbys WHERE shard = $1 AND seen > clock_timestamp() - interval '30 seconds'";
 const WRITE: &str = "INSERT INTO standbys SELECT $1, unnest($2::text[]), clock_timestamp() \
                      ON CONFLICT (shard, name) DO UPDATE SET seen = excluded.seen";
@@ -35,6 +39,7 @@ pub(crate) async fn report(
     postgres: Postgres,
     name: String,
     has_leader: impl Fn() -> bool,
+    unrenewed: impl Fn() -> Option<Damage>,
 ) -> Infallible {
     let (mut was_failing, mut round) = (false, 0);
     loop {
@@ -52,8 +57,13 @@ pub(crate) async fn report(
             damage.insert("standby".to_owned(), name.clone());
             serde_json::to_string(&damage).ok()
         };
-        let rows: Vec<String> =
-            blocking(inspect).await.unwrap_or_default().into_iter().filter_map(encode).collect();
+        let rows: Vec<String> = blocking(inspect)
+            .await
+            .unwrap_or_default()
+            .into_iter()
+            .chain(unrenewed())
+            .filter_map(encode)
+            .collect();
         if rows.is_empty() {
             continue;
         }
@@ -65,6 +75,17 @@ pub(crate) async fn report(
             tracing::warn!(class = "failure", error, "failed to report damaged files, retrying");
         }
     }
+}
+
+/// The certificate that will soon prevent a takeover. It gets no marker, so a renewal resolves the alert.
+pub(crate) fn unrenewed(chain: &[Validity], now: WallTime) -> Option<Damage> {
+    let mut files = ["server.crt", "ca/intermediate.crt"].into_iter().zip(chain);
+    let (file, dates) =
+        files.rfind(|(_, dates)| dates.not_after.as_millis() - now.as_millis() < EXPIRES_WITHIN_MS)?;
+    Some(Damage::from([
+        ("file".to_owned(), file.to_owned()),
+        ("expires".to_owned(), dates.not_after.to_string()),
+    ]))
 }
 
 async fn write(postgres: &Postgres, rows: Vec<String>) -> Result<(), OpenError> {

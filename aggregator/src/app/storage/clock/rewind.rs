@@ -20,8 +20,26 @@ const HORIZON_MS: i64 = 10 * 366 * 86_400_000;
 /// How far back a rule looks for a series' latest sample.
 const LOOKBACK_MS: i64 = 300_000;
 /// Past times in these tables stay: they match the samples that remain, or other shards wrote them.
-const DATED: [&str; 10] =
-    ["clock_jumps", "gaps", "heard", "ran", "events", "notices", "nodes", "users", "tokens", "access_tokens"];
+const DATED: &[&str] = &[
+    "clock_jumps",
+    "gaps",
+    "heard",
+    "ran",
+    "events",
+    "notices",
+    "nodes",
+    "users",
+    "tokens",
+    "access_tokens",
+    "rules",
+    "rule_overrides",
+    "checks",
+    "dashboards",
+    "alert_causes",
+    "quorums",
+    "reservations",
+    "web_logins",
+];
 
 /// A mapping of future timestamps to present ones.
 pub(crate) struct Rewind {
@@ -34,6 +52,8 @@ pub(crate) struct Rewind {
     now_ms: i64,
     /// Whether the clock was ahead for longer than its offset, so that some wrong timestamps are in the past.
     is_overtaken: bool,
+    /// Whether other shards, whose clocks may have been right, share the registry.
+    pub(super) is_sharded: bool,
     /// The IDs of the silences that were last changed before the jump.
     earlier_silences: HashSet<String>,
 }
@@ -53,6 +73,7 @@ impl Rewind {
             floor_ms: jump.start.as_millis(),
             now_ms,
             is_overtaken,
+            is_sharded: false,
             earlier_silences: HashSet::new(),
         }
     }
@@ -72,9 +93,16 @@ impl Rewind {
         Ok(())
     }
 
-    /// Converts `alerts.db`, in one transaction.
+    /// Converts `alerts.db`, in one transaction. Repeating it changes nothing.
     pub(crate) async fn alerts(&self, pool: &Pool) -> sqlx::Result<()> {
         let mut change = pool.begin().await?;
+        if !change.is_postgres() {
+            let mark = self.now_ms.rem_euclid(i64::from(i32::MAX)) + 1;
+            if db::query_scalar::<i64>("PRAGMA user_version").fetch_one(&mut change).await? == mark {
+                return change.commit().await;
+            }
+            db::query(format!("PRAGMA user_version = {mark}")).execute(&mut change).await?;
+        }
         self.tables(&mut change).await?;
         change.commit().await
     }
@@ -82,6 +110,7 @@ impl Rewind {
     /// Converts `registry.db`, or all of a shard's tables in PostgreSQL, in one transaction.
     pub(crate) async fn registry(&self, pool: &Pool) -> sqlx::Result<()> {
         let mut change = pool.begin_exclusive().await?;
+        db::query(super::pending::DELETE).execute(&mut change).await?;
         db::query("DELETE FROM clock_jumps WHERE to_ms > $1")
             .bind(self.floor_ms)
             .execute(&mut change)
@@ -125,10 +154,14 @@ impl Rewind {
             "UPDATE {table} SET {column} = CASE WHEN {column} - $1 > $2 THEN {column} - $1 ELSE $2 END \
              WHERE {written} >= $3 AND {written} < $4"
         );
+        let ahead_from_ms = self.future_ms.start.max(self.now_ms + 1);
         if column == "maintenance_until_ms" {
             // Maintenance that was set at the right system time, as on another shard, ends at a real date.
-            sql += " AND (SELECT at_ms FROM audit WHERE action = 'set_maintenance' AND subject = nodes.name \
-                    ORDER BY audit.id DESC LIMIT 1) >= $3";
+            let set_ms = if self.is_sharded { ahead_from_ms } else { self.future_ms.start };
+            sql += &format!(
+                " AND (SELECT at_ms FROM audit WHERE action = 'set_maintenance' AND subject = nodes.name \
+                 ORDER BY audit.id DESC LIMIT 1) >= {set_ms}"
+            );
         }
         if table == "escalations" {
             // The time is part of the key, so a row stays if another has or gets its new time.
@@ -139,8 +172,7 @@ impl Rewind {
         }
         let update = db::query(sql).bind(self.by_ms).bind(self.floor_ms);
         let is_dated = DATED.contains(&table) && column != "maintenance_until_ms";
-        let start_ms =
-            if is_dated { self.future_ms.start.max(self.now_ms + 1) } else { self.future_ms.start };
+        let start_ms = if is_dated { ahead_from_ms } else { self.future_ms.start };
         update.bind(start_ms).bind(self.future_ms.end).execute(change).await.map(drop)
     }
 
@@ -322,5 +354,22 @@ mod tests {
         let stored = db::query_scalar::<String>("SELECT value FROM service_state");
         assert_eq!(stored.fetch_one(pool).await.unwrap(), state([-10, 30, 90]));
         assert_eq!([registry.last_time().await.unwrap().unwrap(), rewind.history_end()], [minute(175); 2]);
+    }
+
+    #[tokio::test]
+    async fn maintenance_that_another_shard_may_have_set_keeps_its_end() {
+        for (is_sharded, end) in [(false, 8), (true, 10)] {
+            let dir = tempfile::tempdir().unwrap();
+            let registry =
+                Registry::open_at(&location(&dir.path().join("registry.db")).await, "q").await.unwrap();
+            registry.note_local("set_maintenance", ("n1", String::new()), day(3)).await.unwrap();
+            let sql = "INSERT INTO nodes (id, name, cluster, role, weight, state, spki_sha256, created_ms, \
+                       enrolled_ms, maintenance_until_ms) VALUES (1, 'n1', 'c', 'voter', 1, 'active', 'a', 0, 0, $1)";
+            db::query(sql).bind(day(10).as_millis()).execute(registry.write_pool()).await.unwrap();
+            let rewind = Rewind { is_sharded, ..Rewind::new(day(0)..day(2), day(6), day(4)) };
+            rewind.registry(registry.write_pool()).await.unwrap();
+            let stored = db::query_scalar::<i64>("SELECT maintenance_until_ms FROM nodes");
+            assert_eq!(stored.fetch_one(registry.write_pool()).await.unwrap(), day(end).as_millis());
+        }
     }
 }

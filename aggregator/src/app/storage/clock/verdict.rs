@@ -11,6 +11,8 @@ use std::time::Duration;
 pub(super) const AHEAD_MS_MIN: i64 = 60_000;
 /// The time is recorded only every few seconds.
 const UNRECORDED_MS: i64 = 15_000;
+/// A jump also includes the restart during which the clock was stepped.
+const RESTART_MS: i64 = 600_000;
 /// Two clocks agree within this.
 const AGREE_MS: u64 = 10_000;
 /// A steady difference changes by at most this, slewing included.
@@ -38,21 +40,31 @@ struct Observation {
 
 /// The first of the newest jumps that explain why `last` is after `now`, and the time run since. The true time cannot
 /// be earlier than a jump's start plus that time, which refutes most system clocks that are behind.
+///
+/// A clock step is about as long as the difference, which tells it from most downtimes.
 pub(super) fn explain(
     jumps: &[Range<WallTime>],
     last: WallTime,
     now: WallTime,
 ) -> Option<(Range<WallTime>, Duration)> {
-    let mut skipped_ms = 0;
+    let ahead_ms = last.as_millis() - now.as_millis();
+    let fits = |skipped_ms: i64| (ahead_ms - UNRECORDED_MS..=ahead_ms + RESTART_MS).contains(&skipped_ms);
+    let (mut skipped_ms, mut covering) = (0, None);
     for jump in jumps.iter().rev() {
-        skipped_ms += jump.end.as_millis() - jump.start.as_millis();
+        let length_ms = jump.end.as_millis() - jump.start.as_millis();
+        skipped_ms += length_ms;
         let ran_ms = (last.as_millis() - jump.start.as_millis() - skipped_ms).max(0);
-        let explained_ms = skipped_ms + UNRECORDED_MS + ran_ms / 100;
-        if jump.start <= now && explained_ms >= last.as_millis() - now.as_millis() {
-            return Some((jump.clone(), Duration::from_millis(ran_ms.cast_unsigned())));
+        if jump.start > now || skipped_ms + UNRECORDED_MS + ran_ms / 100 < ahead_ms {
+            continue;
         }
+        let ran = Duration::from_millis(ran_ms.cast_unsigned());
+        if fits(length_ms) && ran <= Support::Majority.run_time_max() {
+            return Some((jump.clone(), ran));
+        }
+        covering.get_or_insert((jump, ran, skipped_ms));
     }
-    None
+    let (jump, ran, skipped_ms) = covering?;
+    (jump.contains(&now) || fits(skipped_ms)).then(|| (jump.clone(), ran))
 }
 
 impl Support {
@@ -114,6 +126,9 @@ mod tests {
             ("ran longer than the offset", vec![(0, 5)], 65, 60, Some(60)),
             ("1970", vec![(0, 120)], 121, -29_000_000, None),
             ("within an old downtime", vec![(0, 120)], 9_000, 60, None),
+            ("a downtime after the step", vec![(0, 120), (200, 500)], 510, 390, Some(90)),
+            ("behind after a downtime", vec![(0, 180)], 600, 540, None),
+            ("behind after a restart", vec![(0, 2)], 1_400, 1_390, None),
             ("no jump", vec![], 121, 1, None),
         ] {
             let jumps: Vec<_> = jumps.into_iter().map(|(from, to)| minute(from)..minute(to)).collect();

@@ -131,3 +131,33 @@ fn hour_with_a_corrupt_chunk_stays_as_it_is() {
     assert!(!world.keep_up(700) && world.keep_up(760), "it is not retried at once");
     assert_eq!((counts(&world), world.store.condition().unwrap().damaged.len()), ((2, 0), 1));
 }
+
+#[test]
+fn trimming_keeps_a_compacted_block_beside_its_last_input_and_reports_a_corrupt_one() {
+    for is_corrupt in [false, true] {
+        let ((world, feed), dir) = (sealed(4, 280..320), tempfile::tempdir().unwrap());
+        assert!(world.keep_up(640));
+        let reader = plan(&world);
+        assert!(world.keep_up(700));
+        assert_eq!(counts(&world), (2, 1));
+        for name in world.names("") {
+            let mut content = world.disk.read(&Path::new("d").join(&name), u64::MAX).unwrap();
+            if is_corrupt && name.starts_with("chunks-compacted") {
+                *content.last_mut().unwrap() ^= 1;
+            }
+            // As after a stop between the deletions of the two inputs.
+            if file_time_range(&name).is_none_or(|(from, _)| from.0 != BEGIN_S * SECOND) {
+                std::fs::write(dir.path().join(name), content).unwrap();
+            }
+        }
+        drop(reader);
+        world.clock.put(310);
+        let lost = std::cell::Cell::new(0);
+        trim_future(dir.path(), world.clock.now().wall, &|_| {}, &|_| lost.set(lost.get() + 1)).unwrap();
+        assert_eq!(lost.get(), usize::from(is_corrupt));
+        let dice: FileNameRngs = [7, 8].map(|seed| Box::new(SeededRng::new(seed)) as Box<dyn Rng>);
+        let (store, _) = Db::open(dir.path(), world.config, world.clock.clone(), dice).unwrap();
+        let (world, first) = (World { store, ..world }, if is_corrupt { 300 } else { 280 });
+        assert_eq!(world.seconds(feed.node), (first..=310).collect::<Vec<i64>>());
+    }
+}

@@ -278,8 +278,17 @@ fn trimming_removes_only_later_samples_from_logs_and_blocks() {
             std::fs::write(dir.path().join(name), content).unwrap();
         }
         world.clock.put(3);
-        let trim = || trim_future(dir.path(), world.clock.now().wall).unwrap();
-        assert_eq!([trim(), trim()], [2, 0]);
+        let changed = std::cell::RefCell::new(Vec::new());
+        let note = |name: &str| {
+            changed.borrow_mut().push((name.to_owned(), std::fs::read(dir.path().join(name)).unwrap()))
+        };
+        let trim =
+            || trim_future(dir.path(), world.clock.now().wall, &note, &|name| panic!("lost {name}")).unwrap();
+        assert_eq!([trim(), trim(), changed.borrow().len()], [2, 0, 2]);
+        for (name, original) in changed.take() {
+            assert_eq!(std::fs::read(dir.path().join(format!("future/{name}.untrimmed"))).unwrap(), original);
+            assert!(!dir.path().join("future").join(name).is_file());
+        }
         let dice: FileNameRngs = [7, 8].map(|seed| Box::new(SeededRng::new(seed)) as Box<dyn Rng>);
         let (store, report) = Db::open(dir.path(), world.config, world.clock.clone(), dice).unwrap();
         assert!(report.damaged.is_empty() && report.lost.is_empty(), "{report:?}");
