@@ -68,8 +68,12 @@ impl BlockSet {
         let mut pending = BTreeMap::new();
         for volume in &self.volumes {
             let Some(period) = rolled_into(volume.contents) else { continue };
-            // Skip rollups that would already be past retention.
-            if self.is_fresh(volume, period) && !is_old(config, Contents::Rolled(period), now) {
+            let is_kept = |period: Period| !is_old(config, Contents::Rolled(period), now);
+            // Expired minutes are still built for the first hour rollup. In a later one, they would replace complete
+            // buckets with partial ones.
+            let hours = Period::of(Resolution::Hour, period.start());
+            let is_needed = is_kept(period) || (is_kept(hours) && self.newest(hours).is_none());
+            if is_needed && self.is_fresh(volume, period) {
                 *pending.entry(period).or_default() += 1;
             }
         }

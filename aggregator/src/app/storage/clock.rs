@@ -124,7 +124,7 @@ async fn finish_interrupted(paths: &StatePaths, registry: &Registry) -> Result<(
     let alerts = Database::open(&paths.alerts).await.map_err(failed)?;
     set_back(paths, registry, Some(alerts.write_pool()), last, now).await?;
     tracing::info!(class = "success", %now, "finished an interrupted reset of the clock");
-    Ok(())
+    replace_future_certificate(paths, now)
 }
 
 /// With PostgreSQL, `alerts` is `None`: the registry's connection sees the alerts too.
@@ -205,8 +205,8 @@ mod tests {
     use quorate_common::tls::{load_certificates, validity};
     use quorate_db::{self as db, Location};
 
-    #[test]
-    fn replaces_server_certificate_from_the_future() {
+    #[tokio::test]
+    async fn finishing_a_reset_replaces_a_server_certificate_from_the_future() {
         let dir = tempfile::tempdir().unwrap();
         let day = |days: i64| WallTime((20_000 + days) * 86_400 * 1_000_000_000);
         let paths = StatePaths::below(dir.path());
@@ -215,7 +215,11 @@ mod tests {
         replace(&paths.server_chain, issued.chain_pem.as_bytes(), PRIVATE).unwrap();
         replace(&paths.server_key, issued.key_pem.as_bytes(), PRIVATE).unwrap();
         std::fs::write(&paths.hosts, "localhost").unwrap();
-        replace_future_certificate(&paths, day(1)).unwrap();
+        let registry = Registry::open_at(&Location::new(None, &paths.registry), "q").await.unwrap();
+        let ran = db::query("INSERT INTO ran (id, at_ms) VALUES (1, $1)").bind(day(500).as_millis());
+        ran.execute(registry.write_pool()).await.unwrap();
+        pending::record(&registry, day(500), day(1)).await.unwrap();
+        finish_interrupted(&paths, &registry).await.unwrap();
         let chain = load_certificates(&paths.server_chain).unwrap();
         assert!(validity(&chain[0]).unwrap().not_before <= day(1));
     }

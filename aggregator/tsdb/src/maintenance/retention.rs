@@ -220,7 +220,8 @@ mod tests {
         let unrolled = BlockSet::new(vec![raw(0, SeriesClass::Process)]);
         assert_eq!(names(&doomed(&config, &unrolled, 0, WallTime(24 * HOUR))), Vec::<String>::new());
         assert_eq!(names(&doomed(&config, &unrolled, u64::MAX, WallTime(24 * HOUR))), ["process 0 Size"]);
-        assert_eq!(names(&doomed(&config, &unrolled, 0, WallTime(54 * HOUR))), ["process 0 Age"]);
+        assert_eq!(names(&doomed(&config, &unrolled, 0, WallTime(54 * HOUR))), Vec::<String>::new());
+        assert_eq!(names(&doomed(&config, &unrolled, 0, WallTime(760 * 24 * HOUR))), ["process 0 Age"]);
     }
 
     #[test]

@@ -147,6 +147,21 @@ fn buckets_outlive_samples_and_hours_outlive_minutes() {
     assert_eq!(ids(&world, NodeId(1)), [], "nothing is left of the series");
 }
 
+#[test]
+fn hours_are_built_from_samples_whose_minutes_have_expired() {
+    let mut world = World::new(1);
+    world.clock.put(0);
+    world.config.system = Period::from_secs(100);
+    world.config.minutes = Period::from_secs(100);
+    let world = world.restart();
+    let mut feed = Feed::uncounted(&world.store, 1, 1);
+    (1..20).for_each(|frame| feed.frame(&world.store, frame * 40));
+    let hours = rolled(&world, 1, Resolution::Hour);
+    assert!((1..10).all(|turn| world.keep_up(HOURS_END_S + turn * 400)));
+    assert_eq!((world.names("chunks-").len(), world.names("chunks-hours-").len()), (1, 1));
+    assert_eq!(rolled(&world, 1, Resolution::Hour), hours);
+}
+
 /// Late data triggers another rollup, for its node only.
 #[test]
 fn late_frames_supersede_the_buckets_of_their_node() {
