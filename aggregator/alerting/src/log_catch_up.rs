@@ -40,7 +40,7 @@ const NODES_MAX: usize = 10_000;
 /// A range of milliseconds for each node. The empty name stands for all nodes.
 type NodeRanges = HashMap<String, Range<i64>>;
 
-/// Shared by the engine, the workers and the task that reports arrivals. It is never locked during a query.
+/// Shared by the engine, the workers and the log store's writer. It is never locked during a query.
 #[derive(Default)]
 pub(crate) struct LogCatchUp(Mutex<State>);
 
@@ -118,6 +118,11 @@ impl LogCatchUp {
             let Some(lines) = lines else { continue };
             state.rules.values().for_each(|replay| replay.add_lines(labels, &lines));
         }
+    }
+
+    /// Why a rule keeps failing to evaluate its late lines.
+    pub(crate) fn failure(&self, rule: &Rule) -> Option<Arc<str>> {
+        rule.logql.as_ref().and_then(|_| self.replay(rule))?.failure()
     }
 
     /// The replay of a rule that takes part.

@@ -57,9 +57,11 @@ impl Logs {
         );
     }
 
-    /// Reports lines that were just stored, so that rules evaluate the late ones.
-    pub fn note_arrival(&self, batch: &Batch, now: WallTime) {
-        self.2.arrived(batch, now.as_millis());
+    /// A function that reports lines that were just stored, so that rules evaluate the late ones. It does not keep the
+    /// store alive.
+    pub fn observer(&self) -> impl Fn(&Batch, WallTime) + Send + use<> {
+        let catch_up = self.2.clone();
+        move |batch: &Batch, now: WallTime| catch_up.arrived(batch, now.as_millis())
     }
 
     pub(crate) fn catch_up(&self) -> &LogCatchUp {

@@ -110,6 +110,8 @@ impl State {
     }
 }
 
+type Observer = Box<dyn Fn(&Batch) + Send>;
+
 pub(crate) struct Shared {
     pub disk: Arc<dyn Disk>,
     pub directory: PathBuf,
@@ -125,6 +127,7 @@ pub(crate) struct Shared {
     pub helpers: Semaphore,
     state: Mutex<State>,
     files: Mutex<()>,
+    observers: Mutex<Vec<Observer>>,
 }
 
 impl Shared {
@@ -146,11 +149,16 @@ impl Shared {
             helpers: Semaphore::new(std::thread::available_parallelism().map_or(0, |cpus| cpus.get() - 1)),
             state: Mutex::new(State { config, ..State::default() }),
             files: Mutex::default(),
+            observers: Mutex::default(),
         }
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn observers(&self) -> MutexGuard<'_, Vec<Observer>> {
+        self.observers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Changes the state and wakes the threads that wait for it.

@@ -221,6 +221,12 @@ impl LogStore {
         Snapshot::take(&self.shared, |_| self.shared.subscribers.subscribe())
     }
 
+    /// Calls `observer` with every later batch, once queries can read it. Unlike a subscriber, it misses none. It runs
+    /// on the writer's thread, so it must not block.
+    pub fn observe(&self, observer: impl Fn(&Batch) + Send + 'static) {
+        self.shared.observers().push(Box::new(observer));
+    }
+
     /// The reader for the export.
     pub fn follower(&self) -> Follower {
         Follower(self.shared.clone())

@@ -256,9 +256,13 @@ impl Writer {
         state.stats.streams = self.streams.count() as u64;
         state.head.clone_from(&self.head.segments);
         state.unstored.release(&self.deliveries);
-        for batch in added {
+        for batch in &added {
             // This fails if there are no subscribers.
-            self.shared.subscribers.send(batch).ok();
+            self.shared.subscribers.send(batch.clone()).ok();
+        }
+        drop(state);
+        for observer in self.shared.observers().iter() {
+            added.iter().for_each(|batch| observer(batch.as_ref()));
         }
     }
 

@@ -209,6 +209,7 @@ impl Engine {
                 let error = found.as_ref().err().map(|error| {
                     Incomplete::of(error).map_or_else(|| chain(error), ToString::to_string).into()
                 });
+                let error = error.or_else(|| self.logs.catch_up().failure(rule));
                 self.rules.note(rule, RuleEvalStatus { at: job.at, took, error });
             }
             match found {

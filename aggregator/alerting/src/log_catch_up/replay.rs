@@ -17,8 +17,10 @@ use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
-/// The time that one query covers, by the number of failures. After the last one, the missed ranges are given up.
+/// The time that one query covers, by the number of failures.
 const SLICES_MS: &[i64] = &[3_600_000, 450_000, 60_000];
+/// The pause after the shortest slice has failed. A slow query delays the timely evaluations.
+const RETRY_MS: i64 = 300_000;
 /// A late result lasts for the rule's range, as a timely one would, up to this long.
 const HOLD_MS_MAX: i64 = 300_000;
 /// Beyond this many remembered episodes, the rule forgets them and replays nothing earlier.
@@ -35,6 +37,8 @@ pub(crate) struct Replay {
     missed: Mutex<NodeRanges>,
     /// Locked by the rule's worker, also during its query.
     progress: Mutex<Progress>,
+    /// Set while the shortest slice fails.
+    failure: Mutex<Option<Arc<str>>>,
 }
 
 #[derive(Default)]
@@ -48,6 +52,7 @@ struct Progress {
     episodes: HashMap<LabelSet, Vec<Range<i64>>>,
     late: HashMap<LabelSet, LateResult>,
     failures: usize,
+    retry_ms: i64,
 }
 
 struct LateResult {
@@ -75,8 +80,13 @@ impl Replay {
             for_ms: i64::try_from(alert.for_ms).ok().filter(|ms| *ms < AGE_MS_MAX)?,
             interval_ms: interval_ms.into(),
             missed: Mutex::default(),
+            failure: Mutex::default(),
             progress: Mutex::new(Progress { since_ms, ..Progress::default() }),
         })
+    }
+
+    pub(super) fn failure(&self) -> Option<Arc<str>> {
+        lock(&self.failure).clone()
     }
 
     pub(super) fn is_like(&self, other: &Replay) -> bool {
@@ -117,7 +127,9 @@ impl Replay {
         let mut progress = lock(&self.progress);
         self.record(&mut progress, &result.rows, context);
         progress.late.retain(|_, late| late.until_ms > context.at_ms);
-        self.advance(&mut progress, context, budget);
+        if context.at_ms >= progress.retry_ms {
+            self.advance(&mut progress, context, budget);
+        }
         let present: HashSet<LabelSet> = result.rows.iter().map(|(labels, _)| labels.clone()).collect();
         for (labels, late) in progress.late.iter().filter(|(labels, _)| !present.contains(*labels)) {
             if context.limit == 0 || result.rows.len() < context.limit as usize {
@@ -176,17 +188,11 @@ impl Replay {
         });
         let Some(start_ms) = missed.values().map(|range| range.start).min() else {
             progress.failures = 0;
+            *lock(&self.failure) = None;
             return;
         };
-        let Some(slice_ms) = SLICES_MS.get(progress.failures) else {
-            tracing::error!(
-                class = "failure",
-                rule = self.name.as_str(),
-                "gave up evaluating late log lines"
-            );
-            progress.failures = 0;
-            return;
-        };
+        // With a shorter slice, the replay would never catch up.
+        let slice_ms = SLICES_MS[progress.failures].max(2 * self.interval_ms);
         let (step_ms, for_steps) = self.steps();
         let end_ms = missed.values().map(|range| range.end).fold(start_ms, i64::max);
         let end_ms = end_ms.min(start_ms + slice_ms / step_ms * step_ms);
@@ -198,11 +204,19 @@ impl Replay {
                 for series in &found {
                     self.find(progress, series, first_ms, &missed, context);
                 }
+                *lock(&self.failure) = None;
                 end_ms
             }
             Err(error) => {
                 tracing::warn!(class = "failure", rule = self.name.as_str(), %error, "failed to evaluate late log lines");
-                progress.failures += 1;
+                if progress.failures + 1 < SLICES_MS.len() {
+                    progress.failures += 1;
+                } else {
+                    progress.retry_ms = context.at_ms + RETRY_MS;
+                    let since = WallTime(start_ms * 1_000_000);
+                    *lock(&self.failure) =
+                        Some(format!("failed to evaluate late log lines since {since}: {error}").into());
+                }
                 start_ms
             }
         };

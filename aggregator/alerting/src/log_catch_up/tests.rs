@@ -13,6 +13,7 @@ struct Run {
     batches: Arc<Mutex<Vec<Batch>>>,
     rule: Arc<Rule>,
     is_firing: bool,
+    replay_limits: Limits,
 }
 
 impl Run {
@@ -24,7 +25,7 @@ impl Run {
         let logs = Logs::new(move || MemorySource(lock(&stored).clone()));
         logs.catch_up().resume(1_000_000..1_000_000, std::iter::once(stream("known")));
         logs.catch_up().load(&[(rule.clone(), 5_000)], &ActiveAlerts::default(), 1_000_000);
-        Run { logs, batches, rule, is_firing: false }
+        Run { logs, batches, rule, is_firing: false, replay_limits: Limits::default() }
     }
 
     fn store(&self, file: &str, line: &str, written: i64, arrived: i64) {
@@ -46,6 +47,7 @@ impl Run {
             let mut result = log_eval::result(rows, None);
             let context = ReplayContext { logs: &self.logs, nodes: &nodes, at_ms, offset_ms: 0, limit: 0 };
             let replay = self.logs.catch_up().replay(&self.rule);
+            let mut budget = Budget::new(self.replay_limits, &|| None);
             let notes = replay.map(|it| it.extend(&mut result, &context, &mut budget)).unwrap_or_default();
             if !std::mem::replace(&mut self.is_firing, !result.rows.is_empty()) && self.is_firing {
                 pages.push(if notes.is_empty() { 'T' } else { 'L' });
@@ -105,4 +107,17 @@ fn absence_is_not_replayed() {
     run.store("known", "fine", 999, 1000);
     run.store("known", "fine", 1290, 1300);
     assert_eq!(run.pages(1300..1330, "a up"), "");
+}
+
+#[test]
+fn a_failing_replay_is_reported_and_pages_once_it_works() {
+    let mut run = Run::new(COUNT, "0s");
+    assert_eq!(run.pages(1000..1500, "a up"), "");
+    run.store("known", "FATAL", 1010, 1500);
+    run.replay_limits = Limits { samples_max: 0, series_max: 0, bytes_max: 0 };
+    assert_eq!(run.pages(1500..1600, "a up"), "");
+    assert!(run.logs.catch_up().failure(&run.rule).unwrap().contains("late log lines"));
+    run.replay_limits = Limits::default();
+    assert_eq!(run.pages(1600..2000, "a up"), "L");
+    assert_eq!(run.logs.catch_up().failure(&run.rule), None);
 }

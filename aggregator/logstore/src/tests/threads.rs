@@ -106,3 +106,16 @@ async fn a_probe_uses_the_open_wal_and_is_not_replayed() {
     assert!(store.probe(canary.clone()).await.is_err(), "a replay would not find the next line");
     assert!(store.probe(canary).await.is_ok(), "a new file works");
 }
+
+#[tokio::test]
+async fn an_observer_gets_more_batches_than_a_subscriber_may_lag() {
+    let (disk, clock) = (Arc::new(MemoryDisk::default()), Arc::new(TestClock::default()));
+    let store = LogStore::open(disk, Path::new("/logs"), config(), clock).unwrap();
+    let (sender, counts) = std::sync::mpsc::sync_channel(300);
+    store.observe(move |stored| sender.try_send(stored.entries().count()).unwrap());
+    for step in 0..300 {
+        store.append(batch(&[("a", START + step, "line")]), None).await.unwrap();
+    }
+    store.close();
+    assert_eq!(counts.try_iter().sum::<usize>(), 300);
+}

@@ -23,7 +23,6 @@ use quorate_rules::RuleSet;
 use quorate_tsdb::Select;
 use std::ops::Range;
 use std::sync::Arc;
-use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{mpsc, watch};
 
 /// Capacity of the queue of audit entries. Entries beyond it are logged and dropped.
@@ -68,29 +67,16 @@ pub(crate) fn logs(store: &Arc<LogStore>) -> Logs {
     Logs::new(move || store.snapshot().without_misdated())
 }
 
-/// Tells log rules of the `outage` before this run, and of every stored batch until shutdown.
+/// Tells log rules of the `outage` before this run, and of every stored batch.
 pub(crate) async fn follow_logs(
     logs: &Logs,
     store: &LogStore,
     outage: Range<WallTime>,
     clock: Arc<dyn Clock>,
-    shutdown: &Shutdown,
 ) {
-    let (logs, resumed, stop) = (logs.clone(), logs.clone(), shutdown.clone());
+    let (resumed, observer) = (logs.clone(), logs.observer());
     tokio::task::spawn_blocking(move || resumed.resume(outage)).await.ok();
-    let mut batches = store.subscribe().1;
-    shutdown.spawn("late log lines", async move {
-        loop {
-            let received = tokio::select! { batch = batches.recv() => batch, () = stop.asked() => return };
-            match received {
-                Ok(batch) => logs.note_arrival(&batch, clock.now().wall),
-                Err(RecvError::Lagged(skipped)) => {
-                    tracing::warn!(class = "failure", skipped, "log batches were not checked for late lines");
-                }
-                Err(RecvError::Closed) => return,
-            }
-        }
-    });
+    store.observe(move |batch| observer(batch, clock.now().wall));
 }
 
 /// The alert engine, not yet started.
