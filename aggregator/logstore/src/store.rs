@@ -77,7 +77,10 @@ impl LogStore {
         let (queue, requests) = sync_channel(QUEUE_SLOTS as usize + 1);
         let (running, for_thread) = (try_open(&shared), shared.clone());
         let writer = thread::Builder::new().name("log writer".into());
-        let writer = writer.spawn(move || run_writer(&for_thread, running, &requests))?;
+        let writer = writer.spawn(move || {
+            quorate_common::telemetry::exit_on_panic();
+            run_writer(&for_thread, running, &requests);
+        })?;
         let slots = Arc::new(Semaphore::new(QUEUE_SLOTS as usize));
         Ok(LogStore { shared, queue, slots, writer: Mutex::new(Some(writer)) })
     }

@@ -118,8 +118,7 @@ async fn ask(conn: &Connection, format: Format) -> Vec<Finding> {
     let mut findings = vec![
         allowed("read health", health.as_ref().err(), Level::Failed),
         allowed("list nodes", nodes.as_ref().err(), Level::Failed),
-        // Admin only. A denial is reported, but is not a problem.
-        allowed("administer", tokens.as_ref().err(), Level::Ok),
+        administer(tokens.as_ref().err()),
     ];
     // Scripts read the text in the other formats.
     let firing = if format == Format::Table { Firing::read(conn).await } else { Firing::default() };
@@ -143,18 +142,35 @@ async fn ask(conn: &Connection, format: Format) -> Vec<Finding> {
         nodes.iter().filter(|one| one.liveness == Liveness::Up).map(|one| one.name.as_str()).collect();
     findings.extend(super::blind_spots::of_fleet(conn, &running).await);
     let rules = conn.rules(false).await.map(|list| list.rules).unwrap_or_default();
-    findings.extend(rules.iter().filter_map(|rule| {
-        let text = format!("not evaluated: {}", rule.last_error.as_ref()?);
-        Some(
-            Finding::warning(format!("rule {}", rule.name), text)
-                .advise("inspect it with `quorate rules show`"),
-        )
-    }));
+    findings.extend(
+        rules.iter().filter_map(|rule| Some(unevaluated(&rule.name, rule.origin, rule.last_error.as_ref()?))),
+    );
+    if conn.aggregator().await.is_ok_and(|it| it.history.is_some_and(|history| history.is_failing)) {
+        findings.push(
+            Finding::failed("history", "samples are not written to disk")
+                .advise("check the aggregator's disk"),
+        );
+    }
     findings.extend(rules.into_iter().filter(super::rules::is_paused).map(|rule| {
         let note = rule.warnings.into_iter().next().unwrap_or_default();
         Finding::warning(format!("rule {}", rule.name), note).advise("resume it with `quorate rules resume`")
     }));
     findings
+}
+
+/// A denial is no problem. Another error is, because only this call is sure to read the database.
+fn administer(error: Option<&CallError>) -> Finding {
+    let level = if error.is_some_and(CallError::is_denied) { Level::Ok } else { Level::Failed };
+    allowed("administer", error, level)
+}
+
+fn unevaluated(rule: &str, origin: &str, error: &str) -> Finding {
+    let (check, text) = (format!("rule {rule}"), format!("not evaluated: {error}"));
+    // Built-in forecasts wait for history after every takeover.
+    if origin == "shipped" && error.contains("keep their state") {
+        return Finding::ok(check, text);
+    }
+    Finding::warning(check, text).advise("inspect it with `quorate rules show`")
 }
 
 fn allowed(call: &str, refused: Option<&CallError>, level: Level) -> Finding {
@@ -276,6 +292,22 @@ mod tests {
         assert_eq!((shape[7].0, shape[7].1), (Level::Failed, "node n3"));
         assert_eq!((shape[8].0, shape[8].1), (Level::Warning, "node n4"));
         assert!(shape.contains(&(Level::Warning, "rule Odd", "not evaluated: many")), "{shape:?}");
+        assert!(shape.contains(&(Level::Failed, "history", "samples are not written to disk")), "{shape:?}");
+    }
+
+    #[test]
+    fn a_silent_database_fails_but_a_denial_does_not() {
+        let late = CallError::Late { action: "list tokens", limit: Duration::from_secs(10) };
+        let denied = CallError::refused("list tokens", &tonic::Status::permission_denied("no"));
+        assert_eq!([late, denied].map(|error| administer(Some(&error)).level), [Level::Failed, Level::Ok]);
+    }
+
+    #[test]
+    fn only_built_in_rules_may_wait_for_history() {
+        let waits = "its alerts keep their state";
+        assert_eq!(unevaluated("A", "shipped", waits).level, Level::Ok);
+        assert_eq!(unevaluated("A", "file", waits).level, Level::Warning);
+        assert_eq!(unevaluated("A", "shipped", "timeout").level, Level::Warning);
     }
 
     #[tokio::test]

@@ -48,6 +48,10 @@ impl CallError {
         self.has_code(Code::Unimplemented)
     }
 
+    pub(crate) fn is_denied(&self) -> bool {
+        self.has_code(Code::PermissionDenied)
+    }
+
     pub(crate) fn is_not_found(&self) -> bool {
         self.has_code(Code::NotFound)
     }

@@ -182,8 +182,9 @@ impl Jobs {
         if !names.is_empty() {
             print(&format!("scrape jobs: {}", names.join(", ").escape_debug()));
         }
-        let skipped: Vec<String> =
-            self.invalid.iter().map(|(name, _)| format!("`{}`", name.escape_debug())).collect();
+        // A lost file is named after its place, and is no job.
+        let jobs = self.invalid.iter().filter(|(name, problem)| *name != problem.place);
+        let skipped: Vec<String> = jobs.map(|(name, _)| format!("`{}`", name.escape_debug())).collect();
         if !skipped.is_empty() {
             print(&format!("invalid scrape jobs, which are skipped: {}", skipped.join(", ")));
         }
@@ -203,15 +204,16 @@ impl Jobs {
             let files = matching_files(dir, &pattern);
             let files = files.map_err(|message| problem(path, node::in_file(message)))?;
             if files.is_empty() {
-                if !pattern.contains(['*', '?', '[']) {
+                if pattern.contains(['*', '?', '[']) {
+                    let (path, pattern) = (path.display(), pattern.escape_debug());
+                    self.missing_files
+                        .push(format!("{path}: no file matches `{pattern}` of `scrape_config_files`"));
+                } else {
                     self.add_lost(
                         &dir.join(&pattern),
                         "the file is missing: create it, or correct `scrape_config_files`",
                     );
                 }
-                let (path, pattern) = (path.display(), pattern.escape_debug());
-                self.missing_files
-                    .push(format!("{path}: no file matches `{pattern}` of `scrape_config_files`"));
             }
             for file in files {
                 self.read_job_file(&file, &defaults).map_err(|error| problem(&file, error))?;

@@ -214,9 +214,9 @@ async fn leader_alerts_on_data_that_its_standby_has_lost() {
     let variables = [("DATABASE_URL", &*url), ("QUORATE_HA__LEASE", "30s")];
     let cluster = Cluster::configured(programs!(), &variables, Some("rules.interval = '1s'\n")).await;
     let peer = Peer::provision(&cluster, "b").await;
-    let _standby = peer.start(&variables, "").await;
     std::fs::create_dir_all(peer.state().join("manifest")).unwrap();
     std::fs::write(peer.state().join(format!("manifest/{BLOCK}.100")), "").unwrap();
+    let _standby = peer.start(&variables, "").await;
 
     let api = PrometheusApi::of(&cluster).await;
     let alert = format!("ALERTS{{alertname='StateDamaged',file='{BLOCK}',standby=~'b at .*'}}");
@@ -224,4 +224,12 @@ async fn leader_alerts_on_data_that_its_standby_has_lost() {
     api.until("quorate_ha_standbys", &[1.0]).await;
     std::fs::remove_file(peer.state().join(format!("{BLOCK}.damaged"))).unwrap();
     api.until("absent(quorate_state_file_damaged)", &[1.0]).await;
+
+    // The report of a stopped standby stays, and one from before the leader's takeover goes.
+    server.sql(
+        "INSERT INTO quorate_ha.standbys SELECT 'default/damaged', json_build_object('file', 'f', 'standby', host)::text, \
+         now() - interval '1 day' FROM quorate_ha.leases, unnest(ARRAY[holder, 'stopped']) AS host",
+    );
+    api.until("quorate_state_file_damaged{standby='stopped'}", &[1.0]).await;
+    assert_eq!(server.sql("SELECT count(*) FROM quorate_ha.standbys WHERE shard = 'default/damaged'"), "1");
 }

@@ -45,6 +45,8 @@ async fn hung_disk_blocks_only_the_writer() {
         for alert in ["HistoryNotDurable", "LogStoreFailing"] {
             until(alert, async || cluster.run_client(&["alerts"]).await.stdout.contains(alert)).await;
         }
+        let doctor = cluster.run_client(&["doctor", "-o", "json"]).await.stdout;
+        assert!(doctor.contains("samples are not written to disk"), "{doctor}");
     }
     assert_eq!(ended(), ended_before);
     volume.thaw();

@@ -64,3 +64,22 @@ async fn failing_rules_and_empty_files_alert_with_a_hung_log_reader() {
     assert!(doctor.contains("rule Join") && doctor.contains("duplicate series"), "{doctor}");
     agent.stop().await;
 }
+
+#[test]
+fn a_panic_of_a_marked_thread_ends_the_process() {
+    use quorate_common::{config::Environment, program::FAILURE, telemetry};
+    // The test runs itself again, with this as a second filter.
+    const CHILD: &str = "as-child";
+    if std::env::args().any(|arg| arg == CHILD) {
+        telemetry::write_in_background(telemetry::Config::default(), &Environment::default()).unwrap();
+        let thread = std::thread::spawn(|| {
+            telemetry::exit_on_panic();
+            panic!("on purpose");
+        });
+        assert!(thread.join().is_err());
+        return;
+    }
+    let mut child = std::process::Command::new(std::env::current_exe().unwrap());
+    let ended = child.args(["a_panic_of_a_marked_thread", CHILD]).output().unwrap();
+    assert_eq!(ended.status.code(), Some(i32::from(FAILURE)), "{ended:?}");
+}

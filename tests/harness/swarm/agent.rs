@@ -182,9 +182,10 @@ impl Agent {
 
     /// Opens a new session beside the old one. Closing that first would make the node suspect, unlike a real agent.
     async fn replace(&mut self, mut old: Link) -> Dialled {
+        self.counters.lost();
         let dialled = dial(self.route.reconnect(), self.tls.clone(), self.options, OUTBOX_MAX).await;
         let superseded = async move { while old.next().await.is_ok() {} };
-        drop(tokio::spawn(tokio::time::timeout(FAREWELL, superseded)));
+        drop(tokio::spawn(tokio::time::timeout(Duration::from_secs(30), superseded)));
         dialled
     }
 

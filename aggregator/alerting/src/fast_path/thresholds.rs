@@ -28,6 +28,8 @@ pub(crate) struct Thresholds {
     /// For each rule, whether its expressions qualify.
     is_plain: Vec<bool>,
     nodes: HashMap<NodeId, Node>,
+    /// By rule, its alerts at the last search of all history, and whether a writer had series. A search may read files.
+    searches: HashMap<usize, (HashSet<LabelSet>, bool)>,
 }
 
 /// One expression of a rule: its condition or its recovery condition.
@@ -145,7 +147,27 @@ impl Thresholds {
     }
 
     /// Empty results for the rules that qualify, except those with alerts that have no node.
-    fn empty_results(&self, context: EvalContext<'_>, known: &[Vec<LabelSet>]) -> Vec<Option<EvalResult>> {
+    fn empty_results(
+        &mut self,
+        context: EvalContext<'_>,
+        known: &[Vec<LabelSet>],
+    ) -> Vec<Option<EvalResult>> {
+        let mut is_prompt = self.is_prompt(context.store, Some(context.at_ms));
+        let mut before = std::mem::take(&mut self.searches);
+        // An alert may come from a writer's series that stopped long ago. Only the evaluator holds such an alert.
+        for (rule, (is_prompt, alerts)) in is_prompt.iter_mut().zip(known).enumerate() {
+            if !*is_prompt || alerts.is_empty() {
+                continue;
+            }
+            let has_writer = match before.remove(&rule) {
+                Some((seen, has_writer)) if alerts.iter().all(|labels| seen.contains(labels)) => has_writer,
+                _ => self.of_rule(rule).filter_map(|(place, _)| self.terms.get(place)).any(|term| {
+                    owners(&[], context.store).any(|writer| term.selector.has_any(context.store, writer))
+                }),
+            };
+            self.searches.insert(rule, (alerts.iter().cloned().collect(), has_writer));
+            *is_prompt = !has_writer;
+        }
         let result = |(rule, is_prompt): (usize, bool)| {
             let mut alerts = known.get(rule).into_iter().flatten();
             (is_prompt && alerts.all(|labels| !labels.get("node").is_empty())).then(|| {
@@ -154,15 +176,6 @@ impl Thresholds {
                 EvalResult { ground: DataSource::History, rows, recovered, inputs, written }
             })
         };
-        // An alert may come from a writer's series that stopped long ago. Only the evaluator holds such an alert.
-        let mut is_prompt = self.is_prompt(context.store, Some(context.at_ms));
-        for (threshold, term) in self.thresholds.iter().zip(&self.terms) {
-            if is_prompt[threshold.rule] && known.get(threshold.rule).is_some_and(|alerts| !alerts.is_empty())
-            {
-                is_prompt[threshold.rule] =
-                    !owners(&[], context.store).any(|writer| term.selector.has_any(context.store, writer));
-            }
-        }
         is_prompt.into_iter().enumerate().map(result).collect()
     }
 

@@ -77,9 +77,17 @@ fn shipped_rules_are_not_marked_for_failures_that_have_not_happened() {
     let groups = shipped(&Config::default()).unwrap();
     let found: HashMap<String, Notes> =
         notes(&RuleSet { groups, ..RuleSet::default() }).into_iter().collect();
-    for name in
-        ["NodeDown", "SamplesDropped", "ReloadFailed", "TokenExpires", "ReceiverFailing", "HighErrorRate"]
-    {
+    for name in [
+        "NodeDown",
+        "SamplesDropped",
+        "ReloadFailed",
+        "TokenExpires",
+        "ReceiverFailing",
+        "HighErrorRate",
+        "RuleFailing",
+        "RuleSkipped",
+        "ConfigFileEmpty",
+    ] {
         assert_eq!(found[name], Notes::default(), "{name}");
     }
     assert_eq!(found["RedisDown"].unmatched_selectors, ["redis_up"]);

@@ -67,7 +67,10 @@ impl InternalWriter {
     pub fn begin(intake: Arc<Intake>, fleet: watch::Receiver<Arc<Snapshot>>) -> io::Result<InternalWriter> {
         let (rounds, inbox) = sync_channel(ROUNDS_MAX);
         let writer = InternalWriter { rounds, intake: intake.clone() };
-        thread::Builder::new().name("own samples".into()).spawn(move || run(&inbox, &intake, &fleet))?;
+        thread::Builder::new().name("own samples".into()).spawn(move || {
+            quorate_common::telemetry::exit_on_panic();
+            run(&inbox, &intake, &fleet);
+        })?;
         Ok(writer)
     }
 

@@ -372,11 +372,40 @@ fn sends_canary_every_minute() {
 
 #[test]
 fn heartbeat_stops_while_every_receiver_of_alerts_fails() {
-    let config = "[receiver.h.heartbeat]\n[[route]]\nname = 'r'\nreceivers = ['a', 'b', 'c', 'd']\n";
+    let config = "[receiver.h.heartbeat]\n[receiver.file.log]\npath = '/pages'\n";
     let beats =
         |refusing: &[&str]| play(config, "0 fire crit1", 150, refusing).iter().any(|it| it == "140 test h ");
     assert!(beats(&["a", "b", "c"]));
     assert!(!beats(&["a", "b", "c", "d"]));
+}
+
+#[test]
+fn heartbeat_follows_the_receivers_after_permanent_rejections() {
+    for repaired in [600, 7_200] {
+        let mut pager =
+            Dispatcher::new(StoredNotifyState::default(), Arc::new(terms("[receiver.h.heartbeat]")), at(0));
+        pager.process(&[transition(1, "fire", "crit1", at(0))]);
+        let mut beats = Vec::new();
+        for second in (0..repaired + 180).step_by(10) {
+            if second == 30 {
+                pager.process(&[transition(2, "end", "crit1", at(second))]);
+            }
+            pager.advance(&MuteInputs::default(), at(second));
+            pager.take();
+            pager.settle(true);
+            for (number, page) in pager.send(at(second)) {
+                let is_beat = &*page.receiver == "h";
+                beats.extend((is_beat && second > 60).then_some(second));
+                let answer = if is_beat || second >= repaired {
+                    Ok(Receipt::default())
+                } else {
+                    Err(DeliveryError::permanent("no"))
+                };
+                pager.answer(number, answer, at(second));
+            }
+        }
+        assert!(beats.first().is_some_and(|first| *first >= repaired), "{repaired}: {beats:?}");
+    }
 }
 
 #[test]

@@ -42,10 +42,31 @@ fn find(state_dir: &Path) -> Vec<Damage> {
         let affects = manifest::affected(state_dir, &file).map(|text| ("affects".to_owned(), text));
         affects.into_iter().chain([("file".to_owned(), file)]).collect::<Damage>()
     };
-    damaged::list(state_dir).into_iter().map(describe).collect()
+    let files = damaged::list(state_dir);
+    // Both the manifest and the log store's verifier mark a zeroed block.
+    let is_repeated =
+        |file: &str| file.strip_prefix("logs/").is_some_and(|name| files.iter().any(|it| it == name));
+    files.iter().filter(|file| !is_repeated(file)).cloned().map(describe).collect()
 }
 
 fn value(damage: &Damage) -> Option<Value> {
     let labels = Labels::new(damage.iter().map(|(name, text)| (name.as_str(), text.as_str()))).ok()?;
     Some(Value { metric: catalog::STATE_FILE_DAMAGED.name.into(), labels, value: 1.0 })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_block_with_two_markers_is_reported_once() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join("logs")).unwrap();
+        for file in ["block-1.qlb1", "logs/block-1.qlb1", "logs/block-2.qlb1"] {
+            damaged::mark(&dir.path().join(file));
+        }
+        let mut files: Vec<String> = find(dir.path()).iter().map(|it| it["file"].clone()).collect();
+        files.sort();
+        assert_eq!(files, ["block-1.qlb1", "logs/block-2.qlb1"]);
+    }
 }

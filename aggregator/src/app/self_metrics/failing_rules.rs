@@ -5,6 +5,7 @@ use crate::app::listeners::Services;
 use quorate_alerting::engine::RuleEvalStatus;
 use quorate_common::catalog::RULE_FAILING;
 use quorate_common::model::label::Labels;
+use quorate_common::model::time::WallTime;
 use quorate_common::shutdown::Shutdown;
 use quorate_ingest::samples::Value;
 use quorate_rules::{Origin, RuleSet};
@@ -21,18 +22,35 @@ const PASSED: u32 = 15;
 const OWN_MAX: usize = 100;
 const BUILT_IN_MAX: usize = 3;
 
-/// By rule id, the score and whether it has reached the limit since it was 0.
+/// The scores for either failures or skips.
 #[derive(Default)]
-struct Scores(HashMap<Arc<str>, (u32, bool)>);
+struct Scores {
+    counts_skips: bool,
+    by_id: HashMap<Arc<str>, Score>,
+}
+
+/// A rule's record since it had no points.
+#[derive(Clone, Copy, Default)]
+struct Score {
+    points: u32,
+    /// One evaluation of a slow rule is seen many times, and is not enough for a report.
+    first_failure: Option<WallTime>,
+    is_reported: bool,
+}
 
 pub(crate) fn start(services: &Services, shutdown: &Shutdown) {
     let (rules, alerts) = (services.rules.book.in_force(), services.rules.alerts.shown());
-    let mut scores = Scores::default();
+    let mut causes =
+        [("error", Scores::default()), ("skipped", Scores { counts_skips: true, ..Scores::default() })];
     periodic_series::spawn("failing rules", services, shutdown, move || {
         let set = rules.borrow().clone();
         let statuses = alerts.borrow().rules.clone();
-        let names = scores.update(&set, &statuses);
-        let labels = names.into_iter().filter_map(|name| Labels::new([("rule", name)]).ok());
+        let labels = causes.iter_mut().flat_map(|(cause, scores)| {
+            let (cause, names) = (*cause, scores.update(&set, &statuses));
+            names
+                .into_iter()
+                .filter_map(move |name| Labels::new([("cause", cause), ("rule", name.as_str())]).ok())
+        });
         labels.map(|labels| Value { metric: RULE_FAILING.name.into(), labels, value: 1.0 }).collect()
     });
 }
@@ -40,25 +58,25 @@ pub(crate) fn start(services: &Services, shutdown: &Shutdown) {
 impl Scores {
     /// Returns the names of the rules to report.
     fn update(&mut self, set: &RuleSet, statuses: &HashMap<Arc<str>, RuleEvalStatus>) -> BTreeSet<String> {
-        let (before, mut own, mut built_in) = (std::mem::take(&mut self.0), Vec::new(), Vec::new());
+        let (before, mut own, mut built_in) = (std::mem::take(&mut self.by_id), Vec::new(), Vec::new());
         for group in &set.groups {
             let is_built_in = matches!(group.origin, Origin::Shipped);
             let names = if is_built_in { &mut built_in } else { &mut own };
             for rule in &group.rules {
-                let (score, was_reported) = before.get(&rule.id).copied().unwrap_or_default();
-                let score = match statuses.get(&rule.id) {
-                    // A reload clears the statuses.
-                    None => score,
-                    Some(status) if status.error.is_none() => score.saturating_sub(PASSED),
-                    Some(status) if !status.is_skipped() => score + FAILED,
+                let mut score = before.get(&rule.id).copied().unwrap_or_default();
+                match statuses.get(&rule.id) {
+                    Some(status) if status.error.is_none() => {
+                        score.points = score.points.saturating_sub(PASSED)
+                    }
                     // Their forecasts wait for history after every takeover.
-                    Some(_) if is_built_in => 0,
-                    Some(_) => score + SKIPPED,
-                };
-                if score > 0 {
-                    let is_reported = was_reported || score >= LIMIT;
-                    self.0.insert(rule.id.clone(), (score.min(LIMIT), is_reported));
-                    names.extend(is_reported.then(|| rule.name.to_string()));
+                    Some(status) if status.is_skipped() && is_built_in => score.points = 0,
+                    Some(status) if status.is_skipped() == self.counts_skips => score.raise(status),
+                    // A reload clears the statuses.
+                    _ => {}
+                }
+                if score.points > 0 {
+                    self.by_id.insert(rule.id.clone(), score);
+                    names.extend(score.is_reported.then(|| rule.name.to_string()));
                 }
             }
         }
@@ -66,23 +84,34 @@ impl Scores {
     }
 }
 
+impl Score {
+    fn raise(&mut self, status: &RuleEvalStatus) {
+        let step = if status.is_skipped() { SKIPPED } else { FAILED };
+        let is_lasting = status.is_skipped() || *self.first_failure.get_or_insert(status.at) != status.at;
+        self.points = (self.points + step).min(LIMIT);
+        self.is_reported |= self.points == LIMIT && is_lasting;
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_common::model::time::WallTime;
     use std::path::Path;
     use std::time::Duration;
 
     /// In `rounds`, the rule fails (f), is skipped (s), passes (p) or has no status (-).
+    /// `=` shows the first failure again. Skips are counted if `rounds` starts with one.
     fn check(rounds: &str, expect: bool) {
         let text = "[[rule]]\nname = 'A'\nexpr = 'up'";
         let groups = quorate_rules::parse(Path::new("/r.toml"), text, &Default::default()).unwrap();
         let set = RuleSet { groups, ..RuleSet::default() };
         let (mut scores, mut is_reported) = (Scores::default(), false);
-        for round in rounds.chars() {
+        scores.counts_skips = rounds.starts_with('s');
+        for (number, round) in (0..).zip(rounds.chars()) {
+            let at = WallTime(if round == '=' { 0 } else { number });
             let error = if round == 's' { "its alerts keep their state" } else { "duplicate series" };
             let error = (round != 'p').then(|| error.into());
-            let status = RuleEvalStatus { at: WallTime(0), took: Duration::ZERO, error };
+            let status = RuleEvalStatus { at, took: Duration::ZERO, error };
             let entry = (round != '-').then(|| (set.groups[0].rules[0].id.clone(), status));
             is_reported = scores.update(&set, &HashMap::from_iter(entry)).contains("A");
         }
@@ -91,10 +120,19 @@ mod tests {
 
     #[test]
     fn reports_lasting_failures_and_skips() {
-        for rounds in ["ffff", "ff-ff-", "ffpffpff", "ffffppp", "s".repeat(60).as_str()] {
+        for rounds in ["ffff", "f===f", "ff-ff-", "ffpffpff", "ffffppp", "s".repeat(60).as_str()] {
             check(rounds, true);
         }
-        for rounds in ["fff", "-----", "fpfpfpfp", "ffffffpppp", "s".repeat(59).as_str()] {
+        for rounds in [
+            "fff",
+            "f=======",
+            "f===p",
+            format!("f{}", "s".repeat(60)).as_str(),
+            "-----",
+            "fpfpfpfp",
+            "ffffffpppp",
+            "s".repeat(59).as_str(),
+        ] {
             check(rounds, false);
         }
     }

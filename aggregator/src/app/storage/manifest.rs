@@ -43,7 +43,10 @@ impl Manifest {
         if let Err(error) = atomic_file::create_directory(&state_dir.join(DIRECTORY)) {
             tracing::warn!(class = "failure", %error, "failed to create `manifest`: lost files are not detected");
         }
-        let manifest = Manifest::scan(state_dir);
+        let (manifest, duplicates) = Manifest::scan(state_dir);
+        for entry in duplicates {
+            fs::remove_file(entry).ok();
+        }
         manifest.check(true);
         let entries = manifest.entries().clone();
         for (name, bytes) in entries {
@@ -57,10 +60,12 @@ impl Manifest {
 
     /// Only reports what is lost. It is for a standby, which has no open stores.
     pub(crate) fn inspect(state_dir: &Path, reads_blocks: bool) {
-        Manifest::scan(state_dir).check(reads_blocks);
+        Manifest::scan(state_dir).0.check(reads_blocks);
     }
 
-    fn scan(state_dir: &Path) -> Manifest {
+    /// Also returns the duplicate entries. While a store is open, one of them may be the result of a rename.
+    fn scan(state_dir: &Path) -> (Manifest, Vec<PathBuf>) {
+        let mut duplicates = Vec::new();
         let manifest = Manifest { state_dir: state_dir.to_owned(), entries: Mutex::default() };
         for entry in manifest.names_in(DIRECTORY) {
             let Some((name, Ok(bytes))) =
@@ -71,11 +76,11 @@ impl Manifest {
             // One state directory may have been copied over another.
             let other = manifest.entries().insert(name.to_owned(), bytes);
             if let Some(other) = other {
-                fs::remove_file(manifest.entry(name, other.max(bytes))).ok();
+                duplicates.push(manifest.entry(name, other.max(bytes)));
                 manifest.entries().insert(name.to_owned(), other.min(bytes));
             }
         }
-        manifest
+        (manifest, duplicates)
     }
 
     /// Enters the blocks that have no entry. The stores enter their journals by syncing them.

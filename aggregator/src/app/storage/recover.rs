@@ -21,9 +21,20 @@ use std::{fs, io};
 /// must not suppress a page. The lowest `due` makes the dispatcher notify again, as after a rise in severity.
 const PAGE_AGAIN: &[&str] = &[
     "UPDATE alerts SET life = NULL WHERE life IS NOT NULL AND state = 'resolved'",
-    "UPDATE alerts SET life = json_set(life, '$.life.ack_until', 0) WHERE life IS NOT NULL AND state = 'acknowledged'",
+    "UPDATE alerts SET life = json_set(life, '$.life.ack_until', 0) WHERE json_valid(life) AND state = 'acknowledged'",
     "UPDATE page_cases SET body = json_set(body, '$.due', json('-9223372036854775808')) \
-     WHERE json_extract(body, '$.is_called') AND json_extract(body, '$.alert.state') <> 'resolved'",
+     WHERE json_valid(body) AND json_extract(body, '$.is_called') AND json_extract(body, '$.alert.state') <> 'resolved'",
+];
+
+/// The fallback, which mostly frees space. Rules then raise their alerts anew.
+const FORGET_OPEN_ALERTS: &[&str] = &[
+    "DELETE FROM transitions WHERE alert IN (SELECT id FROM alerts WHERE resolved_ms IS NULL)",
+    "DELETE FROM alerts WHERE resolved_ms IS NULL",
+    "UPDATE alerts SET life = NULL WHERE life IS NOT NULL",
+    "DELETE FROM page_incidents",
+    "DELETE FROM page_cases",
+    "DELETE FROM page_letters",
+    "INSERT OR REPLACE INTO page_mark (id, body) SELECT 1, json_object('seq', seq) FROM judged",
 ];
 
 const ALERTS_FIX: &str =
@@ -122,9 +133,12 @@ pub(crate) async fn alerts(file: &Path) -> Result<(), Failure> {
     }
     let copy = copies::current(file);
     if fault.has_copy
-        && let Err(error) = page_again(&copy).await
+        && let Err(error) = edit(&copy, PAGE_AGAIN).await
     {
-        tracing::error!(class = "failure", file = %copy.display(), %error, "failed to repeat the pages of open alerts");
+        tracing::error!(class = "failure", file = %copy.display(), %error, "failed to repeat the pages of open alerts, dropping them");
+        if let Err(error) = edit(&copy, FORGET_OPEN_ALERTS).await {
+            tracing::error!(class = "failure", file = %copy.display(), %error, "failed to drop open alerts");
+        }
     }
     replace(file, &fault)
 }
@@ -268,14 +282,18 @@ async fn audit(file: &Path, revocations: &Revocations, reason: String) -> Result
     kept.and(noted)
 }
 
-async fn page_again(copy: &Path) -> sqlx::Result<()> {
+/// Tries every statement, and returns the first error.
+async fn edit(copy: &Path, statements: &[&'static str]) -> sqlx::Result<()> {
     // A full disk has no room for a journal file.
     let options = SqliteConnectOptions::new().filename(copy).journal_mode(SqliteJournalMode::Memory);
     let mut connection = options.connect().await?;
-    for statement in PAGE_AGAIN {
-        db::query(*statement).execute(&mut connection).await?;
+    let mut result = Ok(());
+    for statement in statements {
+        let done = db::query(*statement).execute(&mut connection).await;
+        result = result.and(done.map(drop));
     }
-    connection.close().await
+    let closed = connection.close().await;
+    result.and(closed)
 }
 
 #[cfg(test)]
@@ -428,6 +446,15 @@ mod tests {
 
     #[tokio::test]
     async fn recovery_keeps_open_alerts_and_queued_pages() {
+        check_alerts("INSERT INTO page_cases VALUES ('k', 'not JSON')", &["open", "queued"]).await;
+    }
+
+    #[tokio::test]
+    async fn recovery_drops_open_alerts_if_it_cannot_repeat_their_pages() {
+        check_alerts("ALTER TABLE page_cases RENAME COLUMN body TO other", &[]).await;
+    }
+
+    async fn check_alerts(change: &'static str, expect: &[&str]) {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("alerts.db");
         fs::create_dir(copies::directory(&file)).unwrap();
@@ -438,6 +465,7 @@ mod tests {
             "INSERT INTO alerts (id, rule, state, severity, since_ms, resolved_ms, body, life) \
              VALUES ('open', '', 'firing', 0, 0, NULL, '', ''), ('past', '', 'resolved', 0, 0, 1, '', '')",
             "INSERT INTO page_letters VALUES (1, 'queued')",
+            change,
         ] {
             db::query(sql).execute(&mut copy).await.unwrap();
         }
@@ -447,7 +475,7 @@ mod tests {
         let rows = db::query_scalar::<String>(
             "SELECT id FROM alerts WHERE life IS NOT NULL UNION ALL SELECT body FROM page_letters",
         );
-        assert_eq!(rows.fetch_all(&mut recovered).await.unwrap(), ["open", "queued"]);
+        assert_eq!(rows.fetch_all(&mut recovered).await.unwrap(), expect);
         assert_eq!(damaged::list(dir.path()), ["alerts.db"]);
     }
 }

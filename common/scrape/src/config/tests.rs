@@ -102,12 +102,13 @@ fn an_invalid_job_is_named_and_costs_only_itself() {
 #[test]
 fn a_missing_file_is_a_warning_that_names_it() {
     let dir = tempfile::tempdir().unwrap();
-    let text = "scrape_config_files: [more.yml]\nscrape_configs:\n\
+    let text = "scrape_config_files: [more.yml, 'more*.yml']\nscrape_configs:\n\
         - {job_name: a, basic_auth: {username_file: prometheus.yml, password_file: password}}\n\
         - {job_name: b, bearer_token_file: token, tls_config: {ca_file: ca.pem}, http_headers: {X-A: {files: [key]}}}";
     std::fs::write(dir.path().join("prometheus.yml"), text).unwrap();
     let jobs = resolve(dir.path()).unwrap();
-    let expect = ["`more.yml`", "/password: job `a`", "/token: job `b`", "/key: job `b`", "/ca.pem: job `b`"];
+    let expect =
+        ["`more*.yml`", "/password: job `a`", "/token: job `b`", "/key: job `b`", "/ca.pem: job `b`"];
     assert_eq!((jobs.valid.len(), jobs.missing_files.len()), (2, expect.len()), "{jobs:?}");
     assert!(jobs.missing_files.iter().zip(expect).all(|(line, part)| line.contains(part)), "{jobs:?}");
 }

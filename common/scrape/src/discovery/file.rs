@@ -128,7 +128,7 @@ impl TargetFiles {
         is_changed || !old.is_empty()
     }
 
-    /// Sets the error of a path or pattern, which keeps its targets. Returns whether the error is new.
+    /// Sets the error of a path or pattern, and drops its targets. Returns whether the error is new.
     fn fail(
         &mut self,
         path: PathBuf,
@@ -137,7 +137,7 @@ impl TargetFiles {
     ) -> bool {
         let before = old.remove(&path).unwrap_or_default();
         let is_new = before.error != error;
-        self.0.insert(path, TargetFile { version: None, groups: before.groups, error });
+        self.0.insert(path, TargetFile { version: None, groups: Vec::new(), error });
         is_new
     }
 
@@ -159,7 +159,9 @@ impl TargetFile {
         let name = path.display().to_string();
         let read = node::read_text(path).and_then(|text| match text.trim() {
             // A writer that does not rename has just truncated it, or has found the disk full.
-            "" => Err(node::in_file("the file is empty: write `[]` for no targets".to_owned())),
+            "" if text.is_empty() || name.to_lowercase().ends_with(".json") => {
+                Err(node::in_file("the file is empty: write `[]` for no targets".to_owned()))
+            }
             _ => groups(&text),
         });
         match read {
@@ -215,8 +217,9 @@ mod tests {
         check("a.json", Some(""), ("a:1 b:1", 1));
         check("a.json", Some("[{\"targets\": [\"a:2\"]}]"), ("a:2 b:1", 0));
         check("b.yml", Some(""), ("a:2 b:1", 1));
+        check("b.yml", Some("\n"), ("a:2", 0));
         check("b.yml", Some("# none\n"), ("a:2", 0));
-        check("a.json", None, ("a:2", 1));
+        check("a.json", None, ("", 1));
         check("a.json", Some("[]"), ("", 0));
     }
 

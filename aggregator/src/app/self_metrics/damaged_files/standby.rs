@@ -2,6 +2,7 @@
 //!
 //! Each file is a row of `standbys`, with the shard `SHARD/damaged` and its labels as the name. Earlier releases ignore
 //! those rows. A new table would keep an earlier leader from restarting as soon as its standby is upgraded.
+//! Rows never expire, because a standby that stops or hangs is still damaged.
 
 use super::{Damage, find, value};
 use crate::app::listeners::Services;
@@ -22,16 +23,18 @@ use tokio::time::{sleep, timeout};
 const SOURCE: &str = "damaged files of standbys";
 const EVERY: Duration = Duration::from_secs(5);
 const DEADLINE: Duration = Duration::from_secs(10);
-/// After an outage of the database, standbys get this many rounds to report again.
-const GRACE_ROUNDS: u32 = 4;
+/// About a minute.
+const ROUNDS_PER_INSPECTION: u32 = 12;
 /// About an hour.
 const ROUNDS_PER_BLOCK_READ: u32 = 720;
 /// Renewal is due months earlier.
 const EXPIRES_WITHIN_MS: i64 = 30 * 86_400_000;
-const READ: &str = "SELECT name FROM quorate_ha.standbys WHERE shard = $1 AND seen > clock_timestamp() - interval '30 seconds'";
+const READ: &str = "SELECT name FROM quorate_ha.standbys WHERE shard = $1";
+const LEADER: &str = "SELECT holder FROM quorate_ha.leases WHERE shard = $1";
 const WRITE: &str = "INSERT INTO standbys SELECT $1, unnest($2::text[]), clock_timestamp() \
                      ON CONFLICT (shard, name) DO UPDATE SET seen = excluded.seen";
-const TRIM: &str = "DELETE FROM standbys WHERE shard = $1 AND seen < clock_timestamp() - interval '1 hour'";
+const TRIM: &str = "DELETE FROM standbys WHERE shard = $1 AND name <> ALL($2::text[]) \
+                    AND strpos(name, to_json($3::text)::text) > 0";
 
 /// Checks the files of the standby `name`, and reports the damaged ones while another aggregator leads.
 pub(crate) async fn report(
@@ -41,36 +44,37 @@ pub(crate) async fn report(
     has_leader: impl Fn() -> bool,
     unrenewed: impl Fn() -> Option<Damage>,
 ) -> Infallible {
-    let (mut was_failing, mut round) = (false, 0);
+    let (mut was_failing, mut round, mut stored) = (false, 0, None::<Vec<String>>);
     loop {
         sleep(EVERY).await;
         if !has_leader() {
             continue;
         }
         let (dir, reads_blocks) = (state_dir.to_owned(), round == 0);
+        let inspects = u32::is_multiple_of(round, ROUNDS_PER_INSPECTION);
         round = (round + 1) % ROUNDS_PER_BLOCK_READ;
         let inspect = move || {
-            Manifest::inspect(&dir, reads_blocks);
+            if inspects {
+                Manifest::inspect(&dir, reads_blocks);
+            }
             find(&dir)
         };
         let encode = |mut damage: Damage| {
             damage.insert("standby".to_owned(), name.clone());
             serde_json::to_string(&damage).ok()
         };
-        let rows: Vec<String> = blocking(inspect)
-            .await
-            .unwrap_or_default()
-            .into_iter()
-            .chain(unrenewed())
-            .filter_map(encode)
-            .collect();
-        if rows.is_empty() {
+        let Ok(found) = blocking(inspect).await else { continue };
+        let rows: Vec<String> = found.into_iter().chain(unrenewed()).filter_map(encode).collect();
+        // An operator or a failover of the database may have removed the rows.
+        let is_due = reads_blocks || inspects && !rows.is_empty();
+        if !is_due && stored.as_ref() == Some(&rows) {
             continue;
         }
-        let error = match timeout(DEADLINE, write(&postgres, rows)).await {
+        let error = match timeout(DEADLINE, write(&postgres, &name, &rows)).await {
             Ok(written) => written.err().map(|error| chain(&error)),
             Err(_) => Some(format!("no answer within {DEADLINE:?}")),
         };
+        stored = error.is_none().then_some(rows);
         if !std::mem::replace(&mut was_failing, error.is_some()) && error.is_some() {
             tracing::warn!(class = "failure", error, "failed to report damaged files, retrying");
         }
@@ -88,33 +92,46 @@ pub(crate) fn unrenewed(chain: &[Validity], now: WallTime) -> Option<Damage> {
     ]))
 }
 
-async fn write(postgres: &Postgres, rows: Vec<String>) -> Result<(), OpenError> {
+/// Replaces the rows of the standby `name`.
+async fn write(postgres: &Postgres, name: &str, rows: &[String]) -> Result<(), OpenError> {
     let mut connection = postgres.connect(Schema::Leases).await?;
     sqlx::query(WRITE).bind(key(postgres)).bind(rows).execute(&mut connection).await?;
-    sqlx::query(TRIM).bind(key(postgres)).execute(&mut connection).await?;
+    sqlx::query(TRIM).bind(key(postgres)).bind(rows).bind(name).execute(&mut connection).await?;
     Ok(connection.close().await?)
 }
 
 /// With PostgreSQL, spawns the leader's task, which writes the reports as series.
 pub(super) fn follow(services: &Services, shutdown: &Shutdown) {
-    let Some(key) = services.registry.postgres().map(key) else { return };
+    let Some(postgres) = services.registry.postgres().cloned() else { return };
     let pool = services.alerts.board.alerts.transitions().database().read_pool().clone();
     let (writer, clock) = (services.internal_writer.clone(), services.clusters.clock.clone());
     let stop = shutdown.clone();
     shutdown.spawn(SOURCE, async move {
-        let (mut reports, mut grace) = (Vec::<Damage>::new(), 0);
+        let (mut reports, key) = (Vec::<Damage>::new(), key(&postgres));
         while !stop.is_asked() {
-            let read = db::query_scalar::<String>(READ).bind(key.as_str()).fetch_all(&pool);
+            let read = async {
+                let rows = db::query_scalar::<String>(READ).bind(key.as_str()).fetch_all(&pool).await.ok()?;
+                if rows.is_empty() {
+                    return Some(Vec::new());
+                }
+                let leader =
+                    db::query_scalar::<String>(LEADER).bind(postgres.shard()).fetch_one(&pool).await.ok()?;
+                let (own, others): (Vec<Damage>, Vec<Damage>) = rows
+                    .iter()
+                    .filter_map(|row| serde_json::from_str::<Damage>(row).ok())
+                    .partition(|damage| damage.get("standby") == Some(&leader));
+                // A leader reports its files directly. Its old rows would alert again after the next takeover.
+                if !own.is_empty() {
+                    write(&postgres, &leader, &[]).await.ok();
+                }
+                Some(others)
+            };
             let read = tokio::select! {
                 () = stop.asked() => return,
                 read = timeout(DEADLINE, read) => read,
             };
-            match read {
-                Ok(Ok(_)) if grace > 0 => grace -= 1,
-                Ok(Ok(rows)) => {
-                    reports = rows.iter().filter_map(|row| serde_json::from_str(row).ok()).collect()
-                }
-                _ => grace = GRACE_ROUNDS,
+            if let Ok(Some(read)) = read {
+                reports = read;
             }
             let values = reports.iter().filter_map(value).collect();
             writer.keep(InternalBatch { source: SOURCE.into(), at: clock.now().wall, values });

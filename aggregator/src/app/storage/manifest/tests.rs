@@ -74,6 +74,16 @@ fn own_changes_and_crashes_are_no_loss() {
 }
 
 #[test]
+fn only_a_start_removes_duplicate_entries() {
+    let (dir, manifest, _) = written();
+    fs::write(manifest.entry(WAL, 50), "").unwrap();
+    Manifest::inspect(dir.path(), true);
+    assert!(manifest.entry(WAL, 100).is_file());
+    assert!(alerts_after_restart(&dir).is_empty());
+    assert!(!manifest.entry(WAL, 100).is_file());
+}
+
+#[test]
 fn many_losses_share_an_alert_without_a_restart() {
     let (dir, manifest, _) = written();
     for number in 0..ALERTS_MAX {
