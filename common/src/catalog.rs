@@ -445,7 +445,7 @@ catalog! {
     SAMPLES_DROPPED = Counter "quorate_samples_dropped_total" COUNT "samples" Other "Samples of a node that were dropped, by cause.";
     SAMPLES_OPEN = Gauge "quorate_samples_open" COUNT "samples" Other "Samples of a node that were collected and are neither stored nor lost yet.";
     NODE_SERIES = Gauge "quorate_node_series" COUNT "series" Other "Series of a node that are live.";
-    ENDED_SERIES = Gauge "quorate_ended_series" COUNT "series" Other "Ended series of a node that are retained, in memory or on disk; in history only. Without `node`: those of all other sources.";
+    ENDED_SERIES = Gauge "quorate_ended_series" COUNT "series" Other "Retained ended series of a node; in history only. Without `node`: those of all other sources.";
     ENDED_SERIES_BUDGET = Gauge "quorate_ended_series_budget" COUNT "series" Other "Ended series that fit in an eighth of the aggregator's memory; in history only.";
     SERIES_CHURN_REFUSED = Gauge "quorate_series_churn_refused" COUNT "series" Other "New series that are refused because their `source_job` replaces its series too fast; in history only.";
     NODE_CLONED = Gauge "quorate_node_cloned" COUNT "" Other "Set to 1 for a node whose identity is used by several `hosts`; otherwise absent.";
