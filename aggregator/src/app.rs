@@ -191,7 +191,7 @@ async fn build(
     let (intake, writer) = history.writers(verdicts.subscribe())?;
     let outage = || last.unwrap_or(started)..clock.now().wall;
     let logs = log_takeover::begin(&settings, &history.logs, leader.as_ref(), &registry, outage()).await?;
-    alert::follow_logs(&logs, &history.logs, outage(), clock.clone()).await;
+    alert::follow_logs(&logs, &history.logs, outage(), clock.clone(), shutdown).await;
     let rules = settings.open_rules(&registry, &wall).await?.with_logs(logs);
     let sources = alert::Sources {
         rules: rules.in_force(),

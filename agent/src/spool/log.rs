@@ -25,7 +25,7 @@ use quorate_common::model::backfill::{Known, Loss, LossCause};
 use quorate_common::model::session::{Epoch, Held};
 use quorate_common::model::time::BootTime;
 use quorate_common::rng::Rng;
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -64,8 +64,8 @@ pub struct Log {
     /// Ranges of earlier epochs whose deleted files may reappear after a power cut.
     gone: Vec<Held>,
     manifest: Option<Manifest>,
-    /// After a failed sync, it is unknown which frames are durable.
-    has_sync_failed: bool,
+    /// The segments whose sync has failed. It is unknown which of their frames are durable.
+    sync_failures: HashSet<PathBuf>,
 }
 
 impl Log {
@@ -100,7 +100,7 @@ impl Log {
             handed: None,
             gone: Vec::new(),
             manifest: None,
-            has_sync_failed: false,
+            sync_failures: HashSet::new(),
         };
         log.look()?;
         Ok(log)
@@ -215,23 +215,25 @@ impl Log {
             if std::mem::replace(&mut entry.is_synced, true) {
                 continue;
             }
-            self.has_sync_failed |= !check_io("sync", &entry.path, self.disk.sync(&entry.path));
+            if !check_io("sync", &entry.path, self.disk.sync(&entry.path)) {
+                self.sync_failures.insert(entry.path.clone());
+            }
         }
         match self.open.as_mut().map(Open::sync) {
             Some(Err(error)) => {
                 tracing::warn!(class = "failure", error = chain(&error), "failed to sync the spool");
-                self.has_sync_failed = true;
+                self.sync_failures.extend(self.open.as_ref().and_then(Open::entry).map(|entry| entry.path));
                 self.close();
             }
             // Syncing the file also synced the directory.
             Some(Ok(())) => self.gone.clear(),
             None => {}
         }
-        if let Some(manifest) = self.manifest.as_mut().filter(|_| !self.has_sync_failed) {
+        if let Some(manifest) = &mut self.manifest {
             let segments = self.closed.iter().cloned().chain(self.open.as_ref().and_then(Open::entry));
             manifest.record(segments.filter(|entry| {
                 let is_known = entry.epoch == self.known.epoch && self.known.covers(entry.first, entry.last);
-                entry.collected_total > 0 && !is_known
+                entry.collected_total > 0 && !is_known && !self.sync_failures.contains(&entry.path)
             }));
         }
     }
@@ -260,6 +262,7 @@ impl Log {
     }
 
     fn remove(&mut self, entry: &Entry) -> bool {
+        self.sync_failures.remove(&entry.path);
         if let Some(manifest) = &mut self.manifest {
             manifest.release(entry);
         }

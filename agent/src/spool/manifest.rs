@@ -106,7 +106,7 @@ mod tests {
     use super::*;
     use crate::spool::Log;
     use crate::testing::tick;
-    use quorate_common::disk::MemoryDisk;
+    use quorate_common::disk::{Fault, MemoryDisk, Operation};
     use quorate_common::model::backfill::{Backfill, Known};
     use quorate_common::model::session::Epoch;
     use quorate_common::rng::SeededRng;
@@ -126,6 +126,19 @@ mod tests {
         (1..=100).for_each(|seq| log.push(&tick(seq)));
         log.sync();
         log
+    }
+
+    #[test]
+    fn a_failed_sync_leaves_out_only_its_segment() {
+        let disk = MemoryDisk::default();
+        let mut log = open(&disk, 1).0;
+        log.push(&tick(1));
+        disk.fail(Fault { operation: Operation::Sync, after: 0, error: std::io::ErrorKind::Other });
+        log.sync();
+        (2..=9).for_each(|seq| log.push(&tick(seq)));
+        log.sync();
+        let listed = Manifest::open(Arc::new(disk), Path::new(DIRECTORY), 2).ranges;
+        assert_eq!(listed.iter().map(|range| (range.first, range.last)).collect::<Vec<_>>(), [(2, 9)]);
     }
 
     #[test]

@@ -6,6 +6,7 @@
 
 mod alert;
 
+pub(crate) use alert::id as alert_id;
 pub use alert::{AlertContent, BackfilledAlert};
 
 use crate::database::{AlertRuntimeState, Checkpoint, StoredAlert};

@@ -141,6 +141,8 @@ impl Engine {
     /// The database cannot be read.
     pub async fn open_with_logs(inputs: Inputs, logs: Logs) -> Result<(Alerts, Engine), DatabaseError> {
         let (mark, kept) = inputs.database.load().await?;
+        let rules = inputs.rules.borrow().clone();
+        logs.catch_up().read_past(&inputs.database, &rules, &kept).await;
         let (queue, calls) = mpsc::channel(CALLS_MAX);
         let (shown, news) = (
             watch::Sender::default(),

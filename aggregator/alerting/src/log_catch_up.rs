@@ -3,23 +3,32 @@
 //! Only counts above a threshold take part: missing lines cannot fire them. The lines that a stream had before it was
 //! first received are history, not late, unless they were written during an outage.
 
+mod past;
+mod pending;
 mod replay;
 
 pub(crate) use replay::ReplayContext;
 
 use crate::active_alerts::{ActiveAlerts, AlertContent};
+use crate::database::{Database, Filter, StoredAlert};
 use crate::history_gap::analysis::is_monotonic_log_alert;
 use crate::log_eval::OFFSET_MS_MIN;
 use crate::state::RuleTimings;
+use past::PastAlerts;
+use pending::{PendingFile, Starts};
+use quorate_common::disk::Disk;
+use quorate_common::error::chain;
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::label::Labels;
 use quorate_common::model::node::Liveness;
+use quorate_common::model::time::WallTime;
 use quorate_logs::Batch;
-use quorate_rules::Rule;
+use quorate_rules::{Rule, RuleSet};
 use replay::Replay;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Marks an alert that a replay found, and says when its condition held.
@@ -36,18 +45,24 @@ const BACKLOG_MS: i64 = 120_000;
 const STREAMS_MAX: usize = 200_000;
 /// Further nodes share the range for all nodes.
 const NODES_MAX: usize = 10_000;
+/// The most alerts of one rule that are read at the start.
+const PAST_MAX: usize = 50_000;
 
 /// A range of milliseconds for each node. The empty name stands for all nodes.
 type NodeRanges = HashMap<String, Range<i64>>;
 
-/// Shared by the engine, the workers and the log store's writer. It is never locked during a query.
+/// Shared by the engine, the workers and the log store's writer. It is never locked during a query. The file has
+/// its own lock, which the engine and the workers never take.
 #[derive(Default)]
-pub(crate) struct LogCatchUp(Mutex<State>);
+pub(crate) struct LogCatchUp(Mutex<State>, Mutex<Option<PendingFile>>);
 
 #[derive(Default)]
 struct State {
     /// When the previous run ended, until the first rules are loaded.
     resumed_ms: Option<i64>,
+    /// What the previous run had yet to replay and had fired, until then too.
+    pending: Starts,
+    past: HashMap<Arc<str>, PastAlerts>,
     tick_ms: Option<i64>,
     outages: NodeRanges,
     hasher: RandomState,
@@ -73,16 +88,53 @@ impl LogCatchUp {
         state.note_outage("", outage);
     }
 
+    /// Reads what the previous run had yet to replay. May block.
+    pub(crate) fn open(&self, disk: Arc<dyn Disk>, directory: &Path) {
+        let file = PendingFile::open(disk, directory);
+        lock(&self.0).pending.clone_from(&file.starts);
+        *lock(&self.1) = Some(file);
+    }
+
+    /// Stores what is yet to be replayed. Mere progress is stored only `with_progress`. May block.
+    pub(crate) fn save(&self, with_progress: bool) {
+        let mut file = lock(&self.1);
+        let starts = lock(&self.0).starts();
+        if let Some((file, starts)) = file.as_mut().zip(starts)
+            && (with_progress || !file.covers(&starts))
+        {
+            file.write(starts);
+        }
+    }
+
+    /// Reads the alerts of earlier runs. A failure can only repeat a page, so it does not prevent the start.
+    pub(crate) async fn read_past(&self, database: &Database, rules: &RuleSet, tracked: &[StoredAlert]) {
+        let Some(resumed_ms) = lock(&self.0).resumed_ms else { return };
+        let from = Some(WallTime((resumed_ms - 2 * AGE_MS_MAX).saturating_mul(1_000_000)));
+        for id in replayed_ids(rules) {
+            let filter = Filter { rule: Some(id.to_string()), from, ..Filter::default() };
+            let ended = database.past(&filter, PAST_MAX).await.unwrap_or_else(|error| {
+                tracing::warn!(class = "failure", error = chain(&error), "failed to read past log alerts");
+                Vec::new()
+            });
+            let mut past = PastAlerts::default();
+            for alert in tracked.iter().map(|it| &it.alert).filter(|it| it.rule == id).chain(&ended) {
+                past.add(alert);
+            }
+            lock(&self.0).past.insert(id, past);
+        }
+    }
+
     /// Follows the active rules and their intervals. A new or edited rule has missed nothing.
     pub(crate) fn load(&self, rules: &[(Arc<Rule>, u32)], active: &ActiveAlerts, now_ms: i64) {
         let mut state = lock(&self.0);
         let (resumed_ms, mut before) = (state.resumed_ms.take(), std::mem::take(&mut state.rules));
-        for (rule, interval_ms) in
-            rules.iter().filter(|(rule, _)| rule.logql.is_some() && is_monotonic_log_alert(rule))
-        {
-            let Some(new) = Replay::new(rule, *interval_ms, now_ms) else { continue };
+        let (pending, mut past) = (std::mem::take(&mut state.pending), std::mem::take(&mut state.past));
+        for (rule, interval_ms) in rules.iter().filter(|(rule, _)| is_replayed(rule)) {
+            let added_ms = if resumed_ms.is_some() { 0 } else { now_ms };
+            let Some(new) = Replay::new(rule, *interval_ms, added_ms) else { continue };
             if let Some(resumed_ms) = resumed_ms {
-                new.resume(resumed_ms, active.fired(&rule.id));
+                let past = past.remove(&rule.id).unwrap_or_default();
+                new.resume(resumed_ms, pending.get(&*rule.id).copied(), active.fired(&rule.id), past);
             }
             let kept = before.remove(&rule.id).filter(|old| old.is_like(&new));
             state.rules.insert(rule.id.clone(), kept.unwrap_or_else(|| Arc::new(new)));
@@ -102,7 +154,7 @@ impl LogCatchUp {
         state.outages.retain(|_, outage| now_ms - outage.end <= BACKLOG_MS);
     }
 
-    /// Takes note of lines that queries can now read.
+    /// Takes note of lines that queries can now read. Blocks while the time of late ones is stored.
     pub(crate) fn arrived(&self, batch: &Batch, now_ms: i64) {
         let mut state = lock(&self.0);
         state.tick(now_ms);
@@ -114,9 +166,14 @@ impl LogCatchUp {
                 widen(late[stream].get_or_insert(at_ms..at_ms), &(at_ms - 1..at_ms));
             }
         }
+        let is_late = late.iter().any(Option::is_some);
         for (labels, lines) in batch.streams().iter().zip(late) {
             let Some(lines) = lines else { continue };
             state.rules.values().for_each(|replay| replay.add_lines(labels, &lines));
+        }
+        drop(state);
+        if is_late {
+            self.save(false);
         }
     }
 
@@ -132,6 +189,13 @@ impl LogCatchUp {
 }
 
 impl State {
+    /// `None` until there are rules and lines.
+    fn starts(&self) -> Option<Starts> {
+        let starts =
+            self.rules.iter().filter_map(|(id, replay)| Some((id.to_string(), replay.pending_ms()?)));
+        (self.resumed_ms.is_none() && !self.streams.is_empty()).then(|| starts.collect())
+    }
+
     fn tick(&mut self, now_ms: i64) {
         if let Some(last_ms) = self.tick_ms.replace(now_ms).filter(|last_ms| now_ms - last_ms > STALL_MS) {
             self.note_outage("", last_ms..now_ms);
@@ -171,6 +235,15 @@ pub(crate) fn mark(draft: &mut AlertContent, note: Arc<str>) {
 pub(crate) fn timings(terms: RuleTimings, draft: Option<&AlertContent>) -> RuleTimings {
     let is_late = draft.is_some_and(|draft| draft.annotations.iter().any(|(name, _)| &**name == ANNOTATION));
     if is_late { RuleTimings { for_ms: 0, ..terms } } else { terms }
+}
+
+fn is_replayed(rule: &Rule) -> bool {
+    rule.logql.is_some() && is_monotonic_log_alert(rule)
+}
+
+fn replayed_ids(rules: &RuleSet) -> Vec<Arc<str>> {
+    let rules = rules.groups.iter().flat_map(|group| group.rules.iter());
+    rules.filter(|rule| is_replayed(rule)).map(|rule| rule.id.clone()).collect()
 }
 
 fn add(ranges: &mut NodeRanges, node: &str, range: &Range<i64>) {

@@ -5,6 +5,7 @@ use crate::health_series::DataSource;
 use crate::history_gap::log_takeover::LogTakeover;
 use crate::log_catch_up::{AGE_MS_MAX, LogCatchUp};
 use crate::node_labels;
+use quorate_common::disk::Disk;
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::time::WallTime;
 use quorate_logs::{Batch, LogSource, MemorySource};
@@ -12,6 +13,7 @@ use quorate_promql::{Budget, Error, LabelSet};
 use quorate_rules::{LogRecover, LogRule};
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 
 /// The minimum query offset of log rules. A line is stored about a second after it was written.
@@ -43,8 +45,10 @@ impl Logs {
         )
     }
 
-    /// Lets rules make up the evaluations of `outage`, which ended with this run's start. May block.
-    pub fn resume(&self, outage: Range<WallTime>) {
+    /// Lets rules make up the evaluations of `outage`, which ended with this run's start, and those that the previous run
+    /// left in `directory`. May block.
+    pub fn resume(&self, outage: Range<WallTime>, disk: Arc<dyn Disk>, directory: &Path) {
+        self.2.open(disk, directory);
         let recent = outage.start.0.saturating_sub(AGE_MS_MAX * 1_000_000)..outage.end.0;
         // After a takeover, agents resend lines that the former leader has evaluated.
         let streams = match self.takeover() {
@@ -55,6 +59,11 @@ impl Logs {
             outage.start.as_millis()..outage.end.as_millis(),
             streams.into_iter().map(|it| it.labels),
         );
+    }
+
+    /// Stores which evaluations are yet to be made up. May block.
+    pub fn save_progress(&self) {
+        self.2.save(true);
     }
 
     /// A function that reports lines that were just stored, so that rules evaluate the late ones. It does not keep the

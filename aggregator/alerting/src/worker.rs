@@ -177,7 +177,8 @@ fn run(
         let mut evaluation = evaluations.get_mut(place).and_then(Option::take);
         let mut attempt = |remote| {
             let began = tools.clock.now().boot;
-            let stop = || (tools.clock.now().boot.since(began) > DEADLINE).then_some(Stop::Deadline);
+            let elapsed = || tools.clock.now().boot.since(began);
+            let stop = || (elapsed() > DEADLINE).then_some(Stop::Deadline);
             match (evaluation.take(), &rule.logql) {
                 (Some(mut evaluation), _) => {
                     node_labels::use_keys(&mut evaluation, &context.world.snapshot);
@@ -188,7 +189,7 @@ fn run(
                     context,
                     logs,
                     options,
-                    &stop,
+                    &elapsed,
                 ),
                 (None, None) => evaluate_prefetched(
                     rule,

@@ -225,9 +225,14 @@ impl LogStore {
     }
 
     /// Calls `observer` with every later batch, once queries can read it. Unlike a subscriber, it misses none. It runs
-    /// on the writer's thread, so it must not block.
+    /// on the writer's thread, so appends wait for it.
     pub fn observe(&self, observer: impl Fn(&Batch) + Send + 'static) {
         self.shared.observers().push(Box::new(observer));
+    }
+
+    /// The disk and the directory of the store. It ignores files that are not its own.
+    pub fn location(&self) -> (Arc<dyn Disk>, std::path::PathBuf) {
+        (self.shared.disk.clone(), self.shared.directory.clone())
     }
 
     /// The reader for the export.

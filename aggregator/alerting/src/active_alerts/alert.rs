@@ -85,7 +85,7 @@ pub(crate) fn show(alert: &mut Alert, life: &Lifecycle, change: Option<Change>, 
 }
 
 /// A 64-bit hash. At ten thousand alerts a day, a collision is unlikely within a hundred years.
-fn id(rule: &str, labels: &LabelSet, began: WallTime) -> Arc<str> {
+pub(crate) fn id(rule: &str, labels: &LabelSet, began: WallTime) -> Arc<str> {
     let mut hash = Context::new(&SHA256);
     let mut add = |text: &str| {
         hash.update(&(text.len() as u64).to_le_bytes());

@@ -3,9 +3,10 @@
 //! An episode is a run of steps with a result. It becomes a current result for a while if it would have fired within a
 //! missed range, and if it overlaps no time in which the rule is known to have fired for its labels.
 
-use super::{AGE_MS_MAX, NodeRanges, add, lock};
+use super::past::{PastAlerts, note};
+use super::{AGE_MS_MAX, NodeRanges, add, lock, widen};
 use crate::eval::EvalResult;
-use crate::log_eval::Logs;
+use crate::log_eval::{Logs, OFFSET_MS_MIN};
 use crate::node_labels;
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::label::Labels;
@@ -21,6 +22,10 @@ use std::sync::{Arc, Mutex};
 const SLICES_MS: &[i64] = &[3_600_000, 450_000, 60_000];
 /// The pause after the shortest slice has failed. A slow query delays the timely evaluations.
 const RETRY_MS: i64 = 300_000;
+/// The pause before the times that the remote store failed to return are read again.
+const REREAD_MS: i64 = 60_000;
+/// How long a rule reports that it has dropped missed ranges.
+const DROPPED_MS: i64 = 900_000;
 /// A late result lasts for the rule's range, as a timely one would, up to this long.
 const HOLD_MS_MAX: i64 = 300_000;
 /// Beyond this many remembered episodes, the rule forgets them and replays nothing earlier.
@@ -33,11 +38,17 @@ pub(crate) struct Replay {
     condition: LogExpr,
     for_ms: i64,
     interval_ms: i64,
+    /// When a reload added the rule, or 0.
+    added_ms: i64,
     /// The evaluation times to repeat.
     missed: Mutex<NodeRanges>,
+    /// The earliest time outside `missed` that a restart must replay. Locked after `missed`.
+    unsettled_ms: Mutex<Option<i64>>,
+    /// When missed ranges were last dropped, while that is reported.
+    dropped_ms: Mutex<Option<i64>>,
     /// Locked by the rule's worker, also during its query.
     progress: Mutex<Progress>,
-    /// Set while the shortest slice fails.
+    /// Set while the shortest slice or the remote store fails.
     failure: Mutex<Option<Arc<str>>>,
 }
 
@@ -51,13 +62,20 @@ struct Progress {
     /// The first and last time of each known episode. One that may still go on is last.
     episodes: HashMap<LabelSet, Vec<Range<i64>>>,
     late: HashMap<LabelSet, LateResult>,
+    past: PastAlerts,
+    /// When there last were too many episodes.
+    forgotten_ms: Option<i64>,
+    /// Evaluated without the remote store's lines. They wait here, so that later ranges go on.
+    unread: NodeRanges,
+    reread_ms: i64,
     failures: usize,
     retry_ms: i64,
 }
 
 struct LateResult {
     value: f64,
-    note: Arc<str>,
+    /// The first and last time at which the rule would have fired.
+    fired: Range<i64>,
     until_ms: i64,
 }
 
@@ -79,14 +97,29 @@ impl Replay {
             condition: rule.logql.as_ref()?.condition.clone(),
             for_ms: i64::try_from(alert.for_ms).ok().filter(|ms| *ms < AGE_MS_MAX)?,
             interval_ms: interval_ms.into(),
+            added_ms: since_ms,
             missed: Mutex::default(),
+            unsettled_ms: Mutex::default(),
+            dropped_ms: Mutex::default(),
             failure: Mutex::default(),
             progress: Mutex::new(Progress { since_ms, ..Progress::default() }),
         })
     }
 
     pub(super) fn failure(&self) -> Option<Arc<str>> {
+        if lock(&self.dropped_ms).is_some() {
+            let advice = "aggregate by fewer labels";
+            return Some(
+                format!("skipped late log lines after over {EPISODES_MAX} results in a day: {advice}").into(),
+            );
+        }
         lock(&self.failure).clone()
+    }
+
+    /// The time from which a restart would have to replay.
+    pub(super) fn pending_ms(&self) -> Option<i64> {
+        let missed = lock(&self.missed);
+        Some(earliest(&missed, *lock(&self.unsettled_ms))?.max(self.added_ms))
     }
 
     pub(super) fn is_like(&self, other: &Replay) -> bool {
@@ -96,9 +129,19 @@ impl Replay {
     }
 
     /// Continues a run that ended at `resumed_ms`, with the alerts that it fired.
-    pub(super) fn resume(&self, resumed_ms: i64, fired: Vec<(LabelSet, Range<i64>)>) {
+    pub(super) fn resume(
+        &self,
+        resumed_ms: i64,
+        pending_ms: Option<i64>,
+        fired: Vec<(LabelSet, Range<i64>)>,
+        past: PastAlerts,
+    ) {
+        if let Some(start_ms) = pending_ms {
+            add(&mut lock(&self.missed), "", &(start_ms..i64::MAX));
+        }
+        *lock(&self.unsettled_ms) = Some(resumed_ms - self.interval_ms - i64::from(OFFSET_MS_MIN));
         let mut progress = lock(&self.progress);
-        (progress.since_ms, progress.resumed_ms) = (0, Some(resumed_ms));
+        (progress.past, progress.resumed_ms) = (past, Some(resumed_ms));
         for (labels, open) in fired {
             let end_ms = open.end.min(resumed_ms).max(open.start);
             progress
@@ -130,13 +173,17 @@ impl Replay {
         if context.at_ms >= progress.retry_ms {
             self.advance(&mut progress, context, budget);
         }
+        lock(&self.dropped_ms).take_if(|ms| context.at_ms - *ms > DROPPED_MS);
+        // The alert of a late result may not be stored yet.
+        let late_ms = progress.late.values().map(|late| late.fired.start - self.steps().0).min();
+        *lock(&self.unsettled_ms) = earliest(&progress.unread, late_ms);
         let present: HashSet<LabelSet> = result.rows.iter().map(|(labels, _)| labels.clone()).collect();
         for (labels, late) in progress.late.iter().filter(|(labels, _)| !present.contains(*labels)) {
             if context.limit == 0 || result.rows.len() < context.limit as usize {
                 result.rows.push((labels.clone(), late.value));
             }
         }
-        progress.late.iter().map(|(labels, late)| (labels.clone(), late.note.clone())).collect()
+        progress.late.iter().map(|(labels, late)| (labels.clone(), note(&late.fired))).collect()
     }
 
     /// Remembers the timely results, and schedules the evaluations that were skipped before them.
@@ -156,7 +203,7 @@ impl Replay {
         }
         progress.since_ms = progress.since_ms.max(at_ms - AGE_MS_MAX);
         if progress.episodes.values().map(Vec::len).sum::<usize>() > EPISODES_MAX {
-            progress.since_ms = at_ms;
+            (progress.since_ms, progress.forgotten_ms) = (at_ms, Some(at_ms));
         }
         for (labels, _) in rows {
             let episodes = progress.episodes.entry(labels.clone()).or_default();
@@ -179,16 +226,33 @@ impl Replay {
         (step_ms, (self.for_ms + step_ms - 1) / step_ms)
     }
 
-    /// Evaluates the oldest slice of the missed ranges.
-    fn advance(&self, progress: &mut Progress, context: &ReplayContext<'_>, budget: &mut Budget<'_>) {
-        let mut missed = std::mem::take(&mut *lock(&self.missed));
+    /// Takes the ranges that are due.
+    fn take_missed(&self, progress: &mut Progress, at_ms: i64) -> NodeRanges {
+        let mut missed = {
+            let (mut missed, mut unsettled_ms) = (lock(&self.missed), lock(&self.unsettled_ms));
+            *unsettled_ms = earliest(&missed, *unsettled_ms);
+            std::mem::take(&mut *missed)
+        };
+        if at_ms >= progress.reread_ms {
+            progress.unread.drain().for_each(|(node, range)| add(&mut missed, &node, &range));
+        }
+        let since_ms = progress.since_ms;
+        if progress.forgotten_ms == Some(since_ms) && missed.values().any(|range| range.start < since_ms) {
+            *lock(&self.dropped_ms) = Some(at_ms);
+        }
         missed.retain(|_, range| {
-            *range = range.start.max(progress.since_ms)..range.end.min(context.at_ms);
+            *range = range.start.max(since_ms)..range.end.min(at_ms);
             range.start < range.end
         });
-        let Some(start_ms) = missed.values().map(|range| range.start).min() else {
+        missed
+    }
+
+    /// Evaluates the oldest slice of the missed ranges.
+    fn advance(&self, progress: &mut Progress, context: &ReplayContext<'_>, budget: &mut Budget<'_>) {
+        let missed = self.take_missed(progress, context.at_ms);
+        let Some(start_ms) = earliest(&missed, None) else {
             progress.failures = 0;
-            *lock(&self.failure) = None;
+            lock(&self.failure).take_if(|_| progress.unread.is_empty());
             return;
         };
         // With a shorter slice, the replay would never catch up.
@@ -197,14 +261,23 @@ impl Replay {
         let end_ms = missed.values().map(|range| range.end).fold(start_ms, i64::max);
         let end_ms = end_ms.min(start_ms + slice_ms / step_ms * step_ms);
         let first_ms = start_ms - for_steps * step_ms;
+        let logs = context.logs.snapshot();
         let found = Grid::query(first_ms, end_ms, step_ms)
-            .and_then(|grid| self.condition.range(&*context.logs.snapshot(), grid, budget));
+            .and_then(|grid| self.condition.range(&*logs, grid, budget));
         let done_ms = match found {
             Ok(found) => {
                 for series in &found {
                     self.find(progress, series, first_ms, &missed, context);
                 }
-                *lock(&self.failure) = None;
+                if let Some(warning) = logs.remote_failure() {
+                    for (node, range) in missed.iter().filter(|(_, range)| range.start < end_ms) {
+                        add(&mut progress.unread, node, &(range.start..range.end.min(end_ms)));
+                    }
+                    progress.reread_ms = context.at_ms + REREAD_MS;
+                    *lock(&self.failure) =
+                        Some(format!("failed to evaluate late log lines: {warning}").into());
+                }
+                lock(&self.failure).take_if(|_| progress.unread.is_empty());
                 end_ms
             }
             Err(error) => {
@@ -222,6 +295,8 @@ impl Replay {
         };
         for (node, range) in missed.iter().filter(|(_, range)| range.end > done_ms) {
             add(&mut lock(&self.missed), node, &(range.start.max(done_ms)..range.end));
+            // Going back now could keep the replay from ever reaching the end.
+            progress.reread_ms = context.at_ms + REREAD_MS.max(2 * self.interval_ms);
         }
     }
 
@@ -254,12 +329,20 @@ impl Replay {
                     && known.start < next_ms
                     && known.end > start_ms - step_ms
             });
-            if is_missed && !has_fired {
+            let episode = start_ms - step_ms..next_ms;
+            if is_missed && !has_fired && !progress.past.covers(&key, &episode, context.offset_ms.into()) {
                 episodes.insert(0, start_ms..next_ms - step_ms);
-                let note = format!("the condition held at {}", WallTime(fired_ms * 1_000_000)).into();
+                let mut fired = fired_ms..fired_ms;
+                if let Some(earlier) = progress.late.get(&key) {
+                    widen(&mut fired, &earlier.fired);
+                }
                 let until_ms = context.at_ms + self.condition.lookback_ms().min(HOLD_MS_MAX);
-                progress.late.insert(key.clone(), LateResult { value, note, until_ms });
+                progress.late.insert(key.clone(), LateResult { value, fired, until_ms });
             }
         }
     }
+}
+
+fn earliest(ranges: &NodeRanges, other_ms: Option<i64>) -> Option<i64> {
+    ranges.values().map(|range| range.start).chain(other_ms).min()
 }

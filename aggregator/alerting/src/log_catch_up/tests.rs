@@ -3,12 +3,35 @@
 use super::*;
 use crate::log_eval::{self, Logs};
 use crate::test_util::snapshot;
-use quorate_logs::{Entry, Level, MemorySource};
-use quorate_promql::{Budget, Limits};
+use quorate_common::disk::MemoryDisk;
+use quorate_common::model::alert::Ending;
+use quorate_logs::{
+    Entry, Level, LogSource, MemorySource, Scan, ScanStats, StreamFilter, StreamVolume, Visitor,
+};
+use quorate_promql::{Budget, LabelSet, Limits};
 
 const COUNT: &str = "sum by (node) (count_over_time({job=`app`} |= `FATAL` [1m])) > 0";
 
+/// Lines, and why the remote store's are missing.
+struct Source(MemorySource, Option<String>);
+
+impl LogSource for Source {
+    fn scan(&self, scan: &Scan<'_>, visitor: &mut dyn Visitor) -> std::io::Result<ScanStats> {
+        self.0.scan(scan, visitor)
+    }
+
+    fn streams(&self, streams: StreamFilter<'_>, range: Range<i64>) -> std::io::Result<Vec<StreamVolume>> {
+        self.0.streams(streams, range)
+    }
+
+    fn remote_failure(&self) -> Option<String> {
+        self.1.clone()
+    }
+}
+
 struct Run {
+    disk: MemoryDisk,
+    remote_failure: Arc<Mutex<Option<String>>>,
     logs: Logs,
     batches: Arc<Mutex<Vec<Batch>>>,
     rule: Arc<Rule>,
@@ -20,12 +43,28 @@ impl Run {
     fn new(expr: &str, pending: &str) -> Run {
         let json = format!(r#"{{"name": "r", "language": "logql", "expr": "{expr}", "for": "{pending}"}}"#);
         let rule = quorate_rules::called(&json, &Default::default()).unwrap().remove(0).rules.remove(0);
-        let batches = Arc::new(Mutex::new(Vec::<Batch>::new()));
-        let stored = batches.clone();
-        let logs = Logs::new(move || MemorySource(lock(&stored).clone()));
-        logs.catch_up().resume(1_000_000..1_000_000, std::iter::once(stream("known")));
-        logs.catch_up().load(&[(rule.clone(), 5_000)], &ActiveAlerts::default(), 1_000_000);
-        Run { logs, batches, rule, is_firing: false, replay_limits: Limits::default() }
+        let (disk, remote_failure, logs, batches) = Default::default();
+        let mut run = Run {
+            disk,
+            remote_failure,
+            logs,
+            batches,
+            rule,
+            is_firing: false,
+            replay_limits: Limits::default(),
+        };
+        run.restart(1000, PastAlerts::default());
+        run
+    }
+
+    fn restart(&mut self, second: i64, past: PastAlerts) {
+        let (stored, failure) = (self.batches.clone(), self.remote_failure.clone());
+        self.logs = Logs::new(move || Source(MemorySource(lock(&stored).clone()), lock(&failure).clone()));
+        let (catch_up, at_ms) = (self.logs.catch_up(), second * 1_000);
+        catch_up.open(Arc::new(self.disk.clone()), Path::new("/logs"));
+        catch_up.resume(at_ms..at_ms, std::iter::once(stream("known")));
+        lock(&catch_up.0).past.insert(self.rule.id.clone(), past);
+        catch_up.load(&[(self.rule.clone(), 5_000)], &ActiveAlerts::default(), at_ms);
     }
 
     fn store(&self, file: &str, line: &str, written: i64, arrived: i64) {
@@ -120,4 +159,67 @@ fn a_failing_replay_is_reported_and_pages_once_it_works() {
     run.replay_limits = Limits::default();
     assert_eq!(run.pages(1600..2000, "a up"), "L");
     assert_eq!(run.logs.catch_up().failure(&run.rule), None);
+}
+
+#[test]
+fn late_lines_survive_restarts_until_they_have_paged() {
+    let mut run = Run::new(COUNT, "0s");
+    assert_eq!(run.pages(1000..1500, "a up"), "");
+    run.store("known", "FATAL", 1010, 1500);
+    for (seconds, expected) in [(1500..1500, ""), (1500..1700, "L"), (1700..1800, "")] {
+        run.restart(seconds.start, PastAlerts::default());
+        assert_eq!(run.pages(seconds, "a up"), expected);
+        run.logs.save_progress();
+    }
+}
+
+#[test]
+fn an_alert_of_an_earlier_run_is_not_repeated() {
+    let at = |second: i64| WallTime(second * 1_000_000_000);
+    for (node, fired, late, expected) in [
+        ("a", 1105, None, ""),
+        ("b", 1105, None, "L"),
+        ("a", 1400, None, "L"),
+        ("a", 1400, Some(1_110_000..1_110_000), ""),
+        ("a", 1400, Some(900_000..1_110_000), ""),
+    ] {
+        let (mut run, mut alert) = (Run::new(COUNT, "0s"), crate::test_util::alert("a"));
+        alert.id = crate::active_alerts::alert_id(&alert.rule, &LabelSet::new([("node", node)]), alert.since);
+        (alert.fired, alert.resolved) = (Some(at(fired)), Some((at(fired + 60), Ending::RuleGone)));
+        alert.annotations = late.iter().map(|times| (ANNOTATION.into(), past::note(times))).collect();
+        let mut past = PastAlerts::default();
+        past.add(&alert);
+        run.restart(1500, past);
+        run.store("known", "FATAL", 1100, 1500);
+        assert_eq!(run.pages(1500..1600, "a up"), expected, "{node}, {fired}, {late:?}");
+    }
+}
+
+#[test]
+fn a_partial_read_is_reported_and_repeated() {
+    let mut run = Run::new(COUNT, "0s");
+    *lock(&run.remote_failure) = Some("Loki is down".to_owned());
+    run.store("known", "FATAL", 1100, 1100);
+    assert_eq!(run.pages(1500..1700, "a up"), "L");
+    assert!(run.logs.catch_up().failure(&run.rule).unwrap().ends_with("Loki is down"));
+    *lock(&run.remote_failure) = None;
+    run.store("known", "FATAL", 1300, 1300);
+    assert_eq!(run.pages(1700..1900, "a up"), "L");
+    assert_eq!(run.logs.catch_up().failure(&run.rule), None);
+}
+
+#[test]
+fn late_lines_that_too_many_episodes_displace_are_reported() {
+    let (mut run, nodes) = (Run::new(COUNT, "0s"), snapshot(1, "a up", None));
+    let rows = (0..=50_000).map(|id| (LabelSet::new([("id", format!("{id}"))]), 1.0)).collect();
+    let context = ReplayContext { logs: &run.logs, nodes: &nodes, at_ms: 1_000_000, offset_ms: 0, limit: 0 };
+    let replay = run.logs.catch_up().replay(&run.rule).unwrap();
+    replay.extend(&mut log_eval::result(rows, None), &context, &mut Budget::new(Limits::default(), &|| None));
+    run.pages(1005..1020, "a up");
+    assert_eq!(replay.failure(), None);
+    run.store("known", "FATAL", 500, 1020);
+    run.pages(1020..1600, "a up");
+    assert!(replay.failure().unwrap().contains("over 50000 results"));
+    run.pages(1600..2000, "a up");
+    assert_eq!(replay.failure(), None);
 }

@@ -7,15 +7,21 @@ use crate::log_eval::{self, Logs};
 use crate::{late_lines, node_labels};
 use quorate_promql::{Budget, Error, Overrun, Stop};
 use quorate_rules::Kind;
+use std::time::Duration;
+
+/// Timeout per replay. It is short, because the timely results wait for it.
+const REPLAY_DEADLINE: Duration = Duration::from_secs(5);
 
 pub(super) fn evaluate(
     job @ LogJob { rule, logql, known, offset_ms }: LogJob<'_>,
     context: EvalContext<'_>,
     logs: &Logs,
     options: EvalOptions<'_>,
-    stop: &dyn Fn() -> Option<Stop>,
+    elapsed: &dyn Fn() -> Duration,
 ) -> Result<RuleOutput, Error> {
-    let (nodes, mut budget) = (&*context.world.snapshot, Budget::new(LIMITS, stop));
+    let stop_at = |deadline: Duration| move || (elapsed() > deadline).then_some(Stop::Deadline);
+    let stop = stop_at(DEADLINE);
+    let (nodes, mut budget) = (&*context.world.snapshot, Budget::new(LIMITS, &stop));
     let result = match logs.takeover() {
         Some(takeover) => takeover.evaluate(&job, (logs, nodes), context.at_ms, &mut budget),
         None => log_eval::evaluate((logql, known), (&*logs.snapshot(), nodes), context.at_ms, &mut budget),
@@ -30,12 +36,15 @@ pub(super) fn evaluate(
         node_labels::use_keys(&mut result, nodes);
         late_lines::mark(&mut result, job, context, logs, &mut budget);
     }
+    let replay_began = elapsed();
+    let stop = stop_at(replay_began + REPLAY_DEADLINE);
     let notes = logs.catch_up().replay(rule).map(|replay| {
         let context = ReplayContext { logs, nodes, at_ms: context.at_ms, offset_ms, limit: options.limit };
-        replay.extend(&mut result, &context, &mut Budget::new(LIMITS, stop))
+        replay.extend(&mut result, &context, &mut Budget::new(LIMITS, &stop))
     });
+    let stop = stop_at(DEADLINE + elapsed().saturating_sub(replay_began));
     let mut output =
-        find(rule, NamedResult { evaluation: result, names: Some(&[]) }, context, options, stop)?;
+        find(rule, NamedResult { evaluation: result, names: Some(&[]) }, context, options, &stop)?;
     for (labels, note) in notes.into_iter().flatten() {
         if let RuleOutput::Alerts(drafts, _) = &mut output
             && let Some(draft) = drafts.get_mut(&labels)

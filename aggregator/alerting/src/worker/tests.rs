@@ -122,10 +122,32 @@ fn a_log_query_past_its_deadline_fails_with_advice() {
     let world = ClusterContext::new(Arc::new(snapshot(1, "a up", None)));
     let context = EvalContext { world: &world, store: &PanickingStore, at_ms: 0, made: &[] };
     let options = EvalOptions { limit: 0, external: &External::default() };
-    let (rule, stop) =
-        (LogJob { rule: &rule, logql: rule.logql.as_ref().unwrap(), known: &[], offset_ms: 0 }, || {
-            Some(Stop::Deadline)
-        });
-    let error = evaluate_logs(rule, context, &Logs::default(), options, &stop).unwrap_err().to_string();
+    let job = LogJob { rule: &rule, logql: rule.logql.as_ref().unwrap(), known: &[], offset_ms: 0 };
+    let error = log_rule::evaluate(job, context, &Logs::default(), options, &|| 2 * DEADLINE)
+        .unwrap_err()
+        .to_string();
     assert!(error.starts_with("the log query took more than 30s: select fewer streams"), "{error}");
+}
+
+#[test]
+fn a_slow_replay_stops_long_before_the_deadline_of_its_rule() {
+    let rule = json!({"name": "Slow", "expr": "sum(count_over_time({job=`x`} |= `a` [1m])) > 0"});
+    let rule =
+        quorate_rules::called(&rule.to_string(), &Config::default()).unwrap().remove(0).rules.remove(0);
+    let elapsed = Arc::new(Mutex::new(Duration::ZERO));
+    let spent = elapsed.clone();
+    let logs = Logs::new(move || {
+        *spent.lock().unwrap() += Duration::from_secs(6);
+        quorate_logs::MemorySource::default()
+    });
+    logs.catch_up().load(&[(rule.clone(), 5_000)], &Default::default(), 0);
+    let world = ClusterContext::new(Arc::new(snapshot(1, "a up", None)));
+    let options = EvalOptions { limit: 0, external: &External::default() };
+    let job = LogJob { rule: &rule, logql: rule.logql.as_ref().unwrap(), known: &[], offset_ms: 0 };
+    for at_ms in [100_000, 200_000, 205_000, 210_000] {
+        *elapsed.lock().unwrap() = Duration::ZERO;
+        let context = EvalContext { world: &world, store: &PanickingStore, at_ms, made: &[] };
+        log_rule::evaluate(job, context, &logs, options, &|| *elapsed.lock().unwrap()).unwrap();
+    }
+    assert!(logs.catch_up().failure(&rule).unwrap().contains("late log lines"));
 }

@@ -14,6 +14,7 @@ use quorate_common::model::node::{Maintenance, Member};
 use quorate_common::model::time::WallTime;
 use quorate_db::{self as db, Row, Transaction};
 use std::fmt::Write;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -109,23 +110,38 @@ impl Registry {
         let mut due: Vec<&Member> = auth_cache.members.iter().filter(|member| is_over(member, now)).collect();
         due.extend(&auth_cache.overdue);
         for member in due {
-            let mut change = self.begin().await?;
-            // It may have been extended meanwhile.
-            let sql = "UPDATE nodes SET maintenance = 0, maintenance_until_ms = NULL, \
-                       maintenance_reason = NULL WHERE id = $1 AND maintenance_until_ms <= $2";
-            let update = db::query(sql).bind(member.id.0).bind(now.as_millis());
-            if update.execute(&mut change).await? == 0 {
-                drop(change);
-                // If the clock went back instead, the cache lacks maintenance that still applies.
-                self.reload().await?;
-                continue;
-            }
-            write_reservation(&mut change, member.name.as_str(), None).await?;
-            let (subject, detail) = (member.name.as_str(), "expired".to_owned());
-            let line = Audit { actor: AGGREGATOR, action: "end_maintenance", subject, detail };
-            self.commit(change, line, now).await?;
+            self.end_if_within(member, i64::MIN..=now.as_millis(), now).await?;
         }
         Ok(())
+    }
+
+    /// Ends the maintenance that `member` shows before its time, unless it has been renewed since.
+    pub async fn end_maintenance_early(&self, member: &Member, now: WallTime) -> Result<(), RegistryError> {
+        let Some(until) = member.maintenance.as_ref().and_then(|it| it.until) else { return Ok(()) };
+        self.end_if_within(member, until.as_millis()..=until.as_millis(), now).await
+    }
+
+    async fn end_if_within(
+        &self,
+        member: &Member,
+        until_ms: RangeInclusive<i64>,
+        now: WallTime,
+    ) -> Result<(), RegistryError> {
+        let mut change = self.begin().await?;
+        // It may have been extended meanwhile.
+        let sql = "UPDATE nodes SET maintenance = 0, maintenance_until_ms = NULL, \
+                   maintenance_reason = NULL WHERE id = $1 AND maintenance_until_ms BETWEEN $2 AND $3";
+        let update = db::query(sql).bind(member.id.0).bind(*until_ms.start()).bind(*until_ms.end());
+        if update.execute(&mut change).await? == 0 {
+            drop(change);
+            // If the clock went back instead, the cache lacks maintenance that still applies.
+            self.reload().await?;
+            return Ok(());
+        }
+        write_reservation(&mut change, member.name.as_str(), None).await?;
+        let (subject, detail) = (member.name.as_str(), "expired".to_owned());
+        let line = Audit { actor: AGGREGATOR, action: "end_maintenance", subject, detail };
+        self.commit(change, line, now).await
     }
 }
 

@@ -344,6 +344,25 @@ async fn audit_entries(registry: &Registry, filter: AuditFilter) -> Vec<String> 
 }
 
 #[tokio::test]
+async fn an_early_end_spares_renewed_maintenance() {
+    let dir = tempfile::tempdir().unwrap();
+    let registry = open(&dir).await;
+    enrol(&registry, node("n1", false), KEY).await.unwrap();
+    let member = || registry.auth_cache().borrow().members()[0].clone();
+    let mut seen = Vec::new();
+    // After the clock has gone back, a renewal has the earlier end.
+    for seconds in [3600, 60] {
+        let wanted = Maintenance { until: Some(later(Duration::from_secs(seconds))), reason: "".into() };
+        registry.set_maintenance(("otto", ""), "n1", Some(&wanted), NOW).await.unwrap();
+        seen.push(member());
+    }
+    for (seen, stays) in seen.iter().zip([true, false]) {
+        registry.end_maintenance_early(seen, NOW).await.unwrap();
+        assert_eq!(member().maintenance.is_some(), stays);
+    }
+}
+
+#[tokio::test]
 async fn maintenance_expires_unless_extended() {
     let dir = tempfile::tempdir().unwrap();
     let registry = open(&dir).await;

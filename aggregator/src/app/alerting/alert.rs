@@ -23,10 +23,13 @@ use quorate_rules::RuleSet;
 use quorate_tsdb::Select;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
 /// Capacity of the queue of audit entries. Entries beyond it are logged and dropped.
 const LINES_MAX: usize = 256;
+/// Interval for storing how far log rules have caught up.
+const SAVE_EVERY: Duration = Duration::from_secs(5);
 
 /// Writes the series that rules produce.
 pub(crate) struct RuleWriter(pub InternalWriter);
@@ -73,10 +76,20 @@ pub(crate) async fn follow_logs(
     store: &LogStore,
     outage: Range<WallTime>,
     clock: Arc<dyn Clock>,
+    shutdown: &Shutdown,
 ) {
+    let (disk, directory) = store.location();
     let (resumed, observer) = (logs.clone(), logs.observer());
-    tokio::task::spawn_blocking(move || resumed.resume(outage)).await.ok();
+    tokio::task::spawn_blocking(move || resumed.resume(outage, disk, &directory)).await.ok();
     store.observe(move |batch| observer(batch, clock.now().wall));
+    let (logs, stop) = (logs.clone(), shutdown.clone());
+    shutdown.spawn("late log lines", async move {
+        while tokio::time::timeout(SAVE_EVERY, stop.asked()).await.is_err() {
+            let logs = logs.clone();
+            let saved = tokio::task::spawn_blocking(move || logs.save_progress());
+            tokio::select! { _ = saved => {}, () = stop.asked() => return }
+        }
+    });
 }
 
 /// The alert engine, not yet started.

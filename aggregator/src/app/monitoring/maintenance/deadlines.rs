@@ -32,7 +32,7 @@ impl Deadlines {
                 None => now,
             };
             if is_overdue(seen, until, now) {
-                registry.set_maintenance_as_admin(("aggregator", "expired"), name, None, now.wall).await?;
+                registry.end_maintenance_early(member, now.wall).await?;
                 // The cache is outdated now. Other nodes follow in the next calls.
                 return Ok(());
             }
