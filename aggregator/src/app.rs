@@ -223,7 +223,6 @@ async fn build(
     services.lease = leader.as_ref().map(Leader::status);
     notify.removed.connect(services.checks.checks());
     causes::start(&services, &notify.causes, (last, leader.is_some()), shutdown);
-    config_series::start(&services, settings.evaluate.subscribe(), shutdown);
     checkpoints.into_iter().for_each(|task| task.start(&services, shutdown));
     export.iter().for_each(|export| export.report(&services, shutdown));
     Ok(Aggregator {
@@ -288,6 +287,7 @@ impl Aggregator {
         hangups: Signal,
         shutdown: Shutdown,
     ) -> Result<(), Failure> {
+        config_series::start(&self.services, self.settings.evaluate.subscribe(), &shutdown);
         let alerts = self.alerts.transitions().database().clone();
         let pools = [self.services.registry.write_pool(), alerts.write_pool()];
         let reserves = reserve::Reserves::begin(pools, &shutdown).await;
