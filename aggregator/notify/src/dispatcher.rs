@@ -11,6 +11,7 @@
 
 mod compose;
 mod context;
+mod heartbeat;
 mod holds;
 mod unstored;
 
@@ -216,37 +217,6 @@ impl Dispatcher {
         let useless: Vec<u64> = useless.map(|(number, _)| *number).collect();
         for queued in useless.iter().filter_map(|number| self.outbox.letters.remove(number)) {
             self.trail.page(&queued, (DeliveryEvent::Dropped, ""), now);
-        }
-    }
-
-    /// Queues a canary page every minute, at most one at a time per receiver.
-    fn sing(&mut self, now: WallTime) {
-        let terms = self.terms.clone();
-        let none = BTreeSet::new();
-        // Only a dead man's switch can report that every receiver of alerts is failing.
-        let is_failing =
-            |name: &Arc<str>| self.outbox.queues().get(name).and_then(|it| it.is_failing(now)) == Some(true);
-        let people = || terms.people().filter(|name| !terms.is_unattended(name));
-        let is_cut_off = !terms.canaries.is_empty()
-            && people().next().is_some()
-            && people().all(|name| is_failing(name) && !terms.canaries.contains(name));
-        let receivers =
-            if self.self_check.reasons.is_empty() && !is_cut_off { &terms.canaries } else { &none };
-        if !self.canaries.are_due(receivers, self.is_blind || self.self_check.needs_page, now) {
-            return;
-        }
-        // Nothing is retried after a permanent rejection, so only a test shows whether the receiver works again.
-        for receiver in people() {
-            if is_cut_off && !self.outbox.waiting().any(|(_, queued)| queued.page.receiver == *receiver) {
-                self.add(QueuedPage::new(Page::test(receiver, now), Vec::new()));
-            }
-        }
-        for receiver in receivers {
-            let is_canary =
-                |queued: &QueuedPage| queued.page.kind == Kind::Test && queued.page.receiver == *receiver;
-            if !self.outbox.waiting().any(|(_, queued)| is_canary(queued)) {
-                self.add(QueuedPage::new(Page::test(receiver, now), Vec::new()));
-            }
         }
     }
 
