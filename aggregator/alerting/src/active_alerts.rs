@@ -280,6 +280,12 @@ impl ActiveAlerts {
         .collect()
     }
 
+    /// Whether an alert's condition held when it was last known.
+    pub(crate) fn was_holding(&self, rule: &str, labels: &LabelSet) -> bool {
+        let instance = self.rules.get(rule).and_then(|all| all.get(labels));
+        instance.is_some_and(|one| one.life.was_holding())
+    }
+
     /// Gives an alert other result labels, unless an active alert has them.
     pub(crate) fn move_to(&mut self, rule: &Arc<str>, from: &LabelSet, to: LabelSet) {
         if self.instance(rule, &to).is_some_and(|other| other.life.is_active()) {

@@ -33,6 +33,7 @@ use crate::backfill_eval::{self, BackfillEval};
 use crate::database::{Database, DatabaseError};
 use crate::eval::ClusterContext;
 use crate::handle::{AlertAuditEvent, Alerts};
+use crate::history_gap::skipped_time::SkippedTime;
 use crate::log_eval::Logs;
 use crate::recording::Record;
 use crate::state::Moment;
@@ -85,6 +86,7 @@ pub struct Engine {
     own: EvalClock,
     /// When this run began.
     started: Moment,
+    skipped: SkippedTime,
     active: ActiveAlerts,
     rules: Rules,
     world: Option<Arc<ClusterContext>>,
@@ -161,6 +163,7 @@ impl Engine {
         let mut engine = Engine {
             own: EvalClock::new(mark.own_ms, inputs.clock.now()),
             started: Moment { own_ms: mark.own_ms, at: inputs.clock.now().wall },
+            skipped: SkippedTime::default(),
             active: ActiveAlerts::restore(mark, kept),
             rules: Rules::default(),
             world: None,
@@ -229,7 +232,9 @@ impl Engine {
 
     /// Advances engine time and returns the current time.
     fn now(&mut self) -> Moment {
-        self.own.advance(self.inputs.clock.now())
+        let now = self.own.advance(self.inputs.clock.now());
+        self.skipped.observe(now.at);
+        now
     }
 }
 

@@ -179,6 +179,11 @@ impl Lifecycle {
         self.is_lapsed || !self.is_open()
     }
 
+    /// Whether its condition held when it was last known.
+    pub(crate) fn was_holding(&self) -> bool {
+        if self.is_open() { self.quiet_from.is_none() } else { self.is_active() || self.is_dismissed }
+    }
+
     /// When and why it last resolved. Stays set while it is pending again.
     pub fn end_of_last(&self) -> Option<(WallTime, Ending)> {
         self.over.zip(self.ending)

@@ -50,7 +50,12 @@ pub(crate) fn recover(shared: &Arc<Shared>) -> Result<(Writer, Sealer), String> 
     }
     let sealed = blocks.iter().map(|block| block.name.number).max().unwrap_or_default();
     let reset = resets.iter().map(|reset| reset.number).max().unwrap_or_default();
-    let last_before_reset = journals.keys().copied().rfind(|number| (sealed + 1..reset).contains(number));
+    resets.sort_by_key(|reset| reset.number);
+    let last_before =
+        |reset: u64| journals.keys().copied().rfind(|number| (sealed + 1..reset).contains(number));
+    let cuts: Vec<_> = resets.iter().map(|reset| (last_before(reset.number), reset.number)).collect();
+    // A failed attempt may have left some.
+    shared.state().frozen.clear();
     let oldest = blocks.iter().map(|block| block.name.number).chain(journals.keys().copied()).min();
     for unused in resets.extract_if(.., |reset| oldest.is_none_or(|oldest| oldest > reset.number)) {
         shared.disk.remove(&shared.directory.join(unused.file_name())).ok();
@@ -76,7 +81,7 @@ pub(crate) fn recover(shared: &Arc<Shared>) -> Result<(Writer, Sealer), String> 
         // A file that is in a block only waits for its deletion.
         let bytes = if number > sealed { replay.file(&path, salt)? } else { 0 };
         wal.insert(number, WalFile { path, bytes });
-        if Some(number) == last_before_reset {
+        if let Some(&(_, reset)) = cuts.iter().find(|(last, _)| *last == Some(number)) {
             replay.writer.freeze_as(reset);
         }
     }

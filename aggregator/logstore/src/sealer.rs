@@ -4,7 +4,7 @@ use crate::block::{self, Block, BlockFile};
 use crate::checkpoint::Checkpoint;
 use crate::cursor::Cursor;
 use crate::layout::CHECKPOINT;
-use crate::shared::Shared;
+use crate::shared::{FrozenHead, Shared};
 use crate::verifier::Verifier;
 use quorate_common::model::time::WallTime;
 use std::io;
@@ -50,7 +50,11 @@ impl Sealer {
     }
 
     fn seal(&mut self) -> Result<(), String> {
-        let Some(frozen) = self.shared.state().frozen.clone() else { return Ok(()) };
+        let heads = self.shared.state().frozen.clone();
+        heads.iter().try_for_each(|frozen| self.seal_head(frozen))
+    }
+
+    fn seal_head(&mut self, frozen: &FrozenHead) -> Result<(), String> {
         // The watermarks come first: once the block exists, its WAL files are no longer replayed.
         self.checkpoint.deliveries.clone_from(&frozen.deliveries);
         self.is_stale = true;
@@ -66,7 +70,7 @@ impl Sealer {
         self.sealed = frozen.number;
         self.shared.update(|state| {
             Arc::make_mut(&mut state.blocks).extend(sealed);
-            state.frozen = None;
+            state.frozen.remove(0);
         });
         Ok(())
     }

@@ -80,7 +80,8 @@ pub(crate) struct State {
     /// Set while the writer hangs.
     pub stall: Option<String>,
     pub blocks: Arc<Vec<Arc<Block>>>,
-    pub frozen: Option<Arc<FrozenHead>>,
+    /// Oldest first. Only recovery adds to a list that is not empty: one head for each reset of the clock.
+    pub frozen: Vec<Arc<FrozenHead>>,
     pub head: Vec<Arc<Segment>>,
     pub unstored: Unstored,
     pub resets: Vec<ClockReset>,

@@ -32,7 +32,7 @@ pub struct Snapshot {
     shared: Arc<Shared>,
     blocks: Arc<Vec<Arc<Block>>>,
     segments: Vec<Arc<Segment>>,
-    frozen: Option<Arc<FrozenHead>>,
+    frozen: Vec<Arc<FrozenHead>>,
     /// The resets whose future lines scans leave out.
     resets: Vec<ClockReset>,
     /// Older lines have expired, even if their block still exists.
@@ -60,12 +60,9 @@ impl Snapshot {
 
     /// The number of the block that a segment is being sealed into; otherwise one above all blocks.
     fn block_of(&self, segment: &Segment) -> u64 {
-        match &self.frozen {
-            Some(frozen) if frozen.segments.iter().any(|own| Arc::ptr_eq(&own.batch, &segment.batch)) => {
-                frozen.number
-            }
-            _ => u64::MAX,
-        }
+        let is_same = |own: &Arc<Segment>| Arc::ptr_eq(&own.batch, &segment.batch);
+        let frozen = self.frozen.iter().find(|frozen| frozen.segments.iter().any(is_same));
+        frozen.map_or(u64::MAX, |frozen| frozen.number)
     }
 
     /// Takes a snapshot, and calls `meanwhile` before anything else is committed.

@@ -98,7 +98,7 @@ impl Fixture {
     }
 
     fn seal(&mut self) -> bool {
-        if self.shared.state().frozen.is_none() {
+        if self.shared.state().frozen.is_empty() {
             self.writer.freeze();
         }
         self.sealer.run_once()

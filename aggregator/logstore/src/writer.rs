@@ -215,10 +215,10 @@ impl Writer {
     pub(crate) fn make_room(&mut self) -> Result<(), AppendError> {
         if self.is_full() {
             let state = self.shared.changed.wait_while(self.shared.state(), |state| {
-                state.frozen.is_some() && state.seal_failure.is_none() && !state.is_closed
+                !state.frozen.is_empty() && state.seal_failure.is_none() && !state.is_closed
             });
             let state = state.unwrap_or_else(PoisonError::into_inner);
-            if state.frozen.is_some() {
+            if !state.frozen.is_empty() {
                 return Err(state.seal_failure.clone().map_or(AppendError::Closed, AppendError::Storage));
             }
             drop(state);
@@ -281,7 +281,7 @@ impl Writer {
         let retention_ns = i64::try_from(config.retention.duration().as_nanos()).unwrap_or(i64::MAX);
         let age_max_ns = (retention_ns / QUIET_BLOCKS).max(HEAD_AGE_MIN_NS);
         let is_old = self.head.since_ns.is_some_and(|since_ns| now_ns.saturating_sub(since_ns) >= age_max_ns);
-        if (is_old || self.is_full()) && self.shared.state().frozen.is_none() {
+        if (is_old || self.is_full()) && self.shared.state().frozen.is_empty() {
             self.freeze();
         }
     }
@@ -307,7 +307,7 @@ impl Writer {
         let frozen = Arc::new(FrozenHead { number, segments, deliveries: self.deliveries.clone() });
         self.shared.update(|state| {
             state.head.clear();
-            state.frozen = Some(frozen);
+            state.frozen.push(frozen);
             state.sealer_due = true;
         });
     }

@@ -83,6 +83,8 @@ pub struct Dispatcher {
     /// The last batch failed to write.
     is_failing: bool,
     canaries: Canaries,
+    /// The receivers that were failing in the previous run, until this run knows their state.
+    failed_before: Vec<Arc<str>>,
     /// Rule evaluation is stalled, so canaries are withheld.
     pub is_blind: bool,
     self_check: Verdict,
@@ -97,7 +99,8 @@ impl Dispatcher {
         let (incidents, cases) = (DirtyMap::read(kept.incidents), DirtyMap::read(kept.cases));
         let state = Incidents { incidents, cases, ..Incidents::default() };
         let outbox = Outbox::read(kept.letters);
-        let mut pager = Dispatcher { state, outbox, seq: kept.seq, ..Dispatcher::default() };
+        let failed_before = self_alerts::failing_receivers(&state);
+        let mut pager = Dispatcher { state, outbox, failed_before, seq: kept.seq, ..Dispatcher::default() };
         pager.set_terms(terms, now);
         pager
     }

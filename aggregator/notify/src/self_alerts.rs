@@ -103,6 +103,12 @@ pub(crate) fn due_for_templates(
     new.chain(ended.map(|alert| end(alert, now))).collect()
 }
 
+/// The receivers with an open `ReceiverFailing`.
+pub(crate) fn failing_receivers(incidents: &Incidents) -> Vec<Arc<str>> {
+    let open = all(incidents);
+    open.iter().filter(|alert| is(alert, FAILING)).map(|alert| alert.labels.get(RECEIVER).into()).collect()
+}
+
 fn is(alert: &Alert, name: &str) -> bool {
     alert.labels.get("alertname") == name
 }

@@ -1,15 +1,18 @@
 //! What happens to Quorate itself in a step, and the pages that this justifies.
 
-use super::world::{AGGREGATOR, World};
+use super::world::{AGGREGATOR, VOTERS, World};
 use quorate_tests::sink::notified_alerts;
 use quorate_tests::wait::until;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 const WRONG_CLOCK_FOR: Duration = Duration::from_secs(5);
+/// Several evaluations, and the delivery of what they change.
+const WATCH_FOR: Duration = Duration::from_secs(8);
 const PAUSE_FOR: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -69,6 +72,7 @@ impl Event {
             (Event::AggregatorAhead(_) | Event::Restore, "SamplesDropped") => {
                 labels["cause"] == "lost_on_node"
             }
+            (Event::LiveStep, "ServiceDown" | "ProbeFailing") => labels["service"] == "lasting",
             // The two agents exit in turn.
             (Event::AgentCloned, "NodeCloned" | "NodeDown" | "SamplesDropped") => labels["node"] == "n3",
             (Event::AgentCloned, "QuorumAtRisk") => true,
@@ -103,7 +107,29 @@ async fn step_agent_clock(world: &mut World) {
     }
 }
 
-async fn step_all_clocks(world: &World) {
+/// A failure lasts across the step, and must not resolve.
+async fn step_all_clocks(world: &mut World) {
+    let count = |world: &World, status: &str| {
+        let alerts = notified_alerts(&world.pages.received());
+        alerts
+            .iter()
+            .filter(|alert| alert["status"] == status && alert["labels"]["service"] == "lasting")
+            .count()
+    };
+    world.is_service_down.store(true, Relaxed);
+    world.cli(&format!("services add lasting http://{}/flaky --interval 1s", world.exporter.address)).await;
+    until("both alerts of the lasting failure", async || count(world, "firing") >= 2).await;
+    until_stepped(world).await;
+    tokio::time::sleep(WATCH_FOR).await;
+    if count(world, "resolved") > 0 {
+        world.report("the clock's step resolved a lasting failure");
+    }
+    world.is_service_down.store(false, Relaxed);
+    world.until_up(&VOTERS).await;
+    world.cli("services remove lasting").await;
+}
+
+async fn until_stepped(world: &World) {
     let intermediate = || fs::read(world.path("aggregator/ca/intermediate.crt")).unwrap();
     let steps = || world.processes[AGGREGATOR].log().matches("clock stepped forward").count();
     let (first, before) = (intermediate(), steps());

@@ -39,6 +39,12 @@ interval = "1s"
 severity = "critical"
 
 [[rule]]
+name = "ProbeFailing"
+expr = 'count by (service) (quorate_service_problem{service="lasting",problem="down"}) > 0'
+interval = "1s"
+severity = "critical"
+
+[[rule]]
 name = "JobFailed"
 language = "logql"
 expr = 'sum by (task) (count_over_time({job="app"} |= "failed" | logfmt [1m])) > 0'

@@ -8,7 +8,7 @@ use crate::active_alerts::AlertContent;
 use crate::active_alerts::BackfilledAlert;
 use crate::backfill_eval::BackfillJob;
 use crate::condition::ConditionEvaluator;
-use crate::eval::ClusterContext;
+use crate::eval::{ClusterContext, EvalResult};
 use crate::health_series::{DataSource, is_about_liveness};
 use crate::history_gap::{Incomplete, PartialData};
 use crate::node_labels;
@@ -214,12 +214,10 @@ impl Engine {
             }
             match found {
                 Ok(RuleOutput::Series(series)) => made.extend(series),
-                Ok(RuleOutput::Alerts(drafts, mut evaluation)) => {
-                    if evaluation.ground != DataSource::Verdicts
-                        && let Some(starting) = PartialData::after_start(rule, self.started, now)
-                    {
-                        evaluation.inputs.partial =
-                            Some(starting.with_takeover(evaluation.inputs.partial.take()));
+                Ok(RuleOutput::Alerts(mut drafts, mut evaluation)) => {
+                    let at_ms = job.at.as_millis() - i64::from(job.offset_ms);
+                    if self.mark_partial(rule, &mut evaluation, at_ms, now) {
+                        drafts.retain(|labels, _| self.active.was_holding(&rule.id, labels));
                     }
                     let terms = self.rules.timings(&job, rule);
                     // Use the current health state for rules on stored series: a node may have failed meanwhile.
@@ -260,6 +258,18 @@ impl Engine {
         for check in self.checks.extract_if(.., |check| check.groups.is_empty()) {
             check.answer.send(Ok(None)).ok();
         }
+    }
+
+    /// Notes the data that a start or skipped time has left missing. Returns whether new results must be ignored.
+    fn mark_partial(&self, rule: &Rule, evaluation: &mut EvalResult, at_ms: i64, now: Moment) -> bool {
+        if evaluation.ground == DataSource::Verdicts {
+            return false;
+        }
+        let partial = &mut evaluation.inputs.partial;
+        if let Some(starting) = PartialData::after_start(rule, self.started, now) {
+            *partial = Some(starting.with_takeover(partial.take()));
+        }
+        self.skipped.mark(rule, at_ms, partial)
     }
 
     /// Handles the result of a write.

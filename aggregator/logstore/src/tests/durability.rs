@@ -175,6 +175,22 @@ fn damage_inside_a_block_is_marked_without_a_query() {
 }
 
 #[test]
+fn each_of_two_clock_resets_without_a_seal_hides_its_own_lines() {
+    let mut store = Fixture::new(config());
+    for (at, line) in [(START, "first"), (START + 20 * SECOND, "second")] {
+        store.push(&batch(&[("a", at, line), ("a", at + 10 * SECOND, "misdated")]));
+        crate::record_clock_reset(&store.disk, Path::new(DIRECTORY), WallTime(at)).unwrap();
+        store.restart();
+    }
+    for _ in 0..2 {
+        assert_eq!(lines(&store.snapshot().without_misdated()), ["first", "second"]);
+        assert_eq!(store.lines(), ["first", "misdated", "second", "misdated"]);
+        assert!(store.seal());
+        store.restart();
+    }
+}
+
+#[test]
 fn rules_do_not_see_lines_that_a_clock_reset_left_in_the_future() {
     for is_sealed in [false, true] {
         let (mut store, later) = (Fixture::new(config()), START + 30 * SECOND);

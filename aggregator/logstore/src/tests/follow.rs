@@ -58,7 +58,7 @@ fn no_line_is_skipped_when_replay_renumbers_the_head() {
         for number in 0..40 {
             match rng.below(10) {
                 0 => drop(store.seal()),
-                1 if store.shared.state().frozen.is_none() => store.writer.freeze(),
+                1 if store.shared.state().frozen.is_empty() => store.writer.freeze(),
                 2 => {
                     store.restart();
                     cursor = store.follower().resume(None).unwrap();

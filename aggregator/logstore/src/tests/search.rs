@@ -100,7 +100,7 @@ fn indexed_search_equals_a_plain_scan() {
             match rng.below(8) {
                 0 | 1 => assert!(store.seal()),
                 2 => store.restart(),
-                3 if store.shared.state().frozen.is_none() => store.writer.freeze(),
+                3 if store.shared.state().frozen.is_empty() => store.writer.freeze(),
                 _ => {}
             }
             let (snapshot, all) = (store.snapshot(), everything(&plain).0);

@@ -10,9 +10,10 @@ impl Dispatcher {
     pub(super) fn sing(&mut self, now: WallTime) {
         let terms = self.terms.clone();
         let none = BTreeSet::new();
+        let known = |name: &Arc<str>| self.outbox.queues().get(name).and_then(|it| it.is_failing(now));
+        self.failed_before.retain(|name| known(name).is_none());
         // Only a dead man's switch can report that every receiver of alerts is failing.
-        let is_failing =
-            |name: &Arc<str>| self.outbox.queues().get(name).and_then(|it| it.is_failing(now)) == Some(true);
+        let is_failing = |name: &Arc<str>| known(name).unwrap_or_else(|| self.failed_before.contains(name));
         let people = || terms.people().filter(|name| !terms.is_unattended(name));
         let is_cut_off = !terms.canaries.is_empty()
             && people().next().is_some()

@@ -380,13 +380,23 @@ fn heartbeat_stops_while_every_receiver_of_alerts_fails() {
 }
 
 #[test]
-fn heartbeat_follows_the_receivers_after_permanent_rejections() {
+fn heartbeat_follows_the_receivers_after_permanent_rejections_and_a_restart() {
     for repaired in [600, 7_200] {
         let mut pager =
             Dispatcher::new(StoredNotifyState::default(), Arc::new(terms("[receiver.h.heartbeat]")), at(0));
         pager.process(&[transition(1, "fire", "crit1", at(0))]);
         let mut beats = Vec::new();
         for second in (0..repaired + 180).step_by(10) {
+            if second == repaired - 300 {
+                let state = pager.parts().0;
+                let kept = StoredNotifyState {
+                    seq: pager.seq(),
+                    incidents: state.incidents.all().clone().into_iter().collect(),
+                    cases: state.cases.all().clone().into_iter().collect(),
+                    letters: Vec::new(),
+                };
+                pager = Dispatcher::new(kept, pager.terms.clone(), at(second));
+            }
             if second == 30 {
                 pager.process(&[transition(2, "end", "crit1", at(second))]);
             }

@@ -43,6 +43,7 @@ pub(crate) async fn resume(
     if let Err(error) = finish_interrupted(paths, registry).await {
         // Paging with a wrong clock is better than none.
         tracing::error!(class = "failure", ?error, "failed to finish the reset of the clock");
+        damaged::mark(&paths.registry.with_file_name("clock-reset"));
     }
     let last = registry.last_time().await.map_err(failed)?;
     let clock = SlewedClock::new(wall, last.unwrap_or_default());
@@ -251,6 +252,18 @@ mod tests {
             assert_eq!(stored.await.unwrap(), hour(5).as_millis());
             assert_eq!(pending::read(&registry).await.unwrap(), None);
         }
+    }
+
+    #[tokio::test]
+    async fn a_reset_that_a_start_cannot_finish_raises_the_alert() {
+        let dir = tempfile::tempdir().unwrap();
+        let paths = StatePaths::below(dir.path());
+        let registry = Registry::open_at(&Location::new(None, &paths.registry), "q").await.unwrap();
+        db::query("INSERT INTO ran (id, at_ms) VALUES (1, 9)").execute(registry.write_pool()).await.unwrap();
+        pending::record(&registry, WallTime(9_000_000), WallTime(1)).await.unwrap();
+        std::fs::create_dir(&paths.alerts).unwrap();
+        resume(&registry, Arc::new(SystemClock), &paths, None).await.unwrap();
+        assert_eq!(damaged::list(dir.path()), ["clock-reset"]);
     }
 
     #[tokio::test]

@@ -124,6 +124,9 @@ pub(crate) async fn alerts(file: &Path) -> Result<(), Failure> {
     }
     if fault.is_behind {
         mark_behind(file, &fault);
+        if let Err(error) = skip_used_numbers(file).await {
+            tracing::error!(class = "failure", file = %file.display(), %error, "failed to correct the number of the last transition");
+        }
         return Ok(());
     }
     if !fault.has_copy && !fault.is_absent && can_page(file).await {
@@ -141,6 +144,15 @@ pub(crate) async fn alerts(file: &Path) -> Result<(), Failure> {
         }
     }
     replace(file, &fault)
+}
+
+/// A WAL that is cut after its checkpoint reverts only some tables. A transition with a reused number would not page.
+async fn skip_used_numbers(alerts: &Path) -> sqlx::Result<()> {
+    let sql = "UPDATE judged SET seq = MAX(seq, (SELECT COALESCE(MAX(seq), 0) FROM transitions), \
+               (SELECT COALESCE(MAX(json_extract(body, '$.seq')), 0) FROM page_mark))";
+    let mut connection = SqliteConnectOptions::new().filename(alerts).connect().await?;
+    let updated = db::query(sql).execute(&mut connection).await;
+    updated.and(connection.close().await)
 }
 
 /// Whether the alerts database is gone although the registry records a run. A run creates the file before that record.
@@ -407,6 +419,36 @@ mod tests {
             assert!(alerts(&file).await.is_ok());
             assert_eq!(file.is_file(), stays, "{table}");
             assert_eq!(damaged::list(dir.path()), ["alerts.db"]);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_lost_wal_keeps_what_the_copy_has_or_raises_the_alert() {
+        let dir = tempfile::tempdir().unwrap();
+        let original = dir.path().join("alerts.db");
+        let database = quorate_alerting::database::Database::open(&original).await.unwrap();
+        let copier = Copier::new(database.write_pool(), ALERTS_VERSION);
+        for sql in [
+            "INSERT OR REPLACE INTO judged (id, seq, at_ms, own_ms) VALUES (1, 2, 0, 0)",
+            "INSERT OR REPLACE INTO page_mark (id, body) VALUES (1, json_object('seq', 5))",
+        ] {
+            db::query(sql).execute(database.write_pool()).await.unwrap();
+        }
+        assert_eq!(copier.copy().await.unwrap(), Some(2));
+        let transition = db::query("UPDATE judged SET seq = 7");
+        let older = fs::read(&original).unwrap();
+        transition.execute(database.write_pool()).await.unwrap();
+        assert_eq!(copier.copy().await.unwrap(), Some(7));
+        // In the older file, the dispatcher is ahead of the engine.
+        for (content, version, marks) in [(fs::read(&original).unwrap(), 7, 0), (older, 5, 1)] {
+            let crashed = tempfile::tempdir().unwrap();
+            let file = crashed.path().join("alerts.db");
+            fs::create_dir(copies::directory(&file)).unwrap();
+            fs::copy(copies::current(&original), copies::current(&file)).unwrap();
+            fs::write(&file, content).unwrap();
+            assert!(alerts(&file).await.is_ok());
+            assert_eq!(examine(&file, ALERTS_VERSION).await, Integrity::Sound(version));
+            assert_eq!(damaged::list(crashed.path()).len(), marks);
         }
     }
 
