@@ -3,9 +3,8 @@
 //! Only new series are refused. Growth is free, because the quota bounds it, and so is the return of a recent series.
 //! Refused series are admitted oldest first, so one that stays overtakes the churn.
 
-use crate::scraper::SourceAppender;
-use quorate_common::appender::{self, SeriesList};
-use quorate_common::catalog::{SAMPLES_DROPPED, SERIES_CHURN_REFUSED};
+use quorate_common::appender;
+use quorate_common::catalog::SERIES_CHURN_REFUSED;
 use quorate_common::model::label::Labels;
 use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::BootTime;
@@ -76,34 +75,13 @@ impl ChurnBudget {
     }
 }
 
-/// Counts the refused samples of a target, from its first refusal until it is removed.
-pub(crate) struct DropCounter {
-    appender: SourceAppender,
-    series: SeriesList,
-    pub total: u64,
-    previous: u64,
-}
-
-impl DropCounter {
-    pub(crate) fn new(appender: SourceAppender, target: &Labels) -> DropCounter {
-        let series = vec![labelled(SAMPLES_DROPPED.name, target, ("cause", "churn"))].into();
-        DropCounter { appender, series, total: 0, previous: 0 }
-    }
-
-    /// Stores the total of the previous scrape. So the series starts at 0, and `increase` sees the first refusal.
-    pub(crate) fn store(&mut self) {
-        let value = std::mem::replace(&mut self.previous, self.total) as f64;
-        self.appender.append(&self.series, &[value]).ok();
-    }
-}
-
 /// The gauge of a target's refused series.
 pub(crate) fn refusal_series(target: &Labels) -> SeriesSpec {
     labelled(SERIES_CHURN_REFUSED.name, target, ("source_job", target.get("job").unwrap_or("(none)")))
 }
 
 /// A series with the target's labels, and one more if there is room.
-fn labelled<'a>(metric: &'static str, target: &'a Labels, own: (&'a str, &'a str)) -> SeriesSpec {
+pub(crate) fn labelled<'a>(metric: &'static str, target: &'a Labels, own: (&'a str, &'a str)) -> SeriesSpec {
     let labels = Labels::new(target.iter().filter(|(name, _)| *name != own.0).chain([own]));
     appender::series(metric.into(), labels.unwrap_or_else(|_| target.clone()))
 }

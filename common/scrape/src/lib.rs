@@ -10,6 +10,7 @@ mod client;
 mod collector;
 mod config;
 mod discovery;
+mod drop_counters;
 mod error;
 mod exposition;
 pub mod histogram;

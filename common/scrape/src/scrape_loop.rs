@@ -1,8 +1,9 @@
 //! Scrapes one target at its interval, and stores its samples together with `up` and the other report series.
 
-use crate::churn::{ChurnBudget, DropCounter, hourly_limit, refusal_series};
+use crate::churn::{ChurnBudget, hourly_limit, refusal_series};
 use crate::client;
 use crate::collector::{Collected, Collector};
+use crate::drop_counters::DropCounters;
 use crate::error::ScrapeError;
 use crate::exposition::{Body, Format, Labeller, Parser, SampleLimit, SeriesCache};
 use crate::pool::PoolMetadata;
@@ -51,7 +52,7 @@ pub(crate) struct ScrapeLoop {
     report_series: SeriesList,
     cache: SeriesCache,
     churn: ChurnBudget,
-    churn_dropped: Option<Box<DropCounter>>,
+    dropped: DropCounters,
     /// Whether `appender` accepts a packed cache.
     may_pack: bool,
     /// Metadata is read only after the series changed.
@@ -136,7 +137,7 @@ impl ScrapeLoop {
             report_series,
             cache,
             churn: ChurnBudget::default(),
-            churn_dropped: None,
+            dropped: DropCounters::default(),
             may_pack: sinks.packed.is_some(),
             wants_metadata: true,
             report,
@@ -180,9 +181,8 @@ impl ScrapeLoop {
                 self.appender.append(&self.report_series, &values[..self.report_series.len()]).ok();
                 self.miss_timestamped();
             }
-            if let Some(counter) = &mut self.churn_dropped {
-                counter.store();
-            }
+            self.dropped.add("timestamp", self.timestamped.take_lost());
+            self.dropped.store(&self.destination, self.target.interval, &self.report_series[0].labels);
             (self.report.scraped_at_ns, self.report.duration_s) = (Some(start.wall.0), duration_s);
             if self.report.discovered_labels != latest.borrow().discovered {
                 self.report.discovered_labels = latest.borrow().discovered.clone();
@@ -302,7 +302,9 @@ impl ScrapeLoop {
             }
         }
         let warning = protobuf.map_or(Ok(None), Converter::finish)?;
-        Ok((parser.finish()?, warning))
+        let body = parser.finish()?;
+        self.dropped.add("invalid_series", usize::from(warning.is_some()));
+        Ok((body, warning))
     }
 
     /// The cache keeps refused series, so that a later scrape can admit them.
@@ -313,10 +315,7 @@ impl ScrapeLoop {
         if let Some(slot) = refused.first() {
             let example = list[*slot].to_string();
             let error = ScrapeError::Churn { limit, refused: refused.len(), example, setting };
-            let counter = self.churn_dropped.get_or_insert_with(|| {
-                Box::new(DropCounter::new(self.destination.appender(self.target.interval), &list[0].labels))
-            });
-            counter.total += refused.len() as u64;
+            self.dropped.add("churn", refused.len());
             scraped.leave_out(&list, &refused, error);
         }
     }
@@ -346,6 +345,7 @@ impl ScrapeLoop {
             self.cache = SeriesCache::new(self.report_series.clone());
         }
         let dropped = stored?;
+        self.dropped.add("invalid_series", self.cache.skipped());
         Ok(scraped.warning.or(dropped).or_else(|| self.cache.warning.clone()))
     }
 

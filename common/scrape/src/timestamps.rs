@@ -43,6 +43,7 @@ pub(crate) struct TimestampedSeries {
     /// The target's other series.
     others: SeriesList,
     shutdown: Shutdown,
+    lost: usize,
 }
 
 enum Output {
@@ -63,12 +64,17 @@ impl TimestampedSeries {
             }
         };
         let (timeline, others) = Default::default();
-        TimestampedSeries { timeline, output, others, shutdown: destination.shutdown.clone() }
+        TimestampedSeries { timeline, output, others, shutdown: destination.shutdown.clone(), lost: 0 }
     }
 
     /// Whether the target has no such series, so that a scrape without timestamps can skip all of this.
     pub(crate) fn is_empty(&self) -> bool {
         self.timeline.is_empty()
+    }
+
+    /// The samples that were lost to their timestamps since the last call.
+    pub(crate) fn take_lost(&mut self) -> usize {
+        std::mem::take(&mut self.lost)
     }
 
     /// Whether samples travel in an agent's frames.
@@ -91,6 +97,7 @@ impl TimestampedSeries {
         let age_ms_max = if self.is_on_agent() { LOOKBACK_MS } else { AGE_MS_MAX };
         let settings = Settings { now_ms: now.as_millis(), age_ms_max, tracks_staleness };
         let update = self.timeline.update(series, samples, settings);
+        self.lost += update.lost;
         let stored = self.output.store(&self.timeline, update.samples, settings.now_ms);
         if stored.is_err() {
             // The quota must also bound memory.

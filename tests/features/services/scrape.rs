@@ -194,6 +194,31 @@ async fn rules_staleness_discovery_and_reload_work_on_agent_and_aggregator() {
 }
 
 #[tokio::test]
+async fn a_wrong_clock_and_an_invalid_series_alert_on_agent_and_aggregator() {
+    let scrapes = AtomicU64::new(1);
+    let exporter = Exporter::start(move |_, _| {
+        let (at_ms, long) = (scrapes.fetch_add(1, SeqCst), "x".repeat(17_000));
+        Reply::Body(format!("raid 1 {at_ms}\nlong{{text=\"{long}\"}} 1\n"))
+    })
+    .await;
+    let scrape = format!(
+        "[[scrape.scrape_configs]]\njob_name = 'app'\nscrape_interval = '2s'\n\
+         static_configs = [{{ targets = ['{}'] }}]\n",
+        exporter.address
+    );
+    let cluster = Cluster::configured(programs!(), &[], Some(&scrape)).await;
+    cluster.enrol("n1", MemberRole::Observer, "").await;
+    let _agent = start_agent(&cluster, &programs!().agent, "n1", &scrape);
+    let api = PrometheusApi::of(&cluster).await;
+    for cause in ["timestamp", "invalid_series"] {
+        let labels = format!("cause='{cause}',job='app',instance='{}'", exporter.address);
+        api.until(&format!("count(quorate_samples_dropped_total{{{labels}}} > 0)"), &[2.0]).await;
+        let alert = format!("ALERTS{{alertname='TargetSamplesDropped',alertstate='firing',{labels}}}");
+        api.until(&alert, &[1.0, 1.0]).await;
+    }
+}
+
+#[tokio::test]
 async fn a_refused_minority_is_counted_and_alerts_on_agent_and_aggregator() {
     let (scrapes, changing) = (AtomicU64::new(0), Arc::new(AtomicU64::new(1_500)));
     let count = changing.clone();

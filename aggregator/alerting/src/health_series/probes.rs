@@ -32,6 +32,13 @@ pub(super) fn of_node(
     labels: impl Fn(&[(&str, &str)]) -> LabelSet,
 ) -> Vec<(LabelSet, f64)> {
     let findings = node.findings();
+    // A probe would blame the agent or the network, although the aggregator refuses the node.
+    if name == catalog::NODE_DOWN_INFO.name
+        && node.member.barred.as_deref().is_some_and(|reason| reason.starts_with("frozen"))
+        && !matches!(node.liveness, Liveness::Up | Liveness::Suspect | Liveness::Left | Liveness::Unknown)
+    {
+        return vec![(labels(&[("state", "frozen")]), 1.0)];
+    }
     if let Some(host) = findings.host.filter(|_| name == catalog::NODE_DOWN_INFO.name) {
         let probed_by = if host.has_peers { "peers" } else { "aggregator" };
         return vec![(labels(&[("state", host.liveness.as_str()), ("probed_by", probed_by)]), 1.0)];

@@ -75,6 +75,16 @@ fn derives_series_from_probes() {
 }
 
 #[test]
+fn a_frozen_node_is_not_reported_as_a_dead_agent() {
+    for (reason, state) in [("frozen at noon", "frozen"), ("revoked at noon: frozen", "agent_dead")] {
+        let mut snapshot = split_cluster();
+        snapshot.nodes[2].member.barred = Some(reason.into());
+        let all = series(&snapshot, "quorate_node_down_info");
+        assert_eq!(all.iter().map(|(labels, _)| labels.get("state")).collect::<Vec<_>>(), [state]);
+    }
+}
+
+#[test]
 fn every_name_has_series() {
     let mut snapshot = split_cluster();
     let quorum = serde_json::json!({"name": "etcd", "clusters": ["c"], "members": [{"name": "a", "lag": 0}]});

@@ -72,7 +72,7 @@ impl NodeRow {
     }
 }
 
-/// Describes why a node is denied access, if it is.
+/// Describes why a node is denied access, if it is. `NodeDown` depends on the first word `frozen`.
 fn barred(row: &Row) -> Result<Option<Arc<str>>, RegistryError> {
     let at = |column| Ok::<_, RegistryError>(row.try_get::<Option<i64>>(column)?.map(from_millis));
     if let Some(at) = at("revoked_ms")? {

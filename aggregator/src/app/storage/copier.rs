@@ -1,5 +1,7 @@
 //! Keeps a recent copy of each SQLite database in `copies/`.
 
+mod watchdog;
+
 use super::integrity::{Integrity, REGISTRY_VERSION, examine, is_damage};
 use crate::app::listeners::Services;
 use quorate_common::clock::{Clock, SystemClock};
@@ -12,6 +14,8 @@ use quorate_db::{self as db, Pool};
 use quorate_identity::copies;
 use quorate_identity::registry::{Registry, RegistryError};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 use std::{fs, io};
 
@@ -42,10 +46,14 @@ pub(crate) fn start(services: &Services, shutdown: &Shutdown) {
     let alerts = Copier { activity: Some(PAGES_DIGEST), ..alerts };
     for (name, copier) in [("registry copy", registry), ("alerts copy", alerts)] {
         let stop = shutdown.clone();
+        let failures = Arc::new(AtomicU32::new(0));
+        let (writer, clock) = (services.internal_writer.clone(), services.clusters.clock.clone());
+        let watch = watchdog::run(name, copier.file.clone(), failures.clone(), writer, clock);
         shutdown.spawn(name, async move {
             tokio::select! {
                 () = stop.asked() => {}
-                () = copier.run() => {}
+                () = copier.run(&failures) => {}
+                () = watch => {}
             }
         });
     }
@@ -88,10 +96,10 @@ impl Copier {
         Copier { writer: writer.clone(), file, revision, activity: None }
     }
 
-    async fn run(self) {
+    /// Keeps the number of consecutive failures in `failures`.
+    async fn run(self, failures: &AtomicU32) {
         let (mut copied, mut copied_activity, mut budget) = (None, None, Budget::default());
         let mut due = SystemClock.now().boot;
-        let mut is_failing = false;
         loop {
             tokio::time::sleep(POLL).await;
             let bytes = self.on_disk(|file| Ok(copies::current(file).metadata()?.len())).await;
@@ -109,6 +117,7 @@ impl Copier {
             let outcome = self.copy().await;
             let rest = match &outcome {
                 Ok(revision) => {
+                    failures.store(0, Relaxed);
                     (copied, copied_activity) = (*revision, activity);
                     if is_optional {
                         budget.spend(bytes, began);
@@ -118,11 +127,10 @@ impl Copier {
                     SystemClock.now().boot.since(began) * REST_FACTOR
                 }
                 Err(error) => {
-                    self.report(error, is_failing).await;
+                    self.report(error, failures.fetch_add(1, Relaxed) > 0).await;
                     RETRY
                 }
             };
-            is_failing = outcome.is_err();
             // A pause of the process must not postpone the next copy for days.
             tokio::time::sleep(rest.min(RETRY)).await;
         }

@@ -75,6 +75,11 @@ impl SeriesCache {
         self.line_slots().iter().map(move |slot| Some(*slot as usize).filter(|slot| scraped.contains(slot)))
     }
 
+    /// The number of lines whose series is invalid.
+    pub(crate) fn skipped(&self) -> usize {
+        self.warning.as_ref().map_or(0, |_| self.line_slots().iter().filter(|slot| **slot == SKIPPED).count())
+    }
+
     /// A histogram whose only bucket is `+Inf`, which is how the text formats show a native one.
     pub(crate) fn histogram_without_buckets(&self) -> Option<&str> {
         let mut has_bounds: BTreeMap<&str, bool> = BTreeMap::new();

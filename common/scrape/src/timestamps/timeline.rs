@@ -4,6 +4,8 @@ use quorate_common::appender::{STALE_BITS, SeriesList};
 use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::WallTime;
 use std::collections::HashMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::num::NonZeroU32;
 
 /// How long queries return a sample.
 pub(super) const LOOKBACK_MS: i64 = 300_000;
@@ -12,7 +14,7 @@ const AHEAD_MS_MAX: i64 = 600_000;
 /// A target whose timestamps are all this far ahead has a wrong clock.
 const SKEW_MS_MAX: i64 = 60_000;
 /// The state of a series whose samples were all dropped.
-const NO_SAMPLE: Latest = Latest { at_ms: i64::MIN, value: 0.0, is_tracked: false };
+const NO_SAMPLE: Latest = Latest { at_ms: i64::MIN, value: 0.0, is_tracked: false, dropped: None };
 
 /// One line of a response.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -37,6 +39,8 @@ pub(super) struct Update {
     /// New samples and stale markers.
     pub samples: Vec<(SeriesSpec, WallTime, f64)>,
     pub warning: Option<String>,
+    /// The series whose new sample was dropped.
+    pub lost: usize,
 }
 
 #[derive(Default)]
@@ -54,6 +58,8 @@ struct Latest {
     value: f64,
     /// Whether the series gets a stale marker when it leaves the response.
     is_tracked: bool,
+    /// A hash of the last sample that was dropped since this one.
+    dropped: Option<NonZeroU32>,
 }
 
 impl Timeline {
@@ -104,11 +110,17 @@ impl Timeline {
             };
             // A timestamp from a clock that was ahead must not hold back the samples that no longer have one.
             if own.map_or(at_ms != latest.at_ms, |_| problem(at_ms, latest, settings).is_none()) {
-                *latest = Latest { at_ms, value, is_tracked: settings.tracks_staleness || own.is_none() };
+                *latest = Latest {
+                    at_ms,
+                    value,
+                    is_tracked: settings.tracks_staleness || own.is_none(),
+                    dropped: None,
+                };
                 update.samples.push((series[slot].clone(), wall(at_ms), value));
             }
             has_latest[slot] |= (at_ms, value.to_bits()) == (latest.at_ms, latest.value.to_bits());
         }
+        update.lost = self.count_lost(samples.iter().filter(|sample| !has_latest[sample.slot]), settings);
         update.warning = samples.iter().filter(|sample| !has_latest[sample.slot]).find_map(|sample| {
             let problem = problem(sample.at_ms?, self.states[sample.slot].as_ref()?, settings)?;
             Some(format!(
@@ -123,6 +135,31 @@ impl Timeline {
             (self.series, self.states) = Default::default();
         }
         update
+    }
+
+    /// Counts neither repeats nor slight disorder, which cAdvisor and federation cause with a correct clock.
+    fn count_lost<'a>(&mut self, dropped: impl Iterator<Item = &'a LineSample>, settings: Settings) -> usize {
+        let mut newest: HashMap<usize, (i64, u64)> = HashMap::new();
+        for sample in dropped {
+            let own = (sample.at_ms.unwrap_or(settings.now_ms), sample.value.to_bits());
+            if sample.at_ms.is_some() {
+                newest.entry(sample.slot).and_modify(|known| *known = own.max(*known)).or_insert(own);
+            }
+        }
+        let mut lost = 0;
+        for (slot, (at_ms, bits)) in newest {
+            let Some(latest) = &mut self.states[slot] else { continue };
+            let tolerant = Latest { at_ms: latest.at_ms.saturating_sub(SKEW_MS_MAX), ..*latest };
+            if problem(at_ms, &tolerant, settings).is_some() {
+                let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one((at_ms, bits));
+                let hash = NonZeroU32::new(hash as u32);
+                // An old sample that is seen for the first time may have been stored before a restart.
+                let is_first = latest.at_ms == NO_SAMPLE.at_ms && latest.dropped.is_none();
+                lost += usize::from(if is_first { at_ms > settings.now_ms } else { latest.dropped != hash });
+                latest.dropped = hash;
+            }
+        }
+        lost
     }
 
     fn follow(&mut self, series: &SeriesList) {
@@ -227,7 +264,7 @@ mod tests {
         let check = |seconds: [i64; 2], cause: Option<&str>| {
             let samples =
                 [0, 1].map(|slot| LineSample { slot, value: 1.0, at_ms: Some(seconds[slot] * 1_000) });
-            let Update { samples, warning } = Timeline::default().update(&list, &samples, settings);
+            let Update { samples, warning, .. } = Timeline::default().update(&list, &samples, settings);
             assert_eq!((samples.len(), warning.is_some()), (2, cause.is_some()), "{warning:?}");
             assert!(warning.unwrap_or_default().contains(cause.unwrap_or_default()));
         };
@@ -254,6 +291,27 @@ mod tests {
             let [new, current, warning] = scrape(&mut timeline, 1_010, &[("a", 2.0, Some(second))], false);
             assert_eq!([new, current], ["", "a=1"]);
             assert!(warning.starts_with("dropped a sample of a: ") && warning.contains(cause), "{warning}");
+        }
+    }
+
+    #[test]
+    fn a_wrong_clock_loses_samples_but_repeats_and_lag_do_not() {
+        let list: SeriesList = vec![series("a".into(), Labels::default())].into();
+        let settings = Settings { now_ms: 0, age_ms_max: 3_600_000, tracks_staleness: false };
+        for (case, scrapes, expect) in [
+            ("set back", [(0, 1.0), (-7_200, 1.0), (-7_190, 1.0)], [0, 1, 1]),
+            ("set back a little", [(0, 1.0), (-200, 1.0), (-190, 1.0)], [0, 1, 1]),
+            ("ahead", [(7_200, 1.0), (7_210, 1.0), (0, 1.0)], [1, 1, 0]),
+            ("stopped", [(-7_200, 1.0), (-7_200, 1.0), (-7_200, 2.0)], [0, 0, 1]),
+            ("cAdvisor", [(0, 1.0), (0, 2.0), (-10, 3.0)], [0, 0, 0]),
+            ("CloudWatch", [(-900, 1.0), (-900, 2.0), (-600, 3.0)], [0, 0, 0]),
+        ] {
+            let mut timeline = Timeline::default();
+            let lost = scrapes.map(|(second, value): (i64, f64)| {
+                let sample = LineSample { slot: 0, value, at_ms: Some(second * 1_000) };
+                timeline.update(&list, &[sample], settings).lost
+            });
+            assert_eq!(lost, expect, "{case}");
         }
     }
 }

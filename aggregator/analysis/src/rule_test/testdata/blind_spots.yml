@@ -163,3 +163,45 @@ tests:
         eval_time: 2m
         exp_samples: [{labels: '{}', value: 4}]
       - {expr: 'ALERTS{kind="instance"}', eval_time: 8m, exp_samples: []}
+
+  # Each loss raises one alert, which ends.
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_samples_dropped_total{job="j",instance="i",cause="timestamp"}', values: '0 1x30'}
+      - {series: 'quorate_agent_receiver_refused_total{node="a",kind="data_point"}', values: '0 1x30'}
+      - {series: 'quorate_agent_receiver_refused_total{node="a",kind="request"}', values: '0+1x31'}
+      - {series: 'quorate_agent_log_dropped_total{node="a",source="s"}', values: '0 1x30'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="TargetSamplesDropped"}', value: 1}
+          - {labels: '{alertname="AgentInputRefused"}', value: 1}
+          - {labels: '{alertname="SyslogMessagesDropped"}', value: 1}
+      - {expr: ALERTS, eval_time: 25m}
+
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_node_up{cluster="c",node="a"}', values: '0x3'}
+      - {series: 'quorate_node_down_info{cluster="c",node="a",state="frozen"}', values: '1x3'}
+      - {series: 'quorate_state_file_damaged{file="alerts.db",cause="not_copied"}', values: '1x3'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: NodeDown
+        exp_alerts:
+          - exp_labels: {cluster: c, node: a, severity: critical}
+            exp_annotations:
+              summary: Node a is down (frozen because of a clone)
+              description: >-
+                No heartbeat from a in cluster c. A copy of its state directory used an old key, so the aggregator
+                refuses both. Stop the copy; the audit log has its address. Then enrol the node again with a token from
+                `quorate token create --node a --replace`. Run `quorate node a`.
+      - eval_time: 2m
+        alertname: StateDamaged
+        exp_alerts:
+          - exp_labels: {file: alerts.db, cause: not_copied, severity: high}
+            exp_annotations:
+              summary: alerts.db was not copied for 10 minutes on the aggregator
+              description: >-
+                It has no recent copy to recover from. A copy needs free space of twice its size plus 64 MiB.
+                Run `journalctl -u quorate-aggregator -g 'failed to copy'`.
