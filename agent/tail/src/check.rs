@@ -6,21 +6,32 @@ use crate::file::settings::FileSettings;
 use crate::journal::access_problems;
 use crate::problems::Problem;
 use crate::settings::{JOURNAL, OTLP, Settings};
+use quorate_common::clock::{Clock, SystemClock};
+use quorate_common::model::time::BootTime;
 use quorate_common::terminal::finding::Finding;
 use std::fs::File;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
+use std::time::Duration;
+use tokio::sync::watch;
 
 const CHECK: &str = "logs";
 const DROP_INS: &str = "/etc/systemd/system/quorate-agent.service.d";
 /// The most problems that are listed for one source.
 const LISTED_MAX: usize = 5;
+/// How long one glob or file may take.
+const ANSWER_MAX: Duration = Duration::from_secs(5);
 
 impl LogsConfig {
     /// At least one finding for each source. An invalid configuration has none, because it is reported as such.
     pub fn findings(&self) -> Vec<Finding> {
         let Ok(settings) = Settings::from_config(self) else { return Vec::new() };
-        let mut findings: Vec<Finding> = settings.files.iter().flat_map(files).collect();
+        let mut probes = Vec::new();
+        for source in settings.files {
+            probes.push(Probe::start(source.name.clone(), move |visit| files(&source, visit)));
+        }
+        let mut findings: Vec<Finding> = probes.iter().flat_map(|probe| probe.finish(ANSWER_MAX)).collect();
         if self.reads_journal() {
             let mut problems = access_problems(&self.journal.directory);
             let run = Command::new("journalctl").arg("--version").stdin(Stdio::null()).output();
@@ -53,9 +64,47 @@ fn forgotten<T: Default + PartialEq>(name: &str, section: &T, is_enabled: bool) 
     (!is_enabled && *section != T::default()).then(|| finding.advise("add `enabled = true`"))
 }
 
-fn files(settings: &FileSettings) -> Vec<Finding> {
+/// Examines a source on a thread that is abandoned if it hangs. The thread inherits the caller's user.
+struct Probe {
+    source: String,
+    /// The path that it is examining, and since when.
+    progress: watch::Receiver<(String, BootTime)>,
+    findings: Receiver<Vec<Finding>>,
+}
+
+impl Probe {
+    fn start(source: String, examine: impl FnOnce(&dyn Fn(&str)) -> Vec<Finding> + Send + 'static) -> Probe {
+        let (visited, progress) = watch::channel((source.clone(), SystemClock.now().boot));
+        let (done, findings) = sync_channel(1);
+        let visit = move |path: &str| drop(visited.send_replace((path.to_owned(), SystemClock.now().boot)));
+        // `finish` reports a thread that did not start.
+        std::thread::Builder::new().spawn(move || done.send(examine(&visit)).ok()).ok();
+        Probe { source, progress, findings }
+    }
+
+    fn finish(&self, wait: Duration) -> Vec<Finding> {
+        loop {
+            let (path, since) = self.progress.borrow().clone();
+            let left = wait.saturating_sub(SystemClock.now().boot.since(since));
+            match self.findings.recv_timeout(left) {
+                Ok(findings) => return findings,
+                Err(RecvTimeoutError::Timeout) if left.is_zero() => {
+                    return summarise(&self.source, vec![Problem::hung(&path, wait)], "");
+                }
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => {
+                    let text = format!("{}: not examined, because its thread failed", self.source);
+                    return vec![Finding::failed(CHECK, text)];
+                }
+            }
+        }
+    }
+}
+
+fn files(settings: &FileSettings, visit: &dyn Fn(&str)) -> Vec<Finding> {
     let (mut problems, mut count, mut findings) = (Vec::new(), 0, Vec::new());
     for glob in &settings.globs {
+        visit(glob.as_str());
         let before = problems.len();
         let mut paths = glob.expand(&mut problems);
         paths.retain(|path| !is_excluded(&settings.exclude, path));
@@ -66,12 +115,13 @@ fn files(settings: &FileSettings) -> Vec<Finding> {
             );
         }
         count += paths.len();
-        if !settings.follow_links {
-            problems.extend(paths.iter().filter_map(|path| crate::file::links::problem(path)));
+        for path in &paths {
+            visit(&path.to_string_lossy());
+            if !settings.follow_links {
+                problems.extend(crate::file::links::problem(path));
+            }
+            problems.extend(File::open(path).err().map(|error| Problem::unreadable(path, &error)));
         }
-        problems.extend(
-            paths.iter().filter_map(|path| Some(Problem::unreadable(path, &File::open(path).err()?))),
-        );
     }
     if count > 0 || !problems.is_empty() {
         let files =
@@ -100,4 +150,24 @@ fn summarise(source: &str, mut problems: Vec<Problem>, success: &str) -> Vec<Fin
     let rest =
         (more > 0).then(|| Finding::failed(CHECK, format!("{source}: {more} more paths cannot be read")));
     problems.into_iter().take(LISTED_MAX).map(failed).chain(rest).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_the_path_that_hangs() {
+        let (sender, receiver) = sync_channel(0);
+        let probe = Probe::start("nas".to_owned(), move |visit| {
+            visit("/nas/*.log");
+            sender.send(()).unwrap();
+            // Blocks until the test ends.
+            sender.send(()).ok();
+            Vec::new()
+        });
+        receiver.recv().unwrap();
+        let findings = probe.finish(Duration::from_secs(1));
+        assert_eq!(findings[0].text, "nas: `/nas/*.log` did not respond within 1 s");
+    }
 }

@@ -1,16 +1,17 @@
 //! Gives the sources their turns and commits what they read to the spool.
 
+mod files;
 mod metrics;
+mod worker;
 
-use crate::file::FileSource;
 use crate::journal::JournalSource;
 use crate::senders::{Sender, Senders};
 use crate::settings::{OTLP, Settings};
 use crate::sink::Sink;
 use crate::spool::Spool;
 use crate::syslog::SyslogSource;
+use files::Files;
 use quorate_common::appender::SeriesList;
-use quorate_common::clock::worked;
 use quorate_common::error::chain;
 use quorate_common::model::label::Labels;
 use quorate_common::model::time::{BootTime, Now};
@@ -19,28 +20,21 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 const POLL: Duration = Duration::from_millis(200);
-/// The time between scans grows with their cost, so that they take about 1% of a core.
-const SCAN_MIN: Duration = Duration::from_millis(400);
-const SCAN_MAX: Duration = Duration::from_secs(5);
-const SCAN_COST_FACTOR: u32 = 100;
 const CHECKPOINT: Duration = Duration::from_secs(10);
 /// During a backlog, this many batches share an fsync.
 const BATCHES_PER_COMMIT: usize = 4;
-/// The most records of one step.
-const PENDING_MAX: usize = 64;
 
 /// Reads all log sources.
 pub struct Collector {
     spool: Arc<Mutex<Spool>>,
     spool_bytes_max: u64,
-    files: Vec<FileSource>,
+    files: Files,
     journal: JournalSource,
     syslog: SyslogSource,
     /// The labels of OTLP logs, if they are accepted.
     otlp_labels: Option<Labels>,
     otlp: Senders,
     sink: Sink,
-    buffer: Vec<u8>,
     checkpoint_at: BootTime,
     is_spool_failing: bool,
     /// When the pause because of a full spool was last logged.
@@ -56,13 +50,12 @@ impl Collector {
         let mut collector = Collector {
             spool,
             spool_bytes_max: 0,
-            files: Vec::new(),
+            files: Files::default(),
             journal,
             syslog,
             otlp_labels: None,
             otlp: Senders::default(),
             sink: Sink::new(now),
-            buffer: Vec::new(),
             checkpoint_at: now.boot,
             is_spool_failing: false,
             warned: None,
@@ -74,19 +67,7 @@ impl Collector {
 
     /// Applies new settings. A source keeps its positions as long as it keeps its name.
     pub fn configure(&mut self, settings: Settings) {
-        let is_kept = |source: &FileSource| settings.files.iter().any(|new| new.name == source.name());
-        self.files.iter_mut().filter(|source| !is_kept(source)).for_each(FileSource::disable);
-        // Half of the descriptors are left for sampling and connections.
-        let descriptors = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
-        let descriptors = descriptors.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
-        let open_max = descriptors / 2 / settings.files.len().max(1);
-        for new in settings.files {
-            match self.files.iter_mut().find(|source| source.name() == new.name) {
-                Some(source) => source.configure(new),
-                None => self.files.push(FileSource::new(new, lock(&self.spool).positions())),
-            }
-        }
-        self.files.iter_mut().for_each(|source| source.open_max = open_max);
+        self.files.configure(settings.files, lock(&self.spool).positions());
         self.journal.configure(settings.journal);
         self.syslog.configure(settings.syslog, &mut self.sink);
         self.otlp_labels = settings.otlp;
@@ -147,7 +128,7 @@ impl Collector {
 
     /// The CPU time of the threads that the collector has started.
     pub fn listener_cpu_time(&self) -> Duration {
-        self.syslog.cpu_time()
+        self.syslog.cpu_time() + self.files.cpu_time()
     }
 
     fn is_paused(&mut self, now: BootTime) -> bool {
@@ -162,22 +143,11 @@ impl Collector {
 
     /// Scans go on while reading is paused, so that rotated files are opened before they are deleted.
     fn collect(&mut self, may_read: bool) -> bool {
-        let Collector { files, journal, syslog, sink, buffer, .. } = self;
+        let Collector { files, journal, syslog, sink, .. } = self;
         syslog.maintain(sink);
         let mut has_more = false;
         for _ in 0..4 * BATCHES_PER_COMMIT {
-            has_more = false;
-            for source in files.iter_mut().filter(|source| source.is_enabled()) {
-                if sink.now.boot >= source.scan_at && sink.sealed.len() < PENDING_MAX {
-                    let before = worked();
-                    source.scan(sink);
-                    let cost = worked().saturating_sub(before);
-                    source.scan_at = sink.now.boot + (cost * SCAN_COST_FACTOR).clamp(SCAN_MIN, SCAN_MAX);
-                    sink.seal_if_full();
-                }
-                has_more |= may_read && source.read(buffer, sink);
-                sink.seal_if_full();
-            }
+            has_more = files.read(sink);
             has_more |= may_read && journal.read(sink);
             sink.seal_if_full();
             has_more |= may_read && syslog.read(sink);
@@ -191,7 +161,7 @@ impl Collector {
 
     #[cfg(test)]
     pub(crate) fn warnings(&self) -> Vec<&'static str> {
-        self.files.iter().flat_map(|source| source.warned.clone()).collect()
+        self.files.warnings()
     }
 
     /// Spools the syslog messages in memory, and saves the acknowledgements, so that the next start sends nothing again.

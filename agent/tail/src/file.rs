@@ -29,6 +29,7 @@ pub(crate) mod settings;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod unseen;
 mod warnings;
 
 pub(crate) use blocks::is_whole_blocks;
@@ -43,7 +44,7 @@ use content::FileId;
 use cursor::{CHUNK_BYTES, Cursor, INCOMPLETE_WAIT, Turn};
 use names::Shape;
 use position::Position;
-use quorate_common::model::time::BootTime;
+use quorate_common::model::time::{BootTime, Now};
 use serde::Deserialize;
 use settings::FileSettings;
 use std::collections::{BTreeMap, HashMap};
@@ -71,6 +72,8 @@ pub(crate) struct FileSource {
     last_log: usize,
     /// The warnings that were logged for these settings.
     pub warned: Vec<&'static str>,
+    /// When the last scan listed the files.
+    scanned: Option<Now>,
     /// When the next scan is due.
     pub scan_at: BootTime,
     /// Beyond this many, files are opened only to read them.
@@ -109,6 +112,7 @@ impl FileSource {
             suspects: HashMap::new(),
             last_log: 0,
             warned: Vec::new(),
+            scanned: None,
             scan_at: BootTime(0),
             open_max: usize::MAX,
             problems: Problems::default(),
@@ -116,10 +120,6 @@ impl FileSource {
         };
         source.select_cursors();
         source
-    }
-
-    pub(crate) fn name(&self) -> &str {
-        &self.settings.name
     }
 
     pub(crate) fn is_enabled(&self) -> bool {

@@ -10,6 +10,7 @@ const STEP_NS_MIN: i64 = 5_000_000_000;
 const ROUNDING_NS: i64 = 2_000_000_000;
 
 /// The periods before and after the last step.
+#[derive(Clone)]
 pub(crate) struct HostClock {
     now: Now,
     /// The earliest time that the clock can have shown since the boot or the step.
@@ -19,6 +20,7 @@ pub(crate) struct HostClock {
     former: Option<FormerPeriod>,
 }
 
+#[derive(Clone)]
 struct FormerPeriod {
     times_ns: RangeInclusive<i64>,
     skew_ns: Option<i64>,

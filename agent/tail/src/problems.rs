@@ -37,6 +37,11 @@ impl Problem {
         Problem { text: format!("cannot read `{}`: {error}", path.display()), advice }
     }
 
+    pub(crate) fn hung(path: &str, wait: Duration) -> Problem {
+        let text = format!("`{path}` did not respond within {} s", wait.as_secs());
+        Problem { text, advice: "check its disk, or the server of its mount".to_owned() }
+    }
+
     pub(crate) fn is_denied(&self) -> bool {
         self.advice.ends_with(DROP_IN)
     }

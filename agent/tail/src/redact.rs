@@ -18,7 +18,7 @@ const REDACTED: &str = "[REDACTED]";
 type Span = Range<usize>;
 
 /// The built-in rules and the user's patterns.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Redactor {
     builtin: Option<Finder>,
     patterns: Vec<Regex>,

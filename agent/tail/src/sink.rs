@@ -5,11 +5,12 @@ use crate::redact::Redactor;
 use crate::spool::{Positions, Record};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::label::Labels;
-use quorate_common::model::time::Now;
+use quorate_common::model::time::{BootTime, Now, WallTime};
 use quorate_logs::{Batch, Entry, Gap, LINE_BYTES_MAX, Level, Metadata};
 use serde_json::Value;
 use std::io;
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 /// A batch takes no more records beyond this size.
 const BATCH_BYTES: usize = 1 << 20;
@@ -30,8 +31,17 @@ pub(crate) struct Counts {
     pub bytes: u64,
 }
 
+/// Lines and the positions after them, on their way from one sink to another.
+pub(crate) struct Output {
+    batch: Batch,
+    label_bytes: usize,
+    positions: Positions,
+}
+
 pub(crate) struct Sink {
     pub now: Now,
+    /// When `now` was set, by the system's clock.
+    pub set_at: BootTime,
     pub clock: HostClock,
     pub redactor: Redactor,
     /// Only losses and positions should be added.
@@ -53,6 +63,7 @@ impl Sink {
         let (redactor, sealed, batch, positions) = Default::default();
         Sink {
             now,
+            set_at: SystemClock.now().boot,
             clock: HostClock::new(now),
             redactor,
             is_paused: false,
@@ -66,8 +77,49 @@ impl Sink {
     }
 
     pub(crate) fn set_clock(&mut self, now: Now, skew_ns: Option<i64>) {
-        self.now = now;
+        (self.now, self.set_at) = (now, SystemClock.now().boot);
         self.clock.advance(now, skew_ns);
+    }
+
+    /// Advances the time after a call that may have blocked, so that lines and gaps are not dated before it.
+    pub(crate) fn catch_up(&mut self) {
+        let late = SystemClock.now().boot.since(self.set_at);
+        if late >= Duration::from_secs(1) {
+            let wall = WallTime(self.now.wall.0.saturating_add(late.as_nanos() as i64));
+            self.set_clock(Now { boot: self.now.boot + late, wall }, None);
+        }
+    }
+
+    /// An empty sink with the same redaction, for another thread.
+    pub(crate) fn fork(&self) -> Sink {
+        Sink { redactor: self.redactor.clone(), ..Sink::new(self.now) }
+    }
+
+    /// Removes what was added, if anything.
+    pub(crate) fn take(&mut self) -> Option<Output> {
+        (!self.batch.is_empty() || !self.positions.is_empty()).then(|| Output {
+            batch: std::mem::take(&mut self.batch),
+            label_bytes: std::mem::take(&mut self.label_bytes),
+            positions: std::mem::take(&mut self.positions),
+        })
+    }
+
+    /// Adds the output of another sink. Its lines and positions stay in one record.
+    pub(crate) fn merge(&mut self, Output { batch, label_bytes, positions }: Output) {
+        let bytes = self.batch.bytes() + self.label_bytes + batch.bytes() + label_bytes;
+        if !self.batch.is_empty() && bytes > BATCH_BYTES + LINE_BYTES_MAX {
+            self.seal();
+        }
+        if self.batch.is_empty() {
+            (self.batch, self.label_bytes) = (batch, label_bytes);
+        } else {
+            let streams: Vec<usize> = batch.streams().iter().map(|labels| self.stream(labels)).collect();
+            for (stream, entry) in batch.entries() {
+                self.batch.push(streams[stream], entry);
+            }
+        }
+        self.positions.extend(positions);
+        self.seal_if_full();
     }
 
     pub(crate) fn is_full(&self) -> bool {

@@ -151,3 +151,11 @@ impl Fixture {
         samples.all()[series]
     }
 }
+
+/// Lets real time pass, for the times of files. A channel may have left a wake-up that ends one park early.
+pub(crate) fn pass(span: Duration) {
+    let until = SystemClock.now().boot + span;
+    while SystemClock.now().boot < until {
+        std::thread::park_timeout(Duration::from_millis(4));
+    }
+}

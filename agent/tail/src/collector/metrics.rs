@@ -21,8 +21,8 @@ impl Collector {
                 (AGENT_LOG_LAG.name, source, unread_bytes),
             ]);
         };
-        for source in self.files.iter().filter(|source| source.is_enabled()) {
-            add(source.name(), source.counts, source.problems.is_failing(), source.unread_bytes());
+        for source in self.files.enabled() {
+            add(source.name.as_str(), source.counts, source.is_failing, source.unread_bytes);
         }
         if self.journal.is_enabled() {
             add(JOURNAL, self.journal.counts, self.journal.problems.is_failing(), 0);

@@ -175,6 +175,7 @@ impl FileSource {
         match self.owner(&mut candidate)? {
             Some((Claim::Duplicate, index)) => {
                 let cursor = &mut self.cursors[index];
+                cursor.has_copy = true;
                 // A plain file may yet grow into something else.
                 if !cursor.is_of_log(found) && (candidate.found.is_compressed || cursor.path.is_none()) {
                     remember(&mut cursor.position.copies, &found.stat.id);

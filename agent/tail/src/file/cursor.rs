@@ -68,6 +68,8 @@ pub(super) struct Cursor {
     pub stalled: Option<[bool; 5]>,
     /// Its file was empty, and has turned out to be an archive.
     pub is_obsolete: bool,
+    /// The last scan found a copy of its file.
+    pub has_copy: bool,
 }
 
 impl Cursor {
@@ -192,6 +194,7 @@ impl Cursor {
         if let Some(turn) = self.fill(buffer, framing.charset.is_utf16())? {
             return Ok(turn);
         }
+        sink.catch_up();
         let position = &mut self.position;
         let chunk = buffer.get(position.tail.0..).unwrap_or_default();
         let (charset, context) = (framing.charset, position.last_time.context(now.wall.0));

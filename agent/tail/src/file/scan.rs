@@ -8,7 +8,7 @@ use super::streams::Streams;
 use super::{FileSource, Glob, Loss, declare, key, save};
 use crate::problems::Problem;
 use crate::sink::Sink;
-use quorate_common::model::time::Now;
+use quorate_common::model::time::{Now, WallTime};
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
 use std::time::Duration;
@@ -20,7 +20,14 @@ const ABSENT_MAX: Duration = Duration::from_secs(3600);
 
 impl FileSource {
     pub(crate) fn scan(&mut self, sink: &mut Sink) {
-        let (now, mut problems) = (sink.now, Vec::new());
+        let mut problems = Vec::new();
+        for cursor in self.cursors.extract_if(.., |cursor| cursor.is_obsolete) {
+            sink.forget(key(&self.settings, cursor.id));
+        }
+        let positions: Vec<&Position> = self.cursors.iter().map(|cursor| &cursor.position).collect();
+        let (mut files, listing) = discover(&self.settings, &positions, &mut problems);
+        sink.catch_up();
+        let (now, before) = (sink.now, self.begin_scan());
         let (known, shapes) = (self.since_ns.clone(), self.shapes.clone());
         for glob in self.settings.globs.iter().map(Glob::as_str).chain([INFERRED]) {
             let since_ns = self.since_ns.entry(glob.to_owned()).or_insert(now.wall.0);
@@ -30,11 +37,6 @@ impl FileSource {
         if self.since_ns != known {
             sink.save(key(&self.settings, "since"), &self.since_ns);
         }
-        for cursor in self.cursors.extract_if(.., |cursor| cursor.is_obsolete) {
-            sink.forget(key(&self.settings, cursor.id));
-        }
-        let positions: Vec<&Position> = self.cursors.iter().map(|cursor| &cursor.position).collect();
-        let (mut files, listing) = discover(&self.settings, &positions, &mut problems);
         let has_no_files = files.is_empty() && problems.is_empty();
         let mut scan = Scan { linked_ns: self.new_links(&listing), listing, problems };
         files.extend(self.search(&mut scan.listing, now));
@@ -42,6 +44,7 @@ impl FileSource {
         // Again, for the cursors whose files were truncated.
         files.extend(self.search(&mut scan.listing, now));
         self.adopt_all(files, &mut scan, sink);
+        self.declare_unseen(&before, sink);
         self.expire(sink);
         self.cursors.sort_by(|one, other| order(one).cmp(&order(other)));
         for cursor in &mut self.cursors {
@@ -168,7 +171,9 @@ impl FileSource {
         let cursor = &mut self.cursors[index];
         let (file, path, content) = (cursor.position.file.take(), cursor.path.take(), cursor.content.take());
         let is_current = std::mem::take(&mut cursor.is_current);
-        (cursor.lost, cursor.position.was_truncated) = (Some(sink.now), is_current);
+        // The agent may have been paused since it read the clock.
+        let wall = WallTime(sink.now.wall.0.max(cursor.stat.changed_ns));
+        (cursor.lost, cursor.position.was_truncated) = (Some(Now { wall, ..sink.now }), is_current);
         save(&self.settings, cursor, sink);
         if is_current {
             let (before, stat) = (&cursor.position, cursor.stat);

@@ -205,3 +205,43 @@ fn links_that_appear_later_are_reported_and_not_followed() {
     assert_eq!(agent.lines(), ["one", "two"]);
     assert!(agent.causes().contains(&"unreadable"), "{:?}", agent.causes());
 }
+
+#[test]
+fn a_hung_source_fails_alone_and_loses_nothing() {
+    let docker = "[docker]\nenabled = true\ndirectory = 'DIR'\n";
+    let failing = |agent: &mut Fixture| {
+        ["docker", "app"]
+            .map(|name| agent.metric(&format!("quorate_agent_log_source_failing{{source={name:?}}}")))
+    };
+    let both = format!("{docker}[[file]]\nname = 'app'\npaths = ['DIR/app.log']");
+    let mut agent = Fixture::new(docker);
+    agent.step(SECOND);
+    agent.reload(&both);
+    agent.append(
+        "a/a-json.log",
+        "{\"log\":\"late\\n\",\"stream\":\"stdout\",\"time\":\"2026-01-02T03:04:05Z\"}\n",
+    );
+    // Opening a pipe blocks like a dead mount.
+    let pipe = agent.path("a/config.v2.json");
+    assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    agent.append("app.log", "one\n");
+    agent.step(SECOND);
+    assert_eq!(agent.lines(), ["one"]);
+    agent.reload(&both);
+    agent.append("app.log", "two\n");
+    agent.settle();
+    assert_eq!(failing(&mut agent), [1.0, 0.0]);
+    assert_eq!((agent.lines(), agent.causes()), (vec!["one", "two"], vec!["unreadable"]));
+    assert!(agent.gaps[0].detail.contains("*-json.log` did not respond"), "{:?}", agent.gaps);
+
+    let writer = std::fs::File::options().write(true).open(&pipe).unwrap();
+    std::fs::remove_file(&pipe).unwrap();
+    drop(writer);
+    while failing(&mut agent) != [0.0, 0.0] {
+        agent.step(Duration::ZERO);
+    }
+    agent.settle();
+    agent.kill();
+    agent.settle();
+    assert_eq!(agent.lines(), ["one", "two", "late"]);
+}

@@ -23,6 +23,7 @@ pub(crate) fn is_secret_name(name: &str) -> bool {
     ENDINGS.as_ref().is_some_and(|endings| stems.any(|stem| endings.is_match(stem)))
 }
 
+#[derive(Clone)]
 pub(super) struct Finder {
     candidates: Regex,
     lowercase: Vec<u8>,

@@ -1,7 +1,7 @@
 //! Following a generation through links, other names and compression.
 
 use super::SECOND;
-use crate::testing::Fixture;
+use crate::testing::{Fixture, pass};
 use quorate_common::rng::{Rng, SeededRng};
 use std::fs::{self, File};
 use std::io::Write;
@@ -40,7 +40,7 @@ fn archive(agent: &Fixture, from: &str, to: &str) {
 
 /// File times come from a coarse clock.
 fn tick() {
-    std::thread::park_timeout(Duration::from_millis(12));
+    pass(Duration::from_millis(12));
 }
 
 /// Runs until lost cursors are forgotten, and once more after a restart.

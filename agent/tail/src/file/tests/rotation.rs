@@ -1,7 +1,7 @@
 //! Rotation, with the agent stepped or killed between any two of logrotate's operations.
 
 use super::{APP, SECOND};
-use crate::testing::Fixture;
+use crate::testing::{Fixture, pass};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::rng::{Rng, SeededRng};
 use std::fs::{self, File};
@@ -33,7 +33,7 @@ fn simulate(agent: &mut Fixture, rng: &mut SeededRng, is_copied: bool) -> u64 {
     write(&mut file, 1);
     agent.step(SECOND);
     // File times come from a coarse clock, and rotated files must be younger than the first scan.
-    std::thread::park_timeout(Duration::from_millis(15));
+    pass(Duration::from_millis(15));
     let mut interleave = |agent: &mut Fixture, rng: &mut SeededRng| {
         if rng.below(10) == 0 {
             agent.kill();
@@ -164,4 +164,48 @@ fn declares_a_rewrite_with_the_same_beginning() {
     touch(&agent, 4);
     agent.settle();
     assert_eq!((agent.lines(), agent.gaps.len()), (vec!["started", "ok", "more", "appended"], 3));
+}
+
+/// Writes a line before each rotation while the agent takes no step. Checks that each is stored or in a gap.
+fn pause(first: &str, rotations: usize, rotate: impl Fn(&Fixture)) -> Fixture {
+    let mut agent = Fixture::new(APP);
+    agent.append("app.log", first);
+    agent.settle();
+    let mut written = Vec::new();
+    for number in 0..rotations {
+        // File times come from a coarse clock.
+        pass(Duration::from_millis(400));
+        agent.append("app.log", format!("{number}\n"));
+        written.push((number.to_string(), SystemClock.now().wall.0));
+        rename(&agent, "app.log.1", "app.log.2");
+        rotate(&agent);
+        File::create(agent.path("app.log")).unwrap();
+    }
+    (0..3).for_each(|_| agent.settle());
+    for (line, at_ns) in written {
+        let is_declared = agent.gaps.iter().any(|gap| (gap.from_ns..=gap.to_ns).contains(&at_ns));
+        assert!(is_declared || agent.lines().contains(&line.as_str()), "{line}: {:?}", agent.gaps);
+    }
+    agent
+}
+
+#[test]
+fn declares_generations_that_were_deleted_during_a_pause() {
+    let keep = |agent: &Fixture| rename(agent, "app.log", "app.log.1");
+    let delete = |agent: &Fixture| fs::remove_file(agent.path("app.log")).unwrap();
+    for (rotations, expected) in [(1, vec![]), (5, vec!["deleted"])] {
+        assert_eq!(pause("first\n", rotations, keep).causes(), expected);
+        assert_eq!(pause("first\n", rotations, delete).causes(), expected);
+    }
+    assert_eq!(pause("first\n", 2, keep).gaps, []);
+}
+
+#[test]
+fn declares_copies_that_were_deleted_during_a_pause() {
+    let copy = |agent: &Fixture| {
+        fs::copy(agent.path("app.log"), agent.path("app.log.1")).unwrap();
+    };
+    assert_eq!(pause("first\n", 1, copy).causes(), ["copytruncate"]);
+    assert_eq!(pause("first\n", 5, copy).lines(), ["first", "3", "4"]);
+    assert_eq!(pause("", 5, copy).lines(), ["3", "4"]);
 }
