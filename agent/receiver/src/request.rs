@@ -73,6 +73,9 @@ impl Handler {
             Err(refusal) => refusal,
         };
         self.state().refuse(Refused::Request, 1, &refusal.message, self.now());
+        if loses_data(&head, refusal.status) {
+            self.state().refuse(Refused::Batch, 1, &refusal.message, self.now());
+        }
         // A client that is still sending would see a reset instead of the error.
         let rest = async { while body.frame().await.is_some_and(|frame| frame.is_ok()) {} };
         tokio::time::timeout(DISCARD_TIMEOUT, rest).await.ok();
@@ -192,6 +195,15 @@ impl Handler {
 
 /// A size limit in bytes, and what to do about it.
 type Limit = (usize, &'static str);
+
+/// Senders retry after 503, and 404 means that logs are turned off. A web page must not raise an alert.
+fn loses_data(head: &Parts, status: StatusCode) -> bool {
+    head.method == Method::POST
+        && [METRICS, GRPC_EXPORT, LOGS, GRPC_LOGS, COMPONENTS]
+            .contains(&head.uri.path().trim_end_matches('/'))
+        && !head.headers.contains_key(ORIGIN)
+        && ![StatusCode::SERVICE_UNAVAILABLE, StatusCode::NOT_FOUND].contains(&status)
+}
 
 /// Browsers send `Origin` with every POST and DELETE. The host check stops a page whose own name resolves to loopback
 /// (DNS rebinding) from reading.

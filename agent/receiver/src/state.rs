@@ -26,9 +26,11 @@ pub(crate) enum Refused {
     DataPoint,
     Report,
     LogRecord,
+    /// A request with data that its sender will not retry. It also counts as a `Request`.
+    Batch,
 }
 
-const REFUSED_NAMES: [&str; 5] = ["connection", "request", "data_point", "report", "log_record"];
+const REFUSED_NAMES: [&str; 6] = ["connection", "request", "data_point", "report", "log_record", "batch"];
 
 /// Everything that requests read and change.
 pub(crate) struct State {
@@ -39,7 +41,7 @@ pub(crate) struct State {
     /// The default `instance` of OTLP resources.
     hostname: String,
     /// For each kind of refusal, its count and when it was last logged.
-    refused: [(u64, Option<BootTime>); REFUSED_NAMES.len()],
+    pub refused: [(u64, Option<BootTime>); REFUSED_NAMES.len()],
 }
 
 impl State {

@@ -181,7 +181,9 @@ impl ScrapeLoop {
                 self.appender.append(&self.report_series, &values[..self.report_series.len()]).ok();
                 self.miss_timestamped();
             }
-            self.dropped.add("timestamp", self.timestamped.take_lost());
+            let lost = self.timestamped.take_lost();
+            self.dropped.add("timestamp", lost.new);
+            self.dropped.add("already_old", lost.already_old);
             self.dropped.store(&self.destination, self.target.interval, &self.report_series[0].labels);
             (self.report.scraped_at_ns, self.report.duration_s) = (Some(start.wall.0), duration_s);
             if self.report.discovered_labels != latest.borrow().discovered {

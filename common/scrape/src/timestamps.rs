@@ -43,7 +43,7 @@ pub(crate) struct TimestampedSeries {
     /// The target's other series.
     others: SeriesList,
     shutdown: Shutdown,
-    lost: usize,
+    lost: timeline::Lost,
 }
 
 enum Output {
@@ -63,8 +63,8 @@ impl TimestampedSeries {
                 Output::Latest { appender: destination.appender(interval), series: SeriesList::default() }
             }
         };
-        let (timeline, others) = Default::default();
-        TimestampedSeries { timeline, output, others, shutdown: destination.shutdown.clone(), lost: 0 }
+        let (timeline, others, lost) = Default::default();
+        TimestampedSeries { timeline, output, others, shutdown: destination.shutdown.clone(), lost }
     }
 
     /// Whether the target has no such series, so that a scrape without timestamps can skip all of this.
@@ -73,7 +73,7 @@ impl TimestampedSeries {
     }
 
     /// The samples that were lost to their timestamps since the last call.
-    pub(crate) fn take_lost(&mut self) -> usize {
+    pub(crate) fn take_lost(&mut self) -> timeline::Lost {
         std::mem::take(&mut self.lost)
     }
 
@@ -97,7 +97,8 @@ impl TimestampedSeries {
         let age_ms_max = if self.is_on_agent() { LOOKBACK_MS } else { AGE_MS_MAX };
         let settings = Settings { now_ms: now.as_millis(), age_ms_max, tracks_staleness };
         let update = self.timeline.update(series, samples, settings);
-        self.lost += update.lost;
+        self.lost.new += update.lost.new;
+        self.lost.already_old += update.lost.already_old;
         let stored = self.output.store(&self.timeline, update.samples, settings.now_ms);
         if stored.is_err() {
             // The quota must also bound memory.

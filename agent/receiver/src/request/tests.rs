@@ -82,6 +82,9 @@ async fn refusals_name_the_cause() {
     check("POST /v1/traces", &[json], b"{}", "404", "no traces").await;
     check("GET /v1/metrics", &[], b"", "405", "POST /v1/metrics").await;
     check("DELETE /v1/components/db", &[], b"", "404", "no component is named `db`").await;
+    check("POST /v1/metrics", &[json, ("origin", "null")], b"{}", "403", "browsers").await;
+    let counts = [Refused::Request, Refused::Batch].map(|kind| rig.handler.state().refused[kind as usize].0);
+    assert_eq!(counts, [10, 6]);
 }
 
 #[tokio::test]

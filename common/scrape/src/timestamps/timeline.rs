@@ -39,8 +39,15 @@ pub(super) struct Update {
     /// New samples and stale markers.
     pub samples: Vec<(SeriesSpec, WallTime, f64)>,
     pub warning: Option<String>,
-    /// The series whose new sample was dropped.
-    pub lost: usize,
+    pub lost: Lost,
+}
+
+/// The numbers of series whose sample was dropped for its timestamp.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Lost {
+    pub new: usize,
+    /// Too old when first seen. It may have been stored before a restart or a failed scrape.
+    pub already_old: usize,
 }
 
 #[derive(Default)]
@@ -138,7 +145,7 @@ impl Timeline {
     }
 
     /// Counts neither repeats nor slight disorder, which cAdvisor and federation cause with a correct clock.
-    fn count_lost<'a>(&mut self, dropped: impl Iterator<Item = &'a LineSample>, settings: Settings) -> usize {
+    fn count_lost<'a>(&mut self, dropped: impl Iterator<Item = &'a LineSample>, settings: Settings) -> Lost {
         let mut newest: HashMap<usize, (i64, u64)> = HashMap::new();
         for sample in dropped {
             let own = (sample.at_ms.unwrap_or(settings.now_ms), sample.value.to_bits());
@@ -146,16 +153,19 @@ impl Timeline {
                 newest.entry(sample.slot).and_modify(|known| *known = own.max(*known)).or_insert(own);
             }
         }
-        let mut lost = 0;
+        let mut lost = Lost::default();
         for (slot, (at_ms, bits)) in newest {
             let Some(latest) = &mut self.states[slot] else { continue };
             let tolerant = Latest { at_ms: latest.at_ms.saturating_sub(SKEW_MS_MAX), ..*latest };
             if problem(at_ms, &tolerant, settings).is_some() {
                 let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one((at_ms, bits));
                 let hash = NonZeroU32::new(hash as u32);
-                // An old sample that is seen for the first time may have been stored before a restart.
                 let is_first = latest.at_ms == NO_SAMPLE.at_ms && latest.dropped.is_none();
-                lost += usize::from(if is_first { at_ms > settings.now_ms } else { latest.dropped != hash });
+                if is_first && at_ms < settings.now_ms {
+                    lost.already_old += 1;
+                } else if latest.dropped != hash {
+                    lost.new += 1;
+                }
                 latest.dropped = hash;
             }
         }
@@ -311,7 +321,8 @@ mod tests {
                 let sample = LineSample { slot: 0, value, at_ms: Some(second * 1_000) };
                 timeline.update(&list, &[sample], settings).lost
             });
-            assert_eq!(lost, expect, "{case}");
+            assert_eq!(lost.map(|lost| lost.new), expect, "{case}");
+            assert_eq!(lost.map(|lost| lost.already_old), [usize::from(case == "stopped"), 0, 0], "{case}");
         }
     }
 }

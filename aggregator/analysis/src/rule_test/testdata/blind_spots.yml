@@ -171,12 +171,14 @@ tests:
       - {series: 'quorate_agent_receiver_refused_total{node="a",kind="data_point"}', values: '0 1x30'}
       - {series: 'quorate_agent_receiver_refused_total{node="a",kind="request"}', values: '0+1x31'}
       - {series: 'quorate_agent_log_dropped_total{node="a",source="s"}', values: '0 1x30'}
+      - {series: 'quorate_agent_receiver_refused_total{node="a",kind="batch"}', values: '0 1x30'}
+      - {series: 'quorate_samples_dropped_total{job="j",instance="i",cause="already_old"}', values: '0 1x30'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 5m
         exp_samples:
           - {labels: '{alertname="TargetSamplesDropped"}', value: 1}
-          - {labels: '{alertname="AgentInputRefused"}', value: 1}
+          - {labels: '{alertname="AgentInputRefused"}', value: 2}
           - {labels: '{alertname="SyslogMessagesDropped"}', value: 1}
       - {expr: ALERTS, eval_time: 25m}
 
