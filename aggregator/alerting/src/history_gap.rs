@@ -15,6 +15,7 @@
 
 pub(crate) mod analysis;
 pub(crate) mod log_takeover;
+pub(crate) mod old_losses;
 pub(crate) mod skipped_time;
 
 pub(crate) use analysis::operands;

@@ -20,7 +20,7 @@ use crate::eval::{
 };
 use crate::fast_path::{FastPath, Prefetched};
 use crate::health_series::DataSource;
-use crate::history_gap::{HistoryGap, Incomplete};
+use crate::history_gap::{HistoryGap, Incomplete, old_losses};
 use crate::log_eval::Logs;
 use crate::node_labels;
 use crate::query_cache::QueryCache;
@@ -30,6 +30,7 @@ use quorate_common::model::time::WallTime;
 use quorate_common::shutdown::Shutdown;
 use quorate_promql::labels::NAME;
 use quorate_promql::{Budget, Error, LabelSet, Limits, Stop};
+use quorate_query::tsdb_source::TsdbSource;
 use quorate_rules::{Kind, LogRule, Rule};
 use quorate_tsdb::Select;
 use std::collections::HashMap;
@@ -272,6 +273,8 @@ fn evaluate_prefetched(
         &mut budget,
     )?;
     if matches!(rule.kind, Kind::Alert(_)) {
+        let stored = TsdbSource { members: &context.world.members, store: context.store };
+        old_losses::subtract(rule, &stored, context.at_ms, &mut evaluation.rows, &mut budget);
         prefetched.add_inputs(rule, known, &mut evaluation);
         node_labels::use_keys(&mut evaluation, &context.world.snapshot);
     }

@@ -61,7 +61,7 @@ impl SkippedTime {
         // Built-in rules use `unless` for exceptions, and must report a new failure at once.
         !is_shipped_name(&rule.name)
             && (reads_logs && rule.text.contains("absent_over_time")
-                || detects_absence(rule.expr.expr(), reads_logs))
+                || detects_absence(rule.expr.expr(), reads_logs, at_ms - gap.end.as_millis()))
     }
 }
 
@@ -73,8 +73,11 @@ fn empties(gap: &Range<WallTime>, at_ms: i64, span_ms: i64, is_range: bool) -> b
     end_ms - start_ms >= span_ms / 2 && at_ms > start_ms && at_ms - end_ms < refill_ms
 }
 
-/// Whether an expression looks for missing data, or for too little of it.
-fn detects_absence(expr: &Expr, reads_logs: bool) -> bool {
+/// Whether an expression looks for missing data, or for too little of it, in a part that may still lack data
+/// `after_ms` after a gap.
+fn detects_absence(expr: &Expr, reads_logs: bool, after_ms: i64) -> bool {
+    let lacks_data = |expr: &Expr| reads_logs || after_ms < STARTING_MS.cast_signed() || reads_past(expr);
+    let is_zero = |expr: &Expr| matches!(expr, Expr::NumberLiteral(number) if number.val == 0.0);
     let is_total = |expr: &Expr| match expr {
         Expr::Aggregate(aggregate) => matches!(aggregate.op.id(), token::T_SUM | token::T_COUNT),
         Expr::Call(call) => {
@@ -88,17 +91,28 @@ fn detects_absence(expr: &Expr, reads_logs: bool) -> bool {
         _ => false,
     };
     contains(expr, &|expr| match expr {
-        Expr::Call(call) => call.func.name.starts_with("absent"),
+        Expr::Call(call) => call.func.name.starts_with("absent") && lacks_data(expr),
         Expr::Binary(binary) => match (binary.op.id(), &*binary.lhs) {
-            (token::T_LUNLESS, _) => true,
+            (token::T_LUNLESS, _) => lacks_data(&binary.rhs),
+            (token::T_NEQ, left) if is_zero(left) || is_zero(&binary.rhs) => false,
             (token::T_GTR | token::T_GTE | token::T_EQLC | token::T_NEQ, Expr::NumberLiteral(_)) => {
-                contains(&binary.rhs, &is_total)
+                contains(&binary.rhs, &is_total) && lacks_data(expr)
             }
-            (token::T_LSS | token::T_LTE | token::T_EQLC | token::T_NEQ, left) => contains(left, &is_total),
+            (token::T_LSS | token::T_LTE | token::T_EQLC | token::T_NEQ, left) => {
+                contains(left, &is_total) && lacks_data(expr)
+            }
             _ => false,
         },
         _ => false,
     })
+}
+
+fn reads_past(expr: &Expr) -> bool {
+    match expr {
+        Expr::MatrixSelector(_) | Expr::Subquery(_) => true,
+        Expr::VectorSelector(selector) => selector.offset.is_some(),
+        _ => operands(expr).into_iter().any(reads_past),
+    }
 }
 
 /// The parser limits the depth of the recursion.
@@ -136,6 +150,10 @@ mod tests {
             ("count(x) < 3", 20, Some(false), true),
             ("3 > count(x)", 20, Some(false), true),
             ("x unless y", 20, Some(false), true),
+            ("x unless x offset 15m", 80, Some(false), true),
+            ("rate(x[1h]) > 1 unless y", 80, Some(false), false),
+            ("rate(x[1h]) > 1 or absent(x)", 80, Some(false), false),
+            ("increase(x[5m]) != 0", 20, Some(false), false),
         ] {
             let mut partial = None;
             let is_delayed = skipped.mark(&rule("own", expr, None), (7_200 + after_s) * 1_000, &mut partial);
