@@ -36,6 +36,7 @@ pub(crate) struct Output {
     batch: Batch,
     label_bytes: usize,
     positions: Positions,
+    read_ns: i64,
 }
 
 pub(crate) struct Sink {
@@ -56,6 +57,8 @@ pub(crate) struct Sink {
     positions: Positions,
     /// The last time given to a record without its own.
     read_ns: i64,
+    /// The same for merged outputs. A new fork continues there, so that lines keep their order.
+    merged_ns: i64,
 }
 
 impl Sink {
@@ -73,6 +76,7 @@ impl Sink {
             label_bytes: 0,
             positions,
             read_ns: 0,
+            merged_ns: 0,
         }
     }
 
@@ -92,7 +96,7 @@ impl Sink {
 
     /// An empty sink with the same redaction, for another thread.
     pub(crate) fn fork(&self) -> Sink {
-        Sink { redactor: self.redactor.clone(), ..Sink::new(self.now) }
+        Sink { redactor: self.redactor.clone(), read_ns: self.merged_ns, ..Sink::new(self.now) }
     }
 
     /// Removes what was added, if anything.
@@ -101,11 +105,30 @@ impl Sink {
             batch: std::mem::take(&mut self.batch),
             label_bytes: std::mem::take(&mut self.label_bytes),
             positions: std::mem::take(&mut self.positions),
+            read_ns: self.read_ns,
         })
     }
 
+    /// Applies the current redaction to the output of a turn that began before a reload.
+    pub(crate) fn redact(&self, output: Output) -> Output {
+        let mut sink = Sink { clock: self.clock.clone(), ..self.fork() };
+        for (stream, entry) in output.batch.entries() {
+            let labels = &output.batch.streams()[stream];
+            let stream = sink.stream(labels);
+            if Gap::is_stream(labels) {
+                sink.batch.push(stream, entry);
+            } else {
+                let Entry { at_ns, level, line: text, metadata } = entry;
+                let line = Line { text, at_ns: Some(at_ns), level, metadata };
+                sink.push_corrected(stream, &line, &mut false, &mut Counts::default());
+            }
+        }
+        Output { batch: sink.batch, ..output }
+    }
+
     /// Adds the output of another sink. Its lines and positions stay in one record.
-    pub(crate) fn merge(&mut self, Output { batch, label_bytes, positions }: Output) {
+    pub(crate) fn merge(&mut self, Output { batch, label_bytes, positions, read_ns }: Output) {
+        self.merged_ns = self.merged_ns.max(read_ns);
         let bytes = self.batch.bytes() + self.label_bytes + batch.bytes() + label_bytes;
         if !self.batch.is_empty() && bytes > BATCH_BYTES + LINE_BYTES_MAX {
             self.seal();

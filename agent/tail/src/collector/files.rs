@@ -69,7 +69,11 @@ impl Slot {
         assert!(!self.task.is_poisoned(), "the log source {:?} panicked", self.name);
         let mut has_more = false;
         if let Ok(mut task) = self.task.try_lock() {
-            task.outputs.drain(..).for_each(|output| sink.merge(output));
+            let is_outdated = self.change.is_some() || task.change.is_some();
+            for output in task.outputs.drain(..) {
+                let output = if is_outdated { sink.redact(output) } else { output };
+                sink.merge(output);
+            }
             has_more = std::mem::take(&mut task.has_more);
             (self.counts, self.unread_bytes) = (task.source.counts, task.source.unread_bytes());
             (self.is_failing, self.busy_since) = (task.source.problems.is_failing(), None);
@@ -140,6 +144,7 @@ impl Files {
             // Many sources may share the mount.
             wait = (wait / 2).max(TURN_WAIT / 16);
         }
+        round.close();
         let mut has_more = false;
         for slot in &mut self.slots {
             has_more |= slot.collect(sink);

@@ -76,11 +76,18 @@ impl Round {
         }
     }
 
+    /// Keeps an abandoned worker from starting turns with this round's time and redaction.
+    pub(super) fn close(&self) {
+        self.next.fetch_max(self.tasks.len(), Ordering::Relaxed);
+    }
+
     pub(super) fn run(&self, buffer: &mut Vec<u8>, sink: &mut Sink) {
         (sink.now, sink.set_at, sink.clock) = self.time.clone();
         sink.is_paused = self.is_paused;
         while let Some(task) = self.tasks.get(self.next.fetch_add(1, Ordering::Relaxed)) {
             if let Ok(mut task) = task.try_lock() {
+                // Time spent waiting for another source must not count as silence of these files.
+                sink.catch_up();
                 task.turn(self.may_scan, buffer, sink);
             }
         }

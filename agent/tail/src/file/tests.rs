@@ -227,7 +227,7 @@ fn a_hung_source_fails_alone_and_loses_nothing() {
     agent.append("app.log", "one\n");
     agent.step(SECOND);
     assert_eq!(agent.lines(), ["one"]);
-    agent.reload(&both);
+    agent.reload(&format!("{both}\n[redact]\npatterns = ['ate']"));
     agent.append("app.log", "two\n");
     agent.settle();
     assert_eq!(failing(&mut agent), [1.0, 0.0]);
@@ -243,5 +243,5 @@ fn a_hung_source_fails_alone_and_loses_nothing() {
     agent.settle();
     agent.kill();
     agent.settle();
-    assert_eq!(agent.lines(), ["one", "two", "late"]);
+    assert_eq!(agent.lines(), ["one", "two", "l[REDACTED]"]);
 }
