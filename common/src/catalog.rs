@@ -454,7 +454,7 @@ catalog! {
     NODE_CERTIFICATE_BEGIN = Gauge "quorate_node_certificate_not_before_seconds" COUNT "seconds" Other "When the newest certificate of a node was issued, in seconds since the Unix epoch; in history only.";
     NODE_CERTIFICATE_END = Gauge "quorate_node_certificate_not_after_seconds" COUNT "seconds" Other "When the newest certificate of a node expires, in seconds since the Unix epoch; in history only.";
     NODE_UP = Gauge "quorate_node_up" COUNT "" Other "Whether a node's heartbeats arrive on time.";
-    NODE_DOWN_INFO = Gauge "quorate_node_down_info" COUNT "" Other "Set to 1 for a node that is down and was probed. `state` is `down`, `agent_dead` or `isolated`.";
+    NODE_DOWN_INFO = Gauge "quorate_node_down_info" COUNT "" Other "Set to 1 for a node that is down, and probed or frozen. `state` is `down`, `agent_dead`, `isolated` or `frozen`.";
     NODE_LEFT = Gauge "quorate_node_left" COUNT "" Other "Whether the agent of a node stopped cleanly and has not come back.";
     NODE_PENDING_SINCE = Gauge "quorate_node_pending_since_seconds" COUNT "seconds" Other "When a node that has never connected was enrolled, in seconds since the Unix epoch; 0 once it has connected.";
     NODE_HEALTH = Gauge "quorate_node_health" COUNT "" Other "Set to 1 for a node's current health state, 0 for the others.";
