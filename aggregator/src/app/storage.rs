@@ -66,7 +66,7 @@ impl History {
         };
         let (store, report) = blocking(open).await??;
         log_recovery(&report);
-        if !report.damaged.is_empty() || !report.quarantined.is_empty() {
+        if !report.damaged.is_empty() || !report.quarantined.is_empty() || store.has_lost_series() {
             quorate_common::damaged::mark(&config.state_dir.join("history"));
         }
         let store = Arc::new(store);

@@ -55,7 +55,7 @@ pub struct DiskStatus {
     pub bytes: u64,
     /// Blocks verified since startup.
     pub verified: u64,
-    /// Corrupt blocks, with the corrupt bytes in each.
+    /// Corrupt files, with the corrupt bytes in each.
     pub damaged: Vec<(String, u64)>,
     /// Quarantined files and their sizes.
     pub quarantined: Vec<(String, u64)>,
@@ -76,9 +76,17 @@ pub struct Db {
     /// The directory lock, held for the store's lifetime.
     pub(crate) lock: Option<StateLock>,
     pub(crate) attachment: std::sync::OnceLock<Box<dyn std::any::Any + Send + Sync>>,
+    pub(crate) has_lost_series: bool,
+    /// See [`Report::damaged`].
+    pub(crate) corrupt_at_start: Vec<(String, u64)>,
 }
 
 impl Db {
+    /// Whether the dictionary was older than the samples at the start. Queries cannot find the series that it lacks.
+    pub fn has_lost_series(&self) -> bool {
+        self.has_lost_series
+    }
+
     /// Sets [`crate::Select::attachment`]. Only the first call has an effect.
     pub fn attach(&self, attachment: impl std::any::Any + Send + Sync) {
         self.attachment.get_or_init(|| Box::new(attachment));
@@ -135,11 +143,14 @@ impl Db {
         let usage = engine.usage();
         let blocks = engine.blocks.all();
         let beside = usage.wal_bytes + usage.scratch_bytes + engine.spill.bytes() + engine.reserve.bytes();
+        let mut damaged = self.corrupt_at_start.clone();
+        damaged.retain(|(name, _)| usage.damaged.contains(&engine.blocks.directory.join(name)));
+        damaged.extend(engine.blocks.corrupt_files());
         Some(DiskStatus {
             files: blocks.len() as u64,
             bytes: blocks.iter().fold(beside, |bytes, block| bytes + block.size()),
             verified: usage.verified,
-            damaged: engine.blocks.corrupt_files(),
+            damaged,
             quarantined: usage.quarantined,
             is_failing: engine.commits.borrow().is_failing || self.is_stalled(),
         })

@@ -1,6 +1,8 @@
 //! Reads the figures whose locks are held during I/O. While the disk hangs, they keep their last values.
 
 use super::Engine;
+use std::collections::HashSet;
+use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::Duration;
 
@@ -14,16 +16,20 @@ pub(crate) struct Usage {
     pub scratch_bytes: u64,
     pub verified: u64,
     pub quarantined: Vec<(String, u64)>,
+    /// Files that were corrupt at the start and are still in place.
+    pub damaged: HashSet<PathBuf>,
 }
 
 impl Engine {
     /// Refreshes the figures whose locks are free, and returns all of them.
     pub(crate) fn usage(&self) -> Usage {
-        let wal = lock_soon(&self.writer).map(|writer| (writer.bytes(), writer.quarantined()));
+        let wal = lock_soon(&self.writer)
+            .map(|writer| (writer.bytes(), writer.quarantined(), writer.damaged.clone()));
         let scratch_bytes = lock_soon(&self.scratch).map(|scratch| scratch.bytes());
         let verified = lock_soon(&self.verify).map(|verify| verify.verified);
         let mut last = self.last_usage.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((bytes, quarantined)) = wal {
+        if let Some((bytes, quarantined, damaged)) = wal {
+            last.damaged = damaged;
             last.wal_bytes = bytes;
             last.quarantined = quarantined;
         }

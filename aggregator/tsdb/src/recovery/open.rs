@@ -8,6 +8,7 @@
 //! can be neither synced nor rewritten, or a file is from a newer version.
 
 mod journals;
+mod used_ids;
 
 use crate::block::chunk_index::Cover;
 use crate::block::format_marker;
@@ -136,7 +137,11 @@ impl Db {
         replay
             .boots
             .retain(|(_, boot)| !crate::maintenance::future_samples::is_ahead(boot, clock.now().wall));
-        let (mut report, ledgers, found) = replay.finish();
+        let (mut report, ledgers, mut found) = replay.finish();
+        let in_blocks = used_ids::in_blocks(&blocks);
+        for node in in_blocks.keys() {
+            found.entry(*node).or_default();
+        }
         // The aggregator's clock had reached these times.
         let sealed = blocks.all().into_iter().map(|volume| match volume.contents.span() {
             Some(span) if span.may_seal_early() => span.start(),
@@ -153,7 +158,9 @@ impl Db {
             Parts { log: Log::new(next), blocks, durable, writer, clock, rng: for_upkeep, reserve, spill };
         let engine = Engine::new(config, parts).fitted();
         let (nodes, engine) = (histories(found, &pool), Some(engine));
-        Ok((Db { nodes, pool, engine, ..Db::default() }, report))
+        let (has_lost_series, corrupt_at_start) =
+            (used_ids::skip(&nodes, &in_blocks), report.damaged.clone());
+        Ok((Db { nodes, pool, engine, has_lost_series, corrupt_at_start, ..Db::default() }, report))
     }
 }
 

@@ -188,6 +188,11 @@ impl Dictionary {
         self.retain_live(|id, _| id.0 >= floor);
     }
 
+    /// Gives new series IDs above `used`.
+    pub(crate) fn skip(&mut self, used: SeriesId) {
+        self.next = self.next.max(used.0.saturating_add(1));
+    }
+
     /// The ID that the next new series gets.
     pub(crate) fn next(&self) -> SeriesId {
         SeriesId(self.next)

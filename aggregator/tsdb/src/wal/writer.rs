@@ -51,7 +51,7 @@ pub(crate) struct Writer {
     old_names: Vec<PathBuf>,
     checkpoints: Vec<PathBuf>,
     /// Files known to be corrupt.
-    damaged: HashSet<PathBuf>,
+    pub(crate) damaged: HashSet<PathBuf>,
     /// A file was deleted, so the next commit syncs the directory too.
     has_removed: bool,
     quarantine: Quarantine,

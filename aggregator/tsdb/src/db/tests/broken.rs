@@ -115,11 +115,45 @@ fn quarantines_corrupt_wal_when_sealed() {
     world.disk.write_atomic(&path, &content).unwrap();
     let world = world.restart();
     assert_eq!(world.report.damaged.len(), 1);
+    assert_eq!(world.store.condition().unwrap().damaged, world.report.damaged);
     assert_eq!(world.store.condition().unwrap().quarantined, []);
     assert!(world.keep_up(1_000));
     assert_eq!((world.names("log-").len(), world.seconds(node)[..299].len()), (0, 299));
     assert_eq!(world.disk.read(&PathBuf::from("d/quarantine").join(&name), u64::MAX).unwrap(), content);
     assert_eq!(world.store.condition().unwrap().quarantined, [(name, content.len() as u64)]);
+    assert_eq!(world.store.condition().unwrap().damaged, []);
+}
+
+#[test]
+fn older_dictionary_never_reassigns_stored_ids() {
+    for is_sealed in [false, true] {
+        let world = World::new(1);
+        let paths = || world.names("series-").into_iter().map(|name| Path::new("d").join(name));
+        let mut known = Feed::begin(&world.store, 1, 1);
+        assert!(world.commit());
+        let older: Vec<_> = paths().map(|path| (world.disk.read(&path, u64::MAX).unwrap(), path)).collect();
+        known.register(&world.store, SERIES + 1..SERIES + 2);
+        known.frame(&world.store, 1);
+        Feed::begin(&world.store, 2, 1).frame(&world.store, 1);
+        assert!(world.commit() && (!is_sealed || world.keep_up(1_000)));
+        assert_eq!(world.names("log-").is_empty(), is_sealed);
+        paths().for_each(|path| world.disk.remove(&path).unwrap());
+        older.iter().for_each(|(content, path)| world.disk.write_atomic(path, content).unwrap());
+        let world = world.restart();
+        assert!(world.store.has_lost_series());
+        let ids = [1, 2].map(|node| world.store.intern(NodeId(node), &spec(999)));
+        assert_eq!(ids, [SERIES + 1, SERIES].map(SeriesId));
+    }
+}
+
+#[test]
+fn forgotten_node_has_no_lost_series() {
+    let (world, node) = two_windows();
+    let world = world.restart();
+    assert!(!world.store.has_lost_series());
+    world.store.forget(node);
+    assert!(world.commit() && world.keep_up(1_000));
+    assert!(!world.restart().store.has_lost_series());
 }
 
 #[test]

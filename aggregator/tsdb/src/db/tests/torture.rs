@@ -96,6 +96,7 @@ fn nothing_is_missing(mut world: World, what: &str) {
         world.disk.cut_power(&mut SeededRng::new(9));
         world = world.restart();
     }
+    assert!(!world.store.has_lost_series(), "{what}");
     assert!(world.report.damaged.is_empty() && world.report.lost.is_empty(), "{what}: {:?}", world.report);
 }
 
