@@ -1,11 +1,12 @@
 //! Finds the time ranges that log rules must evaluate again, because their lines arrived late. [`replay`] evaluates them.
 //!
 //! Only counts above a threshold take part: missing lines cannot fire them. The lines that a stream had before it was
-//! first received are history, not late, unless they were written during an outage.
+//! first received are history, not late, unless they were written during an outage. [`stream`] finds their end.
 
 mod past;
 mod pending;
 mod replay;
+mod stream;
 
 pub(crate) use replay::ReplayContext;
 
@@ -30,6 +31,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use stream::Stream;
 
 /// Marks an alert that a replay found, and says when its condition held.
 const ANNOTATION: &str = "detected_late";
@@ -70,19 +72,13 @@ struct State {
     rules: HashMap<Arc<str>, Arc<Replay>>,
 }
 
-struct Stream {
-    /// Earlier lines are history.
-    since_ms: i64,
-    received_ms: i64,
-}
-
 impl LogCatchUp {
     /// Continues a run that ended with `outage`, and that had received `streams`.
     pub(crate) fn resume(&self, outage: Range<i64>, streams: impl Iterator<Item = Labels>) {
         let state = &mut *lock(&self.0);
         (state.resumed_ms, state.tick_ms) = (Some(outage.start), Some(outage.end));
         for labels in streams {
-            let stream = Stream { since_ms: 0, received_ms: outage.start };
+            let stream = Stream::new(0, outage.start);
             state.streams.insert(state.hasher.hash_one(labels), stream);
         }
         state.note_outage("", outage);
@@ -158,18 +154,13 @@ impl LogCatchUp {
     pub(crate) fn arrived(&self, batch: &Batch, now_ms: i64) {
         let mut state = lock(&self.0);
         state.tick(now_ms);
-        let since: Vec<i64> = batch.streams().iter().map(|labels| state.since_ms(labels, now_ms)).collect();
-        let mut late: Vec<Option<Range<i64>>> = vec![None; since.len()];
+        let mut times = vec![Vec::new(); batch.streams().len()];
         for (stream, entry) in batch.entries() {
-            let at_ms = entry.at_ns / 1_000_000;
-            if (since[stream]..now_ms - i64::from(OFFSET_MS_MIN)).contains(&at_ms) {
-                widen(late[stream].get_or_insert(at_ms..at_ms), &(at_ms - 1..at_ms));
-            }
+            times[stream].push(entry.at_ns / 1_000_000);
         }
-        let is_late = late.iter().any(Option::is_some);
-        for (labels, lines) in batch.streams().iter().zip(late) {
-            let Some(lines) = lines else { continue };
-            state.rules.values().for_each(|replay| replay.add_lines(labels, &lines));
+        let mut is_late = false;
+        for (labels, times) in batch.streams().iter().zip(times) {
+            is_late |= state.receive(labels, &times, now_ms);
         }
         drop(state);
         if is_late {
@@ -206,20 +197,29 @@ impl State {
         add(&mut self.outages, node, &(outage.start - DETECTION_MS..outage.end));
     }
 
-    /// The time from which a stream's lines can be late.
-    fn since_ms(&mut self, labels: &Labels, now_ms: i64) -> i64 {
+    /// Schedules the replays for a stream's lines, given their times. Returns whether any is late.
+    fn receive(&mut self, labels: &Labels, times: &[i64], now_ms: i64) -> bool {
+        let Some(&last_ms) = times.last() else { return false };
         if self.streams.len() >= STREAMS_MAX {
             let mut times: Vec<i64> = self.streams.values().map(|stream| stream.received_ms).collect();
             let median_ms = *times.select_nth_unstable(STREAMS_MAX / 2).1;
             self.streams.retain(|_, stream| stream.received_ms > median_ms);
         }
+        let outages = ["", labels.get("node").unwrap_or_default()].map(|node| self.outages.get(node));
+        let outage_end_ms = outages.iter().flatten().map(|outage| outage.end).max();
         let stream = self.streams.entry(self.hasher.hash_one(labels)).or_insert_with(|| {
-            let nodes = ["", labels.get("node").unwrap_or_default()];
-            let starts = nodes.into_iter().filter_map(|node| Some(self.outages.get(node)?.start));
-            Stream { since_ms: starts.fold(now_ms - DETECTION_MS, i64::min), received_ms: now_ms }
+            let starts = outages.iter().flatten().map(|outage| outage.start);
+            Stream::new(starts.fold(now_ms - DETECTION_MS, i64::min), now_ms)
         });
-        stream.received_ms = now_ms;
-        stream.since_ms.max(now_ms - AGE_MS_MAX)
+        let earlier_ms = stream.receive(last_ms, outage_end_ms.unwrap_or(0), now_ms);
+        let since_ms = if stream.is_live { 0 } else { stream.since_ms };
+        let window = since_ms.max(now_ms - AGE_MS_MAX)..now_ms - i64::from(OFFSET_MS_MIN);
+        let late = times.iter().copied().chain(earlier_ms).filter(|at_ms| window.contains(at_ms));
+        let Some((min_ms, max_ms)) = late.clone().min().zip(late.max()) else { return false };
+        stream.since_ms = stream.since_ms.min(min_ms);
+        let is_new = stream.is_live && outage_end_ms.is_none();
+        self.rules.values().for_each(|replay| replay.add_lines(labels, &(min_ms - 1..max_ms), is_new));
+        true
     }
 }
 

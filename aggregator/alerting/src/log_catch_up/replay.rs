@@ -4,6 +4,7 @@
 //! missed range, and if it overlaps no time in which the rule is known to have fired for its labels.
 
 use super::past::{PastAlerts, note};
+use super::stream::WithoutHistory;
 use super::{AGE_MS_MAX, NodeRanges, add, lock, widen};
 use crate::eval::EvalResult;
 use crate::log_eval::{Logs, OFFSET_MS_MIN};
@@ -16,6 +17,7 @@ use quorate_promql::{Budget, Grid, LabelSet, Series};
 use quorate_rules::{Kind, LogExpr, Rule};
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 
 /// The time that one query covers, by the number of failures.
@@ -38,8 +40,8 @@ pub(crate) struct Replay {
     condition: LogExpr,
     for_ms: i64,
     interval_ms: i64,
-    /// When a reload added the rule, or 0.
-    added_ms: i64,
+    /// When a reload added the rule, or 0. New lines with earlier times move it back.
+    added_ms: AtomicI64,
     /// The evaluation times to repeat.
     missed: Mutex<NodeRanges>,
     /// The earliest time outside `missed` that a restart must replay. Locked after `missed`.
@@ -97,7 +99,7 @@ impl Replay {
             condition: rule.logql.as_ref()?.condition.clone(),
             for_ms: i64::try_from(alert.for_ms).ok().filter(|ms| *ms < AGE_MS_MAX)?,
             interval_ms: interval_ms.into(),
-            added_ms: since_ms,
+            added_ms: AtomicI64::new(since_ms),
             missed: Mutex::default(),
             unsettled_ms: Mutex::default(),
             dropped_ms: Mutex::default(),
@@ -119,7 +121,7 @@ impl Replay {
     /// The time from which a restart would have to replay.
     pub(super) fn pending_ms(&self) -> Option<i64> {
         let missed = lock(&self.missed);
-        Some(earliest(&missed, *lock(&self.unsettled_ms))?.max(self.added_ms))
+        Some(earliest(&missed, *lock(&self.unsettled_ms))?.max(self.added_ms.load(Ordering::Relaxed)))
     }
 
     pub(super) fn is_like(&self, other: &Replay) -> bool {
@@ -152,9 +154,12 @@ impl Replay {
         }
     }
 
-    /// Schedules the evaluations that late lines of a stream can change.
-    pub(super) fn add_lines(&self, stream: &Labels, lines: &Range<i64>) {
+    /// Schedules the evaluations that late lines of a stream can change. `is_new` says that they were just written.
+    pub(super) fn add_lines(&self, stream: &Labels, lines: &Range<i64>, is_new: bool) {
         if self.condition.selectors().iter().any(|selector| selector.matches(stream)) {
+            if is_new {
+                self.added_ms.fetch_min(lines.start, Ordering::Relaxed);
+            }
             let times = lines.start..lines.end + self.condition.lookback_ms() + self.for_ms;
             add(&mut lock(&self.missed), stream.get("node").unwrap_or_default(), &times);
         }
@@ -236,6 +241,9 @@ impl Replay {
         if at_ms >= progress.reread_ms {
             progress.unread.drain().for_each(|(node, range)| add(&mut missed, &node, &range));
         }
+        if progress.forgotten_ms.is_none() {
+            progress.since_ms = self.added_ms.load(Ordering::Relaxed).max(at_ms - AGE_MS_MAX);
+        }
         let since_ms = progress.since_ms;
         if progress.forgotten_ms == Some(since_ms) && missed.values().any(|range| range.start < since_ms) {
             *lock(&self.dropped_ms) = Some(at_ms);
@@ -262,8 +270,11 @@ impl Replay {
         let end_ms = end_ms.min(start_ms + slice_ms / step_ms * step_ms);
         let first_ms = start_ms - for_steps * step_ms;
         let logs = context.logs.snapshot();
+        // A range for all nodes may be from a run that knew the streams for longer.
+        let until_ms = if missed.contains_key("") { i64::MAX } else { end_ms };
+        let source = WithoutHistory { logs: &*logs, catch_up: context.logs.catch_up(), end_ms: until_ms };
         let found = Grid::query(first_ms, end_ms, step_ms)
-            .and_then(|grid| self.condition.range(&*logs, grid, budget));
+            .and_then(|grid| self.condition.range(&source, grid, budget));
         let done_ms = match found {
             Ok(found) => {
                 for series in &found {

@@ -223,3 +223,37 @@ fn late_lines_that_too_many_episodes_displace_are_reported() {
     run.pages(1600..2000, "a up");
     assert_eq!(replay.failure(), None);
 }
+
+#[test]
+fn new_lines_with_lagging_times_page_but_a_backlog_does_not() {
+    for (case, written, arrived, expected) in [
+        ("falls behind", 1300, 1305, "L"),
+        ("steady lag", 495, 1305, "L"),
+        ("after a pause", 100, 1400, "L"),
+        ("backlog", 100, 1305, ""),
+        ("dense backlog", 500, 1305, ""),
+    ] {
+        for is_rule_new in [false, true] {
+            let mut run = Run::new(COUNT, "0s");
+            assert_eq!(run.pages(1000..1300, "a up"), "");
+            if is_rule_new {
+                for rules in [Vec::new(), vec![(run.rule.clone(), 5_000)]] {
+                    run.logs.catch_up().load(&rules, &ActiveAlerts::default(), 1_300_000);
+                }
+            }
+            run.store("new", "fine", written, 1300);
+            assert_eq!(run.pages(1300..arrived, "a up"), "");
+            run.store("new", "FATAL", 500, arrived);
+            assert_eq!(run.pages(arrived..1600, "a up"), expected, "{case}, {is_rule_new}");
+        }
+    }
+}
+
+#[test]
+fn a_late_line_does_not_make_the_backlog_of_another_file_page() {
+    let mut run = Run::new(COUNT, "0s");
+    assert_eq!(run.pages(1000..1500, "a up"), "");
+    run.store("known", "fine", 1415, 1500);
+    run.store("new", "FATAL", 1415, 1500);
+    assert_eq!(run.pages(1500..1600, "a up"), "");
+}
