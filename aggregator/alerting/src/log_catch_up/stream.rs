@@ -2,8 +2,7 @@
 
 use super::{DETECTION_MS, LogCatchUp, lock};
 use quorate_common::model::label::Labels;
-use quorate_logs::{LogSource, Scan, ScanStats, StreamFilter, StreamVolume, Visitor};
-use quorate_regexp::LabelMatcher;
+use quorate_logs::{LabelMatcher, LogSource, Scan, ScanStats, StreamFilter, StreamVolume, Visitor};
 use std::hash::BuildHasher;
 use std::io;
 use std::ops::Range;
