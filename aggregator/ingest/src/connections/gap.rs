@@ -117,6 +117,13 @@ impl Gaps {
         }
     }
 
+    /// Records that the aggregator is running. Call it every second: a lapse counts as its downtime.
+    pub fn note_alive(&self, now: WallTime) {
+        for (_, node) in self.nodes() {
+            node.line.with(|line| line.note_alive(now));
+        }
+    }
+
     /// All tracked nodes.
     pub fn nodes(&self) -> Vec<(NodeId, Node)> {
         self.lines().iter().map(|(id, node)| (*id, node.clone())).collect()

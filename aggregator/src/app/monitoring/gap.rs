@@ -95,6 +95,14 @@ struct PendingGapWrites {
 impl GapTask {
     /// Sweeps until shutdown, and then once more.
     pub(crate) async fn run(self, shutdown: Shutdown) {
+        // Apart from the sweeps, so that a slow database does not look like a pause.
+        let mut sweeps = std::pin::pin!(self.sweep_until(shutdown));
+        while tokio::time::timeout(SWEEP_EVERY, &mut sweeps).await.is_err() {
+            self.gaps.note_alive(self.clock.now().wall);
+        }
+    }
+
+    async fn sweep_until(&self, shutdown: Shutdown) {
         let mut every = tokio::time::interval(SWEEP_EVERY);
         every.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut waiting, mut is_failing) = (PendingGapWrites::default(), false);

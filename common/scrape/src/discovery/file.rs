@@ -4,6 +4,7 @@ use super::TargetGroup;
 use crate::config::fields::{Fields, list};
 use crate::config::node::{self, Invalid, Node};
 use std::collections::BTreeMap;
+use std::io::{self, ErrorKind};
 use std::path::{Component, Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -27,6 +28,14 @@ struct TargetFile {
     error: Option<String>,
 }
 
+/// What a pattern matches.
+#[derive(Default)]
+struct Matches {
+    files: Vec<PathBuf>,
+    /// The paths that may hide further files, each with its error.
+    unreadable: BTreeMap<PathBuf, String>,
+}
+
 /// Parses the text of a target file, and returns its addresses.
 ///
 /// # Errors
@@ -38,10 +47,46 @@ pub fn parse_target_file(text: &str) -> Result<Vec<String>, String> {
 
 /// The files that match a pattern, in name order. A relative pattern starts at `dir`.
 pub(crate) fn matching_files(dir: &Path, pattern: &str) -> Result<Vec<PathBuf>, String> {
-    let whole = Path::new(&glob::Pattern::escape(&dir.to_string_lossy())).join(pattern);
-    let paths = glob::glob(&whole.to_string_lossy());
-    let paths = paths.map_err(|error| format!("invalid file pattern {pattern:?}: {}", error.msg))?;
-    paths.collect::<Result<_, _>>().map_err(|error| error.to_string())
+    glob::Pattern::new(pattern)
+        .map_err(|error| format!("invalid file pattern {pattern:?}: {}", error.msg))?;
+    let Matches { files, unreadable } = walk(dir, pattern);
+    unreadable.into_values().next().map_or(Ok(files), Err)
+}
+
+/// Expands a valid pattern. The `glob` crate's walker would take an I/O error for a missing file.
+fn walk(dir: &Path, pattern: &str) -> Matches {
+    let names: Vec<&str> = pattern.split('/').filter(|name| !name.is_empty()).collect();
+    let start = if pattern.starts_with('/') { Path::new("/") } else { dir };
+    let (mut found, mut stack) = (Matches::default(), vec![(start.to_owned(), names.as_slice())]);
+    while let Some((path, parts)) = stack.pop() {
+        let path = path.strip_prefix(".").unwrap_or(&path);
+        let entries = || -> io::Result<Vec<_>> {
+            Path::new(".").join(path).read_dir()?.map(|entry| entry.map(|it| it.file_name())).collect()
+        };
+        let visited = match parts {
+            [] => path.symlink_metadata().map(|_| found.files.push(path.to_owned())),
+            ["**", rest @ ..] => entries().map(|entries| {
+                stack.extend(entries.iter().map(|name| (path.join(name), parts)));
+                stack.push((path.to_owned(), rest));
+            }),
+            [part, rest @ ..] if part.contains(['*', '?', '[']) => entries().map(|mut entries| {
+                let wildcard = glob::Pattern::new(part).unwrap_or_default();
+                entries.retain(|name| wildcard.matches_path(Path::new(name)));
+                stack.extend(entries.iter().map(|name| (path.join(name), rest)));
+            }),
+            [name, rest @ ..] => {
+                stack.push((path.join(name), rest));
+                Ok(())
+            }
+        };
+        if let Err(error) = visited
+            && !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
+        {
+            found.unreadable.insert(path.to_owned(), format!("{}: failed to read: {error}", path.display()));
+        }
+    }
+    found.files.sort();
+    found
 }
 
 /// The error for a pattern without files. Only wildcards in an existing directory may match nothing.
@@ -94,18 +139,14 @@ impl TargetFiles {
     /// Reads the files that changed, and returns whether the targets or errors did. Blocks.
     pub(crate) fn refresh(&mut self, sources: &[FileDiscovery]) -> bool {
         let (mut old, mut is_changed) = (std::mem::take(&mut self.0), false);
-        let mut is_complete = true;
         for (dir, pattern) in
             sources.iter().flat_map(|source| source.patterns.iter().map(|p| (&source.dir, p)))
         {
-            let (paths, error) = match matching_files(dir, pattern) {
-                Ok(paths) if paths.is_empty() => (paths, missing(dir, pattern)),
-                Ok(paths) => (paths, None),
-                Err(error) => {
-                    is_complete = false;
-                    (Vec::new(), Some(error))
-                }
-            };
+            let Matches { files: paths, unreadable } = walk(dir, pattern);
+            let error = if paths.is_empty() && unreadable.is_empty() { missing(dir, pattern) } else { None };
+            for (path, error) in unreadable {
+                is_changed |= self.keep(&path, error, &mut old);
+            }
             if error.is_some() && !self.0.contains_key(&dir.join(pattern)) {
                 is_changed |= self.fail(dir.join(pattern), error, &mut old);
             }
@@ -115,10 +156,6 @@ impl TargetFiles {
                 is_changed |= file.refresh(&path);
             }
         }
-        // An unreadable directory does not show that its files are gone.
-        if !is_complete {
-            self.0.append(&mut old);
-        }
         if self.0.is_empty()
             && let Some(pattern) = sources.iter().find_map(|it| Some(it.dir.join(it.patterns.first()?)))
         {
@@ -126,6 +163,20 @@ impl TargetFiles {
             is_changed |= self.fail(pattern, Some(error), &mut old);
         }
         is_changed || !old.is_empty()
+    }
+
+    /// Sets the error of an unreadable path, and keeps the targets at and below it. Returns whether the error is new.
+    fn keep(&mut self, path: &Path, error: String, old: &mut BTreeMap<PathBuf, TargetFile>) -> bool {
+        old.retain(|name, file| {
+            let is_kept = name.as_path() == path || (name.starts_with(path) && !file.groups.is_empty());
+            if is_kept {
+                self.0.insert(name.clone(), std::mem::take(file));
+            }
+            !is_kept
+        });
+        let file = self.0.entry(path.to_owned()).or_default();
+        file.version = None;
+        file.error.replace(error.clone()) != Some(error)
     }
 
     /// Sets the error of a path or pattern, and drops its targets. Returns whether the error is new.
@@ -235,6 +286,41 @@ mod tests {
             assert!(files.errors().any(|error| error.contains(expect)), "{files:?}");
             assert_eq!(file_warnings(&sources).len(), 1);
             std::fs::write(dir.path().join("a.yml"), "").unwrap();
+        }
+    }
+
+    #[test]
+    fn an_io_error_keeps_only_the_targets_that_it_hides() {
+        for pattern in ["nas/a.json", "./nas/*.json", "n*/a.json", "n*/*.json", "nas/**/a.json"] {
+            let dir = tempfile::tempdir().unwrap();
+            let path = |name: &str| dir.path().join(name);
+            std::fs::create_dir(path("nas")).unwrap();
+            std::fs::write(path("nas/a.json"), r#"[{"targets": ["a:1"]}]"#).unwrap();
+            std::fs::write(path("z.yml"), "- targets: ['z:1']").unwrap();
+            let source = node::from_yaml(&format!("files: ['{pattern}', '*.yml']")).unwrap();
+            let sources = [FileDiscovery::read(&source, dir.path()).unwrap()];
+            let mut files = TargetFiles::default();
+            let mut check = |expect: &str| {
+                assert!(files.refresh(&sources), "{pattern}");
+                assert!(!files.refresh(&sources), "{pattern}");
+                let addresses: Vec<_> = files.groups().flat_map(|group| group.addresses.clone()).collect();
+                assert_eq!(addresses.join(" "), expect, "{pattern}");
+                files.errors().collect::<String>()
+            };
+            assert_eq!(check("a:1 z:1"), "");
+            // A link to itself fails like a broken mount, even for root.
+            std::fs::rename(path("nas"), path("away")).unwrap();
+            std::os::unix::fs::symlink("nas", path("nas")).unwrap();
+            let error = check("a:1 z:1");
+            assert!(error.ends_with(&path("nas").metadata().unwrap_err().to_string()), "{error}");
+            assert_eq!(matching_files(dir.path(), pattern), Err(error));
+            std::fs::remove_file(path("z.yml")).unwrap();
+            check("a:1");
+            std::fs::remove_file(path("nas")).unwrap();
+            std::fs::rename(path("away"), path("nas")).unwrap();
+            assert_eq!(check("a:1"), "");
+            std::fs::remove_dir_all(path("nas")).unwrap();
+            check("");
         }
     }
 

@@ -25,6 +25,8 @@ const EARLY_MAX: usize = 4_096;
 const LATE: Duration = Duration::from_secs(3);
 /// How long agents need to reconnect after the aggregator starts.
 const RETURN: Duration = Duration::from_secs(15);
+/// A longer time between two signs of life is a pause of the aggregator, or a forward step of its clock.
+const ABSENT: Duration = Duration::from_secs(5);
 
 /// When this run of the aggregator started, and when the previous one ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -44,6 +46,10 @@ pub type GapUpdate = (u64, Vec<Gap>);
 #[derive(Debug, Default)]
 pub struct Timeline {
     run: Run,
+    /// The aggregator's last sign of life.
+    alive: Option<WallTime>,
+    /// The start and end of its last pause or clock step.
+    absence: Option<(WallTime, WallTime)>,
     last: Option<LastFrame>,
     session: Option<(Epoch, [u8; 16])>,
     /// The session's normal frame interval.
@@ -160,14 +166,14 @@ impl Timeline {
         let apart = apart(last.due_ms);
         let part = self.silence.take().map(|silence| silence.part);
         let part = part.unwrap_or_else(|| self.part());
-        if !self.is_ours(last) {
+        let Some(back) = self.returned(last, now.at) else {
             let causes = (GapCause::LinkDown, own);
             return self.keep(Hole::new(part, last.at, now.at, causes, apart));
-        }
+        };
         let down = GapCause::AggregatorDown;
         let lacking = if own == GapCause::LinkDown { down } else { own };
-        let is_soon = is_within(self.run.started, now.at, RETURN);
-        let until = if is_soon { now.at } else { self.run.started };
+        let is_soon = is_within(back, now.at, RETURN);
+        let until = if is_soon { now.at } else { back };
         self.keep(Hole::new(part, last.at, until, (down, lacking), apart));
         if until < now.at {
             let part = self.part();
@@ -175,10 +181,26 @@ impl Timeline {
         }
     }
 
-    /// Whether a gap began because the aggregator stopped.
-    fn is_ours(&self, last: LastFrame) -> bool {
-        let was_reported = |before| is_within(last.at, before, apart(last.due_ms) + LATE);
-        last.at < self.run.started && self.run.before.is_some_and(was_reported)
+    /// Records that the aggregator is running.
+    pub(super) fn note_alive(&mut self, now: WallTime) {
+        self.absence = self.absence_at(now).filter(|(_, back)| *back <= now);
+        self.alive = Some(now);
+    }
+
+    /// The last pause or clock step. A frame can show it before the next sign of life does.
+    fn absence_at(&self, now: WallTime) -> Option<(WallTime, WallTime)> {
+        let overdue = self.alive.filter(|alive| !is_within(*alive, now, ABSENT));
+        overdue.map(|alive| (alive, now)).or(self.absence)
+    }
+
+    /// When the aggregator returned, if the gap after `last` began with its absence.
+    fn returned(&self, last: LastFrame, now: WallTime) -> Option<WallTime> {
+        let restart = self.run.before.map(|before| (before, self.run.started));
+        self.absence_at(now)
+            .into_iter()
+            .chain(restart)
+            .find(|&(left, back)| last.at < back && is_within(last.at, left, apart(last.due_ms) + LATE))
+            .map(|(_, back)| back)
     }
 
     fn keep(&mut self, hole: Hole) {
@@ -225,7 +247,9 @@ impl Timeline {
         let cause = match self.farewell {
             Some(ByeReason::HostShutdown) => GapCause::HostDown,
             Some(ByeReason::Stop | ByeReason::Restart) => GapCause::AgentStopped,
-            _ if self.is_ours(last) && is_within(self.run.started, now, RETURN) => GapCause::AggregatorDown,
+            _ if self.returned(last, now).is_some_and(|back| is_within(back, now, RETURN)) => {
+                GapCause::AggregatorDown
+            }
             _ => GapCause::Unknown,
         };
         let part = self.silence.map(|silence| silence.part).unwrap_or_else(|| self.part());

@@ -136,6 +136,24 @@ fn attributes_aggregator_downtime() {
 }
 
 #[test]
+fn attributes_pauses_and_clock_steps_to_the_aggregator() {
+    let life = |left: i64, after: &[i64]| {
+        let mut life = Life::new(Run::default()).lives(EPOCH, BOOT, 100..=110);
+        (100..=left).chain(after.iter().copied()).for_each(|second| life.line.note_alive(at(second)));
+        life
+    };
+    life(110, &[]).lives_on(200..=201).seen(201).check(&["110-200 aggregator_down"]);
+    let paused = life(110, &[200, 201]).seen(201).check(&["110-… aggregator_down"]);
+    paused.lives(EPOCH, BOOT, 203..=204).sends(111..=202).seen(204).check(&["110-203 aggregator_down*"]);
+    let late = life(110, &[200, 205, 210, 215, 220]).lives(EPOCH, BOOT, 220..=221);
+    late.seen(221).check(&["110-200 aggregator_down", "200-220 link_down"]);
+    // The link failed first, or alone.
+    for left in [150, 199] {
+        life(left, &[200]).lives(EPOCH, BOOT, 200..=201).seen(201).check(&["110-200 link_down"]);
+    }
+}
+
+#[test]
 fn restores_gaps_after_restart() {
     let last_frame = LastFrame { at: at(300), due_ms: 1000, epoch: EPOCH, boot_id: BOOT };
     let gap = |from, to: Option<i64>, cause, collector: Option<&str>| Gap {
