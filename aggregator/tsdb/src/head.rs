@@ -262,11 +262,16 @@ impl Head {
 
     /// All series that the head references.
     pub(crate) fn named(&self) -> HashSet<SeriesId> {
+        self.series_ids().collect()
+    }
+
+    /// As [`Head::named`], with duplicates.
+    pub(crate) fn series_ids(&self) -> impl Iterator<Item = SeriesId> {
         let closed = self.closed.iter().flat_map(|segment| segment.columns());
         let open = self.open().flat_map(Segment::columns);
         let begun = self.live.layout.columns.iter().chain(&self.late.layout.columns).copied();
         let framed = closed.chain(open).chain(begun).filter_map(|column| column.id);
-        framed.chain(self.piles.series()).collect()
+        framed.chain(self.piles.series())
     }
 
     /// The segments that overlap a time range, oldest first.

@@ -147,6 +147,19 @@ fn older_dictionary_never_reassigns_stored_ids() {
 }
 
 #[test]
+fn lost_dictionary_skips_ids_of_every_block() {
+    let world = World::new(1);
+    for node in 1..=6 {
+        Feed { shift: node * 300, ..Feed::begin(&world.store, node, 1) }.frame(&world.store, 1);
+    }
+    assert!(world.commit() && world.keep_up(2_200));
+    world.names("series-").iter().for_each(|name| world.disk.remove(&Path::new("d").join(name)).unwrap());
+    let world = world.restart();
+    assert!(world.store.has_lost_series());
+    (1..=6).for_each(|node| assert_eq!(world.store.intern(NodeId(node), &spec(999)), SeriesId(SERIES)));
+}
+
+#[test]
 fn forgotten_node_has_no_lost_series() {
     let (world, node) = two_windows();
     let world = world.restart();
