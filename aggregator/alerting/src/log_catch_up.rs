@@ -53,7 +53,7 @@ const PAST_MAX: usize = 50_000;
 /// A range of milliseconds for each node. The empty name stands for all nodes.
 type NodeRanges = HashMap<String, Range<i64>>;
 
-/// Shared by the engine, the workers and the log store's writer. It is never locked during a query. The file has
+/// Shared by the engine, the workers and the log store's writer. A query locks it only for lookups. The file has
 /// its own lock, which the engine and the workers never take.
 #[derive(Default)]
 pub(crate) struct LogCatchUp(Mutex<State>, Mutex<Option<PendingFile>>);
@@ -218,6 +218,9 @@ impl State {
         let Some((min_ms, max_ms)) = late.clone().min().zip(late.max()) else { return false };
         stream.since_ms = stream.since_ms.min(min_ms);
         let is_new = stream.is_live && outage_end_ms.is_none();
+        if is_new {
+            stream.lag_ms_max = stream.lag_ms_max.max(now_ms - min_ms);
+        }
         self.rules.values().for_each(|replay| replay.add_lines(labels, &(min_ms - 1..max_ms), is_new));
         true
     }

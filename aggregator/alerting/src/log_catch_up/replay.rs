@@ -40,8 +40,10 @@ pub(crate) struct Replay {
     condition: LogExpr,
     for_ms: i64,
     interval_ms: i64,
-    /// When a reload added the rule, or 0. New lines with earlier times move it back.
-    added_ms: AtomicI64,
+    /// When a reload added the rule, or 0.
+    added_ms: i64,
+    /// `added_ms`, or the earliest time of the lines written since.
+    floor_ms: AtomicI64,
     /// The evaluation times to repeat.
     missed: Mutex<NodeRanges>,
     /// The earliest time outside `missed` that a restart must replay. Locked after `missed`.
@@ -67,6 +69,8 @@ struct Progress {
     past: PastAlerts,
     /// When there last were too many episodes.
     forgotten_ms: Option<i64>,
+    /// The rest of the ranges being replayed. Others wait for its end, or a lagging source would keep rewinding it.
+    pass: NodeRanges,
     /// Evaluated without the remote store's lines. They wait here, so that later ranges go on.
     unread: NodeRanges,
     reread_ms: i64,
@@ -99,7 +103,8 @@ impl Replay {
             condition: rule.logql.as_ref()?.condition.clone(),
             for_ms: i64::try_from(alert.for_ms).ok().filter(|ms| *ms < AGE_MS_MAX)?,
             interval_ms: interval_ms.into(),
-            added_ms: AtomicI64::new(since_ms),
+            added_ms: since_ms,
+            floor_ms: AtomicI64::new(since_ms),
             missed: Mutex::default(),
             unsettled_ms: Mutex::default(),
             dropped_ms: Mutex::default(),
@@ -121,7 +126,7 @@ impl Replay {
     /// The time from which a restart would have to replay.
     pub(super) fn pending_ms(&self) -> Option<i64> {
         let missed = lock(&self.missed);
-        Some(earliest(&missed, *lock(&self.unsettled_ms))?.max(self.added_ms.load(Ordering::Relaxed)))
+        Some(earliest(&missed, *lock(&self.unsettled_ms))?.max(self.floor_ms.load(Ordering::Relaxed)))
     }
 
     pub(super) fn is_like(&self, other: &Replay) -> bool {
@@ -158,7 +163,7 @@ impl Replay {
     pub(super) fn add_lines(&self, stream: &Labels, lines: &Range<i64>, is_new: bool) {
         if self.condition.selectors().iter().any(|selector| selector.matches(stream)) {
             if is_new {
-                self.added_ms.fetch_min(lines.start, Ordering::Relaxed);
+                self.floor_ms.fetch_min(lines.start, Ordering::Relaxed);
             }
             let times = lines.start..lines.end + self.condition.lookback_ms() + self.for_ms;
             add(&mut lock(&self.missed), stream.get("node").unwrap_or_default(), &times);
@@ -181,7 +186,7 @@ impl Replay {
         lock(&self.dropped_ms).take_if(|ms| context.at_ms - *ms > DROPPED_MS);
         // The alert of a late result may not be stored yet.
         let late_ms = progress.late.values().map(|late| late.fired.start - self.steps().0).min();
-        *lock(&self.unsettled_ms) = earliest(&progress.unread, late_ms);
+        *lock(&self.unsettled_ms) = earliest(&progress.pass, earliest(&progress.unread, late_ms));
         let present: HashSet<LabelSet> = result.rows.iter().map(|(labels, _)| labels.clone()).collect();
         for (labels, late) in progress.late.iter().filter(|(labels, _)| !present.contains(*labels)) {
             if context.limit == 0 || result.rows.len() < context.limit as usize {
@@ -231,18 +236,20 @@ impl Replay {
         (step_ms, (self.for_ms + step_ms - 1) / step_ms)
     }
 
-    /// Takes the ranges that are due.
+    /// Takes the rest of the current pass, or else the ranges that are due.
     fn take_missed(&self, progress: &mut Progress, at_ms: i64) -> NodeRanges {
-        let mut missed = {
-            let (mut missed, mut unsettled_ms) = (lock(&self.missed), lock(&self.unsettled_ms));
-            *unsettled_ms = earliest(&missed, *unsettled_ms);
-            std::mem::take(&mut *missed)
-        };
-        if at_ms >= progress.reread_ms {
-            progress.unread.drain().for_each(|(node, range)| add(&mut missed, &node, &range));
+        let mut missed = std::mem::take(&mut progress.pass);
+        if missed.is_empty() {
+            progress.failures = 0;
+            let (mut waiting, mut unsettled_ms) = (lock(&self.missed), lock(&self.unsettled_ms));
+            *unsettled_ms = earliest(&waiting, *unsettled_ms);
+            missed = std::mem::take(&mut *waiting);
+            if at_ms >= progress.reread_ms {
+                progress.unread.drain().for_each(|(node, range)| add(&mut missed, &node, &range));
+            }
         }
         if progress.forgotten_ms.is_none() {
-            progress.since_ms = self.added_ms.load(Ordering::Relaxed).max(at_ms - AGE_MS_MAX);
+            progress.since_ms = self.floor_ms.load(Ordering::Relaxed).max(at_ms - AGE_MS_MAX);
         }
         let since_ms = progress.since_ms;
         if progress.forgotten_ms == Some(since_ms) && missed.values().any(|range| range.start < since_ms) {
@@ -255,11 +262,10 @@ impl Replay {
         missed
     }
 
-    /// Evaluates the oldest slice of the missed ranges.
+    /// Evaluates the oldest slice of the current pass.
     fn advance(&self, progress: &mut Progress, context: &ReplayContext<'_>, budget: &mut Budget<'_>) {
         let missed = self.take_missed(progress, context.at_ms);
         let Some(start_ms) = earliest(&missed, None) else {
-            progress.failures = 0;
             lock(&self.failure).take_if(|_| progress.unread.is_empty());
             return;
         };
@@ -270,9 +276,15 @@ impl Replay {
         let end_ms = end_ms.min(start_ms + slice_ms / step_ms * step_ms);
         let first_ms = start_ms - for_steps * step_ms;
         let logs = context.logs.snapshot();
-        // A range for all nodes may be from a run that knew the streams for longer.
-        let until_ms = if missed.contains_key("") { i64::MAX } else { end_ms };
-        let source = WithoutHistory { logs: &*logs, catch_up: context.logs.catch_up(), end_ms: until_ms };
+        let source = WithoutHistory {
+            logs: &*logs,
+            catch_up: context.logs.catch_up(),
+            // A range for all nodes may be from a run that knew the streams for longer.
+            has_backlogs: missed.contains_key(""),
+            added_ms: self.added_ms,
+            reach_ms: self.condition.lookback_ms() + for_steps * step_ms,
+            end_ms,
+        };
         let found = Grid::query(first_ms, end_ms, step_ms)
             .and_then(|grid| self.condition.range(&source, grid, budget));
         let done_ms = match found {
@@ -305,9 +317,7 @@ impl Replay {
             }
         };
         for (node, range) in missed.iter().filter(|(_, range)| range.end > done_ms) {
-            add(&mut lock(&self.missed), node, &(range.start.max(done_ms)..range.end));
-            // Going back now could keep the replay from ever reaching the end.
-            progress.reread_ms = context.at_ms + REREAD_MS.max(2 * self.interval_ms);
+            add(&mut progress.pass, node, &(range.start.max(done_ms)..range.end));
         }
     }
 

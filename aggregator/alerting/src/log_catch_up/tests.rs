@@ -257,3 +257,35 @@ fn a_late_line_does_not_make_the_backlog_of_another_file_page() {
     run.store("new", "FATAL", 1415, 1500);
     assert_eq!(run.pages(1500..1600, "a up"), "");
 }
+
+#[test]
+fn a_source_that_keeps_lagging_does_not_hold_up_other_late_lines() {
+    let (mut run, mut pages) = (Run::new(COUNT, "0s"), String::new());
+    run.restart(20_000, PastAlerts::default());
+    for second in (20_000..20_200).step_by(5) {
+        run.store("lagging", "fine", second - 10_000, second);
+        if second == 20_050 {
+            run.store("known", "FATAL", 19_500, second);
+        }
+        pages += &run.pages(second..second + 5, "a up");
+    }
+    assert_eq!(pages, "L");
+}
+
+#[test]
+fn a_lagging_source_does_not_make_the_history_of_other_files_page() {
+    for (file, is_rule_new) in [("new", false), ("known", true)] {
+        let mut run = Run::new(COUNT, "0s");
+        assert_eq!(run.pages(1000..1300, "a up"), "");
+        run.store(file, "FATAL", 700, 1300);
+        if is_rule_new {
+            for rules in [Vec::new(), vec![(run.rule.clone(), 5_000)]] {
+                run.logs.catch_up().load(&rules, &ActiveAlerts::default(), 1_300_000);
+            }
+        }
+        for (written, arrived) in [(495, 1300), (500, 1305), (1295, 1305)] {
+            run.store("lagging", "fine", written, arrived);
+        }
+        assert_eq!(run.pages(1300..1400, "a up"), "", "{file}");
+    }
+}
