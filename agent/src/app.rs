@@ -330,7 +330,7 @@ fn spool_worker(config: &AgentConfig, me: (Epoch, [u8; 16]), shutdown: &Shutdown
         }
         Ok(log)
     };
-    (size_max > 0).then(|| SpoolWorker::start(open, shutdown))
+    (size_max > 0).then(|| SpoolWorker::start_in(Some(config.state_dir.join("spool")), open, shutdown))
 }
 
 fn renewer(config: &AgentConfig, clock: Arc<dyn Clock>) -> Result<Renewer, Failure> {

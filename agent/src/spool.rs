@@ -14,6 +14,7 @@ mod loss;
 mod manifest;
 mod revert;
 mod segment;
+mod unwritten;
 mod worker;
 
 #[doc(hidden)]

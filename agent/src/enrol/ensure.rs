@@ -83,6 +83,7 @@ pub(crate) fn discard_stale_spool(state_dir: &Path, spool: &Path) -> io::Result<
         return Ok(());
     }
     std::fs::remove_file(spool.with_extension("synced")).ok();
+    std::fs::remove_file(spool.with_extension("unwritten")).ok();
     if spool.try_exists()? {
         std::fs::remove_dir_all(spool)?;
     }

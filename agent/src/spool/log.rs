@@ -209,6 +209,11 @@ impl Log {
         !self.known.covers(self.age.late, self.age.late)
     }
 
+    /// Whether unacknowledged frames are missing from the disk.
+    pub(super) fn has_unwritten(&self) -> bool {
+        !self.unwritten.is_empty()
+    }
+
     /// Makes every pushed tick durable.
     pub fn sync(&mut self) {
         for entry in &mut self.closed {

@@ -5,10 +5,12 @@
 
 use super::hold_back::Checkpoint;
 use super::log::Log;
+use super::unwritten::UnwrittenMarker;
 use crate::encode::{Catalogue, PackedCatalogue, Tick};
 use quorate_common::model::backfill::{Backfill, Known};
 use quorate_common::model::session::Held;
 use quorate_common::shutdown::Shutdown;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::mpsc::error::TrySendError;
@@ -58,16 +60,28 @@ impl SpoolWorker {
         open: impl FnOnce() -> std::io::Result<Log> + Send + 'static,
         shutdown: &Shutdown,
     ) -> SpoolWorker {
+        SpoolWorker::start_in(None, open, shutdown)
+    }
+
+    /// Like `start`. With the spool's directory, frames that are lost with the process raise `StateDamaged`.
+    pub(crate) fn start_in(
+        directory: Option<PathBuf>,
+        open: impl FnOnce() -> std::io::Result<Log> + Send + 'static,
+        shutdown: &Shutdown,
+    ) -> SpoolWorker {
         let (inbox, commands) = mpsc::channel(QUEUE_MAX);
         let (show, shown) = watch::channel(SpoolSummary::default());
         let offered = Arc::new(AtomicU64::new(0));
         let for_thread = offered.clone();
+        let marker = move || directory.as_deref().map(UnwrittenMarker::open).unwrap_or_default();
         shutdown.spawn("journal", async move {
             tokio::task::spawn_blocking(move || match open() {
-                Ok(log) => keep(log, commands, &show, &for_thread),
+                Ok(log) => keep(log, commands, &show, &for_thread, marker()),
                 Err(error) => {
                     tracing::warn!(class = "failure", %error, "disk spool unavailable: samples that cannot be sent immediately will be lost");
                     show.send_modify(|shown| shown.is_open = true);
+                    drop(show);
+                    discard(commands, marker());
                 }
             })
             .await
@@ -135,11 +149,23 @@ impl SpoolWorker {
     }
 }
 
+/// Stands in for a spool that did not open.
+fn discard(mut commands: mpsc::Receiver<Command>, mut marker: UnwrittenMarker) {
+    while let Some(command) = commands.blocking_recv() {
+        match command {
+            Command::Tick { is_live, .. } => marker.set(!is_live),
+            Command::Acknowledged(..) => marker.set(false),
+            Command::Rebase(_) | Command::Backfilled(..) | Command::Next(_) => {}
+        }
+    }
+}
+
 fn keep(
     mut log: Log,
     mut commands: mpsc::Receiver<Command>,
     show: &watch::Sender<SpoolSummary>,
     offered: &AtomicU64,
+    mut marker: UnwrittenMarker,
 ) {
     publish(&log, show);
     let mut newest = 0;
@@ -148,12 +174,17 @@ fn keep(
             Command::Tick { tick, is_live } => {
                 newest = tick.seq;
                 log.push(&tick);
+                marker.set(!is_live && log.has_unwritten());
                 if !is_live || log.is_late() {
                     log.sync();
                 }
             }
             Command::Rebase(base) => log.rebase_packed(base),
-            Command::Acknowledged(known, checkpoint) => log.acknowledged(known, checkpoint),
+            Command::Acknowledged(known, checkpoint) => {
+                log.acknowledged(known, checkpoint);
+                // From here on the aggregator counts what is lost.
+                marker.set(false);
+            }
             Command::Backfilled(known, checkpoint) => log.backfilled(known, checkpoint),
             Command::Next(reply) => {
                 offered.store(newest, Ordering::SeqCst);
@@ -190,6 +221,35 @@ mod tests {
     use quorate_common::model::session::Epoch;
     use quorate_common::rng::SeededRng;
     use std::path::Path;
+
+    #[tokio::test]
+    async fn a_run_that_ends_offline_with_unwritten_frames_raises_the_alert() {
+        for state in ["healthy", "full", "unopened"] {
+            for link in ["live", "offline", "reconnected"] {
+                let (dir, disk) = (tempfile::tempdir().unwrap(), MemoryDisk::default());
+                let (spool, epoch) = (dir.path().join("spool"), Epoch { order: 1, nonce: 7 });
+                disk.limit((state == "full").then_some(0));
+                let open = move || {
+                    if state == "unopened" {
+                        return Err(std::io::Error::other("no directory"));
+                    }
+                    let rng = Box::new(SeededRng::new(1));
+                    Log::open(Arc::new(disk), Path::new("/spool"), 1 << 20, (epoch, [1; 16]), rng)
+                };
+                let worker = SpoolWorker::start_in(Some(spool.clone()), open, &Shutdown::new());
+                assert!(worker.push(tick(1), link == "live"));
+                if link == "reconnected" {
+                    worker.known(Known { epoch, ..Known::default() });
+                }
+                // Its answer follows the earlier commands.
+                worker.next().await;
+                UnwrittenMarker::open(&spool);
+                let is_raised = quorate_common::damaged::list(dir.path()) == ["spool"];
+                assert_eq!(is_raised, state != "healthy" && link == "offline", "{state}, {link}");
+                assert!(!spool.with_extension("unwritten").is_file());
+            }
+        }
+    }
 
     #[tokio::test]
     async fn overdue_ticks_survive_power_cut() {

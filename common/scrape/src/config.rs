@@ -201,9 +201,12 @@ impl Jobs {
         let (defaults, patterns) = main.map_err(|error| problem(path, error))?;
         let dir = path.parent().unwrap_or(Path::new(""));
         for pattern in patterns {
-            let files = matching_files(dir, &pattern);
-            let files = files.map_err(|message| problem(path, node::in_file(message)))?;
-            if files.is_empty() {
+            let found = matching_files(dir, &pattern);
+            let found = found.map_err(|message| problem(path, node::in_file(message)))?;
+            for (unreadable, error) in &found.unreadable {
+                self.add_lost(unreadable, &format!("{error}; repair it, and reload"));
+            }
+            if found.files.is_empty() && found.unreadable.is_empty() {
                 if pattern.contains(['*', '?', '[']) {
                     let (path, pattern) = (path.display(), pattern.escape_debug());
                     self.missing_files
@@ -215,7 +218,7 @@ impl Jobs {
                     );
                 }
             }
-            for file in files {
+            for file in found.files {
                 self.read_job_file(&file, &defaults).map_err(|error| problem(&file, error))?;
             }
         }

@@ -163,3 +163,19 @@ fn an_empty_or_missing_job_file_counts_as_an_invalid_job() {
     assert!(warnings[0].contains("a.yml: the file is empty"), "{warnings:?}");
     assert!(warnings[1].contains("b.yml: the file is missing"), "{warnings:?}");
 }
+
+#[test]
+fn an_unreadable_directory_of_job_files_counts_as_an_invalid_job() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name);
+    std::fs::create_dir(path("local")).unwrap();
+    std::fs::write(path("local/a.yml"), "scrape_configs: [{job_name: kept}]").unwrap();
+    std::os::unix::fs::symlink("nas", path("nas")).unwrap();
+    for patterns in ["'*/*.yml'", "nas/a.yml, local/a.yml", "'nas/*.yml', 'local/**/**/a.yml', 'local/**'"] {
+        std::fs::write(path("prometheus.yml"), format!("scrape_config_files: [{patterns}]")).unwrap();
+        let jobs = resolve(dir.path()).unwrap();
+        assert!(jobs.has("kept"), "{patterns}");
+        assert_eq!(jobs.invalid.len(), 1, "{:?}", jobs.invalid);
+        assert!(jobs.invalid[0].1.message.starts_with("failed to read: "), "{:?}", jobs.invalid);
+    }
+}

@@ -30,10 +30,10 @@ struct TargetFile {
 
 /// What a pattern matches.
 #[derive(Default)]
-struct Matches {
-    files: Vec<PathBuf>,
+pub(crate) struct Matches {
+    pub files: Vec<PathBuf>,
     /// The paths that may hide further files, each with its error.
-    unreadable: BTreeMap<PathBuf, String>,
+    pub unreadable: BTreeMap<PathBuf, String>,
 }
 
 /// Parses the text of a target file, and returns its addresses.
@@ -46,11 +46,10 @@ pub fn parse_target_file(text: &str) -> Result<Vec<String>, String> {
 }
 
 /// The files that match a pattern, in name order. A relative pattern starts at `dir`.
-pub(crate) fn matching_files(dir: &Path, pattern: &str) -> Result<Vec<PathBuf>, String> {
+pub(crate) fn matching_files(dir: &Path, pattern: &str) -> Result<Matches, String> {
     glob::Pattern::new(pattern)
         .map_err(|error| format!("invalid file pattern {pattern:?}: {}", error.msg))?;
-    let Matches { files, unreadable } = walk(dir, pattern);
-    unreadable.into_values().next().map_or(Ok(files), Err)
+    Ok(walk(dir, pattern))
 }
 
 /// Expands a valid pattern. The `glob` crate's walker would take an I/O error for a missing file.
@@ -65,6 +64,8 @@ fn walk(dir: &Path, pattern: &str) -> Matches {
         };
         let visited = match parts {
             [] => path.symlink_metadata().map(|_| found.files.push(path.to_owned())),
+            // This names only directories.
+            ["**"] => Ok(()),
             ["**", rest @ ..] => entries().map(|entries| {
                 stack.extend(entries.iter().map(|name| (path.join(name), parts)));
                 stack.push((path.to_owned(), rest));
@@ -82,10 +83,11 @@ fn walk(dir: &Path, pattern: &str) -> Matches {
         if let Err(error) = visited
             && !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
         {
-            found.unreadable.insert(path.to_owned(), format!("{}: failed to read: {error}", path.display()));
+            found.unreadable.insert(path.to_owned(), format!("failed to read: {error}"));
         }
     }
     found.files.sort();
+    found.files.dedup();
     found
 }
 
@@ -104,8 +106,8 @@ pub(crate) fn file_warnings(sources: &[FileDiscovery]) -> Vec<String> {
     let mut warnings: Vec<String> = files.errors().map(String::from).collect();
     for FileDiscovery { dir, patterns, .. } in sources {
         let is_unmatched = |pattern: &&String| {
-            matching_files(dir, pattern).is_ok_and(|paths| paths.is_empty())
-                && missing(dir, pattern).is_none()
+            let Matches { files, unreadable } = walk(dir, pattern);
+            files.is_empty() && unreadable.is_empty() && missing(dir, pattern).is_none()
         };
         let unmatched = patterns.iter().filter(is_unmatched);
         warnings.extend(unmatched.map(|pattern| no_match(&dir.join(pattern))));
@@ -145,7 +147,7 @@ impl TargetFiles {
             let Matches { files: paths, unreadable } = walk(dir, pattern);
             let error = if paths.is_empty() && unreadable.is_empty() { missing(dir, pattern) } else { None };
             for (path, error) in unreadable {
-                is_changed |= self.keep(&path, error, &mut old);
+                is_changed |= self.keep(&path, format!("{}: {error}", path.display()), &mut old);
             }
             if error.is_some() && !self.0.contains_key(&dir.join(pattern)) {
                 is_changed |= self.fail(dir.join(pattern), error, &mut old);
@@ -313,7 +315,6 @@ mod tests {
             std::os::unix::fs::symlink("nas", path("nas")).unwrap();
             let error = check("a:1 z:1");
             assert!(error.ends_with(&path("nas").metadata().unwrap_err().to_string()), "{error}");
-            assert_eq!(matching_files(dir.path(), pattern), Err(error));
             std::fs::remove_file(path("z.yml")).unwrap();
             check("a:1");
             std::fs::remove_file(path("nas")).unwrap();

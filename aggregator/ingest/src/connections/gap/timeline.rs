@@ -190,7 +190,12 @@ impl Timeline {
     /// The last pause or clock step. A frame can show it before the next sign of life does.
     fn absence_at(&self, now: WallTime) -> Option<(WallTime, WallTime)> {
         let overdue = self.alive.filter(|alive| !is_within(*alive, now, ABSENT));
-        overdue.map(|alive| (alive, now)).or(self.absence)
+        let Some(alive) = overdue else { return self.absence };
+        // Two pauses are one if the node had no time to return between them.
+        let earlier = self.absence.filter(|&(_, back)| {
+            is_within(back, alive, RETURN) && self.last.is_some_and(|last| last.at < back)
+        });
+        Some((earlier.map_or(alive, |(left, _)| left), now))
     }
 
     /// When the aggregator returned, if the gap after `last` began with its absence.

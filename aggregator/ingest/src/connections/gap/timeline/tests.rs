@@ -147,6 +147,8 @@ fn attributes_pauses_and_clock_steps_to_the_aggregator() {
     paused.lives(EPOCH, BOOT, 203..=204).sends(111..=202).seen(204).check(&["110-203 aggregator_down*"]);
     let late = life(110, &[200, 205, 210, 215, 220]).lives(EPOCH, BOOT, 220..=221);
     late.seen(221).check(&["110-200 aggregator_down", "200-220 link_down"]);
+    let twice = life(110, &[150, 151, 200]).lives(EPOCH, BOOT, 200..=201);
+    twice.seen(201).check(&["110-200 aggregator_down"]);
     // The link failed first, or alone.
     for left in [150, 199] {
         life(left, &[200]).lives(EPOCH, BOOT, 200..=201).seen(201).check(&["110-200 link_down"]);
