@@ -11,6 +11,7 @@ pub struct Disk {
     volume: Volume,
     /// Has no name, so closing it frees its space.
     filler: Option<File>,
+    pub was_filled: bool,
 }
 
 impl Disk {
@@ -18,7 +19,7 @@ impl Disk {
     pub fn new(state: &Path) -> Disk {
         let volume = Volume::tmpfs(OPTIONS).unwrap();
         std::os::unix::fs::symlink(volume.state(), state).unwrap();
-        Disk { volume, filler: None }
+        Disk { volume, filler: None, was_filled: false }
     }
 
     /// Makes room for a restore and for the copies of the databases.
@@ -28,6 +29,7 @@ impl Disk {
     }
 
     pub fn set_full(&mut self, is_full: bool) {
+        self.was_filled |= is_full;
         self.filler = is_full.then(|| tempfile::tempfile_in(self.volume.place()).unwrap());
         self.refill();
     }
