@@ -141,6 +141,10 @@ pub struct Session {
     /// When the oldest unanswered message was sent; `None` when all is acknowledged.
     waiting_since: Option<BootTime>,
     acknowledged: u64,
+    /// The newest tick at the Welcome.
+    resent_until: u64,
+    /// The first of the resent ticks that fragmented the sequence.
+    fragmented_by: Option<u64>,
 }
 
 impl Session {
@@ -165,6 +169,8 @@ impl Session {
             echo: 0,
             waiting_since: Some(now.boot),
             acknowledged: 0,
+            resent_until: 0,
+            fragmented_by: None,
         };
         (session, AgentMessage::Hello(hello))
     }
@@ -195,10 +201,16 @@ impl Session {
         spool.acknowledge(welcome.durable, &welcome.above);
         spool.unpin();
         self.phase = Phase::Live;
-        let first = spool.bounds().map_or(0, |(first, _)| first - 1);
-        self.sent = if self.is_backed { first.max(spool.old(now.boot)) } else { first };
+        self.sent = self.last_skipped(spool, now);
+        self.resent_until = spool.newest();
         self.waiting_since = None;
         Ok(Effect::Live)
+    }
+
+    /// The tick before the first that a new session would send; 0 if the spool is empty.
+    fn last_skipped(&self, spool: &Spool, now: Now) -> u64 {
+        let first = spool.bounds().map_or(0, |(first, _)| first - 1);
+        if self.is_backed { first.max(spool.old(now.boot)) } else { first }
     }
 
     fn ack(&mut self, ack: &Ack, spool: &mut Spool, now: Now) -> Result<(), SessionError> {
@@ -227,6 +239,9 @@ impl Session {
             let encoded = self.stretch.tick(&spool.unpack(tick), self.echo, &mut messages);
             encoded.map_err(|source| SessionError::Encode { seq: tick.seq, source })?;
             self.sent = tick.seq;
+            if tick.seq <= self.resent_until && self.stretch.is_fragmented() {
+                self.fragmented_by.get_or_insert(tick.seq);
+            }
             self.waiting_since.get_or_insert(now.boot);
         }
         Ok(messages)
@@ -250,8 +265,12 @@ impl Session {
     }
 
     /// Whether series churn calls for a new session, before the aggregator's limit on indices ends this one.
-    pub(crate) fn is_fragmented(&self) -> bool {
-        self.stretch.is_fragmented()
+    ///
+    /// A new session would resend the same churn and be replaced in turn, before it delivers any heartbeat. So resent
+    /// churn counts only once it is durable or left to backfill.
+    pub(crate) fn is_fragmented(&self, spool: &Spool, now: Now) -> bool {
+        let would_repeat = |seq| spool.waiting() > 0 && seq > self.last_skipped(spool, now);
+        self.stretch.is_fragmented() && !self.fragmented_by.is_some_and(would_repeat)
     }
 
     /// Whether an acknowledgement should have arrived, although the deadline may not have passed.
@@ -345,6 +364,28 @@ mod tests {
             }
         }
         seen
+    }
+
+    #[test]
+    fn resent_churn_replaces_a_session_only_once_it_is_durable() {
+        use crate::encode::{Changes, Tick};
+        let mut spool = spool(1);
+        let mut first = live(&mut spool, 0);
+        let registered = (1..=20_000).map(|slot| series(1, slot)).collect();
+        let added = Changes { groups: vec![crate::testing::group(1, 1000)], registered, retired: Vec::new() };
+        let ended = Changes { retired: (1..=20_000).collect(), ..Changes::default() };
+        for (seq, changes) in [(2, added), (3, ended), (4, Changes::default())] {
+            spool.push(Tick { changes: changes.into(), ..tick(seq) });
+        }
+        first.due(&spool, at(4)).unwrap();
+        assert!(first.is_fragmented(&spool, at(4)));
+
+        let mut second = live(&mut spool, 2);
+        second.due(&spool, at(4)).unwrap();
+        for (durable, expect) in [(2, false), (3, true), (4, true)] {
+            spool.acknowledge(durable, &[]);
+            assert_eq!(second.is_fragmented(&spool, at(4)), expect, "{durable}");
+        }
     }
 
     #[test]

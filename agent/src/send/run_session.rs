@@ -120,7 +120,7 @@ impl Sender {
                 route.stop_searching();
             }
             route.configure(&self.aggregators.borrow());
-            if successor.is_idle() && (is_renewed || session.is_fragmented()) {
+            if successor.is_idle() && (is_renewed || session.is_fragmented(&self.spool, self.clock.now())) {
                 self.tls.mark_unchanged();
                 successor.start(Purpose::Replace, self.dial(route.replace()));
             } else if successor.is_idle()
