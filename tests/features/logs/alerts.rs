@@ -182,7 +182,7 @@ async fn a_line_that_arrives_after_its_range_pages_as_late() {
     let config = format!(
         "[rules]\nlog_files = [\"{}/*.yml\"]\ninterval = \"250ms\"\npresets = [\"cluster\"]\n\
          [notify.egress]\nallow = [\"127.0.0.0/8\"]\n[notify.receiver.team.webhook]\nurl = \"http://{}/\"\n\
-         [[notify.route]]\nname = \"all\"\nreceivers = [\"team\"]\n",
+         [[notify.route]]\nname = \"all\"\nreceivers = [\"team\"]\ngroup_wait = \"0s\"\n",
         dir.path().display(),
         sink.address
     );
