@@ -65,7 +65,11 @@ async fn open_alerts_and_queued_pages_outlive_the_database() {
     for name in ["Queued", "Told", "Acked"] {
         paged(&sink, name, "firing").await;
     }
-    assert!(!cluster.run_client(&["alerts", "--state", "acknowledged"]).await.stdout.contains("Acked"));
+    // The page can precede the engine's first tick, which ends the acknowledgement.
+    until("the acknowledgement's end", async || {
+        cluster.run_client(&["alerts", "--state", "firing", "-o", "json"]).await.stdout.contains("Acked")
+    })
+    .await;
     cluster.cli(&format!("resolve {}", id_of(&cluster, "Told").await)).await;
     for name in ["Queued", "Told"] {
         paged(&sink, name, "resolved").await;
