@@ -25,7 +25,7 @@ pub(super) enum Change {
     Disable,
 }
 
-/// A source with the input and output of its turns. It is locked during a turn, and nobody waits for that lock.
+/// A source with the input and output of its turns. A worker locks it for a turn; the collector uses `try_lock`.
 pub(super) struct Task {
     pub source: FileSource,
     pub change: Option<Change>,
