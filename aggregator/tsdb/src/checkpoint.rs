@@ -19,7 +19,7 @@ const VERSION: u8 = 1;
 pub struct NodeCheckpoint {
     /// The ledger of each epoch.
     pub ledgers: BTreeMap<Epoch, Ledger>,
-    /// The clock offsets of its host's boots.
+    /// The clock offsets of its host's boots, and its last live frames under IDs that no boot has.
     pub boots: Vec<Boot>,
     /// For each epoch that was received beyond its ledger: what is lost if the agent cannot resend it.
     pub unreplicated: BTreeMap<Epoch, Lost>,

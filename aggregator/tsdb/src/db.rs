@@ -28,8 +28,8 @@ use crate::wal::ledgers::Ledgers;
 use crate::wal::record::Record;
 use crate::window::Span;
 use crate::{
-    Append, AppendOutcome, Boot, CommitId, Commits, FrameRecord, Lane, Lost, NewColumns, Origin, SeriesId,
-    UnframedSample,
+    Append, AppendOutcome, Boot, CommitId, Commits, FrameRecord, Lane, Lost, NewColumns, Origin,
+    ReceivedFrame, SeriesId, UnframedSample,
 };
 use quorate_common::cell::{Decoder, Index};
 use quorate_common::ledger::Ledger;
@@ -307,6 +307,23 @@ impl Append for Db {
 
     fn boots(&self, node: NodeId) -> Vec<Boot> {
         self.ledgers().boots(node).to_vec()
+    }
+
+    fn note_frame(&self, node: NodeId, window: Window, frame: ReceivedFrame) {
+        let Some(engine) = &self.engine else { return };
+        let now = engine.clock.now().wall;
+        if let Some(boot) = frame.encode(now) {
+            // In the frame's file, it needs no further sync.
+            engine.log.note(
+                Span::of(window, now),
+                &Record::Boot { node, boot },
+                LedgerUpdate::Boot(node, boot),
+            );
+        }
+    }
+
+    fn last_frames(&self, node: NodeId) -> Vec<ReceivedFrame> {
+        self.ledgers().last_frames.of(node)
     }
 
     fn end(&self, node: NodeId, epoch: Epoch) {

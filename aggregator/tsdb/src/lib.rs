@@ -27,6 +27,7 @@ pub use crate::read::data_version::DataVersion;
 pub use crate::read::plan::{ReadBuffers, ReadPlan};
 pub use crate::read::reader::{Exact, Matching, Select};
 pub use crate::series::search::{Distinct, Scope, Search};
+pub use crate::wal::last_frames::ReceivedFrame;
 pub use bucket::{Bucket, Resolution};
 pub use observer::{Arrival, LayoutVersion, Observer, SessionLayout};
 
@@ -230,6 +231,12 @@ pub trait Append: Send + Sync + 'static {
     fn boot(&self, node: NodeId, boot: Boot);
     /// The boots that are remembered.
     fn boots(&self, node: NodeId) -> Vec<Boot>;
+    /// Records when a live frame of `window` was sampled.
+    fn note_frame(&self, _node: NodeId, _window: Window, _frame: ReceivedFrame) {}
+    /// The last durable records of [`Append::note_frame`], newest first.
+    fn last_frames(&self, _node: NodeId) -> Vec<ReceivedFrame> {
+        Vec::new()
+    }
     /// Closes an epoch's ledger once the agent holds none of its frames, so that frames resent from a copy of the
     /// agent's disk count as duplicates. The last [`ENDED_MAX`] epochs are remembered.
     fn end(&self, node: NodeId, epoch: Epoch);

@@ -63,7 +63,16 @@ async fn repeat_last_frame(cluster: &Cluster, epoch: Epoch, later_us: u64) {
 
 #[tokio::test]
 async fn only_another_sampling_time_raises_the_alert() {
-    let (cluster, agents) = Cluster::with_voters(programs!(), &["n1"]).await;
+    check_alert(false).await;
+}
+
+#[tokio::test]
+async fn the_sampling_times_outlast_the_aggregator() {
+    check_alert(true).await;
+}
+
+async fn check_alert(restarts: bool) {
+    let (mut cluster, agents) = Cluster::with_voters(programs!(), &["n1"]).await;
     let (agent, state) = (&agents[0], cluster.agent_dir("n1"));
     let epoch = until_some("a segment", async || spooled_epoch(&state)).await;
     let sessions = || agent.log().matches("session is live").count();
@@ -73,6 +82,9 @@ async fn only_another_sampling_time_raises_the_alert() {
         agent.freeze();
         let before = sessions();
         repeat_last_frame(&cluster, epoch, later_us).await;
+        if restarts {
+            cluster = cluster.restart_aggregator().await;
+        }
         agent.thaw();
         until("a new session", async || sessions() > before).await;
     }

@@ -27,7 +27,7 @@ use quorate_common::model::node::NodeId;
 use quorate_common::model::session::{Epoch, Held, SeqRange};
 use quorate_common::model::time::{Now, WallTime};
 use quorate_common::sample_counts::Tally;
-use quorate_tsdb::{Append, Boot, ENDED_MAX, FrameRecord, Lane, Lost, Origin};
+use quorate_tsdb::{Append, Boot, ENDED_MAX, FrameRecord, Lane, Lost, Origin, ReceivedFrame};
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::sync::atomic::AtomicBool;
@@ -83,7 +83,7 @@ struct Inner {
     /// For each boot seen in a live session: the current offset, and the stored one.
     offsets: BTreeMap<[u8; 16], (Offset, i64)>,
     clones: clones::CloneDetector,
-    last_frames: VecDeque<last_frames::ReceivedFrame>,
+    last_frames: VecDeque<ReceivedFrame>,
 }
 
 /// Maximum boots tracked, so that an agent that keeps sending new boot ids cannot exhaust memory.

@@ -76,7 +76,8 @@ impl IngestService for Ingest {
         }
         let metadata = check_term(self.agents.leadership.as_ref(), request.metadata())?;
         let delivery = self.agents.delivery(caller.node).await;
-        let mut last_frames = delivery.map(|delivery| delivery.last_frames()).unwrap_or_default();
+        let mut last_frames =
+            delivery.map_or_else(|| self.store.last_frames(caller.node), |it| it.last_frames());
         let (replies, outbox) = mpsc::channel(REPLIES_MAX);
         let inbound = request.into_inner();
         let ingest = self.clone();

@@ -312,6 +312,7 @@ impl Session {
         }
         let offset_ns = self.node.delivery.offset(live.boot_id, frame.boot_ns, now);
         let aligned = WallTime(offset_ns.saturating_add_unsigned(frame.boot_ns));
+        self.node.delivery.note_frame(live.epoch, frame);
         let reported = live.intake.frame(live.epoch, frame, (aligned, now.wall))?;
         if frame.window.is_some() {
             self.node.row.apply(aligned, reported.groups, reported.changed);
@@ -325,7 +326,6 @@ impl Session {
         self.node.delivery.has_new_frames.store(true, Ordering::Relaxed);
         live.is_streaming = true;
         live.received = frame.seq;
-        self.node.delivery.note_frame(live.epoch, frame.seq, frame.boot_ns);
         live.unacknowledged += 1;
         if self.node.delivery.churn(Lane::Live).take_reconnect() {
             let drain = Request { id: 0, kind: RequestKind::Drain, deadline_ms: 0, rate: None, range: None };

@@ -17,6 +17,7 @@ use crate::series::dictionary::compress::{PACKED, unpacked};
 use crate::series::dictionary::interner::Pool;
 use crate::series::dictionary::{DecodedSeries, RestoredSeries};
 use crate::wal::buffer::{FileNumber, LedgerUpdate, each};
+use crate::wal::last_frames::LastFrames;
 use crate::wal::ledgers;
 use crate::wal::ledgers::Ledgers;
 use crate::wal::record::{
@@ -52,6 +53,7 @@ pub(crate) struct Replay {
     entries: HashMap<(NodeId, Epoch), ledgers::ReplayedEpoch>,
     ended: HashSet<(NodeId, Epoch)>,
     pub(crate) boots: Vec<(NodeId, Boot)>,
+    last_frames: LastFrames,
     /// Frames that were durable and cannot be read.
     unreadable: Vec<(NodeId, Epoch, SeqRange)>,
 }
@@ -100,6 +102,7 @@ impl Replay {
             entries,
             ended,
             boots,
+            last_frames: LastFrames::default(),
             unreadable,
         }
     }
@@ -206,7 +209,9 @@ impl Replay {
             }
             Record::Ended { node, epoch } => drop(self.ended.insert((node, epoch))),
             Record::Unreadable { node, epoch, range } => self.unreadable.push((node, epoch, range)),
-            Record::Boot { node, boot } => self.boots.push((node, boot)),
+            Record::Boot { node, boot } => {
+                self.boots.extend(self.last_frames.absorb(node, boot).map(|boot| (node, boot)))
+            }
             // `record` handles these without decoding them.
             Record::Series { .. } => {}
             Record::Forgotten { node, next } => self.floor(node, next),
@@ -303,6 +308,9 @@ impl Replay {
         piles.into_iter().for_each(|(node, more)| self.piles.entry(node).or_default().join(more));
         entries.into_iter().for_each(|(epoch, more)| self.entries.entry(epoch).or_default().join(more));
         self.boots.extend(boots);
+        for (node, boot) in other.last_frames.records() {
+            self.last_frames.absorb(node, boot);
+        }
         self.ended.extend(ended);
         floors.into_iter().for_each(|(node, floor)| self.floor(node, floor));
         if self.names.is_empty() {
@@ -328,6 +336,7 @@ impl Replay {
         self.unreadable
             .iter()
             .for_each(|(node, epoch, range)| ledgers.mark_unreadable(*node, *epoch, *range));
+        ledgers.last_frames = self.last_frames;
         self.boots.iter().for_each(|(node, boot)| ledgers.learn(LedgerUpdate::Boot(*node, *boot)));
         for (node, epoch) in self.ended {
             // A removed node's epochs were ended by its removal.

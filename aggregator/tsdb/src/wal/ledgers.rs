@@ -2,6 +2,7 @@
 
 use crate::checkpoint::Checkpoint;
 use crate::wal::buffer::LedgerUpdate;
+use crate::wal::last_frames::LastFrames;
 use crate::wal::record::Record;
 use crate::{Boot, ENDED_MAX, Lost, Origin};
 use quorate_common::ledger::{Admission, Ledger, Piece, Totals};
@@ -23,6 +24,7 @@ const UNREADABLE_MAX: usize = 64;
 pub(crate) struct Ledgers {
     ledgers: BTreeMap<(NodeId, Epoch), Ledger>,
     boots: BTreeMap<NodeId, Vec<Boot>>,
+    pub(crate) last_frames: LastFrames,
     /// Durable frames that became unreadable. If the agent cannot resend them, the loss is the aggregator's.
     unreadable: BTreeMap<(NodeId, Epoch), Vec<SeqRange>>,
 }
@@ -150,6 +152,7 @@ impl Ledgers {
             all.entry(*node).or_default().ledgers.insert(*epoch, ledger.clone());
         }
         self.boots.iter().for_each(|(node, boots)| all.entry(*node).or_default().boots.clone_from(boots));
+        self.last_frames.records().for_each(|(node, boot)| all.entry(node).or_default().boots.push(boot));
         all
     }
 
@@ -192,6 +195,7 @@ impl Ledgers {
 
     /// Records a boot. The newest measurement wins, and the oldest boots are evicted.
     fn boot(&mut self, node: NodeId, boot: Boot) {
+        let Some(boot) = self.last_frames.absorb(node, boot) else { return };
         let boots = self.boots.entry(node).or_default();
         match boots.iter_mut().find(|known| known.id == boot.id) {
             Some(known) if known.at <= boot.at => *known = boot,
@@ -225,6 +229,7 @@ impl Ledgers {
                 self.ledgers.retain(|(of, _), _| *of != node);
                 self.unreadable.retain(|(of, _), _| *of != node);
                 self.boots.remove(&node);
+                self.last_frames.forget(node);
             }
         }
     }
@@ -274,7 +279,9 @@ impl Ledgers {
             list.iter().try_for_each(|range| take(&Record::Unreadable { node, epoch, range: *range }))?;
         }
         let boots = self.boots.iter().flat_map(|(node, boots)| boots.iter().map(|boot| (*node, *boot)));
-        boots.into_iter().try_for_each(|(node, boot)| take(&Record::Boot { node, boot }))
+        boots
+            .chain(self.last_frames.records())
+            .try_for_each(|(node, boot)| take(&Record::Boot { node, boot }))
     }
 }
 

@@ -1,31 +1,24 @@
 //! Remembers a node's last live frames, from which an agent can tell that its host was restored from a snapshot.
 
 use super::Delivery;
-use quorate_common::model::session::Epoch;
-
-/// One repeated frame may be sampled in the same microsecond by chance.
-const FRAMES_MAX: usize = 4;
-
-/// A live frame, and when it was sampled.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ReceivedFrame {
-    pub epoch_nonce: u64,
-    pub seq: u64,
-    pub boot_us: u64,
-}
+use quorate_common::model::series::Window;
+use quorate_common::model::session::{Epoch, Frame};
+use quorate_tsdb::ReceivedFrame;
 
 impl Delivery {
-    /// Records a live frame.
-    pub(crate) fn note_frame(&self, epoch: Epoch, seq: u64, boot_ns: u64) {
-        let frame = ReceivedFrame { epoch_nonce: epoch.nonce, seq, boot_us: boot_ns / 1000 };
+    /// Records a live frame. Call it before the frame is stored, so that this record is in no later commit.
+    pub(crate) fn note_frame(&self, epoch: Epoch, frame: &Frame) {
+        let received = ReceivedFrame::new(epoch.nonce, frame.seq, frame.boot_ns / 1000);
+        self.store.note_frame(self.node, frame.window.unwrap_or(Window::Short), received);
         self.with(|inner| {
-            inner.last_frames.truncate(FRAMES_MAX - 1);
-            inner.last_frames.push_front(frame);
+            inner.last_frames.truncate(ReceivedFrame::KEPT - 1);
+            inner.last_frames.push_front(received);
         });
     }
 
-    /// The recorded frames, newest first.
+    /// The recorded frames, newest first. Until one arrives, they are those of an earlier run or leader.
     pub(crate) fn last_frames(&self) -> Vec<ReceivedFrame> {
-        self.with(|inner| Vec::from(inner.last_frames.clone()))
+        let frames = self.with(|inner| Vec::from(inner.last_frames.clone()));
+        if frames.is_empty() { self.store.last_frames(self.node) } else { frames }
     }
 }

@@ -1,19 +1,29 @@
 //! WAL corruption, from a flipped bit to the reported cause.
 
 use super::*;
-use quorate_common::clock::SystemClock;
+use quorate_common::clock::Clock;
 use quorate_common::disk::{Disk, MemoryDisk};
 use quorate_common::quantity::Size;
 use quorate_common::rng::SeededRng;
+use quorate_tsdb::checkpoint::NodeCheckpoint;
 use quorate_tsdb::db::{Config, FileNameRngs};
 use std::path::Path;
 
 const FRAMES: u64 = 150;
 
+/// Stands in the WAL window after that of the frames.
+struct NextWindow;
+
+impl Clock for NextWindow {
+    fn now(&self) -> Now {
+        at(300)
+    }
+}
+
 fn open(disk: &MemoryDisk, seed: u64) -> Arc<Db> {
     let dice: FileNameRngs = [seed, seed + 1].map(|seed| Box::new(SeededRng::new(seed)) as _);
     let config = Config { reserve: Size::from_bytes(4_096), ..Config::default() };
-    let store = Db::open_on(Arc::new(disk.clone()), Path::new("d"), config, Arc::new(SystemClock), dice);
+    let store = Db::open_on(Arc::new(disk.clone()), Path::new("d"), config, Arc::new(NextWindow), dice);
     Arc::new(store.unwrap().0)
 }
 
@@ -38,9 +48,9 @@ fn unreadable_frames_count_as_damaged_not_lost_on_node() {
     assert_eq!(counts(&disk, 10), (FRAMES + 1, BTreeMap::new()));
     let names = disk.list(Path::new("d")).unwrap().into_iter();
     let logs = names.filter(|name| name.to_string_lossy().starts_with("log-short-"));
-    // Corrupt the largest file. The boot's offset is in a different one, chosen by wall-clock time.
+    // Corrupt the frames' file. The offset and sampling times are in a later one, chosen by wall-clock time.
     let paths = logs.map(|name| Path::new("d").join(name));
-    let path = paths.max_by_key(|path| disk.length(path).unwrap()).unwrap();
+    let path = paths.min().unwrap();
     let whole = disk.read(&path, u64::MAX).unwrap();
     for part in [3, 4, 5] {
         let mut damaged = whole.clone();
@@ -50,6 +60,24 @@ fn unreadable_frames_count_as_damaged_not_lost_on_node() {
         assert_eq!(dropped.keys().collect::<Vec<_>>(), [&Cause::Damaged], "{dropped:?}");
         assert_eq!(stored + dropped[&Cause::Damaged], FRAMES + 1);
         assert!(stored > FRAMES - 60, "no more than a stretch is lost: {stored}");
+    }
+}
+
+#[test]
+fn the_last_frames_outlast_a_restart_and_a_failover() {
+    let disk = MemoryDisk::default();
+    let mut rig = Rig::on(open(&disk, 1));
+    rig.begin(1);
+    (1..=20).for_each(|cell| drop(rig.tick(&[cell]).unwrap()));
+    rig.store.commit().unwrap();
+    let sent = rig.node.delivery.last_frames();
+    assert_eq!(sent.len(), 4);
+    let (node, written) = rig.store.export_ledgers().pop_first().unwrap();
+    let successor = open(&MemoryDisk::default(), 20);
+    successor.import_ledgers(&[(node, NodeCheckpoint::decode(&written.encode(node)).unwrap())].into());
+    for store in [open(&disk, 10), successor] {
+        assert_eq!(quorate_tsdb::Append::boots(&*store, node).len(), 1);
+        assert_eq!(Rig::on(store).node.delivery.last_frames(), sent);
     }
 }
 
