@@ -35,10 +35,30 @@ pub(super) struct Edge {
     pub open: Tally,
     /// Whether it makes new connections, so that the closed ones of its destination may be its own.
     pub is_short: bool,
-    /// Whether it was still in use [`SUSTAINED`] after it was added.
+    /// Whether it was in use for [`SUSTAINED`], without a pause longer than [`ACTIVE`].
     pub is_sustained: bool,
-    added: BootTime,
+    /// The first and the last use since such a pause, and the dumps that saw one.
+    first_use: BootTime,
+    last_use: BootTime,
+    uses: u32,
+    /// Whether it was seen since the last dump.
+    is_renewed: bool,
     seen: BootTime,
+}
+
+impl Edge {
+    fn count_use(&mut self, is_used: bool, now: BootTime) {
+        if is_used {
+            if self.uses == 0 {
+                self.first_use = self.seen;
+            }
+            self.last_use = self.seen;
+            self.uses += 1;
+            self.is_sustained |= self.uses >= ROUNDS_MIN && self.seen.since(self.first_use) >= SUSTAINED;
+        } else if now.since(self.last_use) > ACTIVE {
+            self.uses = 0;
+        }
+    }
 }
 
 /// What is known of a TCP address apart from its clients.
@@ -169,11 +189,12 @@ impl Table {
                     .map(|(other, edge)| (edge.owner.service.clone(), other.clone()))?;
                 self.edges.get_mut(&service)?.remove(&evicted);
             }
-            let edge = Edge { owner: owner.clone(), added: now, ..Edge::default() };
+            let edge = Edge { owner: owner.clone(), ..Edge::default() };
             self.edges.entry(owner.service.clone()).or_default().insert(address.clone(), edge);
         }
         let edge = self.edges.get_mut(&owner.service)?.get_mut(&address)?;
         edge.seen = now;
+        edge.is_renewed = true;
         Some(edge)
     }
 
@@ -224,9 +245,8 @@ impl Table {
                 edge.seen = now;
             }
             // The average rate renews a TCP edge long after a burst. Short Unix connections are seen but not counted.
-            if edge.health.connections > 0 || matches!(address, Address::Unix(_)) {
-                edge.is_sustained |= edge.seen.since(edge.added) >= SUSTAINED;
-            }
+            let is_caught = std::mem::take(&mut edge.is_renewed) && matches!(address, Address::Unix(_));
+            edge.count_use(edge.health.connections > 0 || is_caught, now);
         }
         self.edges.retain(|service, edges| {
             let retention = if service.is_empty() { SHORT_RETENTION } else { RETENTION };

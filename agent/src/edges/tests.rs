@@ -190,6 +190,20 @@ fn ownerless_traffic_is_reported_only_if_it_is_sustained() {
 }
 
 #[test]
+fn commands_minutes_apart_are_not_sustained() {
+    let mut table = Table::default();
+    for index in 0..30 {
+        let is_running = index % 10 < 3;
+        if is_running {
+            table.edge(&Arc::default(), Address::Unix("/run/db.sock".to_owned()), table.dumped);
+        }
+        let burst = vec![socket(CLOSED, 8, 4); 50 * usize::from(is_running)];
+        dump(&mut table, &burst);
+    }
+    assert_eq!(Vec::from_iter(table.all().map(|(_, edge)| edge.is_sustained)), [false; 2]);
+}
+
+#[test]
 fn an_open_session_or_pool_does_not_hide_short_connections() {
     let mut table = Table::default();
     let open = socket(ESTABLISHED, 8, 4);

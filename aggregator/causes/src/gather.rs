@@ -7,7 +7,7 @@ pub(crate) use logs::{BUCKET_S, Bucket, Lines, Pattern};
 pub(crate) use series::Series;
 
 use crate::events::Change;
-use crate::map::{Map, Origin};
+use crate::map::{Edge, Map, Origin};
 use crate::scope::Scope;
 use crate::shift::Shift;
 use crate::subject::Subject;
@@ -25,6 +25,10 @@ use std::sync::Arc;
 
 /// The most nodes whose series and logs are examined for an alert that names none, and for its dependencies.
 const HOSTS_MAX: usize = 3;
+/// The most edges whose numbers of connections are read.
+const LOADS_MAX: usize = 12;
+/// Fewer connections overload nothing.
+pub(crate) const LOAD_MIN: u32 = 10;
 
 /// What a rule's alerts mean. Most rules of users have no kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +56,8 @@ pub(crate) struct Facts {
     pub service_states: Vec<Series>,
     /// The durations of the dependencies' checks.
     pub latencies: Vec<Series>,
+    /// The busiest edges into the scope, and their numbers of connections.
+    pub loads: Vec<(Edge, Series)>,
     pub map: Arc<Map>,
     pub scope: Scope,
     pub changes: Vec<Change>,
@@ -121,6 +127,7 @@ impl Facts {
             logs::read_patterns(logs, self);
         }
         self.read_dependencies(store, nodes);
+        self.read_loads(store, nodes);
         self.window.lead = crate::rank::lead(self);
     }
 
@@ -131,6 +138,19 @@ impl Facts {
         let steps = self.service_states.iter().filter(is_in_scope).flat_map(|it| it.points.windows(2));
         let ends = steps.filter(|pair| pair[0].value < pair[1].value).map(|pair| pair[1].at);
         ends.filter(|at| *at < self.window.earliest).fold(self.window.recovered, f64::max)
+    }
+
+    fn read_loads(&mut self, store: &dyn Select, nodes: &Snapshot) {
+        let reader = series::Reader { store, nodes, subject: &self.subject };
+        let mut edges: Vec<&Edge> = self.scope.places.iter().flat_map(|it| self.map.dependents(it)).collect();
+        edges.retain(|it| it.origin == Origin::Socket);
+        edges.sort_by_key(|it| std::cmp::Reverse(it.connections));
+        if edges.get(LOADS_MAX).is_some_and(|it| it.connections >= LOAD_MIN) {
+            self.warnings.push(format!("the load of {LOADS_MAX} of {} clients was examined", edges.len()));
+        }
+        edges.truncate(LOADS_MAX);
+        let clients: BTreeSet<&str> = edges.iter().map(|it| it.client.node.as_str()).collect();
+        self.loads = clients.into_iter().flat_map(|node| reader.loads(node, &edges, &self.window)).collect();
     }
 
     fn read_dependencies(&mut self, store: &dyn Select, nodes: &Snapshot) {

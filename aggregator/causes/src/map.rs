@@ -105,7 +105,7 @@ pub(crate) struct Map {
     is_sharded: bool,
 }
 
-fn place(node: &str, service: &str) -> Place {
+pub(crate) fn place(node: &str, service: &str) -> Place {
     Place { node: node.to_owned(), service: service.to_owned() }
 }
 
@@ -184,8 +184,13 @@ impl Map {
         self.entry(&edge.client);
         self.entry(&edge.server);
         let own = self.by_client.entry(edge.client.clone()).or_default();
-        let is_same = |known: &Edge| known.server == edge.server && known.address == edge.address;
-        if let Some(index) = own.iter().copied().find(|index| is_same(&self.edges[*index])) {
+        let inbound = self.by_server.entry(edge.server.clone()).or_default();
+        // A check can have a server on every node, and a server a client on every node.
+        let fewer = if own.len() <= inbound.len() { own.as_slice() } else { inbound.as_slice() };
+        let is_same = |known: &Edge| {
+            known.client == edge.client && known.server == edge.server && known.address == edge.address
+        };
+        if let Some(index) = fewer.iter().copied().find(|index| is_same(&self.edges[*index])) {
             let known = &mut self.edges[index];
             known.connections = known.connections.max(edge.connections);
             known.origin = known.origin.min(edge.origin);
@@ -196,7 +201,7 @@ impl Map {
             return;
         }
         own.push(self.edges.len());
-        self.by_server.entry(edge.server.clone()).or_default().push(self.edges.len());
+        inbound.push(self.edges.len());
         self.edges.push(edge);
     }
 }

@@ -3,7 +3,9 @@
 //! A problem is ranked when it appears, and again as evidence arrives. All rankings share a budget, so a storm of alerts
 //! takes longer instead of more CPU.
 
-use quorate_common::model::time::BootTime;
+use crate::candidate::{Candidate, Role};
+use crate::map::Place;
+use quorate_common::model::time::{BootTime, WallTime};
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,6 +17,10 @@ const STEPS_MS: [u64; 10] = [0, 1500, 4000, 12_000, 27_000, 45_000, 60_000, 90_0
 const BURST: Duration = Duration::from_secs(2);
 /// The documented fifth also has to cover the work between rankings.
 const SHARE: u32 = 6;
+/// From this strength on, later evidence rarely replaces an outage or a fault.
+const FIRM: f64 = 0.9;
+/// A ranking stands in for the repeats of the same cause that are due within this time.
+const SHARED: Duration = Duration::from_secs(15);
 
 /// What is ranked. A failing service is ranked before its alert begins, so that the first page has the cause.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -49,6 +55,8 @@ struct Entry {
     step: usize,
     /// Whether this failure has a ranking, perhaps of an earlier version.
     is_ranked: bool,
+    /// The place and time of its firm cause, until it skips a step.
+    cause: Option<(Place, WallTime)>,
 }
 
 impl Entry {
@@ -64,8 +72,10 @@ impl Schedule {
             let known = self.entries.get(key);
             if known.is_none_or(|it| it.problem.version != problem.version) {
                 let is_ranked = known.is_some_and(|it| it.is_ranked && it.problem.failure == problem.failure);
-                self.entries
-                    .insert(key.clone(), Entry { problem: *problem, appeared: now, step: 0, is_ranked });
+                self.entries.insert(
+                    key.clone(),
+                    Entry { problem: *problem, appeared: now, step: 0, is_ranked, cause: None },
+                );
             }
         }
     }
@@ -87,6 +97,23 @@ impl Schedule {
         entry.is_ranked = true;
         entry.step = if entry.problem.is_settled { STEPS_MS.len() } else { passed };
         Some((key.clone(), is_first && entry.due().is_some()))
+    }
+
+    /// Notes a problem's cause. The others that have the same firm one skip a repeat, but never two in a row.
+    pub(crate) fn confirm(&mut self, key: &Key, cause: Option<&Candidate>, now: BootTime) {
+        let firm = cause.filter(|it| it.strength >= FIRM && matches!(it.role, Role::Outage | Role::Fault));
+        let cause = firm.map(|it| (it.place.clone(), it.at));
+        for (other, entry) in &mut self.entries {
+            // The second ranking is the first that is stored, and the last one has all the evidence.
+            let may_skip = (2..STEPS_MS.len() - 1).contains(&entry.step)
+                && entry.due().is_some_and(|due| due <= now + SHARED);
+            if other == key {
+                entry.cause.clone_from(&cause);
+            } else if may_skip && cause.is_some() && entry.cause == cause {
+                entry.cause = None;
+                entry.step += 1;
+            }
+        }
     }
 
     /// Pays for a ranking.
@@ -154,5 +181,25 @@ mod tests {
         assert_eq!(schedule.due(), None);
         schedule.update(&only(Problem { version: 1, is_settled: true, ..problem(0) }), start);
         assert_eq!(run(&mut schedule, start).len(), 1);
+    }
+
+    #[test]
+    fn problems_with_one_firm_cause_share_repeats() {
+        for (role, is_shared) in [(Role::Outage, true), (Role::Change, false)] {
+            let (start, mut schedule) = (BootTime(100_000_000_000), Schedule::default());
+            schedule.update(
+                &(0..10).map(|n: u32| (Key::Alert(n.to_string().into()), problem(0))).collect(),
+                start,
+            );
+            let cause = Candidate { strength: 1.0, role, ..Candidate::default() };
+            let mut times = Vec::new();
+            while let Some(now) = schedule.due() {
+                let (key, _) = schedule.take(now).unwrap();
+                schedule.confirm(&key, Some(&cause), now);
+                times.push(now.since(start).as_secs());
+            }
+            assert_eq!(times.len() < 80, is_shared, "{times:?}");
+            assert!(times.ends_with(&[160; 10]), "{times:?}");
+        }
     }
 }

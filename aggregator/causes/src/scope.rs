@@ -1,12 +1,14 @@
 //! The places that a ranking examines, and the place of each piece of evidence. Pure.
 
 use crate::gather::{Facts, Pattern};
-use crate::map::{Edge, Origin, Place};
+use crate::lock;
+use crate::map::{Edge, Origin, Place, place};
 use crate::names::{Likeness, address, host_of, is_remote, likeness, names_in, service_of};
 use quorate_common::model::label::Labels;
 use quorate_promql::LabelSet;
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Mutex;
 
 pub(crate) const HOPS_MAX: usize = 4;
 const PLACES_MAX: usize = 40;
@@ -19,10 +21,8 @@ pub(crate) struct Scope {
     pub proxies: Vec<Place>,
     /// Both, and their dependencies.
     pub places: Vec<Place>,
-}
-
-pub(crate) fn place(node: &str, service: &str) -> Place {
-    Place { node: node.to_owned(), service: service.to_owned() }
+    /// The servers of ownerless edges that depend on each client. Finding them can walk the whole map.
+    callers: Mutex<HashMap<Place, Vec<Place>>>,
 }
 
 impl Facts {
@@ -46,7 +46,7 @@ impl Facts {
         let upstreams = proxies.iter().flat_map(|it| self.map.dependencies(it));
         let between: Vec<Place> = upstreams.map(|edge| edge.server.clone()).filter(is_between).collect();
         proxies.extend(between);
-        self.scope = Scope { own: own.clone(), places: proxies.clone(), proxies };
+        self.scope = Scope { own: own.clone(), places: proxies.clone(), proxies, callers: Mutex::default() };
         self.widen_scope(own);
     }
 
@@ -84,7 +84,11 @@ impl Facts {
         let mut edges = self.map.dependencies(client);
         let ownerless = self.map.dependencies(&place(&client.node, ""));
         if !ownerless.is_empty() {
-            let callers = self.map.with_dependents(vec![client]);
+            let mut known = lock(&self.scope.callers);
+            let callers = known.entry(client.clone()).or_insert_with(|| {
+                let all = self.map.with_dependents(vec![client]);
+                ownerless.iter().map(|edge| &edge.server).filter(|it| all.contains(*it)).cloned().collect()
+            });
             edges.extend(ownerless.into_iter().filter(|edge| !callers.contains(&edge.server)));
         }
         edges

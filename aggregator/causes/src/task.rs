@@ -76,6 +76,7 @@ impl Causes {
             let ranked =
                 tokio::select! { ranked = self.rank(&key, permit) => ranked, never = refreshing => never };
             if let Some((ranking, node)) = ranked {
+                schedule.confirm(&key, ranking.cause(), now.boot);
                 let ranking = Arc::new(ranking);
                 notifications.set(key.clone(), Ranked { failure, node, ranking: ranking.clone() });
                 // A write would compete with those of the first page.

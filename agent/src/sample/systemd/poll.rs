@@ -100,7 +100,7 @@ impl Poller {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let run = move || {
             let mut selector = Selector::new(config, Config::units);
-            let mut transitions = Transitions::new(changes);
+            let mut transitions = Transitions::new(changes, &socket);
             let mut next: Option<Now> = None;
             while let Some(now) = next.or_else(|| requested.recv().ok()) {
                 let polled = async {

@@ -5,9 +5,13 @@ use crate::sample::{ChangeFeed, Transition};
 use quorate_common::model::time::WallTime;
 use quorate_probe::dbus::Unit;
 use std::collections::{HashMap, HashSet};
+use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 /// A failure within this time is a failed start.
 const START_US: u64 = 10_000_000;
+/// systemd updates a unit's files within this time of its state.
+const FILES_US: u64 = 100_000;
 /// How long after its timer logrotate may reload a service.
 const ROTATION_NS: i64 = 120_000_000_000;
 /// The starts of the names of units that come and go with commands and logins.
@@ -45,11 +49,21 @@ pub(super) struct Transitions {
     units: HashMap<String, History>,
     found: Vec<Transition>,
     polled: Option<WallTime>,
+    /// `/run/systemd/units`, which has a link for each running unit.
+    links: PathBuf,
 }
 
 impl Transitions {
-    pub(super) fn new(feed: ChangeFeed) -> Transitions {
-        Transitions { feed, ..Transitions::default() }
+    pub(super) fn new(feed: ChangeFeed, bus_socket: &Path) -> Transitions {
+        let links = bus_socket.ancestors().nth(2).map(|run| run.join("systemd/units")).unwrap_or_default();
+        Transitions { feed, links, ..Transitions::default() }
+    }
+
+    /// When a unit last started or stopped, unless that may have been one that is still loaded.
+    fn unlinked(&self) -> Option<WallTime> {
+        let modified = self.links.metadata().ok()?.modified().ok()?;
+        let us = u64::try_from(modified.duration_since(UNIX_EPOCH).ok()?.as_micros()).ok()?;
+        self.units.values().all(|it| it.changed_us.saturating_add(FILES_US) < us).then(|| wall(us))
     }
 
     /// The known services that have ended and are not read any more. systemd unloads one that is not enabled.
@@ -84,10 +98,11 @@ impl Transitions {
         rotated_us: Option<u64>,
         now: WallTime,
     ) {
-        // An unloaded unit has no times. The earliest possible one keeps the stop before its effects.
-        let at = self.polled.replace(now).unwrap_or(now);
+        let polled = self.polled.replace(now).unwrap_or(now);
         for unit in unloaded {
             if self.units.remove(unit).is_some_and(|history| history.can_stop) {
+                // An unloaded unit has no times. In doubt, the earliest one keeps the stop before its effects.
+                let at = self.unlinked().filter(|at| (polled..=now).contains(at)).unwrap_or(polled);
                 self.found.push(Transition {
                     kind: "stop",
                     unit: unit.clone(),
@@ -199,5 +214,23 @@ mod tests {
         let looping =
             [reading(AUTO_RESTART, 49, 50, 0), reading("active", 60, 60, 1), reading("failed", 70, 71, 2)];
         check("running", &looping, &["start_failed 50"]);
+    }
+
+    #[test]
+    fn unloaded_unit_stopped_when_its_link_was_removed() {
+        let run = tempfile::tempdir().unwrap();
+        let links = run.path().join("systemd/units");
+        std::fs::create_dir_all(&links).unwrap();
+        let removed = UNIX_EPOCH + std::time::Duration::from_secs(110);
+        std::fs::File::open(links).unwrap().set_modified(removed).unwrap();
+        for (other_s, expected_s) in [(1, 110), (110, 99)] {
+            let mut transitions = Transitions::new(ChangeFeed::default(), &run.path().join("dbus/socket"));
+            transitions.update("a.service", &reading("active", 1, 1, 0));
+            transitions.finish(&[], "running", None, wall(99_000_000));
+            transitions.update("b.service", &reading("active", other_s, other_s, 0));
+            transitions.finish(&["a.service".to_owned()], "running", None, wall(114_000_000));
+            let times: Vec<WallTime> = transitions.feed.take().0.iter().map(|it| it.at).collect();
+            assert_eq!(times, [wall(expected_s * 1_000_000)]);
+        }
     }
 }

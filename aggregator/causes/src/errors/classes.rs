@@ -6,10 +6,31 @@ use regex::bytes::{RegexSet, RegexSetBuilder};
 use std::sync::LazyLock;
 
 // The classes that a ranking matches with other evidence.
+pub(crate) const CONNECTION_LIMIT: &str = "connection limit reached";
 pub(crate) const DISK_FULL: &str = "disk full";
 pub(crate) const OUT_OF_MEMORY: &str = "out of memory";
 pub(crate) const TIMED_OUT: &str = "timeout";
 pub(crate) const UNRESOLVED: &str = "host name not resolved (DNS)";
+/// The classes that describe a server's state, whatever its client sends.
+pub(crate) const SERVER_STATES: &[&str] = &[
+    DISK_FULL,
+    "database closed to connections",
+    "writes refused in read-only mode",
+    "transaction IDs exhausted",
+    "permission denied on data files",
+    "data corrupt",
+    "table full",
+    "memory limit (maxmemory) reached",
+    "writes refused by a read-only replica",
+    "writes refused because saving to disk fails",
+    "writes refused for too few replicas",
+    "data still loading",
+    "primary or cluster down",
+    "certificate expired",
+    "disk quota exceeded",
+    "read-only filesystem",
+    "disk I/O error",
+];
 
 /// Precedes the HTTP status of a response that was received. A plain `status=` is usually that of one sent.
 const STATUS: &str = r"(http( error)?|status code|with( status)?|(unexpected|bad|upstream) status|returned|answered|responded|response code|indicate success):? (status )?";
@@ -48,7 +69,7 @@ const CLASSES: &[(Blame, &str, &str, &str)] = &[
     (Rejected, "postgresql", "login rejected",
         r"authentication failed for user|no pg_hba.conf entry|pg_hba.conf rejects|not permitted to log in
         role \S+ does not exist|no password supplied|\b28p01\b|client password must be"),
-    (Rejected, "postgresql", "connection limit reached",
+    (Rejected, "postgresql", CONNECTION_LIMIT,
         r"too many clients already|remaining connection slots|too many connections for
         no more connections allowed"),
     (Rejected, "postgresql", "privilege missing",
@@ -94,7 +115,7 @@ const CLASSES: &[(Blame, &str, &str, &str)] = &[
     (Rejected, "mysql", "login rejected",
         r"access denied for user|this account is locked|is not allowed to connect to this|is blocked because of
         your password has expired|using insecure transport"),
-    (Rejected, "mysql", "connection limit reached",
+    (Rejected, "mysql", CONNECTION_LIMIT,
         r"\b1040\W+too many connections|er_con_count_error|max_user_connections|has exceeded the 'max_"),
     (Rejected, "mysql", "writes refused in read-only mode",
         r"running with the --(super-)?read.only|table \S+ is read only|innodb is in read only"),
@@ -120,7 +141,7 @@ const CLASSES: &[(Blame, &str, &str, &str)] = &[
         without any password configured|but no password is set|running in protected mode
         authentication required\."),
     (Rejected, "redis", "privilege missing", r"\bnoperm\b|no permissions to (run|access)"),
-    (Rejected, "redis", "connection limit reached", r"max number of clients"),
+    (Rejected, "redis", CONNECTION_LIMIT, r"max number of clients"),
     (Rejected, "redis", "writes refused by a read-only replica", r"against a read only|on readonly replica"),
     (Rejected, "redis", "writes refused because saving to disk fails",
         r"\bmisconf\b|configured to save rdb snapshots|errors writing to the aof"),
@@ -255,7 +276,7 @@ const CLASSES: &[(Blame, &str, &str, &str)] = &[
         r"STATUS401END|\b401:? (client error|\(?unauthorized)|invalid api.key|authenticationerror|access_refused
         code = unauthenticated"),
     (Rejected, "", "access forbidden", r"STATUS403END|\b403:? (client error|\(?forbidden)|code = permissiondenied"),
-    (Rejected, "", "connection limit reached", r"too many connections"),
+    (Rejected, "", CONNECTION_LIMIT, r"too many connections"),
     (Unreachable, "", "request not accepted (HTTP 4xx)", r"STATUS4[0-3]\dEND|\b4\d\d client error"),
     (Unreachable, "", "server error (HTTP 5xx)",
         r"STATUS50[0-4]END|\b5\d\d server error|bad gateway|service unavailable|gateway time-?out"),
@@ -309,4 +330,14 @@ fn set(expressions: impl Iterator<Item = &'static str>) -> Option<RegexSet> {
     let expressions =
         expressions.map(|lines| alternatives(lines).replace("STATUS", STATUS).replace("END", END));
     RegexSetBuilder::new(expressions).unicode(false).dfa_size_limit(8 << 20).build().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn server_states_are_classes() {
+        for words in super::SERVER_STATES {
+            assert!(super::CLASSES.iter().any(|class| class.2 == *words), "{words}");
+        }
+    }
 }

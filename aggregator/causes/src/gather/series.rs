@@ -2,6 +2,7 @@
 
 use crate::candidate::wall_time;
 use crate::events::Change;
+use crate::map::Edge;
 use crate::names::{Likeness, has_any, is_host_metric, is_remote};
 use crate::rank::{Meaning, meaning};
 use crate::records::OWN_EVENTS_S;
@@ -21,6 +22,8 @@ use std::ops::Range;
 /// The baseline of most series, and of those that can take long to reach a limit.
 const BASELINE_S: f64 = 600.0;
 const LONG_BASELINE_S: f64 = 3600.0;
+/// An agent has found its host's edges after this time.
+const EDGES_FOUND_S: f64 = 60.0;
 /// Each batch decodes a node's recent frames again, and holds up to 20 MB.
 const BATCH: usize = 2000;
 const SERIES_MAX: usize = 20_000;
@@ -207,6 +210,41 @@ impl<'a> Reader<'a> {
                     all.push(self.series(owners[index], spec, samples));
                 },
             );
+        }
+        all
+    }
+
+    /// The connections of those edges whose client is on a node. A new edge had none before its first sample.
+    pub(super) fn loads(&self, node: &str, edges: &[&Edge], window: &Window) -> Vec<(Edge, Series)> {
+        let Some(owner) = self.nodes.node(node).map(|it| Owner::Node(&it.member)) else { return Vec::new() };
+        let edge_of = |spec: &SeriesSpec| {
+            let [service, address, instance] =
+                ["service", "address", "instance"].map(|name| spec.labels.get(name).unwrap_or_default());
+            edges.iter().position(|it| {
+                instance.is_empty()
+                    && it.client.node == node
+                    && it.client.service == service
+                    && it.address == address
+            })
+        };
+        let mut listed =
+            self.store.named(owner.id(), catalog::EDGE_CONNECTIONS.name, &|spec| edge_of(spec).is_some());
+        // These show since when the agent has reported its sockets.
+        listed.extend(self.store.named(owner.id(), catalog::HOST_ADDRESS.name, &|_| true));
+        listed.sort_unstable_by_key(|(id, _)| *id);
+        let mut observed = f64::INFINITY;
+        let mut all: Vec<(Edge, Series)> = Vec::new();
+        self.each(owner, &listed, window.focus().start - BASELINE_S..window.until, |spec, samples| {
+            observed = observed.min(samples[0].at.as_secs_f64());
+            all.extend(edge_of(spec).map(|index| (edges[index].clone(), self.series(owner, spec, samples))));
+        });
+        for (_, series) in &mut all {
+            if let Some(first) =
+                series.points.first().map(|it| it.at).filter(|at| at - observed > EDGES_FOUND_S)
+            {
+                let zeros = [20.0, 15.0, 10.0, 5.0].map(|ago: f64| Point { at: first - ago, value: 0.0 });
+                series.points = [zeros.as_slice(), series.points.as_slice()].concat();
+            }
         }
         all
     }

@@ -1,4 +1,4 @@
-//! Builds maps on demand, and keeps the present one and the last one of the past.
+//! Builds maps on demand, and keeps the present one. The last one of the past stays until that is renewed.
 
 use super::Map;
 use super::join::{Fleet, join};
@@ -35,6 +35,7 @@ impl Causes {
         if reading.0.is_none_or(|read_at| !(0..FRESH_NS).contains(&(now.0 - read_at.0))) {
             let (map, memo) = self.read_map(now, Some(std::mem::take(&mut reading.1)));
             *reading = (Some(now), memo);
+            let _past = lock(&self.maps.past).take();
             // A large map takes a while to drop, which must not happen under the lock.
             let _old = std::mem::replace(&mut *lock(&self.maps.present), map);
         }

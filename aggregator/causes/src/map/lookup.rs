@@ -204,7 +204,8 @@ impl Map {
         if listener.is_none() || listener == local {
             return Target { named: Vec::from_iter(local), listener, proven: local };
         }
-        let behind = self.with_dependencies(Vec::from_iter(listener));
+        // Most checks have no namesake, and the walk can cover the whole map.
+        let behind = std::cell::LazyCell::new(|| self.with_dependencies(Vec::from_iter(listener)));
         let mut named: Vec<&Place> = namesakes.filter(|namesake| behind.contains(namesake)).collect();
         // A response through a load balancer proves no single replica.
         let proven = only(named.iter().copied()).or(listener);

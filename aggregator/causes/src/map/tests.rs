@@ -32,6 +32,7 @@ const SERIES: &[(i64, &str, &str)] = &[
     (3, "edge_state service=report address=10.0.0.1:5432", "0000"),
     (3, "edge_state service=report address=172.17.0.1:80", "1111"),
     (3, "edge_state service=report address=service:shop origin=declared", "00--"),
+    (3, "edge_state address=192.0.2.7:22", "1---"),
     (3, "map_unseen reason=container subject=cache", "1111"),
 ];
 
@@ -206,4 +207,9 @@ fn quorum_depends_on_its_members() {
         assert_eq!((&edge.server, edge.state), (&place("db", "pg"), state));
         assert_eq!(names(&map.places_of(&LabelSet::new(pairs("quorum=main")))), "/main");
     }
+}
+
+#[test]
+fn withdrawn_ownerless_edge_is_dropped() {
+    assert_eq!([0, 1].map(|step| map_at(step).dependencies(&place("worker", "")).len()), [1, 0]);
 }

@@ -25,7 +25,7 @@ const UNSPECIFIC: [&str; 9] = [
     "queries_stuck",
 ];
 /// Findings that also arise when requests wait for something else.
-const SATURATION: [&str; 3] = ["connections_exhausted", "open_files", "tasks"];
+pub(super) const SATURATION: [&str; 3] = ["connections_exhausted", "open_files", "tasks"];
 
 pub(super) fn candidates(ranker: &Ranker<'_>) -> Vec<Candidate> {
     let services = ranker.graph.routes.keys().filter(|it| !it.service.is_empty());

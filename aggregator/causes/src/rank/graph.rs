@@ -2,11 +2,11 @@
 
 use super::signs::{NewError, Signs, is_broken, passes_checks};
 use super::weights::{self, Relation};
-use crate::candidate::{Candidate, LOG, Role};
-use crate::errors::Blame;
+use crate::candidate::{ALERT, Candidate, LOG, Role};
+use crate::errors::{Blame, SERVER_STATES};
 use crate::gather::Facts;
-use crate::map::Place;
-use crate::scope::{HOPS_MAX, place};
+use crate::map::{EdgeState, Place, place};
+use crate::scope::HOPS_MAX;
 use crate::text::cut;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -125,7 +125,7 @@ impl Graph {
     }
 
     /// Weakens the candidates that a convincing one at a dependency explains.
-    pub(super) fn explain_away(&self, all: &mut [Candidate]) {
+    pub(super) fn explain_away(&self, facts: &Facts, signs: &Signs<'_>, all: &mut [Candidate]) {
         // If nothing ever listened at an address, its client is at fault.
         let is_root = |it: &&Candidate| {
             it.is_convincing()
@@ -144,6 +144,11 @@ impl Graph {
                     // A client's deploy can overload a server, but does not stop it.
                     (Role::Change, Role::Outage) => weights::AMBIGUOUS,
                     (Role::Change, Role::Fault | Role::Change) if is_proven => weights::AMBIGUOUS,
+                    (Role::Change, Role::Fault | Role::Effect)
+                        if is_independent(facts, signs, root, found) =>
+                    {
+                        weights::AMBIGUOUS
+                    }
                     _ => continue,
                 };
                 if self.explains(root, found) {
@@ -192,4 +197,25 @@ impl Graph {
             found.path = path;
         }
     }
+}
+
+/// Whether a dependency's problem accounts for a failure without its client's change.
+fn is_independent(facts: &Facts, signs: &Signs<'_>, root: &Candidate, change: &Candidate) -> bool {
+    let is_state = signs.fault_at(&root.place).is_some_and(|class| SERVER_STATES.contains(&class.words));
+    if root.relatedness < Relation::Implicated.weight() {
+        let has_own_errors = signs
+            .errors
+            .iter()
+            .any(|it| it.source == change.place && it.blame().is_none_or(|blame| blame == Blame::Own));
+        return root.role == Role::Fault && (root.kind != LOG || is_state) && !has_own_errors;
+    }
+    let is_earlier = root.at.as_secs_f64() + weights::DEPLOY_REACH.delay < change.at.as_secs_f64();
+    // A change can send a client to a wrong address, but does not cut off a known listener.
+    let is_lost = facts.map.vertex(&root.place).is_some_and(|it| !it.addresses.is_empty())
+        && facts
+            .map
+            .dependents(&root.place)
+            .iter()
+            .any(|it| it.state == EdgeState::Failing && is_broken(facts, it));
+    is_state || root.kind == ALERT && (is_earlier || is_lost)
 }

@@ -35,6 +35,8 @@ pub(super) struct NewError<'a> {
     pub party: Option<Place>,
     pub first: f64,
     pub last: f64,
+    /// Whether it was brief, and its source had another problem when the alert began.
+    is_superseded: bool,
 }
 
 /// A state of a place, as the end of a sentence about it.
@@ -72,7 +74,10 @@ impl NewError<'_> {
     fn is_counted(&self, facts: &Facts) -> bool {
         // A proxy's built-in rules select all its streams, and count only some of their lines.
         let is_filtered = facts.subject.is_built_in && facts.is_proxy(&self.source);
-        !is_filtered && self.first <= facts.window.since && facts.subject.reads_stream(&self.pattern.stream)
+        !is_filtered
+            && !self.is_superseded
+            && self.first <= facts.window.since
+            && facts.subject.reads_stream(&self.pattern.stream)
     }
 
     pub(super) fn blamed(&self) -> &Place {
@@ -84,6 +89,7 @@ impl<'a> Signs<'a> {
     pub(super) fn of(facts: &'a Facts, trends: &Trends<'a>) -> Signs<'a> {
         let conditions = conditions(facts);
         let mut errors = new_errors(facts, trends);
+        mark_superseded(facts, &conditions, &mut errors);
         let alerts = alerts(facts);
         let mut restarted = briefly_unreachable(facts, &errors);
         restarted.retain(|server| {
@@ -175,7 +181,14 @@ fn new_errors<'a>(facts: &Facts, trends: &Trends<'a>) -> Vec<NewError<'a>> {
             errors::closeness(facts, pattern, trend) * errors::certainty(facts, trends, pattern, trend);
         if weight >= CLOSE && last >= facts.window.earliest - BLIP_S {
             let source = facts.place_of_stream(&pattern.stream);
-            found.push(NewError { party: facts.party_of(&source, pattern), pattern, source, first, last });
+            found.push(NewError {
+                party: facts.party_of(&source, pattern),
+                pattern,
+                source,
+                first,
+                last,
+                is_superseded: false,
+            });
         }
     }
     found.sort_by_cached_key(|it| {
@@ -183,6 +196,25 @@ fn new_errors<'a>(facts: &Facts, trends: &Trends<'a>) -> Vec<NewError<'a>> {
     });
     found.truncate(ERRORS_MAX);
     found
+}
+
+fn mark_superseded(facts: &Facts, conditions: &[Condition], errors: &mut [NewError<'_>]) {
+    let since = facts.window.since;
+    let is_superseded = |error: &NewError<'_>| {
+        let is_outlasted = errors.iter().any(|it| {
+            it.source == error.source
+                && it.party != error.party
+                && it.first <= since
+                && it.last > error.last + BLIP_S
+        });
+        let has_rival = facts.map.dependencies(&error.source).iter().any(|edge| {
+            edge.server != *error.blamed()
+                && conditions.iter().any(|it| it.place == edge.server && it.at <= since)
+        });
+        error.last - error.first <= SLOW_RESTART_S && (is_outlasted || has_rival)
+    };
+    let marks: Vec<bool> = errors.iter().map(is_superseded).collect();
+    errors.iter_mut().zip(marks).for_each(|(error, mark)| error.is_superseded = mark);
 }
 
 /// Whether an alert is serious, still active, and began with the failure.
@@ -298,7 +330,7 @@ fn conditions(facts: &Facts) -> Vec<Condition> {
 }
 
 /// A check that takes much longer than before, even if it passes. One slow run counts only until the next.
-fn slowdown(facts: &Facts, series: &Series) -> Option<(String, f64)> {
+pub(super) fn slowdown(facts: &Facts, series: &Series) -> Option<(String, f64)> {
     let start = facts.window.focus().start;
     let mut before: Vec<f64> = series.points.iter().filter(|it| it.at < start).map(|it| it.value).collect();
     before.sort_unstable_by(f64::total_cmp);

@@ -15,6 +15,8 @@ pub(super) const TOP_USER: f64 = 0.95;
 pub(super) const EXHAUSTED: f64 = 0.92;
 /// A finding, a limit, a suspension or an edit of a check.
 pub(super) const FAULT: f64 = 0.9;
+/// Above the saturation that a client causes, and below a fault that makes its connections pile up.
+pub(super) const OVERLOAD: f64 = 0.89;
 /// A change that took effect long after it was made.
 pub(super) const LATENT: f64 = 0.88;
 pub(super) const GROWTH: f64 = 0.88;

@@ -6,8 +6,7 @@
 
 use super::*;
 use crate::events::{Change, ChangeKind};
-use crate::map::{Edge, EdgeState, Map, Origin, Vertex};
-use crate::scope::place;
+use crate::map::{Edge, EdgeState, Map, Origin, Vertex, place};
 
 const SERVICES: [(&str, &str, u16, &str); 7] = [
     ("n1", "nginx", 80, ""),
@@ -314,5 +313,56 @@ fn deploy_and_server_name_the_same_rejection() {
             (cause.role, cause.rejection),
             (role, Some((place("db", "postgresql"), "column missing")))
         );
+    }
+}
+
+#[test]
+fn log_rule_does_not_blame_a_restart_beside_a_lasting_error() {
+    let mut facts = stack("shop", "");
+    facts.subject.is_check = false;
+    facts.subject.streams = vec![quorate_logql::Selector::parse(r#"{service="shop"}"#).unwrap()];
+    facts.events.push(event(-4.0, "deploy", "", "pricing", "deployed 3"));
+    facts.patterns.push(pattern("shop", "connect ECONNREFUSED 127.0.0.1:8002", -3..3));
+    check(&facts, "shop fails ← pricing: deployed 3");
+    facts.patterns.push(pattern("shop", "permission denied", 0..20));
+    check(&facts, "shop on n1: permission denied");
+}
+
+#[test]
+fn deploy_yields_to_a_problem_that_it_cannot_cause() {
+    let mut rejected = stack("shop", "");
+    rejected.patterns.push(pattern("shop", "OOM command not allowed when used memory > 'maxmemory'", 0..20));
+    let mut found = stack("shop", "");
+    let labels = [("node", "db"), ("service", "redis"), ("finding", "memory_full")];
+    add_alert(&mut found, 5.0, RuleKind::BuiltIn, "full", &labels);
+    for mut facts in [rejected, found, stack("shop", "redis")] {
+        facts.events.push(event(-3.0, "deploy", "", "shop", "deployed 3"));
+        check_root(&facts, &["shop", "redis"], "redis on db");
+    }
+}
+
+#[test]
+fn client_is_blamed_if_it_alone_fills_a_server() {
+    let load = |client: &str, state: EdgeState| {
+        let edge =
+            Edge { client: place("n1", client), server: place("db", "postgresql"), state, ..Edge::default() };
+        let count = |at: f64| if at < -10.0 { 2.0 } else { 90.0 };
+        (edge, series(catalog::EDGE_CONNECTIONS.name, ("service", client), 5, count))
+    };
+    for path in [&["postgresql"][..], &["shop", "postgresql"]] {
+        let mut facts = stack(path[0], "");
+        facts.loads = vec![load("report", EdgeState::Idle)];
+        check(&facts, "No probable cause");
+        let labels = [("node", "db"), ("service", "postgresql"), ("finding", "connections_exhausted")];
+        add_alert(&mut facts, 0.0, RuleKind::BuiltIn, "full", &labels);
+        check_root(
+            &facts,
+            path,
+            "report on n1 overloads postgresql on db: its connections rose from 2 to 90",
+        );
+        facts.loads.push(load("shop", EdgeState::Ok));
+        check_root(&facts, path, "db: full");
+        facts.loads = vec![load("report", EdgeState::Hanging)];
+        check_root(&facts, path, "db: full");
     }
 }

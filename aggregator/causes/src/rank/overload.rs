@@ -1,0 +1,88 @@
+//! Candidates from clients whose connections fill or slow a server.
+
+use super::failures::SATURATION;
+use super::signs::{is_recent, slowdown};
+use super::weights::{self, RESOURCE_REACH};
+use super::{Ranker, title};
+use crate::candidate::{Candidate, Role, SERIES};
+use crate::errors::CONNECTION_LIMIT;
+use crate::gather::{Facts, LOAD_MIN, Series};
+use crate::map::{Edge, EdgeState, Place};
+use crate::shift::{self, Shift};
+
+/// An agent reports a connection up to this long after it opened.
+const COUNTED_S: f64 = 20.0;
+/// As a multiple of the most connections in the baseline.
+const FACTOR_MIN: f64 = 3.0;
+/// One service's part in the growth of all clients. If all of them grow, they wait for the server.
+const SHARE_MIN: f64 = 0.67;
+
+pub(super) fn candidates(ranker: &Ranker<'_>) -> Vec<Candidate> {
+    ranker.facts.loads.iter().filter_map(|(edge, series)| candidate(ranker, edge, series)).collect()
+}
+
+fn candidate(ranker: &Ranker<'_>, edge: &Edge, series: &Series) -> Option<Candidate> {
+    let facts = ranker.facts;
+    let Edge { client, server, .. } = edge;
+    let rise = rise_of(facts, series)?;
+    let is_surge = rise.peak - rise.before >= f64::from(LOAD_MIN)
+        && rise.peak >= FACTOR_MIN * (rise.before + rise.noise);
+    // Connections that wait or are retried are an effect.
+    if !is_surge || edge.state > EdgeState::Ok || share(facts, edge) < SHARE_MIN {
+        return None;
+    }
+    // A pool also grows because its server is slow, but not beforehand.
+    let is_first = rise.at <= facts.window.earliest - facts.window.lead || rise.before + rise.noise == 0.0;
+    let end = match ranker.signs.fault_at(server) {
+        _ if is_full(ranker, server) => rise.peak_at,
+        None if is_first && is_slow(ranker, server) => rise.at,
+        _ => return None,
+    };
+    let text = format!(
+        "{} overloads {}: its connections rose from {:.0} to {:.0}, starting {}",
+        title(client),
+        title(server),
+        rise.before,
+        rise.peak,
+        facts.window.timing(rise.from)
+    );
+    let found = Candidate::new(SERIES, text, rise.from, series.link(rise.from, facts));
+    let closeness = facts.window.closeness(rise.from - COUNTED_S..end, RESOURCE_REACH);
+    // The failure spreads from the server, and a fault behind the server explains the load.
+    Some(found.placed(server.clone(), Role::Effect).scored(
+        weights::OVERLOAD,
+        closeness,
+        ranker.relation(server),
+    ))
+}
+
+fn rise_of(facts: &Facts, series: &Series) -> Option<Shift> {
+    let focus = facts.window.focus();
+    shift::rise(&series.points, &(focus.start..focus.end + COUNTED_S))
+}
+
+/// The part of a client and its replicas in the growth of a server's connections.
+fn share(facts: &Facts, edge: &Edge) -> f64 {
+    let growth = |(_, series): &(Edge, Series)| rise_of(facts, series).map_or(0.0, |it| it.peak - it.before);
+    let all = facts.loads.iter().filter(|(it, _)| it.server == edge.server);
+    let own = all.clone().filter(|(it, _)| it.client.service == edge.client.service);
+    own.map(growth).sum::<f64>() / all.map(growth).sum::<f64>()
+}
+
+fn is_full(ranker: &Ranker<'_>, server: &Place) -> bool {
+    ranker.signs.fault_at(server).is_some_and(|class| class.words == CONNECTION_LIMIT)
+        || ranker.signs.alerts.iter().any(|(alert, place)| {
+            place == server
+                && SATURATION.contains(&alert.labels.get("finding"))
+                && is_recent(ranker.facts, alert.since.as_secs_f64())
+        })
+}
+
+fn is_slow(ranker: &Ranker<'_>, server: &Place) -> bool {
+    let facts = ranker.facts;
+    facts.scope.own.contains(server) && facts.subject.is_slowness()
+        || ranker.signs.errors.iter().any(|it| it.is_timeout() && it.party.as_ref() == Some(server))
+        || facts.latencies.iter().any(|it| {
+            facts.place_of_check(it.labels.get("service")) == *server && slowdown(facts, it).is_some()
+        })
+}
