@@ -12,6 +12,15 @@ export default defineConfig(
   ts.configs.recommended,
   { rules: { "max-lines": ["error", 300] } },
   {
+    // ESLint reads only below its working directory, so `lint:lab` runs from the repository's root.
+    files: ["tests/lab/**/*.js"],
+    languageOptions: {
+      sourceType: "commonjs",
+      globals: { console: "readonly", process: "readonly", setInterval: "readonly", URLSearchParams: "readonly" },
+    },
+    rules: { "@typescript-eslint/no-require-imports": "off" },
+  },
+  {
     files: ["src/**"],
     extends: [ts.configs.recommendedTypeChecked],
     languageOptions: { parserOptions: { projectService: true } },

@@ -62,6 +62,12 @@ pub struct Candidate {
     pub link: String,
     /// The places from the alert's to the candidate's. Empty if it has no place in the map.
     pub(crate) path: Vec<Place>,
+    /// The alert that it stands for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) alert_id: Option<String>,
+    /// The places of the convincing candidates that it outranks. Only [`Ranking::verdict`] sets them.
+    #[serde(skip)]
+    pub(crate) outranked: Vec<Place>,
     #[serde(skip)]
     pub(crate) place: Place,
     #[serde(skip)]
@@ -118,6 +124,13 @@ impl Ranking {
     /// The first candidate, if it is convincing.
     pub fn cause(&self) -> Option<&Candidate> {
         self.candidates.first().filter(|first| first.is_convincing())
+    }
+
+    /// The cause, with what incidents need to know of the other candidates.
+    pub(crate) fn verdict(&self) -> Option<Candidate> {
+        let others = self.candidates.iter().skip(1).filter(|it| it.is_convincing());
+        let outranked = others.filter_map(|it| it.path.last().cloned()).collect();
+        Some(Candidate { outranked, ..self.cause()?.clone() })
     }
 
     /// The probable cause, or that there is none.

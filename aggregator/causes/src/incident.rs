@@ -2,12 +2,13 @@
 //!
 //! Each alert has one root, and groups are never merged: a shared proxy or host would unite all failures.
 
+mod notified;
 mod root;
 mod timeline;
 
 pub use timeline::{IncidentView, TimelineEntry};
 
-use crate::candidate::{ALERT, Candidate, Role};
+use crate::candidate::{Candidate, Role};
 use crate::map::{Map, Place};
 use quorate_alerting::Alert;
 use root::Roots;
@@ -15,7 +16,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The alerts of one failure begin within this time.
+/// The alerts of one failure begin within this time, or within twice that if they have the same cause.
 const SPAN_NS: i64 = 300_000_000_000;
 /// The same, if only a shared service name relates them.
 pub(crate) const TOGETHER_NS: u64 = 60_000_000_000;
@@ -57,7 +58,7 @@ impl<'a> Member<'a> {
     pub(crate) fn is_explained_by(&self, lead: &Member<'_>) -> bool {
         // An acknowledgement does not cover another finding or a later change.
         let is_known = self.cause.is_some_and(|cause| {
-            alert_id(cause).is_none_or(|id| id == &*lead.alert.id)
+            cause.alert_id.as_deref().is_none_or(|id| id == &*lead.alert.id)
                 && lead.alert.ack.as_ref().is_none_or(|ack| cause.at <= ack.at)
         });
         let root = self.confirmed();
@@ -70,12 +71,21 @@ impl<'a> Member<'a> {
         if !place.service.is_empty() {
             return Some(Root::Service(place));
         }
-        let problem = alert_id(cause).map_or_else(|| format!("{} {}", cause.kind, cause.at.0), str::to_owned);
+        let problem = cause.alert_id.clone().unwrap_or_else(|| format!("{} {}", cause.kind, cause.at.0));
         Some(Root::Shared(place, problem))
     }
 
     fn is_near(&self, other: &Member<'_>) -> bool {
-        self.alert.since.0.abs_diff(other.alert.since.0) <= SPAN_NS.unsigned_abs()
+        let (apart, span) = (self.alert.since.0.abs_diff(other.alert.since.0), SPAN_NS.unsigned_abs());
+        apart <= span || apart < 2 * span && (self.shares_cause(other) || other.shares_cause(self))
+    }
+
+    /// Whether its cause is `other`, or the cause of that.
+    fn shares_cause(&self, other: &Member<'_>) -> bool {
+        self.cause.is_some_and(|own| {
+            own.alert_id.as_deref() == Some(&*other.alert.id)
+                || other.cause.is_some_and(|it| (it.at, it.path.last()) == (own.at, own.path.last()))
+        })
     }
 
     fn path(&self) -> &[Place] {
@@ -97,7 +107,7 @@ pub(crate) fn group<'a>(map: &Map, members: &'a [Member<'a>]) -> Vec<Vec<&'a Mem
     for member in sorted.into_iter().filter(|it| !it.is_pending) {
         let Some(root) = roots.of(member) else { continue };
         let groups = by_root.entry(root).or_default();
-        match groups.last_mut().filter(|group| group[0].is_near(member)) {
+        match groups.iter_mut().rfind(|group| group[0].is_near(member)) {
             Some(group) => group.push(member),
             None => groups.push(vec![member]),
         }
@@ -112,11 +122,6 @@ pub(crate) fn group<'a>(map: &Map, members: &'a [Member<'a>]) -> Vec<Vec<&'a Mem
         }
     }
     by_root.into_values().flatten().collect()
-}
-
-/// The ID of the alert that a candidate stands for.
-pub(crate) fn alert_id(cause: &Candidate) -> Option<&str> {
-    cause.link.rsplit_once("alerts/").filter(|_| cause.kind == ALERT).map(|(_, id)| id)
 }
 
 fn own_root(map: &Map, alert: &Alert) -> Option<Root> {
@@ -201,10 +206,9 @@ mod tests {
         let late = Arc::new(alert("late"));
         let lead =
             Member { alert: &root, cause: None, own: Some(Root::Service(place("db"))), is_pending: false };
-        let explained = [("#/alerts/root", 1), ("#/alerts/late", 1), ("", 1), ("", 9)].map(|(link, at)| {
+        let explained = [(Some("root"), 1), (Some("late"), 1), (None, 1), (None, 9)].map(|(id, at)| {
             let cause = Candidate {
-                kind: ALERT.into(),
-                link: link.into(),
+                alert_id: id.map(str::to_owned),
                 at: WallTime(at),
                 path: vec![place("db")],
                 ..Candidate::default()
@@ -235,6 +239,58 @@ mod tests {
             }));
             assert_eq!(group(&map, &members).len(), expected, "{class}");
         }
+    }
+
+    /// The number of groups of two alerts of `shop`. The first blames `db` at time 0, before `cache`.
+    fn groups_with_late(second: i64, blamed: &str, at: i64) -> usize {
+        let cause = |name: &str, at| Candidate {
+            path: vec![place("shop"), place(name)],
+            at: WallTime(at),
+            strength: 1.0,
+            closeness: 1.0,
+            relatedness: 1.0,
+            ..Candidate::default()
+        };
+        let all = [
+            ("first", 0, vec![cause("db", 0), cause("cache", 5)]),
+            ("late", second, vec![cause(blamed, at)]),
+        ];
+        let all = all.map(|(id, second, candidates)| {
+            let ranking = crate::candidate::Ranking { candidates, ..Default::default() };
+            (Arc::new(Alert { since: WallTime(second * 1_000_000_000), ..alert(id) }), ranking.verdict())
+        });
+        let members = Vec::from_iter(all.iter().map(|(alert, cause)| Member {
+            alert,
+            cause: cause.as_ref(),
+            own: Some(Root::Service(place("shop"))),
+            is_pending: false,
+        }));
+        group(&Map::default(), &members).len()
+    }
+
+    #[test]
+    fn late_alert_joins_unless_its_cause_is_new() {
+        assert_eq!(groups_with_late(60, "cache", 5), 1);
+        assert_eq!(groups_with_late(60, "queue", 5), 2);
+        assert_eq!(groups_with_late(400, "db", 0), 1);
+        assert_eq!(groups_with_late(400, "db", 390_000_000_000), 2);
+    }
+
+    #[test]
+    fn unmapped_location_joins_only_its_own_check() {
+        let map = Map::new(
+            Vec::new(),
+            vec![Edge { client: place("shop"), server: place("db"), ..Edge::default() }],
+        );
+        let alerts =
+            [("a", "m", "shop"), ("b", "n", "shop"), ("c", "m", "blog")].map(|(id, location, service)| {
+                let labels = [("location", location), ("node", location), ("service", service)];
+                Arc::new(Alert { labels: LabelSet::new(labels), ..alert(id) })
+            });
+        let members = Vec::from_iter(alerts.iter().map(|it| Member::new(&map, it, None)));
+        let groups = group(&map, &members);
+        let ids = groups.iter().map(|group| Vec::from_iter(group.iter().map(|it| &*it.alert.id)).join(" "));
+        assert_eq!(Vec::from_iter(ids), ["b a"]);
     }
 
     #[test]

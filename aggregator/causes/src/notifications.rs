@@ -6,7 +6,7 @@
 //! ```
 
 use crate::candidate::{ALERT, Candidate, Ranking};
-use crate::incident::{Member, TOGETHER_NS, alert_id, group};
+use crate::incident::{Member, TOGETHER_NS, group};
 use crate::lock;
 use crate::map::Map;
 use crate::schedule::Key;
@@ -17,7 +17,7 @@ use quorate_notify::config::NotifyConfig;
 use quorate_notify::follow_up::{DropReason, FollowUps};
 use quorate_notify::page::{Kind, Page};
 use quorate_notify::receiver::edit::{LOG_LINE, PROBABLE_CAUSE, PageEditor, RESPONSE_BODY};
-use quorate_notify::related::{Related, Relations};
+use quorate_notify::related::{Grouping, Related, Relations};
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
@@ -42,6 +42,7 @@ const WITHDRAWN: &str = "unknown; the earlier one no longer fits the evidence";
 pub struct Notifications {
     state: Arc<Mutex<State>>,
     follow_ups: FollowUps,
+    grouping: Grouping,
 }
 
 #[derive(Default)]
@@ -91,6 +92,11 @@ impl Notifications {
         self.follow_ups.clone()
     }
 
+    /// How the dispatcher has grouped the alerts.
+    pub fn grouping(&self) -> Grouping {
+        self.grouping.clone()
+    }
+
     /// Relates alerts for the dispatcher, from the latest map and rankings.
     pub fn relations(&self) -> Relations {
         let shared = self.clone();
@@ -116,12 +122,13 @@ impl Notifications {
             }
             related
         })
+        .reporting_to(self.grouping())
     }
 
     pub(crate) fn causes_of(&self, alerts: &[Arc<Alert>]) -> Vec<Option<Candidate>> {
         let state = lock(&self.state);
         // A borrowed cause must not inhibit an alert.
-        alerts.iter().map(|alert| state.ranking(alert)?.cause().cloned()).collect()
+        alerts.iter().map(|alert| state.ranking(alert)?.verdict()).collect()
     }
 
     pub(crate) fn set_alerts(&self, alerts: &[Arc<Alert>], now: WallTime) {
@@ -202,13 +209,13 @@ impl State {
             return is_withdrawn && age_ns >= WEAK_WAIT_NS;
         };
         // A finding can be its own cause.
-        if alert_id(cause) == Some(&*alert.id) && !is_withdrawn {
+        if cause.alert_id.as_deref() == Some(&*alert.id) && !is_withdrawn {
             return false;
         }
         let is_better = sent.is_none_or(|sent| {
             // A finding has the root and kind of the hanging requests that it explains.
             let is_stronger =
-                cause.strength > sent.strength && cause.kind == ALERT && alert_id(cause) != alert_id(sent);
+                cause.strength > sent.strength && cause.kind == ALERT && cause.alert_id != sent.alert_id;
             (cause.path.last() != sent.path.last() || cause.kind != sent.kind || is_stronger)
                 && (cause.path.len() > sent.path.len() || cause.score() >= sent.score())
         });

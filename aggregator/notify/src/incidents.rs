@@ -262,6 +262,7 @@ impl Incidents {
         for (key, cases) in by_incident(&self.cases, &unmuted) {
             drafts.extend(Turn { incidents: self, terms, waiting, context, now }.take(&key, &cases, holds));
         }
+        context.relations.grouping.set_notified(self.notified_keys(terms));
         drafts
     }
 

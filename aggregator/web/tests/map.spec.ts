@@ -53,3 +53,25 @@ test("draws the map, follows its health, and lists a large one", async ({ open }
   await expect(page.getByText("153 services are too many to draw")).toBeVisible();
   await expect(graph).toHaveCount(0);
 });
+
+test("draws only the checks that add something, with labels on their edges, below a header of one row", async ({
+  open,
+}) => {
+  const page = await open("#/silences", "viewer");
+  await page.setViewportSize({ width: 1300, height: 800 });
+  const health = { shop: "up", db: "down", passing: "up", repeating: "down", differing: "down" };
+  const checks = [edge("passing", "shop"), edge("repeating", "db"), edge("differing", "shop")];
+  const data = {
+    vertices: Object.entries(health).map(([name, health]) => ({ ...vertex(name), health })),
+    edges: [{ ...edge("shop", "db"), state: "failing" }, ...checks.map((check) => ({ ...check, origin: "check" }))],
+  };
+  await page.route("**/api/v1/map*", (route) => route.fulfill({ json: { status: "success", data } }));
+  await page.getByRole("link", { name: "Map", exact: true }).click();
+  await expect(page.locator(".map-name")).toHaveText(["shop", "db", "differing"]);
+  const middle = async (shape: string) => {
+    const box = (await page.locator(`.map [data-state=failing] ${shape}`).boundingBox())!;
+    return [Math.round(box.x + box.width / 2), Math.round(box.y + box.height / 2)];
+  };
+  expect(await middle("rect")).toEqual(await middle("path"));
+  expect((await page.locator("header.top").boundingBox())!.height).toBeLessThan(60);
+});

@@ -17,14 +17,26 @@ pub(super) struct Roots<'a> {
     by_path: Index<'a>,
     /// Those whose cause is a client's change, by the server that has rejected its requests since.
     by_rejecter: Index<'a>,
+    /// The alert that knows the failure better, by the ID of the one that takes its root.
+    guides: HashMap<&'a str, &'a Member<'a>>,
 }
 
 impl<'a> Roots<'a> {
     pub(super) fn new(map: &'a Map, members: &[&'a Member<'a>]) -> Roots<'a> {
-        let mut roots = Roots { map, by_own: Index::new(), by_path: Index::new(), by_rejecter: Index::new() };
+        let mut roots = Roots {
+            map,
+            by_own: Index::new(),
+            by_path: Index::new(),
+            by_rejecter: Index::new(),
+            guides: HashMap::new(),
+        };
+        let mut by_check: HashMap<[&str; 4], Vec<&Member<'_>>> = HashMap::new();
         for &member in members {
             let Some(own) = &member.own else { continue };
             roots.by_own.entry(own.clone()).or_default().push(member);
+            if let Some(check) = check_of(member) {
+                by_check.entry(check).or_default().push(member);
+            }
             for place in member.path().iter().skip(1).filter(|it| !it.service.is_empty()) {
                 roots.by_path.entry(Root::Service(place.clone())).or_default().push(member);
             }
@@ -33,10 +45,33 @@ impl<'a> Roots<'a> {
                 roots.by_rejecter.entry(Root::Service(server.clone())).or_default().push(member);
             }
         }
+        for &member in members {
+            // The map may place a check from only some of its locations.
+            let peers = check_of(member).filter(|_| member.own.is_none()).and_then(|it| by_check.get(&it));
+            let peer = peers.into_iter().flatten().copied().find(|it| member.is_near(it));
+            if let Some(guide) = roots.better_informed(peer.unwrap_or(member)).or(peer) {
+                roots.guides.insert(&member.alert.id, guide);
+            }
+        }
         roots
     }
 
-    pub(super) fn of(&self, member: &Member<'_>) -> Option<Root> {
+    /// An alert of the same service that has weighed the place of this one's cause, and found an earlier cause.
+    /// A slow rule dates the failure too late, and so blames a consequence.
+    fn better_informed(&self, member: &Member<'_>) -> Option<&'a Member<'a>> {
+        let cause = member.cause.filter(|_| !member.is_decided() || member.confirmed() != member.own)?;
+        let place = cause.path.last()?;
+        let siblings = near(&self.by_own, member.own.as_ref()?, member).into_iter();
+        siblings
+            .filter(|it| it.cause.is_some_and(|first| first.at < cause.at && first.outranked.contains(place)))
+            .min_by_key(|it| it.cause.map(|first| first.at))
+    }
+
+    fn guide(&self, member: &'a Member<'a>) -> &'a Member<'a> {
+        self.guides.get(&*member.alert.id).copied().unwrap_or(member)
+    }
+
+    pub(super) fn of(&self, member: &'a Member<'a>) -> Option<Root> {
         let labels = &member.alert.labels;
         let partition = Root::Partition(labels.get("cluster").to_owned());
         if OF_PARTITION.contains(&labels.get("alertname"))
@@ -44,6 +79,7 @@ impl<'a> Roots<'a> {
         {
             return Some(partition);
         }
+        let member = self.guide(member);
         let own = member.own.clone()?;
         if let Some(client) = self.rejected_client(member) {
             return Some(client);
@@ -88,8 +124,8 @@ impl<'a> Roots<'a> {
 
     /// What made `root` fail: by its own rankings, then by those that lead through it, then by the map.
     fn next(&self, root: &Root, member: &Member<'_>) -> Option<Root> {
-        for index in [&self.by_own, &self.by_path] {
-            let others = near(index, root, member);
+        let own = Vec::from_iter(near(&self.by_own, root, member).into_iter().map(|it| self.guide(it)));
+        for others in [own, near(&self.by_path, root, member)] {
             if others.iter().any(|it| it.is_decided() && it.confirmed().as_ref() == Some(root)) {
                 return None;
             }
@@ -128,6 +164,13 @@ impl<'a> Roots<'a> {
             }))
         })
     }
+}
+
+/// What the alerts of one check have in common at all its locations.
+fn check_of<'a>(member: &Member<'a>) -> Option<[&'a str; 4]> {
+    let labels = &member.alert.labels;
+    let is_check = ["service", "location"].iter().all(|name| !labels.get(name).is_empty());
+    is_check.then(|| ["alertname", "cluster", "service", "instance"].map(|name| labels.get(name)))
 }
 
 fn near<'a>(index: &Index<'a>, root: &Root, member: &Member<'_>) -> Vec<&'a Member<'a>> {

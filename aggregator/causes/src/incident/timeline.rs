@@ -1,5 +1,6 @@
 //! Incidents as the APIs show them, with their timelines.
 
+use super::notified::regroup;
 use super::{Member, SPAN_NS, group};
 use crate::candidate::{Candidate, Ranking};
 use crate::handle::{CauseError, Causes};
@@ -11,6 +12,7 @@ use quorate_alerting::Alert;
 use quorate_alerting::database::Filter;
 use quorate_common::model::time::WallTime;
 use quorate_identity::registry::EventFilter;
+use quorate_notify::related::Notified;
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
@@ -57,7 +59,8 @@ impl Causes {
         alerts.extend(self.alerts.shown().borrow().alerts.iter().cloned());
         alerts.retain(|it| it.fired.is_some() && it.resolved.is_none());
         let causes = lock(&self.notifications).causes_of(&alerts);
-        self.with_map(None, move |map| views(map, &alerts, &causes)).await.ok_or(CauseError::Busy)
+        let notified = lock(&self.notifications).grouping().notified();
+        self.with_map(None, move |map| views(map, &alerts, &causes, &notified)).await.ok_or(CauseError::Busy)
     }
 
     /// The incident of an alert, with its resolved alerts and its timeline.
@@ -73,9 +76,13 @@ impl Causes {
         let stored = within(self.alerts.list(&filter, ROWS_MAX as usize)).await.ok();
         let mut is_whole = stored.as_ref().is_some_and(|list| list.alerts.len() < ROWS_MAX as usize);
         alerts.extend(stored.into_iter().flat_map(|list| list.alerts));
+        let notified = lock(&self.notifications).grouping().notified();
+        let key = notified.get(&alert.id);
         let mut seen = HashSet::new();
         alerts.retain(|it| {
-            (it.id == alert.id || (from..to).contains(&it.since) && overlap(it, &alert))
+            (it.id == alert.id
+                || key.is_some() && notified.get(&it.id) == key
+                || (from..to).contains(&it.since) && overlap(it, &alert))
                 && seen.insert(it.id.clone())
         });
         let mut causes = lock(&self.notifications).causes_of(&alerts);
@@ -87,10 +94,11 @@ impl Causes {
                 is_whole = false;
                 break;
             };
-            *cause = json.and_then(|json| serde_json::from_str::<Ranking>(&json).ok()?.cause().cloned());
+            *cause = json.and_then(|json| serde_json::from_str::<Ranking>(&json).ok()?.verdict());
         }
-        let all =
-            self.with_map(alert.resolved.and(alert.fired), move |map| views(map, &alerts, &causes)).await;
+        let all = self
+            .with_map(alert.resolved.and(alert.fired), move |map| views(map, &alerts, &causes, &notified))
+            .await;
         let own = all.into_iter().flatten().find(|view| view.alerts.iter().any(|it| it.id == alert.id));
         let mut view = own.ok_or(CauseError::Busy)?;
         is_whole &= self.add_timeline(&mut view, from).await.unwrap_or(false);
@@ -145,13 +153,19 @@ fn overlap(one: &Alert, other: &Alert) -> bool {
         .all(|(a, b)| a.fired.is_some() && a.resolved.is_none_or(|(end, _)| end >= b.since))
 }
 
-/// An alert without a root is an incident of its own.
-fn views(map: &Map, alerts: &[Arc<Alert>], causes: &[Option<Candidate>]) -> Vec<IncidentView> {
+/// An alert without a root is a failure of its own.
+fn views(
+    map: &Map,
+    alerts: &[Arc<Alert>],
+    causes: &[Option<Candidate>],
+    notified: &Notified,
+) -> Vec<IncidentView> {
     let members =
         Vec::from_iter(alerts.iter().zip(causes).map(|(it, cause)| Member::new(map, it, cause.as_ref())));
     let mut groups = group(map, &members);
     let grouped: HashSet<Arc<str>> = groups.iter().flatten().map(|it| it.alert.id.clone()).collect();
     groups.extend(members.iter().filter(|it| !grouped.contains(&it.alert.id)).map(|it| vec![it]));
+    let mut groups = regroup(groups, notified);
     groups.sort_by_cached_key(|group| {
         Reverse((group.iter().map(|it| it.alert.severity).max(), group[0].alert.since))
     });

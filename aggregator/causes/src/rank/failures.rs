@@ -150,6 +150,7 @@ fn alert(ranker: &Ranker<'_>, alert: &Alert, place: &Place) -> Option<Candidate>
         }
     };
     let found = Candidate::new(ALERT, text, at, link::item("alerts", &alert.id)).placed(place.clone(), role);
+    let found = Candidate { alert_id: Some(alert.id.to_string()), ..found };
     // A finding about the service itself, such as a crash loop, can take minutes.
     let began = if relation == Relation::Own { at.min(facts.window.since) } else { at };
     Some(found.scored(strength, held(facts, began), relation))

@@ -12,7 +12,7 @@
 use super::severity_rise::RISEN;
 use super::{AlertContext, Incident, Incidents, RoutedAlert};
 use crate::mute::MuteReason;
-use crate::related::Related;
+use crate::related::{Notified, Related};
 use crate::routing::RoutingConfig;
 use crate::self_alerts;
 use crate::timers::{Latecomer, later};
@@ -56,7 +56,7 @@ impl Incidents {
                 && self.may_join(case, terms)
                 && !self.muted.contains_key(*key)
         });
-        let failures = self.failures(late.clone().map(|(_, case)| case), context);
+        let failures = self.failures(late.clone().map(|(_, case)| case), context).unwrap_or_default();
         let covered = late.filter_map(|(key, case)| {
             let lead = &failures.get(&case.alert.id).filter(|it| it.is_confirmed)?.lead;
             let route = terms.route(self.route_of(case)?)?;
@@ -122,6 +122,8 @@ impl Incidents {
         }
         let new = failing.clone().filter(|(_, case)| !case.is_called && due.contains(&case.incident));
         let failures = self.failures(new.clone().map(|(_, case)| case), context);
+        let is_storm = failures.is_none();
+        let failures = failures.unwrap_or_default();
         let lead_of = |case: &RoutedAlert| failures.get(&case.alert.id).map(|it| it.lead.clone());
         let mut homes: Homes = failing
             .filter(|(_, case)| case.is_called)
@@ -141,12 +143,17 @@ impl Incidents {
         let closed = self.closed();
         let mut moved = BTreeSet::new();
         for (source, mut batch) in batches {
-            if batch.len() > SPLITS_MAX {
+            let is_mass = batch.len() > SPLITS_MAX;
+            if is_mass {
                 batch = BTreeMap::from([(None, batch.into_values().flatten().collect())]);
             }
             for (lead, cases) in batch {
-                let target =
-                    self.target(&cases, lead.as_ref(), &mut homes, &closed).unwrap_or_else(|| source.clone());
+                let (target, is_full) = self
+                    .target(&cases, lead.as_ref(), &mut homes, &closed)
+                    .unwrap_or_else(|| (source.clone(), false));
+                if is_storm || is_mass || is_full {
+                    context.relations.grouping.count_fallbacks(cases.len());
+                }
                 for key in cases {
                     let Some(case) = self.cases.change(&key) else { continue };
                     (case.incident, case.due) = (target.clone(), case.due.min(now));
@@ -157,6 +164,17 @@ impl Incidents {
         for (incident, lead) in &moved {
             self.note_followers(incident, lead, &failures);
         }
+    }
+
+    /// An alert on several routes has the key of the first by name.
+    pub(super) fn notified_keys(&self, terms: &RoutingConfig) -> Notified {
+        let called = self.cases.all().values().rev().filter(|case| case.is_called && !case.is_over());
+        let keys = called.filter_map(|case| {
+            let name = self.route_of(case)?;
+            (terms.automatic.contains(name) && !terms.route(name)?.receivers.is_empty())
+                .then(|| (case.alert.id.clone(), (name.clone(), case.incident.clone())))
+        });
+        keys.collect()
     }
 
     /// Puts the alerts at the root of an incident first.
@@ -178,16 +196,20 @@ impl Incidents {
             && self_alerts::about(&case.alert).is_none()
     }
 
-    /// Relates the alerts that began around the same time as these cases.
-    fn failures<'a>(&self, cases: impl Iterator<Item = &'a RoutedAlert>, context: &AlertContext) -> Failures {
+    /// Relates the alerts that began around the same time as these cases, unless they are too many.
+    fn failures<'a>(
+        &self,
+        cases: impl Iterator<Item = &'a RoutedAlert>,
+        context: &AlertContext,
+    ) -> Option<Failures> {
         let starts: BTreeSet<i64> = cases.map(|case| case.alert.since.0).collect();
         let near = self.cases.all().values().filter(|case| !case.is_over() && is_near(&starts, case));
         let mut alerts: Vec<Arc<Alert>> = near.map(|case| case.alert.clone()).collect();
         alerts.dedup_by(|one, other| one.id == other.id);
-        if (1..=RELATED_MAX).contains(&alerts.len()) {
-            context.relations.of(&alerts)
-        } else {
-            Failures::new()
+        match alerts.len() {
+            0 => Some(Failures::new()),
+            1..=RELATED_MAX => Some(context.relations.of(&alerts)),
+            _ => None,
         }
     }
 
@@ -206,24 +228,27 @@ impl Incidents {
         closed
     }
 
-    /// The incident for due cases with one lead.
+    /// The incident for due cases with one lead, and whether a limit denied them their own.
     fn target(
         &mut self,
         cases: &[Key],
         lead: Option<&Key>,
         homes: &mut Homes,
         closed: &BTreeSet<Key>,
-    ) -> Option<Key> {
+    ) -> Option<(Key, bool)> {
         let is_lead = |key: &&Key| self.cases.get(*key).map(|case| &case.alert.id) == lead;
         let key = cases.iter().find(is_lead).or(cases.first())?;
         let case = self.cases.get(key)?;
         let Incident { route, group, .. } = self.incidents.get(&case.incident)?.clone();
         let failure = lead.map(|lead| (route.clone(), lead.clone()));
         if let Some(home) = failure.as_ref().and_then(|failure| homes.get(failure)) {
-            return Some(home.clone());
+            return Some((home.clone(), false));
         }
-        let split = lead.and_then(|_| self.split_group(&route, &group, case.alert.labels.get("service")));
-        let target = if let Some(known) = self.of_same_problem(cases, closed) {
+        let service = case.alert.labels.get("service");
+        let split = lead.and_then(|_| self.split_group(&route, &group, service));
+        let known = self.of_same_problem(cases, closed);
+        let is_full = lead.is_some() && !service.is_empty() && split.is_none() && known.is_none();
+        let target = if let Some(known) = known {
             known
         } else if split.is_none() && !closed.contains(&case.incident) {
             case.incident.clone()
@@ -231,7 +256,7 @@ impl Incidents {
             self.incident(&route, split.unwrap_or(group), &format!("{key}/joined"), closed)
         };
         homes.extend(failure.map(|failure| (failure, target.clone())));
-        Some(target)
+        Some((target, is_full))
     }
 
     /// The incident that already has this alert of this service, which the map may have placed differently then.

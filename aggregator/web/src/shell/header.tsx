@@ -52,7 +52,7 @@ export function Header({ onSkip }: { onSkip: () => void }): JSX.Element {
         <span role="status" aria-label="Connection">
           <Status value={text} tone={tone} />
         </span>
-        <span class="muted wide-only" title={`Role: ${user.value?.role}`}>
+        <span class="muted wide-only" title={`${user.value?.name}, role: ${user.value?.role}`}>
           {user.value?.name}
         </span>
         <button class="quiet wide-only" aria-label="Keyboard shortcuts" onClick={() => setHelpOpen(true)}>

@@ -39,6 +39,8 @@ fn groups_by_root_unless_grouping_is_configured() {
                 rig.pages(1).remove(0).incident
             });
         assert_eq!((shop == db, shop == blog), expected, "{keys}");
+        let notified = rig.context.relations.grouping.notified();
+        assert_eq!(notified.get("db").map(|it| &it.1), keys.is_empty().then_some(&db), "{keys}");
     }
 }
 
@@ -93,7 +95,7 @@ fn inhibited_alerts_have_time_to_resolve_after_their_root() {
 
 #[test]
 fn mass_failure_opens_few_incidents() {
-    for (pause, expected) in [(0, (1, 1)), (1, (30, 4))] {
+    for (pause, expected) in [(0, (1, 1, 30)), (1, (30, 4, 27))] {
         let (mut rig, mut pages) = (related(""), Vec::new());
         for id in (0..30).map(|number| format!("s{number}")) {
             fire(&mut rig, &id, "Down", &id, Critical);
@@ -101,7 +103,7 @@ fn mass_failure_opens_few_incidents() {
         }
         pages.extend(rig.pages(1));
         let incidents: BTreeSet<_> = pages.iter().map(|page| &page.incident).collect();
-        assert_eq!((pages.len(), incidents.len()), expected);
+        assert_eq!((pages.len(), incidents.len(), rig.context.relations.grouping.fallbacks()), expected);
     }
 }
 
@@ -165,4 +167,12 @@ fn locations_of_a_service_stay_together_when_the_map_changes() {
         });
         assert_eq!(first, second, "{mapped}");
     }
+}
+
+#[test]
+fn alerts_of_a_storm_are_counted_once() {
+    let mut rig = related("");
+    (0..501).for_each(|number| fire(&mut rig, &format!("s{number}"), "Down", "s0", Critical));
+    rig.pages(3);
+    assert_eq!(rig.context.relations.grouping.fallbacks(), 501);
 }

@@ -11,7 +11,7 @@ import { Table, type Column } from "../../components/table";
 import { ValuePicker } from "../../components/value-picker";
 import { href, param, setParams } from "../../route";
 import { printable } from "../logs/log-text";
-import { focusOn, Graph, titleOf, type DependencyMap, type Edge, type Vertex } from "./graph";
+import { focusOn, Graph, titleOf, withoutChecks, type DependencyMap, type Edge, type Vertex } from "./graph";
 
 const DRAWN_MAX = 150;
 const FILTERS = { node: "Node", service: "Service" } as const;
@@ -75,6 +75,7 @@ export function MapPage(): JSX.Element {
 }
 
 function Content({ vertices, edges }: DependencyMap): JSX.Element {
+  const drawn = withoutChecks({ vertices, edges });
   const byId = new Map(vertices.map((vertex) => [vertex.id, vertex]));
   const columns: Column<Edge>[] = [
     { title: "Client", cell: ({ client }) => linkTo(byId.get(client)), sortBy: ({ client }) => client },
@@ -87,10 +88,10 @@ function Content({ vertices, edges }: DependencyMap): JSX.Element {
   const keyOf = ({ client, server, address }: Edge): string => JSON.stringify([client, server, address]);
   return (
     <>
-      {vertices.length > DRAWN_MAX ? (
-        <Notice tone="info">{vertices.length} services are too many to draw. Select a node or service.</Notice>
+      {drawn.vertices.length > DRAWN_MAX ? (
+        <Notice tone="info">{drawn.vertices.length} services are too many to draw. Select a node or service.</Notice>
       ) : (
-        edges.length > 0 && <Graph vertices={vertices} edges={edges} />
+        drawn.edges.length > 0 && <Graph {...drawn} />
       )}
       <Panel title="Dependencies">
         <Table label="Dependencies" rows={edges} columns={columns} keyOf={keyOf} />
