@@ -4,11 +4,13 @@ use super::mutant::Mutant;
 use quorate_common::cell::{Decoder, Index};
 use quorate_common::ledger::{Ledger, Totals};
 use quorate_common::model::node::NodeId;
-use quorate_common::model::series::SeriesSpec;
+use quorate_common::model::series::{SeriesSpec, Window};
 use quorate_common::model::session::{Epoch, SeqRange};
 use quorate_common::model::time::WallTime;
 use quorate_tsdb::db::Db;
-use quorate_tsdb::{Append, Boot, CommitId, Commits, FrameRecord, Lane, Lost, NewColumns, Origin, SeriesId};
+use quorate_tsdb::{
+    Append, Boot, CommitId, Commits, FrameRecord, Lane, Lost, NewColumns, Origin, ReceivedFrame, SeriesId,
+};
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -96,6 +98,14 @@ impl Append for Tap {
 
     fn boots(&self, node: NodeId) -> Vec<Boot> {
         self.store.boots(node)
+    }
+
+    fn note_frame(&self, node: NodeId, window: Window, frame: ReceivedFrame) {
+        self.store.note_frame(node, window, frame);
+    }
+
+    fn last_frames(&self, node: NodeId) -> Vec<ReceivedFrame> {
+        self.store.last_frames(node)
     }
 
     fn end(&self, node: NodeId, epoch: Epoch) {

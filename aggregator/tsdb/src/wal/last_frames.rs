@@ -35,6 +35,8 @@ impl ReceivedFrame {
     /// `None` if the number does not fit.
     pub(crate) fn encode(self, at: WallTime) -> Option<Boot> {
         let id = (u128::from(self.epoch_nonce) << 64) | (u128::from(TAG) << 48) | u128::from(self.seq);
+        // An older standby evicts the oldest boots. The sign bit puts these before every real one, in order.
+        let at = WallTime(at.0 | i64::MIN);
         let boot = Boot { id: id.to_be_bytes(), offset_ns: self.boot_us.cast_signed(), at };
         (self.seq <= SEQ_MASK).then_some(boot)
     }
@@ -44,11 +46,11 @@ impl ReceivedFrame {
         let id = u128::from_be_bytes(boot.id);
         let frame =
             ReceivedFrame::new((id >> 64) as u64, id as u64 & SEQ_MASK, boot.offset_ns.cast_unsigned());
-        ((id >> 48) as u16 == TAG).then_some(frame)
+        (boot.at.0 < 0 && (id >> 48) as u16 == TAG).then_some(frame)
     }
 }
 
-/// The frames of each node with their arrival times, oldest first.
+/// The frames of each node with their encoded arrival times, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LastFrames(BTreeMap<NodeId, Vec<(WallTime, ReceivedFrame)>>);
 
@@ -100,11 +102,24 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_record_is_older_than_any_boot_and_hides_none() {
+        let record = ReceivedFrame::new(1, 2, 3).encode(WallTime(i64::MAX)).unwrap();
+        let real = Boot { at: WallTime(0), ..record };
+        assert!(record.at < real.at);
+        let mut frames = LastFrames::default();
+        assert_eq!([record, real].map(|boot| frames.absorb(NodeId(1), boot)), [None, Some(real)]);
+        assert_eq!(frames.records().collect::<Vec<_>>(), [(NodeId(1), record)]);
+    }
+
+    #[test]
     fn keeps_the_last_frames_while_the_clock_goes_back() {
         let (mut frames, node) = (LastFrames::default(), NodeId(1));
         let frame = |seq: u64| ReceivedFrame::new(u64::MAX - seq / 10, seq, seq * 7);
         for seq in (0..30).chain([29, 20]) {
-            assert_eq!(frames.absorb(node, frame(seq).encode(WallTime(-seq.cast_signed())).unwrap()), None);
+            assert_eq!(
+                frames.absorb(node, frame(seq).encode(WallTime(100 - seq.cast_signed())).unwrap()),
+                None
+            );
         }
         assert_eq!(frames.of(node), [6, 7, 8, 9, 26, 27, 28, 29].map(frame));
     }
