@@ -21,6 +21,8 @@ const CERTAIN_LINES: u64 = 5;
 /// A request that hangs is logged only when it times out.
 const TIMEOUT_S: f64 = 65.0;
 const TIMED_OUT_CLOSENESS: f64 = 0.9;
+/// Unlike a check, a rule may need this long to notice lasting errors.
+const RULE_DELAY_S: f64 = 60.0;
 
 pub(super) fn candidates(ranker: &Ranker<'_>, trends: &Trends<'_>) -> Vec<Candidate> {
     trends.iter().filter_map(|(pattern, trend)| candidate(ranker, trends, pattern, trend)).collect()
@@ -147,6 +149,14 @@ pub(super) fn closeness(facts: &Facts, pattern: &Pattern, trend: &Trend) -> f64 
             if pattern.diagnosis.class.is_some() && late.contains(&when.start) =>
         {
             TIMED_OUT_CLOSENESS
+        }
+        Trend::New { when, count: CERTAIN_LINES.., .. }
+            if !facts.subject.is_check
+                && pattern.diagnosis.class.is_some()
+                && when.start > facts.window.recovered
+                && when.end >= facts.window.onset =>
+        {
+            facts.window.closeness(when.start..when.start + RULE_DELAY_S, ERROR_REACH)
         }
         Trend::New { when, .. } => facts.window.closeness(when.start..when.start, ERROR_REACH),
         Trend::Surging(shift) => facts.window.closeness(shift.from..shift.at, ERROR_REACH),

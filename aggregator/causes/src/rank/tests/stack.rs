@@ -366,3 +366,14 @@ fn client_is_blamed_if_it_alone_fills_a_server() {
         check_root(&facts, path, "db: full");
     }
 }
+
+#[test]
+fn lasting_error_explains_a_rule_that_notices_it_late() {
+    for (end, expected) in [(20, "shop fails ← postgresql on db: login rejected"), (-30, "No probable cause")]
+    {
+        let mut facts = stack("shop", "");
+        facts.subject.is_check = false;
+        facts.patterns.push(pattern("shop", "password authentication failed for user \"shop\"", -67..end));
+        check(&facts, expected);
+    }
+}
