@@ -432,6 +432,7 @@ catalog! {
     PAGES_WAITING = Gauge "quorate_pages_waiting" COUNT "pages" Other "Pages queued for a receiver.";
     RECEIVER_FAILING = Gauge "quorate_receiver_failing" COUNT "" Other "Whether delivery to a receiver is failing.";
     FOLLOW_UPS_DROPPED = Counter "quorate_follow_ups_dropped_total" COUNT "messages" Other "Follow-ups with a likely cause that were not sent, by `reason`. Stored, but not at `/metrics`.";
+    GROUPING_FALLBACKS = Counter "quorate_grouping_fallbacks_total" COUNT "alerts" Other "Alerts that a limit kept from being grouped by their root, once per route. Stored, but not at `/metrics`.";
     INCIDENTS = Gauge "quorate_incidents" COUNT "incidents" Other "Open incidents: groups of firing alerts that are notified together.";
 
     HISTORY_COMMITS = Counter "quorate_history_commits_total" COUNT "batches" Other "Batches of history, by whether they became durable.";

@@ -45,12 +45,15 @@ pub(crate) fn start(
     let causes = services.causes.causes().clone();
     shutdown.spawn("change events", causes.events().clone().run(stopped, is_leader, shutdown.clone()));
     shutdown.spawn("causes", causes.run(pages.clone(), shutdown.clone()));
-    let follow_ups = pages.follow_ups();
+    let (follow_ups, grouping) = (pages.follow_ups(), pages.grouping());
     periodic_series::spawn("follow-ups", services, shutdown, move || {
         let values = follow_ups.dropped().into_iter().filter_map(|(reason, count)| {
             let labels = Labels::new([("reason", reason)]).ok()?;
             Some(Value { metric: catalog::FOLLOW_UPS_DROPPED.name.into(), labels, value: count as f64 })
         });
-        values.collect()
+        let metric = catalog::GROUPING_FALLBACKS.name.into();
+        values
+            .chain([Value { metric, labels: Labels::default(), value: grouping.fallbacks() as f64 }])
+            .collect()
     });
 }
