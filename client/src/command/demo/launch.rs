@@ -242,6 +242,9 @@ async fn start_agent(plan: &Plan, conn: &Connection, name: &str, index: usize) -
         std::fs::create_dir_all(&drop_ins)
             .with_context(|| format!("failed to create `{}`", drop_ins.display()))?;
         write_private(&drop_ins.join("shop.toml"), &plan.service.drop_in())?;
+    } else {
+        // The map warns about a node without a service.
+        text += &format!("\n[instance.reports]\ndepends_on = [\"{}\"]\n", super::service::NAME);
     }
     write_private(&config, &text)?;
     let mut run = words(&["run", "--dir"], &dir, &["--stop-on-stdin-eof", "--config"]);
