@@ -140,7 +140,7 @@ impl Facts {
         ends.filter(|at| *at < self.window.earliest).fold(self.window.recovered, f64::max)
     }
 
-    fn read_loads(&mut self, store: &dyn Select, nodes: &Snapshot) {
+    pub(crate) fn read_loads(&mut self, store: &dyn Select, nodes: &Snapshot) {
         let reader = series::Reader { store, nodes, subject: &self.subject };
         let mut edges: Vec<&Edge> = self.scope.places.iter().flat_map(|it| self.map.dependents(it)).collect();
         edges.retain(|it| it.origin == Origin::Socket);

@@ -33,6 +33,7 @@ const SERIES: &[(i64, &str, &str)] = &[
     (3, "edge_state service=report address=172.17.0.1:80", "1111"),
     (3, "edge_state service=report address=service:shop origin=declared", "00--"),
     (3, "edge_state address=192.0.2.7:22", "1---"),
+    (2, "edge_connections service=shop address=10.0.0.1:5432", "-9--"),
     (3, "map_unseen reason=container subject=cache", "1111"),
 ];
 
@@ -212,4 +213,15 @@ fn quorum_depends_on_its_members() {
 #[test]
 fn withdrawn_ownerless_edge_is_dropped() {
     assert_eq!([0, 1].map(|step| map_at(step).dependencies(&place("worker", "")).len()), [1, 0]);
+}
+
+#[test]
+fn load_of_a_new_edge_rises_from_zero() {
+    let mut facts = crate::gather::Facts { map: map_at(1).into(), ..Default::default() };
+    facts.window.until = 110.0;
+    facts.scope.places.push(place("db", "pg"));
+    facts.read_loads(&Store, &snapshot(1, "db up, web up, worker up", None));
+    assert_eq!(names(facts.loads.iter().map(|(edge, _)| &edge.client)), "web/shop");
+    let rise = crate::shift::rise(&facts.loads[0].1.points, &(90.0..110.0)).unwrap();
+    assert_eq!((rise.before, rise.peak, rise.at), (0.0, 9.0, 100.0));
 }

@@ -1,8 +1,9 @@
 //! Follows a failure along the map: which dependencies it involves, and which candidates are effects of others.
 
+use super::overload;
 use super::signs::{NewError, Signs, is_broken, passes_checks};
 use super::weights::{self, Relation};
-use crate::candidate::{ALERT, Candidate, LOG, Role};
+use crate::candidate::{ALERT, Candidate, LOG, Role, SERIES};
 use crate::errors::{Blame, SERVER_STATES};
 use crate::gather::Facts;
 use crate::map::{EdgeState, Place, place};
@@ -201,6 +202,9 @@ impl Graph {
 
 /// Whether a dependency's problem accounts for a failure without its client's change.
 fn is_independent(facts: &Facts, signs: &Signs<'_>, root: &Candidate, change: &Candidate) -> bool {
+    if root.kind == SERIES && overload::is_foreign(facts, &root.place, &change.place) {
+        return true;
+    }
     let is_state = signs.fault_at(&root.place).is_some_and(|class| SERVER_STATES.contains(&class.words));
     if root.relatedness < Relation::Implicated.weight() {
         let has_own_errors = signs

@@ -24,13 +24,7 @@ pub(super) fn candidates(ranker: &Ranker<'_>) -> Vec<Candidate> {
 fn candidate(ranker: &Ranker<'_>, edge: &Edge, series: &Series) -> Option<Candidate> {
     let facts = ranker.facts;
     let Edge { client, server, .. } = edge;
-    let rise = rise_of(facts, series)?;
-    let is_surge = rise.peak - rise.before >= f64::from(LOAD_MIN)
-        && rise.peak >= FACTOR_MIN * (rise.before + rise.noise);
-    // Connections that wait or are retried are an effect.
-    if !is_surge || edge.state > EdgeState::Ok || share(facts, edge) < SHARE_MIN {
-        return None;
-    }
+    let rise = surge(facts, edge, series)?;
     // A pool also grows because its server is slow, but not beforehand.
     let is_first = rise.at <= facts.window.earliest - facts.window.lead || rise.before + rise.noise == 0.0;
     let end = match ranker.signs.fault_at(server) {
@@ -54,6 +48,24 @@ fn candidate(ranker: &Ranker<'_>, edge: &Edge, series: &Series) -> Option<Candid
         closeness,
         ranker.relation(server),
     ))
+}
+
+/// Whether a server's load comes from a service that `client` neither is nor calls.
+pub(super) fn is_foreign(facts: &Facts, server: &Place, client: &Place) -> bool {
+    facts.loads.iter().any(|(edge, series)| {
+        edge.server == *server
+            && !edge.client.service.is_empty()
+            && surge(facts, edge, series).is_some()
+            && facts.map.with_dependents(vec![&edge.client]).iter().all(|it| it.service != client.service)
+    })
+}
+
+fn surge(facts: &Facts, edge: &Edge, series: &Series) -> Option<Shift> {
+    let rise = rise_of(facts, series)?;
+    let is_large = rise.peak - rise.before >= f64::from(LOAD_MIN)
+        && rise.peak >= FACTOR_MIN * (rise.before + rise.noise);
+    // Connections that wait or are retried are an effect.
+    (is_large && edge.state <= EdgeState::Ok && share(facts, edge) >= SHARE_MIN).then_some(rise)
 }
 
 fn rise_of(facts: &Facts, series: &Series) -> Option<Shift> {

@@ -14,6 +14,8 @@ use crate::text::cut;
 
 /// A stop and a start within this time are one restart.
 const RESTART_S: f64 = 15.0;
+/// The stop of an unloaded unit can be dated this much too late.
+const POLL_S: f64 = 15.0;
 /// A change and a reload within this time are one action.
 const ACTION_S: f64 = 60.0;
 /// Parts of the paths of a host's files that decide where connections go.
@@ -74,8 +76,7 @@ fn unit(ranker: &Ranker<'_>, change: &Change, starts: &[f64]) -> Candidate {
     let relation = ranker.relation(&place);
     let near = closeness(facts, at, weights::KILL_REACH, starts);
     let (strength, near, role) = match change.kind {
-        // A stop is dated by its end, so clients fail before it.
-        _ if stays_stopped(facts, change) && at <= facts.window.since + RESTART_S => {
+        _ if stays_stopped(facts, change) && at <= latest_stop(ranker, &place) => {
             (weights::OUTAGE, held(facts, at), Role::Outage)
         }
         ChangeKind::Stop => (weights::SYMPTOM, near, Role::Effect),
@@ -86,6 +87,17 @@ fn unit(ranker: &Ranker<'_>, change: &Change, starts: &[f64]) -> Candidate {
         _ => (weights::RESTARTED, near, Role::Effect),
     };
     described(ranker, &change.event(), at, place, role).scored(strength, near, relation)
+}
+
+/// The latest date of a stop that caused the failure. A stop is dated by its end, so clients fail before it.
+fn latest_stop(ranker: &Ranker<'_>, place: &Place) -> f64 {
+    let Ranker { facts, signs, .. } = ranker;
+    let end = facts.window.since + RESTART_S;
+    let had_failed = facts.scope.own.contains(place)
+        || signs.conditions.iter().any(|it| it.place == *place && it.at <= end)
+        || signs.errors.iter().any(|it| it.party.as_ref() == Some(place) && it.first <= end)
+        || facts.map.dependents(place).iter().any(|it| is_broken(facts, it) && it.since <= end);
+    if had_failed { end + POLL_S } else { end }
 }
 
 fn content(ranker: &Ranker<'_>, change: &Change, starts: &[f64]) -> Candidate {

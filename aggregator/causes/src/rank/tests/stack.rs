@@ -377,3 +377,33 @@ fn lasting_error_explains_a_rule_that_notices_it_late() {
         check(&facts, expected);
     }
 }
+
+#[test]
+fn load_before_a_slowdown_goes_before_the_deploy_of_another_client() {
+    let overload = "shop fails ← report on n1 overloads postgresql";
+    for (client, start, alone, with_deploy) in [
+        ("report", -10.0, overload, overload),
+        ("report", 5.0, "shop fails ← postgresql on db: became slow", "shop: deployed 3"),
+        ("shop", -5.0, "shop fails ← shop on n1 overloads postgresql", "shop: deployed 3"),
+    ] {
+        let mut facts = stack("shop", "");
+        let seconds = |at: f64| if at < 0.0 { 0.01 } else { 3.0 };
+        facts.latencies.push(series("probe_duration_seconds", ("service", "postgresql"), 10, seconds));
+        let edge = Edge { client: place("n1", client), server: place("db", "postgresql"), ..Edge::default() };
+        let count = |at: f64| if at < start { 2.0 } else { 90.0 };
+        facts.loads.push((edge, series(catalog::EDGE_CONNECTIONS.name, ("service", client), 5, count)));
+        check(&facts, alone);
+        facts.events.push(event(-8.0, "deploy", "", "shop", "deployed 3"));
+        check(&facts, with_deploy);
+    }
+}
+
+#[test]
+fn stop_with_a_late_date_counts_if_its_service_had_failed() {
+    let mut facts = stack("shop", "");
+    facts.changes.push(change(19.0, ChangeKind::Stop, "db", "postgresql", "postgresql.service"));
+    check(&facts, "No probable cause");
+    facts.patterns.push(pattern("shop", "connect ECONNREFUSED db:5432", 0..20));
+    facts.events.push(event(-4.0, "deploy", "", "shop", "deployed 3"));
+    check_root(&facts, &["shop", "postgresql"], "postgresql.service was stopped");
+}
