@@ -20,7 +20,7 @@ pub(crate) struct Args {
     /// Expire the acknowledgement and resume notifications after this long [default: until the alert resolves]
     #[arg(long = "for", value_name = "DURATION", value_parser = parse_duration)]
     pub lasts: Option<Duration>,
-    /// Acknowledge every firing alert of this alert's incident
+    /// Also acknowledge the incident's other alerts with the same root
     #[arg(long)]
     pub incident: bool,
 }

@@ -49,7 +49,15 @@ impl IncidentService for CauseHandler {
         let until = lasts.map(|lasts| later(self.causes().events().now(), lasts));
         let new = NewAck { by, message, is_auto: false, until };
         let mut stored = Ok(());
-        for alert in &mut view.alerts {
+        let mut alerts = std::mem::take(&mut view.alerts);
+        let mut warnings = Vec::new();
+        for alert in &mut alerts {
+            if !view.is_related(alert) {
+                if alert.state == AlertState::Firing {
+                    warnings.push(self.still_firing(&alert.id));
+                }
+                continue;
+            }
             // A pending alert is alone in its incident, and is refused.
             if matches!(alert.state, AlertState::Firing | AlertState::Pending) {
                 let changed = self.causes().alerts().acknowledge_for(&alert.id, &new, &on_behalf_of).await;
@@ -61,15 +69,26 @@ impl IncidentService for CauseHandler {
             }
         }
         stored.map_err(|error| refused(&error))?;
-        // It is from before the acknowledgements.
-        view.timeline.clear();
+        view.alerts = alerts;
+        let mut after = incident(view);
+        // The timeline is from before the acknowledgements.
+        after.timeline = warnings;
         let mut response = current::AcknowledgeIncidentResponse::default();
-        response.incident = Some(incident(view));
+        response.incident = Some(after);
         Ok(Response::new(response))
     }
 }
 
 impl CauseHandler {
+    fn still_firing(&self, id: &str) -> current::IncidentEntry {
+        let mut to = current::IncidentEntry::default();
+        to.time = Some(timestamp(self.causes().events().now()));
+        to.kind = "warning".into();
+        to.text = format!("alert {id} was not acknowledged: it does not have the same root");
+        to.alert_id = id.into();
+        to
+    }
+
     async fn incident_of(&self, id: &str) -> Result<IncidentView, Status> {
         let full = id_prefix::expand(self.causes().alerts(), id).await.map_err(|error| refused(&error))?;
         self.causes().incident(full.as_deref().unwrap_or(id)).await.map_err(failed)

@@ -14,13 +14,13 @@ use quorate_common::model::time::WallTime;
 use quorate_identity::registry::EventFilter;
 use quorate_notify::related::Notified;
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 /// The most alerts whose history is read, and the most entries of each.
 const HISTORIES_MAX: usize = 50;
 
-/// The alerts of one failure.
+/// The alerts of one failure, or those that were notified together.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct IncidentView {
@@ -33,6 +33,17 @@ pub struct IncidentView {
     /// Oldest first.
     pub timeline: Vec<TimelineEntry>,
     places: BTreeSet<Place>,
+    /// The number of each alert's failure, by its ID.
+    failures: HashMap<Arc<str>, usize>,
+    /// The failure of the alert that was asked for.
+    requested: Option<usize>,
+}
+
+impl IncidentView {
+    /// Whether `alert` has the root of the alert that was asked for. Others only share its notifications.
+    pub fn is_related(&self, alert: &Alert) -> bool {
+        self.requested.is_some_and(|it| self.failures.get(&alert.id) == Some(&it))
+    }
 }
 
 /// One step of an incident.
@@ -99,8 +110,7 @@ impl Causes {
         let all = self
             .with_map(alert.resolved.and(alert.fired), move |map| views(map, &alerts, &causes, &notified))
             .await;
-        let own = all.into_iter().flatten().find(|view| view.alerts.iter().any(|it| it.id == alert.id));
-        let mut view = own.ok_or(CauseError::Busy)?;
+        let mut view = all.and_then(|all| select(all, &alert.id)).ok_or(CauseError::Busy)?;
         is_whole &= self.add_timeline(&mut view, from).await.unwrap_or(false);
         if !is_whole {
             let text = "some alerts or events are omitted: there are too many, or the database is slow";
@@ -146,6 +156,13 @@ impl Causes {
     }
 }
 
+/// The incident of the alert `id`.
+fn select(all: Vec<IncidentView>, id: &str) -> Option<IncidentView> {
+    let own = all.into_iter().find(|it| it.failures.contains_key(id))?;
+    let requested = own.failures.get(id).copied();
+    Some(IncidentView { requested, ..own })
+}
+
 /// Whether both have fired, and neither ended before the other began.
 fn overlap(one: &Alert, other: &Alert) -> bool {
     [(one, other), (other, one)]
@@ -165,14 +182,18 @@ fn views(
     let mut groups = group(map, &members);
     let grouped: HashSet<Arc<str>> = groups.iter().flatten().map(|it| it.alert.id.clone()).collect();
     groups.extend(members.iter().filter(|it| !grouped.contains(&it.alert.id)).map(|it| vec![it]));
+    let mut failures: HashMap<Arc<str>, usize> = HashMap::new();
+    for (number, failure) in groups.iter().enumerate() {
+        failures.extend(failure.iter().map(|it| (it.alert.id.clone(), number)));
+    }
     let mut groups = regroup(groups, notified);
     groups.sort_by_cached_key(|group| {
         Reverse((group.iter().map(|it| it.alert.severity).max(), group[0].alert.since))
     });
-    groups.iter().map(|group| view(map, group)).collect()
+    groups.iter().map(|group| view(map, group, &mut failures)).collect()
 }
 
-fn view(map: &Map, group: &[&Member<'_>]) -> IncidentView {
+fn view(map: &Map, group: &[&Member<'_>], failures: &mut HashMap<Arc<str>, usize>) -> IncidentView {
     let mut places = BTreeSet::new();
     for member in group {
         let labels = &member.alert.labels;
@@ -187,6 +208,8 @@ fn view(map: &Map, group: &[&Member<'_>]) -> IncidentView {
         cause: group.iter().find_map(|it| it.cause).cloned(),
         timeline: Vec::new(),
         places,
+        failures: group.iter().filter_map(|it| failures.remove_entry(&it.alert.id)).collect(),
+        requested: None,
     }
 }
 
@@ -198,4 +221,25 @@ fn title(alert: &Alert) -> String {
 
 fn entry(at: WallTime, kind: &'static str, text: String) -> TimelineEntry {
     TimelineEntry { at, kind, text, alert_id: String::new() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorate_alerting::test_util::alert;
+    use quorate_promql::LabelSet;
+
+    #[test]
+    fn shared_key_does_not_relate_alerts() {
+        let alerts = [("a", "east"), ("b", "east"), ("c", "west")].map(|(id, cluster)| {
+            let labels = LabelSet::new([("alertname", "ClusterPartitioned"), ("cluster", cluster)]);
+            Arc::new(Alert { labels, ..alert(id) })
+        });
+        let notified: Notified = alerts.iter().map(|it| (it.id.clone(), ("r".into(), "1".into()))).collect();
+        for (id, expected) in [("b", [true, true, false]), ("c", [false, false, true])] {
+            let own = select(views(&Map::default(), &alerts, &[None, None, None], &notified), id).unwrap();
+            assert_eq!(own.alerts.len(), 3);
+            assert_eq!(alerts.each_ref().map(|it| own.is_related(it)), expected);
+        }
+    }
 }

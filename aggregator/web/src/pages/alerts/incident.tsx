@@ -41,7 +41,7 @@ export function Incident({ alert }: { alert: AlertDetail }): JSX.Element | null 
         <strong>{incident.title}</strong>
         {incident.state === "firing" && (
           <Action label="Acknowledge incident" title="Acknowledge incident" role="operator" onSubmit={acknowledge}>
-            <p>Stops the reminders and escalation of all its firing alerts.</p>
+            <p>Stops the reminders and escalation of this alert and of those with the same root.</p>
             <DurationField name="lasts" label="For" initial="" unset="Until it resolves" />
             <Field label="Message">
               <input name="message" placeholder="Optional" autocomplete="off" />
