@@ -65,9 +65,9 @@ pub struct Candidate {
     /// The alert that it stands for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) alert_id: Option<String>,
-    /// The places of the convincing candidates that it outranks. Only [`Ranking::verdict`] sets them.
+    /// The places and times of the convincing candidates that it outranks. Only [`Ranking::verdict`] sets them.
     #[serde(skip)]
-    pub(crate) outranked: Vec<Place>,
+    pub(crate) outranked: Vec<(Place, WallTime)>,
     #[serde(skip)]
     pub(crate) place: Place,
     #[serde(skip)]
@@ -129,7 +129,7 @@ impl Ranking {
     /// The cause, with what incidents need to know of the other candidates.
     pub(crate) fn verdict(&self) -> Option<Candidate> {
         let others = self.candidates.iter().skip(1).filter(|it| it.is_convincing());
-        let outranked = others.filter_map(|it| it.path.last().cloned()).collect();
+        let outranked = others.filter_map(|it| Some((it.path.last()?.clone(), it.at))).collect();
         Some(Candidate { outranked, ..self.cause()?.clone() })
     }
 

@@ -271,6 +271,7 @@ mod tests {
     #[test]
     fn late_alert_joins_unless_its_cause_is_new() {
         assert_eq!(groups_with_late(60, "cache", 5), 1);
+        assert_eq!(groups_with_late(240, "cache", 230_000_000_000), 2);
         assert_eq!(groups_with_late(60, "queue", 5), 2);
         assert_eq!(groups_with_late(400, "db", 0), 1);
         assert_eq!(groups_with_late(400, "db", 390_000_000_000), 2);

@@ -74,7 +74,7 @@ pub(crate) async fn get_incident(
     Ok(Success::of(record(response.into_inner().incident.unwrap_or_default())))
 }
 
-/// Acknowledges every firing alert of an incident.
+/// Acknowledges an incident's firing alerts that share an alert's root.
 #[utoipa::path(post, path = "/api/v1/alerts/{alert_id}/incident/acknowledge", tag = "alerts",
     params(("alert_id" = String, Path, description = "Alert ID")), request_body = IncidentAckRequest,
     responses((status = 200, body = Success<IncidentRecord>), CommonErrors, MutationErrors))]

@@ -4,9 +4,13 @@ use super::{Member, OF_PARTITION, Root, SPAN_NS};
 use crate::candidate::{LOG, Role, wall_time};
 use crate::map::{EdgeState, Map, Place};
 use quorate_common::model::alert::Severity;
+use quorate_common::model::time::WallTime;
 use std::collections::{BTreeSet, HashMap};
 
 const HOPS_MAX: usize = 6;
+
+/// Two rankings date one problem of a place within this time.
+const SAME_PROBLEM_NS: u64 = 90_000_000_000;
 
 type Index<'a> = HashMap<Root, Vec<&'a Member<'a>>>;
 
@@ -61,9 +65,13 @@ impl<'a> Roots<'a> {
     fn better_informed(&self, member: &Member<'_>) -> Option<&'a Member<'a>> {
         let cause = member.cause.filter(|_| !member.is_decided() || member.confirmed() != member.own)?;
         let place = cause.path.last()?;
+        let is_same =
+            |(other, at): &(Place, WallTime)| other == place && at.0.abs_diff(cause.at.0) <= SAME_PROBLEM_NS;
         let siblings = near(&self.by_own, member.own.as_ref()?, member).into_iter();
         siblings
-            .filter(|it| it.cause.is_some_and(|first| first.at < cause.at && first.outranked.contains(place)))
+            .filter(|it| {
+                it.cause.is_some_and(|first| first.at < cause.at && first.outranked.iter().any(is_same))
+            })
             .min_by_key(|it| it.cause.map(|first| first.at))
     }
 
