@@ -148,7 +148,7 @@ fn own_root(map: &Map, alert: &Alert) -> Option<Root> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::map::{Edge, EdgeState};
+    use crate::map::{Edge, EdgeState, Origin};
     use quorate_alerting::Ack;
     use quorate_alerting::test_util::alert;
     use quorate_common::model::time::WallTime;
@@ -197,6 +197,28 @@ mod tests {
         check(&[("a", 0, None), ("b", 0, None)], &["a b"]);
         check(&[("shop", 0, Some("")), ("blog", 0, Some(""))], &["blog shop"]);
         check(&[("QuorumLost", 0, None), (PARTITION, 5, None)], &["ClusterPartitioned QuorumLost"]);
+    }
+
+    #[test]
+    fn partition_takes_lost_voters_and_alerts_that_blame_it() {
+        let (partition, down) = (Arc::new(alert("partition")), Arc::new(alert("down")));
+        let fault = Candidate { path: vec![place("etcd")], ..Candidate::default() };
+        let split = Candidate { alert_id: Some(partition.id.to_string()), ..fault.clone() };
+        for (state, cause, expected) in [
+            (EdgeState::Failing, None, 1),
+            (EdgeState::Failing, Some(&fault), 2),
+            (EdgeState::Ok, Some(&split), 1),
+            (EdgeState::Ok, None, 2),
+        ] {
+            let vote = Edge { server: place("etcd"), origin: Origin::Quorum, state, ..Edge::default() };
+            let map = Map::new(Vec::new(), vec![vote]);
+            let own = Some(Root::Partition(down.labels.get("cluster").to_owned()));
+            let members = [
+                Member { alert: &partition, cause: None, own, is_pending: false },
+                Member { alert: &down, cause, own: Some(Root::Service(place("etcd"))), is_pending: false },
+            ];
+            assert_eq!(group(&map, &members).len(), expected, "{state:?} {cause:?}");
+        }
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use super::{Member, OF_PARTITION, Root, SPAN_NS};
 use crate::candidate::{LOG, Role, wall_time};
-use crate::map::{EdgeState, Map, Place};
+use crate::map::{EdgeState, Map, Origin, Place};
 use quorate_common::model::alert::Severity;
 use quorate_common::model::time::WallTime;
 use std::collections::{BTreeSet, HashMap};
@@ -82,9 +82,7 @@ impl<'a> Roots<'a> {
     pub(super) fn of(&self, member: &'a Member<'a>) -> Option<Root> {
         let labels = &member.alert.labels;
         let partition = Root::Partition(labels.get("cluster").to_owned());
-        if OF_PARTITION.contains(&labels.get("alertname"))
-            && !near(&self.by_own, &partition, member).is_empty()
-        {
+        if near(&self.by_own, &partition, member).iter().any(|it| self.follows_partition(member, it)) {
             return Some(partition);
         }
         let member = self.guide(member);
@@ -108,6 +106,19 @@ impl<'a> Roots<'a> {
             way.push(next);
         }
         way.pop()
+    }
+
+    /// Whether an alert is about the quorum, blames the partition, or is of a lost voter with no other cause.
+    fn follows_partition(&self, member: &Member<'_>, partition: &Member<'_>) -> bool {
+        let is_lost_voter = |place: &Place| {
+            self.map
+                .dependents(place)
+                .iter()
+                .any(|it| it.origin == Origin::Quorum && it.state > EdgeState::Ok)
+        };
+        OF_PARTITION.contains(&member.alert.labels.get("alertname"))
+            || member.cause.is_some_and(|it| it.alert_id.as_deref() == Some(&*partition.alert.id))
+            || !member.is_decided() && matches!(&member.own, Some(Root::Service(own)) if is_lost_voter(own))
     }
 
     /// The changed client whose requests get the rejection that is this alert's cause.

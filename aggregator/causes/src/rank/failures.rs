@@ -4,7 +4,7 @@ use super::signs::{held, is_acute, is_broken};
 use super::weights::{self, Relation};
 use super::{Ranker, title};
 use crate::candidate::{ALERT, Candidate, Role};
-use crate::gather::RuleKind;
+use crate::gather::{Facts, RuleKind};
 use crate::link;
 use crate::map::{Edge, EdgeState, Origin, Place};
 use crate::text::{cut, on};
@@ -84,6 +84,7 @@ fn failing(ranker: &Ranker<'_>, server: &Place) -> Option<Candidate> {
         return None;
     }
     let condition = signs.conditions.iter().find(|it| it.place == *server).map(|it| (it.text.clone(), it.at));
+    let condition = condition.filter(|_| !fails_only_through_proxy(facts, server));
     let logged = || {
         let error = signs.errors.iter().find(|it| it.party.as_ref() == Some(server))?;
         Some((format!("requests began to fail ({})", error.class()?.words), error.first))
@@ -104,6 +105,24 @@ fn failing(ranker: &Ranker<'_>, server: &Place) -> Option<Candidate> {
         && facts.map.vertex(server).is_some_and(|it| it.closed_at.is_none());
     let strength = if waits { weights::EXPLAINED } else { weights::DEEPEST };
     Some(state(ranker, server, &format!("{}: {text}", title(server)), at, strength))
+}
+
+/// Whether a server passes its direct checks, and fails those through a proxy that has no trouble reaching it.
+fn fails_only_through_proxy(facts: &Facts, server: &Place) -> bool {
+    let edges = facts.map.dependents(server);
+    let is_proxied = |check: &Edge| {
+        facts.map.dependencies(&check.client).iter().any(|front| {
+            front.address == check.address
+                && facts.is_proxy(&front.server)
+                && edges.iter().any(|it| it.client == front.server && it.state <= EdgeState::Ok)
+        })
+    };
+    let (proxied, direct): (Vec<&Edge>, Vec<&Edge>) =
+        edges.iter().copied().filter(|it| it.origin == Origin::Check).partition(|it| is_proxied(it));
+    proxied.iter().any(|it| it.state == EdgeState::Failing)
+        && !direct.is_empty()
+        && direct.iter().all(|it| it.state == EdgeState::Ok)
+        && facts.map.vertex(server).is_some_and(|it| it.closed_at.is_none())
 }
 
 fn alert(ranker: &Ranker<'_>, alert: &Alert, place: &Place) -> Option<Candidate> {

@@ -222,6 +222,37 @@ fn slow_restart_of_an_upstream_neither_is_blamed_nor_clears_the_other() {
 }
 
 #[test]
+fn upstream_that_fails_only_through_its_proxy_is_not_called_down() {
+    for (direct, expected) in
+        [(EdgeState::Ok, "No probable cause"), (EdgeState::Failing, "nginx fails ← shop on n1: went down")]
+    {
+        let mut facts = stack("nginx", "");
+        let places = SERVICES.map(|it| place(it.0, it.1));
+        let vertices = places.iter().filter_map(|it| facts.map.vertex(it)).cloned().collect();
+        let mut edges: Vec<Edge> = places.iter().flat_map(|it| facts.map.dependencies(it)).cloned().collect();
+        let checks = [
+            ("shop", "n1", EdgeState::Failing),
+            ("nginx", "n1", EdgeState::Failing),
+            ("shop", "n1:8000", direct),
+        ];
+        edges.extend(checks.map(|(server, address, state)| Edge {
+            client: place("", "shop"),
+            server: place("n1", server),
+            address: address.into(),
+            origin: Origin::Check,
+            state,
+            ..Edge::default()
+        }));
+        facts.map = Arc::new(Map::new(vertices, edges));
+        facts.patterns.clear();
+        facts
+            .service_states
+            .push(series("quorate_service_up", ("service", "shop"), 1, |at| f64::from(at < 0.0)));
+        check(&facts, expected);
+    }
+}
+
+#[test]
 fn later_failure_of_a_dependency_is_not_blamed() {
     let mut facts = stack("shop", "");
     facts.window.until = ONSET + 170.0;
