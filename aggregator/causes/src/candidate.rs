@@ -72,6 +72,9 @@ pub struct Candidate {
     pub(crate) place: Place,
     #[serde(skip)]
     pub(crate) role: Role,
+    /// Whether it shows a filling or failed filesystem on its node.
+    #[serde(skip)]
+    pub(crate) is_storage: bool,
     /// The server and class of the rejected requests that it stands for, or that followed it.
     #[serde(skip)]
     pub(crate) rejection: Option<(Place, &'static str)>,

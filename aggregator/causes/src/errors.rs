@@ -5,7 +5,9 @@ mod party;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use classes::{CONNECTION_LIMIT, DISK_FULL, OUT_OF_MEMORY, SERVER_STATES, TIMED_OUT, UNRESOLVED};
+pub(crate) use classes::{
+    CONNECTION_LIMIT, DISK_FULL, OUT_OF_MEMORY, SERVER_STATES, STORAGE_FAULTS, TIMED_OUT, UNRESOLVED,
+};
 pub(crate) use party::Party;
 
 use quorate_logs::trace;

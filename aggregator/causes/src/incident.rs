@@ -47,6 +47,8 @@ enum Root {
     /// A host or a proxy has unrelated problems, which the text tells apart.
     Shared(Place, String),
     Partition(String),
+    /// The filesystems of a node. An error seldom says which one is full.
+    Storage(String),
 }
 
 impl<'a> Member<'a> {
@@ -314,6 +316,33 @@ mod tests {
         let groups = group(&map, &members);
         let ids = groups.iter().map(|group| Vec::from_iter(group.iter().map(|it| &*it.alert.id)).join(" "));
         assert_eq!(Vec::from_iter(ids), ["b a"]);
+    }
+
+    #[test]
+    fn filesystem_alert_joins_the_services_that_cannot_write() {
+        for (node, is_storage, second, expected) in [
+            ("n", true, 0, 1),
+            ("n", true, 90, 1),
+            ("n", true, 900, 2),
+            ("m", true, 0, 2),
+            ("n", false, 0, 3),
+        ] {
+            let (labels, since) = (LabelSet::new([("mountpoint", "/")]), WallTime(second * 1_000_000_000));
+            let disk = Arc::new(Alert { labels, since, ..alert("disk") });
+            let own = Some(Root::Shared(crate::map::place(node, ""), "disk".into()));
+            let mut members = vec![Member { alert: &disk, cause: None, own, is_pending: false }];
+            let services = ["shop", "blog"].map(|name| {
+                let cause = Candidate { path: vec![place(name)], is_storage, ..Candidate::default() };
+                (Arc::new(Alert { since: WallTime(30_000_000_000), ..alert(name) }), cause)
+            });
+            members.extend(services.iter().map(|(alert, cause)| Member {
+                alert,
+                cause: Some(cause),
+                own: Some(Root::Service(place(&alert.id))),
+                is_pending: false,
+            }));
+            assert_eq!(group(&Map::default(), &members).len(), expected, "{node} {is_storage} {second}");
+        }
     }
 
     #[test]

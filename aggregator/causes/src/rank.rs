@@ -13,6 +13,7 @@ mod errors;
 mod failures;
 mod graph;
 mod groups;
+mod kills;
 mod lifecycle;
 mod limits;
 mod onset;
@@ -27,7 +28,8 @@ mod weights;
 pub(crate) use onset::{lead, window};
 pub(crate) use weights::Relation;
 
-use crate::candidate::{Ranking, wall_time};
+use crate::candidate::{Ranking, Role, wall_time};
+use crate::errors::STORAGE_FAULTS;
 use crate::gather::{Facts, Series};
 use crate::link;
 use crate::map::Place;
@@ -120,7 +122,11 @@ pub(crate) fn rank(facts: &Facts) -> Ranking {
         *count <= OF_ONE_KIND_MAX && candidate.score() >= SCORE_MIN
     });
     all.truncate(CANDIDATES_MAX);
-    all.iter_mut().for_each(|found| ranker.graph.add_chain(facts, found));
+    for found in &mut all {
+        ranker.graph.add_chain(facts, found);
+        found.is_storage |= found.role != Role::Change
+            && ranker.signs.fault_at(&found.place).is_some_and(|class| STORAGE_FAULTS.contains(&class.words));
+    }
     let mut seen = HashSet::new();
     let warnings =
         facts.warnings.iter().filter(|it| seen.insert(*it)).cloned().chain(hidden_writers).collect();

@@ -9,6 +9,8 @@ use std::sync::LazyLock;
 pub(crate) const CONNECTION_LIMIT: &str = "connection limit reached";
 pub(crate) const DISK_FULL: &str = "disk full";
 pub(crate) const OUT_OF_MEMORY: &str = "out of memory";
+const READ_ONLY: &str = "read-only filesystem";
+pub(crate) const STORAGE_FAULTS: &[&str] = &[DISK_FULL, READ_ONLY];
 pub(crate) const TIMED_OUT: &str = "timeout";
 pub(crate) const UNRESOLVED: &str = "host name not resolved (DNS)";
 /// The classes that describe a server's state, whatever its client sends.
@@ -28,7 +30,7 @@ pub(crate) const SERVER_STATES: &[&str] = &[
     "primary or cluster down",
     "certificate expired",
     "disk quota exceeded",
-    "read-only filesystem",
+    READ_ONLY,
     "disk I/O error",
 ];
 
@@ -201,7 +203,7 @@ const CLASSES: &[(Blame, &str, &str, &str)] = &[
     (Own, "", DISK_FULL, r"no space left|\benospc\b|disk (is )?full|not enough space on the disk"),
     (Own, "", "disk quota exceeded", r"dis[kc] quota exceeded|\bedquot\b"),
     (Own, "", "file size limit reached", r"file too large|\befbig\b|file size limit exceeded"),
-    (Own, "", "read-only filesystem", r"read-only file ?system|\berofs\b"),
+    (Own, "", READ_ONLY, r"read-only file ?system|\berofs\b"),
     (Own, "", "too many open files",
         r"too many open files|\be[mn]file\b|out of file descriptors|no file descriptors available"),
     (Own, "", "thread or process limit reached",

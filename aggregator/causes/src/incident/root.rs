@@ -21,6 +21,8 @@ pub(super) struct Roots<'a> {
     by_path: Index<'a>,
     /// Those whose cause is a client's change, by the server that has rejected its requests since.
     by_rejecter: Index<'a>,
+    /// Those that show a filesystem's problem, by their root. Those of services are also under [`Root::Storage`].
+    by_storage: Index<'a>,
     /// The alert that knows the failure better, by the ID of the one that takes its root.
     guides: HashMap<&'a str, &'a Member<'a>>,
 }
@@ -32,6 +34,7 @@ impl<'a> Roots<'a> {
             by_own: Index::new(),
             by_path: Index::new(),
             by_rejecter: Index::new(),
+            by_storage: Index::new(),
             guides: HashMap::new(),
         };
         let mut by_check: HashMap<[&str; 4], Vec<&Member<'_>>> = HashMap::new();
@@ -43,6 +46,9 @@ impl<'a> Roots<'a> {
             }
             for place in member.path().iter().skip(1).filter(|it| !it.service.is_empty()) {
                 roots.by_path.entry(Root::Service(place.clone())).or_default().push(member);
+            }
+            for root in storage_roots(member, own) {
+                roots.by_storage.entry(root).or_default().push(member);
             }
             let change = member.cause.filter(|it| it.role == Role::Change);
             if let Some((server, _)) = change.and_then(|it| it.rejection.as_ref()) {
@@ -80,6 +86,15 @@ impl<'a> Roots<'a> {
     }
 
     pub(super) fn of(&self, member: &'a Member<'a>) -> Option<Root> {
+        let root = self.follow(member)?;
+        let (Root::Service(place) | Root::Shared(place, _)) = &root else { return Some(root) };
+        let storage = Root::Storage(place.node.clone());
+        let is_storage =
+            [&root, &storage].into_iter().all(|it| !near(&self.by_storage, it, member).is_empty());
+        Some(if is_storage { storage } else { root })
+    }
+
+    fn follow(&self, member: &'a Member<'a>) -> Option<Root> {
         let labels = &member.alert.labels;
         let partition = Root::Partition(labels.get("cluster").to_owned());
         if near(&self.by_own, &partition, member).iter().any(|it| self.follows_partition(member, it)) {
@@ -183,6 +198,20 @@ impl<'a> Roots<'a> {
             }))
         })
     }
+}
+
+fn storage_roots(member: &Member<'_>, own: &Root) -> Vec<Root> {
+    let mut roots = Vec::new();
+    let is_of_host = matches!(own, Root::Shared(place, _) if place.service.is_empty());
+    if is_of_host && !member.alert.labels.get("mountpoint").is_empty() {
+        roots.push(own.clone());
+    }
+    let blamed = member.cause.filter(|it| it.is_storage).and_then(|it| it.path.last());
+    if let Some(place) = blamed.filter(|it| !it.node.is_empty()) {
+        roots.extend(member.confirmed());
+        roots.extend((!is_of_host).then(|| Root::Storage(place.node.clone())));
+    }
+    roots
 }
 
 /// What the alerts of one check have in common at all its locations.

@@ -1,7 +1,7 @@
 //! Candidates from change events.
 
 use super::weights::{self, Relation};
-use super::{Ranker, units};
+use super::{Ranker, kills, units};
 use crate::candidate::{CHANGE, Candidate, Role};
 use crate::events::{
     ChangeKind, KERNEL, OOM_KILL, QUORUM_LEADER, QUORUM_MEMBERS, QUORUM_MODE, REBOOT, RESTART, VERSION,
@@ -18,8 +18,6 @@ use std::collections::HashSet;
 /// A deploy of the service within this time is listed, even if the service worked after it.
 const RECENT_S: f64 = 1800.0;
 const RECENT_CLOSENESS: f64 = 0.3;
-/// Two counters show one kill up to a sampling interval apart.
-const SAME_KILL_S: f64 = 65.0;
 /// A change can take this long to reach requests.
 const ROLLOUT_S: f64 = 5.0;
 
@@ -61,9 +59,11 @@ pub(super) fn candidates(ranker: &Ranker<'_>, others: &[Candidate]) -> Vec<Candi
         Some(found.scored(strength, closeness.max(if is_recent { RECENT_CLOSENESS } else { 0.0 }), relation))
     };
     let typed: HashSet<String> = ranker.facts.changes.iter().map(|change| change.event().id()).collect();
-    let events = ranker.facts.events.iter().filter(|event| !typed.contains(&event.id()));
+    let events =
+        ranker.facts.events.iter().filter(|event| !kills::is_unnamed(event) && !typed.contains(&event.id()));
     let mut all: Vec<Candidate> =
         events.filter_map(candidate).chain(units::candidates(ranker, &starts)).collect();
+    all.extend(kills::candidates(ranker, others, &starts));
     mark_survived(ranker, &mut all);
     all
 }
@@ -107,27 +107,18 @@ pub(super) fn described(ranker: &Ranker<'_>, event: &Event, at: f64, place: Plac
     Candidate { rejection: ranker.signs.rejection_of(&place), ..found }.placed(place, role)
 }
 
-fn sampling_interval(facts: &Facts) -> f64 {
+pub(super) fn sampling_interval(facts: &Facts) -> f64 {
     let levels = facts.series.iter().filter(|series| series.name().ends_with("_cpu_seconds_total"));
     let steps =
         levels.flat_map(|series| series.points.windows(2).take(3)).map(|pair| pair[1].at - pair[0].at);
     steps.reduce(f64::min).unwrap_or(0.0).clamp(0.0, 60.0)
 }
 
-/// `None` for the edit of another rule, and for a host's count of an OOM kill that has an event with a name.
+/// `None` for the edit of another rule.
 fn relation(ranker: &Ranker<'_>, event: &Event) -> Option<Relation> {
     let subject = &ranker.facts.subject;
     if !event.rule.is_empty() {
         return (event.rule == subject.labels.get("alertname")).then_some(Relation::Rule);
-    }
-    let is_same_kill = |other: &Event| {
-        other.kind == OOM_KILL
-            && other.node == event.node
-            && !other.service.is_empty()
-            && (other.at.as_secs_f64() - event.at.as_secs_f64()).abs() < SAME_KILL_S
-    };
-    if event.kind == OOM_KILL && event.service.is_empty() && ranker.facts.events.iter().any(is_same_kill) {
-        return None;
     }
     let restates = event.kind == RESTART && subject.is_about_restarts()
         || event.kind == OOM_KILL && subject.reads(&["_oom"]);

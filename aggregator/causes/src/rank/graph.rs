@@ -1,9 +1,9 @@
 //! Follows a failure along the map: which dependencies it involves, and which candidates are effects of others.
 
 use super::overload;
-use super::signs::{NewError, Signs, is_broken, passes_checks};
+use super::signs::{NewError, Signs, is_broken, is_recent, passes_checks};
 use super::weights::{self, Relation};
-use crate::candidate::{ALERT, Candidate, LOG, Role, SERIES};
+use crate::candidate::{ALERT, CHANGE, Candidate, LOG, Role, SERIES};
 use crate::errors::{Blame, SERVER_STATES};
 use crate::gather::Facts;
 use crate::map::{EdgeState, Place, place};
@@ -150,6 +150,7 @@ impl Graph {
                     {
                         weights::AMBIGUOUS
                     }
+                    (Role::Change, _) if fails_separately(facts, signs, root, found) => weights::AMBIGUOUS,
                     _ => continue,
                 };
                 if self.explains(root, found) {
@@ -198,6 +199,20 @@ impl Graph {
             found.path = path;
         }
     }
+}
+
+/// Whether a changed client's errors name a server that has ended, or that failed well after the change.
+fn fails_separately(facts: &Facts, signs: &Signs<'_>, root: &Candidate, change: &Candidate) -> bool {
+    let errors = || signs.errors.iter().filter(|it| it.source == change.place);
+    let settled = change.at.as_secs_f64() + weights::DEPLOY_REACH.delay;
+    let has_ended =
+        facts.map.vertex(&root.place).and_then(|it| it.closed_at).is_some_and(|at| is_recent(facts, at));
+    // A deploy can saturate a server slowly, so a later symptom proves nothing.
+    let is_later = matches!(root.role, Role::Fault | Role::Change)
+        && root.kind == CHANGE
+        && root.at.as_secs_f64() > settled
+        && errors().all(|it| it.first > settled);
+    (has_ended || is_later) && errors().any(|it| it.party.as_ref() == Some(&root.place))
 }
 
 /// Whether a dependency's problem accounts for a failure without its client's change.

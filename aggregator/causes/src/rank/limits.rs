@@ -165,9 +165,12 @@ fn reserve(ranker: &Ranker<'_>, groups: &[Group<'_>], series: &Series) -> Option
         _ => format!("{mount}{place} gained {lost_text} files {when}, and has {left} inodes left"),
     };
     let found = Candidate::new(SERIES, text, fall.from, series.link(fall.from, facts));
+    let found = Candidate { is_storage: name != MEMORY, ..found };
+    let closeness = facts.window.closeness(fall.from..reached, RESOURCE_REACH);
     Some(found.placed(host, Role::Fault).scored(
         weights::EXHAUSTED,
-        facts.window.closeness(fall.from..reached, RESOURCE_REACH),
+        // A full filesystem is a state: the first write may fail much later.
+        if is_named { closeness.max(held(facts, reached)) } else { closeness },
         relation,
     ))
 }
@@ -254,6 +257,7 @@ fn fault(ranker: &Ranker<'_>, series: &Series) -> Option<Candidate> {
     }
     let text = format!("{}{} {what} {}", cut(object, 120), on(series.node()), window.timing(pair[1].at));
     let found = Candidate::new(SERIES, text, pair[1].at, series.link(pair[0].at, ranker.facts));
+    let found = Candidate { is_storage: label == "mountpoint", ..found };
     let host = ranker.facts.place_of(series.node(), "");
     let closeness = window.closeness(pair[0].at..pair[1].at, RESOURCE_REACH);
     Some(found.scored(weights::FAULT, closeness, ranker.relation(&host)).placed(host, Role::Fault))

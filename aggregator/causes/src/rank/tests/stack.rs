@@ -438,3 +438,50 @@ fn stop_with_a_late_date_counts_if_its_service_had_failed() {
     facts.events.push(event(-4.0, "deploy", "", "shop", "deployed 3"));
     check_root(&facts, &["shop", "postgresql"], "postgresql.service was stopped");
 }
+
+#[test]
+fn kill_on_the_host_needs_a_victim_in_the_chain() {
+    for (service, result, is_blamed) in
+        [("", "", false), ("blog", "signal", false), ("shop", "exit-code", false), ("shop", "signal", true)]
+    {
+        let mut facts = stack("shop", "");
+        facts.events.push(event(-1.0, "oom_kill", "n1", "", "OOM"));
+        facts
+            .changes
+            .push(Change { to: result.into(), ..change(1.0, ChangeKind::Exit, "n1", service, service) });
+        let ranking = rank(&facts);
+        assert_eq!(ranking.summary().contains("OOM"), is_blamed, "{ranking:#?}");
+    }
+}
+
+#[test]
+fn alert_about_kills_has_the_victim_as_its_root() {
+    let mut facts = incident("", "node_vmstat_oom_kill", "");
+    facts.map = stack("shop", "").map;
+    facts.events.push(event(-1.0, "oom_kill", "n1", "", "OOM"));
+    facts.changes.push(Change { to: "signal".into(), ..change(9.0, ChangeKind::Exit, "n1", "shop", "shop") });
+    check_root(&facts, &["shop"], "shop on n1: it ended when OOM");
+}
+
+#[test]
+fn change_of_a_middle_service_yields_to_a_later_fault_behind_it() {
+    let mut facts = stack("shop", "");
+    facts.window.earliest = ONSET - 60.0;
+    facts.events.push(event(-30.0, "deploy", "n1", "pricing", "deployed 3"));
+    facts.events.push(event(-1.0, "oom_kill", "db", "rates", "killed"));
+    facts.patterns.push(pattern("pricing", "connect ECONNREFUSED db:8003", 0..20));
+    facts.patterns.push(pattern("pricing", "KeyError: 'rate'", 0..20));
+    check_root(&facts, &["shop", "pricing", "rates"], "killed");
+    let ranking = rank(&facts);
+    let deploy = ranking.candidates.iter().find(|it| it.text.contains("deployed 3")).unwrap();
+    assert!(deploy.strength <= weights::AMBIGUOUS, "{ranking:#?}");
+}
+
+#[test]
+fn only_an_error_of_a_filesystem_marks_a_cause_as_storage() {
+    for (line, expected) in [("No space left on device", true), ("permission denied", false)] {
+        let mut facts = stack("shop", "");
+        facts.patterns.push(pattern("shop", line, 0..20));
+        assert_eq!(rank(&facts).cause().unwrap().is_storage, expected, "{line}");
+    }
+}
