@@ -333,9 +333,7 @@ fn slow_service_with_timeouts_of_its_own_is_no_root() {
 
 #[test]
 fn deploy_and_server_name_the_same_rejection() {
-    for (service, role) in
-        [("shop", crate::candidate::Role::Change), ("postgresql", crate::candidate::Role::Fault)]
-    {
+    for (service, role) in [("shop", Role::Change), ("postgresql", Role::Fault)] {
         let mut facts = stack(service, "");
         facts.events.push(event(-2.0, "deploy", "n1", "shop", "deployed 3"));
         facts.patterns.push(pattern("shop", "column total does not exist", 0..20));
