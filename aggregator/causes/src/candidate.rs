@@ -1,5 +1,6 @@
 //! A ranking and its candidates. Their JSON is stored, so a new field needs a default.
 
+use crate::errors::Shortage;
 use crate::map::Place;
 use crate::rank::Relation;
 use quorate_common::model::time::WallTime;
@@ -72,9 +73,12 @@ pub struct Candidate {
     pub(crate) place: Place,
     #[serde(skip)]
     pub(crate) role: Role,
-    /// Whether it shows a filling or failed filesystem on its node.
+    /// The resource that it shows to be lacking.
     #[serde(skip)]
-    pub(crate) is_storage: bool,
+    pub(crate) shortage: Option<Shortage>,
+    /// The mount point of that resource; may be empty.
+    #[serde(skip)]
+    pub(crate) mount: String,
     /// The server and class of the rejected requests that it stands for, or that followed it.
     #[serde(skip)]
     pub(crate) rejection: Option<(Place, &'static str)>,

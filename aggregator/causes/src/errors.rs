@@ -6,7 +6,7 @@ mod party;
 mod tests;
 
 pub(crate) use classes::{
-    CONNECTION_LIMIT, DISK_FULL, OUT_OF_MEMORY, SERVER_STATES, STORAGE_FAULTS, TIMED_OUT, UNRESOLVED,
+    CONNECTION_LIMIT, DISK_FULL, OUT_OF_MEMORY, SERVER_STATES, Shortage, TIMED_OUT, UNRESOLVED,
 };
 pub(crate) use party::Party;
 

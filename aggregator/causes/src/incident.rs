@@ -4,11 +4,13 @@
 
 mod notified;
 mod root;
+mod shortage;
 mod timeline;
 
 pub use timeline::{IncidentView, TimelineEntry};
 
 use crate::candidate::{Candidate, Role};
+use crate::errors::Shortage;
 use crate::map::{Map, Place};
 use quorate_alerting::Alert;
 use root::Roots;
@@ -47,8 +49,8 @@ enum Root {
     /// A host or a proxy has unrelated problems, which the text tells apart.
     Shared(Place, String),
     Partition(String),
-    /// The filesystems of a node. An error seldom says which one is full.
-    Storage(String),
+    /// The node or cluster, what it lacks, and the mount point if that is known.
+    Shortage(String, Shortage, String),
 }
 
 impl<'a> Member<'a> {
@@ -64,7 +66,9 @@ impl<'a> Member<'a> {
                 && lead.alert.ack.as_ref().is_none_or(|ack| cause.at <= ack.at)
         });
         let root = self.confirmed();
-        is_known && root.is_some() && (root == lead.own || root == lead.confirmed())
+        // Whoever knows of an old shortage must still hear that it now stops a service.
+        let is_news = shortage::measured(lead).is_some() && !self.is_near(lead);
+        is_known && !is_news && root.is_some() && (root == lead.own || root == lead.confirmed())
     }
 
     fn confirmed(&self) -> Option<Root> {
@@ -108,8 +112,12 @@ pub(crate) fn group<'a>(map: &Map, members: &'a [Member<'a>]) -> Vec<Vec<&'a Mem
     let mut by_root: BTreeMap<Root, Vec<Vec<&Member<'_>>>> = BTreeMap::new();
     for member in sorted.into_iter().filter(|it| !it.is_pending) {
         let Some(root) = roots.of(member) else { continue };
+        let is_shortage = matches!(root, Root::Shortage(..));
         let groups = by_root.entry(root).or_default();
-        match groups.iter_mut().rfind(|group| group[0].is_near(member)) {
+        match groups.iter_mut().rfind(|group| {
+            group[0].is_near(member)
+                || is_shortage && group.iter().any(|it| shortage::lasts_until(it, member))
+        }) {
             Some(group) => group.push(member),
             None => groups.push(vec![member]),
         }
@@ -316,33 +324,6 @@ mod tests {
         let groups = group(&map, &members);
         let ids = groups.iter().map(|group| Vec::from_iter(group.iter().map(|it| &*it.alert.id)).join(" "));
         assert_eq!(Vec::from_iter(ids), ["b a"]);
-    }
-
-    #[test]
-    fn filesystem_alert_joins_the_services_that_cannot_write() {
-        for (node, is_storage, second, expected) in [
-            ("n", true, 0, 1),
-            ("n", true, 90, 1),
-            ("n", true, 900, 2),
-            ("m", true, 0, 2),
-            ("n", false, 0, 3),
-        ] {
-            let (labels, since) = (LabelSet::new([("mountpoint", "/")]), WallTime(second * 1_000_000_000));
-            let disk = Arc::new(Alert { labels, since, ..alert("disk") });
-            let own = Some(Root::Shared(crate::map::place(node, ""), "disk".into()));
-            let mut members = vec![Member { alert: &disk, cause: None, own, is_pending: false }];
-            let services = ["shop", "blog"].map(|name| {
-                let cause = Candidate { path: vec![place(name)], is_storage, ..Candidate::default() };
-                (Arc::new(Alert { since: WallTime(30_000_000_000), ..alert(name) }), cause)
-            });
-            members.extend(services.iter().map(|(alert, cause)| Member {
-                alert,
-                cause: Some(cause),
-                own: Some(Root::Service(place(&alert.id))),
-                is_pending: false,
-            }));
-            assert_eq!(group(&Map::default(), &members).len(), expected, "{node} {is_storage} {second}");
-        }
     }
 
     #[test]

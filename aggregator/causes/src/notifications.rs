@@ -8,7 +8,7 @@
 use crate::candidate::{ALERT, Candidate, Ranking};
 use crate::incident::{Member, TOGETHER_NS, group};
 use crate::lock;
-use crate::map::Map;
+use crate::map::{Map, place};
 use crate::schedule::Key;
 use quorate_alerting::Alert;
 use quorate_common::model::alert::Severity;
@@ -238,7 +238,19 @@ impl State {
                     .iter()
                     .all(|name| ["", it.labels.get(name)].contains(&alert.labels.get(name)))
         });
-        let mut causes = siblings.filter_map(|it| self.ranking(it)?.cause());
+        let mut causes = Vec::from_iter(siblings.filter_map(|it| self.ranking(it)?.cause()));
+        if causes.is_empty() {
+            // A service that several locations check is ranked without a node, but its cause's path has one.
+            let own = place(alert.labels.get("node"), service);
+            let ranked = self.rankings.get(&Key::Service(service.into()));
+            let is_check = ["down", "degraded"].contains(&alert.labels.get("problem"));
+            causes.extend(
+                ranked
+                    .and_then(|it| it.ranking.cause())
+                    .filter(|it| is_check && it.path.first() == Some(&own)),
+            );
+        }
+        let mut causes = causes.into_iter();
         let first = causes.next()?;
         causes.all(|it| it.path.last() == first.path.last()).then_some(first)
     }
@@ -354,6 +366,26 @@ mod tests {
         let notifications = Notifications::default();
         notifications.set_config(&serde_json::from_str(json).unwrap());
         notifications
+    }
+
+    #[test]
+    fn unranked_location_borrows_the_cause_of_its_service_on_that_node() {
+        let path = vec![place("web", "shop")];
+        let found =
+            Candidate { path, strength: 1.0, closeness: 1.0, relatedness: 1.0, ..Candidate::default() };
+        let ranking = Arc::new(Ranking { candidates: vec![found], ..Ranking::default() });
+        let mut state = State::default();
+        state.rankings.insert(Key::Service("shop".into()), Ranked { ranking, ..Ranked::default() });
+        for (node, expected) in [("web", true), ("other", false)] {
+            let labels = quorate_promql::LabelSet::new([
+                ("service", "shop"),
+                ("problem", "down"),
+                ("node", node),
+                ("location", node),
+            ]);
+            let down = Alert { labels, severity: Severity::Critical, ..alert("down") };
+            assert_eq!(state.cause(&down).is_some(), expected, "{node}");
+        }
     }
 
     #[test]

@@ -29,7 +29,7 @@ pub(crate) use onset::{lead, window};
 pub(crate) use weights::Relation;
 
 use crate::candidate::{Ranking, Role, wall_time};
-use crate::errors::STORAGE_FAULTS;
+use crate::errors::Shortage;
 use crate::gather::{Facts, Series};
 use crate::link;
 use crate::map::Place;
@@ -124,8 +124,9 @@ pub(crate) fn rank(facts: &Facts) -> Ranking {
     all.truncate(CANDIDATES_MAX);
     for found in &mut all {
         ranker.graph.add_chain(facts, found);
-        found.is_storage |= found.role != Role::Change
-            && ranker.signs.fault_at(&found.place).is_some_and(|class| STORAGE_FAULTS.contains(&class.words));
+        if found.shortage.is_none() && matches!(found.role, Role::Fault | Role::Effect) {
+            found.shortage = ranker.signs.fault_at(&found.place).and_then(Shortage::of);
+        }
     }
     let mut seen = HashSet::new();
     let warnings =

@@ -10,7 +10,9 @@ pub(crate) const CONNECTION_LIMIT: &str = "connection limit reached";
 pub(crate) const DISK_FULL: &str = "disk full";
 pub(crate) const OUT_OF_MEMORY: &str = "out of memory";
 const READ_ONLY: &str = "read-only filesystem";
-pub(crate) const STORAGE_FAULTS: &[&str] = &[DISK_FULL, READ_ONLY];
+const OPEN_FILES: &str = "too many open files";
+const TASK_LIMIT: &str = "thread or process limit reached";
+const CONNTRACK_FULL: &str = "connection tracking table full";
 pub(crate) const TIMED_OUT: &str = "timeout";
 pub(crate) const UNRESOLVED: &str = "host name not resolved (DNS)";
 /// The classes that describe a server's state, whatever its client sends.
@@ -64,6 +66,8 @@ const CLASSES: &[(Blame, &str, &str, &str)] = &[
     (Symptom, "", "transaction already aborted",
         r"current transaction is aborted|discarded because of previous errors"),
     (Symptom, "", "advice at startup", r"overcommit|transparent huge|deprecat|reusing connections"),
+    // systemd logs this whenever a forking service ends at once.
+    (Symptom, "", "start not completed", r"can't open pid file \S+ \(yet\?\)"),
     // Any client of nginx can provoke these.
     (Symptom, "", "requested file not found",
         r#"\[error\] \S+ \*\d+ (\w+\(\) )?"[^"]*" (failed|is not found) \((2|20|36): "#),
@@ -204,9 +208,9 @@ const CLASSES: &[(Blame, &str, &str, &str)] = &[
     (Own, "", "disk quota exceeded", r"dis[kc] quota exceeded|\bedquot\b"),
     (Own, "", "file size limit reached", r"file too large|\befbig\b|file size limit exceeded"),
     (Own, "", READ_ONLY, r"read-only file ?system|\berofs\b"),
-    (Own, "", "too many open files",
+    (Own, "", OPEN_FILES,
         r"too many open files|\be[mn]file\b|out of file descriptors|no file descriptors available"),
-    (Own, "", "thread or process limit reached",
+    (Own, "", TASK_LIMIT,
         r"can't start new thread|(unable to|failed to|can't) create (a )?(new )?(native |os )?thread
         (cannot|could not|can't|failed to) fork[\w ]*: resource
         fork(\(\) failed|: retry|: resource| rejected by pids)|pthread_create\W+(failed|resource)
@@ -218,7 +222,7 @@ const CLASSES: &[(Blame, &str, &str, &str)] = &[
         r"(address|port \d+) (is |was )?already in use|eaddrinuse|connection in use:|port is already allocated
         still could not bind"),
     (Own, "", "local address or port unavailable", r"cannot assign requested address|eaddrnotavail"),
-    (Own, "", "connection tracking table full", r"table full, dropping packet"),
+    (Own, "", CONNTRACK_FULL, r"table full, dropping packet"),
     (Own, "", "disk I/O error",
         r"input/output error|\beio\b|disk i/o error|i/o error, dev|stale (nfs )?file handle
         structure needs cleaning"),
@@ -255,7 +259,7 @@ const CLASSES: &[(Blame, &str, &str, &str)] = &[
         (parse|parsing|load|loading) (the )?config\w*( file)?:|bad directive
         unrecognized configuration parameter|invalid value for parameter|syntax error in file
         unknown variable '|improperlyconfigured|configparser\.|tomldecodeerror|yaml\.(scanner|parser)
-        yamlexception"),
+        yamlexception|could not load \S+\.conf\b"),
     (Symptom, "", "invalid JSON",
         r"jsondecodeerror|in json at position|not valid json|end of json input|jsonparseexception
         looking for beginning of value"),
@@ -302,6 +306,31 @@ const CLASSES: &[(Blame, &str, &str, &str)] = &[
         (connection|request|call) to \S+ failed|fetch failed|communications link failure
         connect(ion)?(error|exception)|connection attempts? failed|code = unavailable"),
 ];
+
+/// A resource that several services can lack at once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Shortage {
+    Storage,
+    Files,
+    Tasks,
+    Conntrack,
+    Memory,
+    Dns,
+}
+
+impl Shortage {
+    pub(crate) fn of(class: &Class) -> Option<Shortage> {
+        match class.words {
+            DISK_FULL | READ_ONLY => Some(Shortage::Storage),
+            OPEN_FILES => Some(Shortage::Files),
+            TASK_LIMIT => Some(Shortage::Tasks),
+            CONNTRACK_FULL => Some(Shortage::Conntrack),
+            OUT_OF_MEMORY => Some(Shortage::Memory),
+            UNRESOLVED => Some(Shortage::Dns),
+            _ => None,
+        }
+    }
+}
 
 /// The class of the headline, or else that of the whole message. Both are in lower case.
 pub(super) fn find(headline: &str, message: &str) -> Option<&'static Class> {

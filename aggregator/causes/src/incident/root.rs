@@ -1,5 +1,6 @@
 //! Follows a failure to its root, with the rankings of all alerts. Pure.
 
+use super::shortage::Shortages;
 use super::{Member, OF_PARTITION, Root, SPAN_NS};
 use crate::candidate::{LOG, Role, wall_time};
 use crate::map::{EdgeState, Map, Origin, Place};
@@ -21,8 +22,7 @@ pub(super) struct Roots<'a> {
     by_path: Index<'a>,
     /// Those whose cause is a client's change, by the server that has rejected its requests since.
     by_rejecter: Index<'a>,
-    /// Those that show a filesystem's problem, by their root. Those of services are also under [`Root::Storage`].
-    by_storage: Index<'a>,
+    shortages: Shortages<'a>,
     /// The alert that knows the failure better, by the ID of the one that takes its root.
     guides: HashMap<&'a str, &'a Member<'a>>,
 }
@@ -34,7 +34,7 @@ impl<'a> Roots<'a> {
             by_own: Index::new(),
             by_path: Index::new(),
             by_rejecter: Index::new(),
-            by_storage: Index::new(),
+            shortages: Shortages::new(members),
             guides: HashMap::new(),
         };
         let mut by_check: HashMap<[&str; 4], Vec<&Member<'_>>> = HashMap::new();
@@ -46,9 +46,6 @@ impl<'a> Roots<'a> {
             }
             for place in member.path().iter().skip(1).filter(|it| !it.service.is_empty()) {
                 roots.by_path.entry(Root::Service(place.clone())).or_default().push(member);
-            }
-            for root in storage_roots(member, own) {
-                roots.by_storage.entry(root).or_default().push(member);
             }
             let change = member.cause.filter(|it| it.role == Role::Change);
             if let Some((server, _)) = change.and_then(|it| it.rejection.as_ref()) {
@@ -86,12 +83,7 @@ impl<'a> Roots<'a> {
     }
 
     pub(super) fn of(&self, member: &'a Member<'a>) -> Option<Root> {
-        let root = self.follow(member)?;
-        let (Root::Service(place) | Root::Shared(place, _)) = &root else { return Some(root) };
-        let storage = Root::Storage(place.node.clone());
-        let is_storage =
-            [&root, &storage].into_iter().all(|it| !near(&self.by_storage, it, member).is_empty());
-        Some(if is_storage { storage } else { root })
+        Some(self.shortages.replace(self.follow(member)?, member))
     }
 
     fn follow(&self, member: &'a Member<'a>) -> Option<Root> {
@@ -198,20 +190,6 @@ impl<'a> Roots<'a> {
             }))
         })
     }
-}
-
-fn storage_roots(member: &Member<'_>, own: &Root) -> Vec<Root> {
-    let mut roots = Vec::new();
-    let is_of_host = matches!(own, Root::Shared(place, _) if place.service.is_empty());
-    if is_of_host && !member.alert.labels.get("mountpoint").is_empty() {
-        roots.push(own.clone());
-    }
-    let blamed = member.cause.filter(|it| it.is_storage).and_then(|it| it.path.last());
-    if let Some(place) = blamed.filter(|it| !it.node.is_empty()) {
-        roots.extend(member.confirmed());
-        roots.extend((!is_of_host).then(|| Root::Storage(place.node.clone())));
-    }
-    roots
 }
 
 /// What the alerts of one check have in common at all its locations.

@@ -6,7 +6,7 @@ use super::usage::Resource;
 use super::weights::{self, RESOURCE_REACH, Relation};
 use super::{Meaning, Ranker, title};
 use crate::candidate::{Candidate, Role, SERIES, wall_time};
-use crate::errors::DISK_FULL;
+use crate::errors::{DISK_FULL, Shortage};
 use crate::gather::{Facts, Series};
 use crate::names::{names_in, service_of};
 use crate::shift;
@@ -165,7 +165,7 @@ fn reserve(ranker: &Ranker<'_>, groups: &[Group<'_>], series: &Series) -> Option
         _ => format!("{mount}{place} gained {lost_text} files {when}, and has {left} inodes left"),
     };
     let found = Candidate::new(SERIES, text, fall.from, series.link(fall.from, facts));
-    let found = Candidate { is_storage: name != MEMORY, ..found };
+    let found = with_shortage(found, series);
     let closeness = facts.window.closeness(fall.from..reached, RESOURCE_REACH);
     Some(found.placed(host, Role::Fault).scored(
         weights::EXHAUSTED,
@@ -173,6 +173,17 @@ fn reserve(ranker: &Ranker<'_>, groups: &[Group<'_>], series: &Series) -> Option
         if is_named { closeness.max(held(facts, reached)) } else { closeness },
         relation,
     ))
+}
+
+fn with_shortage(found: Candidate, series: &Series) -> Candidate {
+    let mount = series.labels.get("mountpoint").to_owned();
+    let shortage = match series.name() {
+        MEMORY => Some(Shortage::Memory),
+        name if name == catalog::CONNTRACK_ENTRIES.name => Some(Shortage::Conntrack),
+        name if name == catalog::FILEFD_ALLOCATED.name => Some(Shortage::Files),
+        _ => (!mount.is_empty()).then_some(Shortage::Storage),
+    };
+    Candidate { shortage, mount, ..found }
 }
 
 /// A warning if disks are involved on a node whose agent cannot tell which process writes.
@@ -237,7 +248,7 @@ fn limit(ranker: &Ranker<'_>, series: &Series) -> Option<Candidate> {
     let place = facts.place_of(series.node(), service);
     let relation = if series.is_own { Relation::Own } else { ranker.fault_relation(&place) };
     let found = Candidate::new(SERIES, text, rise.from, series.link(rise.from, facts));
-    Some(found.placed(place, Role::Effect).scored(
+    Some(with_shortage(found, series).placed(place, Role::Effect).scored(
         weights::GROWTH,
         facts.window.closeness(rise.from..rise.peak_at, RESOURCE_REACH),
         relation,
@@ -257,7 +268,7 @@ fn fault(ranker: &Ranker<'_>, series: &Series) -> Option<Candidate> {
     }
     let text = format!("{}{} {what} {}", cut(object, 120), on(series.node()), window.timing(pair[1].at));
     let found = Candidate::new(SERIES, text, pair[1].at, series.link(pair[0].at, ranker.facts));
-    let found = Candidate { is_storage: label == "mountpoint", ..found };
+    let found = with_shortage(found, series);
     let host = ranker.facts.place_of(series.node(), "");
     let closeness = window.closeness(pair[0].at..pair[1].at, RESOURCE_REACH);
     Some(found.scored(weights::FAULT, closeness, ranker.relation(&host)).placed(host, Role::Fault))

@@ -1,6 +1,6 @@
 //! Dates the start of a problem by the series that its alert was computed from.
 
-use super::signs::Signs;
+use super::signs::{NewError, Signs};
 use super::trend;
 use crate::gather::{Facts, Series};
 use crate::shift::{self, Point};
@@ -13,6 +13,9 @@ const CONTRAST_MIN: f64 = 3.0;
 const TIMEOUT_S: f64 = 1.0;
 /// An earlier sign belongs to another problem.
 const LEAD_MAX_S: f64 = 60.0;
+/// Errors have paused after this time, and this many of their usual intervals.
+const PAUSE_MIN_S: f64 = 10.0;
+const PAUSE_INTERVALS: f64 = 4.0;
 
 /// How long before the onset the check failed at another location, or the service's lasting errors began.
 pub(crate) fn lead(facts: &Facts) -> f64 {
@@ -21,8 +24,17 @@ pub(crate) fn lead(facts: &Facts) -> f64 {
     let errors = signs.errors.iter().filter(|it| it.last >= onset && facts.scope.own.contains(&it.source));
     let probes = facts.series.iter().filter(|it| it.is_symptom && it.name() == PROBE_SUCCESS);
     let failed = probes.filter_map(|it| failure(&it.points, onset)).map(|(_, first)| first);
-    let starts = errors.map(|it| it.first).chain(failed);
+    let starts = errors.map(|it| resumed(it, onset)).chain(failed);
     onset - starts.filter(|at| *at > recovered.max(onset - LEAD_MAX_S)).fold(onset, f64::min)
+}
+
+/// When an error came back after its last pause before the onset. Earlier lines are of another disturbance.
+fn resumed(error: &NewError<'_>, onset: f64) -> f64 {
+    let lines = &error.pattern.lines;
+    let pause = PAUSE_MIN_S.max(PAUSE_INTERVALS * (error.last - error.first) / lines.count() as f64);
+    let mut pairs = lines.buckets.values().zip(lines.buckets.values().skip(1));
+    let gap = pairs.find(|(next, before)| before.last < onset && next.first - before.last > pause);
+    gap.map_or(error.first, |(next, _)| next.first.max(error.first))
 }
 
 pub(crate) fn window(subject: &Subject, symptoms: &[Series]) -> Window {

@@ -136,7 +136,10 @@ fn content(ranker: &Ranker<'_>, change: &Change, starts: &[f64]) -> Candidate {
     };
     event.service.clone_from(&place.service);
     let relation = ranker.relation(&place);
-    let near = closeness(facts, at, weights::DEPLOY_REACH, starts);
+    // A poll dates a restart late, so the failure can begin between a change and its load.
+    let onset = facts.window.onset;
+    let is_late = (onset - RESTART_S..=onset).contains(&changed) && at <= onset + POLL_S;
+    let near = closeness(facts, if is_late { at.min(onset) } else { at }, weights::DEPLOY_REACH, starts);
     described(ranker, &event, at, place, role).scored(strength, near, relation)
 }
 

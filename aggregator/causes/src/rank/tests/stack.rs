@@ -249,6 +249,9 @@ fn upstream_that_fails_only_through_its_proxy_is_not_called_down() {
             .service_states
             .push(series("quorate_service_up", ("service", "shop"), 1, |at| f64::from(at < 0.0)));
         check(&facts, expected);
+        let seconds = |at: f64| if at < 0.0 { 0.01 } else { 3.0 };
+        facts.latencies.push(series("probe_duration_seconds", ("service", "shop"), 10, seconds));
+        check(&facts, "nginx fails ← shop on n1: became slow");
     }
 }
 
@@ -480,6 +483,51 @@ fn only_an_error_of_a_filesystem_marks_a_cause_as_storage() {
     for (line, expected) in [("No space left on device", true), ("permission denied", false)] {
         let mut facts = stack("shop", "");
         facts.patterns.push(pattern("shop", line, 0..20));
-        assert_eq!(rank(&facts).cause().unwrap().is_storage, expected, "{line}");
+        assert_eq!(rank(&facts).cause().unwrap().shortage == Some(Shortage::Storage), expected, "{line}");
     }
+}
+
+#[test]
+fn errors_before_a_pause_do_not_date_the_onset() {
+    let mut facts = stack("shop", "");
+    facts.patterns.push(pattern("shop", "permission denied", (-25..-23).chain(-3..20)));
+    facts.window.lead = lead(&facts);
+    assert_eq!(rank(&facts).onset, wall_time(ONSET - 3.0));
+}
+
+#[test]
+fn late_date_of_a_start_does_not_weaken_a_fresh_edit() {
+    for (edited, expected) in [(-1.0, true), (-40.0, false), (5.0, false)] {
+        let mut facts = stack("shop", "");
+        facts.changes.push(change(edited, ChangeKind::File, "n1", "shop", "/etc/shop.conf"));
+        facts.changes.push(change(10.0, ChangeKind::StartFailed, "n1", "shop", "shop.service"));
+        assert_eq!(rank(&facts).cause().unwrap().score() > weights::FAULT, expected, "{edited}");
+    }
+}
+
+#[test]
+fn filesystem_that_filled_earlier_goes_before_its_error() {
+    let mut facts = stack("shop", "");
+    let mount = ("mountpoint", "/var");
+    facts
+        .series
+        .push(series(catalog::FILESYSTEM_FILES_FREE.name, mount, 2, |at| 900.0 * f64::from(at < -40.0)));
+    facts.series.push(series(catalog::FILESYSTEM_FILES.name, mount, 60, |_| 1000.0));
+    facts.patterns.push(pattern("shop", "No space left on device", 0..20));
+    assert_eq!(rank(&facts).cause().unwrap().mount, "/var");
+}
+
+#[test]
+fn change_yields_to_a_server_that_stopped_listening() {
+    let mut facts = stack("shop", "");
+    let places = SERVICES.map(|it| place(it.0, it.1));
+    let close =
+        |it: &Vertex| Vertex { closed_at: (it.place.service == "redis").then_some(ONSET), ..it.clone() };
+    let vertices = places.iter().filter_map(|it| facts.map.vertex(it)).map(close).collect();
+    let edges = places.iter().flat_map(|it| facts.map.dependencies(it)).cloned().collect();
+    facts.map = Arc::new(Map::new(vertices, edges));
+    facts.events.push(event(-3.0, "deploy", "n1", "shop", "deployed 3"));
+    check_root(&facts, &["shop"], "deployed 3");
+    facts.patterns.push(pattern("shop", "connect ECONNREFUSED db:6379", 0..20));
+    check_root(&facts, &["shop", "redis"], "stopped listening");
 }
