@@ -74,10 +74,10 @@ pub struct Candidate {
     #[serde(skip)]
     pub(crate) role: Role,
     /// The resource that it shows to be lacking.
-    #[serde(skip)]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) shortage: Option<Shortage>,
     /// The mount point of that resource; may be empty.
-    #[serde(skip)]
+    #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) mount: String,
     /// The server and class of the rejected requests that it stands for, or that followed it.
     #[serde(skip)]

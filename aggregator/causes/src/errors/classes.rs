@@ -308,7 +308,8 @@ const CLASSES: &[(Blame, &str, &str, &str)] = &[
 ];
 
 /// A resource that several services can lack at once.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub(crate) enum Shortage {
     Storage,
     Files,
