@@ -34,6 +34,7 @@ SETTLE_S = 60
 MAP_S_MAX = 30
 # A follow-up can take 3 minutes.
 HOLD_S = 190
+WITHDRAWN = "unknown; the earlier one no longer fits the evidence"
 OUTCOMES = ("right", "symptom", "wrong", "unnamed", "unpaged")
 COUNTS = (*OUTCOMES, "never_wrong", "first_page_right", "incidents_right", "map_right")
 ERRORS = (AssertionError, OSError, subprocess.TimeoutExpired)
@@ -141,20 +142,22 @@ class Trial:
 
     def judge(self, started: float) -> None:
         pages = self.pages()
-        answers = {}
+        answers: dict[str, str] = {}
         for arrival, incident, alerts in pages:
             self.note("\n    ".join([f"incident {incident} after {arrival - started:.0f} s", *map(describe, alerts)]))
-            if causes := causes_of(alerts):
+            if causes := [it for it in causes_of(alerts) if it != WITHDRAWN]:
                 answers[incident] = causes[0]
+            elif causes_of(alerts):
+                answers.pop(incident, None)
         sent = [(it["fingerprint"], cause) for _, _, alerts in pages for it in alerts for cause in causes_of([it])]
-        wrong = {cause for _, cause in sent if self.case.outcome([cause]) == "wrong"}
+        wrong = {cause for _, cause in sent if cause != WITHDRAWN and self.case.outcome([cause]) == "wrong"}
         self.expect("never_wrong", f"wrongly blamed: {sorted(wrong)}" if wrong else "")
         # A right answer does not take back what another alert still blames.
         standing = wrong.intersection(dict(sent).values())
         outcome = "wrong" if standing else self.case.outcome(list(answers.values()))
         self.result.counts[outcome] = 1
         self.expect("right", "" if outcome == "right" else f"{outcome}: {list(answers.values())}")
-        first = causes_of(pages[0][2])
+        first = [it for it in causes_of(pages[0][2]) if it != WITHDRAWN]
         is_first_right = self.case.outcome(first[:1]) == "right" and wrong.isdisjoint(first)
         self.result.counts["first_page_right"] = int(is_first_right)
         count, expected = len({incident for _, incident, _ in pages}), self.case.incidents

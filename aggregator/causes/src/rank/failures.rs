@@ -36,13 +36,34 @@ pub(super) fn candidates(ranker: &Ranker<'_>) -> Vec<Candidate> {
 /// Whether a finding or a classified error says what is wrong at a place.
 pub(super) fn is_diagnosed(ranker: &Ranker<'_>, place: &Place) -> bool {
     ranker.signs.fault_at(place).is_some()
-        || ranker.signs.alerts.iter().any(|(alert, at)| {
-            let finding = alert.labels.get("finding");
-            at == place
-                && !finding.is_empty()
-                && !UNSPECIFIC.contains(&finding)
-                && is_acute(ranker.facts, alert)
-        })
+        || ranker.signs.alerts.iter().any(|(alert, at)| at == place && is_diagnosis(ranker.facts, alert))
+}
+
+/// The end of a sentence that quotes a specific finding that began at a place from a time on; may be empty.
+pub(super) fn finding_since(ranker: &Ranker<'_>, place: &Place, from: f64) -> String {
+    let found = ranker.signs.alerts.iter().find(|(alert, at)| {
+        at == place
+            && is_diagnosis(ranker.facts, alert)
+            && alert.since.as_secs_f64() >= from
+            && ranker.facts.rule_kinds.get(&alert.rule) == Some(&RuleKind::BuiltIn)
+    });
+    let summary =
+        found.and_then(|(alert, _)| alert.annotations.iter().find(|(name, _)| &**name == "summary"));
+    summary.map(|(_, text)| format!("; new finding: {}", cut(text, 300))).unwrap_or_default()
+}
+
+fn is_diagnosis(facts: &Facts, alert: &Alert) -> bool {
+    let finding = alert.labels.get("finding");
+    !finding.is_empty() && !UNSPECIFIC.contains(&finding) && is_acute(facts, alert)
+}
+
+/// Puts the place before a summary that does not start with it.
+fn titled(place: &Place, summary: &str) -> String {
+    let (title, summary) = (title(place), cut(summary, 300));
+    let has_title = summary
+        .split_at_checked(title.len())
+        .is_some_and(|(start, rest)| start.eq_ignore_ascii_case(&title) && rest.starts_with([' ', ':']));
+    if has_title { summary } else { format!("{title}: {summary}") }
 }
 
 fn state(ranker: &Ranker<'_>, place: &Place, text: &str, at: f64, strength: f64) -> Candidate {
@@ -161,7 +182,11 @@ fn alert(ranker: &Ranker<'_>, alert: &Alert, place: &Place) -> Option<Candidate>
             format!("Network partition: {}", cut(summary, 300))
         }
         Some((_, summary)) if place.node.is_empty() || place.service.is_empty() => cut(summary, 300),
-        Some((_, summary)) => format!("{}: {}", title(place), cut(summary, 300)),
+        // The error says which limit was reached.
+        Some((_, summary)) if SATURATION.contains(&finding) => {
+            titled(place, summary) + &ranker.signs.errors_at(place)
+        }
+        Some((_, summary)) => titled(place, summary),
         None if kind == Some(RuleKind::Outage) => {
             format!("Node {} went down {}", cut(&place.node, 80), facts.window.timing(at))
         }

@@ -142,6 +142,9 @@ impl Graph {
                 let is_proven = root.kind != LOG && root.relatedness >= Relation::Implicated.weight();
                 let cap = match (found.role, root.role) {
                     (Role::Effect | Role::Survived, _) => weights::EXPLAINED,
+                    (Role::Change, _) if self.only_relays(facts, signs, &found.place, &root.place) => {
+                        weights::EXPLAINED
+                    }
                     // A client's deploy can overload a server, but does not stop it.
                     (Role::Change, Role::Outage) => weights::AMBIGUOUS,
                     (Role::Change, Role::Fault | Role::Change) if is_proven => weights::AMBIGUOUS,
@@ -158,6 +161,22 @@ impl Graph {
                 }
             }
         }
+    }
+
+    /// Whether the errors of a service behind a proxy name `root`, and the proxy's own point nowhere else.
+    fn only_relays(&self, facts: &Facts, signs: &Signs<'_>, proxy: &Place, root: &Place) -> bool {
+        if !facts.is_proxy(proxy) || signs.fault_at(proxy).is_some() {
+            return false;
+        }
+        let behind = self.upstream(proxy);
+        let mut named =
+            signs.errors.iter().filter(|it| it.source == *proxy).filter_map(|it| it.party.as_ref());
+        named.all(|it| signs.restarted.contains(it) || self.upstream(it).contains(root))
+            && signs.errors.iter().any(|it| {
+                it.party.as_ref() == Some(root)
+                    && ![proxy, root].contains(&&it.source)
+                    && behind.contains(&it.source)
+            })
     }
 
     fn explains(&self, root: &Candidate, effect: &Candidate) -> bool {

@@ -79,6 +79,12 @@ pub(super) fn is_exhausted(facts: &Facts, node: &str, resource: Resource) -> boo
                 .any(|it| total(facts, it, RESERVES[2].1).is_some_and(|total| lowest(it) < 0.1 * total))
 }
 
+/// Whether an amount of memory is too small to make a node short of it.
+pub(super) fn is_negligible(facts: &Facts, node: &str, bytes: f64) -> bool {
+    let totals = facts.series.iter().filter(|it| it.name() == RESERVES[2].1 && it.node() == node);
+    totals.filter_map(|it| it.points.last()).any(|total| bytes < 0.05 * total.value)
+}
+
 /// A node's own use of a resource around the onset, and how far it grew. Processes may explain only a part of that.
 pub(super) fn node_use(facts: &Facts, node: &str, resource: Resource) -> (f64, f64) {
     let focus = facts.window.focus();
@@ -157,10 +163,17 @@ fn reserve(ranker: &Ranker<'_>, groups: &[Group<'_>], series: &Series) -> Option
     let text = match name {
         MEMORY => format!("Available memory{place} fell by {lost_text} {when}, to {left}"),
         SPACE => {
-            let state = if fall.peak < 0.02 * total { "the disk is full, with" } else { "has" };
+            let (state, error) = match fall.peak < 0.02 * total {
+                true => ("the disk is full, with", String::new()),
+                // A large write fails while space is left.
+                false if is_named => ("has", format!("; new error: {DISK_FULL}")),
+                false => ("has", String::new()),
+            };
             let writer = writer(groups, series.node(), fall.from..reached, lost / (reached - fall.from))
                 .unwrap_or_default();
-            format!("{mount}{place} grew by {lost_text} ({rate}) {when}, and {state} {left} left{writer}")
+            format!(
+                "{mount}{place} grew by {lost_text} ({rate}) {when}, and {state} {left} left{error}{writer}"
+            )
         }
         _ => format!("{mount}{place} gained {lost_text} files {when}, and has {left} inodes left"),
     };

@@ -1,4 +1,4 @@
-//! Candidates from clients whose connections fill or slow a server.
+//! Candidates from clients whose connections or requests fill or slow a server.
 
 use super::failures::SATURATION;
 use super::signs::{is_recent, slowdown};
@@ -8,7 +8,9 @@ use crate::candidate::{Candidate, Role, SERIES};
 use crate::errors::CONNECTION_LIMIT;
 use crate::gather::{Facts, LOAD_MIN, Series};
 use crate::map::{Edge, EdgeState, Place};
+use crate::names::is_remote;
 use crate::shift::{self, Shift};
+use crate::text::amount;
 
 /// An agent reports a connection up to this long after it opened.
 const COUNTED_S: f64 = 20.0;
@@ -16,9 +18,51 @@ const COUNTED_S: f64 = 20.0;
 const FACTOR_MIN: f64 = 3.0;
 /// One service's part in the growth of all clients. If all of them grow, they wait for the server.
 const SHARE_MIN: f64 = 0.67;
+/// The request counter of each kind of proxy.
+pub(super) const REQUESTS: [(&str, &str); 2] =
+    [("nginx_http_requests_total", "nginx"), ("haproxy_frontend_http_requests_total", "haproxy")];
+/// A queue can take this long to make requests time out.
+const QUEUED_S: f64 = 30.0;
 
 pub(super) fn candidates(ranker: &Ranker<'_>) -> Vec<Candidate> {
-    ranker.facts.loads.iter().filter_map(|(edge, series)| candidate(ranker, edge, series)).collect()
+    let clients = ranker.facts.loads.iter().filter_map(|(edge, series)| candidate(ranker, edge, series));
+    clients.chain(ranker.facts.series.iter().filter_map(|it| traffic(ranker, it))).collect()
+}
+
+/// A surge of a proxy's requests before it or an upstream became slow. Open connections would also rise in a hang.
+fn traffic(ranker: &Ranker<'_>, series: &Series) -> Option<Candidate> {
+    let (facts, window) = (ranker.facts, &ranker.facts.window);
+    let (_, kind) = REQUESTS.into_iter().find(|it| it.0 == series.name() && !series.is_symptom)?;
+    let instance = series.labels.get("instance");
+    let is_local = instance.split(':').next() == Some(series.node()) || !is_remote(instance);
+    let proxy = facts.map.find(series.node(), kind).filter(|_| is_local)?;
+    // Later requests may be retries.
+    let before =
+        window.focus().start.min(window.earliest - window.lead) - QUEUED_S..window.onset - window.lead;
+    let rise = shift::rise(&series.points, &before).filter(is_large)?;
+    let upstreams = facts.map.dependencies(proxy).into_iter().map(|it| &it.server);
+    let server =
+        upstreams.chain([proxy]).find(|it| ranker.relation(it).is_involved() && is_slow(ranker, it))?;
+    let whose =
+        if server == proxy { "its requests".to_owned() } else { format!("requests to {}", title(proxy)) };
+    let [usual, peak] = [rise.before, rise.peak].map(|rate| amount("", rate, true));
+    let text = format!(
+        "{}: became slow after {whose} rose from {usual} to {peak}, {}",
+        title(server),
+        window.timing(rise.at)
+    );
+    let found = Candidate::new(SERIES, text, rise.from, series.link(rise.from, facts));
+    let closeness = window.closeness(rise.from..rise.at, RESOURCE_REACH);
+    // The counter does not say which upstream got the requests, so any diagnosis goes first.
+    Some(found.placed(server.clone(), Role::Effect).scored(
+        weights::UNSPECIFIC,
+        closeness,
+        ranker.relation(server),
+    ))
+}
+
+fn is_large(rise: &Shift) -> bool {
+    rise.peak - rise.before >= f64::from(LOAD_MIN) && rise.peak >= FACTOR_MIN * (rise.before + rise.noise)
 }
 
 fn candidate(ranker: &Ranker<'_>, edge: &Edge, series: &Series) -> Option<Candidate> {
@@ -62,10 +106,8 @@ pub(super) fn is_foreign(facts: &Facts, server: &Place, client: &Place) -> bool 
 
 fn surge(facts: &Facts, edge: &Edge, series: &Series) -> Option<Shift> {
     let rise = rise_of(facts, series)?;
-    let is_large = rise.peak - rise.before >= f64::from(LOAD_MIN)
-        && rise.peak >= FACTOR_MIN * (rise.before + rise.noise);
     // Connections that wait or are retried are an effect.
-    (is_large && edge.state <= EdgeState::Ok && share(facts, edge) >= SHARE_MIN).then_some(rise)
+    (is_large(&rise) && edge.state <= EdgeState::Ok && share(facts, edge) >= SHARE_MIN).then_some(rise)
 }
 
 fn rise_of(facts: &Facts, series: &Series) -> Option<Shift> {

@@ -306,7 +306,7 @@ fn conditions(facts: &Facts) -> Vec<Condition> {
         }
     }
     for series in &facts.latencies {
-        if let Some((text, at)) = slowdown(facts, series) {
+        if let Some((text, at)) = slowdown(facts, series).filter(|(_, at)| !fails_fast(facts, series, *at)) {
             add(facts.place_of_check(series.labels.get("service")), &text, at);
         }
     }
@@ -327,6 +327,16 @@ fn conditions(facts: &Facts) -> Vec<Condition> {
     }
     all.retain(|it| is_recent(facts, it.at));
     all
+}
+
+/// Whether a check was down well before it slowed, and still answers within a second.
+fn fails_fast(facts: &Facts, latency: &Series, slowed: f64) -> bool {
+    let states =
+        facts.service_states.iter().filter(|it| it.labels.get("service") == latency.labels.get("service"));
+    let mut falls =
+        states.filter_map(|it| it.points.iter().rev().take_while(|point| point.value == 0.0).last());
+    falls.any(|fall| fall.at + BLIP_S < slowed && is_recent(facts, fall.at))
+        && latency.points.iter().all(|it| it.at < slowed || it.value < 1.0)
 }
 
 /// A check that takes much longer than before, even if it passes. One slow run counts only until the next.

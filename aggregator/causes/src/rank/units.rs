@@ -2,6 +2,7 @@
 
 use super::Ranker;
 use super::changes::{closeness, described};
+use super::failures::finding_since;
 use super::signs::{held, is_broken, is_recent};
 use super::weights::{self, Relation};
 use crate::candidate::{Candidate, Role};
@@ -140,7 +141,10 @@ fn content(ranker: &Ranker<'_>, change: &Change, starts: &[f64]) -> Candidate {
     let onset = facts.window.onset;
     let is_late = (onset - RESTART_S..=onset).contains(&changed) && at <= onset + POLL_S;
     let near = closeness(facts, if is_late { at.min(onset) } else { at }, weights::DEPLOY_REACH, starts);
-    described(ranker, &event, at, place, role).scored(strength, near, relation)
+    let finding = finding_since(ranker, &place, changed);
+    let mut found = described(ranker, &event, at, place, role);
+    found.text.push_str(&finding);
+    found.scored(strength, near, relation)
 }
 
 /// The service whose new errors name a module of a package.

@@ -2,7 +2,7 @@
 
 use super::failures::is_diagnosed;
 use super::groups::{Group, OTHER};
-use super::limits::{is_exhausted, node_use};
+use super::limits::{is_exhausted, is_negligible, node_use};
 use super::weights::{self, RESOURCE_REACH, Relation};
 use super::{Ranker, saturating};
 use crate::candidate::{Candidate, PROCESS, Role};
@@ -189,6 +189,9 @@ fn candidate(ranker: &Ranker<'_>, resource: Resource, found: &Use<'_>, total: f6
                 true if has_doubled && is_own => Relation::Responsible,
                 true if has_doubled => Relation::Troubled,
                 true => Relation::Effect,
+                false if resource == Resource::Memory && is_negligible(facts, node, found.growth()) => {
+                    Relation::Distant
+                }
                 false if can_harm && is_exhausted(facts, node, resource) => ranker.relation(&owner),
                 false => Relation::Distant,
             };

@@ -531,3 +531,93 @@ fn change_yields_to_a_server_that_stopped_listening() {
     facts.patterns.push(pattern("shop", "connect ECONNREFUSED db:6379", 0..20));
     check_root(&facts, &["shop", "redis"], "stopped listening");
 }
+
+#[test]
+fn change_of_a_proxy_yields_to_errors_that_point_down_the_chain() {
+    let mut facts = stack("nginx", "");
+    facts.changes.push(change(-4.0, ChangeKind::File, "n1", "nginx", "/etc/nginx/nginx.conf"));
+    facts.changes.push(change(-3.0, ChangeKind::Reload, "n1", "nginx", "nginx.service"));
+    check(&facts, "nginx on n1: nginx was reloaded after");
+    facts.patterns.push(pattern("shop", "password authentication failed for user \"shop\"", 0..20));
+    check(&facts, "nginx fails ← shop ← postgresql on db: login rejected");
+    facts.patterns.push(pattern("nginx", "worker_connections are not enough", 0..20));
+    check(&facts, "nginx on n1: nginx was reloaded after");
+}
+
+#[test]
+fn small_process_is_not_blamed_for_memory_pressure() {
+    for (grown, expected) in [(60.0, "No probable cause"), (2000.0, "The memory of process backup")] {
+        let mut facts = stack("shop", "");
+        facts.series.push(series(catalog::PRESSURE_MEMORY_WAITING.name, ("job", "node"), 2, |_| 0.5));
+        facts.series.push(series(catalog::MEMORY_MEM_TOTAL.name, ("job", "node"), 60, |_| 4096.0 * MIB));
+        facts.series.push(group("backup", "memory_bytes", 2, |at| if at < -8.0 { MIB } else { grown * MIB }));
+        check(&facts, expected);
+    }
+}
+
+#[test]
+fn saturation_names_its_place_once_and_its_limit() {
+    let mut facts = stack("nginx", "");
+    let labels = [("node", "n1"), ("service", "nginx"), ("finding", "connections_exhausted")];
+    add_alert(&mut facts, 5.0, RuleKind::BuiltIn, "nginx on n1 drops connections", &labels);
+    facts.patterns.push(pattern("nginx", "worker_connections are not enough", 0..20));
+    check(&facts, "nginx on n1 drops connections; new error: worker connections exhausted");
+}
+
+#[test]
+fn edit_quotes_only_a_built_in_finding_that_followed_it() {
+    for (at, kind, expected) in
+        [(9.0, RuleKind::BuiltIn, true), (-30.0, RuleKind::BuiltIn, false), (9.0, RuleKind::Host, false)]
+    {
+        let mut facts = stack("redis", "");
+        facts.changes.push(change(-4.0, ChangeKind::File, "db", "redis", "/etc/redis"));
+        facts.changes.push(change(-3.0, ChangeKind::Reload, "db", "redis", "redis.service"));
+        add_alert(
+            &mut facts,
+            at,
+            kind,
+            "full",
+            &[("node", "db"), ("service", "redis"), ("finding", "memory_full")],
+        );
+        check(&facts, "redis on db: redis was reloaded after /etc/redis");
+        assert_eq!(rank(&facts).summary().ends_with("; new finding: full"), expected, "{at} {kind:?}");
+    }
+}
+
+#[test]
+fn filesystem_with_space_left_names_the_failed_writes() {
+    let mut facts = stack("shop", "");
+    let mount = ("mountpoint", "/var");
+    facts.series.push(series(catalog::FILESYSTEM_AVAIL.name, mount, 2, |at| (-at).clamp(10.0, 100.0) * MIB));
+    facts.series.push(series(catalog::FILESYSTEM_SIZE.name, mount, 60, |_| 200.0 * MIB));
+    facts.patterns.push(pattern("shop", "No space left on device", 0..20));
+    let ranking = rank(&facts);
+    assert!(ranking.summary().ends_with("has 10.0 MiB left; new error: disk full"), "{ranking:#?}");
+}
+
+#[test]
+fn requests_explain_a_slowdown_only_if_they_rose_first() {
+    for (start, end) in [(-12.0, "after requests to nginx on n1 rose from 2/s to 40/s"), (3.0, "(its check")]
+    {
+        let mut facts = stack("nginx", "");
+        let rate = |at: f64| if at < start { 2.0 } else { 40.0 };
+        facts.series.push(series("nginx_http_requests_total", ("instance", "n1:81"), 5, rate));
+        check(&facts, "No probable cause");
+        let seconds = |at: f64| if at < 0.0 { 0.01 } else { 3.0 };
+        facts.latencies.push(series("probe_duration_seconds", ("service", "shop"), 10, seconds));
+        check(&facts, &format!("nginx fails ← shop on n1: became slow {end}"));
+    }
+}
+
+#[test]
+fn service_that_fails_fast_is_not_called_slow() {
+    for (slowed, end) in [(0.4, "went down"), (3.0, "became slow")] {
+        let mut facts = stack("nginx", "");
+        facts
+            .service_states
+            .push(series("quorate_service_up", ("service", "shop"), 1, |at| f64::from(at < -15.0)));
+        let seconds = |at: f64| if at < 0.0 { 0.01 } else { slowed };
+        facts.latencies.push(series("probe_duration_seconds", ("service", "shop"), 10, seconds));
+        check(&facts, &format!("nginx fails ← shop on n1: {end}"));
+    }
+}
