@@ -251,6 +251,39 @@ mod tests {
     }
 
     #[test]
+    fn acknowledged_old_shortage_does_not_inhibit_a_new_outage() {
+        let ack = Ack { by: "ann".into(), message: "".into(), is_auto: false, at: WallTime(5), until: None };
+        let labels = LabelSet::new([("mountpoint", "/var")]);
+        let disk = Arc::new(Alert { labels, ack: Some(ack), since: WallTime(0), ..alert("disk") });
+        let cause = Candidate {
+            alert_id: Some("disk".into()),
+            path: vec![place("shop"), place("")],
+            shortage: Some(Shortage::Storage),
+            mount: "/var".into(),
+            ..Candidate::default()
+        };
+        for (since, is_inhibited) in [(SPAN_NS, true), (2 * SPAN_NS, false)] {
+            let down = Arc::new(Alert { since: WallTime(since), ..alert("down") });
+            let members = [
+                Member {
+                    alert: &disk,
+                    cause: None,
+                    own: Some(Root::Shared(place(""), "disk".into())),
+                    is_pending: false,
+                },
+                Member {
+                    alert: &down,
+                    cause: Some(&cause),
+                    own: Some(Root::Service(place("shop"))),
+                    is_pending: false,
+                },
+            ];
+            assert_eq!(group(&Map::default(), &members).len(), 1, "{since}");
+            assert_eq!(members[1].is_explained_by(&members[0]), is_inhibited, "{since}");
+        }
+    }
+
+    #[test]
     fn server_joins_a_changed_client_only_for_the_same_rejection() {
         use crate::candidate::{CHANGE, LOG};
         let map = Map::new(Vec::new(), Vec::new());

@@ -72,11 +72,18 @@ pub(super) fn is_exhausted(facts: &Facts, node: &str, resource: Resource) -> boo
     };
     let lowest = |series: &Series| values(series).into_iter().fold(f64::INFINITY, f64::min);
     let idle: Vec<f64> = named(CPU).filter(|it| it.labels.get("mode") == "idle").map(lowest).collect();
+    let available = named(MEMORY)
+        .filter(|_| resource == Resource::Memory)
+        .filter_map(|it| Some(lowest(it) / total(facts, it, RESERVES[2].1)?))
+        .filter(|share| share.is_finite())
+        .reduce(f64::min);
+    // One cgroup at its own limit also raises the node's pressure.
+    if available.is_some_and(|share| share > 0.5) {
+        return false;
+    }
     named(PRESSURES[resource as usize]).flat_map(values).any(|waiting| waiting >= 0.3)
         || resource == Resource::Cpu && idle.iter().sum::<f64>() < 0.1 * idle.len() as f64
-        || resource == Resource::Memory
-            && named(MEMORY)
-                .any(|it| total(facts, it, RESERVES[2].1).is_some_and(|total| lowest(it) < 0.1 * total))
+        || available.is_some_and(|share| share < 0.1)
 }
 
 /// Whether an amount of memory is too small to make a node short of it.

@@ -621,3 +621,40 @@ fn service_that_fails_fast_is_not_called_slow() {
         check(&facts, &format!("nginx fails ← shop on n1: {end}"));
     }
 }
+
+#[test]
+fn pressure_supports_a_kill_only_without_ample_memory() {
+    for (available, is_blamed) in [(3000.0, false), (800.0, true)] {
+        let mut facts = stack("shop", "");
+        let job = ("job", "node");
+        facts.events.push(event(-1.0, "oom_kill", "n1", "", "OOM"));
+        facts.series.push(series(catalog::PRESSURE_MEMORY_WAITING.name, job, 2, |_| 0.5));
+        facts.series.push(series(catalog::MEMORY_MEM_TOTAL.name, job, 60, |_| 4096.0 * MIB));
+        facts.series.push(series(catalog::MEMORY_MEM_AVAILABLE.name, job, 2, |_| available * MIB));
+        let ranking = rank(&facts);
+        assert_eq!(ranking.summary().contains("OOM"), is_blamed, "{ranking:#?}");
+    }
+}
+
+#[test]
+fn rate_limit_behind_a_reloaded_proxy_is_one_incident() {
+    use crate::incident::Member;
+    let chain = ["nginx", "shop", "pricing", "rates"];
+    let ranked = [0, 1, 2].map(|hop| {
+        let mut facts = stack(chain[hop], "");
+        facts.changes.push(change(-4.0, ChangeKind::File, "n1", "nginx", "/etc/nginx/nginx.conf"));
+        facts.changes.push(change(-3.0, ChangeKind::Reload, "n1", "nginx", "nginx.service"));
+        facts.patterns.push(pattern("shop", "http://127.0.0.1:8002/ returned 502", 0..20));
+        facts.patterns.push(pattern("pricing", "Error: Request failed with status code 429", 0..20));
+        check_root(&facts, &chain[hop..], "rate limit reached");
+        let labels = LabelSet::new([("node", "n1"), ("service", chain[hop])]);
+        let alert =
+            Alert { labels, since: wall_time(ONSET), ..quorate_alerting::test_util::alert(chain[hop]) };
+        (Arc::new(alert), rank(&facts).verdict())
+    });
+    let map = stack("nginx", "").map;
+    let members =
+        Vec::from_iter(ranked.iter().map(|(alert, cause)| Member::new(&map, alert, cause.as_ref())));
+    let groups = crate::incident::group(&map, &members);
+    assert_eq!(Vec::from_iter(groups.iter().map(Vec::len)), [3]);
+}
