@@ -23,7 +23,7 @@ pub const TRIALS: u64 = 10;
 const NODES: [(&str, &str, usize); 2] = [("heavy", SERVICES[0], 10_000), ("light", "cart", 100)];
 const METRIC: &str = "swarm_events_total";
 /// The tick of the first crossing, which leaves time to receive the history.
-const FIRST: u64 = HISTORY_TICKS + 10;
+const FIRST: u64 = HISTORY_TICKS + 20;
 const RANKINGS: usize = 5;
 /// Fewer lines than the most frequent error of the alert's service has, at either mix of levels.
 const USUAL_ERRORS_MIN: u64 = 40;
@@ -53,7 +53,9 @@ impl Heavy {
         for (identity, profile) in identities.iter().zip(&profiles) {
             nodes.push(Node::start(&cluster.ports.grpc, identity, profile).await?);
         }
-        nodes[0].until_received(FIRST - 3).await?;
+        nodes[0].until_received(HISTORY_TICKS).await?;
+        // Acknowledgements are several ticks apart, so they cannot time the cause.
+        tokio::time::sleep(nodes[0].due(FIRST - 3).since(now())).await;
         lines::push_cause(&mut connection, NODES[0].0)?;
         ensure!(now() < nodes[0].due(FIRST), "the history was not received before the first alert");
 
