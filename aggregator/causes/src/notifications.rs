@@ -100,35 +100,39 @@ impl Notifications {
     /// Relates alerts for the dispatcher, from the latest map and rankings.
     pub fn relations(&self) -> Relations {
         let shared = self.clone();
-        Relations::new(move |alerts| {
-            let mut pending = lock(&shared.state).serious.clone();
-            pending.retain(|it| it.fired.is_none() && alerts.iter().all(|fired| fired.id != it.id));
-            let all = [alerts, pending.as_slice()].concat();
-            let causes = shared.causes_of(&all);
-            let map = lock(&shared.state).map.clone();
-            let mut members = Vec::from_iter(
-                all.iter().zip(&causes).map(|(it, cause)| Member::new(&map, it, cause.as_ref())),
-            );
-            members[alerts.len()..].iter_mut().for_each(|it| it.is_pending = true);
-            let mut related = HashMap::new();
-            for failure in group(&map, &members) {
-                let lead = failure[0];
-                for member in failure {
-                    related.insert(
-                        member.alert.id.clone(),
-                        Related::new(lead.alert.id.clone(), member.is_explained_by(lead)),
-                    );
-                }
+        Relations::new(move |alerts| shared.relate(alerts)).reporting_to(self.grouping())
+    }
+
+    fn relate(&self, alerts: &[Arc<Alert>]) -> HashMap<Arc<str>, Related> {
+        let state = lock(&self.state);
+        let mut pending = state.serious.clone();
+        pending.retain(|it| it.fired.is_none() && alerts.iter().all(|fired| fired.id != it.id));
+        let all = [alerts, pending.as_slice()].concat();
+        let causes = Vec::from_iter(all.iter().map(|it| state.verdict(it)));
+        // A borrowed cause must not inhibit an alert.
+        let ranked: HashSet<&str> =
+            alerts.iter().filter(|it| state.ranking(it).is_some()).map(|it| &*it.id).collect();
+        let map = state.map.clone();
+        drop(state);
+        let mut members =
+            Vec::from_iter(all.iter().zip(&causes).map(|(it, cause)| Member::new(&map, it, cause.as_ref())));
+        members[alerts.len()..].iter_mut().for_each(|it| it.is_pending = true);
+        let mut related = HashMap::new();
+        for failure in group(&map, &members) {
+            let first = failure[0];
+            let cause = first.cause.filter(|_| ranked.contains(&*first.alert.id));
+            let lead = Member::new(&map, first.alert, cause);
+            for member in failure {
+                let is_confirmed = ranked.contains(&*member.alert.id) && member.is_explained_by(&lead);
+                related.insert(member.alert.id.clone(), Related::new(lead.alert.id.clone(), is_confirmed));
             }
-            related
-        })
-        .reporting_to(self.grouping())
+        }
+        related
     }
 
     pub(crate) fn causes_of(&self, alerts: &[Arc<Alert>]) -> Vec<Option<Candidate>> {
         let state = lock(&self.state);
-        // A borrowed cause must not inhibit an alert.
-        alerts.iter().map(|alert| state.ranking(alert)?.verdict()).collect()
+        alerts.iter().map(|alert| state.verdict(alert)).collect()
     }
 
     pub(crate) fn set_alerts(&self, alerts: &[Arc<Alert>], now: WallTime) {
@@ -240,19 +244,24 @@ impl State {
         });
         let mut causes = Vec::from_iter(siblings.filter_map(|it| self.ranking(it)?.cause()));
         if causes.is_empty() {
-            // A service that several locations check is ranked without a node, but its cause's path has one.
-            let own = place(alert.labels.get("node"), service);
-            let ranked = self.rankings.get(&Key::Service(service.into()));
-            let is_check = ["down", "degraded"].contains(&alert.labels.get("problem"));
-            causes.extend(
-                ranked
-                    .and_then(|it| it.ranking.cause())
-                    .filter(|it| is_check && it.path.first() == Some(&own)),
-            );
+            causes.extend(self.cause_of_check(alert));
         }
         let mut causes = causes.into_iter();
         let first = causes.next()?;
         causes.all(|it| it.path.last() == first.path.last()).then_some(first)
+    }
+
+    /// A service that several locations check is ranked without a node, but its cause's path has one.
+    fn cause_of_check(&self, alert: &Alert) -> Option<&Candidate> {
+        let [node, service, problem] = ["node", "service", "problem"].map(|name| alert.labels.get(name));
+        let cause = self.rankings.get(&Key::Service(service.into()))?.ranking.cause()?;
+        (["down", "degraded"].contains(&problem) && cause.path.first() == Some(&place(node, service)))
+            .then_some(cause)
+    }
+
+    /// The cause by which an alert is grouped.
+    fn verdict(&self, alert: &Alert) -> Option<Candidate> {
+        self.ranking(alert).map_or_else(|| self.cause_of_check(alert).cloned(), Ranking::verdict)
     }
 
     fn ranking(&self, alert: &Alert) -> Option<&Ranking> {
@@ -385,6 +394,37 @@ mod tests {
             ]);
             let down = Alert { labels, severity: Severity::Critical, ..alert("down") };
             assert_eq!(state.cause(&down).is_some(), expected, "{node}");
+        }
+    }
+
+    #[test]
+    fn borrowed_cause_groups_alerts_but_inhibits_none() {
+        let notifications = Notifications::default();
+        let [client, server] = ["nginx", "shop"].map(|service| place("web-1", service));
+        let edge = crate::map::Edge { client, server, ..Default::default() };
+        notifications.set_map(Arc::new(Map::new(Vec::new(), vec![edge])));
+        let alerts = [("shop", "", 65), ("nginx", "web-1", 70)].map(|(service, node, second)| {
+            let full = Candidate {
+                path: vec![place("web-1", service), place("web-1", "")],
+                shortage: Some(crate::errors::Shortage::Storage),
+                mount: "/var/lib/shop".into(),
+                ..Candidate::default()
+            };
+            let candidates = vec![full.scored(0.92, 1.0, crate::rank::Relation::Confirmed)];
+            let ranking = Arc::new(Ranking { candidates, ..Ranking::default() });
+            notifications
+                .set(Key::Service(service.into()), Ranked { failure: 0, node: node.into(), ranking });
+            let labels = quorate_promql::LabelSet::new([
+                ("location", "web-1"),
+                ("node", "web-1"),
+                ("problem", "down"),
+                ("service", service),
+            ]);
+            Arc::new(Alert { labels, since: WallTime(second * SECOND), ..alert(service) })
+        });
+        let related = notifications.relate(&alerts);
+        for id in ["shop", "nginx"] {
+            assert_eq!(related[id], Related::new("shop".into(), false), "{id}");
         }
     }
 
