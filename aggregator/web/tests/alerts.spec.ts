@@ -31,7 +31,7 @@ test("an alert's page explains it, and an acknowledgement appears in a second wi
   const page = await open("#/alerts?filter=alertname=MemoryFitted node=db-2", "operator");
   await page.getByRole("link", { name: "MemoryFitted" }).click();
   const viewer = await open(new URL(page.url()).hash, "viewer");
-  await expect(page.getByText("db-2 has memory")).toBeVisible();
+  await expect(page.getByText("db-2 has memory", { exact: true })).toBeVisible();
   await expect(page.getByRole("link", { name: "Runbook" })).toHaveAttribute("href", "https://wiki.example.org/memory");
   await expect(page.getByRole("link", { name: "Node db-2" })).toHaveAttribute("href", /^#\/nodes\/db-2\?range=/);
   await expect(page.getByRole("link", { name: "Rule MemoryFitted" })).toHaveAttribute(
