@@ -66,7 +66,7 @@ impl<'a> Member<'a> {
                 && lead.alert.ack.as_ref().is_none_or(|ack| cause.at <= ack.at)
         });
         let root = self.confirmed();
-        // Whoever knows of an old shortage must still hear that it now stops a service.
+        // The acknowledgement of an old resource alert must not inhibit a new outage.
         let is_news = shortage::measured(lead).is_some() && !self.is_near(lead);
         is_known && !is_news && root.is_some() && (root == lead.own || root == lead.confirmed())
     }

@@ -1,6 +1,6 @@
 //! Candidates from findings and other alerts, and from dependencies that are down, slow or unreachable.
 
-use super::signs::{held, is_acute, is_broken, slowdown};
+use super::signs::{has_slowed, held, is_acute, is_broken};
 use super::weights::{self, Relation};
 use super::{Ranker, title};
 use crate::candidate::{ALERT, Candidate, Role};
@@ -141,9 +141,7 @@ fn fails_only_through_proxy(facts: &Facts, server: &Place) -> bool {
     let (proxied, direct): (Vec<&Edge>, Vec<&Edge>) =
         edges.iter().copied().filter(|it| it.origin == Origin::Check).partition(|it| is_proxied(it));
     proxied.iter().any(|it| it.state == EdgeState::Failing)
-        && !facts.latencies.iter().any(|it| {
-            facts.place_of_check(it.labels.get("service")) == *server && slowdown(facts, it).is_some()
-        })
+        && !has_slowed(facts, server)
         && !direct.is_empty()
         && direct.iter().all(|it| it.state == EdgeState::Ok)
         && facts.map.vertex(server).is_some_and(|it| it.closed_at.is_none())

@@ -1,7 +1,7 @@
 //! Candidates from clients whose connections or requests fill or slow a server.
 
 use super::failures::SATURATION;
-use super::signs::{is_recent, slowdown};
+use super::signs::{has_slowed, is_recent};
 use super::weights::{self, RESOURCE_REACH};
 use super::{Ranker, title};
 use crate::candidate::{Candidate, Role, SERIES};
@@ -136,7 +136,5 @@ fn is_slow(ranker: &Ranker<'_>, server: &Place) -> bool {
     let facts = ranker.facts;
     facts.scope.own.contains(server) && facts.subject.is_slowness()
         || ranker.signs.errors.iter().any(|it| it.is_timeout() && it.party.as_ref() == Some(server))
-        || facts.latencies.iter().any(|it| {
-            facts.place_of_check(it.labels.get("service")) == *server && slowdown(facts, it).is_some()
-        })
+        || has_slowed(facts, server)
 }

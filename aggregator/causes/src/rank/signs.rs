@@ -339,8 +339,15 @@ fn fails_fast(facts: &Facts, latency: &Series, slowed: f64) -> bool {
         && latency.points.iter().all(|it| it.at < slowed || it.value < 1.0)
 }
 
+pub(super) fn has_slowed(facts: &Facts, server: &Place) -> bool {
+    facts
+        .latencies
+        .iter()
+        .any(|it| facts.place_of_check(it.labels.get("service")) == *server && slowdown(facts, it).is_some())
+}
+
 /// A check that takes much longer than before, even if it passes. One slow run counts only until the next.
-pub(super) fn slowdown(facts: &Facts, series: &Series) -> Option<(String, f64)> {
+fn slowdown(facts: &Facts, series: &Series) -> Option<(String, f64)> {
     let start = facts.window.focus().start;
     let mut before: Vec<f64> = series.points.iter().filter(|it| it.at < start).map(|it| it.value).collect();
     before.sort_unstable_by(f64::total_cmp);
