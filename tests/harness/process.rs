@@ -101,6 +101,13 @@ impl Process {
         ended.unwrap_or_else(|_| panic!("{} did not end within {WAIT_MAX:?}", self.name)).unwrap()
     }
 
+    /// Asserts that it has not exited.
+    pub fn assert_running(&mut self) {
+        if let Some(status) = self.child.try_wait().unwrap() {
+            panic!("{} ended with {status}", self.name);
+        }
+    }
+
     /// Sends it a signal.
     pub fn signal(&self, signal: Signal) {
         let pid = Pid::from_raw(i32::try_from(self.pid).unwrap()).unwrap();

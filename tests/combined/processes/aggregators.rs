@@ -161,7 +161,10 @@ impl Aggregators {
     }
 
     pub fn tick(&mut self) {
-        self.hosts.iter_mut().for_each(|host| host.disk.refill());
+        for host in &mut self.hosts {
+            host.disk.refill();
+            host.running.iter_mut().for_each(|(process, _)| process.assert_running());
+        }
     }
 }
 
