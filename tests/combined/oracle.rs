@@ -59,8 +59,8 @@ struct Tracker<'a> {
     was_repeated: bool,
     /// The time and probable cause of a page, until its follow-up arrives.
     awaits_cause: Option<(u32, String)>,
-    /// When it may page for having outlasted another alert of its incident.
-    survivals: Vec<Range<u32>>,
+    /// When it may page once more: for outlasting another alert of its incident, or after an unrecorded delivery.
+    repeats: Vec<Range<u32>>,
     /// The last notification of each alert that the receiver takes to be firing.
     open: BTreeMap<&'a str, &'a Notification>,
 }
@@ -283,7 +283,7 @@ impl<'a> Tracker<'a> {
                 return Ok(());
             }
             "reminder" if !self.was_muted || it.is_acknowledged => return Err("needless reminder"),
-            "firing" if self.survivals.iter().any(|during| during.contains(&it.at)) => self.survivals.clear(),
+            "firing" if self.repeats.iter().any(|during| during.contains(&it.at)) => self.repeats.clear(),
             "firing" if !self.may_have_recovered => return Err("duplicate page"),
             _ => {}
         }
@@ -302,7 +302,10 @@ impl<'a> Tracker<'a> {
             let is_early = self.open.is_empty() && self.failing_s > condition.detect_s + SLACK_S;
             return if is_early { Err("resolved during the failure") } else { Ok(()) };
         }
-        self.survivals.extend(survival(record, it));
+        self.repeats.extend(survival(record, it));
+        if !self.open.contains_key(&*it.id) {
+            self.repeats.extend(redelivery(record, it));
+        }
         if self.open.is_empty() {
             self.has_recurred = self.resolved.is_some_and(|at| it.at - at <= FLAP_WINDOW_S);
         }
@@ -350,6 +353,13 @@ fn survival(record: &Record, it: &Notification) -> Option<Range<u32>> {
     let down = record.downtime();
     let end = (it.at..record.length_s).filter(|at| !down[*at as usize]).nth((SURVIVAL_S + SLACK_S) as usize);
     Some(it.at + SURVIVAL_S - SLACK_S..end.unwrap_or(record.length_s))
+}
+
+/// When the next leader may repeat a page, if the one that sent it had lost the database and could not record that.
+fn redelivery(record: &Record, it: &Notification) -> Option<Range<u32>> {
+    let mut cuts = record.events.iter().filter(|event| event.kind == Kind::LeaderCutOff);
+    let cut = cuts.find(|event| event.during.contains(&it.at))?;
+    Some(it.at..cut.during.end + record.setup.group_wait_s() + SLACK_S)
 }
 
 /// The value of a node's label `team`.

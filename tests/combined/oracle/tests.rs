@@ -196,3 +196,18 @@ fn accepts_one_page_of_a_survivor() {
     violations.retain(|it| it.contains("NodeDown"));
     assert_eq!(violations, ["duplicate page: NodeDown web-1, at 571 s"]);
 }
+
+#[test]
+fn accepts_one_repeat_of_a_page_that_a_leader_could_not_record() {
+    let duplicates = |cut, times: &[u32]| {
+        let mut record = correct();
+        record.events.push(Event { kind: Kind::LeaderCutOff, during: cut });
+        record.notifications.extend(times.iter().map(|at| notification(*at, "NodeDown", "web-1", true)));
+        record.notifications.sort_by_key(|it| it.at);
+        check(&record).violations().iter().filter(|it| it.starts_with("duplicate page")).count()
+    };
+    assert_eq!(duplicates(402..410, &[409]), 0);
+    assert_eq!(duplicates(402..410, &[409, 411]), 1);
+    assert_eq!(duplicates(402..410, &[500]), 1);
+    assert_eq!(duplicates(404..410, &[409]), 1);
+}
