@@ -55,11 +55,17 @@ async fn values_equal_those_of_the_exporters_and_fill_the_dashboards() {
     let api = PrometheusApi::of(&cluster).await;
     api.until("count({__name__=~'(pg|redis|nginx)_up'} == 1)", &[6.0]).await;
 
+    // A scrape is up even if a slow query is missing from it.
+    let ours = eventually("a complete scrape", async || {
+        let ours = values(&api, &JOBS.join("|")).await;
+        let is_complete = ours.keys().any(|series| series.contains("pg_database_size_bytes"));
+        require(ours.len(), |count| is_complete && *count > 400).map(|_| ours)
+    })
+    .await;
+
     // Each scrape changes the servers, so a value must lie between two that the exporter has reported.
-    let ours = values(&api, &JOBS.join("|")).await;
     let (mut unmatched, mut ranges) =
         (ours.keys().collect::<BTreeSet<_>>(), BTreeMap::<String, (f64, f64)>::new());
-    assert!(unmatched.len() > 400, "{}", unmatched.len());
     eventually("the exporters' values", async || {
         let latest = values(&api, &JOBS.join("|")).await;
         tokio::time::sleep(std::time::Duration::from_secs(3)).await;
