@@ -1,13 +1,13 @@
 //! Says what kind of error a log record reports, and which server it concerns. Pure.
 
 mod classes;
+mod kind;
+mod lookup;
 mod party;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use classes::{
-    CONNECTION_LIMIT, DISK_FULL, OUT_OF_MEMORY, SERVER_STATES, Shortage, TIMED_OUT, UNRESOLVED,
-};
+pub(crate) use kind::{Kind, Shortage};
 pub(crate) use party::Party;
 
 use quorate_logs::trace;
@@ -47,6 +47,7 @@ pub(crate) enum Blame {
 pub(crate) struct Class {
     pub words: &'static str,
     pub blame: Blame,
+    pub kind: Kind,
     /// The kind of server, if the wording or the driver shows it; otherwise empty.
     pub server: &'static str,
 }
@@ -57,6 +58,8 @@ pub(crate) struct Diagnosis {
     pub class: Option<&'static Class>,
     /// Set only if the class blames a server.
     pub party: Party,
+    /// The name that DNS did not find; empty if the error omits it. `None` if the resolver itself failed.
+    pub unknown_name: Option<String>,
     /// The exception's type, as an identifier; may be empty.
     pub exception: String,
     /// The libraries that the record names.
@@ -82,6 +85,9 @@ pub(crate) fn diagnose(record: &str) -> Diagnosis {
     let mut diagnosis = Diagnosis { class, ..Diagnosis::default() };
     if class.is_some_and(|class| class.blame.is_remote()) {
         diagnosis.party = Party::named_in(&message).unwrap_or_default();
+    }
+    if class.is_some_and(|class| class.kind == Kind::Unresolved) {
+        diagnosis.unknown_name = lookup::unknown_name(&words);
     }
     let name = headline.and_then(trace::exception_type).or(words.contains("panicked at ").then_some("panic"));
     if let Some(name) = name.filter(|name| words.contains(&name.to_ascii_lowercase()) || *name == "panic") {

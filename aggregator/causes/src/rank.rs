@@ -29,7 +29,7 @@ pub(crate) use onset::{lead, window};
 pub(crate) use weights::Relation;
 
 use crate::candidate::{Ranking, Role, wall_time};
-use crate::errors::Shortage;
+use crate::errors::Kind;
 use crate::gather::{Facts, Series};
 use crate::link;
 use crate::map::Place;
@@ -125,8 +125,12 @@ pub(crate) fn rank(facts: &Facts) -> Ranking {
     all.truncate(CANDIDATES_MAX);
     for found in &mut all {
         ranker.graph.add_chain(facts, found);
-        if found.shortage.is_none() && matches!(found.role, Role::Fault | Role::Effect) {
-            found.shortage = ranker.signs.fault_at(&found.place).and_then(Shortage::of);
+        if found.shortage.is_none()
+            && matches!(found.role, Role::Fault | Role::Effect)
+            && let Some(error) = ranker.signs.fault_error(&found.place)
+        {
+            found.shortage = error.class().and_then(|class| class.kind.shortage());
+            found.unknown_name.clone_from(&error.pattern.diagnosis.unknown_name);
         }
     }
     let mut seen = HashSet::new();
@@ -183,15 +187,15 @@ impl Ranker<'_> {
         }
     }
 
-    /// Whether an involved service has a new error of a class that blames something on a node.
-    fn has_error(&self, node: &str, class: &str) -> bool {
-        let mut errors = self.signs.errors.iter().filter(|it| it.class().is_some_and(|it| it.words == class));
+    /// Whether an involved service has a new error of a kind that blames something on a node.
+    fn has_error(&self, node: &str, kind: Kind) -> bool {
+        let mut errors = self.signs.errors.iter().filter(|it| it.is(kind));
         errors.any(|it| it.blamed().node == node && self.relation(it.blamed()).is_involved())
     }
 
     /// Whether requests wait, which a busy or suspended process on a node can cause.
     fn is_slow(&self, node: &str) -> bool {
-        self.facts.subject.is_slowness() || self.has_error(node, crate::errors::TIMED_OUT)
+        self.facts.subject.is_slowness() || self.has_error(node, Kind::Timeout)
     }
 
     fn is_mapped(&self) -> bool {

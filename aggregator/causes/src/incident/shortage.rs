@@ -6,6 +6,9 @@ use quorate_common::model::alert::Severity;
 use std::collections::{BTreeMap, HashMap};
 
 const OF_MEMORY: &[&str] = &["HighMemoryUsage", "MemoryStalled", "SwapUsageHigh"];
+/// These also fire for a filesystem that still accepts writes.
+const OF_USABLE_FILESYSTEM: &[&str] =
+    &["DiskUsageHigh", "DiskFullIn4Hours", "InodeUsageHigh", "FilesystemInaccessible"];
 
 /// An alert that shows a shortage.
 struct Witness<'a> {
@@ -41,7 +44,8 @@ impl<'a> Shortages<'a> {
                 if !is_shared {
                     continue;
                 }
-                let shared = Root::Shortage(scope.to_owned(), kind, mount.to_owned());
+                let object = victim.unknown_name().unwrap_or(mount);
+                let shared = Root::Shortage(scope.to_owned(), kind, object.to_owned());
                 for found in hosts.chain([victim]) {
                     let own = found.member.own.clone().filter(|_| found.is_of_host);
                     for root in own.into_iter().chain(found.member.confirmed()) {
@@ -69,11 +73,17 @@ impl Witness<'_> {
                 && (is_named || self.member.alert.severity == Severity::Critical)
     }
 
+    fn unknown_name(&self) -> Option<&str> {
+        self.member.cause?.unknown_name.as_deref()
+    }
+
+    /// Whether two services began together to miss the same name, or to get no answer from a resolver.
     fn fails_beside(&self, other: &Witness<'_>) -> bool {
-        self.member
-            .cause
-            .zip(other.member.cause)
-            .is_some_and(|(a, b)| a.at.0.abs_diff(b.at.0) <= TOGETHER_NS && a.path.last() != b.path.last())
+        self.unknown_name() == other.unknown_name()
+            && self.unknown_name() != Some("")
+            && self.member.cause.zip(other.member.cause).is_some_and(|(a, b)| {
+                a.at.0.abs_diff(b.at.0) <= TOGETHER_NS && a.path.last() != b.path.last()
+            })
     }
 }
 
@@ -115,12 +125,13 @@ fn witness<'a>(member: &'a Member<'a>) -> Option<((&'a str, Shortage), Witness<'
     Some(((scope, kind), Witness { member, mount: &cause.mount, is_of_host: false }))
 }
 
-/// An error seldom names its filesystem. Another cause may, or else the most serious alert.
+/// An error seldom names its filesystem. Another cause may, or else the most serious alert that is no warning.
 fn mount_of<'a>(victim: &Witness<'a>, all: &[Witness<'a>]) -> &'a str {
     if !victim.mount.is_empty() {
         return victim.mount;
     }
     let named = all.iter().filter(|it| !it.mount.is_empty() && it.covers(victim));
+    let named = named.filter(|it| !OF_USABLE_FILESYSTEM.contains(&it.member.alert.labels.get("alertname")));
     named.max_by_key(|it| (!it.is_of_host, it.member.alert.severity)).map_or("", |it| it.mount)
 }
 
@@ -134,6 +145,8 @@ mod tests {
     use quorate_alerting::test_util::alert;
     use quorate_promql::LabelSet;
     use std::sync::Arc;
+
+    type Case = (Arc<Alert>, Option<Candidate>, Root);
 
     /// An alert of the host `n` is a label, its value, a time and a severity. A service is a node, a mount and a time.
     fn count(kind: Shortage, hosts: &[(&str, &str, f64, Severity)], services: &[(&str, &str, f64)]) -> usize {
@@ -157,6 +170,10 @@ mod tests {
                 Root::Service(place(node, name)),
             ));
         }
+        incidents(&all)
+    }
+
+    fn incidents(all: &[Case]) -> usize {
         let members = Vec::from_iter(all.iter().map(|(alert, cause, own)| Member {
             alert,
             cause: cause.as_ref(),
@@ -195,6 +212,32 @@ mod tests {
             (Shortage::Files, "finding", "pids", 3),
         ] {
             assert_eq!(count(kind, &[(name, value, 0.0, Severity::High)], &services), expected, "{value}");
+        }
+    }
+
+    fn victim(service: &str, kind: Shortage, name: Option<&str>) -> Case {
+        let (path, unknown_name) = (vec![place("n", service)], name.map(str::to_owned));
+        let cause = Candidate { path, shortage: Some(kind), unknown_name, ..Candidate::default() };
+        (Arc::new(alert(service)), Some(cause), Root::Service(place("n", service)))
+    }
+
+    #[test]
+    fn disk_error_without_a_mount_point_joins_no_warning() {
+        for (name, expected) in [("DiskUsageHigh", 2), ("DiskFullIn4Hours", 2), ("FilesystemFull", 1)] {
+            let labels = LabelSet::new([("alertname", name), ("mountpoint", "/a")]);
+            let host =
+                (Arc::new(Alert { labels, ..alert(name) }), None, Root::Shared(place("n", ""), name.into()));
+            assert_eq!(incidents(&[host, victim("shop", Shortage::Storage, None)]), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn unknown_names_are_one_failure_only_if_they_are_equal() {
+        for (one, other, expected) in
+            [("a", Some("a"), 1), ("a", Some("b"), 2), ("", Some(""), 2), ("a", None, 2)]
+        {
+            let all = [victim("shop", Shortage::Dns, Some(one)), victim("blog", Shortage::Dns, other)];
+            assert_eq!(incidents(&all), expected, "{one} {other:?}");
         }
     }
 

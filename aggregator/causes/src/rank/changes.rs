@@ -28,12 +28,12 @@ pub(super) fn candidates(ranker: &Ranker<'_>, others: &[Candidate]) -> Vec<Candi
     let errors = ranker.signs.errors.iter().filter(|it| ranker.relation(it.blamed()).is_involved());
     let starts = effects.map(|it| it.at.as_secs_f64()).chain(errors.map(|it| it.first));
     let starts: Vec<f64> = starts.filter(|at| *at < window.earliest).collect();
+    let interval = sampling_interval(ranker.facts);
     let candidate = |event: &Event| {
         let seen = event.at.as_secs_f64();
         // A counter shows it only with its next sample.
         let is_counted = event.kind == OOM_KILL || event.is_automatic;
-        let at =
-            if is_counted { window.onset.clamp(seen - sampling_interval(ranker.facts), seen) } else { seen };
+        let at = if is_counted { window.onset.clamp(seen - interval, seen) } else { seen };
         let relation = relation(ranker, event)?;
         let (strength, reach) = weight(ranker, event, relation);
         let is_recent = relation == Relation::Own
@@ -63,7 +63,7 @@ pub(super) fn candidates(ranker: &Ranker<'_>, others: &[Candidate]) -> Vec<Candi
         ranker.facts.events.iter().filter(|event| !kills::is_unnamed(event) && !typed.contains(&event.id()));
     let mut all: Vec<Candidate> =
         events.filter_map(candidate).chain(units::candidates(ranker, &starts)).collect();
-    all.extend(kills::candidates(ranker, others, &starts));
+    all.extend(kills::candidates(ranker, others, &starts, interval));
     mark_survived(ranker, &mut all);
     all
 }
@@ -107,7 +107,7 @@ pub(super) fn described(ranker: &Ranker<'_>, event: &Event, at: f64, place: Plac
     Candidate { rejection: ranker.signs.rejection_of(&place), ..found }.placed(place, role)
 }
 
-pub(super) fn sampling_interval(facts: &Facts) -> f64 {
+fn sampling_interval(facts: &Facts) -> f64 {
     let levels = facts.series.iter().filter(|series| series.name().ends_with("_cpu_seconds_total"));
     let steps =
         levels.flat_map(|series| series.points.windows(2).take(3)).map(|pair| pair[1].at - pair[0].at);

@@ -4,7 +4,7 @@ use super::overload;
 use super::signs::{NewError, Signs, is_broken, is_recent, passes_checks};
 use super::weights::{self, Relation};
 use crate::candidate::{ALERT, CHANGE, Candidate, LOG, Role, SERIES};
-use crate::errors::{Blame, SERVER_STATES};
+use crate::errors::Blame;
 use crate::gather::Facts;
 use crate::map::{EdgeState, Place, place};
 use crate::scope::HOPS_MAX;
@@ -239,7 +239,7 @@ fn is_independent(facts: &Facts, signs: &Signs<'_>, root: &Candidate, change: &C
     if root.kind == SERIES && overload::is_foreign(facts, &root.place, &change.place) {
         return true;
     }
-    let is_state = signs.fault_at(&root.place).is_some_and(|class| SERVER_STATES.contains(&class.words));
+    let is_state = signs.fault_at(&root.place).is_some_and(|class| class.kind.is_server_state());
     if root.relatedness < Relation::Implicated.weight() {
         let has_own_errors = signs
             .errors

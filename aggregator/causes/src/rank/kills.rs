@@ -1,6 +1,6 @@
 //! Candidates from a host's count of OOM kills. It names no victim, and may include those of other containers.
 
-use super::changes::{closeness, described, sampling_interval};
+use super::changes::{closeness, described};
 use super::usage::Resource;
 use super::weights::{self, Relation};
 use super::{Ranker, limits};
@@ -24,7 +24,12 @@ pub(super) fn is_unnamed(event: &Event) -> bool {
 }
 
 /// One for each place, so that a loop of kills does not crowd out other changes.
-pub(super) fn candidates(ranker: &Ranker<'_>, others: &[Candidate], starts: &[f64]) -> Vec<Candidate> {
+pub(super) fn candidates(
+    ranker: &Ranker<'_>,
+    others: &[Candidate],
+    starts: &[f64],
+    interval: f64,
+) -> Vec<Candidate> {
     let events = &ranker.facts.events;
     let is_named_elsewhere = |kill: &Event| {
         events.iter().any(|it| {
@@ -35,21 +40,27 @@ pub(super) fn candidates(ranker: &Ranker<'_>, others: &[Candidate], starts: &[f6
         })
     };
     let kills = events.iter().filter(|it| is_unnamed(it) && !is_named_elsewhere(it));
-    let mut all = Vec::from_iter(kills.map(|kill| candidate(ranker, kill, others, starts)));
+    let mut all = Vec::from_iter(kills.map(|kill| candidate(ranker, kill, others, starts, interval)));
     all.sort_by(|a, b| b.score().total_cmp(&a.score()).then(a.at.cmp(&b.at)));
     let mut seen = HashSet::new();
     all.retain(|it| seen.insert(it.place.clone()));
     all
 }
 
-fn candidate(ranker: &Ranker<'_>, kill: &Event, others: &[Candidate], starts: &[f64]) -> Candidate {
+fn candidate(
+    ranker: &Ranker<'_>,
+    kill: &Event,
+    others: &[Candidate],
+    starts: &[f64],
+    interval: f64,
+) -> Candidate {
     let facts = ranker.facts;
     let seen = kill.at.as_secs_f64();
-    let at = facts.window.onset.clamp(seen - sampling_interval(facts), seen);
+    let at = facts.window.onset.clamp(seen - interval, seen);
     let near = closeness(facts, at, weights::KILL_REACH, starts);
     let is_measured =
         facts.subject.names.is_empty() && facts.is_here(&kill.node) && facts.subject.reads(&["_oom"]);
-    if let Some(place) = victim(facts, kill) {
+    if let Some(place) = victim(facts, kill, interval) {
         let relation = if is_measured { Relation::Measured } else { ranker.fault_relation(&place) };
         let mut event = kill.clone();
         event.service.clone_from(&place.service);
@@ -68,9 +79,9 @@ fn candidate(ranker: &Ranker<'_>, kill: &Event, others: &[Candidate], starts: &[
 }
 
 /// The service that ended closest to a kill, and for no other known reason.
-fn victim(facts: &Facts, kill: &Event) -> Option<Place> {
+fn victim(facts: &Facts, kill: &Event, interval: f64) -> Option<Place> {
     let apart = |at: f64| (at - kill.at.as_secs_f64()).abs();
-    let reach = NOTICED_S + sampling_interval(facts);
+    let reach = NOTICED_S + interval;
     let mut ends: Vec<(Place, f64)> = Vec::new();
     let mut explained: Vec<Place> = Vec::new();
     for change in facts.changes.iter().filter(|it| it.node == kill.node && !it.service.is_empty()) {

@@ -6,7 +6,7 @@ use super::usage::Resource;
 use super::weights::{self, RESOURCE_REACH, Relation};
 use super::{Meaning, Ranker, title};
 use crate::candidate::{Candidate, Role, SERIES, wall_time};
-use crate::errors::{DISK_FULL, Shortage};
+use crate::errors::{Kind, Shortage};
 use crate::gather::{Facts, Series};
 use crate::names::{names_in, service_of};
 use crate::shift;
@@ -16,8 +16,6 @@ use std::ops::Range;
 
 const CPU: &str = catalog::CPU_SECONDS.name;
 const THROTTLED: &str = catalog::CONTAINER_CPU_THROTTLED.name;
-/// The share of time from which throttling slows a service.
-const THROTTLED_MIN: f64 = 0.25;
 const SPACE: &str = catalog::FILESYSTEM_AVAIL.name;
 const MEMORY: &str = catalog::MEMORY_MEM_AVAILABLE.name;
 /// What is left, and the total.
@@ -78,18 +76,18 @@ pub(super) fn is_exhausted(facts: &Facts, node: &str, resource: Resource) -> boo
         .filter(|share| share.is_finite())
         .reduce(f64::min);
     // One cgroup at its own limit also raises the node's pressure.
-    if available.is_some_and(|share| share > 0.5) {
+    if available.is_some_and(|share| share > weights::LEFT_AMPLE) {
         return false;
     }
-    named(PRESSURES[resource as usize]).flat_map(values).any(|waiting| waiting >= 0.3)
-        || resource == Resource::Cpu && idle.iter().sum::<f64>() < 0.1 * idle.len() as f64
-        || available.is_some_and(|share| share < 0.1)
+    named(PRESSURES[resource as usize]).flat_map(values).any(|waiting| waiting >= weights::PRESSURE_MIN)
+        || resource == Resource::Cpu && idle.iter().sum::<f64>() < weights::LEFT_SCARCE * idle.len() as f64
+        || available.is_some_and(|share| share < weights::LEFT_SCARCE)
 }
 
 /// Whether an amount of memory is too small to make a node short of it.
 pub(super) fn is_negligible(facts: &Facts, node: &str, bytes: f64) -> bool {
     let totals = facts.series.iter().filter(|it| it.name() == RESERVES[2].1 && it.node() == node);
-    totals.filter_map(|it| it.points.last()).any(|total| bytes < 0.05 * total.value)
+    totals.filter_map(|it| it.points.last()).any(|total| bytes < weights::MEMORY_MIN * total.value)
 }
 
 /// A node's own use of a resource around the onset, and how far it grew. Processes may explain only a part of that.
@@ -142,22 +140,25 @@ fn reserve(ranker: &Ranker<'_>, groups: &[Group<'_>], series: &Series) -> Option
         facts.window.focus().start..(facts.window.since + RESOURCE_REACH.delay).min(facts.window.until);
     let (fall, total) = (shift::fall(&series.points, &focus)?, total(facts, series, total_name)?);
     let (lost, left) = (fall.before - fall.peak, fall.peak / total);
-    let is_named = name != MEMORY && ranker.has_error(series.node(), DISK_FULL);
+    let is_named = name != MEMORY && ranker.has_error(series.node(), Kind::DiskFull);
     let host = facts.place_of(series.node(), "");
     let relation = match left {
-        _ if lost < 0.01 * total => return None,
+        _ if lost < weights::FALL_MIN * total => return None,
         // For memory, the process is the better answer.
         _ if series.is_symptom && name == MEMORY => Relation::Effect,
         _ if series.is_symptom => Relation::Measured,
-        ..0.3 if is_named => Relation::Confirmed,
-        ..0.1 if !ranker.relation(&host).is_involved() => Relation::Distant,
-        ..0.02 if name == MEMORY => Relation::Unattributed,
-        ..0.02 => Relation::Host,
-        ..0.1 => Relation::Scarce,
+        ..weights::LEFT_WITH_ERROR if is_named => Relation::Confirmed,
+        ..weights::LEFT_SCARCE if !ranker.relation(&host).is_involved() => Relation::Distant,
+        ..weights::LEFT_FULL if name == MEMORY => Relation::Unattributed,
+        ..weights::LEFT_FULL => Relation::Host,
+        ..weights::LEFT_SCARCE => Relation::Scarce,
         _ => return None,
     };
-    let reached =
-        series.points.iter().find(|it| it.at > fall.from && it.value <= fall.peak + 0.02 * lost)?.at;
+    let reached = series
+        .points
+        .iter()
+        .find(|it| it.at > fall.from && it.value <= fall.peak + weights::FALL_REST * lost)?
+        .at;
     let [rate, left] = [(lost / (reached - fall.from), true), (fall.peak, false)]
         .map(|(value, is_rate)| amount(name, value, is_rate));
     let (mount, place) = (cut(series.labels.get("mountpoint"), 120), on(series.node()));
@@ -170,11 +171,11 @@ fn reserve(ranker: &Ranker<'_>, groups: &[Group<'_>], series: &Series) -> Option
     let text = match name {
         MEMORY => format!("Available memory{place} fell by {lost_text} {when}, to {left}"),
         SPACE => {
-            let (state, error) = match fall.peak < 0.02 * total {
-                true => ("the disk is full, with", String::new()),
+            let (state, error) = match fall.peak < weights::LEFT_FULL * total {
+                true => ("the disk is full, with", ""),
                 // A large write fails while space is left.
-                false if is_named => ("has", format!("; new error: {DISK_FULL}")),
-                false => ("has", String::new()),
+                false if is_named => ("has", "; new error: disk full"),
+                false => ("has", ""),
             };
             let writer = writer(groups, series.node(), fall.from..reached, lost / (reached - fall.from))
                 .unwrap_or_default();
@@ -237,7 +238,7 @@ fn writer(groups: &[Group<'_>], node: &str, during: Range<f64>, rate: f64) -> Op
         };
         // One that wrote as much before, or far more, writes elsewhere.
         let more = mean(during.clone())? - mean(0.0..during.start).unwrap_or(0.0);
-        (0.3 * rate..5.0 * rate).contains(&more).then_some(more)
+        (weights::WRITER_MIN * rate..weights::WRITER_MAX * rate).contains(&more).then_some(more)
     };
     let named = groups.iter().filter(|group| group.name != OTHER && group.node == node);
     let (group, more) =
@@ -250,7 +251,7 @@ fn limit(ranker: &Ranker<'_>, series: &Series) -> Option<Candidate> {
     let (name, limit_name, what) = LIMITS.into_iter().find(|(name, ..)| *name == series.name())?;
     let (rise, limit) =
         (shift::rise(&series.points, &facts.window.focus())?, total(facts, series, limit_name)?);
-    if rise.peak < 0.9 * limit || rise.before > 0.85 * limit {
+    if rise.peak < weights::LIMIT_REACHED * limit || rise.before > weights::LIMIT_BEFORE_MAX * limit {
         return None;
     }
     let labels = quorate_common::model::label::Labels::new(series.labels.without("__name__").iter()).ok()?;
@@ -300,7 +301,7 @@ fn throttling(ranker: &Ranker<'_>, series: &Series) -> Option<Candidate> {
         return None;
     }
     let facts = ranker.facts;
-    let runs = series.points.chunk_by(|a, b| a.value.min(b.value) >= THROTTLED_MIN);
+    let runs = series.points.chunk_by(|a, b| a.value.min(b.value) >= weights::THROTTLED_MIN);
     let run =
         runs.filter(|run| run.len() > 1).find(|run| run.iter().any(|it| it.at >= facts.window.onset))?;
     let at = run.first()?.at;

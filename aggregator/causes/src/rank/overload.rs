@@ -5,7 +5,7 @@ use super::signs::{has_slowed, is_recent};
 use super::weights::{self, RESOURCE_REACH};
 use super::{Ranker, title};
 use crate::candidate::{Candidate, Role, SERIES};
-use crate::errors::CONNECTION_LIMIT;
+use crate::errors::Kind;
 use crate::gather::{Facts, LOAD_MIN, Series};
 use crate::map::{Edge, EdgeState, Place};
 use crate::names::is_remote;
@@ -124,7 +124,7 @@ fn share(facts: &Facts, edge: &Edge) -> f64 {
 }
 
 fn is_full(ranker: &Ranker<'_>, server: &Place) -> bool {
-    ranker.signs.fault_at(server).is_some_and(|class| class.words == CONNECTION_LIMIT)
+    ranker.signs.fault_at(server).is_some_and(|class| class.kind == Kind::ConnectionLimit)
         || ranker.signs.alerts.iter().any(|(alert, place)| {
             place == server
                 && SATURATION.contains(&alert.labels.get("finding"))

@@ -2,7 +2,7 @@
 
 use super::trend::{Trend, Trends};
 use super::{errors, units, weights};
-use crate::errors::{Blame, Class, TIMED_OUT};
+use crate::errors::{Blame, Class, Kind};
 use crate::gather::{Facts, Pattern, RuleKind, Series};
 use crate::map::{Edge, EdgeState, Origin, Place};
 use crate::shift;
@@ -67,7 +67,11 @@ impl NewError<'_> {
     }
 
     pub(super) fn is_timeout(&self) -> bool {
-        self.class().is_some_and(|class| class.words == TIMED_OUT)
+        self.is(Kind::Timeout)
+    }
+
+    pub(super) fn is(&self, kind: Kind) -> bool {
+        self.class().is_some_and(|class| class.kind == kind)
     }
 
     /// Whether the alert's log rule read it. The alert then outlasts it without any further failure.
@@ -125,8 +129,13 @@ impl<'a> Signs<'a> {
 
     /// The class of a new error that says what is wrong at a place.
     pub(super) fn fault_at(&self, place: &Place) -> Option<&'static Class> {
-        let mut own = self.errors.iter().filter(|it| it.blamed() == place).filter_map(NewError::class);
-        own.find(|class| matches!(class.blame, Blame::Own | Blame::Rejected))
+        self.fault_error(place)?.class()
+    }
+
+    pub(super) fn fault_error(&self, place: &Place) -> Option<&NewError<'a>> {
+        self.errors
+            .iter()
+            .find(|it| it.blamed() == place && matches!(it.blame(), Some(Blame::Own | Blame::Rejected)))
     }
 
     /// The server that newly rejects a client's requests, and the class of the error.

@@ -6,7 +6,7 @@ use super::limits::{is_exhausted, is_negligible, node_use};
 use super::weights::{self, RESOURCE_REACH, Relation};
 use super::{Ranker, saturating};
 use crate::candidate::{Candidate, PROCESS, Role};
-use crate::errors::OUT_OF_MEMORY;
+use crate::errors::Kind;
 use crate::gather::Facts;
 use crate::map::Place;
 use crate::shift::{self, Shift};
@@ -163,7 +163,7 @@ fn growth_strength(ranker: &Ranker<'_>, resource: Resource, owner: &Place) -> f6
     let is_side_effect = resource == Resource::Memory
         && is_diagnosed(ranker, owner)
         && !is_exhausted(ranker.facts, &owner.node, resource)
-        && !ranker.has_error(&owner.node, OUT_OF_MEMORY);
+        && !ranker.has_error(&owner.node, Kind::OutOfMemory);
     if is_side_effect { weights::EXPLAINED } else { weights::GROWTH }
 }
 

@@ -1,4 +1,4 @@
-//! The strengths, reaches and relations of candidates. docs/reference/causes.md describes them.
+//! The strengths, thresholds, reaches and relations of candidates. docs/reference/causes.md describes them.
 
 use crate::window::Reach;
 
@@ -40,6 +40,33 @@ pub(super) const MINOR: f64 = 0.55;
 pub(super) const EXPLAINED: f64 = 0.45;
 pub(super) const UNATTRIBUTED: f64 = 0.4;
 pub(super) const SYMPTOM: f64 = 0.35;
+
+/// The share of time from which throttling slows a service.
+pub(super) const THROTTLED_MIN: f64 = 0.25;
+/// The share of time from which waiting tasks show a shortage.
+pub(super) const PRESSURE_MIN: f64 = 0.3;
+/// With more than this share of its memory left, a node is not short of it.
+pub(super) const LEFT_AMPLE: f64 = 0.5;
+/// With less than this share left, a filesystem explains an error about a full disk.
+pub(super) const LEFT_WITH_ERROR: f64 = 0.3;
+/// With less than this share left, a resource is scarce.
+pub(super) const LEFT_SCARCE: f64 = 0.1;
+/// With less than this share left, a resource has run out.
+pub(super) const LEFT_FULL: f64 = 0.02;
+/// A smaller share of a node's memory causes no shortage.
+pub(super) const MEMORY_MIN: f64 = 0.05;
+/// A fall by a smaller share of the total is ignored.
+pub(super) const FALL_MIN: f64 = 0.01;
+/// A fall has ended when this share of it remains.
+pub(super) const FALL_REST: f64 = 0.02;
+/// The lowest ratio of a writer's rate to the growth of its filesystem.
+pub(super) const WRITER_MIN: f64 = 0.3;
+/// The highest such ratio.
+pub(super) const WRITER_MAX: f64 = 5.0;
+/// From this share on, a limit counts as reached.
+pub(super) const LIMIT_REACHED: f64 = 0.9;
+/// If more of a limit was in use before, reaching it is not new.
+pub(super) const LIMIT_BEFORE_MAX: f64 = 0.85;
 
 pub(super) const STATE_REACH: Reach = Reach { half_life: 300.0, delay: 0.0 };
 pub(super) const BOOT_REACH: Reach = Reach { half_life: 180.0, delay: 120.0 };

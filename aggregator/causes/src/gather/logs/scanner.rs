@@ -110,7 +110,11 @@ impl Variants {
     /// Beyond the limit, the lines of further parties and exceptions are grouped by class alone.
     fn lines_of(&mut self, mut diagnosis: Diagnosis) -> &mut Lines {
         if self.all.len() >= VARIANTS_MAX && self.position(&diagnosis).is_none() {
-            diagnosis = Diagnosis { class: diagnosis.class, ..Diagnosis::default() };
+            diagnosis = Diagnosis {
+                class: diagnosis.class,
+                unknown_name: diagnosis.unknown_name,
+                ..Diagnosis::default()
+            };
         }
         let index = self.position(&diagnosis).unwrap_or(self.all.len());
         if index == self.all.len() {

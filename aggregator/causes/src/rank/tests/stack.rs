@@ -5,6 +5,7 @@
 //! ```
 
 use super::*;
+use crate::errors::Shortage;
 use crate::events::{Change, ChangeKind};
 use crate::map::{Edge, EdgeState, Map, Origin, Vertex, place};
 
@@ -438,6 +439,32 @@ fn stop_with_a_late_date_counts_if_its_service_had_failed() {
     facts.patterns.push(pattern("shop", "connect ECONNREFUSED db:5432", 0..20));
     facts.events.push(event(-4.0, "deploy", "", "shop", "deployed 3"));
     check_root(&facts, &["shop", "postgresql"], "postgresql.service was stopped");
+}
+
+#[test]
+fn late_stop_before_a_start_counts_only_if_connections_were_refused() {
+    for (line, is_blamed) in [("connect ECONNREFUSED db:5432", true), ("connect ETIMEDOUT db:5432", false)] {
+        let mut facts = stack("shop", "");
+        facts.changes.push(change(14.0, ChangeKind::Stop, "db", "postgresql", "postgresql.service"));
+        facts.events.push(event(20.0, "restart", "db", "postgresql", "postgresql was restarted"));
+        facts.patterns.push(pattern("shop", line, 0..20));
+        assert_eq!(rank(&facts).summary().contains("was stopped"), is_blamed, "{line}");
+    }
+}
+
+#[test]
+fn failed_lookup_has_a_name_unless_the_resolver_failed() {
+    for (line, name) in [
+        ("getaddrinfo ENOTFOUND Pay.example", Some("pay.example")),
+        ("dial tcp: lookup pay on 10.0.0.2:53: no such host", Some("pay")),
+        ("[Errno -2] Name or service not known", Some("")),
+        ("dial tcp: lookup pay on 10.0.0.2:53: server misbehaving", None),
+        ("getaddrinfo EAI_AGAIN pay", None),
+    ] {
+        let mut facts = stack("shop", "");
+        facts.patterns.push(pattern("shop", line, 0..20));
+        assert_eq!(rank(&facts).cause().unwrap().unknown_name.as_deref(), name, "{line}");
+    }
 }
 
 #[test]
