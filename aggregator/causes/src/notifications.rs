@@ -48,6 +48,8 @@ pub struct Notifications {
 #[derive(Default)]
 struct State {
     rankings: HashMap<Key, Ranked>,
+    /// The problems that count as unranked, because their ranking may predate the evidence.
+    outdated: HashSet<Key>,
     map: Arc<Map>,
     /// The serious alerts that are pending or firing.
     serious: Vec<Arc<Alert>>,
@@ -160,11 +162,15 @@ impl Notifications {
         let _old = std::mem::replace(&mut lock(&self.state).map, map);
     }
 
+    pub(crate) fn set_outdated(&self, keys: HashSet<Key>) {
+        lock(&self.state).outdated = keys;
+    }
+
     pub(crate) fn set(&self, key: Key, ranked: Ranked) {
-        let rankings = &mut lock(&self.state).rankings;
-        let has_cause = rankings.get(&key).is_some_and(|known| known.ranking.cause().is_some());
+        let mut state = lock(&self.state);
+        let has_cause = state.current(&key).is_some_and(|known| known.ranking.cause().is_some());
         if !has_cause || !ranked.ranking.lacks_data {
-            rankings.insert(key, ranked);
+            state.rankings.insert(key, ranked);
         }
     }
 
@@ -254,25 +260,34 @@ impl State {
     /// A service that several locations check is ranked without a node, but its cause's path has one.
     fn cause_of_check(&self, alert: &Alert) -> Option<&Candidate> {
         let [node, service, problem] = ["node", "service", "problem"].map(|name| alert.labels.get(name));
-        let cause = self.rankings.get(&Key::Service(service.into()))?.ranking.cause()?;
+        let cause = self.current(&Key::Service(service.into()))?.ranking.cause()?;
         (["down", "degraded"].contains(&problem) && cause.path.first() == Some(&place(node, service)))
             .then_some(cause)
     }
 
     /// The cause by which an alert is grouped.
     fn verdict(&self, alert: &Alert) -> Option<Candidate> {
-        self.ranking(alert).map_or_else(|| self.cause_of_check(alert).cloned(), Ranking::verdict)
+        let unranked = || {
+            // A service is no longer ranked once it has an alert, whose cause then stands in.
+            let is_superseded = ["down", "degraded"].contains(&alert.labels.get("problem"))
+                && self.outdated.contains(&Key::Service(alert.labels.get("service").into()));
+            if is_superseded { self.borrowed(alert).cloned() } else { self.cause_of_check(alert).cloned() }
+        };
+        self.ranking(alert).map_or_else(unranked, Ranking::verdict)
+    }
+
+    fn current(&self, key: &Key) -> Option<&Ranked> {
+        self.rankings.get(key).filter(|_| !self.outdated.contains(key))
     }
 
     fn ranking(&self, alert: &Alert) -> Option<&Ranking> {
         let labels = &alert.labels;
         let of_service = || {
-            let Ranked { node, ranking, .. } =
-                self.rankings.get(&Key::Service(labels.get("service").into()))?;
+            let Ranked { node, ranking, .. } = self.current(&Key::Service(labels.get("service").into()))?;
             let is_same_place = ["", node].contains(&labels.get("location"));
             (["down", "degraded"].contains(&labels.get("problem")) && is_same_place).then_some(ranking)
         };
-        let own = self.rankings.get(&Key::Alert(alert.id.clone())).map(|ranked| &ranked.ranking);
+        let own = self.current(&Key::Alert(alert.id.clone())).map(|ranked| &ranked.ranking);
         own.or_else(of_service).map(|ranking| &**ranking)
     }
 }
@@ -426,6 +441,21 @@ mod tests {
         for id in ["shop", "nginx"] {
             assert_eq!(related[id], Related::new("shop".into(), false), "{id}");
         }
+    }
+
+    #[test]
+    fn outdated_ranking_is_withheld_and_its_repeat_is_followed_up() {
+        let (notifications, key) = (configured(), Key::Alert("a1".into()));
+        notifications.set(key.clone(), ranked());
+        notifications.set_outdated(HashSet::from([key]));
+        assert_eq!(sent(&notifications, "trusted"), [""; 0]);
+        assert!(notifications.causes_of(&[Arc::new(alert("a1"))])[0].is_none());
+        notifications.send_follow_ups(WallTime(30 * SECOND));
+        assert_eq!(notifications.follow_ups.take(), []);
+
+        notifications.set_outdated(HashSet::new());
+        notifications.send_follow_ups(WallTime(40 * SECOND));
+        assert_eq!(notifications.follow_ups.take(), [("trusted".into(), vec!["a1".into()])]);
     }
 
     #[test]

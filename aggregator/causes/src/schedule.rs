@@ -7,7 +7,7 @@ use crate::candidate::{Candidate, Role};
 use crate::map::Place;
 use quorate_common::model::time::{BootTime, WallTime};
 use std::cmp::Reverse;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +21,10 @@ const SHARE: u32 = 6;
 const FIRM: f64 = 0.9;
 /// A ranking stands in for the repeats of the same cause that are due within this time.
 const SHARED: Duration = Duration::from_secs(15);
+/// A ranking from this first part of a failure may lack evidence.
+const EARLY: Duration = Duration::from_secs(45);
+/// An early ranking is outdated once its repeat is this late.
+const OVERDUE: Duration = Duration::from_secs(5);
 
 /// What is ranked. A failing service is ranked before its alert begins, so that the first page has the cause.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -55,13 +59,24 @@ struct Entry {
     step: usize,
     /// Whether this failure has a ranking, perhaps of an earlier version.
     is_ranked: bool,
-    /// The place and time of its firm cause, until it skips a step.
+    /// The place and time of its firm cause.
     cause: Option<(Place, WallTime)>,
+    has_skipped: bool,
+    /// When the first version of this failure appeared.
+    began: BootTime,
+    /// When its ranking is outdated, if that is an early one.
+    expires: Option<BootTime>,
 }
 
 impl Entry {
     fn due(&self) -> Option<BootTime> {
         Some(self.appeared + Duration::from_millis(*STEPS_MS.get(self.step)?))
+    }
+
+    /// Notes that its ranking fits the evidence of `now`.
+    fn renew(&mut self, now: BootTime) {
+        let is_early = now.since(self.began) < EARLY;
+        self.expires = self.due().filter(|_| is_early).map(|due| due.max(now) + OVERDUE);
     }
 }
 
@@ -71,13 +86,26 @@ impl Schedule {
         for (key, problem) in problems {
             let known = self.entries.get(key);
             if known.is_none_or(|it| it.problem.version != problem.version) {
-                let is_ranked = known.is_some_and(|it| it.is_ranked && it.problem.failure == problem.failure);
-                self.entries.insert(
-                    key.clone(),
-                    Entry { problem: *problem, appeared: now, step: 0, is_ranked, cause: None },
-                );
+                let same = known.filter(|it| it.problem.failure == problem.failure);
+                let entry = Entry {
+                    problem: *problem,
+                    appeared: now,
+                    step: 0,
+                    is_ranked: same.is_some_and(|it| it.is_ranked),
+                    cause: None,
+                    has_skipped: false,
+                    began: same.map_or(now, |it| it.began),
+                    expires: same.and_then(|it| it.expires),
+                };
+                self.entries.insert(key.clone(), entry);
             }
         }
+    }
+
+    /// The problems whose early ranking was not repeated in time.
+    pub(crate) fn outdated(&self, now: BootTime) -> HashSet<Key> {
+        let expired = self.entries.iter().filter(|(_, it)| it.expires.is_some_and(|at| at <= now));
+        expired.map(|(key, _)| key.clone()).collect()
     }
 
     /// When to call `take` next.
@@ -90,7 +118,9 @@ impl Schedule {
         self.due().filter(|due| *due <= now)?;
         let due = self.entries.iter_mut().filter(|(_, entry)| entry.due().is_some_and(|due| due <= now));
         let (key, entry) = due.min_by_key(|(_, it)| {
-            (it.problem.is_settled, it.is_ranked, it.step > 0, Reverse(it.problem.urgency), it.due())
+            // Early rankings are repeated in turn, or a pending alert would still have its first one when it fires.
+            let expiry = (it.expires.is_none(), it.expires);
+            (it.problem.is_settled, it.is_ranked, it.step > 0, expiry, Reverse(it.problem.urgency), it.due())
         })?;
         let (is_first, age_ms) = (entry.step == 0, now.since(entry.appeared).as_millis());
         let passed = STEPS_MS.partition_point(|step| u128::from(*step) <= age_ms);
@@ -105,13 +135,17 @@ impl Schedule {
         let cause = firm.map(|it| (it.place.clone(), it.at));
         for (other, entry) in &mut self.entries {
             // The second ranking is the first that is stored, and the last one has all the evidence.
-            let may_skip = (2..STEPS_MS.len() - 1).contains(&entry.step)
+            let may_skip = !entry.has_skipped
+                && (2..STEPS_MS.len() - 1).contains(&entry.step)
                 && entry.due().is_some_and(|due| due <= now + SHARED);
             if other == key {
                 entry.cause.clone_from(&cause);
-            } else if may_skip && cause.is_some() && entry.cause == cause {
-                entry.cause = None;
-                entry.step += 1;
+                entry.has_skipped = false;
+                entry.renew(now);
+            } else if cause.is_some() && entry.cause == cause {
+                entry.has_skipped |= may_skip;
+                entry.step += usize::from(may_skip);
+                entry.renew(now);
             }
         }
     }
@@ -149,10 +183,7 @@ mod tests {
         schedule.update(&(0..1000).map(|n| (key(n), problem(u8::from(n == 700)))).collect(), start);
         let ranked = run(&mut schedule, start);
         assert_eq!(ranked[0], (key(700), start));
-        assert_eq!(
-            ranked[..1000].iter().map(|it| &it.0).collect::<std::collections::HashSet<_>>().len(),
-            1000
-        );
+        assert_eq!(ranked[..1000].iter().map(|it| &it.0).collect::<HashSet<_>>().len(), 1000);
         for (count, (_, at)) in (0..).zip(&ranked) {
             assert!(Duration::from_millis(50) * count <= BURST + at.since(start) / SHARE, "{count}");
         }
@@ -167,6 +198,26 @@ mod tests {
         let fired = Problem { version: 1, ..problem(9) };
         schedule.update(&HashMap::from([(old, fired), (new.clone(), problem(0))]), start);
         assert_eq!(schedule.take(start).unwrap().0, new);
+    }
+
+    #[test]
+    fn starved_ranker_repeats_pending_alerts_and_expires_early_rankings() {
+        let at = |seconds| BootTime(100_000_000_000) + Duration::from_secs(seconds);
+        let mut schedule = Schedule::default();
+        let [fired, pending] = ["fired", "pending"].map(|id| Key::Alert(id.into()));
+        let mut problems = HashMap::from([(fired.clone(), problem(9)), (pending.clone(), problem(1))]);
+        schedule.update(&problems, at(0));
+        for (second, key) in [(0, &fired), (1, &pending), (5, &fired), (13, &pending), (45, &fired)] {
+            assert_eq!(&schedule.take(at(second)).unwrap().0, key, "{second}");
+            schedule.confirm(key, None, at(second));
+        }
+        // Neither firing nor an unfinished ranking renews it.
+        problems.insert(pending.clone(), Problem { version: 1, ..problem(9) });
+        schedule.update(&problems, at(90));
+        assert_eq!(schedule.take(at(90)).unwrap().0, pending);
+        assert_eq!(schedule.outdated(at(90)), HashSet::from([pending.clone()]));
+        schedule.confirm(&pending, None, at(90));
+        assert_eq!(schedule.outdated(at(900)), HashSet::new());
     }
 
     #[test]
@@ -195,6 +246,7 @@ mod tests {
             let mut times = Vec::new();
             while let Some(now) = schedule.due() {
                 let (key, _) = schedule.take(now).unwrap();
+                assert_eq!(schedule.outdated(now), HashSet::new());
                 schedule.confirm(&key, Some(&cause), now);
                 times.push(now.since(start).as_secs());
             }

@@ -51,7 +51,7 @@ impl Causes {
             services.mark_unchanged();
             // Listing the problems of a storm is charged too.
             let cpu_before = worked();
-            let (now, problems) = (clock.now(), self.refresh(notifications));
+            let (now, problems) = (clock.now(), self.refresh(notifications, &schedule));
             schedule.update(&problems, now.boot);
             stored.retain(|key, _| problems.contains_key(key));
             let listing = worked().saturating_sub(cpu_before);
@@ -70,7 +70,7 @@ impl Causes {
             let refreshing = async {
                 loop {
                     tokio::time::sleep(TICK).await;
-                    self.refresh(notifications);
+                    self.refresh(notifications, &schedule);
                 }
             };
             let ranked =
@@ -79,6 +79,7 @@ impl Causes {
                 schedule.confirm(&key, ranking.cause(), now.boot);
                 let ranking = Arc::new(ranking);
                 notifications.set(key.clone(), Ranked { failure, node, ranking: ranking.clone() });
+                notifications.set_outdated(schedule.outdated(clock.now().boot));
                 // A write would compete with those of the first page.
                 if is_early {
                     stored.remove(&key);
@@ -94,7 +95,8 @@ impl Causes {
     }
 
     /// Drops the rankings of past failures, sends the follow-ups that are due, and returns the current problems.
-    fn refresh(&self, notifications: &Notifications) -> HashMap<Key, Problem> {
+    fn refresh(&self, notifications: &Notifications, schedule: &Schedule) -> HashMap<Key, Problem> {
+        notifications.set_outdated(schedule.outdated(self.events.0.clock.now().boot));
         let problems = self.problems();
         notifications.retain(|key, failure| problems.get(key).is_some_and(|it| it.failure == failure));
         let shown = self.alerts.shown().borrow().clone();
