@@ -21,7 +21,7 @@ export function Incident({ alert }: { alert: AlertDetail }): JSX.Element | null 
   const resource = useResource(
     JSON.stringify(["incident", alert.id, alert.status]),
     (signal) => request<QueryResponse<Data<typeof PATH>>>("get", PATH, { path, signal }),
-    { everyMs: alert.resolved_at ? 600_000 : 15_000, retryMs: 30_000 },
+    { retryMs: 30_000, ...(alert.resolved_at ? { everyMs: 600_000 } : { topics: ["alerts"], everyMs: 15_000 }) },
   );
   const incident = resource.data?.data;
   if (!incident || incident.alert_ids.length < 2) return null;
