@@ -260,7 +260,7 @@ impl State {
     /// A service that several locations check is ranked without a node, but its cause's path has one.
     fn cause_of_check(&self, alert: &Alert) -> Option<&Candidate> {
         let [node, service, problem] = ["node", "service", "problem"].map(|name| alert.labels.get(name));
-        let cause = self.current(&Key::Service(service.into()))?.ranking.cause()?;
+        let cause = self.of_service(alert)?.ranking.cause()?;
         (["down", "degraded"].contains(&problem) && cause.path.first() == Some(&place(node, service)))
             .then_some(cause)
     }
@@ -280,10 +280,16 @@ impl State {
         self.rankings.get(key).filter(|_| !self.outdated.contains(key))
     }
 
+    /// The ranking of an alert's service. It can be older than the alert's own, so it does not replace an outdated one.
+    fn of_service(&self, alert: &Alert) -> Option<&Ranked> {
+        self.current(&Key::Service(alert.labels.get("service").into()))
+            .filter(|_| !self.outdated.contains(&Key::Alert(alert.id.clone())))
+    }
+
     fn ranking(&self, alert: &Alert) -> Option<&Ranking> {
         let labels = &alert.labels;
         let of_service = || {
-            let Ranked { node, ranking, .. } = self.current(&Key::Service(labels.get("service").into()))?;
+            let Ranked { node, ranking, .. } = self.of_service(alert)?;
             let is_same_place = ["", node].contains(&labels.get("location"));
             (["down", "degraded"].contains(&labels.get("problem")) && is_same_place).then_some(ranking)
         };

@@ -25,6 +25,8 @@ const SHARED: Duration = Duration::from_secs(15);
 const EARLY: Duration = Duration::from_secs(45);
 /// An early ranking is outdated once its repeat is this late.
 const OVERDUE: Duration = Duration::from_secs(5);
+/// No ranking is outdated in this first part of a failure, whose frequent repeats are late even under a light load.
+const GRACE: Duration = Duration::from_secs(15);
 
 /// What is ranked. A failing service is ranked before its alert begins, so that the first page has the cause.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -76,7 +78,8 @@ impl Entry {
     /// Notes that its ranking fits the evidence of `now`.
     fn renew(&mut self, now: BootTime) {
         let is_early = now.since(self.began) < EARLY;
-        self.expires = self.due().filter(|_| is_early).map(|due| due.max(now) + OVERDUE);
+        self.expires =
+            self.due().filter(|_| is_early).map(|due| (due.max(now) + OVERDUE).max(self.began + GRACE));
     }
 }
 
@@ -150,6 +153,13 @@ impl Schedule {
         }
     }
 
+    /// Notes a repeat that had nothing to rank, as for a service with an alert. If it was in time, the ranking stays.
+    pub(crate) fn keep(&mut self, key: &Key, now: BootTime) {
+        if let Some(entry) = self.entries.get_mut(key).filter(|it| it.expires.is_some_and(|at| now < at)) {
+            entry.renew(now);
+        }
+    }
+
     /// Pays for a ranking.
     pub(crate) fn charge(&mut self, took: Duration, now: BootTime) {
         self.paid = self.paid.max(now - took) + took * SHARE;
@@ -218,6 +228,23 @@ mod tests {
         assert_eq!(schedule.outdated(at(90)), HashSet::from([pending.clone()]));
         schedule.confirm(&pending, None, at(90));
         assert_eq!(schedule.outdated(at(900)), HashSet::new());
+    }
+
+    #[test]
+    fn ranking_of_a_service_with_an_alert_expires_only_if_its_turn_is_late() {
+        let (start, key) = (BootTime(100_000_000_000), Key::Service("shop".into()));
+        for (stalled_s, is_outdated) in [(0, false), (14, false), (20, true)] {
+            let mut schedule = Schedule::default();
+            schedule.update(&HashMap::from([(key.clone(), problem(8))]), start);
+            schedule.take(start).unwrap();
+            schedule.confirm(&key, None, start);
+            while let Some(due) = schedule.due() {
+                let now = due.max(start + Duration::from_secs(stalled_s));
+                schedule.take(now).unwrap();
+                schedule.keep(&key, now);
+                assert_eq!(schedule.outdated(now).contains(&key), is_outdated, "{stalled_s}");
+            }
+        }
     }
 
     #[test]

@@ -86,6 +86,8 @@ impl Causes {
                 } else {
                     self.store(&key, &ranking, &mut stored).await;
                 }
+            } else if matches!(key, Key::Service(_)) {
+                schedule.keep(&key, now.boot);
             }
             let end = clock.now().boot;
             // On a busy host, most of the elapsed time is spent waiting for a core.
