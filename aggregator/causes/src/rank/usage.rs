@@ -15,6 +15,8 @@ use quorate_common::model::evidence::Program;
 
 /// The load of a start or a deploy ends sooner.
 const LASTING_S: f64 = 20.0;
+/// A queue can grow for this long before a check shows the failure.
+const LEAK_LEAD_S: f64 = 30.0;
 const MIB: f64 = 1_048_576.0;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -158,10 +160,10 @@ fn measure<'a>(
     (level >= resource.least()).then_some(found)
 }
 
-/// Memory also grows with connections and queues, so it yields to a diagnosis unless it is short.
-fn growth_strength(ranker: &Ranker<'_>, resource: Resource, owner: &Place) -> f64 {
+/// Memory also grows with connections and queues, so it must precede the failure and lack a diagnosis, or be short.
+fn growth_strength(ranker: &Ranker<'_>, resource: Resource, owner: &Place, began: f64) -> f64 {
     let is_side_effect = resource == Resource::Memory
-        && is_diagnosed(ranker, owner)
+        && (began > ranker.facts.window.onset - LEAK_LEAD_S || is_diagnosed(ranker, owner))
         && !is_exhausted(ranker.facts, &owner.node, resource)
         && !ranker.has_error(&owner.node, Kind::OutOfMemory);
     if is_side_effect { weights::EXPLAINED } else { weights::GROWTH }
@@ -196,7 +198,7 @@ fn candidate(ranker: &Ranker<'_>, resource: Resource, found: &Use<'_>, total: f6
                 false => Relation::Distant,
             };
             (
-                growth_strength(ranker, resource, &owner) * saturating(rise.size(), 0.5),
+                growth_strength(ranker, resource, &owner, rise.from) * saturating(rise.size(), 0.5),
                 window.closeness(rise.from..end, RESOURCE_REACH),
                 relation,
             )

@@ -313,6 +313,18 @@ fn memory_growth_yields_to_an_error_unless_memory_is_short() {
 }
 
 #[test]
+fn memory_that_grows_with_the_failure_is_not_its_cause() {
+    for (lead, expected) in [(11.0, false), (300.0, true)] {
+        let mut facts = stack("shop", "");
+        let bytes = |at: f64| (100.0 + 900.0 * (at / lead + 1.0).clamp(0.0, 1.0)) * MIB;
+        facts.series.push(group("shop", "memory_bytes", 2, bytes));
+        let ranking = rank(&facts);
+        let growth = ranking.candidates.iter().find(|it| it.text.contains("The memory of")).unwrap();
+        assert_eq!(growth.is_convincing(), expected, "{ranking:#?}");
+    }
+}
+
+#[test]
 fn ownerless_edge_does_not_lead_to_an_indirect_client() {
     let edges = [("nginx", "shop"), ("shop", "pricing"), ("", "nginx"), ("", "redis")];
     let edges = edges.map(|(from, to)| Edge {
