@@ -15,6 +15,7 @@
 mod classes;
 mod data;
 mod first;
+pub mod fleet;
 mod frames;
 mod load;
 mod panels;

@@ -116,6 +116,8 @@ struct Flags {
     #[command(flatten)]
     history: history::HistoryFlags,
     #[command(flatten)]
+    fleet: history::fleet::FleetFlags,
+    #[command(flatten)]
     alert: alert::AlertFlags,
     #[command(flatten)]
     logs: logs::Flags,
@@ -307,6 +309,10 @@ async fn features(
     figures.extend(causes::measure_parts(programs, is_asked).await?);
     if is_asked(Part::Top) {
         figures.extend(dashboard::top(&programs.aggregator, core).await.context("top benchmark failed")?);
+    }
+    if is_asked(Part::Fleet) {
+        let measured = history::fleet::measure(&flags.fleet, &programs.aggregator, flags.repeats).await;
+        figures.extend(measured.context("fleet benchmark failed")?);
     }
     if is_asked(Part::History) {
         let measured = history::measure(&flags.history, &programs.aggregator, flags.repeats).await;

@@ -47,6 +47,8 @@ pub enum Part {
     Query,
     /// First queries, remote write and disk use with a day of one-second samples, compared with VictoriaMetrics.
     History,
+    /// First queries, refreshes and disk use of an application fleet, compared with VictoriaMetrics.
+    Fleet,
     /// Rule evaluation, compared with Prometheus.
     Alert,
     /// Memory of ended series and queries over them, compared with VictoriaMetrics.

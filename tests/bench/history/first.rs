@@ -5,6 +5,7 @@ use super::data::Dataset;
 use super::panels::{Matrix, Panel, expected};
 use crate::median;
 use crate::query::asked::Asked;
+use crate::query::host::Host;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_tests::http::escape;
 use std::time::Duration;
@@ -108,11 +109,7 @@ async fn time(
     let (mut walls, mut cpus, mut failure) = (Vec::new(), Vec::new(), None);
     for _ in 0..servers.restarts {
         let host = if is_own { servers.own().await? } else { servers.peer().await? };
-        // A server is ready once it evaluates a constant, on the connection that the query then uses.
-        let mut client = Asked::connect(&host)?;
-        client.ask("/api/v1/query?query=1")?;
-        client.forget();
-        tokio::time::sleep(PAUSE).await;
+        let mut client = ready(&host).await?;
         let before = host.cpu()?;
         let (status, body) = client.get(path)?;
         cpus.push((host.cpu()? - before).as_secs_f64() * 1e3);
@@ -125,6 +122,15 @@ async fn time(
         host.stop().await?;
     }
     Ok(Timing { wall_ms: median(walls), cpu_ms: median(cpus), failure })
+}
+
+/// Waits until a server has evaluated a constant, and returns that connection.
+pub async fn ready(host: &Host) -> anyhow::Result<Asked> {
+    let mut client = Asked::connect(host)?;
+    client.ask("/api/v1/query?query=1")?;
+    client.forget();
+    tokio::time::sleep(PAUSE).await;
+    Ok(client)
 }
 
 /// The fallback that the aggregator has counted since it started, if any.

@@ -134,7 +134,7 @@ impl Panel {
         (0..STEPS).rev().map(move |back| (end_s - back * step_s) * 1_000)
     }
 
-    /// The request path. `nocache` turns off VictoriaMetrics' result cache, and Quorate has none.
+    /// The request path. `nocache` turns off VictoriaMetrics' result cache, which outlasts a restart.
     pub fn path(&self, dataset: &Dataset) -> String {
         let (query, end, step) = (escape(self.text), dataset.end_s, self.step_s(dataset));
         let start = end - (STEPS - 1) * step;

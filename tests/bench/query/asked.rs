@@ -67,7 +67,8 @@ type Answer = BTreeMap<String, Vec<(String, f64)>>;
 
 fn series(answer: &[u8]) -> anyhow::Result<Answer> {
     let answer: Value = serde_json::from_slice(answer)?;
-    let list = answer.pointer("/data/result").and_then(Value::as_array).context("no result")?;
+    let list = answer.pointer("/data/result").and_then(Value::as_array);
+    let list = list.with_context(|| format!("no result: {answer}"))?;
     let point = |point: &Value| {
         let value = point.get(1)?.as_str()?.parse().ok()?;
         Some((time_of(point), value))
@@ -111,6 +112,18 @@ fn same(ours: &Answer, theirs: &Answer) -> anyhow::Result<()> {
         ensure!(is_equal, "{labels} is {own:?}, the peer has {other:?}");
     }
     Ok(())
+}
+
+/// The sum of the differences between two results, as a share of the sum of the first. A missing point counts as 0.
+pub fn difference(ours: &[u8], theirs: &[u8]) -> anyhow::Result<f64> {
+    let (results, mut points) = ([series(ours)?, series(theirs)?], BTreeMap::<_, [f64; 2]>::new());
+    for (side, result) in results.iter().enumerate() {
+        for (labels, own) in result {
+            own.iter().for_each(|(at, value)| points.entry((labels, at)).or_default()[side] = *value);
+        }
+    }
+    let total: f64 = points.values().map(|[own, _]| own.abs()).sum();
+    Ok(points.values().map(|[own, other]| (own - other).abs()).sum::<f64>() / total)
 }
 
 /// Checks that all results have the same number of series.

@@ -10,7 +10,7 @@ use std::time::Duration;
 /// There may be an hour of samples to seal.
 const SEALED_MAX: Duration = Duration::from_secs(300);
 /// The data has more series than the default limit per token.
-const LIMITS: [(&str, &str); 1] = [("QUORATE_LIMITS__HTTP__SERIES_PER_TOKEN_MAX", "1000000")];
+const LIMITS: [(&str, &str); 1] = [("QUORATE_LIMITS__HTTP__SERIES_PER_TOKEN_MAX", "3000000")];
 
 /// A server under test.
 pub struct Host {
@@ -99,6 +99,14 @@ impl Host {
             Process::Own(server) => server.resident_bytes(),
             Process::Peer(rival) => rival.resident_bytes(),
         }
+    }
+
+    /// Peak resident memory.
+    pub fn peak_mib(&self) -> anyhow::Result<f64> {
+        quorate_tests::usage::peak_mib(match &self.process {
+            Process::Own(server) => server.process_id(),
+            Process::Peer(rival) => rival.process_id(),
+        })
     }
 
     /// Stops it cleanly, so that its data can be reused.

@@ -224,6 +224,11 @@ impl Rival {
         usage::cpu(self.child.id())
     }
 
+    /// Its process ID.
+    pub fn process_id(&self) -> u32 {
+        self.child.id()
+    }
+
     /// Resident memory.
     pub fn resident_bytes(&self) -> anyhow::Result<u64> {
         usage::resident_bytes(self.child.id())
