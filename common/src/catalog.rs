@@ -442,6 +442,7 @@ catalog! {
     HISTORY_DAMAGED = Counter "quorate_history_damaged_chunks_total" COUNT "chunks" Other "Chunks that could not be read since the start.";
     HISTORY_DELETED_FILES = Counter "quorate_history_deleted_files_total" COUNT "files" Other "Files that retention deleted since the start, by reason.";
     HISTORY_DELETED_BYTES = Counter "quorate_history_deleted_bytes_total" COUNT "bytes" Other "Bytes of files that retention deleted since the start, by reason.";
+    QUERY_CACHE_STEPS = Counter "quorate_query_cache_steps_total" COUNT "steps" Other "Steps of range queries that were looked up in the result cache, by `result`: `hit` or `miss`.";
     QUERY_FALLBACKS = Counter "quorate_query_fallbacks_total" COUNT "queries" Other "Metric queries that could not be streamed, by what they fell back `to` and `reason`.";
 
     WRITER_SERIES = Gauge "quorate_writer_series" COUNT "series" Other "Series from writers other than nodes: remote write, or the aggregator itself.";

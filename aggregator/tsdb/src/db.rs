@@ -377,6 +377,7 @@ impl Append for Db {
     fn forget(&self, node: NodeId) {
         let Some(engine) = &self.engine else {
             self.nodes.write().unwrap_or_else(PoisonError::into_inner).remove(&node);
+            self.pool.changes.record_all();
             self.ledgers().learn(LedgerUpdate::Forgotten(node));
             return;
         };

@@ -153,7 +153,7 @@ impl Head {
         log: Option<&Log>,
     ) -> Vec<AppendOutcome> {
         if let Some((first, last)) = feed::bounds(samples) {
-            self.edition.grow(first, last);
+            self.record_write(first, last);
         }
         let outcomes = self.put_unframed(class, samples, log);
         self.notify(|observer| observer.appended(samples, &outcomes));
@@ -171,7 +171,7 @@ impl Head {
     ) -> bool {
         let FrameRecord { at, head, groups, cells, again } = record;
         let at = whole_ms(at);
-        self.edition.grow(at, at);
+        self.record_write(at, at);
         self.mark_retired(lane, at, decoder, log);
         if let Some(feed) = log.and_then(|log| log.feed.get()).filter(|_| !again) {
             feed.push_frame(self.node, at, groups, &self.stream(lane).layout, decoder);
@@ -332,7 +332,10 @@ impl Head {
         let Some(at) = self.closed.iter().position(|segment| Arc::ptr_eq(segment, old)) else { return };
         match new.zip(self.closed.get_mut(at)) {
             Some((new, place)) => *place = Arc::new(new),
-            None => drop(self.closed.remove(at)),
+            None => {
+                self.closed.remove(at);
+                self.revise();
+            }
         }
     }
 

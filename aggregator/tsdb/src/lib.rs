@@ -23,6 +23,7 @@ mod snapshot;
 mod wal;
 mod window;
 
+pub use crate::read::change_log::StoreVersion;
 pub use crate::read::data_version::DataVersion;
 pub use crate::read::plan::{ReadBuffers, ReadPlan};
 pub use crate::read::reader::{Exact, Matching, Select};

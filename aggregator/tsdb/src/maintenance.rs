@@ -306,6 +306,8 @@ impl Engine {
                 Ok(()) => self.deletions().add(&volume, reason),
                 Err(error) => tracing::warn!(%file, %error, "failed to delete old history"),
             }
+            // The boundary affects how every earlier range is read.
+            self.blocks.changes.record(WallTime(i64::MIN), volume.contents.end());
         }
         self.blocks.save_boundaries();
     }

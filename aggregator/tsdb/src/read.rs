@@ -1,5 +1,6 @@
 //! Reading samples from the head, blocks and rollups.
 
+pub(crate) mod change_log;
 pub(crate) mod data_version;
 pub(crate) mod plan;
 pub(crate) mod projection;

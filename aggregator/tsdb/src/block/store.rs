@@ -17,6 +17,7 @@ use crate::block::file_cache::Recent;
 use crate::block::index_cache::{CACHE_BYTES_MAX, Cache};
 use crate::block::meta::{BlockMeta, Contents};
 use crate::block::scan::{chunk_in, scan};
+use crate::read::change_log::ChangeLog;
 use crate::read::projection::Projection;
 use crate::rollup::chunk;
 use crate::{Bucket, Sample, SeriesId};
@@ -55,6 +56,8 @@ pub struct BlockStore {
     unread: AtomicU64,
     /// Corrupt ranges of each block: offset to length.
     corrupt: Mutex<BTreeMap<PathBuf, BTreeMap<u64, u64>>>,
+    /// The samples lost to retention or corruption.
+    pub(crate) changes: ChangeLog,
 }
 
 impl BlockStore {
@@ -76,6 +79,7 @@ impl BlockStore {
             damaged,
             unread,
             corrupt,
+            changes: ChangeLog::default(),
         }
     }
 
@@ -353,6 +357,7 @@ impl BlockStore {
             corrupt.entry(volume.path.clone()).or_default().insert(at, bytes).is_none()
         };
         if is_new {
+            self.changes.record(volume.contents.start(), volume.contents.end());
             self.report_damage(&volume.path, at);
         }
     }

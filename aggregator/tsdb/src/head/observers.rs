@@ -7,6 +7,7 @@ use crate::{
 };
 use quorate_common::cell::Decoder;
 use quorate_common::model::series::SeriesClass;
+use quorate_common::model::time::WallTime;
 use std::sync::Arc;
 
 impl Head {
@@ -58,9 +59,16 @@ impl Head {
         self.listeners.retain(|listener| listener.upgrade().inspect(|it| call(&**it)).is_some());
     }
 
+    /// Records the arrival of samples timestamped `first` to `last`.
+    pub(super) fn record_write(&mut self, first: WallTime, last: WallTime) {
+        self.edition.grow(first, last);
+        self.pool.changes.record(first, last);
+    }
+
     /// Records that stored samples were removed or changed.
     pub(super) fn revise(&mut self) {
         self.edition.revisions += 1;
+        self.pool.changes.record_all();
         self.notify(|observer| observer.invalidate());
     }
 

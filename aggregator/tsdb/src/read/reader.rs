@@ -1,11 +1,15 @@
 //! The interface through which queries and rules read a store.
 
-use crate::{Bucket, DataVersion, Observer, ReadPlan, Resolution, Sample, Search, SeriesId, SessionLayout};
+use crate::{
+    Bucket, DataVersion, Observer, ReadPlan, Resolution, Sample, Search, SeriesId, SessionLayout,
+    StoreVersion,
+};
 use quorate_common::model::node::NodeId;
 use quorate_common::model::series::{SeriesClass, SeriesSpec};
 use quorate_common::model::time::WallTime;
 use std::any::Any;
 use std::collections::HashSet;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 /// Matching series and their IDs.
@@ -72,6 +76,14 @@ pub trait Select: Send + Sync + 'static {
     /// The current version of a node's data; `None` if the engine does not track it.
     fn edition(&self, _node: NodeId) -> Option<DataVersion> {
         None
+    }
+    /// The current version of all samples; `None` if the engine does not track it.
+    fn version(&self) -> Option<StoreVersion> {
+        None
+    }
+    /// Time ranges that cover all raw samples that were added or removed since a version.
+    fn changed_ms(&self, _since: StoreVersion) -> Vec<RangeInclusive<i64>> {
+        vec![i64::MIN..=i64::MAX]
     }
     /// Registers an observer of a node's frames until it is dropped, and returns the current layout. `None` if the
     /// engine does not support observers.

@@ -11,13 +11,14 @@ use crate::series::dictionary::View;
 use crate::series::search::METRIC_LABEL;
 use crate::{
     Bucket, DataVersion, Distinct, Exact, Observer, ReadPlan, Resolution, Sample, Search, Select, SeriesId,
-    SessionLayout,
+    SessionLayout, StoreVersion,
 };
 use quorate_common::model::node::NodeId;
 use quorate_common::model::series::{CellForm, SeriesClass, SeriesSpec};
 use quorate_common::model::time::WallTime;
 use std::any::Any;
 use std::collections::{HashMap, HashSet};
+use std::ops::RangeInclusive;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, PoisonError};
 
@@ -105,6 +106,14 @@ impl Select for Db {
         let Some(history) = self.get(node) else { return Some(DataVersion::default()) };
         let history = history.lock().unwrap_or_else(PoisonError::into_inner);
         Some(history.edition())
+    }
+
+    fn version(&self) -> Option<StoreVersion> {
+        Some(self.store_version())
+    }
+
+    fn changed_ms(&self, since: StoreVersion) -> Vec<RangeInclusive<i64>> {
+        self.changes_since(since)
     }
 
     fn listen(&self, node: NodeId, listener: &Arc<dyn Observer>) -> Option<SessionLayout> {

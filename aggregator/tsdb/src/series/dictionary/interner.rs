@@ -4,6 +4,7 @@
 use super::spill::Spill;
 use super::table::Table;
 use crate::head::layout::Layout;
+use crate::read::change_log::ChangeLog;
 use crate::series::interner::Alike;
 use quorate_common::model::label::Labels;
 use quorate_common::model::series::SeriesSpec;
@@ -13,7 +14,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 /// Minimum growth between sweeps of unreferenced series.
 const SWEEP_EVERY: usize = 4_096;
 
-/// The interners shared by all nodes.
+/// The interners and other state shared by all nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Pool {
     series: Mutex<Series>,
@@ -23,6 +24,8 @@ pub(crate) struct Pool {
     pub(crate) layouts: Alike<Layout>,
     /// The files of ended series; unset in an in-memory store.
     pub(crate) spill: OnceLock<Arc<Spill>>,
+    /// The changes to all heads.
+    pub(crate) changes: ChangeLog,
 }
 
 #[derive(Debug, Default)]
