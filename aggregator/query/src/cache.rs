@@ -1,4 +1,4 @@
-//! Caches recent reads, because dashboards repeat nearly identical queries.
+//! Caches recently read samples, for the repeated queries that [`results`] cannot serve, such as instant queries.
 //!
 //! ```text
 //!   selection ── cached for these nodes, data version and range? ──► slice of the entry
@@ -9,6 +9,8 @@
 //!
 //! Data that may still grow is not served from the cache: each frame changes its node's data version, and newer samples
 //! are read from the store and appended to the cached ones. Past data stays valid until it is revised.
+
+pub mod results;
 
 use crate::latest::current;
 use crate::selector::{Owner, Selector, owners};
@@ -48,6 +50,7 @@ struct CacheEntries {
     /// By selection, least recently used first.
     reads: LinkedHashMap<String, Arc<Read>>,
     bytes: usize,
+    is_disabled: bool,
 }
 
 /// The data version of every owner that a selection can match, sorted by ID.
@@ -263,6 +266,11 @@ impl Read {
 }
 
 impl Held {
+    /// A cache that stays empty.
+    fn disabled() -> Held {
+        Held(Mutex::new(CacheEntries { is_disabled: true, ..CacheEntries::default() }))
+    }
+
     fn kept(&self) -> MutexGuard<'_, CacheEntries> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -274,10 +282,10 @@ impl Held {
     /// Inserts an entry, evicting the least recently used.
     fn put(&self, key: String, read: Read) {
         let bytes = read.bytes();
-        if bytes > bytes_max() / 2 {
+        let mut kept = self.kept();
+        if kept.is_disabled || bytes > bytes_max() / 2 {
             return;
         }
-        let mut kept = self.kept();
         // A key with a long list of values can be larger than its samples.
         let key_bytes = key.len();
         kept.bytes += key_bytes + bytes;
@@ -334,7 +342,7 @@ fn join(past: Vec<SharedSeries>, fresh: Vec<SharedSeries>) -> Vec<SharedSeries> 
 }
 
 fn bytes_max() -> usize {
-    memory::share(32, BYTES_MAX)
+    memory::share(48, BYTES_MAX)
 }
 
 #[cfg(test)]
