@@ -7,7 +7,7 @@
 //!
 //! The listed values are not such decimals. They are exceptions, so that a staleness marker does not spoil its column.
 
-use crate::{ans, integers, take_count};
+use crate::take_count;
 use quorate_common::block::BlockError;
 use quorate_common::cell::varint;
 use quorate_common::model::series::CellForm;
@@ -20,8 +20,8 @@ const EXCEPTION_SHARE: usize = 4;
 const MAGIC: f64 = 6_755_399_441_055_744.0;
 const MAGIC_BITS: i64 = MAGIC.to_bits().cast_signed();
 
-/// Appends a column of floats, given as their bits.
-pub(crate) fn write(cells: &[i64], encoder: &mut integers::Encoder, out: &mut Vec<u8>) {
+/// Appends the header of a column of floats, given as their bits. Returns the integers that follow it.
+pub(crate) fn write_header(cells: &[i64], out: &mut Vec<u8>) -> Vec<i64> {
     let (mut numbers, mut exceptions, mut scale) = (Vec::with_capacity(cells.len()), Vec::new(), 0);
     // Most columns show their scale in the first value that needs it, so restarts are short.
     while let Some(cell) = cells.get(numbers.len()) {
@@ -36,7 +36,7 @@ pub(crate) fn write(cells: &[i64], encoder: &mut integers::Encoder, out: &mut Ve
             exceptions.clear();
         } else if exceptions.len() > cells.len() / EXCEPTION_SHARE {
             out.push(RAW as u8);
-            return encoder.write(cells, out);
+            return cells.to_vec();
         } else {
             exceptions.push(before);
             numbers.push(numbers.last().copied().unwrap_or(0));
@@ -50,7 +50,7 @@ pub(crate) fn write(cells: &[i64], encoder: &mut integers::Encoder, out: &mut Ve
         out.extend(cells[row].to_le_bytes());
         next = row + 1;
     }
-    encoder.write(&numbers, out);
+    numbers
 }
 
 /// A value times 10^`scale`, if that is an integer from which the same bits follow.
@@ -61,42 +61,26 @@ fn decimal(cell: i64, scale: usize) -> Option<i64> {
     ((number as f64 / POWERS[scale]).to_bits() == cell.cast_unsigned()).then_some(number)
 }
 
-/// Appends the values of a column. `numbers` is a buffer with a place for each row.
-pub(crate) fn read(
-    mut bytes: &[u8],
-    decoder: &mut ans::Decoder,
-    numbers: &mut [i64],
-    out: &mut Vec<f64>,
-) -> Result<(), BlockError> {
-    let rows = numbers.len();
-    let scale = take_count(&mut bytes, RAW)?;
+/// The form of a column's integers, and the rows and values of its exceptions.
+pub(crate) fn take_header(
+    bytes: &mut &[u8],
+    rows: usize,
+) -> Result<(CellForm, Vec<(usize, f64)>), BlockError> {
+    let scale = take_count(bytes, RAW)?;
     let (mut exceptions, mut next) = (Vec::new(), 0);
-    for _ in 0..if scale == RAW { 0 } else { take_count(&mut bytes, rows)? } {
-        let row = next + take_count(&mut bytes, rows)?;
+    for _ in 0..if scale == RAW { 0 } else { take_count(bytes, rows)? } {
+        let row = next + take_count(bytes, rows)?;
         let value = bytes.split_first_chunk().filter(|_| row < rows);
         let (value, rest) = value.ok_or(BlockError::Damaged("invalid exception"))?;
         exceptions.push((row, f64::from_le_bytes(*value)));
-        (bytes, next) = (rest, row + 1);
+        (*bytes, next) = (rest, row + 1);
     }
-    let begin = out.len();
     let form = if scale == RAW { CellForm::Float } else { CellForm::Integer { scale: scale as u8, unit: 1 } };
-    read_cells(bytes, form, decoder, numbers, out)?;
-    exceptions.into_iter().for_each(|(row, value)| out[begin + row] = value);
-    Ok(())
+    Ok((form, exceptions))
 }
 
-/// Appends [`CellForm::value`] of each number of a column of integers, converting several at a time where possible.
-pub(crate) fn read_cells(
-    bytes: &[u8],
-    form: CellForm,
-    decoder: &mut ans::Decoder,
-    cells: &mut [i64],
-    out: &mut Vec<f64>,
-) -> Result<(), BlockError> {
-    if integers::read(bytes, decoder, cells)? {
-        out.resize(out.len() + cells.len(), form.value(cells[0]));
-        return Ok(());
-    }
+/// Appends [`CellForm::value`] of each cell, converting several at a time where possible.
+pub(crate) fn append_values(cells: &[i64], form: CellForm, out: &mut Vec<f64>) {
     let large = cells.iter().fold(0, |large, cell| large | cell.wrapping_add(1 << 51).cast_unsigned());
     let float = |cell: &i64| f64::from_bits((cell + MAGIC_BITS).cast_unsigned()) - MAGIC;
     match form {
@@ -109,5 +93,4 @@ pub(crate) fn read_cells(
         }
         _ => out.extend(cells.iter().map(|cell| form.value(*cell))),
     }
-    Ok(())
 }

@@ -1,8 +1,9 @@
-//! Block format 3: long columns of samples that share their timestamps. Each column is compressed on its own, so
-//! reading one series costs the same however many others the block holds.
+//! Block formats 3 and 4: columns of samples that share their timestamps. A column is compressed on its own, or in
+//! format 4 as its difference from the previous one.
 //!
 //! ```text
-//!   block    version u8 │ columns u8 │ rows varint │ length of each part, varints │ times │ column │ column …
+//!   block    version u8 │ columns u8 │ rows varint │ differences │ length of each part, varints │ times │ column …
+//!   differences   in format 4: a varint with one bit for each column
 //!
 //!   floats ─► decimals ─► integers ─► minus a prediction ─┬─ nearly all equal ─► the exceptions
 //!                                                         └─► bins, entropy-coded │ raw offsets within the bins
@@ -14,6 +15,7 @@
 mod ans;
 mod bins;
 mod bits;
+mod chain;
 mod floats;
 mod integers;
 mod predictor;
@@ -24,9 +26,16 @@ use quorate_common::block::{BlockError, COLUMNS_MAX, ROWS_MAX};
 use quorate_common::cell::varint;
 use quorate_common::model::series::CellForm;
 use std::cell::RefCell;
+use std::sync::{Mutex, PoisonError};
 
-/// The first byte of a block.
+/// The first byte of a block without differences.
 pub const VERSION: u8 = 3;
+const CHAINED_VERSION: u8 = 4;
+
+/// Whether a block has one of this crate's formats.
+pub fn is_columnar(block: &[u8]) -> bool {
+    matches!(block.first(), Some(&(VERSION | CHAINED_VERSION)))
+}
 
 thread_local! {
     static ENCODER: RefCell<integers::Encoder> = RefCell::default();
@@ -40,6 +49,8 @@ pub struct Writer {
     /// The times, then the columns.
     parts: Vec<u8>,
     lengths: Vec<usize>,
+    differences: u64,
+    chain: chain::Builder,
 }
 
 impl Writer {
@@ -53,7 +64,13 @@ impl Writer {
         }
         let mut parts = Vec::new();
         ENCODER.with_borrow_mut(|encoder| encoder.write(times, &mut parts));
-        Ok(Writer { rows: times.len(), lengths: vec![parts.len()], parts })
+        Ok(Writer {
+            rows: times.len(),
+            lengths: vec![parts.len()],
+            parts,
+            differences: 0,
+            chain: Default::default(),
+        })
     }
 
     /// Adds a column.
@@ -65,10 +82,11 @@ impl Writer {
             return Err(BlockError::Shape { columns: self.lengths.len(), rows: cells.len() });
         }
         let before = self.parts.len();
-        ENCODER.with_borrow_mut(|encoder| match form {
-            CellForm::Float => floats::write(cells, encoder, &mut self.parts),
-            CellForm::Integer { .. } => encoder.write(cells, &mut self.parts),
-        });
+        let decimals = (form == CellForm::Float).then(|| floats::write_header(cells, &mut self.parts));
+        let numbers = decimals.as_deref().unwrap_or(cells);
+        let difference = self.chain.push(numbers, decimals.is_some());
+        self.differences |= u64::from(difference.is_some()) << (self.lengths.len() - 1);
+        ENCODER.with_borrow_mut(|encoder| encoder.write(difference.unwrap_or(numbers), &mut self.parts));
         self.lengths.push(self.parts.len() - before);
         Ok(())
     }
@@ -81,12 +99,17 @@ impl Writer {
     /// Returns the block, and starts another with the same times.
     pub fn finish(&mut self) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.parts.len() + 3 * self.lengths.len() + 5);
-        out.extend([VERSION, (self.lengths.len() - 1) as u8]);
+        let version = if self.differences == 0 { VERSION } else { CHAINED_VERSION };
+        out.extend([version, (self.lengths.len() - 1) as u8]);
         varint::put(&mut out, self.rows as u64);
+        if version == CHAINED_VERSION {
+            varint::put(&mut out, self.differences);
+        }
         self.lengths.iter().for_each(|length| varint::put(&mut out, *length as u64));
         out.extend_from_slice(&self.parts);
         self.parts.truncate(self.lengths[0]);
         self.lengths.truncate(1);
+        (self.differences, self.chain) = Default::default();
         out
     }
 }
@@ -98,6 +121,8 @@ pub struct Reader<B> {
     rows: usize,
     /// Where each part begins, and where the last one ends.
     bounds: Vec<usize>,
+    differences: u64,
+    cursor: Box<Mutex<chain::Cursor>>,
 }
 
 impl<B: AsRef<[u8]>> Reader<B> {
@@ -109,13 +134,14 @@ impl<B: AsRef<[u8]>> Reader<B> {
         let all = bytes.as_ref();
         let (&[version, columns], mut rest) =
             all.split_first_chunk::<2>().ok_or(BlockError::Damaged("missing header"))?;
-        if version != VERSION {
+        if !is_columnar(all) {
             return Err(BlockError::Version(version));
         }
         let (columns, rows) = (usize::from(columns), take_count(&mut rest, usize::MAX)?);
         if columns > COLUMNS_MAX || rows == 0 || rows > ROWS_MAX {
             return Err(BlockError::Shape { columns, rows });
         }
+        let differences = if version == CHAINED_VERSION { varint::take(&mut rest)? } else { 0 };
         let mut bounds = vec![0; columns + 2];
         for part in 0..=columns {
             bounds[part + 1] = bounds[part] + take_count(&mut rest, all.len())?;
@@ -125,7 +151,7 @@ impl<B: AsRef<[u8]>> Reader<B> {
         }
         let header = all.len() - rest.len();
         bounds.iter_mut().for_each(|bound| *bound += header);
-        Ok(Reader { bytes, rows, bounds })
+        Ok(Reader { bytes, rows, bounds, differences, cursor: Box::default() })
     }
 
     /// The number of rows.
@@ -165,26 +191,58 @@ impl<B: AsRef<[u8]>> Reader<B> {
     /// # Errors
     /// The column is corrupt or missing.
     pub fn values(&self, column: usize, form: CellForm, out: &mut Vec<f64>) -> Result<(), BlockError> {
-        let bytes = self.part(column + 1)?;
+        let is_float = form == CellForm::Float;
+        let (form, exceptions) = match is_float {
+            true => floats::take_header(&mut self.part(column + 1)?, self.rows)?,
+            false => (form, Vec::new()),
+        };
         DECODER.with_borrow_mut(|(decoder, cells)| {
             if cells.len() < self.rows {
                 cells.resize(self.rows, 0);
             }
-            match form {
-                CellForm::Float => floats::read(bytes, decoder, &mut cells[..self.rows], out),
-                _ => floats::read_cells(bytes, form, decoder, &mut cells[..self.rows], out),
+            let (cells, begin) = (&mut cells[..self.rows], out.len());
+            match self.numbers(column + 1, is_float, decoder, cells)? {
+                true => out.resize(begin + self.rows, form.value(cells[0])),
+                false => floats::append_values(cells, form, out),
             }
+            exceptions.into_iter().for_each(|(row, value)| out[begin + row] = value);
+            Ok(())
         })
     }
 
     fn integers(&self, part: usize, out: &mut Vec<i64>) -> Result<(), BlockError> {
-        let (bytes, begin) = (self.part(part)?, out.len());
+        let begin = out.len();
         out.resize(begin + self.rows, 0);
         let numbers = &mut out[begin..];
-        if DECODER.with_borrow_mut(|(decoder, _)| integers::read(bytes, decoder, numbers))? {
+        if DECODER.with_borrow_mut(|(decoder, _)| self.numbers(part, false, decoder, numbers))? {
             numbers.fill(numbers[0]);
         }
         Ok(())
+    }
+
+    /// Decodes the integers of a part. Returns whether they are constant, in which case only the first is set.
+    fn numbers(
+        &self,
+        part: usize,
+        is_float: bool,
+        decoder: &mut ans::Decoder,
+        numbers: &mut [i64],
+    ) -> Result<bool, BlockError> {
+        let mut read = |part: usize, numbers: &mut [i64]| {
+            let mut bytes = self.part(part)?;
+            if is_float {
+                floats::take_header(&mut bytes, self.rows)?;
+            }
+            integers::read(bytes, decoder, numbers)
+        };
+        let is_difference =
+            |part| (2..=COLUMNS_MAX).contains(&part) && self.differences >> (part - 1) & 1 == 1;
+        if !is_difference(part) && !is_difference(part + 1) {
+            return read(part, numbers);
+        }
+        let root = (1..=part).rfind(|part| !is_difference(*part)).unwrap_or(1);
+        self.cursor.lock().unwrap_or_else(PoisonError::into_inner).restore((root, part), numbers, read)?;
+        Ok(false)
     }
 
     fn part(&self, at: usize) -> Result<&[u8], BlockError> {

@@ -97,6 +97,40 @@ fn columns_take_little_more_than_their_entropy() {
 }
 
 #[test]
+fn cumulative_columns_are_stored_as_differences_and_read_in_any_order() {
+    let (mut rng, times) = (SeededRng::new(4), Vec::from_iter(0..240));
+    let (mut writer, mut counts, mut columns) = (Writer::new(&times).unwrap(), vec![0; 240], Vec::new());
+    for column in 0..COLUMNS_MAX {
+        let added = sums((0..240).map(|_| rng.below(if column == 0 { 256 } else { 2 }).cast_signed()));
+        counts.iter_mut().zip(added).for_each(|(count, added)| *count += added);
+        let form = if column < 40 { CellForm::Float } else { CellForm::COUNT };
+        let mut cells: Vec<i64> = counts.iter().map(|count| form.cell(*count as f64)).collect();
+        cells[200 + column % 3] = 0x7ff0_0000_0000_0002;
+        writer.push(form, &cells).unwrap();
+        columns.push((form, cells));
+    }
+    let (bytes, alone) = (writer.finish(), columns.iter().map(|(form, cells)| block(*form, cells).len()));
+    assert!(bytes.len() * 2 < alone.sum(), "{}", bytes.len());
+    let reader = Reader::open(&bytes).unwrap();
+    for column in (0..COLUMNS_MAX).chain((0..200).map(|_| rng.below(64) as usize)) {
+        let mut read = Vec::new();
+        reader.cells(column, columns[column].0, &mut read).unwrap();
+        assert_eq!(read, columns[column].1, "{column}");
+    }
+    // The next block must not refer to this one.
+    writer.push(CellForm::COUNT, &counts).unwrap();
+    assert_eq!(writer.finish()[0], VERSION);
+}
+
+/// Constant times, the column 5, 7, 9, and one that is greater by 3.
+#[test]
+fn stored_difference_reads_back() {
+    let (stored, mut read) = ([4, 2, 3, 0b10, 1, 4, 1, 0, 10, 2, 0x10, 2, 6], Vec::new());
+    Reader::open(stored).unwrap().cells(1, CellForm::COUNT, &mut read).unwrap();
+    assert_eq!(read, [8, 10, 12]);
+}
+
+#[test]
 fn writer_continues_with_the_same_times() {
     let mut writer = Writer::new(&[5, 9, 7]).unwrap();
     let readers = [1, 2].map(|cell| {

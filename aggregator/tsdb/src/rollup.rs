@@ -10,6 +10,7 @@
 
 pub(crate) mod builder;
 pub(crate) mod chunk;
+mod dense;
 pub(crate) mod period;
 
 use crate::Resolution;

@@ -1,8 +1,8 @@
-//! Decodes the series of a chunk in either block format.
+//! Decodes the series of a chunk in any block format.
 
 use crate::SeriesId;
 use crate::block::chunk::Chunk;
-use quorate_columns::{Reader, VERSION};
+use quorate_columns::{Reader, is_columnar};
 use quorate_common::block::{Block, BlockError};
 use quorate_common::model::series::CellForm;
 
@@ -22,7 +22,7 @@ enum Body {
 impl ChunkReader {
     /// Parses a chunk's block.
     pub fn open(Chunk { series, block, .. }: Chunk) -> Result<ChunkReader, BlockError> {
-        if block.first() == Some(&VERSION) {
+        if is_columnar(&block) {
             return Ok(ChunkReader { series, body: Body::Columns(Reader::open(block)?) });
         }
         let block = Block::open(&block)?;

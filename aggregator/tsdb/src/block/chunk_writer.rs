@@ -11,8 +11,10 @@ use std::collections::btree_map::Entry;
 
 /// Rows per chunk, chosen so that 64 columns always fit a record.
 pub(crate) const ROWS_MAX: usize = 16_384;
-/// Shorter columns are smaller when they are compressed together, in format 2.
+/// Shorter columns may be smaller when they are compressed together, in format 2.
 pub(crate) const LONG_ROWS_MIN: usize = 200;
+/// Shorter ones do not repay a column's table.
+pub(crate) const CODED_ROWS_MIN: usize = 24;
 /// A chunk is read whole for its checksum, so it ends at this size, unless its times would take too large a share.
 const BYTES_TARGET: usize = 16 << 10;
 const BYTES_PER_TIME_BYTE: usize = 24;
@@ -123,10 +125,26 @@ impl Open {
         }
         let block = match &mut self.columns {
             Columns::Long(writer) => writer.finish(),
-            Columns::Short(columns) => block::encode(&self.times, &std::mem::take(columns))?,
+            Columns::Short(columns) => encode_short(&self.times, &self.series, &std::mem::take(columns))?,
         };
         Ok(Some(Chunk { node, series: std::mem::take(&mut self.series), block }))
     }
+}
+
+/// Takes the smaller format. Separate columns win a near tie, because they are faster to read.
+fn encode_short(
+    times: &[i64],
+    series: &[(SeriesId, CellForm)],
+    columns: &[Column],
+) -> Result<Vec<u8>, BlockError> {
+    let shared = block::encode(times, columns)?;
+    if times.len() < CODED_ROWS_MIN {
+        return Ok(shared);
+    }
+    let mut writer = Writer::new(times)?;
+    series.iter().zip(columns).try_for_each(|((_, form), column)| writer.push(*form, &column.cells))?;
+    let separate = writer.finish();
+    Ok(if separate.len() <= shared.len() + shared.len() / 16 { separate } else { shared })
 }
 
 #[cfg(test)]

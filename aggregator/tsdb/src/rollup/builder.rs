@@ -3,7 +3,7 @@
 //! Memory use is bounded by the period's chunk list plus one time slice of one batch.
 
 use super::BlockSet;
-use super::chunk::{self, Buckets, SERIES_MAX};
+use super::chunk::{self, Buckets};
 use crate::block::chunk_index::Entry;
 use crate::block::meta::{BlockMeta, Contents};
 use crate::block::writer::Writing;
@@ -96,7 +96,7 @@ impl Engine {
             let series = self.build_batch(period, &own, batch)?;
             let series: Vec<Buckets> =
                 series.into_iter().filter(|(_, _, buckets)| !buckets.is_empty()).collect();
-            for series in series.chunks(SERIES_MAX) {
+            for series in chunk::divide(&series) {
                 writing.push(&chunk::chunk(node, series)?)?;
             }
             highest_written = highest_written.max(series.last().map(|(id, ..)| *id));

@@ -6,8 +6,11 @@
 //!
 //! For monotonic counters and constant series, most columns are all zeros and take almost no space. If a series'
 //! encoding cannot represent its buckets exactly, they are stored as floats without deltas, so storage is lossless.
+//! This layout is for short series and those with gaps; [`dense`] has the others.
 
+use super::dense;
 use crate::block::chunk::{Chunk, ChunkError, TICK_NS};
+use crate::block::chunk_writer::CODED_ROWS_MIN;
 use crate::bucket::decimal_forms;
 use crate::read::projection::Projection;
 use crate::{Bucket, SeriesId};
@@ -19,7 +22,7 @@ use quorate_common::model::time::WallTime;
 use std::collections::BTreeSet;
 
 /// Columns per series.
-const WIDTH: usize = 7;
+pub(super) const WIDTH: usize = 7;
 /// Maximum series per chunk.
 pub(crate) const SERIES_MAX: usize = COLUMNS_MAX / WIDTH;
 
@@ -33,7 +36,6 @@ pub(crate) type Buckets = (SeriesId, CellForm, Vec<Bucket>);
 pub(crate) fn chunk(node: NodeId, series: &[Buckets]) -> Result<Chunk, BlockError> {
     let times: BTreeSet<WallTime> =
         series.iter().flat_map(|(_, _, buckets)| buckets).map(|bucket| bucket.at).collect();
-    let mut columns = Vec::with_capacity(series.len() * WIDTH);
     let mut heads = Vec::with_capacity(series.len());
     for (id, form, buckets) in series {
         let fits_all = |form: &CellForm| buckets.iter().all(|bucket| fits(*form, bucket));
@@ -41,12 +43,30 @@ pub(crate) fn chunk(node: NodeId, series: &[Buckets]) -> Result<Chunk, BlockErro
             CellForm::Float => decimal_forms().find(fits_all),
             own => Some(*own).filter(fits_all),
         };
-        let form = form.unwrap_or(CellForm::Float);
-        heads.push((*id, form));
-        columns.extend(spread(form, buckets, &times));
+        heads.push((*id, form.unwrap_or(CellForm::Float)));
     }
-    let times: Vec<i64> = times.iter().map(|at| at.0.div_euclid(TICK_NS)).collect();
-    Ok(Chunk { node, series: heads, block: block::encode(&times, &columns)? })
+    let ticks: Vec<i64> = times.iter().map(|at| at.0.div_euclid(TICK_NS)).collect();
+    let all = heads.iter().zip(series).map(|((_, form), (.., buckets))| (*form, buckets.as_slice()));
+    let block = if ticks.len() >= CODED_ROWS_MIN && all.clone().all(|(_, own)| own.len() == ticks.len()) {
+        dense::encode(&ticks, all)?
+    } else {
+        block::encode(&ticks, &Vec::from_iter(all.flat_map(|(form, own)| spread(form, own, &times))))?
+    };
+    Ok(Chunk { node, series: heads, block })
+}
+
+/// Divides series among chunks. A run that shares its times, such as one target's series, gets its own.
+pub(super) fn divide(series: &[Buckets]) -> Vec<&[Buckets]> {
+    let (mut parts, mut begin, mut end) = (Vec::new(), 0, 0);
+    for run in series.chunk_by(|a, b| a.2.iter().map(|it| it.at).eq(b.2.iter().map(|it| it.at))) {
+        if run.len() >= SERIES_MAX {
+            parts.extend(series[begin..end].chunks(SERIES_MAX).chain(run.chunks(SERIES_MAX)));
+            begin = end + run.len();
+        }
+        end += run.len();
+    }
+    parts.extend(series[begin..].chunks(SERIES_MAX));
+    parts
 }
 
 /// A chunk that lists a series at `at` without a bucket.
@@ -69,6 +89,9 @@ pub(crate) fn buckets(
     (from, to): (WallTime, WallTime),
     lists: &mut [Vec<Bucket>],
 ) -> Result<(), ChunkError> {
+    if quorate_columns::is_columnar(&chunk.block) {
+        return Ok(dense::read(chunk, wanted, (from, to), lists)?);
+    }
     let block = Block::open(&chunk.block)?;
     let times: Vec<WallTime> =
         block.times()?.into_iter().map(|time| WallTime(time.saturating_mul(TICK_NS))).collect();
@@ -201,6 +224,30 @@ mod tests {
         for (list, (_, _, expect)) in read(&chunk, &all).iter().zip(&all) {
             assert_eq!(format!("{list:?}"), format!("{expect:?}"), "NaN is NaN");
         }
+    }
+
+    #[test]
+    fn series_with_the_same_times_round_trip_in_their_own_chunks() {
+        let dice = |at: i64| SeededRng::new(at.unsigned_abs()).below(1_000) as f64;
+        let odd = [f64::NEG_INFINITY, f64::INFINITY, -0.0, 9e18, 5e-324];
+        let value = |id: u32, at: i64| match id % 4 {
+            0 => odd[dice(at / 40) as usize % odd.len()],
+            1 => (at as f64).sqrt(),
+            _ => (at % 700 * 1_000) as f64 + dice(at) + f64::from(id),
+        };
+        let seconds = |id: u32| 0..if (2..13).contains(&id) { 3_000 } else { 60 * i64::from(id) + 1 };
+        let all =
+            Vec::from_iter((0..16).map(|id| series(id, CellForm::Float, |at| value(id, at), seconds(id))));
+        let mut shapes = Vec::new();
+        for part in divide(&all) {
+            let chunk = chunk(NodeId(1), part).unwrap();
+            shapes.push((part.len(), quorate_columns::is_columnar(&chunk.block)));
+            for wanted in part.chunks(1).chain([part]) {
+                let expect = Vec::from_iter(wanted.iter().map(|it| &it.2));
+                assert_eq!(format!("{:?}", read(&chunk, wanted)), format!("{expect:?}"));
+            }
+        }
+        assert_eq!(shapes, [(2, false), (9, true), (2, true), (3, false)]);
     }
 
     #[test]
