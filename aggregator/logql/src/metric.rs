@@ -91,6 +91,19 @@ impl MetricQuery {
         let each = self.aggregations.iter().map(|one| one.range_ns.saturating_add(one.offset_ns));
         each.max().unwrap_or(0).max(0)
     }
+
+    /// How far after a step it reads, in nanoseconds.
+    pub fn lookahead_ns(&self) -> i64 {
+        self.aggregations.iter().map(|one| one.offset_ns.saturating_neg()).fold(0, i64::max)
+    }
+
+    /// Whether a template may call `now`, whose name a string can also spell with escapes.
+    pub fn may_read_clock(&self) -> bool {
+        self.text
+            .to_ascii_lowercase()
+            .split_once("_format")
+            .is_some_and(|(_, rest)| ["now", r"\x", r"\u", r"\1"].into_iter().any(|part| rest.contains(part)))
+    }
 }
 
 impl fmt::Display for MetricQuery {

@@ -45,7 +45,7 @@ pub use layout::file_time_range;
 pub use pair::Term;
 pub use request::{AppendError, Appended, Origin, REJECTION_REASONS, Rejection, SpoolState};
 pub use shared::Stats;
-pub use snapshot::{Follower, Page, RemoteLogs, RemotePage, Snapshot};
+pub use snapshot::{Follower, LogVersion, Page, RemoteLogs, RemotePage, Snapshot};
 pub use store::LogStore;
 
 /// The store's directory, relative to the state directory.

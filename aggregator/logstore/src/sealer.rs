@@ -136,6 +136,7 @@ impl Sealer {
         let unread = self.unexported(&blocks, count);
         self.retired.extend(blocks.drain(..count));
         let mut state = self.shared.state();
+        state.deleted_ns = state.deleted_ns.max(self.retired.last().map(|block| block.name.max_ns));
         state.deleted_unread += unread;
         state.blocks = Arc::new(blocks);
         state.evicted_ns = state.evicted_ns.max(evicted);

@@ -88,6 +88,8 @@ pub(crate) struct State {
     pub wal: BTreeMap<u64, WalFile>,
     /// The newest line that was deleted for lack of space.
     pub evicted_ns: Option<i64>,
+    /// The newest line that was deleted since the start, for any reason.
+    pub deleted_ns: Option<i64>,
     /// The position of the export, and the lines after it that retention has deleted.
     pub cursor: Option<Cursor>,
     pub deleted_unread: u64,

@@ -5,9 +5,11 @@ mod remote;
 mod scan;
 mod selection;
 mod shared_scan;
+mod version;
 
 pub use follow::{Follower, Page};
 pub use remote::{RemoteLogs, RemotePage};
+pub use version::LogVersion;
 
 use crate::block::{Block, BlockFile, Run};
 use crate::clock_reset::ClockReset;
@@ -38,6 +40,7 @@ pub struct Snapshot {
     /// Older lines have expired, even if their block still exists.
     cutoff_ns: i64,
     evicted_ns: Option<i64>,
+    deleted_ns: Option<i64>,
     failure: Option<String>,
     /// The first failed remote read. Further ones are not tried, so that a query waits for one timeout at most.
     remote_failure: OnceLock<remote::Failure>,
@@ -78,6 +81,7 @@ impl Snapshot {
             resets: Vec::new(),
             cutoff_ns,
             evicted_ns: state.evicted_ns,
+            deleted_ns: state.deleted_ns,
             failure: state.open_failure.clone(),
             remote_failure: OnceLock::new(),
         };

@@ -10,6 +10,7 @@ mod shortcuts;
 mod takeover;
 mod threads;
 mod unstored;
+mod versions;
 
 use crate::recovery::recover;
 use crate::request::{Payload, Request};

@@ -9,7 +9,7 @@ use std::sync::Arc;
 /// The memory of a batch besides its lines and labels.
 const BATCH_OVERHEAD_BYTES: usize = 512;
 /// Above the order of every stored line.
-const FIRST_ORDER: u64 = 1 << 62;
+pub(crate) const FIRST_ORDER: u64 = 1 << 62;
 /// A sender that has not sent a batch again this long after the disk recovered has given it up.
 const ABANDONED_NS: i64 = 3_600 * 1_000_000_000;
 
