@@ -14,6 +14,7 @@ mod limits;
 mod listeners;
 mod patterns;
 mod push;
+mod refresh;
 mod rotation;
 mod snapshots;
 mod storage;

@@ -8,6 +8,7 @@
 //! Log queries have their own scheduler, so a long search never holds a permit that a metrics query is waiting for. The
 //! limits and the memory budget are those of metrics queries.
 
+mod cached;
 mod pager;
 mod patterns;
 mod stream_set;
@@ -22,6 +23,7 @@ use crate::http::envelope::{Failure, FailureKind};
 use crate::prometheus::Prometheus;
 use crate::response_memory::Reservation;
 use crate::scheduler::{Scheduler, Weight};
+use cached::CachingEvaluator;
 use quorate_common::clock::Clock;
 use quorate_common::shutdown::Shutdown;
 use quorate_limits::{Current, Reason, Refusals, Slots};
@@ -130,10 +132,13 @@ impl Logs {
         let range = start_ns.saturating_sub(query.lookback_ns())..end_ns.saturating_add(1);
         let weight = Weight::of(range.end.saturating_sub(range.start) / MILLI_NS);
         let query = query.with_helper();
-        self.read(weight, move |source, budget| {
-            let (answer, mut stats) = query.evaluate(source, options, budget)?;
+        let evaluator =
+            CachingEvaluator { cache: self.metrics.results.clone(), limits: self.metrics.limits() };
+        let snapshot = self.store.snapshot();
+        self.run(weight, move |budget| {
+            let (answer, mut stats) = evaluator.evaluate(&query, &snapshot, options, budget)?;
             let mut warnings: Vec<Warning> = stats.warnings.drain(..).map(Warning::from).collect();
-            warnings.extend(gap_warning_details(&query.selectors(), source, range));
+            warnings.extend(gap_warning_details(&query.selectors(), &snapshot, range));
             encode(answer, stats, warnings, budget)
         })
         .await

@@ -20,6 +20,7 @@ use quorate_common::model::time::WallTime;
 use quorate_common::records::{FleetRecords, Records};
 use quorate_limits::{Current, Reason, Refusals};
 use quorate_promql::{Budget, Error, Limits, Memory, Overrun, Share, Stop};
+use quorate_query::cache::results::ResultCache;
 use quorate_query::cache::{CachingSource, Held};
 use quorate_query::remote::{Extent, RemotePart, failure_warning, takeover_warning};
 use quorate_query::tsdb_source::{TsdbSource, unread_since};
@@ -64,6 +65,8 @@ pub struct Prometheus {
     members: Arc<Mutex<Members>>,
     /// Cache of recently read samples.
     held: Arc<Held>,
+    /// Cache of range query results, also for LogQL.
+    pub(crate) results: Arc<ResultCache>,
     /// Memory budget shared by all queries.
     memory: Memory,
     /// Cache of parsed queries.
@@ -147,6 +150,7 @@ impl Prometheus {
             expired: watch::Sender::default().subscribe(),
             members,
             held,
+            results: Arc::default(),
             memory,
             queries,
             scrapes: ScrapeReports::default(),

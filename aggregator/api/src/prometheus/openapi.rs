@@ -21,7 +21,7 @@ const ROWS: [(&str, &str, bool, &[&str], &str); 16] = [
         "query_range",
         "Evaluates a range query over a series of steps",
         true,
-        &["query!", "start!", "end!", "step!", "limit", "resolution"],
+        &["query!", "start!", "end!", "step!", "limit", "resolution", "nocache"],
         "object",
     ),
     ("query_exemplars", "Lists exemplars (always empty)", true, &["query!", "start", "end"], "array"),
@@ -107,6 +107,7 @@ fn schema_of(name: &str) -> (Value, &'static str) {
         "limit_per_metric" => {
             (json!({"type": "integer", "minimum": 0}), "Maximum entries per metric; 0 for all")
         }
+        "nocache" => (json!({"type": "boolean"}), "Bypass the result cache"),
         "resolution" => (
             choice(&RequestedResolution::WORDS.map(|(word, _)| word)),
             "Data to read: raw samples, one-minute or one-hour rollups, or automatic selection",

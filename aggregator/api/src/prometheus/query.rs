@@ -12,8 +12,9 @@ use crate::scheduler::Weight;
 use axum::extract::State;
 use promql_parser::parser::value::ValueType;
 use quorate_common::model::node::Member;
-use quorate_promql::{Budget, Error, Grid, Notes, Options, Query, evaluate};
-use quorate_query::resolution::{RequestedResolution, ResolutionSource};
+use quorate_promql::{Budget, Error, Grid, Limits, Notes, Options, Query};
+use quorate_query::cache::results::{PromqlRequest, ResultCache};
+use quorate_query::resolution::RequestedResolution;
 use quorate_query::selector::Selector;
 use quorate_query::tsdb_source::{TsdbSource, unread_since};
 use std::time::Duration;
@@ -33,6 +34,8 @@ pub(crate) struct PromQueryRequest {
     pub resolution: RequestedResolution,
     /// Shortens the deadline. Inline queries do not use it.
     pub timeout: Option<Duration>,
+    /// Whether it may use the result cache.
+    pub uses_cache: bool,
 }
 
 /// An evaluated query, before it is encoded for HTTP or gRPC.
@@ -95,9 +98,14 @@ impl Prometheus {
         // Parsing runs inline, because the query length is bounded.
         let known = self.queries.parse(&question.text)?;
         let weight = question.weight(&known)?;
-        let most = self.limits.borrow().query.samples_max as usize;
+        let (limits, cache) = (self.limits(), question.uses_cache.then(|| self.results.clone()));
+        // A slow first run says nothing about a refresh.
+        let is_refresh = weight == Weight::Doubtful
+            && question.uses_cache
+            && self.results.contains(&question.parsed(&known.query, limits));
         let run = move |query: &Query, work: &mut Work<'_>| {
-            encode(answer(query, &question, &gaps, most, work)?, work)
+            let evaluation = Evaluation { query, limits, cache: cache.as_deref() };
+            encode(answer(evaluation, &question, &gaps, work)?, work)
         };
         if weight == Weight::Light && known.is_tried() {
             let answered = self.at_once(|work| run(&known.query, work));
@@ -106,23 +114,33 @@ impl Prometheus {
                 return answer;
             }
         }
+        let weight = if is_refresh { Weight::Light } else { weight };
         self.work(weight, timeout, move |work| known.timed(|| run(&known.query, work))).await
     }
 }
 
-/// Evaluates a query within `samples_max`.
+/// A query, the configured limits, and the cache that it may use.
+struct Evaluation<'a> {
+    query: &'a Query,
+    limits: Limits,
+    cache: Option<&'a ResultCache>,
+}
+
+/// Evaluates a query, and collects its warnings.
 fn answer(
-    query: &Query,
+    Evaluation { query, limits, cache }: Evaluation<'_>,
     question: &PromQueryRequest,
     gaps: &Gaps,
-    samples_max: usize,
     work: &mut Work<'_>,
 ) -> Result<QueryResult, Failure> {
-    let source = ResolutionSource::new(&work.source, question.resolution, (samples_max, query.selectors()));
+    let request = question.parsed(query, limits);
     let unread = work.stored.store.unread();
-    let outcome = evaluate(query, &source, question.options, &mut work.budget);
-    let (incomplete, reported) = (source.warnings(), source.annotations());
-    let mut answer = outcome.map_err(|error| work.fail(&error, "query"))?;
+    let outcome = match cache {
+        Some(cache) => cache.evaluate_promql(&request, &work.source, &mut work.budget),
+        None => request.evaluate(&work.source, &mut work.budget),
+    };
+    let (mut answer, Notes { warnings: incomplete, infos: reported }) =
+        outcome.map_err(|error| work.fail(&error, "query"))?;
     let Notes { warnings, infos } = std::mem::take(&mut answer.notes);
     let (grid, is_instant) = (question.options.grid, question.options.is_instant);
     let (values, is_cut) = ResultEncoder::of(answer, grid, is_instant, question.limit);
@@ -170,7 +188,12 @@ impl PromQueryRequest {
         let limit = parameters.limit("limit")?;
         let timeout = parameters.duration("timeout")?;
         let text = parameters.get("query").unwrap_or("").to_owned();
-        Ok(PromQueryRequest { text, options, limit, resolution: asked(parameters)?, timeout })
+        let uses_cache = !matches!(parameters.get("nocache"), Some("1" | "true"));
+        Ok(PromQueryRequest { text, options, limit, resolution: asked(parameters)?, timeout, uses_cache })
+    }
+
+    fn parsed<'a>(&'a self, query: &'a Query, limits: Limits) -> PromqlRequest<'a> {
+        PromqlRequest::new(&self.text, query, self.options, self.resolution, limits)
     }
 
     fn weight(&self, known: &CachedQuery) -> Result<Weight, Failure> {

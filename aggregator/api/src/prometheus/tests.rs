@@ -1,6 +1,7 @@
 //! Tests the API over an in-memory store, with requests as Grafana and other clients send them.
 
 mod bad;
+mod refresh;
 mod turn;
 mod unread;
 pub(crate) mod world;

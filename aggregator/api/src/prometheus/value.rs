@@ -19,7 +19,7 @@ pub(crate) fn put_number(out: &mut Vec<u8>, value: f64) -> Result<(), serde_json
     const EXACT_MAX: f64 = 1e15;
     let (size, whole) = (value.abs(), value as i64);
     out.push(b'"');
-    if whole as f64 == value && whole != 0 && size < EXACT_MAX {
+    if whole as f64 == value && (whole != 0 || value.is_sign_positive()) && size < EXACT_MAX {
         serde_json::to_writer(&mut *out, &whole)?;
     } else if (1e-5..EXACT_MAX).contains(&size) {
         serde_json::to_writer(&mut *out, &value)?;

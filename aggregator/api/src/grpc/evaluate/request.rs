@@ -29,7 +29,7 @@ pub(super) fn parse(request: v1::EvaluateRequest, now_ms: i64) -> Result<PromQue
     };
     let limit = if request.limit == 0 { usize::MAX } else { request.limit as usize };
     let options = options(&request, now_ms)?;
-    Ok(PromQueryRequest { text: request.query, options, limit, resolution, timeout: None })
+    Ok(PromQueryRequest { text: request.query, options, limit, resolution, timeout: None, uses_cache: true })
 }
 
 fn options(request: &v1::EvaluateRequest, now_ms: i64) -> Result<Options, Status> {

@@ -25,7 +25,7 @@ pub(crate) fn families(metrics: &Metrics, known: &[KnownNode]) -> Vec<Family> {
     families.push(refusals(&metrics.own));
     families.extend(commits(metrics));
     families.extend(history(&metrics.own));
-    families.push(query_fallbacks());
+    families.extend([query_fallbacks(), query_cache_steps()]);
     let database = [&catalog::DATABASE_QUERIES, &catalog::DATABASE_QUERY_SECONDS];
     families.extend(calls(database.map(Family::of), "database", &quorate_db::statement_timings()));
     let redis = [&catalog::REDIS_OPERATIONS, &catalog::REDIS_OPERATION_SECONDS];
@@ -108,6 +108,13 @@ fn refusals(own: &Diagnostics) -> Family {
     own.refusals.counts().fold(Family::of(&catalog::REFUSALS), |family, (reason, count)| {
         family.with(&[("reason", reason.as_str())], count as f64)
     })
+}
+
+fn query_cache_steps() -> Family {
+    let add = |family: Family, (result, count): (&'static str, u64)| {
+        family.with(&[("result", result)], count as f64)
+    };
+    quorate_query::cache::results::step_counts().fold(Family::of(&catalog::QUERY_CACHE_STEPS), add)
 }
 
 fn query_fallbacks() -> Family {
