@@ -45,8 +45,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
-use tower_http::compression::CompressionLayer;
 use tower_http::compression::predicate::{DefaultPredicate, Predicate, SizeAbove};
+use tower_http::compression::{CompressionLayer, CompressionLevel};
 
 /// Smaller responses are sent uncompressed.
 const COMPRESSED_BYTES_MIN: u16 = 1024;
@@ -117,6 +117,13 @@ impl HttpServerStats {
 pub fn serve(port: Port, router: Router, gate: AuthContext, served: &HttpServerStats, shutdown: &Shutdown) {
     let is_raw = |_, _, _: &HeaderMap, extensions: &Extensions| extensions.get::<Prepared>().is_none();
     let predicate = DefaultPredicate::new().and(SizeAbove::new(COMPRESSED_BYTES_MIN)).and(is_raw);
+    // At the default level, compressing a large result takes longer than refreshing it.
+    let is_json = |_, _, headers: &HeaderMap, _: &Extensions| {
+        headers.get("content-type").is_some_and(|kind| kind == "application/json")
+    };
+    let is_large_json = SizeAbove::new(u16::MAX).and(is_json).and(is_raw);
+    let router =
+        router.layer(CompressionLayer::new().quality(CompressionLevel::Fastest).compress_when(is_large_json));
     let server = Arc::new(HttpServer {
         router: router.layer(CompressionLayer::new().compress_when(predicate)),
         tls: port.tls,
