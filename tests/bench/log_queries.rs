@@ -11,6 +11,7 @@
 
 mod expected;
 mod first;
+mod fleet;
 mod host;
 mod load;
 mod paging;
@@ -24,12 +25,11 @@ use anyhow::ensure;
 use first::Timing;
 use host::{Install, Product};
 use load::Cost;
-use queries::QUERIES;
 use quorate_tests::measure::server::Place;
 use quorate_tests::{Programs, victoria};
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
-use workload::Workload;
+use workload::{Corpus, Workload};
 
 const MINUTES: i64 = 120;
 const PEER_SETUP: &str = "defaults, the same pushes with JSON split into fields, same run";
@@ -41,6 +41,9 @@ pub struct Flags {
     /// Lines that `--part log-queries` pushes, with times that span two hours.
     #[arg(long, default_value_t = 2_000_000, value_parser = clap::value_parser!(u64).range(200_000..))]
     log_lines: u64,
+    /// The corpora that `--part log-queries` measures.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "hosts,fleet")]
+    log_corpus: Vec<Corpus>,
     /// Skip the run with ten times the lines.
     #[arg(long)]
     log_skip_tenfold: bool,
@@ -58,7 +61,7 @@ pub struct Flags {
 /// What one server did with a workload.
 struct Outcome {
     cost: Cost,
-    /// In the order of [`QUERIES`].
+    /// In the order of the corpus' queries.
     timings: Vec<Timing>,
 }
 
@@ -68,30 +71,46 @@ pub async fn measure(programs: &Programs, flags: &Flags, restarts: u32) -> anyho
     let place = Place::below(flags.log_keep.as_deref(), "log-queries")?;
     let root = place.path();
     ensure!(root.read_dir()?.next().is_none(), "`{}` holds an earlier run: remove it", root.display());
+    let mut figures = Vec::new();
+    for corpus in &flags.log_corpus {
+        let (name, lines) = (format!("{corpus:?}").to_lowercase(), flags.log_lines);
+        let measured = measure_corpus(programs, flags, *corpus, &root.join(&name), restarts).await?;
+        let arguments =
+            format!("--part log-queries --log-corpus {name} --log-lines {lines} --repeats {restarts}");
+        figures.extend(with_command(&arguments, measured));
+    }
+    Ok(figures)
+}
+
+async fn measure_corpus(
+    programs: &Programs,
+    flags: &Flags,
+    corpus: Corpus,
+    root: &Path,
+    restarts: u32,
+) -> anyhow::Result<Vec<Figure>> {
     let install = |product, program, name| Install { product, program, directory: root.join(name) };
     let mut installs = vec![install(Product::Quorate, &programs.aggregator, "quorate")];
     match &flags.vlogs {
         Some(program) => installs.push(install(Product::VictoriaLogs, program, "victorialogs")),
         None => println!("skipping VictoriaLogs: set `VLOGS` to the path of its program"),
     }
-    let workload = Workload::until_now(MINUTES, flags.log_lines);
+    let workload = Workload::until_now(corpus, MINUTES, flags.log_lines);
     let outcomes = run(&installs, &workload, restarts).await?;
     let about = |program| format!("VictoriaLogs {}, {PEER_SETUP}", victoria::version_of(Some(program)));
     let about: &'static str = flags.vlogs.as_deref().map(about).unwrap_or_default().leak();
-    let mut figures = compare(&outcomes[0], outcomes.get(1), about);
-    if !flags.log_skip_pages {
+    let mut figures = compare(corpus, &outcomes[0], outcomes.get(1), about);
+    if !flags.log_skip_pages && corpus == Corpus::Hosts {
         figures.extend(paging::measure(programs, &installs[0].data(), &workload).await?);
     }
     if !flags.log_skip_tenfold {
         let installs = [install(Product::Quorate, &programs.aggregator, "quorate-10x")];
         let tenfold =
-            run(&installs, &Workload::until_now(10 * MINUTES, 10 * flags.log_lines), restarts).await?;
-        figures.extend(growth(&outcomes[0], &tenfold[0]));
+            run(&installs, &Workload::until_now(corpus, 10 * MINUTES, 10 * flags.log_lines), restarts)
+                .await?;
+        figures.extend(growth(corpus, &outcomes[0], &tenfold[0]));
     }
-    Ok(with_command(
-        &format!("--part log-queries --log-lines {} --repeats {restarts}", flags.log_lines),
-        figures,
-    ))
+    Ok(figures)
 }
 
 /// Loads the servers and times every query on each.
@@ -101,7 +120,7 @@ async fn run(installs: &[Install<'_>], workload: &Workload, restarts: u32) -> an
         write_paths(install.product, workload, &install.directory.join("queries.txt"))?;
     }
     let mut outcomes: Vec<_> = costs.into_iter().map(|cost| Outcome { cost, timings: Vec::new() }).collect();
-    for (query, expected) in QUERIES.iter().zip(&expected) {
+    for (query, expected) in workload.corpus.queries().iter().zip(&expected) {
         ensure!(expected.size() > 0, "no line matches the query {}: raise --log-lines", query.name);
         let mut row = format!("  {:<14} {:>5} results", query.name, expected.size());
         for (install, outcome) in installs.iter().zip(&mut outcomes) {
@@ -117,42 +136,59 @@ async fn run(installs: &[Install<'_>], workload: &Workload, restarts: u32) -> an
 /// Writes the name and request path of each query.
 fn write_paths(product: Product, workload: &Workload, file: &Path) -> anyhow::Result<()> {
     let mut text = String::new();
-    for query in &QUERIES {
+    for query in workload.corpus.queries() {
         writeln!(text, "{} {}", query.name, query.path(product, workload))?;
     }
     Ok(std::fs::write(file, text)?)
 }
 
-fn compare(own: &Outcome, peer: Option<&Outcome>, about: &'static str) -> Vec<Figure> {
-    let time = |(index, query): (usize, &queries::Query)| {
-        Figure::new(query.figure, own.timings[index].ms, "ms")
-            .peer(about, peer.map(|peer| peer.timings[index].ms))
-    };
-    let mut figures: Vec<_> = QUERIES.iter().enumerate().map(time).collect();
+fn compare(corpus: Corpus, own: &Outcome, peer: Option<&Outcome>, about: &'static str) -> Vec<Figure> {
+    let (mut figures, mut refreshes) = (Vec::new(), Vec::new());
+    for (index, query) in corpus.queries().iter().enumerate() {
+        let (own, peer) = (own.timings[index], peer.map(|peer| peer.timings[index]));
+        let time =
+            |kind: &str, ms: f64| Figure::new(corpus.figure(&format!("{kind}_{}_ms", query.name)), ms, "ms");
+        figures.push(time("query", own.ms).peer(about, peer.map(|peer| peer.ms)));
+        let peer_ms = peer.and_then(|peer| peer.refresh_ms);
+        figures.extend(own.refresh_ms.map(|ms| time("refresh", ms).peer(about, peer_ms)));
+        refreshes.extend(own.refresh_ms.zip(peer_ms).map(|(own, peer)| own / peer));
+    }
     let peak_mib = |outcome: &Outcome| max(outcome.timings.iter().map(|timing| timing.peak_mib));
     figures.extend([
-        Figure::new("logs.query_peak_mib", peak_mib(own), "MiB").peer(about, peer.map(peak_mib)),
-        Figure::new("logs.push_cpu_s", own.cost.cpu_s, "s").peer(about, peer.map(|peer| peer.cost.cpu_s)),
-        Figure::new("logs.push_disk_mib", own.cost.disk_mib, "MiB")
+        Figure::new(corpus.figure("query_peak_mib"), peak_mib(own), "MiB").peer(about, peer.map(peak_mib)),
+        Figure::new(corpus.figure("push_cpu_s"), own.cost.cpu_s, "s")
+            .peer(about, peer.map(|peer| peer.cost.cpu_s)),
+        Figure::new(corpus.figure("push_disk_mib"), own.cost.disk_mib, "MiB")
             .peer(about, peer.map(|peer| peer.cost.disk_mib)),
     ]);
     if let Some(peer) = peer {
+        let cpu_goal = if corpus == Corpus::Fleet { 0.8 } else { 0.6 };
         let times = || ratios(own, peer, |timing| timing.ms);
         figures.extend([
-            ratio("logs.query_ratio_victorialogs_max", max(times()), 1.0),
-            ratio("logs.query_ratio_victorialogs_median", median(times().collect()), 0.5),
-            ratio("logs.ingest_cpu_ratio_victorialogs", own.cost.cpu_s / peer.cost.cpu_s, 0.6),
-            ratio("logs.disk_ratio_victorialogs", own.cost.disk_mib / peer.cost.disk_mib, 1.0),
+            ratio(corpus.figure("query_ratio_victorialogs_max"), max(times()), 1.0),
+            ratio(corpus.figure("query_ratio_victorialogs_median"), median(times().collect()), 0.5),
+            ratio(corpus.figure("refresh_ratio_victorialogs_max"), max(refreshes.iter().copied()), 1.0),
+            ratio(corpus.figure("refresh_ratio_victorialogs_median"), median(refreshes), 0.5),
+            ratio(corpus.figure("ingest_cpu_ratio_victorialogs"), own.cost.cpu_s / peer.cost.cpu_s, cpu_goal),
+            ratio(corpus.figure("disk_ratio_victorialogs"), own.cost.disk_mib / peer.cost.disk_mib, 1.0),
         ]);
     }
     figures
 }
 
 /// The worst growth of any query. Memory is the peak of the whole process.
-fn growth(base: &Outcome, tenfold: &Outcome) -> [Figure; 2] {
+fn growth(corpus: Corpus, base: &Outcome, tenfold: &Outcome) -> [Figure; 2] {
     [
-        ratio("logs.query_time_growth_10x_max", max(ratios(tenfold, base, |timing| timing.ms)), 10.0),
-        ratio("logs.query_memory_growth_10x_max", max(ratios(tenfold, base, |timing| timing.peak_mib)), 1.25),
+        ratio(
+            corpus.figure("query_time_growth_10x_max"),
+            max(ratios(tenfold, base, |timing| timing.ms)),
+            10.0,
+        ),
+        ratio(
+            corpus.figure("query_memory_growth_10x_max"),
+            max(ratios(tenfold, base, |timing| timing.peak_mib)),
+            1.25,
+        ),
     ]
 }
 

@@ -1,7 +1,7 @@
 //! Computes a query's result from the generated lines, and checks both servers' responses against it.
 
 use super::queries::{Kind, LIMIT};
-use super::workload::Line;
+use super::workload::{Line, Workload};
 use anyhow::{Context, ensure};
 use quorate_common::model::time::parse_rfc3339;
 use serde_json::Value;
@@ -48,6 +48,13 @@ impl Expected {
         }
         self.points
             .extend(groups.into_iter().map(|(label, values)| ((label.to_owned(), end_s), reduce(values))));
+    }
+
+    /// The result with only the points of a part of the time range.
+    pub fn within(&self, view: &Workload) -> Expected {
+        let mut points = self.points.clone();
+        points.retain(|(_, end_s), _| (view.start_ns + 1..=view.end_ns()).contains(&(end_s * 1_000_000_000)));
+        Expected { kind: self.kind, lines: self.lines.clone(), points }
     }
 
     /// The number of lines or points.

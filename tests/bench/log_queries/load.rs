@@ -2,8 +2,7 @@
 
 use super::expected::Expected;
 use super::host::{Host, Install, Product};
-use super::queries::QUERIES;
-use super::workload::{Line, MINUTE_NS, Workload};
+use super::workload::{Corpus, Line, MINUTE_NS, Workload};
 use crate::store::writer::bytes_of;
 use anyhow::{Context, ensure};
 use prost::Message;
@@ -30,7 +29,7 @@ pub struct Cost {
     pub disk_mib: f64,
 }
 
-/// Loads empty servers. Returns their costs, and the results of [`QUERIES`].
+/// Loads empty servers. Returns their costs, and the results of the corpus' queries.
 pub async fn load(
     installs: &[Install<'_>],
     workload: &Workload,
@@ -75,7 +74,8 @@ fn push(hosts: &[Host], workload: &Workload) -> anyhow::Result<Vec<Expected>> {
 }
 
 fn generate(workload: &Workload, requests: &SyncSender<Vec<u8>>) -> anyhow::Result<Vec<Expected>> {
-    let mut expected: Vec<_> = QUERIES.iter().map(|query| Expected::new(query.kind)).collect();
+    let mut expected: Vec<_> =
+        workload.corpus.queries().iter().map(|query| Expected::new(query.kind)).collect();
     let mut bytes = 0;
     for minute in 0..workload.minutes {
         let lines = workload.minute(minute);
@@ -84,14 +84,14 @@ fn generate(workload: &Workload, requests: &SyncSender<Vec<u8>>) -> anyhow::Resu
         expected.iter_mut().for_each(|result| result.add_minute(end_s, &lines));
         let mut lines = lines.into_iter();
         while lines.len() > 0 {
-            requests.send(encode(lines.by_ref().take(REQUEST_LINES))?)?;
+            requests.send(encode(workload.corpus, lines.by_ref().take(REQUEST_LINES))?)?;
         }
     }
     println!("{} lines, {:.0} MiB in {} minutes", workload.lines, bytes as f64 / MIB, workload.minutes);
     Ok(expected)
 }
 
-fn encode(lines: impl Iterator<Item = Line>) -> anyhow::Result<Vec<u8>> {
+fn encode(corpus: Corpus, lines: impl Iterator<Item = Line>) -> anyhow::Result<Vec<u8>> {
     let mut streams = BTreeMap::<_, Vec<_>>::new();
     for Line { at_ns, host, text, fields } in lines {
         let (seconds, nanos) = (at_ns / 1_000_000_000, (at_ns % 1_000_000_000) as i32);
@@ -99,10 +99,9 @@ fn encode(lines: impl Iterator<Item = Line>) -> anyhow::Result<Vec<u8>> {
         let entry = PushedEntry { timestamp, line: text, metadata: BTreeMap::new() };
         streams.entry((fields.app(), host)).or_default().push(entry);
     }
-    let streams = streams.into_iter().map(|((app, host), entries)| PushedStream {
-        labels: format!(r#"{{app="{app}", host="host-{host}"}}"#),
-        entries,
-    });
+    let streams = streams
+        .into_iter()
+        .map(|((app, host), entries)| PushedStream { labels: corpus.labels(app, host), entries });
     Ok(snap::raw::Encoder::new().compress_vec(&PushRequest { streams: streams.collect() }.encode_to_vec())?)
 }
 

@@ -9,7 +9,6 @@ pub const LIMIT: usize = 1_000;
 
 pub struct Query {
     pub name: &'static str,
-    pub figure: &'static str,
     pub logql: &'static str,
     pub logsql: &'static str,
     pub kind: Kind,
@@ -28,31 +27,27 @@ pub enum Kind {
     P99(Sampler),
 }
 
-pub const QUERIES: [Query; 8] = [
+pub const QUERIES: &[Query] = &[
     Query {
         name: "trace_id",
-        figure: "logs.query_trace_id_ms",
         logql: r#"{app=~".+"} |= "4bf92f3577b34da6a3ce929d0e0e4736""#,
         logsql: r#"trace_id:="4bf92f3577b34da6a3ce929d0e0e4736""#,
         kind: Kind::Search(|line| line.text.contains(TRACE_ID)),
     },
     Query {
         name: "word",
-        figure: "logs.query_word_ms",
         logql: r#"{app=~".+"} |= "watermark""#,
         logsql: "watermark",
         kind: Kind::Search(|line| line.text.contains("watermark")),
     },
     Query {
         name: "volume",
-        figure: "logs.query_volume_ms",
         logql: r#"sum by (app) (count_over_time({app=~".+"}[1m]))"#,
         logsql: "* | stats by (app) count() as value",
         kind: Kind::Sum(|line| Some((line.fields.app(), 1.0))),
     },
     Query {
         name: "json_count",
-        figure: "logs.query_json_count_ms",
         logql: r#"sum by (status) (count_over_time({app="api"} | json [1m]))"#,
         logsql: r#"{app="api"} | stats by (status) count() as value"#,
         kind: Kind::Sum(|line| match line.fields {
@@ -62,7 +57,6 @@ pub const QUERIES: [Query; 8] = [
     },
     Query {
         name: "json_quantile",
-        figure: "logs.query_json_quantile_ms",
         logql: r#"quantile_over_time(0.99, {app="api"} | json | unwrap duration_ms [1m]) by (route)"#,
         logsql: r#"{app="api"} | stats by (route) quantile(0.99, duration_ms) as value"#,
         kind: Kind::P99(|line| match line.fields {
@@ -72,14 +66,12 @@ pub const QUERIES: [Query; 8] = [
     },
     Query {
         name: "json_filter",
-        figure: "logs.query_json_filter_ms",
         logql: r#"{app="api"} | json | user="4711""#,
         logsql: r#"{app="api"} user:=4711"#,
         kind: Kind::Search(|line| matches!(line.fields, Fields::Json { user: 4711, .. })),
     },
     Query {
         name: "logfmt_sum",
-        figure: "logs.query_logfmt_sum_ms",
         logql: r#"sum by (queue) (sum_over_time({app="worker"} | logfmt | unwrap duration(took) [1m]))"#,
         logsql: r#"{app="worker"} | unpack_logfmt fields (queue, took) | math took / 1s as seconds | stats by (queue) sum(seconds) as value"#,
         kind: Kind::Sum(|line| match line.fields {
@@ -89,7 +81,6 @@ pub const QUERIES: [Query; 8] = [
     },
     Query {
         name: "pattern_count",
-        figure: "logs.query_pattern_count_ms",
         logql: r#"sum by (method) (count_over_time({app="nginx"} | pattern `<_> "<method> <_> <_>" <status> <_>` | status >= 500 [1m]))"#,
         logsql: r#"{app="nginx"} | extract '] "<method> <_> <_>" <status> ' | filter status:>=500 | stats by (method) count() as value"#,
         kind: Kind::Sum(|line| match line.fields {
@@ -116,11 +107,10 @@ impl Query {
     }
 
     fn victoria_path(&self, workload: &Workload) -> String {
+        // The range includes the whole second of its end.
+        let last_ns = workload.end_ns() - 1;
         let route = if matches!(self.kind, Kind::Search(_)) { "query" } else { "stats_query_range" };
-        format!(
-            "/select/logsql/{route}?{}",
-            self.parameters(self.logsql, workload.start_ns, workload.end_ns())
-        )
+        format!("/select/logsql/{route}?{}", self.parameters(self.logsql, workload.start_ns, last_ns))
     }
 
     fn parameters(&self, query: &str, start_ns: i64, end_ns: i64) -> String {

@@ -1,5 +1,7 @@
-//! Generates the pushed lines: JSON, logfmt and an access log, each from ten hosts, at a constant rate.
+//! Generates the pushed lines, at a constant rate.
 
+use super::fleet;
+use super::queries::{QUERIES, Query};
 use crate::logs::corpus::{BROWSERS, Generator, MESSAGES, RESOURCES, access_time};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::WallTime;
@@ -12,9 +14,38 @@ pub const TRACE_ID: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 
 const STATUSES: &[&str] = &["200", "200", "200", "201", "304", "404", "500", "503"];
 
+/// The kind of lines and streams.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Corpus {
+    /// Flat JSON, logfmt and an access log, each from ten hosts.
+    Hosts,
+    /// 1,800 pods, half of which write nested JSON.
+    Fleet,
+}
+
+impl Corpus {
+    pub fn queries(self) -> &'static [Query] {
+        if self == Corpus::Fleet { fleet::QUERIES } else { QUERIES }
+    }
+
+    /// The full name of one of its figures.
+    pub fn figure(self, name: &str) -> &'static str {
+        format!("logs.{}{name}", if self == Corpus::Fleet { "fleet_" } else { "" }).leak()
+    }
+
+    /// The labels of a stream.
+    pub fn labels(self, app: &str, host: u64) -> String {
+        match self {
+            Corpus::Hosts => format!(r#"{{app="{app}", host="host-{host}"}}"#),
+            Corpus::Fleet => fleet::labels(host),
+        }
+    }
+}
+
 /// A time range of whole minutes, and its number of lines.
 #[derive(Clone, Copy, Debug)]
 pub struct Workload {
+    pub corpus: Corpus,
     pub start_ns: i64,
     pub minutes: i64,
     pub lines: u64,
@@ -24,6 +55,7 @@ pub struct Workload {
 pub struct Line {
     /// Unique, and never a whole minute: LogQL's left-open windows and LogsQL's right-open buckets hold the same lines.
     pub at_ns: i64,
+    /// The number of its host or pod.
     pub host: u64,
     pub text: String,
     pub fields: Fields,
@@ -35,13 +67,16 @@ pub enum Fields {
     Json { route: &'static str, status: &'static str, duration_ms: f64, user: u64 },
     Logfmt { queue: &'static str, took_ms: u64 },
     Access { method: &'static str, status: &'static str },
+    Request(fleet::Request),
+    Plain,
 }
 
 impl Fields {
-    /// The stream's `app` label.
+    /// The stream's `app` label in [`Corpus::Hosts`].
     pub fn app(&self) -> &'static str {
         match self {
-            Fields::Json { .. } => "api",
+            Fields::Json { .. } | Fields::Request(_) => "api",
+            Fields::Plain => "database",
             Fields::Logfmt { .. } => "worker",
             Fields::Access { .. } => "nginx",
         }
@@ -50,8 +85,18 @@ impl Fields {
 
 impl Workload {
     /// A range that ends at the last whole minute.
-    pub fn until_now(minutes: i64, lines: u64) -> Workload {
-        Workload { start_ns: (SystemClock.now().wall.0 / MINUTE_NS - minutes) * MINUTE_NS, minutes, lines }
+    pub fn until_now(corpus: Corpus, minutes: i64, lines: u64) -> Workload {
+        let start_ns = (SystemClock.now().wall.0 / MINUTE_NS - minutes) * MINUTE_NS;
+        Workload { corpus, start_ns, minutes, lines }
+    }
+
+    /// The ranges of a panel and of its refresh, one step later.
+    pub fn views(&self) -> [Workload; 2] {
+        [0, MINUTE_NS].map(|shift| Workload {
+            start_ns: self.start_ns + shift,
+            minutes: self.minutes - 1,
+            ..*self
+        })
     }
 
     pub fn end_ns(&self) -> i64 {
@@ -68,8 +113,12 @@ impl Workload {
             let offset_ns = slot * slot_ns + 1 + generator.0.below(slot_ns - 1);
             let at_ns = self.start_ns + minute * MINUTE_NS + offset_ns.cast_signed();
             let time = WallTime(at_ns).to_string();
+            let is_traced = minute == self.minutes / 2 && slot == 0;
+            if self.corpus == Corpus::Fleet {
+                return fleet::line(&mut generator, at_ns, &time, is_traced);
+            }
             let (text, fields) = match generator.0.below(100) {
-                _ if minute == self.minutes / 2 && slot == 0 => json(&mut generator, &time, Some(TRACE_ID)),
+                _ if is_traced => json(&mut generator, &time, Some(TRACE_ID)),
                 0..60 => json(&mut generator, &time, None),
                 60..85 => logfmt(&mut generator, &time),
                 _ => access(&mut generator, &time),
@@ -91,7 +140,7 @@ fn json(generator: &mut Generator, time: &str, trace_id: Option<&str>) -> (Strin
     (text, Fields::Json { route, status, duration_ms, user })
 }
 
-fn logfmt(generator: &mut Generator, time: &str) -> (String, Fields) {
+pub fn logfmt(generator: &mut Generator, time: &str) -> (String, Fields) {
     let (level, message, queue) = (generator.level(), generator.pick(MESSAGES), generator.pick(RESOURCES));
     let (job, took_ms) = (generator.0.below(10_000_000), generator.skewed(5_000));
     let text =
@@ -99,7 +148,7 @@ fn logfmt(generator: &mut Generator, time: &str) -> (String, Fields) {
     (text, Fields::Logfmt { queue, took_ms })
 }
 
-fn access(generator: &mut Generator, time: &str) -> (String, Fields) {
+pub fn access(generator: &mut Generator, time: &str) -> (String, Fields) {
     let (method, status) =
         (generator.pick(&["GET", "GET", "POST", "PUT", "DELETE"]), generator.pick(STATUSES));
     let (resource, browser) = (generator.pick(RESOURCES), generator.pick(BROWSERS));

@@ -138,7 +138,7 @@ impl Generator {
         )
     }
 
-    fn database(&mut self, time: &str) -> String {
+    pub fn database(&mut self, time: &str) -> String {
         let (pid, micros, table) = (4_000 + self.skewed(90), self.skewed(900_000), self.pick(RESOURCES));
         format!(
             "{} {} UTC [{pid}] LOG:  duration: {} ms  statement: SELECT id, body, created_at FROM {table} \
