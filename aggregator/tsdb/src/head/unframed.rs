@@ -7,6 +7,7 @@
 //! Samples may arrive in any order. If a series gets two values for one timestamp, the first wins, even after sealing.
 //! Series with identical timestamps share a chunk and its time column.
 
+mod copy;
 mod rewrite;
 mod runs;
 mod seal;
@@ -15,7 +16,7 @@ mod series_buffers;
 pub(crate) use runs::EncodedRuns;
 
 use crate::block::chunk::TICK_NS;
-use crate::head::sample_buffer::{Point, SampleBuffer};
+use crate::head::sample_buffer::Point;
 use crate::wal::buffer::{FileNumber, Log, PushOutcome};
 use crate::wal::record::Record;
 use crate::window::Span;
@@ -234,24 +235,15 @@ impl UnframedBuffers {
         lists
     }
 
-    /// For each series, copies of the buffers that may overlap the range, each with its window's start in
-    /// milliseconds. Of two values for one timestamp, the one in the earlier buffer wins.
+    /// Copies the samples of some series that may overlap the range, buffer by buffer. Of two values for one
+    /// timestamp, the one in the earlier buffer wins.
     pub(crate) fn copy(
         &self,
         series: &[SeriesId],
-        range: (WallTime, WallTime),
-    ) -> Vec<Vec<(i64, SampleBuffer)>> {
-        let mut lists = vec![Vec::new(); series.len()];
-        for pile in &self.piles {
-            if !pile.bounds().is_some_and(|(first, last)| first <= range.1 && last >= range.0) {
-                continue;
-            }
-            let start_ms = pile.span.start().0.div_euclid(TICK_NS);
-            for (list, id) in lists.iter_mut().zip(series) {
-                list.extend(pile.series.get(*id).map(|buffer| (start_ms, buffer.into_owned())));
-            }
-        }
-        lists
+        (from, to): (WallTime, WallTime),
+    ) -> Vec<copy::BufferCopy> {
+        let touching = self.buffers().filter(|((first, last), _)| *first <= to && *last >= from);
+        touching.map(|(_, buffer)| copy::BufferCopy::of(buffer, series)).collect()
     }
 
     /// Each buffer, with the times of its first and last samples.

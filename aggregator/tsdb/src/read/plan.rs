@@ -49,6 +49,8 @@ struct OwnerPlan {
     first: usize,
     wanted: Projection,
     series: Vec<SeriesPlan>,
+    /// Whether the head has frames in the ranges. Their samples are not counted.
+    has_frames: bool,
     /// Oldest first. The entries' series lists are empty.
     chunks: Vec<(Arc<BlockMeta>, Entry)>,
 }
@@ -80,8 +82,11 @@ impl<'a> ReadPlan<'a> {
             samples += locate(&engine.blocks, &mut owners, ranges, max - samples);
         }
         let target = (samples / BATCHES).clamp(BATCH_SAMPLES_MIN, BATCH_SAMPLES_MAX);
-        let own =
-            |(at, owner): (usize, &OwnerPlan)| owner.batches(target).into_iter().map(move |it| (at, it));
+        // A compaction meanwhile may have hidden chunks, which the read then locates again.
+        let is_complete = db.engine.as_ref().is_none_or(|engine| engine.blocks.generation() == generation);
+        let own = |(at, owner): (usize, &OwnerPlan)| {
+            owner.batches(target, is_complete).into_iter().map(move |it| (at, it))
+        };
         let batches = owners.iter().enumerate().filter(|_| samples <= max).flat_map(own).collect();
         let span = ranges.first().zip(ranges.last()).map(|(first, last)| (first.0, last.1));
         ReadPlan { db, generation, span, retention: Mutex::default(), owners, batches, samples }
@@ -143,6 +148,15 @@ impl<'a> ReadPlan<'a> {
         (unknown.is_empty() || rollups.iter().any(|block| block.contents.end() > last)).then_some(true)
     }
 
+    /// The numbers of the series in a batch.
+    pub fn numbers(&self, batch: usize) -> impl Iterator<Item = usize> {
+        let batch = self.batches.get(batch).into_iter();
+        batch.flat_map(|(owner, places)| {
+            let first = self.owners[*owner].first;
+            places.iter().map(move |place| first + place)
+        })
+    }
+
     /// The number of batches.
     pub fn batches(&self) -> usize {
         self.batches.len()
@@ -194,13 +208,22 @@ pub(crate) fn share(rows: u64, span: Range, ranges: &[Range]) -> u64 {
 impl OwnerPlan {
     fn new(node: NodeId, first: usize, ids: &[SeriesId]) -> OwnerPlan {
         let series = ids.iter().map(|id| SeriesPlan { id: *id, columns: Vec::new(), samples: 0 }).collect();
-        OwnerPlan { node, first, wanted: ids.iter().copied().collect(), series, chunks: Vec::new() }
+        OwnerPlan {
+            node,
+            first,
+            wanted: ids.iter().copied().collect(),
+            series,
+            has_frames: false,
+            chunks: Vec::new(),
+        }
     }
 
     /// Counts the unframed samples in the head. Its frames cover only minutes, and are left out.
     fn count_head(&mut self, db: &Db, ranges: &[Range]) -> u64 {
         let Some(head) = db.get(self.node) else { return 0 };
         let head = head.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let span = ranges.first().zip(ranges.last());
+        self.has_frames = span.is_some_and(|(first, last)| !head.segments(first.0, last.1).is_empty());
         let mut samples = 0;
         for (span, buffer) in head.piles.buffers().filter(|(span, _)| overlap(ranges, *span) > 0) {
             for series in &mut self.series {
@@ -217,14 +240,15 @@ impl OwnerPlan {
         self.series.iter().filter(|it| it.columns.is_empty()).map(|it| it.id).collect()
     }
 
-    /// Divides the series so that few chunks belong to two batches.
-    fn batches(&self, target: u64) -> Vec<Vec<usize>> {
+    /// Divides the series so that few chunks belong to two batches. Leaves out those known to have no samples.
+    fn batches(&self, target: u64, is_complete: bool) -> Vec<Vec<usize>> {
         let middle = |at: &usize| {
             let columns = &self.series[*at].columns;
             columns.get(columns.len() / 2).copied()
         };
         let mut order: Vec<usize> = (0..self.series.len()).collect();
-        order.sort_by_key(middle);
+        order.retain(|at| self.series[*at].samples > 0 || self.has_frames || !is_complete);
+        order.sort_by_cached_key(middle);
         let (mut batches, mut samples) = (Vec::<Vec<usize>>::new(), 0);
         for at in order {
             let continues = |batch: &&mut Vec<usize>| {

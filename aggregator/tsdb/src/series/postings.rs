@@ -9,9 +9,10 @@
 //! on later lookups.
 
 use crate::Exact;
+use hashlink::DefaultHashBuilder;
 use quorate_common::model::series::SeriesSpec;
 use std::collections::BTreeSet;
-use std::hash::{BuildHasher, RandomState};
+use std::hash::BuildHasher;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Smaller tables are scanned instead.
@@ -75,7 +76,7 @@ pub(crate) struct Lookup {
     entries: Vec<u64>,
     /// Every [`STRIDE`]th entry. Unlike the millions of entries, these fit in the CPU cache.
     signs: Vec<u64>,
-    keys: RandomState,
+    keys: DefaultHashBuilder,
     /// Number of series indexed.
     pub count: usize,
 }
@@ -155,8 +156,9 @@ fn head(list: &[u64]) -> Option<u32> {
 }
 
 /// The smallest possible entry for a label pair.
-fn first(keys: &RandomState, pair: (&str, &str)) -> u64 {
-    keys.hash_one(pair) & !u64::from(u32::MAX)
+fn first(keys: &DefaultHashBuilder, pair: (&str, &str)) -> u64 {
+    // The multiplication mixes all bits into the upper half.
+    keys.hash_one(pair).wrapping_mul(0x9e37_79b9_7f4a_7c15) & !u64::from(u32::MAX)
 }
 
 #[cfg(test)]

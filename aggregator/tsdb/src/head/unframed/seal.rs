@@ -11,7 +11,7 @@ use quorate_common::model::series::{CellForm, SeriesClass};
 impl UnframedBuffer {
     /// The number of a series' samples, if it has any.
     pub(crate) fn len_of(&self, id: SeriesId) -> Option<usize> {
-        self.series.get(id).map(|buffer| buffer.len())
+        self.series.encoded(id).map(|(count, _)| count)
     }
 
     /// Encodes the samples as chunks.

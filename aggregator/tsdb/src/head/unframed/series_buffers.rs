@@ -53,6 +53,15 @@ impl SeriesBuffers {
         }
     }
 
+    /// The number and the encoding of a series' samples. Unlike `get`, it does not encode a closed buffer again.
+    pub(crate) fn encoded(&self, id: SeriesId) -> Option<(usize, &[u8])> {
+        let slot = self.slot(id);
+        match self.open_at(slot) {
+            Some(open) => Some((open.buffer.len(), open.buffer.encoded())),
+            None => self.closed_at(slot).map(|(_, count, bytes)| (count, bytes)),
+        }
+    }
+
     /// A series' newest sample.
     pub(crate) fn newest(&self, id: SeriesId) -> Option<Newest> {
         self.newest_at(self.slot(id))

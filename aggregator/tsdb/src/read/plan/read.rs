@@ -52,13 +52,13 @@ impl ReadPlan<'_> {
             again
         });
         buffers.open.clear();
-        for (at, ((place, framed), unframed)) in places.iter().zip(framed).zip(unframed).enumerate() {
+        for (at, (place, framed)) in places.iter().zip(framed).enumerate() {
             let (plan, position) = again.as_ref().map_or((owner, *place), |again| (again, at));
             let ordered = buffers.load(blocks, plan, &plan.series[position], (from, to));
             let ReadBuffers { times, values, timed, .. } = buffers;
             times.extend(framed.iter().map(|sample| sample.at.as_millis()));
             values.extend(framed.iter().map(|sample| sample.value));
-            unframed.iter().for_each(|(start_ms, buffer)| buffer.append_to(*start_ms, times, values));
+            unframed.iter().for_each(|buffer| buffer.append_to(at, times, values));
             if !is_ascending(&times[ordered.saturating_sub(1)..]) {
                 sort_samples(times, values);
                 timed.clear();
