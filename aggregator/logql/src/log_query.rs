@@ -1,14 +1,18 @@
 //! Log queries: the first lines of a time range in one direction.
 
 mod accepted;
+mod row_filter;
 
 use crate::pipeline::{HELPER_BYTES, Pipeline, Scratch, helper_budget};
 use crate::selector::Selector;
 use accepted::AcceptedTimes;
 use quorate_common::memory;
 use quorate_common::model::label::Labels;
-use quorate_logs::{Batch, Direction, Entry, Flow, Hints, Level, LogSource, Metadata, ScanStats, Visitor};
+use quorate_logs::{
+    Batch, Direction, Entry, Flow, Hints, Level, LogSource, Metadata, Rows, ScanStats, Visitor,
+};
 use quorate_promql::{Budget, Error};
+use row_filter::RowFilter;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
@@ -174,6 +178,7 @@ struct Top<'a, 'b> {
     accepted: &'a AcceptedTimes,
     budget: &'a mut Budget<'b>,
     scratch: Scratch,
+    row_filter: Option<RowFilter>,
     best: BTreeMap<Rank, Candidate>,
     bytes: usize,
     charged_bytes: usize,
@@ -197,6 +202,7 @@ impl<'a, 'b> Top<'a, 'b> {
             accepted,
             budget,
             scratch,
+            row_filter: RowFilter::new(pipeline),
             best,
             bytes,
             charged_bytes,
@@ -292,7 +298,19 @@ impl Visitor for Top<'_, '_> {
     }
 
     fn hints(&self) -> Hints {
-        self.pipeline.hints()
+        let mut hints = self.pipeline.hints();
+        hints.rows = self.row_filter.as_ref().map(RowFilter::projection);
+        hints
+    }
+
+    fn rows(&mut self, rows: &Rows<'_>) -> Vec<usize> {
+        let Some(filter) = &mut self.row_filter else { return Vec::new() };
+        let mut passed = filter.apply(rows, self.budget).unwrap_or_else(|overrun| {
+            self.failure = Some(overrun.into());
+            Vec::new()
+        });
+        passed.retain(|row| self.can_improve(rank(self.page.direction, rows.positions[*row])));
+        passed
     }
 }
 

@@ -1,5 +1,6 @@
 //! The stages that filter and transform each entry.
 
+pub(crate) mod classifier;
 mod hints;
 pub(crate) mod ip;
 pub(crate) mod json;
@@ -10,6 +11,7 @@ pub(crate) mod pattern;
 mod prefilter;
 mod projection;
 mod record;
+mod required_number;
 mod words;
 
 pub(crate) use record::{ERROR, ERROR_DETAILS, EntryLabels, Record, Scratch, append_sanitized, is_sanitized};

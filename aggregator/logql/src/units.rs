@@ -15,12 +15,20 @@ pub(crate) enum Unit {
 impl Unit {
     /// The error becomes `__error_details__`.
     pub(crate) fn parse(self, text: &str) -> Result<f64, String> {
-        let (value, expected) = match self {
-            Unit::Number => (number(text), "a number"),
-            Unit::Duration => (duration_ns(text, go_unit_ns).map(seconds), "a duration such as 250ms"),
-            Unit::Bytes => (bytes(text), "a size such as 10KB"),
+        let expected = match self {
+            Unit::Number => "a number",
+            Unit::Duration => "a duration such as 250ms",
+            Unit::Bytes => "a size such as 10KB",
         };
-        value.ok_or_else(|| format!("{:?} is not {expected}", excerpt(text)))
+        self.value(text).ok_or_else(|| format!("{:?} is not {expected}", excerpt(text)))
+    }
+
+    pub(crate) fn value(self, text: &str) -> Option<f64> {
+        match self {
+            Unit::Number => number(text),
+            Unit::Duration => duration_ns(text, go_unit_ns).map(seconds),
+            Unit::Bytes => bytes(text),
+        }
     }
 }
 

@@ -69,7 +69,8 @@ pub(crate) fn admit(batch: &Batch, sender: &Sender, limits: &Limits, active: &mu
         |labels: &Labels| sender.as_ref().map_or(Ok(labels.clone()), |node| with_node(labels, node));
     let relabelled: Vec<_> = batch.streams().iter().map(relabel).collect();
     let labels = relabelled.iter().zip(batch.streams());
-    let labels: Vec<Labels> = labels.map(|(new, old)| new.as_ref().unwrap_or(old).clone()).collect();
+    let labels: Vec<Labels> =
+        labels.map(|(new, old)| active.intern(sender, new.as_ref().unwrap_or(old))).collect();
     let mut verdicts = vec![None; labels.len()];
     let (mut admitted, mut parts) = (Admitted::default(), Vec::new());
     let newest_ns = limits.latest_now_ns.saturating_add(FUTURE_MINUTES * 60_000_000_000);

@@ -12,18 +12,17 @@ mod build;
 mod columns;
 mod fields;
 mod filter;
-mod groups;
 mod index;
 pub(crate) mod keys;
 mod reader;
 
 pub(crate) use build::build;
 pub(crate) use fields::LabelKeys;
-pub(crate) use groups::Groups;
 pub(crate) use index::{Chunk, Index, Run};
-pub(crate) use reader::{BlockFile, ChunkReader};
+pub(crate) use reader::{BlockFile, ChunkReader, corrupt};
 
 use crate::layout::BlockName;
+use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
 
 /// All that memory holds of a block.
@@ -32,10 +31,12 @@ pub(crate) struct Block {
     pub bytes: u64,
     /// Whether damage has been logged, so that repeated queries log it once.
     pub is_damage_logged: AtomicBool,
+    /// Whether it may have a stream of gaps, once that is known. Every query looks for those.
+    pub has_gaps: OnceLock<bool>,
 }
 
 impl Block {
     pub(crate) fn new(name: BlockName, bytes: u64) -> Block {
-        Block { name, bytes, is_damage_logged: AtomicBool::new(false) }
+        Block { name, bytes, is_damage_logged: AtomicBool::new(false), has_gaps: OnceLock::new() }
     }
 }

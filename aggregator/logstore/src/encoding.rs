@@ -80,7 +80,12 @@ pub(crate) fn take_list<'a, T>(
     rest: &mut &'a [u8],
     mut item: impl FnMut(&mut &'a [u8]) -> Option<T>,
 ) -> Option<Vec<T>> {
-    (0..take::<usize>(rest)?).map(|_| item(rest)).collect()
+    let count: usize = take(rest)?;
+    let mut items = Vec::with_capacity(count.min(rest.len()));
+    for _ in 0..count {
+        items.push(item(rest)?);
+    }
+    Some(items)
 }
 
 pub(crate) fn encode_labels(labels: &Labels) -> Vec<u8> {

@@ -1,7 +1,7 @@
 //! The lines that are in the WAL and not yet in a block, as immutable segments that snapshots share.
 
 use quorate_common::model::label::Labels;
-use quorate_logs::{Batch, Entry, LevelSet};
+use quorate_logs::{Batch, Entry, Gap, LevelSet};
 use std::sync::Arc;
 
 /// The size at which a part is complete.
@@ -64,6 +64,7 @@ pub(crate) struct Segment {
     pub min_ns: i64,
     pub max_ns: i64,
     pub levels: LevelSet,
+    pub has_gaps: bool,
     label_bytes: usize,
 }
 
@@ -72,7 +73,8 @@ impl Segment {
         let times = batch.entries().map(|(_, entry)| entry.at_ns);
         let (min_ns, max_ns) = times.fold((i64::MAX, i64::MIN), |(min, max), at| (min.min(at), max.max(at)));
         let levels = batch.entries().map(|(_, entry)| entry.level).collect();
-        Segment { batch: Arc::new(batch), first_order, min_ns, max_ns, levels, label_bytes }
+        let has_gaps = batch.streams().iter().any(Gap::is_stream);
+        Segment { batch: Arc::new(batch), first_order, min_ns, max_ns, levels, has_gaps, label_bytes }
     }
 
     pub(crate) fn bytes(&self) -> usize {

@@ -189,6 +189,7 @@ impl Replay {
                 if let Some(Ok(relabelled)) = sender.as_ref().map(|node| with_node(labels, node)) {
                     *labels = relabelled;
                 }
+                *labels = self.writer.streams.intern(&sender, labels);
                 if !is_exempt(&sender, labels) {
                     // Stored lines stay, even if the limits have been lowered.
                     self.writer.streams.admit(&sender, labels, &config, arrival_ns).ok();

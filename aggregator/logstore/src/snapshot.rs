@@ -22,7 +22,7 @@ use quorate_logs::{
 };
 use selection::Selection;
 use shared_scan::{Claims, Progress};
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::io;
 use std::ops::Range;
 use std::sync::atomic::Ordering;
@@ -144,7 +144,20 @@ impl Snapshot {
     }
 
     fn open(&self, block: &Block) -> io::Result<BlockFile> {
-        BlockFile::open(&*self.shared.disk, &self.shared.directory.join(block.name.file_name()))
+        let file = BlockFile::open(&*self.shared.disk, &self.shared.directory.join(block.name.file_name()))?;
+        block.has_gaps.get_or_init(|| file.has_gaps());
+        Ok(file)
+    }
+
+    /// Leaves out the blocks and segments in a range that have no stream of gaps. A block that cannot be read stays.
+    fn only_gaps(&self, range: &Range<i64>) -> Snapshot {
+        for block in self.blocks_in(range).filter(|block| block.has_gaps.get().is_none()) {
+            self.open(block).ok();
+        }
+        let blocks = self.blocks.iter().filter(|block| block.has_gaps.get() != Some(&false));
+        let mut snapshot = Snapshot { blocks: Arc::new(blocks.cloned().collect()), ..self.clone() };
+        snapshot.segments.retain(|segment| segment.has_gaps);
+        snapshot
     }
 }
 
@@ -177,7 +190,11 @@ impl LogSource for Snapshot {
         scan: &Scan<'_>,
         visitor: &mut dyn Visitor,
     ) -> io::Result<ScanStats> {
-        let stats = self.scan(scan, visitor)?;
+        let is_for_gaps = |one: &LabelMatcher| {
+            one.name == "job" && one.value == GAP_JOB && !one.is_negated && one.regex.is_none()
+        };
+        let narrowed = matchers.iter().any(is_for_gaps).then(|| self.only_gaps(&scan.range));
+        let stats = narrowed.as_ref().unwrap_or(self).scan(scan, visitor)?;
         self.add_remote(matchers, scan, visitor, stats)
     }
 
@@ -206,7 +223,7 @@ impl LogSource for Snapshot {
         if range.is_empty() {
             return Ok(Vec::new());
         }
-        let mut found: BTreeMap<Labels, [u64; 3]> = BTreeMap::new();
+        let mut found: HashMap<Labels, [u64; 3]> = HashMap::new();
         let mut add = |labels: &Labels, (lines, bytes): (u64, u64)| {
             let sums = found.entry(labels.clone()).or_default();
             *sums = [sums[0] + 1, sums[1].saturating_add(lines), sums[2].saturating_add(bytes)];
@@ -242,7 +259,9 @@ impl LogSource for Snapshot {
             lines,
             bytes,
         };
-        Ok(found.into_iter().map(volume).collect())
+        let mut volumes: Vec<StreamVolume> = found.into_iter().map(volume).collect();
+        volumes.sort_unstable_by(|left, right| left.labels.cmp(&right.labels));
+        Ok(volumes)
     }
 }
 

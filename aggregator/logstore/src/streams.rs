@@ -46,6 +46,12 @@ impl ActiveStreams {
         Ok(())
     }
 
+    /// Equal labels, which share their memory with the active stream. A scan of the head then reads each set from one place.
+    pub(crate) fn intern(&self, sender: &Sender, labels: &Labels) -> Labels {
+        let known = self.senders.get(sender).and_then(|streams| streams.get_key_value(labels));
+        known.map_or(labels, |(known, _)| known).clone()
+    }
+
     /// Forgets the streams that are no longer active.
     pub(crate) fn expire(&mut self, now_ns: i64) {
         self.senders.retain(|_, streams| {

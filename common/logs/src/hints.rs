@@ -20,9 +20,29 @@ pub struct Hints {
     /// A wanted entry has each of these names and values: as a stream label, as metadata, or as a field that a
     /// [`Parser`] finds in its line.
     pub labels: Vec<(String, String)>,
-    /// Set if the visitor accepts groups in place of entries.
+    /// A wanted entry satisfies each of these.
+    pub numbers: Vec<NumberRange>,
+    /// Set if the visitor accepts groups in place of entries. The log store uses only `rows`.
     pub projection: Option<Projection>,
+    /// Set if the visitor accepts rows in place of entries.
+    pub rows: Option<Projection>,
 }
+
+/// Requires a label: in the stream, in the metadata, or as a field whose value is not a number outside a range.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct NumberRange {
+    /// The label's name.
+    pub name: String,
+    /// The parsers that may extract it.
+    pub parsers: Vec<Parser>,
+    /// The smallest wanted number, never NaN.
+    pub min: f64,
+    /// The largest wanted number, never NaN.
+    pub max: f64,
+}
+
+impl Eq for NumberRange {}
 
 /// The parts of an entry that a visitor reads, besides its stream, time and order. The line is not among them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

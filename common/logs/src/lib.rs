@@ -17,6 +17,7 @@ mod hints;
 mod hold_back;
 mod level;
 mod memory_source;
+mod rows;
 mod source;
 pub mod trace;
 
@@ -29,9 +30,10 @@ pub use detect::{
 pub use entry::{Entry, LINE_BYTES_MAX, Metadata};
 pub use fields::{json_fields, logfmt_fields};
 pub use gap::{GAP_JOB, Gap, TAKEOVER_CAUSE};
-pub use hints::{Group, Hints, Parser, Projection};
+pub use hints::{Group, Hints, NumberRange, Parser, Projection};
 pub use hold_back::{DeletedBatches, HoldBack, LeaderRun};
 pub use level::{LEVEL_LABEL, Level, LevelSet};
 pub use memory_source::MemorySource;
 pub use quorate_regexp::LabelMatcher;
+pub use rows::{FieldColumn, Rows};
 pub use source::{Direction, Flow, Helper, LogSource, Scan, ScanStats, StreamFilter, StreamVolume, Visitor};

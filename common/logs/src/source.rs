@@ -5,6 +5,7 @@
 use crate::entry::Entry;
 use crate::hints::{Group, Hints};
 use crate::level::LevelSet;
+use crate::rows::Rows;
 use quorate_common::model::label::Labels;
 use quorate_regexp::LabelMatcher;
 use std::io;
@@ -71,6 +72,12 @@ pub trait Visitor {
 
     /// Receives entries without their lines. Called only if the hints have a projection.
     fn group(&mut self, _labels: &Labels, _group: Group<'_>) {}
+
+    /// Receives a chunk without its lines, and returns the rows that it also needs as entries, in ascending order.
+    /// Called only if the hints ask for rows.
+    fn rows(&mut self, rows: &Rows<'_>) -> Vec<usize> {
+        rows.runs.iter().flat_map(|(_, run)| run.clone()).collect()
+    }
 }
 
 /// Runs on a second thread: creates a visitor there, and passes it to the function that scans.

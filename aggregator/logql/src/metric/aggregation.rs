@@ -4,6 +4,7 @@ use super::collector::{Collector, Series};
 use super::fold::{self, Partial, Position};
 use super::quantile;
 use super::windows::{SliceCache, Windows};
+use crate::pipeline::classifier::{Classifier, Usage};
 use crate::pipeline::label_filter::LabelFilter;
 use crate::pipeline::{ERROR, ERROR_DETAILS, EntryLabels, Pipeline, Record, Stage};
 use crate::units::{Unit, seconds};
@@ -158,6 +159,19 @@ impl RangeAggregation {
             read.extend(filters.iter().flat_map(LabelFilter::names).chain([label.as_str()]));
         }
         self.pipeline.used_names(Some(read))
+    }
+
+    /// Takes the result of `used_names`. `None` if it needs the lines.
+    pub(super) fn classifier<T: Clone>(&self, names: Option<&[String]>) -> Option<Classifier<T>> {
+        let projection = self.pipeline.projection(names).filter(|_| !self.measures_lines())?;
+        let usage = |name: &str| match (&self.grouping, &self.unwrap) {
+            (Some(Grouping::By(names)), _) if names.iter().any(|own| own == name) => Usage::Text,
+            (_, Some(unwrap)) if unwrap.label == name => Usage::Number(unwrap.unit),
+            (Some(Grouping::By(_)), _) => Usage::Nothing,
+            _ => Usage::Text,
+        };
+        let after = self.unwrap.as_ref().map(|unwrap| unwrap.filters.as_slice()).unwrap_or_default();
+        Some(Classifier::new(&self.pipeline, projection, after, usage))
     }
 
     /// The labels that the selector fixes.

@@ -3,14 +3,15 @@
 use super::aggregation::RangeAggregation;
 use super::fold::{Partial, Position};
 use super::windows::{Slice, SliceCache, Windows};
+use crate::pipeline::classifier::Classifier;
 use crate::pipeline::{HELPER_BYTES, Record, Scratch, helper_budget};
 use hashlink::DefaultHashBuilder;
 use quorate_common::model::label::Labels;
 use quorate_logs::{
-    Direction, Entry, Flow, Group, Helper, Hints, Level, LogSource, Metadata, Projection, ScanStats, Visitor,
+    Direction, Entry, Flow, Helper, Hints, Level, LogSource, Metadata, Rows, ScanStats, Visitor,
 };
 use quorate_promql::{Budget, Error, LabelSet, Overrun};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
 /// The memory of a series without its labels, and of one of its slices or kept values, with their containers.
 const SERIES_BYTES: usize = 640;
@@ -19,19 +20,29 @@ const SLICE_BYTES: usize = 96;
 #[derive(Default)]
 pub(super) struct Series {
     pub labels: LabelSet,
-    slices: BTreeMap<Slice, Partial>,
-    /// The slice of the latest entry, which the next one is probably in too. It is not in `slices`.
-    latest: Option<(Slice, Partial)>,
+    /// The index of each slice in `partials`.
+    slices: HashMap<u32, u32, DefaultHashBuilder>,
+    partials: Vec<(Slice, Partial)>,
     /// Every value, for the functions that cannot summarize unsorted entries.
     pub kept: Vec<(Position, f64)>,
     /// The results of the steps that earlier scans covered.
     pub values: Vec<Option<f64>>,
 }
 
+/// What the rows of one class add to the result.
+#[derive(Clone, Copy)]
+enum Outcome {
+    Nothing,
+    /// The same value each, to the series with this index.
+    Constant(usize, f64),
+    /// Their unwrapped field.
+    Field(usize),
+}
+
 pub(super) struct Collector<'a, 'b> {
     table: Table<'a, 'b>,
     scratch: Scratch,
-    projection: Option<Projection>,
+    classifier: Option<Classifier<Outcome>>,
     /// It takes no further chunk once it holds this much.
     stop_bytes: usize,
     failure: Option<Error>,
@@ -63,7 +74,7 @@ impl<'a, 'b> Collector<'a, 'b> {
         budget: &'a mut Budget<'b>,
     ) -> Self {
         let (pipeline, names) = (&aggregation.pipeline, aggregation.used_names());
-        let projection = pipeline.projection(names.as_deref()).filter(|_| !aggregation.measures_lines());
+        let classifier = aggregation.classifier(names.as_deref());
         let (series, by_key, key, stream, by_level) = Default::default();
         let (steps, slices) = (windows.count, SliceCache::new(windows));
         let table = Table {
@@ -83,7 +94,7 @@ impl<'a, 'b> Collector<'a, 'b> {
         Collector {
             table,
             scratch: Scratch::new(pipeline).extracting(names),
-            projection,
+            classifier,
             stop_bytes: usize::MAX,
             failure: None,
         }
@@ -120,70 +131,113 @@ impl<'a, 'b> Collector<'a, 'b> {
     fn add_entry(&mut self, stream: &Labels, order: u64, entry: Entry<'_>) -> Result<(), Error> {
         let Collector { table, scratch, .. } = self;
         scratch.prepare(table.budget)?;
-        if table.slices.slice(entry.at_ns).is_none() {
-            return Ok(());
-        }
-        let Some(record) = table.aggregation.pipeline.run(stream, entry, scratch) else { return Ok(()) };
-        table.add(stream, entry.level, record, &[(entry.at_ns, order)])
+        let Some(slice) = table.slices.slice(entry.at_ns) else { return Ok(()) };
+        let Some(mut record) = table.aggregation.pipeline.run(stream, entry, scratch) else { return Ok(()) };
+        let Some(value) = table.aggregation.sample(&mut record) else { return Ok(()) };
+        let index = table.series_of(stream, entry.level, &record)?;
+        Ok(table.add(index, slice, &[(entry.at_ns, order)], value)?)
     }
 
-    fn add_group(&mut self, stream: &Labels, group: &Group<'_>) -> Result<(), Error> {
-        let Collector { table, scratch, projection: Some(projection), .. } = self else { return Ok(()) };
-        scratch.prepare(table.budget)?;
-        // An error in an entry that no window has must not fail the query.
-        if group.positions.iter().all(|(at_ns, _)| table.slices.slice(*at_ns).is_none()) {
-            return Ok(());
+    fn add_rows(&mut self, rows: &Rows<'_>) -> Result<(), Error> {
+        let Collector { table, scratch, classifier: Some(classifier), .. } = self else { return Ok(()) };
+        classifier.classify(rows);
+        for (stream, run) in &rows.runs {
+            let mut next = run.start;
+            while next < run.end {
+                let (row, class, at_ns) = (next, classifier.classes[next], rows.positions[next].0);
+                next += 1;
+                let known = classifier.outcomes[class as usize];
+                if matches!(known, Some(Outcome::Nothing)) || !rows.range.contains(&at_ns) {
+                    continue;
+                }
+                // An error in an entry that no window has must not fail the query.
+                let Some(slice) = table.slices.slice(at_ns) else { continue };
+                let outcome = match known {
+                    Some(outcome) => outcome,
+                    None => {
+                        let outcome = table.evaluate(stream, rows, row, classifier, scratch)?;
+                        *classifier.outcomes[class as usize].insert(outcome)
+                    }
+                };
+                let (index, value) = match outcome {
+                    Outcome::Nothing => continue,
+                    Outcome::Field(index) => (index, classifier.numbers[row]),
+                    Outcome::Constant(index, value) => {
+                        let times = table.slices.times();
+                        let times = times.start.max(rows.range.start)..times.end.min(rows.range.end);
+                        let rest = classifier.classes[next..run.end].iter().zip(&rows.positions[next..]);
+                        next += rest.take_while(|(own, at)| **own == class && times.contains(&at.0)).count();
+                        (index, value)
+                    }
+                };
+                table.add(index, slice, &rows.positions[row..next], value)?;
+            }
         }
-        let record = table.aggregation.pipeline.run_group(stream, group, projection, scratch);
-        record.map_or(Ok(()), |record| table.add(stream, group.level, record, group.positions))
+        Ok(())
     }
 }
 
 impl Series {
-    pub(super) fn take_slices(&mut self) -> BTreeMap<Slice, Partial> {
-        self.slices.extend(self.latest.take());
-        std::mem::take(&mut self.slices)
+    /// The slices in time order.
+    pub(super) fn take_slices(&mut self) -> Vec<(Slice, Partial)> {
+        self.slices = HashMap::default();
+        self.partials.sort_unstable_by_key(|(slice, _)| *slice);
+        std::mem::take(&mut self.partials)
     }
 }
 
 impl Table<'_, '_> {
-    /// Adds entries for which the pipeline gave the same record.
-    fn add(
+    /// Runs the pipeline on the first row of a class.
+    #[cold]
+    fn evaluate(
         &mut self,
         stream: &Labels,
-        level: Level,
-        mut record: Record<'_>,
-        mut positions: &[Position],
-    ) -> Result<(), Error> {
-        let Some(value) = self.aggregation.sample(&mut record) else { return Ok(()) };
-        let (index, operation) = (self.series_of(stream, level, &record)?, self.aggregation.operation);
-        while let Some((first, rest)) = positions.split_first() {
-            let slice = self.slices.slice(first.0);
-            let others = rest.iter().take_while(|(at_ns, _)| self.slices.slice(*at_ns) == slice).count();
-            let in_slice;
-            (in_slice, positions) = positions.split_at(1 + others);
-            let Some(slice) = slice else { continue };
-            if self.aggregation.needs_every_value() {
-                self.hold(in_slice.len())?;
-                self.series[index].kept.extend(in_slice.iter().map(|position| (*position, value)));
-                continue;
-            }
-            Partial::of_all(operation, in_slice, value)
-                .map_or(Ok(()), |partial| self.add_partial(index, slice, partial))?;
-        }
-        Ok(())
+        rows: &Rows<'_>,
+        row: usize,
+        classifier: &Classifier<Outcome>,
+        scratch: &mut Scratch,
+    ) -> Result<Outcome, Error> {
+        scratch.prepare(self.budget)?;
+        let record = self.aggregation.pipeline.run_row(stream, rows, row, &classifier.projection, scratch);
+        let Some(mut record) = record else { return Ok(Outcome::Nothing) };
+        let Some(value) = self.aggregation.sample(&mut record) else { return Ok(Outcome::Nothing) };
+        let index = self.series_of(stream, rows.levels[row], &record)?;
+        let is_parsed =
+            self.aggregation.unwrap.as_ref().is_some_and(|it| record.labels.stored(&it.label).is_none());
+        Ok(if is_parsed && classifier.has_numbers() {
+            Outcome::Field(index)
+        } else {
+            Outcome::Constant(index, value)
+        })
     }
 
+    /// Adds entries with the same series, slice and value.
+    #[inline(always)]
+    fn add(&mut self, index: usize, slice: Slice, positions: &[Position], value: f64) -> Result<(), Overrun> {
+        if self.aggregation.needs_every_value() {
+            self.hold(positions.len())?;
+            self.series[index].kept.extend(positions.iter().map(|position| (*position, value)));
+            return Ok(());
+        }
+        let Some(partial) = Partial::of_all(self.aggregation.operation, positions, value) else {
+            return Ok(());
+        };
+        self.add_partial(index, slice, partial)
+    }
+
+    #[inline(always)]
     fn add_partial(&mut self, index: usize, slice: Slice, partial: Partial) -> Result<(), Overrun> {
-        let series = &mut self.series[index];
-        if let Some((_, known)) = series.latest.as_mut().filter(|(own, _)| *own == slice) {
+        let Series { slices, partials, .. } = &mut self.series[index];
+        // Neither end decreases with time, so their sum identifies a slice.
+        let key = (slice.first + slice.last) as u32;
+        if let Some(at) = slices.get(&key) {
+            let (_, known) = &mut partials[*at as usize];
             *known = known.merge(partial);
             return Ok(());
         }
-        series.slices.extend(series.latest.take());
-        let known = series.slices.remove(&slice);
-        series.latest = Some((slice, known.map_or(partial, |known| known.merge(partial))));
-        self.hold(known.is_none().into())
+        slices.insert(key, partials.len() as u32);
+        partials.push((slice, partial));
+        self.hold(1)
     }
 
     /// Adds a series that a helper collected.
@@ -260,13 +314,14 @@ impl Visitor for Collector<'_, '_> {
 
     fn hints(&self) -> Hints {
         let mut hints = self.table.aggregation.pipeline.hints();
-        hints.projection.clone_from(&self.projection);
+        hints.rows = self.classifier.as_ref().map(|classifier| classifier.projection.clone());
         hints
     }
 
-    fn group(&mut self, labels: &Labels, group: Group<'_>) {
+    fn rows(&mut self, rows: &Rows<'_>) -> Vec<usize> {
         if self.failure.is_none() {
-            self.failure = self.add_group(labels, &group).err();
+            self.failure = self.add_rows(rows).err();
         }
+        Vec::new()
     }
 }

@@ -32,6 +32,7 @@ pub(crate) enum Partial {
 
 impl Partial {
     /// The summary of entries with the same value, of which there is at least one.
+    #[inline(always)]
     pub(crate) fn of_all(operation: Operation, positions: &[Position], value: f64) -> Option<Partial> {
         if matches!(operation, Operation::Count | Operation::Rate) && value == 1.0 {
             return Some(Partial::Sum(CompensatedSum::of(positions.len() as f64)));
@@ -39,6 +40,7 @@ impl Partial {
         positions.iter().map(|position| Partial::of(operation, *position, value)).reduce(Partial::merge)
     }
 
+    #[inline(always)]
     pub(crate) fn of(operation: Operation, position: Position, value: f64) -> Partial {
         match operation {
             Operation::Min => Partial::Min(value),
@@ -56,6 +58,7 @@ impl Partial {
         }
     }
 
+    #[inline(always)]
     pub(crate) fn merge(self, later: Partial) -> Partial {
         use Partial::{Counter, First, Last, Max, Mean, Min, Sum, Variance};
         match (self, later) {

@@ -92,14 +92,26 @@ impl SliceCache {
         self.slice
     }
 
+    /// The times that have the same slice as the latest one.
+    pub(crate) fn times(&self) -> Range<i64> {
+        self.times.clone()
+    }
+
     fn load(&mut self, at_ns: i64) {
-        let Windows { first_end_ns, step_ns, range_ns, .. } = self.windows;
+        let Windows { first_end_ns, step_ns, range_ns, count } = self.windows;
         // A slice changes only just after the end or the start of a window.
-        let [since_end, since_start] =
-            [0, range_ns].map(|shift| (i128::from(at_ns) + shift - first_end_ns - 1).rem_euclid(step_ns));
+        let locate = |shift: i128| {
+            let ns = i128::from(at_ns) + shift - first_end_ns - 1;
+            let steps = match (i64::try_from(ns), i64::try_from(step_ns)) {
+                (Ok(ns), Ok(step_ns)) => ns.div_euclid(step_ns).into(),
+                _ => ns.div_euclid(step_ns),
+            };
+            ((steps + 1).clamp(0, count as i128) as usize, ns - steps * step_ns)
+        };
+        let ((ended, since_end), (started, since_start)) = (locate(0), locate(range_ns));
         let [before, after] = [since_end.min(since_start), step_ns - since_end.max(since_start)]
             .map(|ns| i64::try_from(ns).unwrap_or(i64::MAX));
         self.times = at_ns.saturating_sub(before)..at_ns.saturating_add(after);
-        self.slice = self.windows.overlapping(at_ns, at_ns);
+        self.slice = (ended < started).then(|| Slice { first: ended, last: started - 1 });
     }
 }

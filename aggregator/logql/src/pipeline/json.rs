@@ -92,7 +92,11 @@ pub(crate) fn flatten(
         if prefix_bytes > 0 {
             name.push('_');
         }
-        append_sanitized(name, &text_of(key));
+        if is_sanitized(bare) {
+            name.push_str(bare);
+        } else {
+            append_sanitized(name, &text_of(key));
+        }
         if kind == Some(&b'{') { flatten(value, name, depth + 1, found)? } else { found(name, value) }
     }
     Ok(())

@@ -57,16 +57,22 @@ impl LabelFilter {
         }
     }
 
-    /// Labels that every entry that passes has, with their values.
-    pub(crate) fn required(&self) -> Vec<(&str, &str)> {
+    /// Its filters of one label each.
+    pub(crate) fn leaves(&self) -> Vec<&LabelFilter> {
+        match self {
+            LabelFilter::All(filters) | LabelFilter::Any(filters) => {
+                filters.iter().flat_map(LabelFilter::leaves).collect()
+            }
+            _ => vec![self],
+        }
+    }
+
+    /// Those of its leaves that an entry must pass.
+    pub(crate) fn required(&self) -> Vec<&LabelFilter> {
         match self {
             LabelFilter::All(filters) => filters.iter().flat_map(LabelFilter::required).collect(),
-            LabelFilter::Text(Matcher { name, value, regex: None, is_negated: false, .. })
-                if !value.is_empty() =>
-            {
-                vec![(name, value)]
-            }
-            _ => Vec::new(),
+            LabelFilter::Any(_) => Vec::new(),
+            _ => vec![self],
         }
     }
 

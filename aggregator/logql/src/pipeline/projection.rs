@@ -2,10 +2,11 @@
 
 use super::prefilter::required_labels;
 use super::record::{CLASH_SUFFIX, ERROR_DETAILS, Record, Scratch};
+use super::required_number::RequiredNumber;
 use super::{LabelChoice, Pipeline, Stage, json};
 use crate::line_fields::ERROR_FIELD;
 use quorate_common::model::label::Labels;
-use quorate_logs::{Entry, Group, Hints, Parser, Projection};
+use quorate_logs::{Entry, Hints, Parser, Projection, Rows};
 
 /// Each field is compared with all names, so more would cost more than they save.
 const NAMES_MAX: usize = 32;
@@ -42,6 +43,8 @@ impl Pipeline {
         let mut hints = Hints::default();
         let labels = required_labels(&self.stages, |stage| stage.parser().is_some());
         hints.labels = labels.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        hints.numbers =
+            RequiredNumber::all(&self.stages).iter().map(|number| number.hint(&self.stages)).collect();
         hints
     }
 
@@ -54,7 +57,7 @@ impl Pipeline {
                 (Stage::LabelFilter(_) | Stage::Drop(_) | Stage::Keep(_), _) => {}
                 (_, Some(parser)) if projection.fields.iter().any(|(known, _)| *known == parser) => {}
                 (_, Some(parser)) => {
-                    // Of two fields that get the same name, the first in the line counts, and a group has no order.
+                    // Of two fields that get the same name, the first in the line counts, and columns have no order.
                     let names =
                         names.filter(|names| !names.iter().any(|name| name.ends_with(CLASH_SUFFIX)))?;
                     let error = (parser == Parser::Json).then(|| ERROR_FIELD.to_owned());
@@ -67,22 +70,36 @@ impl Pipeline {
         Some(projection)
     }
 
-    /// Like `run`, for the entries of a group. The record has neither a line nor a time.
-    pub(crate) fn run_group<'a>(
+    /// A pipeline that needs no line, and passes every entry that this one passes. `None` if it would filter nothing.
+    pub(crate) fn label_filters(&self) -> Option<Pipeline> {
+        let is_on_labels = |stage: &&Stage| {
+            stage.parser().is_some()
+                || matches!(stage, Stage::LabelFilter(_) | Stage::Drop(_) | Stage::Keep(_))
+        };
+        let stages = self.stages.iter().filter(|stage| !matches!(stage, Stage::LineFilter(_)));
+        let mut stages: Vec<Stage> = stages.take_while(is_on_labels).cloned().collect();
+        stages.truncate(stages.iter().rposition(|stage| matches!(stage, Stage::LabelFilter(_)))? + 1);
+        Some(Pipeline { selector: self.selector.clone(), stages })
+    }
+
+    /// Like `run`, for one row. The record has neither a line nor a time.
+    pub(crate) fn run_row<'a>(
         &self,
         stream: &'a Labels,
-        group: &Group<'a>,
+        rows: &Rows<'a>,
+        row: usize,
         projection: &Projection,
         scratch: &'a mut Scratch,
     ) -> Option<Record<'a>> {
-        let mut record =
-            scratch.start(stream, Entry { metadata: group.metadata, ..Entry::new(0, group.level, "") });
+        let (metadata, mut buffer) = (rows.metadata.get(row).copied().unwrap_or_default(), Vec::new());
+        let mut record = scratch.start(stream, Entry { metadata, ..Entry::new(0, rows.levels[row], "") });
         let mut apply = |stage: &Stage| {
             let Some(parser) = stage.parser() else { return stage.apply(&mut record) };
-            for ((_, name), value) in
-                projection.fields.iter().zip(group.fields).filter(|(it, _)| it.0 == parser)
+            for ((_, name), column) in
+                projection.fields.iter().zip(&rows.fields).filter(|(it, _)| it.0 == parser)
             {
-                match value {
+                let Some(column) = column else { continue };
+                match column.value(row, &mut buffer) {
                     Some(cause) if name == ERROR_FIELD => record.labels.fail(json::ERROR_KIND, cause),
                     Some(value) => record.labels.extract(name, value),
                     None => {}
@@ -95,7 +112,7 @@ impl Pipeline {
 }
 
 impl Stage {
-    fn parser(&self) -> Option<Parser> {
+    pub(super) fn parser(&self) -> Option<Parser> {
         match self {
             Stage::Json(parameters) if parameters.is_empty() => Some(Parser::Json),
             Stage::Logfmt(parser) if parser.is_plain() => Some(Parser::Logfmt),

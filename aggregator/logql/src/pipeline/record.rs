@@ -148,7 +148,7 @@ impl EntryLabels<'_> {
     }
 
     /// A label that the entry had before the pipeline.
-    fn stored(&self, name: &str) -> Option<&str> {
+    pub(crate) fn stored(&self, name: &str) -> Option<&str> {
         if name == LEVEL_LABEL {
             return Some(self.level.name());
         }

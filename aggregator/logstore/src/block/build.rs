@@ -10,7 +10,7 @@ use crate::head::Segment;
 use crate::layout::BlockName;
 use quorate_common::model::label::Labels;
 use quorate_logs::Entry;
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 use zstd::bulk::Compressor;
@@ -63,7 +63,7 @@ pub(crate) fn build(
 
 /// Sorting by labels puts the same file or job of different nodes side by side, where they compress well.
 fn by_stream(segments: &[Arc<Segment>]) -> impl Iterator<Item = (&Labels, Entries<'_>)> {
-    let (mut numbers, mut entries) = (BTreeMap::new(), Vec::<Entries<'_>>::new());
+    let (mut numbers, mut entries) = (HashMap::new(), Vec::<Entries<'_>>::new());
     for segment in segments {
         let number = |labels| {
             let next = numbers.len();
@@ -75,6 +75,8 @@ fn by_stream(segments: &[Arc<Segment>]) -> impl Iterator<Item = (&Labels, Entrie
             entries[of_segment[stream]].push((order, entry));
         }
     }
+    let mut numbers: Vec<_> = numbers.into_iter().collect();
+    numbers.sort_unstable();
     numbers.into_iter().map(move |(labels, number)| (labels, std::mem::take(&mut entries[number])))
 }
 

@@ -9,9 +9,10 @@
 
 use super::index::Run;
 use crate::encoding::{
-    put, put_bytes, put_compressed, put_signed, take, take_compressed, take_signed, take_text, take_wide,
+    put, put_bytes, put_compressed, put_signed, take, take_bytes, take_compressed, take_signed, take_text,
+    take_wide,
 };
-use quorate_logs::{Entry, Level, Metadata};
+use quorate_logs::{Entry, Level, Metadata, Rows};
 use std::io;
 use zstd::bulk::{Compressor, Decompressor};
 
@@ -53,8 +54,65 @@ impl Columns {
         Some(columns)
     }
 
+    /// Whether the metadata in some encoded columns contains a text.
+    pub(crate) fn metadata_contains(
+        mut encoded: &[u8],
+        entries: u64,
+        text: &str,
+        decompressor: &mut Decompressor<'_>,
+    ) -> Option<bool> {
+        let rest = &mut encoded;
+        (0..3).try_for_each(|_| take::<u64>(rest).and(take_bytes(rest)).map(drop))?;
+        let mut length = *rest;
+        let has_metadata = take::<u64>(&mut length)? != entries;
+        Some(
+            has_metadata
+                && memchr::memmem::find(&take_compressed(rest, decompressor)?, text.as_bytes()).is_some(),
+        )
+    }
+
+    /// The positions, levels and metadata.
+    pub(crate) fn rows(&self, runs: &[Run]) -> Option<Rows<'_>> {
+        let mut rows = Rows::default();
+        rows.positions = self.positions(runs)?;
+        (rows.levels, rows.metadata) =
+            (self.levels(rows.positions.len())?, self.metadata(rows.positions.len())?);
+        Some(rows)
+    }
+
+    /// Passes the lines of some ascending rows to `visit`, after the index of their run and their row. The text may end
+    /// after the run of the last one.
+    pub(crate) fn lines(
+        &self,
+        text: &[u8],
+        runs: &[Run],
+        mut wanted: &[usize],
+        mut visit: impl FnMut(usize, usize, &str),
+    ) -> Option<()> {
+        let (mut shapes, mut rest, mut end_row) = (self.0[2].as_slice(), text, 0);
+        for (index, run) in runs.iter().enumerate() {
+            if wanted.is_empty() {
+                break;
+            }
+            let (text, first_row) = (rest.split_off(..run.text_bytes() as usize)?, end_row);
+            let (mut breaks, mut start) = (memchr::memchr_iter(b'\n', text), 0);
+            end_row += run.lines as usize;
+            for row in first_row..end_row {
+                let shape: usize = take(&mut shapes)?;
+                let Some(next) = wanted.first().filter(|next| **next < end_row) else { continue };
+                let end = breaks.nth(shape >> LEVEL_BITS)?;
+                if *next == row {
+                    visit(index, row, str::from_utf8(&text[start..end]).ok()?);
+                    wanted = &wanted[1..];
+                }
+                start = end + 1;
+            }
+        }
+        Some(())
+    }
+
     /// The time and order of each entry. Like the other readers, it returns `None` if the parts do not fit together.
-    pub(crate) fn positions(&self, runs: &[Run]) -> Option<Vec<(i64, u64)>> {
+    fn positions(&self, runs: &[Run]) -> Option<Vec<(i64, u64)>> {
         let (mut times, mut orders) = (self.0[0].as_slice(), self.0[1].as_slice());
         let mut positions = Vec::with_capacity(self.0[2].len());
         for run in runs {
@@ -68,9 +126,9 @@ impl Columns {
         Some(positions)
     }
 
-    /// The number of each entry's level.
-    pub(crate) fn levels(&self, entries: usize) -> Option<Vec<u8>> {
-        let (mut shapes, level) = (self.0[2].as_slice(), |shape: u64| (shape % (1 << LEVEL_BITS)) as u8);
+    fn levels(&self, entries: usize) -> Option<Vec<Level>> {
+        let (mut shapes, level) =
+            (self.0[2].as_slice(), |shape: u64| Level::ALL[(shape % (1 << LEVEL_BITS)) as usize]);
         if shapes.len() == entries {
             return Some(shapes.iter().map(|shape| level((*shape).into())).collect());
         }
@@ -78,7 +136,7 @@ impl Columns {
     }
 
     /// The metadata of each entry; empty if no entry has any.
-    pub(crate) fn metadata(&self, entries: usize) -> Option<Vec<Metadata<'_>>> {
+    fn metadata(&self, entries: usize) -> Option<Vec<Metadata<'_>>> {
         let mut rest = self.0[3].as_slice();
         (0..if rest.len() == entries { 0 } else { entries })
             .map(|_| take_text(&mut rest).map(Metadata))

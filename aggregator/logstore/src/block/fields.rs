@@ -4,7 +4,7 @@
 //! | Part | Holds |
 //! |---|---|
 //! | names | For each parser, a hash of the name of each field, unless there are too many |
-//! | columns | For the fields with few distinct values: those values, and which of them each entry has |
+//! | columns | For the fields with repeated or numeric values: each entry's value, and the range of the numbers |
 //! | filter | A key for each name with a value that the text's filter would not find |
 //!
 //! The hashes and keys are part of the block format.
@@ -12,14 +12,16 @@
 mod build;
 mod column;
 mod dictionary;
+mod field;
+mod numbers;
 
 pub(crate) use build::FieldBuilder;
-pub(crate) use column::Column;
 
 use super::filter::Shape;
 use super::keys::{self, mix};
 use crate::encoding::{take, take_list};
-use quorate_logs::Parser;
+use column::Column;
+use quorate_logs::{FieldColumn, NumberRange, Parser};
 use zstd::bulk::Decompressor;
 
 /// Longer values are found by the keys of their text.
@@ -49,22 +51,48 @@ impl LabelKeys {
     }
 }
 
-/// The columns of some fields, from the stored names and columns of a chunk with this many entries. A field that no
-/// entry has is `None`. The result is `None` if any other has no column.
-pub(crate) fn read(
-    mut stored: &[u8],
-    fields: &[(Parser, String)],
-    entries: usize,
-    decompressor: &mut Decompressor<'_>,
-) -> Option<Vec<Option<Column>>> {
-    let rest = &mut stored;
-    let names = take_list(rest, |rest| Some((take::<u8>(rest)? == 1, take_list(rest, take::<u16>)?)))?;
-    let columns = fields.iter().map(|(parser, name)| {
-        let (is_complete, keys) = names.get(*parser as usize)?;
-        let column = Column::find(rest, *parser, name, entries, decompressor);
-        (column.is_some() || *is_complete && !keys.contains(&name_key(name))).then_some(column)
-    });
-    columns.collect()
+/// The stored names and columns of a chunk.
+pub(crate) struct StoredFields<'a> {
+    /// For each parser, whether the keys of its names are complete, and those keys.
+    names: Vec<(bool, Vec<u16>)>,
+    columns: &'a [u8],
+}
+
+impl<'a> StoredFields<'a> {
+    pub(crate) fn decode(mut stored: &'a [u8]) -> Option<StoredFields<'a>> {
+        let names =
+            take_list(&mut stored, |rest| Some((take::<u8>(rest)? == 1, take_list(rest, take::<u16>)?)))?;
+        Some(StoredFields { names, columns: stored })
+    }
+
+    /// The columns of some fields. A field that no entry has is `None`. The result is `None` if any other has no column.
+    pub(crate) fn read(
+        &self,
+        fields: &[(Parser, String)],
+        entries: usize,
+        decompressor: &mut Decompressor<'_>,
+    ) -> Option<Vec<Option<FieldColumn>>> {
+        let columns = fields.iter().map(|(parser, name)| Column { parser: *parser, name });
+        let read = |column: Column<'_>| match self.lacks(column) {
+            true => Some(None),
+            false => column.read(self.columns, entries, decompressor).map(Some),
+        };
+        columns.map(read).collect()
+    }
+
+    /// Whether the field is missing or a number outside the range, in every entry.
+    pub(crate) fn rules_out(&self, range: &NumberRange) -> bool {
+        range.parsers.iter().map(|parser| Column { parser: *parser, name: &range.name }).all(|column| {
+            self.lacks(column)
+                || column.bounds(self.columns).is_some_and(|[min, max]| max < range.min || min > range.max)
+        })
+    }
+
+    fn lacks(&self, Column { parser, name }: Column<'_>) -> bool {
+        self.names
+            .get(parser as usize)
+            .is_some_and(|(is_complete, keys)| *is_complete && !keys.contains(&name_key(name)))
+    }
 }
 
 fn name_key(name: &str) -> u16 {

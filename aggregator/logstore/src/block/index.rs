@@ -24,6 +24,11 @@ pub(crate) struct Run {
 }
 
 impl Run {
+    /// The size of the lines with their line breaks.
+    pub(crate) fn text_bytes(&self) -> u64 {
+        self.bytes.saturating_add(self.lines)
+    }
+
     pub(crate) fn overlaps(&self, range: &Range<i64>) -> bool {
         self.min_ns < range.end && self.max_ns >= range.start
     }
@@ -47,7 +52,18 @@ impl Chunk {
 
     /// The size of the text after decompression.
     pub(crate) fn text_bytes(&self) -> u64 {
-        self.runs.iter().fold(0, |sum, run| sum.saturating_add(run.bytes).saturating_add(run.lines))
+        self.text_bytes_through(u64::MAX)
+    }
+
+    /// The size of the text up to the end of the run that has a row.
+    pub(crate) fn text_bytes_through(&self, row: u64) -> u64 {
+        let mut rows = 0_u64;
+        let runs = self.runs.iter().take_while(|run| {
+            let first = rows;
+            rows = rows.saturating_add(run.lines);
+            first <= row
+        });
+        runs.fold(0, |sum, run| sum.saturating_add(run.text_bytes()))
     }
 
     fn encode(&self, out: &mut Vec<u8>) {

@@ -1,23 +1,24 @@
 //! Reads and verifies the parts of a block.
 
 use super::columns::Columns;
-use super::fields::{self, Column, LabelKeys};
+use super::fields::{LabelKeys, StoredFields};
 use super::filter::Shape;
 use super::index::{Chunk, Index};
 use crate::encoding::verified;
 use crate::needles::Needles;
 use quorate_common::compress::unpack;
 use quorate_common::disk::{Disk, Opened};
-use quorate_logs::{Entry, Projection};
+use quorate_logs::{Entry, FieldColumn, GAP_JOB, NumberRange, Projection};
 use std::io;
 use std::path::Path;
 use zstd::bulk::Decompressor;
+use zstd::stream::raw::{Decoder, Operation};
 
 const FOOTER_BYTES: usize = 12;
 /// Far above the index or the text of any chunk.
 const PLAIN_BYTES_MAX: usize = 256 << 20;
 
-fn corrupt(part: &str) -> io::Error {
+pub(crate) fn corrupt(part: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("{part} is corrupt"))
 }
 
@@ -44,6 +45,11 @@ impl BlockFile {
 
     pub(crate) fn index(&self) -> io::Result<Index<'_>> {
         Index::decode(&self.index).ok_or_else(|| corrupt("the index"))
+    }
+
+    /// Whether it may have a stream of gaps.
+    pub(crate) fn has_gaps(&self) -> bool {
+        memchr::memmem::find(&self.index, GAP_JOB.as_bytes()).is_some()
     }
 
     /// Checks the parts whose damage loses lines. Queries can do without filters and fields.
@@ -96,12 +102,14 @@ impl BlockFile {
 /// Decompresses chunks into one buffer.
 pub(crate) struct ChunkReader {
     decompressor: Decompressor<'static>,
+    /// Unlike the decompressor, it can stop within a frame.
+    decoder: Option<Decoder<'static>>,
     text: Vec<u8>,
 }
 
 impl ChunkReader {
     pub(crate) fn new() -> io::Result<ChunkReader> {
-        Ok(ChunkReader { decompressor: Decompressor::new()?, text: Vec::new() })
+        Ok(ChunkReader { decompressor: Decompressor::new()?, decoder: None, text: Vec::new() })
     }
 
     /// Passes each entry to `visit` with the index of its run and its order, unless the text lacks the needles.
@@ -127,6 +135,38 @@ impl ChunkReader {
             .ok_or_else(|| corrupt("a chunk"))
     }
 
+    /// The first bytes of a chunk's text.
+    pub(crate) fn text(&mut self, block: &BlockFile, chunk: &Chunk, bytes: u64) -> io::Result<&[u8]> {
+        let (frame, bytes) = (block.read_text(chunk)?, bytes.min(PLAIN_BYTES_MAX as u64) as usize);
+        let decoder = self.decoder.take().map_or_else(Decoder::new, Ok)?;
+        let decoder = self.decoder.insert(decoder);
+        decoder.reinit()?;
+        self.text.resize(bytes.max(self.text.len()), 0);
+        let status = decoder.run_on_buffers(&frame, &mut self.text[..bytes])?;
+        Ok(&self.text[..status.bytes_written])
+    }
+
+    /// Whether neither the fields nor the metadata of a chunk can satisfy a hint. `None` if a part is missing or damaged.
+    pub(crate) fn rules_out(
+        &mut self,
+        block: &BlockFile,
+        index: &Index<'_>,
+        chunk: &Chunk,
+        range: &NumberRange,
+    ) -> Option<bool> {
+        let stored = block.read_columns(index, chunk.fields?.columns).ok()?;
+        if !StoredFields::decode(verified(&stored)?)?.rules_out(range) {
+            return Some(false);
+        }
+        let stored = block.read_columns(index, chunk.columns).ok()?;
+        Some(!Columns::metadata_contains(
+            verified(&stored)?,
+            chunk.lines(),
+            &range.name,
+            &mut self.decompressor,
+        )?)
+    }
+
     /// The columns of a projection's fields; `None` for a field that no entry has. If one has no column, or is damaged,
     /// the result is `None` and the caller reads the text.
     pub(crate) fn fields(
@@ -135,13 +175,13 @@ impl ChunkReader {
         index: &Index<'_>,
         chunk: &Chunk,
         projection: &Projection,
-    ) -> Option<Vec<Option<Column>>> {
+    ) -> Option<Vec<Option<FieldColumn>>> {
         if projection.fields.is_empty() {
             return Some(Vec::new());
         }
         let stored = block.read_columns(index, chunk.fields?.columns).ok()?;
         let entries = usize::try_from(chunk.lines()).ok()?;
-        fields::read(verified(&stored)?, &projection.fields, entries, &mut self.decompressor)
+        StoredFields::decode(verified(&stored)?)?.read(&projection.fields, entries, &mut self.decompressor)
     }
 
     /// Everything about a chunk's entries except their text; `None` if it is damaged.

@@ -2,21 +2,20 @@
 //!
 //! ```text
 //!   block's time range ─► streams, times and levels in its index ─► chunk's filters ─┬► chunk's text ─► entries
-//!                                                                                    └► its columns ─► groups
+//!                                                                                    └► its columns ─► rows ─► wanted lines
 //! ```
 
 use super::selection::Selection;
 use super::shared_scan::Claims;
 use super::{Snapshot, report_damage};
-use crate::block::{Block, BlockFile, Chunk, ChunkReader, Groups, Index, LabelKeys, Run};
+use crate::block::{Block, BlockFile, Chunk, ChunkReader, Index, LabelKeys, Run, corrupt};
 use crate::head::Segment;
 use crate::needles::Needles;
 use quorate_common::model::label::Labels;
 use quorate_common::model::time::WallTime;
-use quorate_logs::{Direction, Entry, Flow, Projection, Scan, ScanStats, Visitor};
+use quorate_logs::{Direction, Entry, Flow, Hints, Scan, ScanStats, Visitor};
 use std::cmp::Reverse;
 use std::io;
-use std::ops::Range;
 
 const WARNINGS_MAX: usize = 10;
 
@@ -36,7 +35,7 @@ struct Scanner<'a> {
     selection: Selection<'a>,
     needles: Needles,
     labels: Vec<LabelKeys>,
-    projection: Option<Projection>,
+    hints: Hints,
     reader: ChunkReader,
     stats: ScanStats,
 }
@@ -54,9 +53,8 @@ pub(super) fn run(
     let (reader, stats) = (ChunkReader::new()?, ScanStats::default());
     let hints = visitor.hints();
     let labels = hints.labels.iter().map(|(name, value)| LabelKeys::new(name, value)).collect();
-    let projection = hints.projection;
     let mut scanner =
-        Scanner { snapshot, scan, visitor, claims, selection, needles, labels, projection, reader, stats };
+        Scanner { snapshot, scan, visitor, claims, selection, needles, labels, hints, reader, stats };
     if let Some(until) = snapshot.evicted_ns.filter(|until_ns| *until_ns >= scan.range.start).map(WallTime) {
         scanner.warn(format!(
             "lines up to {until} were deleted early for lack of space: raise `logs.size_max` on the aggregator, or \
@@ -142,10 +140,9 @@ impl Scanner<'_> {
         for (place, (times, chunk)) in sorted(chunks, scan.direction).into_iter().enumerate() {
             let streams =
                 chunk.runs.iter().filter(is_relevant).filter_map(|run| selected[run.stream].as_ref());
-            let may_have = |label: &LabelKeys| {
-                streams.clone().any(|stream| stream.get(&label.name).is_some())
-                    || file.may_have_label(&index, chunk, label)
-            };
+            let is_in_streams = |name: &str| streams.clone().any(|stream| stream.get(name).is_some());
+            let may_have =
+                |label: &LabelKeys| is_in_streams(&label.name) || file.may_have_label(&index, chunk, label);
             match self.visitor.before(times.0, times.1) {
                 Flow::Stop => return Ok(Flow::Stop),
                 Flow::Read
@@ -154,19 +151,22 @@ impl Scanner<'_> {
                         && self.labels.iter().all(may_have) => {}
                 Flow::Read | Flow::Skip => continue,
             }
+            let mut ranges = self.hints.numbers.iter().filter(|range| !is_in_streams(&range.name));
+            if ranges.any(|range| self.reader.rules_out(&file, &index, chunk, range) == Some(true)) {
+                continue;
+            }
             self.stats.chunks += 1;
             self.stats.lines += chunk.lines();
             self.claims.count_read();
             let of_runs: Vec<Option<&Labels>> =
                 chunk.runs.iter().map(|run| selected[run.stream].as_ref()).collect();
-            if self.groups(&file, &index, chunk, &of_runs, &scan.range).is_some() {
-                continue;
-            }
-            self.stats.bytes += chunk.text_bytes();
-            let read = self.reader.read(&file, &index, chunk, &mut self.needles, |run, order, entry| {
-                if let Some(labels) = of_runs[run].filter(|_| is_wanted(scan, &entry)) {
-                    self.visitor.entry(labels, order, entry);
-                }
+            let read = self.rows(&file, &index, chunk, &of_runs, scan).unwrap_or_else(|| {
+                self.stats.bytes += chunk.text_bytes();
+                self.reader.read(&file, &index, chunk, &mut self.needles, |run, order, entry| {
+                    if let Some(labels) = of_runs[run].filter(|_| is_wanted(scan, &entry)) {
+                        self.visitor.entry(labels, order, entry);
+                    }
+                })
             });
             if let Err(error) = read {
                 self.warn(report_damage(block, times, &error));
@@ -175,23 +175,40 @@ impl Scanner<'_> {
         Ok(Flow::Read)
     }
 
-    /// Passes a chunk's entries to the visitor as groups. `None` if nothing was passed, because that takes the text.
-    fn groups(
+    /// Passes a chunk to the visitor as rows, and then the entries that it asks for. `None` if nothing was passed,
+    /// because that takes the whole text.
+    fn rows(
         &mut self,
         file: &BlockFile,
         index: &Index<'_>,
         chunk: &Chunk,
         of_runs: &[Option<&Labels>],
-        range: &Range<i64>,
-    ) -> Option<()> {
-        let projection = self.projection.as_ref()?;
-        let fields = self.reader.fields(file, index, chunk, projection)?;
+        scan: &Scan<'_>,
+    ) -> Option<io::Result<()>> {
+        let fields = self.reader.fields(file, index, chunk, self.hints.rows.as_ref()?)?;
         let columns = self.reader.columns(file, index, chunk)?;
-        let groups = Groups::new(&columns, &chunk.runs, |run| of_runs[run].is_some(), range)?;
-        let groups = groups.split(projection, &fields)?;
-        groups.visit(&fields, |run, group| {
-            of_runs[run].into_iter().for_each(|labels| self.visitor.group(labels, group))
-        });
-        Some(())
+        let (mut rows, mut start) = (columns.rows(&chunk.runs)?, 0);
+        (rows.fields, rows.range) = (fields, scan.range.clone());
+        for (run, labels) in chunk.runs.iter().zip(of_runs) {
+            let end = start + run.lines as usize;
+            rows.runs.extend(labels.map(|labels| (labels, start..end)));
+            start = end;
+        }
+        let wanted = self.visitor.rows(&rows);
+        let Some(last) = wanted.last() else { return Some(Ok(())) };
+        let bytes = chunk.text_bytes_through(*last as u64);
+        self.stats.bytes += bytes;
+        let visit = |run: usize, row: usize, line: &str| {
+            let ((at_ns, order), metadata) = (rows.positions[row], rows.metadata.get(row).copied());
+            let entry =
+                Entry { at_ns, level: rows.levels[row], line, metadata: metadata.unwrap_or_default() };
+            if let Some(labels) = of_runs[run].filter(|_| is_wanted(scan, &entry)) {
+                self.visitor.entry(labels, order, entry);
+            }
+        };
+        let text = self.reader.text(file, chunk, bytes);
+        Some(text.and_then(|text| {
+            columns.lines(text, &chunk.runs, &wanted, visit).ok_or_else(|| corrupt("a chunk"))
+        }))
     }
 }

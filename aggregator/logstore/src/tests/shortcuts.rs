@@ -107,7 +107,7 @@ fn draw_stage(rng: &mut SeededRng) -> String {
         0..5 => format!("| {name}=`{value}`"),
         5 => format!("| {name}!=`{value}`"),
         6 => format!("| {name}=`{value}` {} {other}=~`1|x|`", pick(rng, &["and", "or"])),
-        7 => format!("| {name} > 1"),
+        7 | 14 => format!("| {name} {}", pick(rng, &["> 1", ">= 20", "< 1", "== 1", "!= 20", "> 1B"])),
         8 => format!("| drop {name}"),
         9 => format!("| keep {name}, {other}=`{value}`"),
         10 | 11 => pick(rng, &["| json", "| logfmt"]).to_owned(),
@@ -234,6 +234,100 @@ fn common_queries_read_little_text() {
     }
     assert!(stats("sum(count_over_time({} | json | user > 7 [5s]))").bytes > 0, "a user has no column");
     assert!(stats(ONE_USER).chunks <= 2, "{:?}", stats(ONE_USER));
+}
+
+/// Values that a column of numbers must keep as they are.
+const ODD_NUMBERS: &[&str] = &[
+    "-5",
+    "007",
+    "1e3",
+    "0.050",
+    "0",
+    "600",
+    "600.0",
+    "5.",
+    "null",
+    "\"\"",
+    "\"NaN\"",
+    "\"slow\"",
+    "\"\\u003900\"",
+    "1,\"took\":900",
+    "{\"took\":900}",
+    "\"0x1p10\"",
+    "12345678901234567",
+];
+
+/// A line with over 255 values of `took` and `path` in a chunk. Its ID makes room for their columns.
+fn draw_measurement(rng: &mut SeededRng, is_json: bool, is_odd: bool) -> String {
+    let took = (rng.below(2_400) as f64 / 4.0).to_string();
+    let took = if is_odd && rng.below(20) == 0 { pick(rng, ODD_NUMBERS) } else { &took };
+    let (path, wait) = (rng.below(350), rng.below(900));
+    let id: String = (0..4).map(|_| format!("{:x}", rng.u64())).collect();
+    match is_json {
+        true => format!(
+            "{{\"took\":{took},\n\"r\":{{\"path\":\"/{path}\",\"wait\":\"{wait}ms\"}},\"id\":\"{id}\"}}"
+        ),
+        false => format!("took={took} r.path=/{path} r_wait={wait}ms id={id}"),
+    }
+}
+
+/// 2,400 lines in 24 streams. The last third of the streams has odd values, and the first third `took` as a label.
+fn measurements(rng: &mut SeededRng, is_json: bool) -> (Fixture, MemorySource) {
+    let sizes = Sizes { chunk_bytes: if is_json { 100 << 10 } else { 88 << 10 }, ..Sizes::DEFAULT };
+    let (mut store, mut batch) =
+        (Fixture::open(MemoryDisk::default(), Arc::default(), config(), sizes), Batch::default());
+    for number in 0..2_400 {
+        let (pod, at_ns) = (number % 24, FROM + number * SECOND / 60);
+        let took = if pod == 1 { "700" } else { "" };
+        let stream = batch.stream(&labels(&[("pod", &format!("{pod:02}")), ("took", took)]));
+        let metadata = Metadata(if pod == 2 && rng.below(9) == 0 { "4:took3:800" } else { "" });
+        let line = &draw_measurement(rng, is_json, pod > 17);
+        batch.push(stream, Entry { at_ns, level: Level::Info, line, metadata });
+    }
+    store.push(&batch);
+    assert!(store.seal());
+    (store, MemorySource(vec![batch]))
+}
+
+#[test]
+fn numbers_and_many_values_equal_a_plain_scan() {
+    let filters = [
+        "",
+        "| took > 600",
+        "| took >= 599.75",
+        "| took < 0.25",
+        "| took == 600",
+        "| took > 590 or r_path=`/7`",
+        "| r_wait > 890ms",
+        "| took=~`0.*|.*[.]0?`",
+        "| took > 500B | drop took=`600`",
+        "| took != 1 | __error__!=``",
+    ];
+    for (seed, parser) in [(0, "json"), (1, "logfmt")] {
+        let rng = &mut SeededRng::new(seed);
+        let (store, plain) = measurements(rng, parser == "json");
+        let check = |text: &str| {
+            let (rows, stats) = run(&text.replace(BARRIER, ""), &store.snapshot()).unwrap();
+            assert_eq!(rows, run(text, &plain).unwrap().0, "{text}");
+            assert!(!rows.is_empty(), "{text}");
+            stats
+        };
+        for (number, filter) in filters.into_iter().enumerate() {
+            let selector = if number % 2 == 0 { "{}" } else { "{took=``}" };
+            let lines = format!("{selector} {BARRIER} | {parser} {filter}");
+            let stats = check(&lines);
+            assert!(filter != "| took > 600" || stats.lines < 2_000, "{stats:?}");
+            let by = pick(rng, &["r_path", "pod", "__error_details__"]);
+            let value = pick(rng, &["took", "took", "bytes(took)", "duration(r_wait)"]);
+            let function = pick(rng, &["max_over_time(", "last_over_time(", "quantile_over_time(0.5, "]);
+            for text in [
+                format!("sum by (took, __error__) (count_over_time({lines} [7s]))"),
+                format!("{function}{lines} | unwrap {value} [5s]) by ({by}, __error__)"),
+            ] {
+                assert_eq!(check(&text).bytes, 0, "{text}");
+            }
+        }
+    }
 }
 
 #[test]

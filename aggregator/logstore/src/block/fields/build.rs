@@ -1,7 +1,9 @@
 //! Builds the field index of one chunk.
 
+use super::column::Column;
 use super::dictionary::Dictionary;
-use super::{Column, FieldIndex, hash, is_keyed, name_key, value_key};
+use super::field::Field;
+use super::{FieldIndex, hash, is_keyed, name_key, value_key};
 use crate::block::filter::Shape;
 use crate::encoding::{append_checksum, put};
 use quorate_logql::line_fields;
@@ -12,7 +14,7 @@ use zstd::bulk::Compressor;
 
 /// The columns take at most this share of the compressed text, or this size if that is more. Errors come
 /// first, and then the smallest.
-const COLUMNS_PERCENT: usize = 6;
+const COLUMNS_PERCENT: usize = 20;
 const COLUMNS_BYTES: usize = 2 << 10;
 
 pub(crate) struct FieldBuilder {
@@ -34,17 +36,11 @@ struct Fields {
     is_complete: bool,
 }
 
-struct Field {
-    /// `None` once there are too many for a column.
-    values: Option<Dictionary>,
-    codes: Vec<u8>,
-}
-
 impl FieldBuilder {
     pub(crate) fn new() -> FieldBuilder {
         let mut parsers = [Parser::Json, Parser::Logfmt].map(|parser| Fields {
             parser,
-            names: Dictionary::new(),
+            names: Dictionary::for_names(),
             fields: Vec::new(),
             is_complete: true,
         });
@@ -76,7 +72,8 @@ impl FieldBuilder {
     fn add(&mut self, parser: Parser, name: &str, value: &str, is_escaped: bool) {
         let name_hash = hash(0, name);
         let field = self.parsers[parser as usize].get(name, name_hash);
-        let is_known = field.is_some_and(|field| field.add(self.entries, name_hash, value));
+        let is_known =
+            field.is_some_and(|field| field.add(self.entries, name, value, || value_key(name_hash, value)));
         if is_escaped || !is_known && is_keyed(value) {
             self.keys.push(value_key(name_hash, value));
         }
@@ -98,11 +95,10 @@ impl FieldBuilder {
             let keys: Vec<u16> = names.texts().filter(|_| is_complete).map(name_key).collect();
             [is_complete.into(), keys.len() as u64].into_iter().for_each(|value| put(out, value));
             keys.into_iter().for_each(|key| put(out, key.into()));
-            for (name, Field { values, mut codes }) in names.texts().zip(fields) {
-                let Some(values) = values else { continue };
-                codes.resize(self.entries, 0);
-                let column = Column { values: values.texts().map(str::to_owned).collect(), codes };
-                columns.push((!name.is_empty(), column.encode(parser, name, compressor)?));
+            for (name, field) in names.texts().zip(fields) {
+                let column = Column { parser, name };
+                let parts = [field.encode_bounds(column), field.encode(column, self.entries, compressor)?];
+                columns.extend(parts.into_iter().flatten().map(|encoded| (!name.is_empty(), encoded)));
             }
         }
         columns.sort_by_key(|(has_name, encoded)| (*has_name, encoded.len()));
@@ -130,25 +126,8 @@ impl Fields {
         self.is_complete &= found.is_some();
         let (number, is_new) = found?;
         if is_new {
-            self.fields.push(Field { values: Some(Dictionary::new()), codes: Vec::new() });
+            self.fields.push(Field::new());
         }
         self.fields.get_mut(usize::from(number) - 1)
-    }
-}
-
-impl Field {
-    /// Records an entry's value unless it has one, and returns whether the field had that value before.
-    #[inline]
-    fn add(&mut self, entry: usize, name_hash: u64, value: &str) -> bool {
-        let Some(values) = &mut self.values else { return false };
-        let Some((code, is_new)) = values.number(value, value_key(name_hash, value)) else {
-            (self.values, self.codes) = (None, Vec::new());
-            return false;
-        };
-        if self.codes.len() <= entry {
-            self.codes.resize(entry, 0);
-            self.codes.push(code);
-        }
-        !is_new
     }
 }
