@@ -1,5 +1,6 @@
 //! Aggregation operators. Series are grouped by labels once, and each group yields one value per step.
 
+pub(crate) mod accumulator;
 mod count;
 mod fold;
 mod native;
@@ -11,6 +12,7 @@ use crate::evaluate::{Evaluator, on_step};
 use crate::grid::Grid;
 use crate::labels::{LabelSet, NAME};
 use crate::matrix::{Matrix, Series};
+use crate::parse::bare;
 use crate::statistic;
 use fold::{Count, Deviation, Fold, Group as Any, Max, Mean, Min, Total, Variance};
 use promql_parser::parser::token::{
@@ -44,6 +46,9 @@ impl Evaluator<'_, '_> {
         aggregate: &AggregateExpr,
         grid: Grid,
     ) -> Result<Matrix, Error> {
+        if let Some(matrix) = self.folded(&aggregate.expr, Some(aggregate), grid)? {
+            return Ok(matrix);
+        }
         let matrix = self.eval_vector(&aggregate.expr, grid)?;
         let groups = group(&matrix, aggregate.modifier.as_ref());
         self.budget.make(groups.len(), grid.count)?;
@@ -106,11 +111,15 @@ impl Evaluator<'_, '_> {
         &mut self,
         expr: &Expr,
         matrix: &Matrix,
-        groups: Vec<Group>,
+        mut groups: Vec<Group>,
         mix: Mix,
         name: &str,
         function: impl Fn(&[&Series]) -> Vec<f64>,
     ) -> Result<Matrix, Error> {
+        // The order breaks ties in `topk`, so it must be that of folded groups, and the same for any range of steps.
+        if !matches!(expr, Expr::Aggregate(it) if is_sorted(&it.expr)) {
+            groups.sort_by(|left, right| left.labels.cmp(&right.labels));
+        }
         let mut result = Vec::with_capacity(groups.len());
         for group in groups {
             self.budget.check()?;
@@ -153,6 +162,15 @@ impl Evaluator<'_, '_> {
     }
 }
 
+/// Whether an expression asks for an order of its series.
+fn is_sorted(expr: &Expr) -> bool {
+    match bare(expr) {
+        Expr::Call(call) => call.func.name.starts_with("sort"),
+        Expr::Aggregate(aggregate) => matches!(aggregate.op.id(), T_TOPK | T_BOTTOMK),
+        _ => false,
+    }
+}
+
 fn has_histograms(series: &Series) -> bool {
     series.values.iter().any(|value| is_histogram(*value))
 }
@@ -173,17 +191,35 @@ fn fold<F: Fold>(members: &[&Series], steps: usize) -> Vec<f64> {
 }
 
 fn quantiles(members: &[&Series], parameter: &[f64], grid: Grid) -> Vec<f64> {
-    let mut floats = Vec::with_capacity(members.len());
-    let each = |step| {
+    let (mut floats, mut values) = (Vec::with_capacity(members.len()), vec![ABSENT; grid.count]);
+    each_step(members, grid.count, |step, present| {
         floats.clear();
-        floats.extend(members.iter().map(|series| series.at(step)).filter(|value| is_float(*value)));
-        if floats.is_empty() { ABSENT } else { statistic::quantile(on_step(parameter, step), &mut floats) }
-    };
-    (0..grid.count).map(each).collect()
+        floats.extend(present.iter().map(|(_, value)| *value).filter(|value| is_float(*value)));
+        if !floats.is_empty() {
+            values[step] = statistic::quantile(on_step(parameter, step), &mut floats);
+        }
+    });
+    values
+}
+
+/// Visits each step with the position and value of the members that have one. Reads a cache line of each at a time.
+fn each_step(members: &[&Series], steps: usize, mut visit: impl FnMut(usize, &mut Vec<(usize, f64)>)) {
+    let mut columns: [Vec<(usize, f64)>; 8] = Default::default();
+    for first in (0..steps).step_by(columns.len()) {
+        columns.iter_mut().for_each(Vec::clear);
+        for (at, series) in members.iter().enumerate() {
+            for (column, value) in columns.iter_mut().zip(series.values.get(first..).unwrap_or_default()) {
+                if !is_absent(*value) {
+                    column.push((at, *value));
+                }
+            }
+        }
+        (first..steps).zip(&mut columns).for_each(|(step, column)| visit(step, column));
+    }
 }
 
 /// Whether a label is part of the grouping key.
-fn is_kept(name: &str, modifier: Option<&LabelModifier>) -> bool {
+pub(crate) fn is_kept(name: &str, modifier: Option<&LabelModifier>) -> bool {
     match modifier {
         Some(LabelModifier::Include(names)) => names.labels.iter().any(|own| *own == *name),
         Some(LabelModifier::Exclude(names)) => name != NAME && !names.labels.iter().any(|own| *own == *name),

@@ -137,6 +137,16 @@ impl<'a> Budget<'a> {
         series.checked_mul(steps).filter(|values| *values <= samples_max).ok_or(Overrun::Samples(samples_max))
     }
 
+    /// The bytes charged.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Returns to an earlier value of `bytes`, once all that was charged since is freed.
+    pub(crate) fn release_to(&mut self, bytes: usize) {
+        self.bytes = bytes;
+    }
+
     /// Charges any other allocation.
     pub fn take(&mut self, bytes: usize) -> Result<(), Overrun> {
         self.bytes = self.bytes.saturating_add(bytes);

@@ -70,6 +70,8 @@ pub(crate) struct Evaluator<'a, 'b> {
     pub(super) query: &'a Query,
     pub(super) notes: Notes,
     pub(super) pool: Pool<'a>,
+    /// How often it has started again with fewer steps.
+    pub(super) retries: usize,
     options: Options,
 }
 
@@ -82,7 +84,8 @@ pub fn evaluate(
 ) -> Result<Answer, Error> {
     options.grid.bounded()?;
     let pool = Pool::new(source);
-    let mut evaluator = Evaluator { source, budget, query, notes: Notes::default(), pool, options };
+    let mut evaluator =
+        Evaluator { source, budget, query, notes: Notes::default(), pool, retries: 0, options };
     let data = evaluator.answer()?;
     let histograms = data.histograms(&evaluator.pool);
     Ok(Answer { data, notes: evaluator.notes, histograms })
@@ -121,7 +124,7 @@ impl Evaluator<'_, '_> {
         if query.expr().value_type() == ValueType::Matrix {
             return self.answer_ranges();
         }
-        Ok(match self.eval(query.expr(), grid)? {
+        Ok(match self.eval_sliced(query.expr(), grid)? {
             Value::Scalar(values) => Data::Scalar(values),
             Value::Text(text) if self.is_instant() => Data::Text(text),
             Value::Text(_) => return unfit("string"),
@@ -210,7 +213,8 @@ impl Evaluator<'_, '_> {
         }
     }
 
-    fn subquery(&mut self, subquery: &SubqueryExpr, grid: Grid) -> Result<Ranges, Error> {
+    /// A subquery's modifiers, and the steps of its expression.
+    pub(super) fn subquery_steps(&self, subquery: &SubqueryExpr, grid: Grid) -> Result<(View, Grid), Error> {
         let view = View::new(subquery.at.as_ref(), subquery.offset.as_ref(), self.whole());
         let range_ms = ms_of(subquery.range);
         let step_ms = subquery.step.map_or(self.options.subquery_step_ms, ms_of);
@@ -218,7 +222,11 @@ impl Evaluator<'_, '_> {
             return Error::data("zero or negative step in subquery");
         }
         let outer = view.at_ms.map_or(grid, Grid::instant);
-        let inner = outer.within(range_ms, view.offset_ms, step_ms);
+        Ok((view, outer.within(range_ms, view.offset_ms, step_ms)))
+    }
+
+    fn subquery(&mut self, subquery: &SubqueryExpr, grid: Grid) -> Result<Ranges, Error> {
+        let (view, inner) = self.subquery_steps(subquery, grid)?;
         let matrix = match inner.count {
             0 => Vec::new(),
             _ => self.eval_vector_or_scalar(&subquery.expr, inner)?,
@@ -227,11 +235,11 @@ impl Evaluator<'_, '_> {
         self.budget.make(matrix.len(), inner.count)?;
         self.budget.make(matrix.len(), inner.count)?;
         let series = matrix.into_iter().map(|series| range_of(series, inner)).collect();
-        Ok(Ranges { series, view, range_ms })
+        Ok(Ranges { series, view, range_ms: ms_of(subquery.range) })
     }
 
     fn eval_vector_or_scalar(&mut self, expr: &Expr, grid: Grid) -> Result<Matrix, Error> {
-        Ok(match self.eval(expr, grid)? {
+        Ok(match self.eval_sliced(expr, grid)? {
             Value::Vector(matrix) => matrix,
             Value::Scalar(values) => vec![Series { values, ..Series::empty(Default::default(), false, 0) }],
             Value::Text(_) => return Error::data("subquery is only allowed on instant vector"),

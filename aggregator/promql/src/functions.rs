@@ -141,13 +141,13 @@ impl Evaluator<'_, '_> {
 }
 
 /// The larger of two numbers. NaN if either is NaN, unless the other is +Inf.
-fn larger(left: f64, right: f64) -> f64 {
+pub(crate) fn larger(left: f64, right: f64) -> f64 {
     let known = left.max(right);
     if known != f64::INFINITY && (left.is_nan() || right.is_nan()) { f64::NAN } else { known }
 }
 
 /// The smaller of two numbers. NaN if either is NaN, unless the other is -Inf.
-fn smaller(left: f64, right: f64) -> f64 {
+pub(crate) fn smaller(left: f64, right: f64) -> f64 {
     let known = left.min(right);
     if known != f64::NEG_INFINITY && (left.is_nan() || right.is_nan()) { f64::NAN } else { known }
 }

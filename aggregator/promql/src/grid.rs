@@ -63,6 +63,19 @@ impl Grid {
         Grid::range(start_ms, end_ms, step_ms).unwrap_or(Grid { start_ms, step_ms, count: 0 })
     }
 
+    /// Some of the steps.
+    pub(crate) fn slice(self, steps: std::ops::Range<usize>) -> Grid {
+        let start_ms = self.start_ms.saturating_add(self.step_ms.saturating_mul(steps.start as i64));
+        Grid { start_ms, count: steps.len(), ..self }
+    }
+
+    /// The number of steps before a time.
+    pub(crate) fn steps_before(self, at_ms: i64) -> usize {
+        let steps =
+            at_ms.max(self.start_ms).abs_diff(self.start_ms).div_ceil(self.step_ms.unsigned_abs().max(1));
+        usize::try_from(steps).unwrap_or(usize::MAX).min(self.count)
+    }
+
     /// The last step.
     pub fn end_ms(&self) -> i64 {
         let last = i64::try_from(self.count.saturating_sub(1)).unwrap_or(i64::MAX);

@@ -5,6 +5,7 @@ mod native;
 mod over_time;
 mod rate;
 mod sliding_window;
+mod summary;
 mod trend;
 
 use crate::annotations::{Notes, of_metric};
@@ -89,6 +90,16 @@ fn kernel(name: &str) -> Option<Kernel> {
     Some(Kernel { mix, keeps_name, function, native: native_function(name) })
 }
 
+/// Whether a range function drops the metric name; `None` if there is no such function.
+pub(crate) fn drops_name(name: &str) -> Option<bool> {
+    kernel(name).map(|kernel| !kernel.keeps_name)
+}
+
+/// The position of a range function's range. A quantile comes before it, other parameters after it.
+pub(crate) fn range_position(name: &str) -> usize {
+    usize::from(name == "quantile_over_time")
+}
+
 /// Applies a range function to a single window of floats.
 pub(crate) fn once(name: &str, window: &Window<'_>) -> f64 {
     let Some(kernel) = kernel(name).filter(|_| !window.values.is_empty()) else { return ABSENT };
@@ -124,9 +135,13 @@ impl Evaluator<'_, '_> {
         grid: Grid,
     ) -> Result<Matrix, Error> {
         let Some(kernel) = kernel(name) else { return Err(Error::Unsupported(format!("function {name}"))) };
-        // A quantile comes before its range, other parameters after it.
-        let range_at = usize::from(name == "quantile_over_time");
+        let range_at = range_position(name);
         let Some(range) = args.get(range_at) else { return Error::data(format!("{name}: missing argument")) };
+        if matches!(bare(range), Expr::Subquery(_))
+            && let Some(matrix) = self.folded(expr, None, grid)?
+        {
+            return Ok(matrix);
+        }
         let others = args.iter().enumerate().filter(|(at, _)| *at != range_at);
         let parameters = others.map(|(_, arg)| self.eval_scalar(arg, grid)).collect::<Result<Vec<_>, _>>()?;
         let place = self.query.spans().argument(expr, range_at).to_owned();
@@ -153,7 +168,8 @@ impl Evaluator<'_, '_> {
             let (metric, samples) = (labels.name(), samples.load(&run));
             let mut context =
                 HistogramContext { pool: &mut self.pool, notes: &mut self.notes, metric, place: &place };
-            let of = Place { ranges: &ranges, samples: samples.into(), parameters: &parameters, grid };
+            let of =
+                Place { ranges: &ranges, samples: samples.into(), parameters: &parameters, grid, skipped: 0 };
             let (values, mixed) = kernel.apply(of, &mut room, Some(&mut context), self.budget)?;
             self.pay()?;
             if mixed {
@@ -170,7 +186,7 @@ impl Evaluator<'_, '_> {
     }
 
     /// Adds an annotation if a metric used as a counter is not named like one.
-    fn doubt_counter(&mut self, function: &str, name: &str, place: &str) {
+    pub(super) fn doubt_counter(&mut self, function: &str, name: &str, place: &str) {
         let is_counter = ["_total", "_sum", "_count", "_bucket"].iter().any(|end| name.ends_with(end));
         if matches!(function, "rate" | "increase") && !name.is_empty() && !is_counter {
             let text = "metric might not be a counter, name does not end in _total/_sum/_count/_bucket:";
@@ -178,7 +194,8 @@ impl Evaluator<'_, '_> {
         }
     }
 
-    fn check_parameters(
+    /// Fails or warns if a range function has series and an invalid parameter.
+    pub(super) fn check_parameters(
         &mut self,
         expr: &Expr,
         name: &str,
@@ -227,6 +244,8 @@ struct Place<'a> {
     samples: Columns<'a>,
     parameters: &'a [Vec<f64>],
     grid: Grid,
+    /// The steps of the parameters that precede the grid.
+    skipped: usize,
 }
 
 /// Scratch space reused across series.
@@ -258,15 +277,22 @@ impl FloatFunction {
         Some(FloatFunction { kernel: kernel(name)?, room: RangeScratch::of(name, range_ms), parameters })
     }
 
-    /// The values of a series at all steps.
+    /// The values of a series at some of the steps.
     pub(crate) fn apply(
         &mut self,
         ranges: &Ranges,
         samples: Columns<'_>,
         grid: Grid,
+        steps: std::ops::Range<usize>,
         budget: &Budget<'_>,
     ) -> Result<Vec<f64>, Error> {
-        let place = Place { ranges, samples, parameters: &self.parameters, grid };
+        let place = Place {
+            ranges,
+            samples,
+            parameters: &self.parameters,
+            skipped: steps.start,
+            grid: grid.slice(steps),
+        };
         Ok(self.kernel.apply(place, &mut self.room, None, budget)?.0)
     }
 }
@@ -283,7 +309,7 @@ impl Kernel {
         mut context: Option<&mut HistogramContext<'_, '_>>,
         budget: &Budget<'_>,
     ) -> Result<(Vec<f64>, bool), Error> {
-        let Place { ranges, samples, parameters, grid } = place;
+        let Place { ranges, samples, parameters, grid, skipped } = place;
         let RangeScratch { floats, growth, slide, on_this } = room;
         if let Some(values) = growth.as_mut().and_then(|growth| growth.values(ranges, samples, grid)) {
             return Ok((values, false));
@@ -295,7 +321,7 @@ impl Kernel {
         on_this.resize(parameters.len(), ABSENT);
         ranges.sweep(samples, grid, |window| {
             for (own, values) in on_this.iter_mut().zip(parameters) {
-                *own = on_step(values, window.step);
+                *own = on_step(values, skipped + window.step);
             }
             let (value, mixed) = match (&mut slide, &mut context) {
                 (Some(slide), _) => (slide.value(&window, on_this), false),

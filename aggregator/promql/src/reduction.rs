@@ -8,6 +8,7 @@ use crate::grid::Grid;
 use crate::labels::LabelSet;
 use crate::range::FloatFunction;
 use crate::select::{Steps, View, fill};
+use crate::select_hints::Need;
 use crate::source::Sample;
 use crate::window::{Columns, Ranges, Samples};
 use std::ops::Range;
@@ -35,17 +36,22 @@ pub(crate) enum Kind<'a> {
 
 /// Applies a reduction at some of its steps, to one series after another.
 pub struct Reducer<'a> {
-    reduction: Reduction<'a>,
+    pub(crate) reduction: Reduction<'a>,
     function: Option<FloatFunction>,
     /// For a series with NaN, which may be a staleness marker.
     cleaned: Samples,
 }
 
 impl<'a> Reduction<'a> {
+    /// The windows that it reads.
+    pub(crate) fn need(&self) -> Need<'a> {
+        let function = if let Kind::Function(name, _) = self.kind { Some(name) } else { None };
+        Need { ends: self.view.ends(self.grid), back_ms: self.back_ms, function }
+    }
+
     /// Prepares to evaluate a range of the steps.
     pub fn reducer(&self, steps: Range<usize>) -> Reducer<'a> {
-        let start_ms = self.grid.start_ms + steps.start as i64 * self.grid.step_ms;
-        let grid = Grid { start_ms, count: steps.len(), ..self.grid };
+        let grid = self.grid.slice(steps.clone());
         let function = match self.kind {
             Kind::Latest(_) => None,
             Kind::Function(name, parameters) => {
@@ -60,8 +66,32 @@ impl<'a> Reduction<'a> {
 impl Reducer<'_> {
     /// The value at each step. Times ascend strictly, and there are no native histograms.
     pub fn reduce(&mut self, times: &[i64], values: &[f64], budget: &Budget<'_>) -> Result<Vec<f64>, Error> {
+        let (first, live) = self.reduce_live(times, values, budget)?;
+        if live.len() == self.reduction.grid.count {
+            return Ok(live);
+        }
+        let mut all = vec![ABSENT; self.reduction.grid.count];
+        all[first..][..live.len()].copy_from_slice(&live);
+        Ok(all)
+    }
+
+    /// Like `reduce`, for the steps whose windows touch the series' lifetime. Also returns the first of those.
+    pub(crate) fn reduce_live(
+        &mut self,
+        times: &[i64],
+        values: &[f64],
+        budget: &Budget<'_>,
+    ) -> Result<(usize, Vec<f64>), Error> {
         let Reduction { kind, view, grid, back_ms } = self.reduction;
+        let lifetime = |times: &[i64]| {
+            let (Some(first), Some(last)) = (times.first(), times.last()) else { return 0..0 };
+            let ends = view.ends(grid);
+            let end = last.checked_add(back_ms).map_or(ends.count, |at_ms| ends.steps_before(at_ms));
+            ends.steps_before(*first)..end
+        };
         let Some(function) = &mut self.function else {
+            let live = lifetime(times);
+            let (first, grid) = (live.start, grid.slice(live));
             let mut latest = vec![ABSENT; grid.count];
             if let Kind::Latest(take) = kind {
                 let plain = |value: f64| if is_stale(value) { value } else { number(value) };
@@ -69,7 +99,12 @@ impl Reducer<'_> {
                 let steps = Steps { view, grid, lookback_ms: back_ms };
                 fill(&mut latest, times.len().min(values.len()), sample, steps, take);
             }
-            return Ok(latest);
+            return Ok((first, latest));
+        };
+        // The marker of an ended series needs no copy to remove.
+        let (times, values) = match (times, values) {
+            ([times @ .., _], [values @ .., last]) if is_stale(*last) => (times, values),
+            all => all,
         };
         let mut columns = Columns { times, values, has_histograms: false };
         if may_have_nan(values) {
@@ -78,7 +113,9 @@ impl Reducer<'_> {
             kept.for_each(|(at_ms, value)| self.cleaned.push(*at_ms, number(*value)));
             columns = (&self.cleaned).into();
         }
-        function.apply(&Ranges { series: Vec::new(), view, range_ms: back_ms }, columns, grid, budget)
+        let (ranges, live) =
+            (Ranges { series: Vec::new(), view, range_ms: back_ms }, lifetime(columns.times));
+        Ok((live.start, function.apply(&ranges, columns, grid, live, budget)?))
     }
 }
 

@@ -55,7 +55,7 @@ impl View {
     }
 
     /// The effective times for a grid. With `@`, all steps share one.
-    fn ends(&self, grid: Grid) -> Grid {
+    pub(crate) fn ends(&self, grid: Grid) -> Grid {
         let start_ms = self.from(grid.start_ms);
         match self.at_ms {
             Some(_) => Grid { count: grid.count.min(1), ..Grid::instant(start_ms) },
@@ -118,12 +118,10 @@ impl Evaluator<'_, '_> {
         selector: &VectorSelector,
         reduction: &Reduction<'_>,
     ) -> Result<Option<Matrix>, Error> {
-        let Reduction { kind, view, grid, back_ms } = *reduction;
-        if view.ends(grid).count != grid.count || grid.count == 0 {
+        let need = reduction.need();
+        if need.ends.count != reduction.grid.count || need.ends.count == 0 {
             return Ok(None);
         }
-        let function = if let Kind::Function(name, _) = kind { Some(name) } else { None };
-        let need = Need { ends: view.ends(grid), back_ms, function };
         let found = self.source.reduced(&self.query.selection(selector), &need, reduction, self.budget)?;
         let series = |(labels, values)| Series { labels, drops_name: false, values };
         Ok(found.map(|found| found.into_iter().map(series).filter(Series::has_values).collect()))

@@ -2,6 +2,7 @@
 
 use crate::budget::Budget;
 use crate::error::Error;
+use crate::folding::{Folding, Groups};
 use crate::labels::{LabelSet, NAME};
 use crate::native::NativeHistogram;
 use crate::reduction::{ReducedSeries, Reduction};
@@ -126,6 +127,24 @@ pub trait Source {
         _budget: &mut Budget<'_>,
     ) -> Result<Option<Vec<ReducedSeries>>, Error> {
         Ok(None)
+    }
+
+    /// The merged groups that `folding` gives for the matching series. `None` if the evaluator is to read the series
+    /// and aggregate them instead.
+    fn folded(
+        &self,
+        _selection: &Selection,
+        _need: &Need<'_>,
+        _folding: &Folding<'_>,
+        _budget: &mut Budget<'_>,
+    ) -> Result<Option<Groups>, Error> {
+        Ok(None)
+    }
+
+    /// Called when a query has exceeded a limit. Returns the most steps to evaluate at once in another attempt, or
+    /// `None` if the query is to fail.
+    fn begin_slices(&self) -> Option<usize> {
+        None
     }
 
     /// Like `share`, but may omit all but the last sample of each series.

@@ -26,6 +26,13 @@ impl Sum {
         if value.is_infinite() {
             return Sum { value, rest: 0.0 };
         }
+        self.plus_finite(number)
+    }
+
+    /// Like `plus`, but the error of an infinite sum is NaN.
+    #[inline]
+    pub(crate) fn plus_finite(self, number: f64) -> Sum {
+        let value = self.value + number;
         let added = value - self.value;
         Sum { value, rest: self.rest + ((self.value - (value - added)) + (number - added)) }
     }
@@ -61,6 +68,16 @@ impl Mean {
         let weight = (self.count - 1.0) / self.count;
         let scaled = Sum { value: self.sum.value * weight, rest: self.sum.rest * weight };
         self.sum = scaled.plus(number / self.count);
+    }
+
+    /// Adds the numbers of another mean. Neither is empty.
+    pub(crate) fn merge(&mut self, other: &Mean) {
+        let (mut sum, count) = (self.sum.merge(other.sum), self.count + other.count);
+        let is_incremental = self.is_incremental || other.is_incremental || sum.value.is_infinite();
+        if is_incremental {
+            sum = Sum::of(self.value() * (self.count / count)).plus(other.value() * (other.count / count));
+        }
+        *self = Mean { sum, count, is_incremental };
     }
 
     /// The mean of all numbers added.

@@ -4,6 +4,7 @@
 //! time that sessions and rules leave. The query's own thread keeps the budget and tells the helpers when to stop.
 
 use quorate_promql::{Budget, Error, Limits, Stop};
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
@@ -12,6 +13,8 @@ use std::time::Duration;
 
 const HELPER_NICE: i32 = 15;
 const HELPERS_PER_QUERY_MAX: usize = 15;
+/// Tasks that may be started but not collected. It bounds the results that wait for an earlier one.
+const AHEAD_MAX: usize = 2 * HELPERS_PER_QUERY_MAX;
 /// How often the query's thread checks its deadline while it waits for helpers.
 const CHECK_EVERY: Duration = Duration::from_millis(10);
 
@@ -35,8 +38,17 @@ impl Drop for Permit {
     }
 }
 
-/// Runs `work` for each of some tasks, and `collect` on this thread for each result, in any order. Each thread has its
-/// own state `S`. Stops at the first error.
+/// Stops the helpers, even if the query's thread panics.
+struct SetOnDrop<'a>(&'a AtomicBool);
+
+impl Drop for SetOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Runs `work` for each of some tasks, and `collect` on this thread for each result, in task order. Each thread has
+/// its own state `S`. Stops at the first error.
 pub(crate) fn run<S: Default, T: Send>(
     tasks: usize,
     is_shared: bool,
@@ -45,30 +57,38 @@ pub(crate) fn run<S: Default, T: Send>(
     mut collect: impl FnMut(usize, T, &mut Budget<'_>) -> Result<(), Error>,
 ) -> Result<(), Error> {
     let (taken, is_over) = (AtomicUsize::new(0), AtomicBool::new(false));
-    let next = || Some(taken.fetch_add(1, Ordering::Relaxed)).filter(|task| *task < tasks);
+    let collected = AtomicUsize::new(0);
+    let next = || {
+        let end = tasks.min(collected.load(Ordering::Relaxed) + AHEAD_MAX);
+        taken.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |task| (task < end).then_some(task + 1)).ok()
+    };
     let helpers = if is_shared { tasks.saturating_sub(1).min(HELPERS_PER_QUERY_MAX) } else { 0 };
     thread::scope(|scope| {
         // Helpers pause when this thread does, as it may in the slow lane.
-        let (sender, results) = sync_channel(2 * HELPERS_PER_QUERY_MAX);
+        let (sender, results) = sync_channel(AHEAD_MAX);
+        let mut threads = Vec::new();
         for permit in std::iter::from_fn(Permit::take).take(helpers) {
-            let (sender, work, is_over, next) = (sender.clone(), &work, &is_over, &next);
+            let (sender, work, is_over, next, taken) = (sender.clone(), &work, &is_over, &next, &taken);
             let help = move || {
                 let (_permit, mut state) = (permit, S::default());
                 // If this fails, the thread already has a lower priority.
                 rustix::process::setpriority_process(None, HELPER_NICE).ok();
                 let stop = || is_over.load(Ordering::Relaxed).then_some(Stop::Cancelled);
                 let budget = Budget::new(Limits::default(), &stop);
-                while let Some(task) = next()
-                    && sender.send((task, work(task, &mut state, &budget))).is_ok()
-                {}
+                while stop().is_none() && taken.load(Ordering::Relaxed) < tasks {
+                    match next() {
+                        Some(task) => drop(sender.send((task, work(task, &mut state, &budget)))),
+                        None => thread::park_timeout(CHECK_EVERY),
+                    }
+                }
             };
             // Without the helper, this thread does its share.
-            thread::Builder::new().name("query-helper".to_owned()).spawn_scoped(scope, help).ok();
+            threads.extend(thread::Builder::new().name("query-helper".to_owned()).spawn_scoped(scope, help));
         }
         drop(sender);
-        let (mut state, mut left) = (S::default(), tasks);
+        let (mut state, mut due, mut waiting) = (S::default(), 0, BTreeMap::new());
         let mut lead = || {
-            while left > 0 {
+            while due < tasks {
                 let ready = results.try_recv().ok();
                 let own = || next().map(|task| (task, work(task, &mut state, budget)));
                 let (task, result) =
@@ -81,14 +101,18 @@ pub(crate) fn run<S: Default, T: Send>(
                         // A helper panicked, and the scope passes that on.
                         Err(RecvTimeoutError::Disconnected) => break,
                     };
-                collect(task, result?, budget)?;
-                left -= 1;
+                waiting.insert(task, result?);
+                while let Some(result) = waiting.remove(&due) {
+                    collect(due, result, budget)?;
+                    due += 1;
+                }
+                collected.store(due, Ordering::Relaxed);
+                threads.iter().for_each(|helper| helper.thread().unpark());
             }
             Ok(())
         };
-        let done = lead();
-        is_over.store(true, Ordering::Relaxed);
-        done
+        let _end = SetOnDrop(&is_over);
+        lead()
     })
 }
 
@@ -98,7 +122,7 @@ mod tests {
     use quorate_promql::Overrun;
 
     #[test]
-    fn collects_every_task_once_or_stops_at_an_error() {
+    fn collects_every_task_in_order_or_stops_at_an_error() {
         let outcome = |failing: usize| {
             let (mut seen, mut budget) = (Vec::new(), Budget::new(Limits::default(), &|| None));
             let work = |task, (): &mut (), _: &Budget<'_>| match task == failing {
@@ -110,7 +134,6 @@ mod tests {
                 Ok(())
             };
             let done = run(500, true, &mut budget, work, collect);
-            seen.sort_unstable();
             done.map(|()| seen)
         };
         assert_eq!(outcome(500).unwrap(), (0..500).map(|task| (task, task * 2)).collect::<Vec<_>>());

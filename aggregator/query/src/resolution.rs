@@ -18,10 +18,11 @@ pub mod synthesize;
 use crate::cache::CachingSource;
 use crate::fallback::Fallback;
 use crate::scan::APART_MS;
-use crate::stream::STREAMED_PER_SAMPLE;
+use crate::stream::{STREAMED_PER_SAMPLE, Stream, is_latest};
 use crate::tsdb_source::TsdbSource;
 use quorate_promql::{
-    Budget, Error, Need, Overrun, ReducedSeries, Reduction, Selection, SharedSeries, Source, SourceSeries,
+    Budget, Error, Folding, Groups, Need, Overrun, ReducedSeries, Reduction, Selection, SharedSeries, Source,
+    SourceSeries,
 };
 use quorate_tsdb::Resolution;
 use std::cell::{Cell, RefCell};
@@ -67,6 +68,12 @@ pub struct ResolutionSource<'a> {
     pub(crate) fallbacks: RefCell<BTreeSet<Fallback>>,
     /// The evaluator offered to stream the selector that it reads next.
     is_offered: Cell<bool>,
+    /// The most series that a streamed selector has had to hold.
+    width: Cell<usize>,
+    /// The query is evaluated in slices of steps.
+    is_sliced: Cell<bool>,
+    /// A selector has too many samples to read, even in slices.
+    is_oversized: Cell<bool>,
 }
 
 impl<'a> ResolutionSource<'a> {
@@ -86,6 +93,9 @@ impl<'a> ResolutionSource<'a> {
             warnings: RefCell::default(),
             fallbacks: RefCell::default(),
             is_offered: Cell::new(false),
+            width: Cell::new(1),
+            is_sliced: Cell::new(false),
+            is_oversized: Cell::new(false),
         }
     }
 
@@ -136,13 +146,13 @@ impl<'a> ResolutionSource<'a> {
     }
 
     /// Evaluates a selector as it is read; `None` if its samples are to be loaded.
-    fn stream(
+    fn stream<T>(
         &self,
         selection: &Selection,
         need: &Need<'_>,
-        reduction: &Reduction<'_>,
         budget: &mut Budget<'_>,
-    ) -> Result<Option<Vec<ReducedSeries>>, Error> {
+        evaluate: impl FnOnce(&Stream<'_>, &mut Budget<'_>) -> Result<(T, usize), Error>,
+    ) -> Result<Option<T>, Error> {
         let is_raw = self.asked == RequestedResolution::Samples;
         let has_rollups = !is_raw && RollupStatistic::of(need.function).is_some();
         let wants_rollups = has_rollups && self.asked != RequestedResolution::Auto;
@@ -150,19 +160,22 @@ impl<'a> ResolutionSource<'a> {
             self.fall_back(fallback);
             Ok(None)
         };
-        if budget.is_in_memory() || wants_rollups {
+        // A selector that could not be folded cannot be reduced either.
+        if budget.is_in_memory() || wants_rollups || self.is_offered.get() {
             return Ok(None);
         }
         if self.remote_part(selection, need).is_some() {
             return decline(Fallback::LoadingRemote);
         }
-        if self.samples.is_preferred(selection, need) {
+        // Cached samples count in full, in every slice.
+        if !self.is_sliced.get() && self.samples.is_preferred(selection, need) {
             return Ok(None);
         }
         let max =
             if has_rollups { self.each_max } else { self.samples_max }.saturating_mul(STREAMED_PER_SAMPLE);
         let Some(stream) = self.stored().stream(selection, need, max, budget)? else { return Ok(None) };
         if stream.samples() > max {
+            self.is_oversized.set(true);
             let refusal = Err(Overrun::Samples(self.samples_max).into());
             return if has_rollups { decline(Fallback::LoadingSampleLimit) } else { refusal };
         }
@@ -170,12 +183,12 @@ impl<'a> ResolutionSource<'a> {
             return decline(Fallback::LoadingRetention);
         }
         let mut trial = budget.clone();
-        let (series, samples) = match stream.reduce(need, reduction, &mut trial) {
+        let (result, samples) = match evaluate(&stream, &mut trial) {
             // The estimate was too low.
             Err(Error::Overrun(Overrun::Samples(_))) if has_rollups && trial.is_read_out() => {
                 return decline(Fallback::LoadingSampleLimit);
             }
-            reduced => reduced?,
+            result => result.inspect_err(|_| self.is_oversized.set(trial.is_read_out()))?,
         };
         if has_rollups && stream.is_retained() == Some(false) {
             return decline(Fallback::LoadingRetention);
@@ -184,8 +197,10 @@ impl<'a> ResolutionSource<'a> {
             self.annotate_cut(need);
         }
         *budget = trial;
-        self.samples.note_streamed(selection, need, series.len(), samples);
-        Ok(Some(series))
+        if stream.suits_cache() {
+            self.samples.note_streamed(selection, need, stream.width(), samples);
+        }
+        Ok(Some(result))
     }
 
     fn stored(&self) -> &TsdbSource<'a> {
@@ -203,7 +218,8 @@ impl<'a> ResolutionSource<'a> {
             return Ok(());
         }
         let stream = self.stored().stream(selection, need, self.samples_max, budget)?;
-        Ok(budget.clone().read(stream.map_or(0, |stream| stream.samples()))?)
+        let read = budget.clone().read(stream.map_or(0, |stream| stream.samples()));
+        Ok(read.inspect_err(|_| self.is_oversized.set(true))?)
     }
 
     /// Reads raw samples, through the cache if there are few enough.
@@ -239,9 +255,37 @@ impl Source for ResolutionSource<'_> {
         reduction: &Reduction<'_>,
         budget: &mut Budget<'_>,
     ) -> Result<Option<Vec<ReducedSeries>>, Error> {
-        let streamed = self.stream(selection, need, reduction, budget)?;
+        let streamed = self.stream(selection, need, budget, |stream, budget| {
+            self.width.set(self.width.get().max(stream.width()));
+            stream.reduce(need, reduction, budget)
+        })?;
         self.is_offered.set(streamed.is_none());
         Ok(streamed)
+    }
+
+    fn folded(
+        &self,
+        selection: &Selection,
+        need: &Need<'_>,
+        folding: &Folding<'_>,
+        budget: &mut Budget<'_>,
+    ) -> Result<Option<Groups>, Error> {
+        // The latest values of nodes are in memory.
+        if budget.is_in_memory() || is_latest(need) && !self.stored().has_written(selection, need) {
+            return Ok(None);
+        }
+        let streamed =
+            self.stream(selection, need, budget, |stream, budget| stream.fold(need, folding, budget))?;
+        self.is_offered.set(streamed.is_none());
+        Ok(streamed)
+    }
+
+    fn begin_slices(&self) -> Option<usize> {
+        self.is_offered.set(false);
+        self.is_sliced.set(true);
+        // Otherwise each slice could choose another resolution.
+        let is_raw = self.fallbacks.borrow().iter().all(|fallback| *fallback == Fallback::LoadingExpression);
+        (is_raw && !self.is_oversized.get()).then(|| self.samples_max / self.width.get())
     }
 
     fn seen(
@@ -309,6 +353,7 @@ impl Source for ResolutionSource<'_> {
         to_ms: i64,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<SharedSeries>, Error> {
+        self.is_offered.set(false);
         let need = Need::newest(from_ms, to_ms);
         if let RequestedResolution::Buckets(_) = self.asked {
             return self.seen(selection, &need, budget);

@@ -7,7 +7,7 @@
 
 mod labels;
 
-pub(crate) use labels::{is_target, stored_labels};
+pub(crate) use labels::{EXPORTED, is_target, stored_labels};
 pub use labels::{labels_of, seen, value_of};
 
 use crate::host_job::{self, COLLECTED_BY};

@@ -5,6 +5,8 @@
 //!                           └─► batches of series × slices of steps ─► on several threads: decode, reduce ─► values
 //! ```
 
+mod fold;
+
 use crate::parallel;
 use crate::selector::{Owner, Selector, seen};
 use crate::tsdb_source::{Found, TsdbSource, begin_of, end_of, merged, scope_of};
@@ -12,7 +14,7 @@ use quorate_common::model::node::NodeId;
 use quorate_common::model::time::WallTime;
 use quorate_promql::cell::ABSENT;
 use quorate_promql::{Budget, Error, Grid, LabelSet, Need, ReducedSeries, Reduction, Selection};
-use quorate_tsdb::{ReadBuffers, ReadPlan, SeriesId};
+use quorate_tsdb::{ReadBuffers, ReadPlan, Scope, SeriesId};
 use std::ops::{ControlFlow, Range};
 
 /// Streamed samples are not kept, so this many count as one towards the sample limit.
@@ -24,6 +26,9 @@ const APART_MS: i64 = 3_600_000;
 /// Smaller reads do not repay starting a thread.
 const SHARED_SAMPLES_MIN: u64 = 200_000;
 const SHARED_BATCHES_MIN: usize = 16;
+const SHARED_SERIES_MIN: usize = 2_048;
+/// The cache of samples saves decoding the nodes' frames. More series of other writers are faster to stream again.
+const CACHED_WRITTEN_MAX: usize = 1_024;
 
 /// A selector's series, and the plan for reading them.
 pub(crate) struct Stream<'a> {
@@ -32,10 +37,13 @@ pub(crate) struct Stream<'a> {
     plan: ReadPlan<'a>,
 }
 
-/// What a thread returns for one batch and slice: the number and values of each series, and the samples read.
-type Part = (Vec<(usize, Vec<f64>)>, usize);
-
 impl TsdbSource<'_> {
+    /// Whether some writer other than a node may have a matching series in the windows.
+    pub(crate) fn has_written(&self, selection: &Selection, need: &Need<'_>) -> bool {
+        let (selector, writers) = (Selector::from(selection.clone()), self.store.writers());
+        writers.into_iter().any(|id| selector.has_any_within(self.store, Owner::Writer(id), scope(need)))
+    }
+
     /// Plans to read the windows of all matching series; `None` if the store cannot. The planning stops above
     /// `samples_max`.
     pub(crate) fn stream(
@@ -46,14 +54,16 @@ impl TsdbSource<'_> {
         budget: &Budget<'_>,
     ) -> Result<Option<Stream<'_>>, Error> {
         budget.fetch()?;
-        let selector = &Selector::from(selection.clone()).within(scope_of((need.from_ms(), need.to_ms())));
+        let selector = &Selector::from(selection.clone()).within(scope(need));
         let (mut found, mut wanted) = (Vec::new(), Vec::<(NodeId, Vec<SeriesId>)>::new());
-        let mut add = |owner, series: &[Found]| {
-            found.extend(series.iter().map(|one| (owner, one.clone())));
+        let mut add = |owner, series: Vec<Found>| {
             wanted.push((Owner::id(owner), series.iter().map(|(id, _)| *id).collect()));
+            found.extend(series.into_iter().map(|one| (owner, one)));
         };
-        selector.each(self.store, self.members_for(selector), |member, own| add(Owner::Node(member), own));
-        self.of_writers(selector, budget)?.iter().for_each(|(writer, own)| add(*writer, own));
+        selector.each(self.store, self.members_for(selector), |member, own| {
+            add(Owner::Node(member), own.to_vec())
+        });
+        self.of_writers(selector, budget)?.into_iter().for_each(|(writer, own)| add(writer, own));
         wanted.retain(|(_, ids)| !ids.is_empty());
         let ranges: Vec<_> = need.stretches(APART_MS).map(range_of).collect();
         let plan = self.store.plan(&wanted, &ranges, samples_max as u64);
@@ -65,6 +75,16 @@ impl Stream<'_> {
     /// An estimate of the samples to be read.
     pub(crate) fn samples(&self) -> usize {
         usize::try_from(self.plan.samples()).unwrap_or(usize::MAX)
+    }
+
+    /// An estimate of the series that have samples.
+    pub(crate) fn width(&self) -> usize {
+        (0..self.plan.batches()).map(|batch| self.plan.numbers(batch).count()).sum()
+    }
+
+    /// Whether a repeated query may be faster from the cache of samples.
+    pub(crate) fn suits_cache(&self) -> bool {
+        self.found.iter().filter(|(owner, _)| matches!(owner, Owner::Writer(_))).count() <= CACHED_WRITTEN_MAX
     }
 
     /// See [`ReadPlan::is_retained`].
@@ -79,21 +99,22 @@ impl Stream<'_> {
         reduction: &Reduction<'_>,
         budget: &mut Budget<'_>,
     ) -> Result<(Vec<ReducedSeries>, usize), Error> {
-        let (plan, steps, slices) = (&self.plan, need.ends.count, slices(need));
-        budget.clone().make(plan.series(), steps)?;
-        // The buffers of two threads, with a time and a value per sample.
-        budget.take(self.samples() / plan.series().max(1) / slices.len().max(1) * 32)?;
+        let (steps, slices) = (need.ends.count, slices(need));
+        budget.clone().make(self.plan.series(), steps)?;
         let (mut values, mut series, mut samples) = (vec![Vec::new(); self.found.len()], 0, 0);
-        let task = |task: usize| (task % plan.batches(), slices[task / plan.batches()].clone());
-        let work = |at: usize, buffers: &mut ReadBuffers, budget: &Budget<'_>| {
-            let (batch, steps) = task(at);
-            read(plan, Task { batch, steps, need, reduction }, buffers, budget)
+        let work = |task: Task<'_>, buffers: &mut ReadBuffers, budget: &Budget<'_>| {
+            let (mut reducer, mut reduced) = (reduction.reducer(task.steps.clone()), Vec::new());
+            let count = task.read(need, buffers, budget, |number, times, values| {
+                reduced.push((number, reducer.reduce(times, values, budget)?));
+                Ok(())
+            })?;
+            Ok((task.steps, reduced, count))
         };
-        let collect = |at: usize, (reduced, count): Part, budget: &mut Budget<'_>| {
+        self.run(&slices, budget, work, |(slice, reduced, count), budget| {
             samples += count;
             budget.read(count.div_ceil(STREAMED_PER_SAMPLE))?;
             for (number, part) in reduced {
-                let own = &mut values[number];
+                let own: &mut Vec<f64> = &mut values[number];
                 if own.is_empty() {
                     budget.grow(series, steps, 0)?;
                     series += 1;
@@ -102,14 +123,57 @@ impl Stream<'_> {
                     *own = part;
                 } else {
                     own.resize(steps, ABSENT);
-                    own[task(at).1].copy_from_slice(&part);
+                    own[slice.clone()].copy_from_slice(&part);
                 }
             }
             Ok(())
-        };
-        let is_shared = plan.samples() >= SHARED_SAMPLES_MIN || plan.batches() >= SHARED_BATCHES_MIN;
-        parallel::run(plan.batches() * slices.len(), is_shared, budget, work, collect)?;
+        })?;
         Ok((self.labelled(values, need, reduction, budget)?, samples))
+    }
+
+    /// Runs `work` for each batch and slice of steps on any thread, and collects the results in a fixed order.
+    fn run<T: Send>(
+        &self,
+        slices: &[Range<usize>],
+        budget: &mut Budget<'_>,
+        work: impl Fn(Task<'_>, &mut ReadBuffers, &Budget<'_>) -> Result<T, Error> + Sync,
+        mut collect: impl FnMut(T, &mut Budget<'_>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let (plan, batches) = (&self.plan, self.plan.batches());
+        // The buffers of two threads, with a time and a value per sample.
+        budget.take(self.samples() / plan.series().max(1) / slices.len().max(1) * 32)?;
+        let work = |at: usize, buffers: &mut ReadBuffers, budget: &Budget<'_>| {
+            work(Task { plan, batch: at % batches, steps: slices[at / batches].clone() }, buffers, budget)
+        };
+        let is_shared = plan.samples() >= SHARED_SAMPLES_MIN
+            || batches >= SHARED_BATCHES_MIN
+            || self.found.len() >= SHARED_SERIES_MIN;
+        parallel::run(batches * slices.len(), is_shared, budget, work, |_, part, budget| {
+            collect(part, budget)
+        })
+    }
+
+    /// The merged samples of series with equal labels. The store has a series for each encoding and writer, and a
+    /// window may have samples of several.
+    fn read_merged(
+        &self,
+        numbers: impl Iterator<Item = usize>,
+        need: &Need<'_>,
+        budget: &mut Budget<'_>,
+    ) -> Result<(Vec<i64>, Vec<f64>), Error> {
+        let (mut parts, mut temporary) = (Vec::new(), budget.clone());
+        for (owner, found) in numbers.map(|number| &self.found[number]) {
+            let range = (need.from_ms(), need.to_ms());
+            self.source.add((*owner, std::slice::from_ref(found)), range, &mut parts, &mut temporary)?;
+        }
+        let samples = merged(parts).pop().unwrap_or_default().1;
+        budget.read(samples.len().div_ceil(STREAMED_PER_SAMPLE))?;
+        Ok(samples.iter().map(|it| (it.at_ms, it.value)).unzip())
+    }
+
+    fn labels(&self, number: usize) -> LabelSet {
+        let (owner, (_, spec)) = &self.found[number];
+        LabelSet::new(seen(*owner, spec))
     }
 
     fn labelled(
@@ -119,10 +183,8 @@ impl Stream<'_> {
         reduction: &Reduction<'_>,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<ReducedSeries>, Error> {
-        let read = self.found.iter().zip(values).filter(|(_, values)| !values.is_empty());
-        let mut all: Vec<_> = read
-            .map(|(own @ (owner, (_, spec)), values)| (LabelSet::new(seen(*owner, spec)), values, own))
-            .collect();
+        let read = values.into_iter().enumerate().filter(|(_, values)| !values.is_empty());
+        let mut all: Vec<_> = read.map(|(number, values)| (self.labels(number), values, number)).collect();
         all.sort_by(|left, right| left.0.cmp(&right.0));
         let mut series = Vec::with_capacity(all.len());
         for alike in all.chunk_by_mut(|one, next| one.0 == next.0) {
@@ -130,17 +192,9 @@ impl Stream<'_> {
                 series.push((labels.clone(), std::mem::take(values)));
                 continue;
             }
-            // The store has a series for each encoding and writer, and a window may have samples of several.
-            let mut parts = Vec::new();
-            for (_, _, (owner, found)) in &*alike {
-                let range = (need.from_ms(), need.to_ms());
-                self.source.add((*owner, std::slice::from_ref(found)), range, &mut parts, budget)?;
-            }
-            for (labels, samples) in merged(parts) {
-                let (times, values): (Vec<i64>, Vec<f64>) =
-                    samples.iter().map(|it| (it.at_ms, it.value)).unzip();
-                series.push((labels, reduction.reducer(0..need.ends.count).reduce(&times, &values, budget)?));
-            }
+            let (times, values) = self.read_merged(alike.iter().map(|it| it.2), need, budget)?;
+            let values = reduction.reducer(0..need.ends.count).reduce(&times, &values, budget)?;
+            series.push((alike[0].0.clone(), values));
         }
         Ok(series)
     }
@@ -148,31 +202,45 @@ impl Stream<'_> {
 
 /// One batch of a query at some steps.
 struct Task<'a> {
+    plan: &'a ReadPlan<'a>,
     batch: usize,
     steps: Range<usize>,
-    need: &'a Need<'a>,
-    reduction: &'a Reduction<'a>,
 }
 
-/// Reads and reduces a batch.
-fn read(
-    plan: &ReadPlan<'_>,
-    Task { batch, steps, need, reduction }: Task<'_>,
-    buffers: &mut ReadBuffers,
-    budget: &Budget<'_>,
-) -> Result<Part, Error> {
-    let start_ms = need.ends.start_ms + steps.start as i64 * need.ends.step_ms;
-    let need = Need { ends: Grid { start_ms, count: steps.len(), ..need.ends }, ..*need };
-    let (mut reducer, mut part, mut failure) = (reduction.reducer(steps), Part::default(), None);
-    plan.read(batch, range_of((need.from_ms(), need.to_ms())), buffers, &mut |number, times, values| {
-        match budget.check().map_err(Error::from).and_then(|()| reducer.reduce(times, values, budget)) {
-            Ok(reduced) => part.0.push((number, reduced)),
-            Err(error) => failure = Some(error),
-        }
-        part.1 += times.len();
-        if failure.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    });
-    failure.map_or(Ok(part), Err)
+impl Task<'_> {
+    /// Calls `each` with the number, times and values of every series. Returns the number of samples.
+    fn read(
+        &self,
+        need: &Need<'_>,
+        buffers: &mut ReadBuffers,
+        budget: &Budget<'_>,
+        mut each: impl FnMut(usize, &[i64], &[f64]) -> Result<(), Error>,
+    ) -> Result<usize, Error> {
+        let start_ms = need.ends.start_ms + self.steps.start as i64 * need.ends.step_ms;
+        let need = Need { ends: Grid { start_ms, count: self.steps.len(), ..need.ends }, ..*need };
+        let (mut samples, mut done) = (0, Ok(()));
+        self.plan.read(
+            self.batch,
+            range_of((need.from_ms(), need.to_ms())),
+            buffers,
+            &mut |number, times, values| {
+                done = budget.check().map_err(Error::from).and_then(|()| each(number, times, values));
+                samples += times.len();
+                if done.is_err() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            },
+        );
+        done.map(|()| samples)
+    }
+}
+
+/// Whether only the latest sample at one time is needed.
+pub(crate) fn is_latest(need: &Need<'_>) -> bool {
+    need.function.is_none() && need.ends.count == 1
+}
+
+fn scope(need: &Need<'_>) -> Scope {
+    let all = scope_of((need.from_ms(), need.to_ms()));
+    if is_latest(need) { Scope { live_at: all.range.1, ..all } } else { all }
 }
 
 /// Divides the steps so that a slice's samples are few, and mostly not shared with its neighbour.

@@ -11,7 +11,8 @@ use tokio::net::TcpStream;
 
 const FORM: &str = "application/x-www-form-urlencoded";
 /// A query that takes minutes and needs no stored data.
-const BOMB: &str = "query=stddev_over_time(vector(1)[1000s:1ms])&start=0&end=2000&step=0.2";
+const BOMB: &str =
+    "query=double_exponential_smoothing(vector(1)[1000s:1ms],0.5,0.5)&start=0&end=2000&step=0.2";
 
 struct Caller {
     address: String,
@@ -152,7 +153,9 @@ async fn grpc_queries_share_the_scheduler_and_cancel() {
     let limits =
         [("QUORATE_LIMITS__QUERY__HEAVY_AT_ONCE_MAX", "1"), ("QUORATE_LIMITS__QUERY__WAIT_MS_MAX", "200")];
     let (cluster, caller) = cluster(&limits).await;
-    let query = "stddev_over_time(vector(1)[1000s:1ms]) + count_over_time(vector(1)[1d:1h])".to_owned();
+    let query =
+        "double_exponential_smoothing(vector(1)[1000s:1ms],0.5,0.5) + count_over_time(vector(1)[1d:1h])"
+            .to_owned();
     let [last, step] = [4000, 1].map(|seconds| Some(prost_types::Duration { seconds, nanos: 0 }));
     let request = v1::EvaluateRequest { query, last, step, ..Default::default() };
     let mut client = cluster.query_service();

@@ -4,13 +4,15 @@ use crate::cell::ABSENT;
 use crate::statistic::{self, Sum};
 
 /// The running state of an aggregation.
-pub(crate) trait Fold: Clone {
+pub(crate) trait Fold: Clone + Send + 'static {
     /// Whether native histograms count.
     const COUNTS_HISTOGRAMS: bool = false;
     /// The state after the first value.
     fn first(value: f64) -> Self;
     /// Adds a value.
     fn push(&mut self, value: f64);
+    /// Adds the values of another state.
+    fn merge(&mut self, other: &Self);
     /// The result.
     fn value(&self) -> f64;
 }
@@ -25,6 +27,9 @@ impl Fold for Total {
     }
     fn push(&mut self, value: f64) {
         self.0 = self.0.plus(value);
+    }
+    fn merge(&mut self, other: &Total) {
+        self.0 = self.0.merge(other.0);
     }
     fn value(&self) -> f64 {
         self.0.total()
@@ -44,6 +49,9 @@ impl Fold for Mean {
     fn push(&mut self, value: f64) {
         self.0.push(value);
     }
+    fn merge(&mut self, other: &Mean) {
+        self.0.merge(&other.0);
+    }
     fn value(&self) -> f64 {
         self.0.value()
     }
@@ -60,6 +68,9 @@ impl Fold for Min {
     fn push(&mut self, value: f64) {
         self.0 = self.0.min(value);
     }
+    fn merge(&mut self, other: &Min) {
+        self.push(other.0);
+    }
     fn value(&self) -> f64 {
         self.0
     }
@@ -75,6 +86,9 @@ impl Fold for Max {
     }
     fn push(&mut self, value: f64) {
         self.0 = self.0.max(value);
+    }
+    fn merge(&mut self, other: &Max) {
+        self.push(other.0);
     }
     fn value(&self) -> f64 {
         self.0
@@ -93,6 +107,9 @@ impl Fold for Count {
     fn push(&mut self, _: f64) {
         self.0 += 1.0;
     }
+    fn merge(&mut self, other: &Count) {
+        self.0 += other.0;
+    }
     fn value(&self) -> f64 {
         self.0
     }
@@ -108,6 +125,7 @@ impl Fold for Group {
         Group
     }
     fn push(&mut self, _: f64) {}
+    fn merge(&mut self, _: &Group) {}
     fn value(&self) -> f64 {
         1.0
     }
@@ -131,6 +149,12 @@ impl Fold for Variance {
         self.mean += distance / self.count;
         self.squares += distance * (value - self.mean);
     }
+    fn merge(&mut self, other: &Variance) {
+        let (distance, share) = (other.mean - self.mean, other.count / (self.count + other.count));
+        self.squares += other.squares + distance * (distance * share) * self.count;
+        self.mean += distance * share;
+        self.count += other.count;
+    }
     fn value(&self) -> f64 {
         if self.count > 0.0 { self.squares / self.count } else { ABSENT }
     }
@@ -146,6 +170,9 @@ impl Fold for Deviation {
     }
     fn push(&mut self, value: f64) {
         self.0.push(value);
+    }
+    fn merge(&mut self, other: &Deviation) {
+        self.0.merge(&other.0);
     }
     fn value(&self) -> f64 {
         self.0.value().sqrt()

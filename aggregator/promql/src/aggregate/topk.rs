@@ -1,14 +1,14 @@
 //! Aggregations that select series without changing them: `topk`, `bottomk`, `limitk` and `limit_ratio`.
 
-use super::Group;
-use crate::cell::{ABSENT, is_absent, is_float, is_histogram};
+use super::{Group, each_step};
+use crate::cell::is_float;
 use crate::error::Error;
 use crate::evaluate::Evaluator;
 use crate::labels::LabelSet;
 use crate::matrix::{Matrix, Series};
 use crate::number::text_of;
 use promql_parser::parser::Expr;
-use promql_parser::parser::token::{T_BOTTOMK, T_LIMIT_RATIO, T_LIMITK, T_TOPK};
+use promql_parser::parser::token::{T_BOTTOMK, T_LIMIT_RATIO, T_TOPK};
 use std::cmp::Ordering;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -63,47 +63,34 @@ impl Evaluator<'_, '_> {
 
 /// The selected series of a group, with values only at the steps that select them, and whether histograms were ignored.
 fn choose(op: u16, members: &[&Series], parameter: &[f64]) -> (Vec<Series>, bool) {
-    let empty =
-        |series: &&Series| Series::empty(series.labels.clone(), series.drops_name, series.values.len());
-    let mut chosen: Vec<Series> = members.iter().map(empty).collect();
-    let (mut order, mut has_ignored) = (Vec::with_capacity(members.len()), false);
-    for (step, parameter) in parameter.iter().enumerate() {
-        has_ignored |= rank(op, members, step, *parameter, &mut order);
-        for at in &order {
-            let own = chosen.get_mut(*at).and_then(|own| own.values.get_mut(step));
-            if let (Some(own), Some(member)) = (own, members.get(*at)) {
-                *own = member.at(step);
-            }
+    let mut chosen: Vec<Option<Series>> = vec![None; members.len()];
+    let (mut ranked, mut has_ignored) = (Vec::new(), false);
+    each_step(members, parameter.len(), |step, order| {
+        has_ignored |= rank(op, members, parameter[step], order);
+        for &(at, value) in &*order {
+            let empty = || Series::empty(members[at].labels.clone(), members[at].drops_name, parameter.len());
+            chosen[at].get_or_insert_with(empty).values[step] = value;
+            ranked.extend(chosen[at].take_if(|_| parameter.len() == 1));
         }
-    }
-    match parameter {
-        [_] => (order.iter().filter_map(|at| chosen.get(*at)).cloned().collect(), has_ignored),
-        _ => (chosen.into_iter().filter(Series::has_values).collect(), has_ignored),
-    }
+    });
+    ranked.extend(chosen.into_iter().flatten());
+    (ranked, has_ignored)
 }
 
-/// Fills `order` with the members selected at a step, best first. Returns true if histograms were ignored.
-fn rank(op: u16, members: &[&Series], step: usize, parameter: f64, order: &mut Vec<usize>) -> bool {
-    order.clear();
-    let is_on_time = |value: f64| matches!(op, T_LIMITK | T_LIMIT_RATIO) || is_float(value);
-    let mut has_ignored = false;
-    for (at, series) in members.iter().enumerate() {
-        let value = series.at(step);
-        if !is_absent(value) && is_on_time(value) {
-            order.push(at);
-        }
-        has_ignored |= is_histogram(value) && !is_on_time(value);
-    }
+/// Keeps the members in `order` that a step selects, best first. Returns true if histograms were ignored.
+fn rank(op: u16, members: &[&Series], parameter: f64, order: &mut Vec<(usize, f64)>) -> bool {
     if op == T_LIMIT_RATIO {
-        order.retain(|at| members.get(*at).is_some_and(|series| is_drawn(&series.labels, parameter)));
+        order.retain(|(at, _)| is_drawn(&members[*at].labels, parameter));
         return false;
     }
-    let count = if parameter >= 1.0 { parameter as usize } else { 0 };
+    let (count, mut has_ignored) = (if parameter >= 1.0 { parameter as usize } else { 0 }, false);
     if matches!(op, T_TOPK | T_BOTTOMK) {
-        let value = |at: usize| members.get(at).map_or(ABSENT, |series| series.at(step));
+        let present = order.len();
+        order.retain(|(_, value)| is_float(*value));
+        has_ignored = order.len() < present;
         // Break ties by index, so that partial selection is deterministic.
-        let by_value = |left: &usize, right: &usize| {
-            nan_last(value(*left), value(*right), op == T_TOPK).then(left.cmp(right))
+        let by_value = |left: &(usize, f64), right: &(usize, f64)| {
+            nan_last(left.1, right.1, op == T_TOPK).then(left.0.cmp(&right.0))
         };
         if (1..order.len()).contains(&count) {
             order.select_nth_unstable_by(count - 1, by_value);

@@ -42,7 +42,8 @@ fn straighten(buckets: &mut [Bucket]) -> bool {
 fn is_close(left: f64, right: f64) -> bool {
     let distance = (left - right).abs();
     let sum = left.abs() + right.abs();
-    left == right || distance / sum.min(f64::MAX) < TOLERANCE
+    // The product rules out most pairs without a division.
+    left == right || distance <= sum * (2.0 * TOLERANCE) && distance / sum.min(f64::MAX) < TOLERANCE
 }
 
 /// A quantile by linear interpolation, and whether monotonicity had to be forced.

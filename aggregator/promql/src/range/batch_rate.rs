@@ -13,8 +13,18 @@ const COMPARED_PER_STEP_MAX: usize = 64;
 pub(crate) struct Growth {
     scale: f64,
     times: Vec<i64>,
-    /// For each step, the first and last sample index and their extent; `None` with fewer than two samples.
-    windows: Vec<Option<(usize, usize, SampleExtent)>>,
+    /// For each step; `None` with fewer than two samples.
+    windows: Vec<Option<Bounds>>,
+}
+
+/// The positions of a window's first and last samples, and their extent.
+#[derive(Clone, Copy)]
+struct Bounds {
+    first: usize,
+    last: usize,
+    extent: SampleExtent,
+    /// Saves two divisions for most values.
+    usual_stretch: Option<f64>,
 }
 
 impl Growth {
@@ -36,9 +46,14 @@ impl Growth {
         if self.times.is_empty() || self.times != samples.times || self.windows.len() != grid.count {
             self.measure(ranges, samples, grid);
         }
-        let value = |(first, last, reach): &(usize, usize, SampleExtent)| {
-            let ends = (*samples.values.get(*first)?, *samples.values.get(*last)?, 0.0);
-            Some(number(reach.extrapolate(true, self.scale, ends)))
+        let value = |bounds: &Bounds| {
+            let (first, last) = (*samples.values.get(bounds.first)?, *samples.values.get(bounds.last)?);
+            // Adding the empty reset correction turns -0 into 0.
+            let growth = last - first + 0.0;
+            Some(number(match bounds.usual_stretch {
+                Some(stretch) if first >= growth => growth * stretch * self.scale,
+                _ => bounds.extent.extrapolate(true, self.scale, (first, last, 0.0)),
+            }))
         };
         Some(self.windows.iter().map(|window| window.as_ref().and_then(value).unwrap_or(ABSENT)).collect())
     }
@@ -54,7 +69,12 @@ impl Growth {
         let Ok(()) = ranges.sweep(samples, grid, |window| {
             let last = window.from + window.values.len().saturating_sub(1);
             if let Some(own) = self.windows.get_mut(window.step) {
-                *own = SampleExtent::of(&window).map(|reach| (window.from, last, reach));
+                *own = SampleExtent::of(&window).map(|extent| Bounds {
+                    first: window.from,
+                    last,
+                    extent,
+                    usual_stretch: extent.usual_stretch(),
+                });
             }
             Ok::<_, Infallible>(())
         });

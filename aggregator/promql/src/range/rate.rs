@@ -80,6 +80,11 @@ impl SampleExtent {
         growth * self.stretch(is_counter, first, growth) * scale
     }
 
+    /// The factor for every counter that starts at or above its growth, if the zero point cannot limit it.
+    pub(crate) fn usual_stretch(self) -> Option<f64> {
+        (self.before <= self.sampled).then(|| self.stretch(false, 0.0, 0.0))
+    }
+
     #[inline]
     fn stretch(self, is_counter: bool, first: f64, growth: f64) -> f64 {
         let mut before = self.before;

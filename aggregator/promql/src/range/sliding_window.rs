@@ -1,8 +1,9 @@
 //! Sliding-window state for range functions. Consecutive windows share most of their samples.
 //!
 //! The extreme, the sort order and the resets are updated as samples enter and leave the window. The results equal
-//! those computed from the whole window.
+//! those computed from the whole window. For sums, see [`super::summary`].
 
+use super::summary::Summary;
 use super::{over_time, rate};
 use crate::cell::ABSENT;
 use crate::statistic;
@@ -14,11 +15,13 @@ pub(crate) enum Slide {
     /// A monotonic queue of minimum or maximum candidates, with the current one at the front.
     Extreme { is_better: fn(f64, f64) -> bool, has_time: bool, line: VecDeque<(i64, f64)>, seen: usize },
     /// The sorted values of the samples between two indexes.
-    Sorted { values: Vec<f64>, from: usize, to: usize },
+    Sorted { is_deviation: bool, values: Vec<f64>, from: usize, to: usize },
     /// The index and previous value of each counter reset, among the samples before `seen`.
     Resets { per_second: bool, lost: VecDeque<(usize, f64)>, seen: usize },
     /// The number of changes, or of resets, among the samples between two indexes.
     Pairs { is_resets: bool, count: f64, from: usize, to: usize },
+    /// Partial sums.
+    Summary(Summary),
 }
 
 impl Slide {
@@ -35,11 +38,13 @@ impl Slide {
             "max_over_time" => extreme(|own, other| own >= other, false),
             "ts_of_min_over_time" => extreme(|own, other| own <= other, true),
             "ts_of_max_over_time" => extreme(|own, other| own >= other, true),
-            "quantile_over_time" => Slide::Sorted { values: Vec::new(), from: 0, to: 0 },
+            "quantile_over_time" | "mad_over_time" => {
+                Slide::Sorted { is_deviation: name == "mad_over_time", values: Vec::new(), from: 0, to: 0 }
+            }
             "rate" => Slide::Resets { per_second: true, lost: VecDeque::new(), seen: 0 },
             "increase" => Slide::Resets { per_second: false, lost: VecDeque::new(), seen: 0 },
             "resets" | "changes" => Slide::Pairs { is_resets: name == "resets", count: 0.0, from: 0, to: 0 },
-            _ => return None,
+            _ => Slide::Summary(Summary::of(name)?),
         })
     }
 
@@ -50,7 +55,7 @@ impl Slide {
                 line.clear();
                 *seen = 0;
             }
-            Slide::Sorted { values, from, to } => {
+            Slide::Sorted { values, from, to, .. } => {
                 values.clear();
                 (*from, *to) = (0, 0);
             }
@@ -59,6 +64,7 @@ impl Slide {
                 *seen = 0;
             }
             Slide::Pairs { from, to, .. } => (*from, *to) = (0, 0),
+            Slide::Summary(summary) => summary.clear(),
         }
     }
 
@@ -73,8 +79,13 @@ impl Slide {
                     None => ABSENT,
                 }
             }
-            Slide::Sorted { values, from, to } => {
+            Slide::Summary(summary) => summary.value(window, parameters),
+            Slide::Sorted { is_deviation, values, from, to } => {
                 sort(window, values, from, to);
+                if *is_deviation {
+                    return median_deviation(values)
+                        .unwrap_or_else(|| over_time::absolute_deviation(window, &[]));
+                }
                 parameters.first().map_or(ABSENT, |quantile| statistic::of_sorted(*quantile, values))
             }
             Slide::Resets { per_second, lost, seen } => {
@@ -143,6 +154,25 @@ fn sort(window: &Window<'_>, values: &mut Vec<f64>, from: &mut usize, to: &mut u
     (*from, *to) = (window.from, end);
 }
 
+/// The median absolute deviation of sorted values; `None` unless all their differences are finite.
+fn median_deviation(sorted: &[f64]) -> Option<f64> {
+    (sorted.last()? - sorted.first()?).is_finite().then_some(())?;
+    let median = statistic::of_sorted(0.5, sorted);
+    // The `rank + 1` values nearest to the median are adjacent, so a binary search finds the first of them.
+    let deviation = |rank: usize| {
+        let (mut low, mut high) = (0, sorted.len() - rank - 1);
+        while low < high {
+            let middle = (low + high) / 2;
+            match median - sorted[middle] > sorted[middle + rank + 1] - median {
+                true => low = middle + 1,
+                false => high = middle,
+            }
+        }
+        (sorted[low] - median).abs().max((sorted[low + rank] - median).abs())
+    };
+    Some(statistic::of_sorted(0.5, &[deviation((sorted.len() - 1) / 2), deviation(sorted.len() / 2)]))
+}
+
 /// Counts the pairs of a window, given their count among the samples of the previous one.
 fn count_pairs(
     window: &Window<'_>,
@@ -208,7 +238,8 @@ mod tests {
     #[test]
     fn matches_whole_window_evaluation() {
         type Whole = fn(&Window<'_>, &[f64]) -> f64;
-        let functions: [(&str, Whole); 9] = [
+        let functions: [(&str, Whole); 10] = [
+            ("mad_over_time", over_time::absolute_deviation),
             ("resets", rate::resets),
             ("changes", rate::changes),
             ("min_over_time", over_time::min),

@@ -6,7 +6,7 @@ use quorate_common::model::series::SeriesSpec;
 use std::borrow::Cow;
 
 /// The prefix for an agent's label that clashes with one of the node labels.
-const EXPORTED: &str = "exported_";
+pub(crate) const EXPORTED: &str = "exported_";
 
 /// Whether a node's series describes a target, and so keeps its `job` and `instance`. No agent can claim the default
 /// job, which would let it pass for another node.

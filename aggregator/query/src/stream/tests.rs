@@ -1,5 +1,7 @@
 //! Compares streamed results and label listings with plain reads, and tests the limits and fallbacks.
 
+mod fold;
+
 use crate::cache::{CachingSource, Held};
 use crate::fallback::Fallback;
 use crate::resolution::{RequestedResolution, ResolutionSource};

@@ -1,0 +1,86 @@
+//! Aggregates a stream's series on the threads that read them. Only the groups are kept.
+
+use super::{SHARED_SERIES_MIN, STREAMED_PER_SAMPLE, Stream, Task, slices};
+use crate::parallel;
+use crate::selector::{EXPORTED, seen};
+use hashlink::DefaultHashBuilder;
+use quorate_promql::{Budget, Error, Folding, Groups, LabelSet, Need};
+use quorate_tsdb::ReadBuffers;
+use std::collections::BTreeMap;
+use std::hash::BuildHasher;
+
+/// An estimate of what the search and the plan hold for a series.
+const SERIES_BYTES: usize = 256;
+
+impl Stream<'_> {
+    /// Returns the groups and the number of samples read.
+    pub(crate) fn fold(
+        &self,
+        need: &Need<'_>,
+        folding: &Folding<'_>,
+        budget: &mut Budget<'_>,
+    ) -> Result<(Groups, usize), Error> {
+        budget.take(self.found.len() * SERIES_BYTES)?;
+        let (windows, duplicates) = (folding.windows(), self.duplicates(budget)?);
+        let mut is_duplicate = vec![false; self.found.len()];
+        duplicates.values().flatten().for_each(|number| is_duplicate[*number] = true);
+        let work = |task: Task<'_>, buffers: &mut ReadBuffers, budget: &Budget<'_>| {
+            let (mut folder, mut computed) = (folding.folder(task.steps.clone()), 0);
+            let count = task.read(&windows, buffers, budget, |number, times, values| {
+                let (owner, (_, spec)) = &self.found[number];
+                if !is_duplicate[number] {
+                    computed +=
+                        folder.add(&spec.metric.name, || seen(*owner, spec), times, values, budget)?;
+                }
+                Ok(())
+            })?;
+            Ok((folder.finish(), count, computed))
+        };
+        let (mut all, mut samples) = (Groups::default(), 0);
+        self.run(&slices(&windows), budget, work, |(part, count, computed), budget| {
+            samples += count;
+            // With steps shorter than the sampling interval, the values are the larger cost.
+            budget.read(count.max(computed).div_ceil(STREAMED_PER_SAMPLE))?;
+            folding.merge(&mut all, part, budget)
+        })?;
+        for (labels, numbers) in duplicates {
+            let (times, values) = self.read_merged(numbers.into_iter(), need, budget)?;
+            let mut folder = folding.folder(0..windows.ends.count);
+            folder.add(labels.name(), || labels.iter(), &times, &values, budget)?;
+            folding.merge(&mut all, folder.finish(), budget)?;
+        }
+        Ok((all, samples))
+    }
+
+    /// The numbers of the series that share their labels. Builds label sets only for series with equal hashes.
+    fn duplicates(&self, budget: &mut Budget<'_>) -> Result<BTreeMap<LabelSet, Vec<usize>>, Error> {
+        let (hasher, mut hashes) = (DefaultHashBuilder::default(), Vec::with_capacity(self.found.len()));
+        let hash = |number: usize| {
+            let (owner, (_, spec)) = &self.found[number];
+            // A label set may drop these: a renamed label can clash with a stored one.
+            let labels =
+                seen(*owner, spec).filter(|(name, value)| !value.is_empty() && !name.starts_with(EXPORTED));
+            (labels.fold(0_u64, |sum, pair| sum.wrapping_add(hasher.hash_one(pair))), number)
+        };
+        let work =
+            |batch, (): &mut (), _: &Budget<'_>| Ok(self.plan.numbers(batch).map(hash).collect::<Vec<_>>());
+        parallel::run(
+            self.plan.batches(),
+            self.found.len() >= SHARED_SERIES_MIN,
+            budget,
+            work,
+            |_, part, budget| {
+                hashes.extend(part);
+                Ok(budget.check()?)
+            },
+        )?;
+        hashes.sort_unstable();
+        let mut duplicates = BTreeMap::<LabelSet, Vec<usize>>::new();
+        for (_, number) in hashes.chunk_by(|one, next| one.0 == next.0).filter(|run| run.len() > 1).flatten()
+        {
+            duplicates.entry(self.labels(*number)).or_default().push(*number);
+        }
+        duplicates.retain(|_, numbers| numbers.len() > 1);
+        Ok(duplicates)
+    }
+}
