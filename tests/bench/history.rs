@@ -15,13 +15,14 @@
 mod classes;
 mod data;
 mod first;
-pub mod fleet;
+mod fleet;
 mod frames;
 mod load;
 mod panels;
 mod remote;
 mod settle;
 
+use crate::part::Part;
 use crate::query::host::Host;
 use crate::report::{Figure, with_command};
 use crate::store::Cores;
@@ -72,6 +73,8 @@ pub struct HistoryFlags {
     /// Aggregator program to measure, instead of this build's. Agent frames are still stored by this build.
     #[arg(long)]
     history_aggregator: Option<PathBuf>,
+    #[command(flatten)]
+    fleet: fleet::FleetFlags,
 }
 
 /// Starts the servers on the directories of one dataset.
@@ -117,8 +120,25 @@ struct Run<'a> {
     figures: Vec<Figure>,
 }
 
-/// Runs the benchmark. Each latency is the median of `restarts` restarts.
-pub async fn measure(flags: &HistoryFlags, program: &Path, restarts: u32) -> anyhow::Result<Vec<Figure>> {
+/// Runs the parts `fleet` and `history`. Each latency is the median of `restarts` restarts.
+pub async fn measure_parts(
+    flags: &HistoryFlags,
+    program: &Path,
+    restarts: u32,
+    is_asked: &impl Fn(Part) -> bool,
+) -> anyhow::Result<Vec<Figure>> {
+    let mut figures = Vec::new();
+    if is_asked(Part::Fleet) {
+        figures
+            .extend(fleet::measure(&flags.fleet, program, restarts).await.context("fleet benchmark failed")?);
+    }
+    if is_asked(Part::History) {
+        figures.extend(measure(flags, program, restarts).await.context("history benchmark failed")?);
+    }
+    Ok(figures)
+}
+
+async fn measure(flags: &HistoryFlags, program: &Path, restarts: u32) -> anyhow::Result<Vec<Figure>> {
     let _cores = Cores::all()?;
     let program = flags.history_aggregator.as_deref().unwrap_or(program);
     let root = Place::below(flags.history_keep.as_deref(), "")?;

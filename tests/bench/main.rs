@@ -116,8 +116,6 @@ struct Flags {
     #[command(flatten)]
     history: history::HistoryFlags,
     #[command(flatten)]
-    fleet: history::fleet::FleetFlags,
-    #[command(flatten)]
     alert: alert::AlertFlags,
     #[command(flatten)]
     logs: logs::Flags,
@@ -310,14 +308,8 @@ async fn features(
     if is_asked(Part::Top) {
         figures.extend(dashboard::top(&programs.aggregator, core).await.context("top benchmark failed")?);
     }
-    if is_asked(Part::Fleet) {
-        let measured = history::fleet::measure(&flags.fleet, &programs.aggregator, flags.repeats).await;
-        figures.extend(measured.context("fleet benchmark failed")?);
-    }
-    if is_asked(Part::History) {
-        let measured = history::measure(&flags.history, &programs.aggregator, flags.repeats).await;
-        figures.extend(measured.context("history benchmark failed")?);
-    }
+    figures
+        .extend(history::measure_parts(&flags.history, &programs.aggregator, flags.repeats, is_asked).await?);
     Ok(figures)
 }
 
