@@ -29,7 +29,11 @@ impl Evaluator<'_, '_> {
         let mut result: Vec<Series> = Vec::with_capacity(matrix.len());
         for group in groups {
             self.budget.make(group.members.len(), parameter.len())?;
-            let members: Vec<&Series> = group.members.iter().filter_map(|at| matrix.get(*at)).collect();
+            let mut members: Vec<&Series> = group.members.iter().filter_map(|at| matrix.get(*at)).collect();
+            if !self.is_instant() {
+                // The input's order depends on the range. A step's result must not, because it is cached.
+                members.sort_by(|left, right| left.labels.cmp(&right.labels));
+            }
             let (chosen, has_ignored) = choose(op, &members, parameter);
             result.extend(chosen);
             if has_ignored {
