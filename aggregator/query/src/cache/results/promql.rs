@@ -6,6 +6,8 @@ use crate::cache::{CachingSource, Held};
 use crate::fallback::Fallback;
 use crate::remote::Extent;
 use crate::resolution::{RequestedResolution, ResolutionSource};
+use promql_parser::parser::token::T_QUANTILE;
+use promql_parser::parser::value::ValueType;
 use promql_parser::parser::{Expr, Offset, VectorSelector};
 use quorate_common::model::node::Member;
 use quorate_promql::{Answer, Budget, Error, Grid, Limits, Notes, Options, Query, evaluate};
@@ -102,6 +104,7 @@ impl<'a> PromqlRequest<'a> {
                 selector.at.is_none().then(|| older(ages, selector.offset.as_ref(), range_ms))
             };
             match expr {
+                _ if checks_varying_parameter(expr) => return None,
                 Expr::VectorSelector(selector) => found.push(read(selector, self.options.lookback_ms)?),
                 Expr::MatrixSelector(matrix) => found.push(read(&matrix.vs, ms_of(matrix.range))?),
                 Expr::Subquery(inner) if inner.at.is_none() => {
@@ -185,6 +188,29 @@ impl State {
             *last = members.clone();
         }
         *version
+    }
+}
+
+/// Such a parameter is checked at all steps if any step has a series, so the outcome depends on the whole range.
+fn checks_varying_parameter(expr: &Expr) -> bool {
+    match expr {
+        Expr::Aggregate(inner) => {
+            inner.op.id() == T_QUANTILE && !inner.param.as_deref().is_some_and(is_constant)
+        }
+        Expr::Call(call)
+            if call.func.name.contains("quantile") || call.func.name == "double_exponential_smoothing" =>
+        {
+            call.args.args.iter().any(|arg| arg.value_type() == ValueType::Scalar && !is_constant(arg))
+        }
+        _ => false,
+    }
+}
+
+fn is_constant(expr: &Expr) -> bool {
+    match expr {
+        Expr::Paren(inner) => is_constant(&inner.expr),
+        Expr::Binary(binary) => is_constant(&binary.lhs) && is_constant(&binary.rhs),
+        _ => matches!(expr, Expr::NumberLiteral(_)),
     }
 }
 
