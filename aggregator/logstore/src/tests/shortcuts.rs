@@ -107,7 +107,10 @@ fn draw_stage(rng: &mut SeededRng) -> String {
         0..5 => format!("| {name}=`{value}`"),
         5 => format!("| {name}!=`{value}`"),
         6 => format!("| {name}=`{value}` {} {other}=~`1|x|`", pick(rng, &["and", "or"])),
-        7 | 14 => format!("| {name} {}", pick(rng, &["> 1", ">= 20", "< 1", "== 1", "!= 20", "> 1B"])),
+        7 => format!(
+            "| {name} {}",
+            ["> 1", ">= 20", "< 1", "== 1", "!= 20", "> 1B"][(other.len() + value.len()) % 6]
+        ),
         8 => format!("| drop {name}"),
         9 => format!("| keep {name}, {other}=`{value}`"),
         10 | 11 => pick(rng, &["| json", "| logfmt"]).to_owned(),
@@ -271,7 +274,7 @@ fn draw_measurement(rng: &mut SeededRng, is_json: bool, is_odd: bool) -> String 
     }
 }
 
-/// 2,400 lines in 24 streams. The last third of the streams has odd values, and the first third `took` as a label.
+/// 2,400 lines in 24 streams. The last six have odd values. One has `took` as a label, and one in metadata.
 fn measurements(rng: &mut SeededRng, is_json: bool) -> (Fixture, MemorySource) {
     let sizes = Sizes { chunk_bytes: if is_json { 100 << 10 } else { 88 << 10 }, ..Sizes::DEFAULT };
     let (mut store, mut batch) =
