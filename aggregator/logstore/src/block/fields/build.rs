@@ -89,7 +89,7 @@ impl FieldBuilder {
         if self.has_oversized_line {
             return Ok(None);
         }
-        let (start, mut columns) = (out.len(), Vec::new());
+        let (start, mut columns, mut bounds) = (out.len(), Vec::new(), Vec::new());
         put(out, self.parsers.len() as u64);
         for Fields { parser, names, fields, is_complete } in self.parsers {
             let keys: Vec<u16> = names.texts().filter(|_| is_complete).map(name_key).collect();
@@ -97,8 +97,9 @@ impl FieldBuilder {
             keys.into_iter().for_each(|key| put(out, key.into()));
             for (name, field) in names.texts().zip(fields) {
                 let column = Column { parser, name };
-                let parts = [field.encode_bounds(column), field.encode(column, self.entries, compressor)?];
-                columns.extend(parts.into_iter().flatten().map(|encoded| (!name.is_empty(), encoded)));
+                bounds.extend(field.encode_bounds(column).unwrap_or_default());
+                let encoded = field.encode(column, self.entries, compressor)?;
+                columns.extend(encoded.map(|encoded| (!name.is_empty(), encoded)));
             }
         }
         columns.sort_by_key(|(has_name, encoded)| (*has_name, encoded.len()));
@@ -108,6 +109,8 @@ impl FieldBuilder {
                 out.extend_from_slice(&encoded);
             }
         }
+        // Outside the limit, so that they displace no column.
+        out.append(&mut bounds);
         append_checksum(out, start);
         let columns = (start as u64, out.len() - start);
         self.keys.sort_unstable();
