@@ -26,7 +26,7 @@ const APART_MS: i64 = 3_600_000;
 /// Smaller reads do not repay starting a thread.
 const SHARED_SAMPLES_MIN: u64 = 200_000;
 const SHARED_BATCHES_MIN: usize = 16;
-const SHARED_SERIES_MIN: usize = 2_048;
+const SHARED_SERIES_MIN: usize = 512;
 /// The cache of samples saves decoding the nodes' frames. More series of other writers are faster to stream again.
 const CACHED_WRITTEN_MAX: usize = 1_024;
 

@@ -140,10 +140,14 @@ impl Chunks {
         // Earlier chunks end before the first wanted ID; later ones start after the last.
         let begin = bounds.partition_point(|own| own.reach < first);
         let near = bounds.iter().zip(place).skip(begin).take_while(move |(own, _)| own.least <= last);
-        near.filter(|(own, _)| has_any(wanted, (own.least, own.greatest)))
-            .filter_map(|(_, at)| self.entries.get(at))
-            .filter(move |entry| entry.touches(from, to))
-            .filter(|entry| entry.series.iter().any(|id| wanted.binary_search(id).is_ok()))
+        near.filter_map(move |(own, at)| {
+            let later = &wanted[wanted.partition_point(|id| *id < own.least)..];
+            let next = later.first().filter(|id| **id <= own.greatest)?;
+            let entry = self.entries.get(at).filter(|entry| entry.touches(from, to))?;
+            let series = &entry.series;
+            (series.contains(next) || series.iter().any(|id| later.binary_search(id).is_ok()))
+                .then_some(entry)
+        })
     }
 
     fn extent(&self, node: NodeId) -> Option<&Extent> {

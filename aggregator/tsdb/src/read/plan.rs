@@ -24,6 +24,7 @@ use std::sync::{Arc, Mutex};
 const BATCHES: u64 = 16;
 const BATCH_SAMPLES_MIN: u64 = 200_000;
 const BATCH_SAMPLES_MAX: u64 = 4_000_000;
+const BATCH_SERIES_MIN: usize = 128;
 const BATCH_SERIES_MAX: usize = 1_024;
 
 type Range = (WallTime, WallTime);
@@ -179,8 +180,10 @@ fn locate(blocks: &BlockStore, owners: &mut [OwnerPlan], ranges: &[Range], max: 
                 if rows == 0 {
                     continue;
                 }
-                for (column, id) in (0..=u8::MAX).zip(&entry.series) {
-                    let Some(own) = wanted.list(*id).and_then(|at| series.get_mut(at)) else { continue };
+                for (column, at) in wanted.among(&entry.series) {
+                    let (Ok(column), Some(own)) = (u8::try_from(column), series.get_mut(at)) else {
+                        continue;
+                    };
                     own.columns.push((chunks.len() as u32, column));
                     own.samples += rows;
                     samples += rows;
@@ -249,12 +252,15 @@ impl OwnerPlan {
         let mut order: Vec<usize> = (0..self.series.len()).collect();
         order.retain(|at| self.series[*at].samples > 0 || self.has_frames || !is_complete);
         order.sort_by_cached_key(middle);
+        // In a short range, opening the chunks is the cost that threads must share.
+        let least = if self.has_frames { BATCH_SERIES_MAX } else { BATCH_SERIES_MIN };
+        let series_max = (order.len() / BATCHES as usize).clamp(least, BATCH_SERIES_MAX);
         let (mut batches, mut samples) = (Vec::<Vec<usize>>::new(), 0);
         for at in order {
             let continues = |batch: &&mut Vec<usize>| {
                 let chunks = batch.last().and_then(middle).zip(middle(&at));
                 let slack = if chunks.is_some_and(|(last, own)| last.0 == own.0) { 2 } else { 1 };
-                batch.len() < BATCH_SERIES_MAX && samples < target * slack
+                batch.len() < series_max && samples < target * slack
             };
             match batches.last_mut().filter(continues) {
                 Some(batch) => batch.push(at),

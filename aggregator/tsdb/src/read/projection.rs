@@ -24,6 +24,19 @@ impl Projection {
     pub fn list(&self, id: SeriesId) -> Option<usize> {
         self.lists.get(self.ids.binary_search(&id).ok()?).copied()
     }
+
+    /// The index and the output position of each selected series among some. Ascending IDs need hardly any search.
+    pub(crate) fn among(&self, series: &[SeriesId]) -> impl Iterator<Item = (usize, usize)> {
+        let (ids, mut at) = (self.ids.as_slice(), 0);
+        series.iter().enumerate().filter_map(move |(index, id)| {
+            if at > 0 && ids[at - 1] >= *id || ids.get(at).is_some_and(|next| next < id) {
+                at = ids.partition_point(|other| other < id);
+            }
+            ids.get(at).filter(|next| *next == id)?;
+            at += 1;
+            Some((index, self.lists[at - 1]))
+        })
+    }
 }
 
 impl FromIterator<SeriesId> for Projection {
@@ -44,5 +57,7 @@ mod tests {
         let wanted = Projection::from_iter([9, 2, 5].map(SeriesId));
         assert_eq!(wanted.ids(), [2, 5, 9].map(SeriesId));
         assert_eq!([2, 3, 9].map(|id| wanted.list(SeriesId(id))), [Some(1), None, Some(0)]);
+        let series = [1, 2, 3, 9, 10, 5, 5].map(SeriesId);
+        assert_eq!(Vec::from_iter(wanted.among(&series)), [(1, 1), (3, 0), (5, 2), (6, 2)]);
     }
 }

@@ -27,6 +27,7 @@ pub(crate) const ROWS_MAX: usize = 1 << 15;
 const SYMBOLS_MAX: usize = u16::MAX as usize - LABELS_MAX - 1;
 /// Series per word of the filter. About one lookup in 200 is a false positive.
 const ROWS_PER_WORD: usize = 4;
+const RECENT_LABELS: usize = 256;
 
 static HASHER: LazyLock<DefaultHashBuilder> = LazyLock::new(DefaultHashBuilder::default);
 
@@ -203,7 +204,8 @@ impl Page {
 
     /// A decoder for rows.
     pub(crate) fn decoder(&self) -> RowDecoder<'_> {
-        RowDecoder { rows: &self.rows, symbols: self.symbols.cursor(), metric: None, labels: Vec::new() }
+        let (metric, labels, recent) = Default::default();
+        RowDecoder { rows: &self.rows, symbols: self.symbols.cursor(), metric, labels, recent }
     }
 }
 
@@ -216,6 +218,8 @@ pub(crate) struct RowDecoder<'a> {
     /// The symbols of the previous row.
     metric: Option<(usize, Metric)>,
     labels: Vec<(usize, Label)>,
+    /// Labels of earlier rows, in the slot that their symbol selects. Those such as `le` return every few rows.
+    recent: Vec<Option<(usize, Label)>>,
 }
 
 impl RowDecoder<'_> {
@@ -235,11 +239,21 @@ impl RowDecoder<'_> {
             if before.is_some_and(|(known, _)| *known == symbol) {
                 continue;
             }
-            let (name, value) = split(self.symbols.get(symbol)?)?;
-            let shared = before.map(|(_, (name, _))| name).filter(|known| ***known == *name).cloned();
-            let label = (shared.unwrap_or_else(|| name.into()), std::str::from_utf8(value).ok()?.into());
+            let recent = self.recent.get_mut(symbol % RECENT_LABELS);
+            let label = match recent.and_then(|slot| slot.take_if(|(known, _)| *known == symbol)) {
+                Some((_, label)) => label,
+                None => {
+                    let (name, value) = split(self.symbols.get(symbol)?)?;
+                    let shared = before.map(|(_, (name, _))| name).filter(|known| ***known == *name).cloned();
+                    (shared.unwrap_or_else(|| name.into()), std::str::from_utf8(value).ok()?.into())
+                }
+            };
             match self.labels.get_mut(at) {
-                Some(place) => *place = (symbol, label),
+                Some(place) => {
+                    let slot = place.0 % RECENT_LABELS;
+                    self.recent.resize(RECENT_LABELS, None);
+                    self.recent[slot] = Some(std::mem::replace(place, (symbol, label)));
+                }
                 None => self.labels.push((symbol, label)),
             }
         }
