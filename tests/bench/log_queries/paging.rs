@@ -80,8 +80,11 @@ async fn start(programs: &Programs, sink: &Sink, logs: &Path) -> anyhow::Result<
 /// Repeats a query until it fails, and counts its results. A full queue is no failure.
 async fn repeat(api: &PrometheusApi, path: String, completed: &Cell<u32>) -> anyhow::Result<()> {
     let PrometheusApi { address, token } = api;
-    let head = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\nAuthorization: Bearer {token}");
+    let (base, _) = path.rsplit_once("&step=").context("the query has no step")?;
     loop {
+        // A new step avoids the result cache.
+        let path = format!("{base}&step={}ms", 60_000 + completed.get());
+        let head = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\nAuthorization: Bearer {token}");
         let response = http::ask_within(PATIENCE, address, &head, "").await;
         if response.status == 429 {
             tokio::time::sleep(RETRY_AFTER).await;
