@@ -220,7 +220,8 @@ impl CachingSource<'_> {
         let then = read.editions.as_ref()?;
         let now = editions.filter(|now| is_known && now.len() == then.len())?;
         let until = |((was, old), (is, now)): (&(NodeId, DataVersion), &(NodeId, DataVersion))| {
-            let is_same = was == is && now.revisions == old.revisions;
+            // An in-memory store resets the version of a node that it forgets.
+            let is_same = was == is && now.revisions == old.revisions && now.frames >= old.frames;
             let has_grown = now.frames != old.frames;
             is_same.then(|| if has_grown { old.newest.as_millis().saturating_sub(1) } else { i64::MAX })
         };
