@@ -8,7 +8,7 @@ async fn refresh_reads_only_new_steps_and_late_lines() {
     let (_cluster, loki) = start(&[], "").await;
     let begin_s = now_ns() / SECOND_NS - 1_000;
     let push = async |at_s: i64| {
-        let lines = vec![format!("line {at_s}")];
+        let lines = [format!("line {at_s}")];
         loki.push_at(&[("job", "api")], (begin_s + at_s) * SECOND_NS, &lines).await;
     };
     // The steps with a value, and whether lines were read.
