@@ -9,13 +9,13 @@ use crate::error::Error;
 use crate::evaluate::{Evaluator, on_step};
 use crate::grid::Grid;
 use crate::labels::{LabelSet, NAME};
-use crate::matrix::{Matrix, Series};
+use crate::matrix::{Matrix, Series, merge};
 use crate::native::{NativeHistogram, Pool};
 use crate::number::text_of;
 use crate::parse::bare;
 use bucket::Bucket;
 use promql_parser::parser::Expr;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 /// The label with the upper bound of a bucket.
 const BOUND: &str = "le";
@@ -104,12 +104,23 @@ impl Evaluator<'_, '_> {
                 let text = format!("quantile value should be between 0 and 1, got {}", text_of(*value));
                 self.notes.warn(text, &place);
             }
-            let text = quantile.first().copied().map(label_of).unwrap_or_default();
-            let mut own = self.ask(expr, 0, &matrix, &Question::Quantile(&quantile), grid)?;
-            own.iter_mut().for_each(|series| series.labels.set(&label.val, &text));
-            result.append(&mut own);
+            // The label has the quantile of each step.
+            let mut steps = BTreeMap::<String, Vec<usize>>::new();
+            (0..grid.count)
+                .for_each(|step| steps.entry(label_of(on_step(&quantile, step))).or_default().push(step));
+            for series in self.ask(expr, 0, &matrix, &Question::Quantile(&quantile), grid)? {
+                for (text, steps) in
+                    steps.iter().filter(|(_, steps)| steps.iter().any(|step| is_float(series.at(*step))))
+                {
+                    self.budget.grow(result.len(), grid.count, series.labels.bytes())?;
+                    let mut own = Series::empty(series.labels.clone(), true, grid.count);
+                    own.labels.set(&label.val, text);
+                    steps.iter().for_each(|step| own.values[*step] = series.at(*step));
+                    result.push(own);
+                }
+            }
         }
-        Ok(result)
+        merge(result)
     }
 
     /// Computes a statistic for every histogram in a vector, at every step. `argument` is the vector's argument index.
