@@ -48,7 +48,7 @@ impl Drop for SetOnDrop<'_> {
 }
 
 /// Runs `work` for each of some tasks, and `collect` on this thread for each result, in task order. Each thread has
-/// its own state `S`. Stops at the first error.
+/// its own state `S`. Stops at the first error. A task may run twice, but is collected once.
 pub(crate) fn run<S: Default, T: Send>(
     tasks: usize,
     is_shared: bool,
@@ -96,12 +96,16 @@ pub(crate) fn run<S: Default, T: Send>(
                         Ok(done) => done,
                         Err(RecvTimeoutError::Timeout) => {
                             budget.check()?;
-                            continue;
+                            if taken.load(Ordering::Relaxed) == tasks {
+                                continue;
+                            }
+                            // A helper that is starved or has panicked holds up all further tasks.
+                            (due, work(due, &mut state, budget))
                         }
                         // A helper panicked, and the scope passes that on.
                         Err(RecvTimeoutError::Disconnected) => break,
                     };
-                waiting.insert(task, result?);
+                waiting.extend((task >= due).then_some((task, result?)));
                 while let Some(result) = waiting.remove(&due) {
                     collect(due, result, budget)?;
                     due += 1;
@@ -120,6 +124,25 @@ pub(crate) fn run<S: Default, T: Send>(
 mod tests {
     use super::*;
     use quorate_promql::Overrun;
+
+    #[test]
+    fn a_stalled_helper_does_not_hold_up_later_tasks() {
+        let (lead, count) = (thread::current().id(), AtomicUsize::new(0));
+        let work = |task, (): &mut (), _: &Budget<'_>| {
+            while thread::current().id() != lead && task < 100 && count.load(Ordering::Relaxed) < 150 {
+                thread::park_timeout(CHECK_EVERY);
+            }
+            // Gives a helper time to start.
+            thread::park_timeout(Duration::from_micros(100));
+            Ok(task)
+        };
+        let collect = |_, task, _: &mut Budget<'_>| {
+            assert_eq!(count.fetch_add(1, Ordering::Relaxed), task);
+            Ok(())
+        };
+        run(200, true, &mut Budget::new(Limits::default(), &|| None), work, collect).unwrap();
+        assert_eq!(count.into_inner(), 200);
+    }
 
     #[test]
     fn collects_every_task_in_order_or_stops_at_an_error() {
