@@ -8,7 +8,7 @@
 //! ```
 
 use crate::selector::{Owner, Selector, seen};
-use crate::tsdb_source::{Found, TsdbSource, merged, plain};
+use crate::tsdb_source::{Found, TsdbSource, plain};
 use quorate_common::model::time::WallTime;
 use quorate_promql::{Budget, Error, LabelSet, Sample, SourceSeries};
 use quorate_tsdb::latest::Live;
@@ -65,18 +65,13 @@ struct Partial<'a> {
 fn complete(
     stored: &TsdbSource<'_>,
     selector: &Selector,
-    Partial { mut all, rest }: Partial<'_>,
+    Partial { all, rest }: Partial<'_>,
     span_ms: (i64, i64),
     budget: &mut Budget<'_>,
 ) -> Result<Vec<SourceSeries>, Error> {
     budget.read(all.len())?;
     budget.make(all.len(), 1)?;
-    stored.may_search(selector, budget)?;
-    for (owner, found) in rest.into_iter().filter(|(_, found)| !found.is_empty()) {
-        stored.add_last(owner, &found, span_ms, &mut all, budget)?;
-    }
-    stored.add_live(selector, span_ms, &mut all, budget)?;
-    Ok(merged(all))
+    stored.complete_instant(selector, all, rest, span_ms, budget)
 }
 
 #[cfg(test)]

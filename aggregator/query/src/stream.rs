@@ -54,15 +54,18 @@ impl TsdbSource<'_> {
         budget: &Budget<'_>,
     ) -> Result<Option<Stream<'_>>, Error> {
         budget.fetch()?;
-        let selector = &Selector::from(selection.clone()).within(scope(need));
+        let (span_ms, mut has_nodes) = ((need.from_ms(), need.to_ms()), false);
+        let selector = &Selector::from(selection.clone()).within(scope_of(span_ms));
         let (mut found, mut wanted) = (Vec::new(), Vec::<(NodeId, Vec<SeriesId>)>::new());
         let mut add = |owner, series: Vec<Found>| {
             wanted.push((Owner::id(owner), series.iter().map(|(id, _)| *id).collect()));
             found.extend(series.into_iter().map(|one| (owner, one)));
         };
         selector.each(self.store, self.members_for(selector), |member, own| {
+            has_nodes |= !own.is_empty();
             add(Owner::Node(member), own.to_vec())
         });
+        let selector = if is_latest(need) { &self.at_end(selector, span_ms, has_nodes) } else { selector };
         self.of_writers(selector, budget)?.into_iter().for_each(|(writer, own)| add(writer, own));
         wanted.retain(|(_, ids)| !ids.is_empty());
         let ranges: Vec<_> = need.stretches(APART_MS).map(range_of).collect();

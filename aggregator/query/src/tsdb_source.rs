@@ -7,6 +7,8 @@
 //! The budget is charged slice by slice, so an oversized query fails as soon as it reaches its limit. Long ranges are
 //! read hour by hour across all nodes, see [`crate::scan`]. May block; reads no clock.
 
+mod instant;
+
 use crate::host_job;
 use crate::scan::{LONG_MS, batches};
 use crate::selector::{Owner, Selector, owners, seen, stored_labels};
@@ -24,8 +26,6 @@ use std::cell::{Cell, OnceCell};
 const SLICE_MS: i64 = 4 * 3_600_000;
 /// Maximum series per node that an in-memory query may decompress.
 const CACHED_MAX: usize = 8;
-/// Series that are read before the stale ones among them are dropped.
-const LIVE_BATCH: usize = 8_192;
 const MS: i64 = 1_000_000;
 /// Series examined between cancellation checks.
 const UNCHECKED_MAX: usize = 256;
@@ -210,44 +210,6 @@ impl TsdbSource<'_> {
         done.map(|()| all)
     }
 
-    /// Adds the matching series of non-node writers for an instant query at the end of the span.
-    pub(crate) fn add_live(
-        &self,
-        selector: &Selector,
-        span_ms: (i64, i64),
-        all: &mut Vec<SourceSeries>,
-        budget: &mut Budget<'_>,
-    ) -> Result<(), Error> {
-        let scope = Scope { live_at: end_of(span_ms.1), ..scope_of(span_ms) };
-        for (writer, found) in self.of_writers(&selector.clone().within(scope), budget)? {
-            self.add_last(writer, &found, span_ms, all, budget)?;
-        }
-        Ok(())
-    }
-
-    /// Like `add`, for an instant query at the end of the span. If there are many ended series, stale ones are left
-    /// out, so that they do not count towards the series limit.
-    pub(crate) fn add_last(
-        &self,
-        owner: Owner<'_>,
-        found: &[Found],
-        span_ms: (i64, i64),
-        all: &mut Vec<SourceSeries>,
-        budget: &mut Budget<'_>,
-    ) -> Result<(), Error> {
-        let drops_stale = found.len() > LIVE_BATCH || self.store.has_many_ended(owner.id());
-        for some in found.chunks(LIVE_BATCH) {
-            budget.fetch()?;
-            let before = all.len();
-            self.add((owner, some), span_ms, all, budget)?;
-            let has_ended = |(_, samples): &mut SourceSeries| {
-                drops_stale && samples.last().is_some_and(|last| is_stale(last.value))
-            };
-            all.extract_if(before.., has_ended).for_each(drop);
-        }
-        Ok(())
-    }
-
     /// The matching series of each non-node writer. A writer may have millions, so the search can be cancelled.
     pub fn of_writers(
         &self,
@@ -325,9 +287,9 @@ impl Source for TsdbSource<'_> {
             return self.share(selection, from_ms, to_ms, budget);
         }
         let selector = Selector::from(selection.clone());
-        let mut all = self.of_nodes(&selector, (from_ms, to_ms), budget)?;
-        self.add_live(&selector, (from_ms, to_ms), &mut all, budget)?;
-        Ok(merged(all).into_iter().map(|(labels, samples)| (labels, samples.into())).collect())
+        let all = self.of_nodes(&selector, (from_ms, to_ms), budget)?;
+        let all = self.complete_instant(&selector, all, Vec::new(), (from_ms, to_ms), budget)?;
+        Ok(all.into_iter().map(|(labels, samples)| (labels, samples.into())).collect())
     }
 }
 
