@@ -3,6 +3,7 @@
 pub(crate) mod accumulator;
 mod count;
 mod fold;
+mod info_join;
 mod native;
 mod topk;
 
@@ -49,7 +50,7 @@ impl Evaluator<'_, '_> {
         if let Some(matrix) = self.folded(&aggregate.expr, Some(aggregate), grid)? {
             return Ok(matrix);
         }
-        let matrix = self.eval_vector(&aggregate.expr, grid)?;
+        let matrix = self.input_of(aggregate, grid)?;
         let groups = group(&matrix, aggregate.modifier.as_ref());
         self.budget.make(groups.len(), grid.count)?;
         let op = aggregate.op.id();

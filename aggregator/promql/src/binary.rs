@@ -31,7 +31,8 @@ impl Evaluator<'_, '_> {
         Ok(left)
     }
 
-    fn operate(
+    /// Applies the operator to its evaluated operands.
+    pub(super) fn operate(
         &mut self,
         binary: &BinaryExpr,
         left: Value,

@@ -6,6 +6,7 @@
 use super::operator::{Natives, Operator, Outcome};
 use super::{is_present, kind_of};
 use crate::budget::Budget;
+use crate::cell::is_absent;
 use crate::error::Error;
 use crate::evaluate::Evaluator;
 use crate::grid::Grid;
@@ -13,6 +14,7 @@ use crate::labels::{LabelSet, NAME};
 use crate::matrix::{Matrix, Series};
 use promql_parser::parser::{BinModifier, BinaryExpr, LabelModifier, VectorMatchCardinality};
 use std::collections::HashMap;
+use std::ops::Range;
 
 /// The labels by which a series is matched.
 pub(crate) fn signature(labels: &LabelSet, binary: &BinaryExpr) -> LabelSet {
@@ -42,7 +44,8 @@ struct Join<'a, 'p> {
 /// The series on the "one" side that share a signature.
 #[derive(Default)]
 struct Counterparts<'a> {
-    series: Vec<&'a Series>,
+    /// Each with its lifetime.
+    series: Vec<(&'a Series, Range<usize>)>,
     /// The steps that are already matched. Only tracked for one-to-one matching.
     used: Vec<bool>,
 }
@@ -69,16 +72,21 @@ impl Evaluator<'_, '_> {
         let (many, one) = if is_swapped { (right, left) } else { (left, right) };
         let mut groups: HashMap<LabelSet, Counterparts<'_>> = HashMap::with_capacity(one.len());
         for series in &one {
-            groups.entry(signature(&series.labels, binary)).or_default().series.push(series);
+            groups
+                .entry(signature(&series.labels, binary))
+                .or_default()
+                .series
+                .push((series, lifetime(series)));
         }
         check_unique(&groups, &many, grid, is_swapped)?;
-        let (places, result) = (HashMap::new(), Vec::with_capacity(many.len()));
+        let (places, result) = (HashMap::with_capacity(many.len()), Vec::with_capacity(many.len()));
         let natives = Natives::new(&mut self.pool);
         let mut join = Join { binary, natives, operator, is_swapped, include, places, result, misfit: None };
-        for series in &many {
+        // Each input is freed at once, so that the next result reuses its memory.
+        for series in many {
             self.budget.check()?;
             if let Some(counterparts) = groups.get_mut(&signature(&series.labels, binary)) {
-                join.add(series, counterparts, self.budget)?;
+                join.add(&series, counterparts, self.budget)?;
                 self.budget.take(join.natives.pool.take_bytes())?;
             }
         }
@@ -92,6 +100,12 @@ impl Evaluator<'_, '_> {
     }
 }
 
+/// The steps from a series' first value to its last.
+fn lifetime(series: &Series) -> Range<usize> {
+    let end = series.values.iter().rposition(|value| !is_absent(*value)).map_or(0, |last| last + 1);
+    series.values[..end].iter().position(|value| !is_absent(*value)).unwrap_or(end)..end
+}
+
 /// Fails if a match group has two series at a step where the "many" side has any sample.
 fn check_unique(
     groups: &HashMap<LabelSet, Counterparts<'_>>,
@@ -101,7 +115,7 @@ fn check_unique(
 ) -> Result<(), Error> {
     for (signature, group) in groups.iter().filter(|(_, group)| group.series.len() > 1) {
         for step in 0..grid.count {
-            let mut present = group.series.iter().filter(|series| is_present(series.at(step)));
+            let mut present = group.series.iter().map(|it| it.0).filter(|series| is_present(series.at(step)));
             if let (Some(first), Some(second)) = (present.next(), present.next())
                 && many.iter().any(|series| is_present(series.at(step)))
             {
@@ -130,10 +144,10 @@ impl Join<'_, '_> {
         if self.include.is_none() && used.is_empty() {
             used.resize(steps, false);
         }
-        for other in others.iter() {
+        for (other, lifetime) in others.iter() {
             budget.check()?;
             let mut place = None;
-            for step in 0..steps {
+            for step in lifetime.clone() {
                 let (own, one) = (series.at(step), other.at(step));
                 let (left, right) = if self.is_swapped { (one, own) } else { (own, one) };
                 let outcome = self.operator.apply(left, right, &mut self.natives);

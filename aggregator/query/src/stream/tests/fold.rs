@@ -105,6 +105,7 @@ fn slices_admit_small_results_and_refuse_large_ones() {
     let options = Options::range(Grid::range(END_MS - 200 * MINUTE_MS, END_MS, MINUTE_MS).unwrap());
     for text in [
         "topk(1, x)",
+        "max by (q) (histogram_quantiles(rate(x[5m]), 'q', time() % 420 / 420))",
         "quantile by (l) (0.9, rate(x[5m]))",
         "sum(rate(x[5m]) * on (pod) group_left y)",
         "histogram_quantile(0.9, rate(x[5m]))",
@@ -122,5 +123,56 @@ fn slices_admit_small_results_and_refuse_large_ones() {
     {
         let found = streamed(&store, text, options, Limits { samples_max, ..Limits::default() });
         assert!(matches!(found, Err(Error::Overrun(Overrun::Samples(_)))), "{text}");
+    }
+}
+
+#[test]
+fn folding_before_a_join_keeps_results_and_errors() {
+    let (store, mut values) = (fleet(), 0);
+    let options = Options::range(Grid::range(END_MS - 200 * MINUTE_MS, END_MS, 5 * MINUTE_MS).unwrap());
+    let info = "label_replace(y ^ 0, 'v', '$1', 'pod', '(.).*')";
+    for join in [
+        "rate(x[5m]) * on (pod) group_left (v) I",
+        "x * on (pod) group_left (v) -I",
+        "x * on (pod) group_left (le) I",
+        "x * on (l) group_left (y{l='0'} ^ 0)",
+        "{__name__=~'x|y'} * on (pod) group_left (v) I",
+        "{__name__='x', le='2' or __name__='y'} * on (pod) group_left (v) I",
+    ] {
+        let join = join.replace('I', info);
+        for op in ["sum by (v)", "max by (v, le)", "min", "count by (v)", "sum without (pod)"] {
+            values += check(&store, &format!("{op} ({join})"), options, Limits::default());
+        }
+    }
+    assert!(values > 500, "{values}");
+    // The pods fit this limit, but their series do not.
+    let text = "sum(count_over_time(x[4h]) * on (pod) group_left present_over_time(y[4h]))";
+    assert_eq!(
+        check(&store, text, Options::instant(END_MS), Limits { series_max: 50, ..Limits::default() }),
+        1
+    );
+}
+
+#[test]
+fn a_marker_among_many_ends_the_series_of_another_writer() {
+    let store = open(&MemoryDisk::default(), Config::default(), 1);
+    for (writer, every, age_ms, value) in
+        [(-1, 1, 40, 1.0), (-2, 100, 30, 1.0), (-1, 1, 20, STALE), (-2, 1_000, 10, 1.0)]
+    {
+        let sample = Sample { at: WallTime((END_MS - age_ms) * 1_000_000), value };
+        let of_pod = |pod: i32| {
+            let spec =
+                quorate_tsdb::owner::series("x".into(), Labels::new([("pod", pod.to_string())]).unwrap());
+            UnframedSample { id: store.intern(NodeId(writer), &spec), sample }
+        };
+        store.put(
+            NodeId(writer),
+            SeriesClass::Other,
+            &(0..4_200).step_by(every).map(of_pod).collect::<Vec<_>>(),
+        );
+    }
+    assert!(store.has_many_ended(NodeId(-1)));
+    for text in ["x", "sum by (pod) (x)"] {
+        assert_eq!(check(&store, text, Options::instant(END_MS), Limits::default()), 5, "{text}");
     }
 }
