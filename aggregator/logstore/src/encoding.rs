@@ -41,24 +41,28 @@ pub(crate) fn take<T: TryFrom<u64>>(rest: &mut &[u8]) -> Option<T> {
     T::try_from(varint::take(rest).ok()?).ok()
 }
 
-#[inline]
+#[inline(always)]
 pub(crate) fn take_signed(rest: &mut &[u8]) -> Option<i64> {
-    take(rest).map(varint::unzigzag)
+    take_wide(rest).map(varint::unzigzag)
 }
 
-/// Like `take_signed`, without a branch on the length. Times with nanoseconds have lengths that no CPU can predict.
+/// Like `take`, without a branch on the length. Times and orders have lengths that no CPU can predict.
 #[inline(always)]
-pub(crate) fn take_wide(rest: &mut &[u8]) -> Option<i64> {
+pub(crate) fn take_wide(rest: &mut &[u8]) -> Option<u64> {
     let word = rest.first_chunk().map_or(u64::MAX, |bytes| u64::from_le_bytes(*bytes));
     let last_bytes = !word & 0x8080_8080_8080_8080;
     if last_bytes == 0 {
-        return take_signed(rest);
+        // The copy lets the caller keep its slice in registers.
+        let mut copy = *rest;
+        let value = take(&mut copy);
+        *rest = copy;
+        return value;
     }
     *rest = &rest[last_bytes.trailing_zeros() as usize / 8 + 1..];
     let bits = word & (last_bytes ^ (last_bytes - 1));
     let bits = bits & 0x007f_007f_007f_007f | (bits & 0x7f00_7f00_7f00_7f00) >> 1;
     let bits = bits & 0x0000_3fff_0000_3fff | (bits & 0x3fff_0000_3fff_0000) >> 2;
-    Some(varint::unzigzag(bits & 0x0fff_ffff | (bits & 0x0fff_ffff_0000_0000) >> 4))
+    Some(bits & 0x0fff_ffff | (bits & 0x0fff_ffff_0000_0000) >> 4)
 }
 
 #[inline]
@@ -129,6 +133,6 @@ mod tests {
         let mut encoded = Vec::new();
         values.iter().for_each(|value| put_signed(&mut encoded, *value));
         let rest = &mut encoded.as_slice();
-        assert_eq!(std::iter::from_fn(|| take_wide(rest)).collect::<Vec<_>>(), values);
+        assert_eq!(std::iter::from_fn(|| take_signed(rest)).collect::<Vec<_>>(), values);
     }
 }

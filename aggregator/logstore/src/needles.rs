@@ -31,13 +31,22 @@ impl Needles {
         self.lists.iter().all(|list| list.iter().any(|needle| needle.keys.iter().all(|key| has_key(*key))))
     }
 
+    /// The first offset from `start` on that may be in a wanted line, in the text that `matches` last tested.
+    #[inline]
+    pub(crate) fn next_match(&self, start: usize) -> usize {
+        let Some([needle]) = self.lists.first().map(Vec::as_slice) else { return start };
+        self.lowered
+            .get(start..)
+            .and_then(|rest| needle.finder.find(rest))
+            .map_or(usize::MAX, |at| start + at)
+    }
+
     pub(crate) fn matches(&mut self, text: &[u8]) -> bool {
         if self.lists.is_empty() {
             return true;
         }
         self.lowered.clear();
-        self.lowered.extend_from_slice(text);
-        self.lowered.make_ascii_lowercase();
+        self.lowered.extend(text.iter().map(u8::to_ascii_lowercase));
         self.lists.iter().all(|list| list.iter().any(|needle| needle.finder.find(&self.lowered).is_some()))
     }
 }

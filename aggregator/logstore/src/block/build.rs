@@ -10,7 +10,7 @@ use crate::head::Segment;
 use crate::layout::BlockName;
 use quorate_common::model::label::Labels;
 use quorate_logs::Entry;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::io;
 use std::sync::Arc;
 use zstd::bulk::Compressor;
@@ -27,6 +27,8 @@ const ZSTD_MATCH_BYTES_MIN: u32 = 7;
 const SKIPPABLE_FRAME_MAGIC: u32 = 0x184d_2a50;
 /// What an entry counts towards the size of a chunk, besides its text.
 const ENTRY_BYTES: usize = 8;
+/// Lines differ little between the values of these labels, even if there are few.
+const PLACE_LABELS: [&str; 4] = ["host", "instance", "node", "pod"];
 
 /// A stream's entries in arrival order, each with its order.
 type Entries<'a> = Vec<(u64, Entry<'a>)>;
@@ -61,7 +63,8 @@ pub(crate) fn build(
     Ok((BlockName { number, min_ns, max_ns }, builder.finish(&labels)?))
 }
 
-/// Sorting by labels puts the same file or job of different nodes side by side, where they compress well.
+/// Sorts streams by their labels, starting with the name that has the fewest values. Similar lines then compress
+/// together, and a selector reads few chunks.
 fn by_stream(segments: &[Arc<Segment>]) -> impl Iterator<Item = (&Labels, Entries<'_>)> {
     let (mut numbers, mut entries) = (HashMap::new(), Vec::<Entries<'_>>::new());
     for segment in segments {
@@ -75,8 +78,17 @@ fn by_stream(segments: &[Arc<Segment>]) -> impl Iterator<Item = (&Labels, Entrie
             entries[of_segment[stream]].push((order, entry));
         }
     }
-    let mut numbers: Vec<_> = numbers.into_iter().collect();
-    numbers.sort_unstable();
+    let mut numbers: Vec<(&Labels, usize)> = numbers.into_iter().collect();
+    let mut values = HashMap::<&str, HashSet<&str>>::new();
+    for (name, value) in numbers.iter().flat_map(|&(labels, _)| labels.iter()) {
+        values.entry(name).or_default().insert(value);
+    }
+    numbers.sort_by_cached_key(|&(labels, _)| {
+        let rank = |name: &str| (PLACE_LABELS.contains(&name), values.get(name).map(HashSet::len));
+        let mut key: Vec<_> = labels.iter().map(|(name, value)| (rank(name), name, value)).collect();
+        key.sort_unstable();
+        key
+    });
     numbers.into_iter().map(move |(labels, number)| (labels, std::mem::take(&mut entries[number])))
 }
 

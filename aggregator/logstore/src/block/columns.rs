@@ -118,8 +118,8 @@ impl Columns {
         for run in runs {
             let (unit, mut at_ns, mut order) = (take_signed(&mut times)?, run.min_ns, 0_u64);
             for _ in 0..run.lines {
-                at_ns = at_ns.wrapping_add(take_wide(&mut times)?.wrapping_mul(unit));
-                order = order.wrapping_add(take(&mut orders)?);
+                at_ns = at_ns.wrapping_add(take_signed(&mut times)?.wrapping_mul(unit));
+                order = order.wrapping_add(take_wide(&mut orders)?);
                 positions.push((at_ns, order));
             }
         }
@@ -143,22 +143,27 @@ impl Columns {
             .collect()
     }
 
-    /// Passes each entry to `visit`, with the index of its run and its order.
+    /// Passes entries to `visit`, with the index of their run and their order. `next_match` returns the first offset in
+    /// the text, from a given one, that may be in a wanted line.
     pub(crate) fn entries(
         &self,
         text: &str,
         runs: &[Run],
+        next_match: impl Fn(usize) -> usize,
         mut visit: impl FnMut(usize, u64, Entry<'_>),
     ) -> Option<()> {
         let (mut shapes, mut metadata) = (self.0[2].as_slice(), self.0[3].as_slice());
         let (mut breaks, mut start) = (memchr::memchr_iter(b'\n', text.as_bytes()), 0);
-        let mut positions = self.positions(runs)?.into_iter();
+        let (mut positions, mut found) = (self.positions(runs)?.into_iter(), next_match(0));
         for (index, run) in runs.iter().enumerate() {
             for (at_ns, order) in positions.by_ref().take(run.lines as usize) {
                 let shape: usize = take(&mut shapes)?;
                 let (end, level) = (breaks.nth(shape >> LEVEL_BITS)?, Level::ALL[shape % (1 << LEVEL_BITS)]);
                 let (line, metadata) = (text.get(start..end)?, Metadata(take_text(&mut metadata)?));
-                visit(index, order, Entry { at_ns, level, line, metadata });
+                if found <= end {
+                    visit(index, order, Entry { at_ns, level, line, metadata });
+                    found = next_match(end + 1);
+                }
                 start = end + 1;
             }
         }

@@ -112,7 +112,7 @@ impl ChunkReader {
         Ok(ChunkReader { decompressor: Decompressor::new()?, decoder: None, text: Vec::new() })
     }
 
-    /// Passes each entry to `visit` with the index of its run and its order, unless the text lacks the needles.
+    /// Passes each entry to `visit` with the index of its run and its order, but may omit those without the needles.
     pub(crate) fn read(
         &mut self,
         block: &BlockFile,
@@ -131,7 +131,9 @@ impl ChunkReader {
         let columns = self.read_columns(block, index, chunk)?;
         let parts = columns.zip(str::from_utf8(&self.text).ok());
         parts
-            .and_then(|(columns, text)| columns.entries(text, &chunk.runs, visit))
+            .and_then(|(columns, text)| {
+                columns.entries(text, &chunk.runs, |start| needles.next_match(start), visit)
+            })
             .ok_or_else(|| corrupt("a chunk"))
     }
 

@@ -18,6 +18,9 @@ use std::cmp::Reverse;
 use std::io;
 
 const WARNINGS_MAX: usize = 10;
+/// Threads share this many blocks at each end of a scan by chunk: a limit is often reached in the first ones, and both
+/// threads should finish together.
+const SHARED_BLOCKS: usize = 2;
 
 enum Source<'a> {
     Block(&'a Block),
@@ -65,19 +68,26 @@ pub(super) fn run(
     let blocks = blocks.map(|block| ((block.name.min_ns, block.name.max_ns), Source::Block(block)));
     let segments = snapshot.segments_in(&scan.range).filter(|segment| segment.levels.0 & scan.levels.0 != 0);
     let segments = segments.map(|segment| ((segment.min_ns, segment.max_ns), Source::Segment(segment)));
-    for (number, (times, source)) in sorted(blocks.chain(segments), scan.direction).into_iter().enumerate() {
+    let whole = SHARED_BLOCKS + 1..=snapshot.blocks_in(&scan.range).count().saturating_sub(SHARED_BLOCKS);
+    let sources = sorted(blocks.chain(segments), scan.direction).into_iter().enumerate();
+    let mut blocks_seen = 0;
+    for (number, (times, source)) in
+        sources.filter(|(number, _)| claims.resumed.is_none_or(|only| only == *number))
+    {
+        blocks_seen += usize::from(matches!(source, Source::Block(_)));
         match (scanner.visitor.before(times.0, times.1), source) {
             (Flow::Stop, _) => break,
             (Flow::Skip, _) => {}
             (Flow::Read, Source::Segment(segment)) if claims.take(number, 0) => scanner.segment(segment),
             (Flow::Read, Source::Segment(_)) => {}
-            (Flow::Read, Source::Block(_)) if claims.is_past(number) => {}
+            (Flow::Read, Source::Block(_)) if !claims.enter_block(number, whole.contains(&blocks_seen)) => {}
             (Flow::Read, Source::Block(block)) => match scanner.block(block, number) {
                 Ok(Flow::Stop) => break,
                 Ok(_) => {}
                 Err(error) => scanner.warn(report_damage(block, times, &error)),
             },
         }
+        claims.end_block();
     }
     Ok(scanner.stats)
 }

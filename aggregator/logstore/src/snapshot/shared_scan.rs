@@ -1,4 +1,7 @@
 //! Shares a scan with a second thread. Both go through the chunks in the same order, and the first to reach one reads it.
+//!
+//! In the middle of a long scan they take whole blocks, so that only one decodes each index. If the helper leaves within
+//! such a block, the query's own thread reads the rest at the end.
 
 use super::{Snapshot, is_selected, scan};
 use quorate_common::model::label::Labels;
@@ -21,6 +24,8 @@ pub(super) struct Progress {
     next: AtomicU64,
     /// The chunks that the helper has read since the query's own thread reached one.
     lead: AtomicU32,
+    /// The first unread place in a block that the helper has taken whole; 0 if there is none.
+    unread: AtomicU64,
 }
 
 /// One thread's access to the chunks. Blocks, segments and chunks are numbered in the scan's order.
@@ -29,20 +34,39 @@ pub(super) struct Claims<'a> {
     is_helper: bool,
     /// Final, because taking a later chunk would hide the earlier ones from the other thread.
     has_left: Cell<bool>,
+    /// Whether this thread has taken all of the current block.
+    has_block: Cell<bool>,
+    /// Set if the scan reads only the rest of this block.
+    pub resumed: Option<usize>,
 }
 
 impl Claims<'_> {
     pub(super) fn new(progress: &Progress) -> Claims<'_> {
-        Claims { progress, is_helper: false, has_left: Cell::new(false) }
+        Claims {
+            progress,
+            is_helper: false,
+            has_left: Cell::new(false),
+            has_block: Cell::new(false),
+            resumed: None,
+        }
     }
 
     /// Whether this thread is the first to reach a chunk of a block or segment.
     pub(super) fn take(&self, source: usize, chunk: usize) -> bool {
-        let (Progress { next, lead }, place) = (self.progress, (source as u64) << 32 | chunk as u64);
+        let (Progress { next, lead, unread }, place) = (self.progress, (source as u64) << 32 | chunk as u64);
         if !self.is_helper {
             lead.store(0, Ordering::Relaxed);
         }
-        !self.has_left.get() && next.fetch_max(place + 1, Ordering::Relaxed) <= place
+        if self.is_helper && next.load(Ordering::Relaxed) == u64::MAX {
+            self.has_left.set(true);
+        }
+        if self.has_left.get() {
+            return false;
+        }
+        if self.is_helper && self.has_block.get() {
+            unread.store(place + 1, Ordering::Relaxed);
+        }
+        self.has_block.get() || next.fetch_max(place + 1, Ordering::Relaxed) <= place
     }
 
     /// Counts a chunk that the filters did not rule out.
@@ -52,9 +76,25 @@ impl Claims<'_> {
         }
     }
 
-    /// Whether a block has no chunk left for this thread.
-    pub(super) fn is_past(&self, source: usize) -> bool {
-        self.has_left.get() || self.progress.next.load(Ordering::Relaxed) >> 32 > source as u64
+    /// Whether a block has chunks for this thread. Both threads must agree on `is_whole`, which is false for source 0.
+    pub(super) fn enter_block(&self, source: usize, is_whole: bool) -> bool {
+        let (Progress { next, unread, .. }, start) = (self.progress, (source as u64) << 32);
+        let end = start + (1 << 32);
+        if self.has_left.get() || !is_whole {
+            return !self.has_left.get() && next.load(Ordering::Relaxed) < end;
+        }
+        self.has_block.set(next.fetch_max(end, Ordering::Relaxed) <= start);
+        if self.is_helper && self.has_block.get() {
+            unread.store(start, Ordering::Relaxed);
+        }
+        self.has_block.get()
+    }
+
+    /// Called after a block in which the visitor did not stop.
+    pub(super) fn end_block(&self) {
+        if self.has_block.replace(false) && self.is_helper && !self.has_left.get() {
+            self.progress.unread.store(0, Ordering::Relaxed);
+        }
     }
 }
 
@@ -94,6 +134,12 @@ pub(super) fn run(
             thread.map(|thread| thread.join().map_err(|_| io::Error::other("a helper thread panicked")));
         let mut stats = own?;
         stats.add(helped.transpose()?.unwrap_or_default());
+        let unread = progress.unread.load(Ordering::Relaxed);
+        if unread > 0 {
+            progress.next.store(unread, Ordering::Relaxed);
+            let claims = Claims { resumed: Some((unread >> 32) as usize), ..Claims::new(progress) };
+            stats.add(scan::run(snapshot, scan, visitor, &claims)?);
+        }
         Ok(stats)
     })
 }

@@ -246,3 +246,17 @@ fn a_helper_takes_some_chunks_and_leaves_the_rest() {
         assert_eq!([orders.len(), own.len() + other.len(), stats.lines as usize], [lines.len() + 1; 3]);
     }
 }
+
+#[test]
+fn streams_with_a_common_label_share_chunks() {
+    let (mut store, mut sent, line) = (Fixture::new(config()), Batch::default(), "x".repeat(510));
+    for app in 0..32 {
+        let stream = sent.stream(&labels(&[("app", &format!("{app:02}")), ("tier", ["db", "web"][app % 2])]));
+        sent.push(stream, Entry::new(START, Level::Info, &line));
+    }
+    store.push(&sent);
+    store.seal();
+    let is_web = |labels: &Labels| labels.get("tier") == Some("web");
+    let (found, stats) = collect(&store.snapshot(), &Scan::new(&is_web, i64::MIN..i64::MAX));
+    assert_eq!((found.len(), stats.lines), (16, 16));
+}

@@ -119,3 +119,48 @@ async fn an_observer_gets_more_batches_than_a_subscriber_may_lag() {
     store.close();
     assert_eq!(counts.try_iter().collect::<Vec<_>>(), [(1, false), (1, true)].repeat(300));
 }
+
+/// Asks a function before each block and chunk.
+struct Steered<'a, F>(&'a mut Vec<u64>, F);
+
+impl<F: FnMut() -> Flow> Visitor for Steered<'_, F> {
+    fn before(&mut self, _: i64, _: i64) -> Flow {
+        (self.1)()
+    }
+
+    fn entry(&mut self, _: &Labels, order: u64, _: Entry<'_>) {
+        self.0.push(order);
+    }
+}
+
+#[test]
+fn each_line_is_read_once_wherever_the_helper_stops() {
+    // Each line is a chunk.
+    let sizes = Sizes { chunk_bytes: 1, ..SMALL };
+    let mut store = Fixture::open(MemoryDisk::default(), Arc::default(), config(), sizes);
+    for block in 0..7 {
+        store.push(&batch(&["a", "b", "c"].map(|job| (job, START + block, "line"))));
+        store.seal();
+    }
+    for steps in 0..=28 {
+        let (mut own, mut helped, turn) = (Vec::new(), Vec::new(), std::sync::Barrier::new(2));
+        let mut helper = |scan: &mut dyn FnMut(&mut dyn Visitor)| {
+            let mut left = 0..steps;
+            scan(&mut Steered(&mut helped, || left.next().map_or(Flow::Stop, |_| Flow::Read)));
+            turn.wait();
+        };
+        let mut is_first = true;
+        let mut visitor = Steered(&mut own, || {
+            if std::mem::take(&mut is_first) {
+                turn.wait();
+            }
+            Flow::Read
+        });
+        let scan = Scan::new(&|_| true, i64::MIN..i64::MAX);
+        store.snapshot().scan_with_helper(&[], &scan, &mut visitor, &mut helper).unwrap();
+        assert_eq!(helped.len(), steps * 3 / 4);
+        own.extend(helped);
+        own.sort_unstable();
+        assert!(own.len() == 21 && own.is_sorted_by(|a, b| a < b), "{steps}: {own:?}");
+    }
+}

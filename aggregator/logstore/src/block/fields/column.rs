@@ -195,16 +195,26 @@ where
         let packed =
             take_compressed(rest, decompressor).filter(|it| it.len() == entries.div_ceil(8 / bits))?;
         values.resize(entries.next_multiple_of(8), T::from(0));
-        if bits == 8 {
-            values.iter_mut().zip(packed).for_each(|(value, byte)| *value |= T::from(byte) << low);
-            continue;
-        }
-        for (place, shift) in (0..8).step_by(bits).enumerate() {
-            for (values, byte) in values.chunks_exact_mut(8 / bits).zip(&packed) {
-                values[place] |= T::from(byte >> shift & (u8::MAX >> (8 - bits))) << low;
-            }
+        match bits {
+            1 => add_plane::<T, 8>(&mut values, &packed, low),
+            2 => add_plane::<T, 4>(&mut values, &packed, low),
+            4 => add_plane::<T, 2>(&mut values, &packed, low),
+            _ => add_plane::<T, 1>(&mut values, &packed, low),
         }
     }
     values.truncate(entries);
     Some(values)
+}
+
+/// The constant lets the compiler vectorize the loop.
+fn add_plane<T, const PER_BYTE: usize>(values: &mut [T], packed: &[u8], low: usize)
+where
+    T: From<u8> + BitOrAssign + Shl<usize, Output = T>,
+{
+    let bits = 8 / PER_BYTE;
+    for (values, byte) in values.as_chunks_mut::<PER_BYTE>().0.iter_mut().zip(packed) {
+        for (place, value) in values.iter_mut().enumerate() {
+            *value |= T::from(byte >> (place * bits) & (u8::MAX >> (8 - bits))) << low;
+        }
+    }
 }
