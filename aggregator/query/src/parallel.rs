@@ -15,6 +15,8 @@ const HELPER_NICE: i32 = 15;
 const HELPERS_PER_QUERY_MAX: usize = 15;
 /// Tasks that may be started but not collected. It bounds the results that wait for an earlier one.
 const AHEAD_MAX: usize = 2 * HELPERS_PER_QUERY_MAX;
+/// Waiting results are outside the budget. Beyond two per thread, they must fit this size.
+const AHEAD_BYTES_MAX: usize = 256 << 20;
 /// How often the query's thread checks its deadline while it waits for helpers.
 const CHECK_EVERY: Duration = Duration::from_millis(10);
 
@@ -50,7 +52,7 @@ impl Drop for SetOnDrop<'_> {
 /// Runs `work` for each of some tasks, and `collect` on this thread for each result, in task order. Each thread has
 /// its own state `S`. Stops at the first error. A task may run twice, but is collected once.
 pub(crate) fn run<S: Default, T: Send>(
-    tasks: usize,
+    (tasks, result_bytes_max): (usize, usize),
     is_shared: bool,
     budget: &mut Budget<'_>,
     work: impl Fn(usize, &mut S, &Budget<'_>) -> Result<T, Error> + Sync,
@@ -58,16 +60,18 @@ pub(crate) fn run<S: Default, T: Send>(
 ) -> Result<(), Error> {
     let (taken, is_over) = (AtomicUsize::new(0), AtomicBool::new(false));
     let collected = AtomicUsize::new(0);
+    let helpers = if is_shared { tasks.saturating_sub(1).min(HELPERS_PER_QUERY_MAX) } else { 0 };
+    let permits: Vec<Permit> = std::iter::from_fn(Permit::take).take(helpers).collect();
+    let ahead = (AHEAD_BYTES_MAX / result_bytes_max.max(1)).max(2 * (permits.len() + 1)).min(AHEAD_MAX);
     let next = || {
-        let end = tasks.min(collected.load(Ordering::Relaxed) + AHEAD_MAX);
+        let end = tasks.min(collected.load(Ordering::Relaxed) + ahead);
         taken.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |task| (task < end).then_some(task + 1)).ok()
     };
-    let helpers = if is_shared { tasks.saturating_sub(1).min(HELPERS_PER_QUERY_MAX) } else { 0 };
     thread::scope(|scope| {
         // Helpers pause when this thread does, as it may in the slow lane.
         let (sender, results) = sync_channel(AHEAD_MAX);
         let mut threads = Vec::new();
-        for permit in std::iter::from_fn(Permit::take).take(helpers) {
+        for permit in permits {
             let (sender, work, is_over, next, taken) = (sender.clone(), &work, &is_over, &next, &taken);
             let help = move || {
                 let (_permit, mut state) = (permit, S::default());
@@ -140,7 +144,7 @@ mod tests {
             assert_eq!(count.fetch_add(1, Ordering::Relaxed), task);
             Ok(())
         };
-        run(200, true, &mut Budget::new(Limits::default(), &|| None), work, collect).unwrap();
+        run((200, 0), true, &mut Budget::new(Limits::default(), &|| None), work, collect).unwrap();
         assert_eq!(count.into_inner(), 200);
     }
 
@@ -156,7 +160,7 @@ mod tests {
                 seen.push((task, double));
                 Ok(())
             };
-            let done = run(500, true, &mut budget, work, collect);
+            let done = run((500, usize::MAX), true, &mut budget, work, collect);
             done.map(|()| seen)
         };
         assert_eq!(outcome(500).unwrap(), (0..500).map(|task| (task, task * 2)).collect::<Vec<_>>());

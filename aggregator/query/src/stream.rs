@@ -151,7 +151,10 @@ impl Stream<'_> {
         let is_shared = plan.samples() >= SHARED_SAMPLES_MIN
             || batches >= SHARED_BATCHES_MIN
             || self.found.len() >= SHARED_SERIES_MIN;
-        parallel::run(batches * slices.len(), is_shared, budget, work, |_, part, budget| {
+        let width = (0..batches).map(|batch| plan.numbers(batch).count()).max().unwrap_or(0);
+        // At worst, each series is a group with an accumulator of about 32 bytes per step.
+        let part_bytes = width * slices.first().map_or(0, |steps| steps.len()) * 32;
+        parallel::run((batches * slices.len(), part_bytes), is_shared, budget, work, |_, part, budget| {
             collect(part, budget)
         })
     }

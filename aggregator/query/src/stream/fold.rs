@@ -65,7 +65,7 @@ impl Stream<'_> {
         let work =
             |batch, (): &mut (), _: &Budget<'_>| Ok(self.plan.numbers(batch).map(hash).collect::<Vec<_>>());
         parallel::run(
-            self.plan.batches(),
+            (self.plan.batches(), 0),
             self.found.len() >= SHARED_SERIES_MIN,
             budget,
             work,
