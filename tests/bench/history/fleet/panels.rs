@@ -17,5 +17,5 @@ pub const PANELS: [(&str, i64, &str); 14] = [
     ("pod_count", 330, "count by (namespace) (build_info == 1)"),
     ("memory_quantile", 240, "avg by (service) (quantile_over_time(0.95, memory_bytes[1h]))"),
     ("memory_deviation", 240, "max by (namespace) (stddev_over_time(memory_bytes[30m]))"),
-    ("peak_cpu", 240, "max_over_time(sum by (service) (rate(cpu_seconds_total[5m]))[30m:1m])"),
+    ("peak_cpu", 240, "max_over_time(sum by (service) (increase(cpu_seconds_total[5m]))[30m:1m])"),
 ];
