@@ -135,9 +135,9 @@ fn folding_before_a_join_keeps_results_and_errors() {
         "rate(x[5m]) * on (pod) group_left (v) I",
         "x * on (pod) group_left (v) -I",
         "x * on (pod) group_left (le) I",
-        "x * on (l) group_left (y{l='0'} ^ 0)",
+        "x * on (l) group_left () (y{l='0'} ^ 0)",
         "{__name__=~'x|y'} * on (pod) group_left (v) I",
-        "{__name__='x', le='2' or __name__='y'} * on (pod) group_left (v) I",
+        "({__name__=~'x|y'} == 20) * on (pod) group_left (v) I",
     ] {
         let join = join.replace('I', info);
         for op in ["sum by (v)", "max by (v, le)", "min", "count by (v)", "sum without (pod)"] {
