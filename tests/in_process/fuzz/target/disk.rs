@@ -120,18 +120,18 @@ fn block_seeds() -> Vec<Vec<u8>> {
     vec![whole, unpacked, encode(&[5], &[]).unwrap()]
 }
 
-/// Decodes the first column of a block of format 3 in both forms. Whatever decodes must survive another round trip.
+/// Decodes the last column of a block of format 3 or 4 in both forms. Whatever decodes must survive another round trip.
 fn columns(input: &[u8]) -> u64 {
     let decode = |bytes: &[u8], form| {
         let (reader, mut times, mut cells) = (Reader::open(bytes)?, Vec::new(), Vec::new());
         reader.times(&mut times)?;
-        reader.cells(0, form, &mut cells).map(|()| (times, cells))
+        reader.cells(bytes[1].saturating_sub(1).into(), form, &mut cells).map(|()| (times, cells))
     };
     [CellForm::COUNT, CellForm::Float].into_iter().fold(0, |ways, form| {
         let decoded = decode(input, form);
         if let Some((times, cells)) = decoded.as_ref().ok().filter(|(times, _)| times.len() <= CELLS_MAX) {
             assert_eq!(
-                decode(&one_column(times, form, cells), form).unwrap(),
+                decode(&two_columns(times, form, cells), form).unwrap(),
                 (times.clone(), cells.clone())
             );
         }
@@ -139,9 +139,9 @@ fn columns(input: &[u8]) -> u64 {
     })
 }
 
-fn one_column(times: &[i64], form: CellForm, cells: &[i64]) -> Vec<u8> {
+fn two_columns(times: &[i64], form: CellForm, cells: &[i64]) -> Vec<u8> {
     let mut writer = Writer::new(times).unwrap();
-    writer.push(form, cells).unwrap();
+    (0..2).for_each(|_| writer.push(form, cells).unwrap());
     writer.finish()
 }
 
@@ -154,7 +154,7 @@ fn columns_seeds() -> Vec<Vec<u8>> {
         (CellForm::Float, floats(|row| if row == 9.0 { f64::NAN } else { row * 0.25 })),
         (CellForm::Float, floats(|row| 1.0 / (row + 3.0))),
     ];
-    columns.iter().map(|(form, cells)| one_column(&times, *form, cells)).collect()
+    columns.iter().map(|(form, cells)| two_columns(&times, *form, cells)).collect()
 }
 
 // ── journals ──
