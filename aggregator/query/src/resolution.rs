@@ -197,7 +197,7 @@ impl<'a> ResolutionSource<'a> {
             self.annotate_cut(need);
         }
         *budget = trial;
-        if stream.suits_cache() {
+        if stream.suits_cache(need) {
             self.samples.note_streamed(selection, need, stream.width(), samples);
         }
         Ok(Some(result))

@@ -29,6 +29,8 @@ const SHARED_BATCHES_MIN: usize = 16;
 const SHARED_SERIES_MIN: usize = 512;
 /// The cache of samples saves decoding the nodes' frames. More series of other writers are faster to stream again.
 const CACHED_WRITTEN_MAX: usize = 1_024;
+/// An instant query has no cached result, and would decode an hour of each series for a few samples.
+const CACHED_INSTANT_MAX: usize = 16_384;
 
 /// A selector's series, and the plan for reading them.
 pub(crate) struct Stream<'a> {
@@ -86,8 +88,9 @@ impl Stream<'_> {
     }
 
     /// Whether a repeated query may be faster from the cache of samples.
-    pub(crate) fn suits_cache(&self) -> bool {
-        self.found.iter().filter(|(owner, _)| matches!(owner, Owner::Writer(_))).count() <= CACHED_WRITTEN_MAX
+    pub(crate) fn suits_cache(&self, need: &Need<'_>) -> bool {
+        let max = if need.ends.count == 1 { CACHED_INSTANT_MAX } else { CACHED_WRITTEN_MAX };
+        self.found.iter().filter(|(owner, _)| matches!(owner, Owner::Writer(_))).count() <= max
     }
 
     /// See [`ReadPlan::is_retained`].
