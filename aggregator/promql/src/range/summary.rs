@@ -16,6 +16,8 @@ use crate::window::Window;
 const SAMPLES_MIN: usize = 32;
 /// The distance between stored suffixes. Those in between are computed again when the window's start is near.
 const CHECKPOINT: usize = 32;
+/// A covariance below this share of its terms is computed directly. Rounding would give a level line a slope.
+const CANCELLED: f64 = 1e-6;
 
 /// The sliding state of one function.
 pub(crate) struct Summary {
@@ -56,6 +58,8 @@ struct Spread {
     y: f64,
     xy: f64,
     xx: f64,
+    /// The sum of the magnitudes of the terms of `xy`.
+    terms: f64,
 }
 
 impl Summary {
@@ -112,6 +116,9 @@ impl Summary {
             Statistic::Slope | Statistic::Prediction => {
                 let halves = self.halves(window, |own, at| own.add(times[at] as f64, values[at]));
                 let (origin, spread) = Spread::of(halves);
+                if spread.xy.abs() < CANCELLED * spread.terms {
+                    return (self.direct)(window, parameters);
+                }
                 let slope = spread.xy * 1000.0 / spread.xx;
                 let (Statistic::Prediction, [seconds, ..]) = (statistic, parameters) else { return slope };
                 let past_mean = (window.step_at_ms as f64 - origin.0 - spread.x) / 1000.0;
@@ -170,7 +177,8 @@ impl Moments {
         let (count, sum) = (self.count as f64, self.x.total());
         let (x, y) = (sum / count, self.y.total() / count);
         let (xy, xx) = (self.xy.total() - sum * y, self.xx - sum * x);
-        Spread { x: self.origin.0 - origin.0 + x, y: self.origin.1 - origin.1 + y, xy, xx }
+        let terms = self.xy.total().abs() + (sum * y).abs();
+        Spread { x: self.origin.0 - origin.0 + x, y: self.origin.1 - origin.1 + y, xy, xx, terms }
     }
 }
 
@@ -183,7 +191,8 @@ impl Spread {
         let (left, right) = (left.spread(origin), right.spread(origin));
         let (dx, dy) = (right.x - left.x, right.y - left.y);
         let (xy, xx) = (left.xy + right.xy + dx * dy * weight, left.xx + right.xx + dx * dx * weight);
-        (origin, Spread { x: left.x + dx * share, y: left.y + dy * share, xy, xx })
+        let terms = left.terms + right.terms + (dx * dy * weight).abs();
+        (origin, Spread { x: left.x + dx * share, y: left.y + dy * share, xy, xx, terms })
     }
 }
 
