@@ -112,7 +112,7 @@ pub(crate) fn rank(facts: &Facts) -> Ranking {
     all.extend(failures::candidates(&ranker));
     all.extend(overload::candidates(&ranker));
     all.extend(errors::candidates(&ranker, &trends));
-    all.extend(changes::candidates(&ranker, &all));
+    all.extend(changes::candidates(&ranker, &trends, &all));
     ranker.graph.explain_away(facts, &ranker.signs, &mut all);
     all.sort_by(|a, b| b.score().total_cmp(&a.score()).then(a.at.cmp(&b.at)).then(a.text.cmp(&b.text)));
     all.dedup_by(|a, b| a.text == b.text && a.excerpt == b.excerpt);

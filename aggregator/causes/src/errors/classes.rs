@@ -81,7 +81,7 @@ const CLASSES: &[(Blame, Kind, &str, &str, &str)] = &[
         r#"invalid page in block|page verification failed|could not read blocks? \d
         (missing|unexpected) chunk number|could not open file "(base|global)/"#),
     (Rejected, Other, "postgresql", "constraint violated", r"violates [\w -]+ constraint|value too long for type"),
-    (Unreachable, Other, "postgresql", "server starting or stopping",
+    (Unreachable, Kind::NotRunning, "postgresql", "server starting or stopping",
         r"the database system is (starting|shutting|in recovery|not)|terminating connection (due to|because of)"),
     (Unreachable, Other, "postgresql", "connection lost",
         r"server closed the connection unexpectedly|connection terminated unexpectedly|ssl syscall error
@@ -148,7 +148,7 @@ const CLASSES: &[(Blame, Kind, &str, &str, &str)] = &[
         timeout acquiring a connection|timeout exceeded when trying to connect
         (connection|resource) from (the )?pool|pool ?time(d )?out"),
     // Connections that fail with the error of a file.
-    (Unreachable, Other, "", "socket missing",
+    (Unreachable, Kind::NotRunning, "", "socket missing",
         r"(connect\(\) to|on socket) \S+ failed\W+(2: )?no such file|connect: no such file|connect enoent
         error 2 connecting to|through socket \S+ \(2\)"),
     (Rejected, Other, "", "permission denied on the socket",
@@ -243,7 +243,7 @@ const CLASSES: &[(Blame, Kind, &str, &str, &str)] = &[
         r"segmentation fault|segfault at|core dumped|(on|by|got) signal (4|6|7|11)\b|was sent sig(segv|bus)"),
     (Own, Other, "", "process killed", r"(exited on|terminated by) signal 9\b"),
     // Any server.
-    (Unreachable, Other, "", "connection refused",
+    (Unreachable, Kind::NotRunning, "", "connection refused",
         r"connection ?refused|econnrefused|actively refused|connection to \S+ refused|connect call failed"),
     (Unreachable, Other, "", "no route to the host",
         r"no route to host|(network|host) (is )?unreachable|\be(host|net)unreach"),

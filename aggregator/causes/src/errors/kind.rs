@@ -6,6 +6,8 @@ pub(crate) enum Kind {
     ConnectionLimit,
     ConntrackFull,
     DiskFull,
+    /// The server does not listen, or is starting or stopping.
+    NotRunning,
     OpenFiles,
     OutOfMemory,
     ReadOnly,

@@ -1,6 +1,6 @@
 //! Candidates from change events.
 
-use super::trend::{self, Trend};
+use super::trend::{Trend, Trends};
 use super::weights::{self, Relation};
 use super::{Ranker, kills, units};
 use crate::candidate::{CHANGE, Candidate, Role};
@@ -23,7 +23,7 @@ const RECENT_CLOSENESS: f64 = 0.3;
 const ROLLOUT_S: f64 = 5.0;
 
 /// `others` are the candidates of other kinds. A change just before one of them may have started it.
-pub(super) fn candidates(ranker: &Ranker<'_>, others: &[Candidate]) -> Vec<Candidate> {
+pub(super) fn candidates(ranker: &Ranker<'_>, trends: &Trends<'_>, others: &[Candidate]) -> Vec<Candidate> {
     let window = ranker.facts.window;
     let effects = others.iter().filter(|it| it.is_convincing() && it.relatedness >= 0.9);
     let errors = ranker.signs.errors.iter().filter(|it| ranker.relation(it.blamed()).is_involved());
@@ -36,7 +36,7 @@ pub(super) fn candidates(ranker: &Ranker<'_>, others: &[Candidate]) -> Vec<Candi
         let is_counted = event.kind == OOM_KILL || event.is_automatic;
         let at = if is_counted { window.onset.clamp(seen - interval, seen) } else { seen };
         let relation = relation(ranker, event)?;
-        let (strength, reach) = weight(ranker, event, relation);
+        let (strength, reach) = weight(ranker, trends, event, relation);
         let is_recent = relation == Relation::Own
             && reach.half_life > 60.0
             && (0.0..RECENT_S).contains(&(window.onset - at));
@@ -140,7 +140,7 @@ fn is_reported(event: &Event) -> bool {
     event.user.is_empty() && ChangeKind::of(&event.kind).is_some()
 }
 
-fn weight(ranker: &Ranker<'_>, event: &Event, relation: Relation) -> (f64, Reach) {
+fn weight(ranker: &Ranker<'_>, trends: &Trends<'_>, event: &Event, relation: Relation) -> (f64, Reach) {
     let is_own = relation.weight() >= Relation::Mentioned.weight()
         || matches!(relation, Relation::Troubled | Relation::Suspect);
     match &*event.kind {
@@ -156,7 +156,7 @@ fn weight(ranker: &Ranker<'_>, event: &Event, relation: Relation) -> (f64, Reach
         QUORUM_LEADER | QUORUM_MEMBERS | QUORUM_MODE => (weights::AMBIGUOUS, weights::QUORUM_REACH),
         // A scrape shows a new version up to a minute late.
         VERSION => (weights::REPLACED, weights::VERSION_REACH),
-        Event::CONFIG if !event.rule.is_empty() && input_changed_after(ranker.facts, event) => {
+        Event::CONFIG if !event.rule.is_empty() && input_changed_after(ranker.facts, trends, event) => {
             (weights::EXPLAINED, weights::EDIT_REACH)
         }
         Event::CONFIG if !event.rule.is_empty() => (weights::UNAPPLIED, weights::EDIT_REACH),
@@ -169,10 +169,10 @@ fn weight(ranker: &Ranker<'_>, event: &Event, relation: Relation) -> (f64, Reach
 }
 
 /// Whether the series or logs that a rule reads changed between its edit and the alert.
-fn input_changed_after(facts: &Facts, edit: &Event) -> bool {
+fn input_changed_after(facts: &Facts, trends: &Trends<'_>, edit: &Event) -> bool {
     let Facts { subject, window, .. } = facts;
     let between = edit.at.as_secs_f64()..subject.since;
-    let starts = trend::of_patterns(facts).into_iter().filter_map(|(pattern, trend)| match trend {
+    let starts = trends.iter().filter_map(|(pattern, trend)| match trend {
         Trend::New { when, .. } => Some((pattern, when.start)),
         Trend::Surging(shift) => Some((pattern, shift.at)),
         Trend::Steady => None,

@@ -35,8 +35,10 @@ pub(super) fn candidates(ranker: &Ranker<'_>, starts: &[f64]) -> Vec<Candidate> 
 
 /// The places that were stopped for the time of the failure.
 pub(super) fn stopped(facts: &Facts) -> Vec<Place> {
-    let stops =
-        facts.changes.iter().filter(|it| is_recent(facts, it.at.as_secs_f64()) && stays_stopped(facts, it));
+    let stops = facts
+        .changes
+        .iter()
+        .filter(|it| is_recent(facts, it.at.as_secs_f64()) && stays_stopped(facts, it, it.at.as_secs_f64()));
     stops.map(|it| place_of(facts, it)).collect()
 }
 
@@ -45,11 +47,29 @@ fn place_of(facts: &Facts, change: &Change) -> Place {
     facts.place_of(&change.node, name)
 }
 
-fn stays_stopped(facts: &Facts, change: &Change) -> bool {
+/// When a stop took effect. Refused connections correct a late date, unless the unit had failed by itself.
+fn stop_began(ranker: &Ranker<'_>, place: &Place, dated: f64) -> f64 {
+    let Ranker { facts, signs, .. } = ranker;
+    let has_crashed = facts.changes.iter().any(|it| {
+        matches!(it.kind, ChangeKind::Exit | ChangeKind::StartFailed)
+            && (facts.window.earliest - POLL_S..=dated).contains(&it.at.as_secs_f64())
+            && place_of(facts, it) == *place
+    });
+    if has_crashed {
+        return dated;
+    }
+    let refused = signs
+        .errors
+        .iter()
+        .filter(|it| it.is(Kind::NotRunning) && it.blamed() == place && it.last >= dated - POLL_S);
+    refused.map(|it| it.first).fold(dated, f64::min).max(dated - POLL_S)
+}
+
+fn stays_stopped(facts: &Facts, change: &Change, began: f64) -> bool {
     let at = change.at.as_secs_f64();
     matches!(change.kind, ChangeKind::Stop)
         && next_load(facts, &place_of(facts, change), at)
-            .is_none_or(|(started, _)| started > facts.window.onset.max(at + RESTART_S))
+            .is_none_or(|(started, _)| started > facts.window.onset.max(began + RESTART_S))
 }
 
 /// When a service first read its files again from a time on, and how.
@@ -77,7 +97,10 @@ fn unit(ranker: &Ranker<'_>, change: &Change, starts: &[f64]) -> Candidate {
     let relation = ranker.relation(&place);
     let near = closeness(facts, at, weights::KILL_REACH, starts);
     let (strength, near, role) = match change.kind {
-        ChangeKind::Stop if stays_stopped(facts, change) && at <= latest_stop(ranker, &place) => {
+        ChangeKind::Stop
+            if stays_stopped(facts, change, stop_began(ranker, &place, at))
+                && at <= latest_stop(ranker, &place) =>
+        {
             (weights::OUTAGE, held(facts, at), Role::Outage)
         }
         ChangeKind::Stop => (weights::SYMPTOM, near, Role::Effect),

@@ -14,14 +14,18 @@ fn stop_with_a_late_date_counts_if_its_service_had_failed() {
 
 #[test]
 fn stop_before_a_start_counts_unless_both_are_a_later_restart() {
-    for (at, line, is_blamed) in
-        [(0.0, "connect ETIMEDOUT db:5432", true), (14.0, "connect ECONNREFUSED db:5432", false)]
-    {
+    for (at, line, is_blamed) in [
+        (0.0, "connect ETIMEDOUT db:5432", true),
+        (14.0, "connect ETIMEDOUT db:5432", false),
+        // A slow `pg_ctl stop` is dated by its end.
+        (14.0, "connect ECONNREFUSED db:5432", true),
+        (14.0, "FATAL: the database system is shutting down", true),
+    ] {
         let mut facts = stack("shop", "");
         facts.changes.push(change(at, ChangeKind::Stop, "db", "postgresql", "postgresql.service"));
         facts.events.push(event(20.0, "restart", "db", "postgresql", "postgresql was restarted"));
         facts.patterns.push(pattern("shop", line, 0..20));
-        assert_eq!(rank(&facts).summary().contains("was stopped"), is_blamed, "{line}");
+        assert_eq!(rank(&facts).summary().contains("was stopped"), is_blamed, "{at} {line}");
     }
 }
 
