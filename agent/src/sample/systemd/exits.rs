@@ -35,12 +35,17 @@ impl Exits {
     }
 
     pub(super) async fn listen(self, socket: PathBuf) {
+        let mut logged = String::new();
         loop {
-            let watch =
-                async { Bus::connect(&socket).await?.watch_exits(|path, us| self.record(path, us)).await };
-            let Err(error) = watch.await;
             // Many hosts have no usable bus, which the sampler logs once.
-            tracing::debug!(reason = chain(&error), "failed to receive systemd's signals");
+            if let Ok(bus) = Bus::connect(&socket).await {
+                let Err(error) = bus.watch_exits(|path, us| self.record(path, us)).await;
+                let reason = chain(&error);
+                if reason != logged {
+                    tracing::warn!(reason, "failed to receive systemd's signals; stops may be dated early");
+                    logged = reason;
+                }
+            }
             tokio::time::sleep(RECONNECT_DELAY).await;
         }
     }
