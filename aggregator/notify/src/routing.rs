@@ -38,7 +38,7 @@ pub struct RoutingConfig {
     /// For unmatched alerts, which are tracked but not notified.
     nobody: Route,
     /// For unmatched self-alerts.
-    everybody: Option<Route>,
+    catch_all: Option<Route>,
     /// The names of the stored routes, which are searched apart from the file's.
     pub(crate) stored: BTreeSet<Arc<str>>,
     /// For the self-alerts that no stored route matches.
@@ -187,10 +187,10 @@ impl RoutingConfig {
         if !has_routes {
             return;
         }
-        let catch_all = all.everybody.filter(|_| !receivers.is_empty());
+        let catch_all = all.catch_all.filter(|_| !receivers.is_empty());
         self.stored_catch_all =
             catch_all.map(|route| Route { name: "api:*everybody".into(), receivers, ..route });
-        self.everybody.take_if(|route| route.receivers.is_empty());
+        self.catch_all.take_if(|route| route.receivers.is_empty());
         self.stored =
             all.routes.iter().chain(&self.stored_catch_all).map(|route| route.name.clone()).collect();
         self.automatic.extend(all.automatic);
@@ -224,7 +224,7 @@ impl RoutingConfig {
         }
         if taken.is_empty() {
             // A self-alert must be notified even if no route matches it.
-            let catch_all = if is_stored { &self.stored_catch_all } else { &self.everybody };
+            let catch_all = if is_stored { &self.stored_catch_all } else { &self.catch_all };
             taken.extend(catch_all.as_ref().filter(|_| self_alerts::about(alert).is_some()));
         }
         taken
@@ -272,7 +272,7 @@ impl RoutingConfig {
     pub fn route(&self, name: &str) -> Option<&Route> {
         self.routes
             .iter()
-            .chain(&self.everybody)
+            .chain(&self.catch_all)
             .chain(&self.stored_catch_all)
             .find(|route| *route.name == *name)
     }

@@ -22,7 +22,7 @@ pub(super) fn check(config: &NotifyConfig) -> Result<RoutingConfig, Vec<RoutingE
 }
 
 /// A route to all receivers that accept alerts, without reminders.
-fn everybody(people: &[String]) -> Route {
+fn catch_all(people: &[String]) -> Route {
     Route {
         name: "everybody".into(),
         receivers: people.iter().map(|name| name.as_str().into()).collect(),
@@ -51,7 +51,7 @@ impl Check<'_> {
         let mut routes: Vec<Route> = config.route.iter().map(|route| self.route(route)).collect();
         let people: Vec<String> =
             config.receiver.keys().filter(|name| !self.is_heartbeat(name)).cloned().collect();
-        let everybody = Some(everybody(&people));
+        let catch_all = Some(catch_all(&people));
         let automatic =
             config.route.iter().filter(|it| it.group_by.is_unset() && it.group_interval.duration().is_zero());
         let mut automatic: BTreeSet<Arc<str>> = automatic.map(|route| route.name.as_str().into()).collect();
@@ -74,7 +74,7 @@ impl Check<'_> {
             automatic,
             is_severity_literal: config.literal_severity,
             nobody: Route::default(),
-            everybody,
+            catch_all,
             stored: BTreeSet::new(),
             stored_catch_all: None,
             receivers,
