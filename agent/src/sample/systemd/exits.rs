@@ -41,7 +41,8 @@ impl Exits {
             if let Ok(bus) = Bus::connect(&socket).await {
                 let Err(error) = bus.watch_exits(|path, us| self.record(path, us)).await;
                 let reason = chain(&error);
-                if reason != logged {
+                // A host can have a bus without systemd.
+                if reason != logged && !self.lock().is_empty() {
                     tracing::warn!(reason, "failed to receive systemd's signals; stops may be dated early");
                     logged = reason;
                 }
