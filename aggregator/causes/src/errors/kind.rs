@@ -6,7 +6,7 @@ pub(crate) enum Kind {
     ConnectionLimit,
     ConntrackFull,
     DiskFull,
-    /// The server does not listen, or is starting or stopping.
+    /// The server does not listen, or is stopping.
     NotRunning,
     OpenFiles,
     OutOfMemory,

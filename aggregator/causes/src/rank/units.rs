@@ -7,7 +7,7 @@ use super::signs::{held, is_broken, is_recent};
 use super::weights::{self, Relation};
 use crate::candidate::{Candidate, Role};
 use crate::errors::Kind;
-use crate::events::{Change, ChangeKind, RESTART};
+use crate::events::{Change, ChangeKind, OOM_KILL, RESTART};
 use crate::gather::Facts;
 use crate::map::{EdgeState, Place};
 use crate::names::{Likeness, has_any, likeness};
@@ -47,22 +47,24 @@ fn place_of(facts: &Facts, change: &Change) -> Place {
     facts.place_of(&change.node, name)
 }
 
-/// When a stop took effect. Refused connections correct a late date, unless the unit had failed by itself.
+/// When a stop took effect. Refused connections correct a late date, unless something else at the server explains them.
 fn stop_began(ranker: &Ranker<'_>, place: &Place, dated: f64) -> f64 {
     let Ranker { facts, signs, .. } = ranker;
-    let has_crashed = facts.changes.iter().any(|it| {
-        matches!(it.kind, ChangeKind::Exit | ChangeKind::StartFailed)
-            && (facts.window.earliest - POLL_S..=dated).contains(&it.at.as_secs_f64())
-            && place_of(facts, it) == *place
-    });
-    if has_crashed {
-        return dated;
-    }
     let refused = signs
         .errors
         .iter()
         .filter(|it| it.is(Kind::NotRunning) && it.blamed() == place && it.last >= dated - POLL_S);
-    refused.map(|it| it.first).fold(dated, f64::min).max(dated - POLL_S)
+    let first = refused.map(|it| it.first).fold(dated, f64::min);
+    let before = first.min(facts.window.earliest) - POLL_S..dated;
+    let changes =
+        facts.changes.iter().filter(|it| !matches!(it.kind, ChangeKind::File | ChangeKind::Package));
+    let events = facts.events.iter().filter(|it| it.kind == OOM_KILL || it.kind == RESTART);
+    let is_explained = changes
+        .map(|it| (it.at.as_secs_f64(), place_of(facts, it)))
+        // Start times are in whole seconds.
+        .chain(events.map(|it| (it.at.as_secs_f64() + 1.0, facts.place_of(&it.node, &it.service))))
+        .any(|(at, other)| before.contains(&at) && other == *place);
+    if is_explained || signs.fault_at(place).is_some() { dated } else { first.max(dated - POLL_S) }
 }
 
 fn stays_stopped(facts: &Facts, change: &Change, began: f64) -> bool {

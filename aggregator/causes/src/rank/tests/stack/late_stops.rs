@@ -20,12 +20,29 @@ fn stop_before_a_start_counts_unless_both_are_a_later_restart() {
         // A slow `pg_ctl stop` is dated by its end.
         (14.0, "connect ECONNREFUSED db:5432", true),
         (14.0, "FATAL: the database system is shutting down", true),
+        (14.0, "FATAL: the database system is in recovery mode", false),
     ] {
         let mut facts = stack("shop", "");
         facts.changes.push(change(at, ChangeKind::Stop, "db", "postgresql", "postgresql.service"));
         facts.events.push(event(20.0, "restart", "db", "postgresql", "postgresql was restarted"));
         facts.patterns.push(pattern("shop", line, 0..20));
         assert_eq!(rank(&facts).summary().contains("was stopped"), is_blamed, "{at} {line}");
+    }
+}
+
+#[test]
+fn restart_is_not_blamed_for_refusals_that_another_change_began() {
+    for earlier in [Some(ChangeKind::Exit), Some(ChangeKind::Reload), None] {
+        let mut facts = stack("shop", "");
+        match earlier {
+            Some(kind) => facts.changes.push(change(-1.0, kind, "db", "postgresql", "postgresql.service")),
+            None => facts.events.push(event(1.0, "restart", "db", "postgresql", "postgresql was restarted")),
+        }
+        facts.changes.push(change(20.0, ChangeKind::Stop, "db", "postgresql", "postgresql.service"));
+        facts.events.push(event(21.0, "restart", "db", "postgresql", "postgresql was restarted"));
+        facts.patterns.push(pattern("shop", "connect ECONNREFUSED db:5432", 0..21));
+        let ranking = rank(&facts);
+        assert!(!ranking.summary().contains("was stopped"), "{ranking:#?}");
     }
 }
 
