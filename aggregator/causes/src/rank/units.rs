@@ -12,11 +12,14 @@ use crate::gather::Facts;
 use crate::map::{EdgeState, Place};
 use crate::names::{Likeness, has_any, likeness};
 use crate::text::cut;
+use quorate_identity::registry::Event;
 
 /// A stop and a start within this time are one restart.
 const RESTART_S: f64 = 15.0;
 /// A restart or a slow shutdown can be dated this much too late.
 const POLL_S: f64 = 15.0;
+/// Start times are rounded down to whole seconds.
+const START_ERROR_S: f64 = 1.0;
 /// A change and a reload within this time are one action.
 const ACTION_S: f64 = 60.0;
 /// Parts of the paths of a host's files that decide where connections go.
@@ -47,6 +50,11 @@ fn place_of(facts: &Facts, change: &Change) -> Place {
     facts.place_of(&change.node, name)
 }
 
+fn events_at<'a>(facts: &'a Facts, place: &Place, kind: &str) -> impl Iterator<Item = &'a Event> {
+    let events = facts.events.iter().filter(move |it| it.kind == kind && it.node == place.node);
+    events.filter(move |it| facts.place_of(&it.node, &it.service) == *place)
+}
+
 /// When a stop took effect. Refused connections correct a late date, unless something else at the server explains them.
 fn stop_began(ranker: &Ranker<'_>, place: &Place, dated: f64) -> f64 {
     let Ranker { facts, signs, .. } = ranker;
@@ -58,12 +66,14 @@ fn stop_began(ranker: &Ranker<'_>, place: &Place, dated: f64) -> f64 {
     let before = first.min(facts.window.earliest) - POLL_S..dated;
     let changes =
         facts.changes.iter().filter(|it| !matches!(it.kind, ChangeKind::File | ChangeKind::Package));
-    let events = facts.events.iter().filter(|it| it.kind == OOM_KILL || it.kind == RESTART);
+    let restarts = events_at(facts, place, RESTART)
+        .map(|it| it.at.as_secs_f64() + if it.is_automatic { 0.0 } else { START_ERROR_S });
     let is_explained = changes
-        .map(|it| (it.at.as_secs_f64(), place_of(facts, it)))
-        // Start times are in whole seconds.
-        .chain(events.map(|it| (it.at.as_secs_f64() + 1.0, facts.place_of(&it.node, &it.service))))
-        .any(|(at, other)| before.contains(&at) && other == *place);
+        .filter(|it| place_of(facts, it) == *place)
+        .map(|it| it.at.as_secs_f64())
+        .chain(events_at(facts, place, OOM_KILL).map(|it| it.at.as_secs_f64()))
+        .chain(restarts)
+        .any(|at| before.contains(&at));
     if is_explained || signs.fault_at(place).is_some() { dated } else { first.max(dated - POLL_S) }
 }
 
@@ -76,8 +86,6 @@ fn stays_stopped(facts: &Facts, change: &Change, began: f64) -> bool {
 
 /// When a service first read its files again from a time on, and how.
 fn next_load(facts: &Facts, place: &Place, from: f64) -> Option<(f64, &'static str)> {
-    let restarts = facts.events.iter().filter(|it| it.kind == RESTART && it.node == place.node);
-    let restarts = restarts.filter(|it| facts.place_of(&it.node, &it.service) == *place);
     let reported = facts.changes.iter().filter_map(|it| {
         let verb = match it.kind {
             ChangeKind::Reload if it.to.is_empty() => "was reloaded",
@@ -87,9 +95,9 @@ fn next_load(facts: &Facts, place: &Place, from: f64) -> Option<(f64, &'static s
         };
         (place_of(facts, it) == *place).then_some((it.at.as_secs_f64(), verb))
     });
-    let all = reported.chain(restarts.map(|it| (it.at.as_secs_f64(), "was restarted")));
-    // Start times are in whole seconds.
-    all.filter(|(at, _)| *at >= from - 1.0).min_by(|a, b| a.0.total_cmp(&b.0))
+    let all =
+        reported.chain(events_at(facts, place, RESTART).map(|it| (it.at.as_secs_f64(), "was restarted")));
+    all.filter(|(at, _)| *at >= from - START_ERROR_S).min_by(|a, b| a.0.total_cmp(&b.0))
 }
 
 fn unit(ranker: &Ranker<'_>, change: &Change, starts: &[f64]) -> Candidate {

@@ -32,17 +32,33 @@ fn stop_before_a_start_counts_unless_both_are_a_later_restart() {
 
 #[test]
 fn restart_is_not_blamed_for_refusals_that_another_change_began() {
-    for earlier in [Some(ChangeKind::Exit), Some(ChangeKind::Reload), None] {
+    for earlier in ["nothing", "exit", "reload", "restart", "crash", "kill", "error"] {
         let mut facts = stack("shop", "");
+        let changed = |kind| change(-1.0, kind, "db", "postgresql", "postgresql.service");
         match earlier {
-            Some(kind) => facts.changes.push(change(-1.0, kind, "db", "postgresql", "postgresql.service")),
-            None => facts.events.push(event(1.0, "restart", "db", "postgresql", "postgresql was restarted")),
+            "exit" => facts.changes.push(changed(ChangeKind::Exit)),
+            "reload" => facts.changes.push(changed(ChangeKind::Reload)),
+            "restart" => {
+                facts.events.push(event(1.0, "restart", "db", "postgresql", "postgresql was restarted"))
+            }
+            "crash" => {
+                let mut restart = event(19.5, "restart", "db", "postgresql", "postgresql ended");
+                restart.is_automatic = true;
+                facts.events.push(restart);
+            }
+            "kill" => facts.events.push(event(19.5, "oom_kill", "db", "postgresql", "postgresql was killed")),
+            "error" => {
+                facts.patterns.push(pattern("shop", "FATAL: the database system is in recovery mode", 0..21))
+            }
+            _ => {}
         }
         facts.changes.push(change(20.0, ChangeKind::Stop, "db", "postgresql", "postgresql.service"));
         facts.events.push(event(21.0, "restart", "db", "postgresql", "postgresql was restarted"));
         facts.patterns.push(pattern("shop", "connect ECONNREFUSED db:5432", 0..21));
         let ranking = rank(&facts);
-        assert!(!ranking.summary().contains("was stopped"), "{ranking:#?}");
+        let is_blamed =
+            ranking.candidates.iter().any(|it| it.text.contains("was stopped") && it.strength > 0.5);
+        assert_eq!(is_blamed, earlier == "nothing", "{earlier}: {ranking:#?}");
     }
 }
 
