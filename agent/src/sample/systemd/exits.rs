@@ -4,7 +4,7 @@
 use quorate_common::error::chain;
 use quorate_probe::dbus::{Bus, unit_path};
 use std::collections::HashMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -37,21 +37,36 @@ impl Exits {
     pub(super) async fn listen(self, socket: PathBuf) {
         let mut logged = String::new();
         loop {
-            // Many hosts have no usable bus, which the sampler logs once.
-            if let Ok(bus) = Bus::connect(&socket).await {
-                let Err(error) = bus.watch_exits(|path, us| self.record(path, us)).await;
-                let reason = chain(&error);
-                // A host can have a bus without systemd.
-                if reason != logged && !self.lock().is_empty() {
-                    tracing::warn!(reason, "failed to receive systemd's signals; stops may be dated early");
-                    logged = reason;
-                }
+            if let Some(reason) = self.until_failure(&socket).await.filter(|it| *it != logged) {
+                tracing::warn!(reason, "failed to receive systemd's signals; stops may be dated early");
+                logged = reason;
             }
             tokio::time::sleep(RECONNECT_DELAY).await;
         }
     }
 
+    /// Returns the reason only if a unit is followed, because many hosts have no bus or no systemd.
+    async fn until_failure(&self, socket: &Path) -> Option<String> {
+        let watch = async { Bus::connect(socket).await?.watch_exits(|path, us| self.record(path, us)).await };
+        let Err(error) = watch.await;
+        (!self.lock().is_empty()).then(|| chain(&error))
+    }
+
     fn lock(&self) -> MutexGuard<'_, HashMap<String, u64>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn missing_bus_is_a_failure_only_if_a_unit_is_followed() {
+        let (dir, exits) = (tempfile::tempdir().unwrap(), Exits::default());
+        let socket = dir.path().join("bus");
+        assert_eq!(exits.until_failure(&socket).await, None);
+        exits.follow("shop.service");
+        assert!(exits.until_failure(&socket).await.is_some());
     }
 }
