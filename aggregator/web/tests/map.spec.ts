@@ -57,8 +57,8 @@ test("draws the map, follows its health, and lists a large one", async ({ open }
 test("draws only the checks that add something, with labels on their edges, below a header of one row", async ({
   open,
 }) => {
-  const page = await open("#/silences", "viewer");
-  await page.setViewportSize({ width: 1300, height: 800 });
+  const page = await open("#/silences", "admin");
+  await page.setViewportSize({ width: 1280, height: 800 });
   const health = { shop: "up", db: "down", passing: "up", repeating: "down", differing: "down" };
   const checks = [edge("passing", "shop"), edge("repeating", "db"), edge("differing", "shop")];
   const data = {
