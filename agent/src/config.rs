@@ -61,11 +61,13 @@ pub struct AgentConfig {
 pub struct MapConfig {
     /// Whether the agent reports the addresses that services listen on and connect to.
     pub enabled: bool,
+    /// Whether the agent reports only its own instances, for trials with several agents on one host.
+    pub instances_only: bool,
 }
 
 impl Default for MapConfig {
     fn default() -> Self {
-        MapConfig { enabled: true }
+        MapConfig { enabled: true, instances_only: false }
     }
 }
 

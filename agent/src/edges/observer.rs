@@ -96,9 +96,9 @@ impl Observer {
 
     /// Without a service, only listeners are read, and nothing is reported.
     pub(super) fn has_services(&self) -> bool {
-        !self.config.instance.is_empty()
-            || !self.owners.isolated.is_empty()
-            || self.table.listeners.reported.values().any(|listener| !listener.owner.service.is_empty())
+        let has_others = !self.owners.isolated.is_empty()
+            || self.table.listeners.reported.values().any(|listener| !listener.owner.service.is_empty());
+        !self.config.instance.is_empty() || has_others && !self.config.map.instances_only
     }
 
     /// Starts a round. `credit` is the CPU time left for optional work.

@@ -42,8 +42,11 @@ impl Publisher {
 
     /// Returns how much was dropped at a limit.
     fn add_sockets(&mut self, observer: &Observer) -> usize {
-        let table = &observer.table;
-        for (address, listener) in &table.listeners.reported {
+        let Observer { table, config, .. } = observer;
+        let is_wanted = |service: &str| !config.map.instances_only || config.instance.contains_key(service);
+        for (address, listener) in
+            table.listeners.reported.iter().filter(|(_, it)| is_wanted(&it.owner.service))
+        {
             let address = address.to_string();
             self.map.add(&LISTENER, &labels(&listener.owner, &address, ""), u32::from(listener.is_open));
             self.map.add(
@@ -53,8 +56,9 @@ impl Publisher {
             );
         }
         let mut ownerless = BTreeSet::new();
+        let edges = table.all().filter(|(_, it)| is_wanted(&it.owner.service));
         // The aggregator remembers a withdrawn edge, so a command's must never be reported.
-        for (address, edge) in table.all().filter(|(_, it)| it.is_sustained || !it.owner.service.is_empty()) {
+        for (address, edge) in edges.filter(|(_, it)| it.is_sustained || !it.owner.service.is_empty()) {
             let address = address.to_string();
             let pairs = labels(&edge.owner, &address, "socket");
             self.map.add(&EDGE_STATE, &pairs, edge.health.state as u32);
@@ -66,7 +70,8 @@ impl Publisher {
         for ip in observer.addresses.iter().take(ENTRIES_MAX) {
             self.map.add(&HOST_ADDRESS, &[("address", ip.to_string().as_str())], 1);
         }
-        for (reason, subjects) in [("owner", &ownerless), ("container", &observer.owners.isolated)] {
+        let isolated = observer.owners.isolated.iter().filter(|it| is_wanted(it)).cloned().collect();
+        for (reason, subjects) in [("owner", ownerless), ("container", isolated)] {
             subjects.iter().take(SUBJECTS_MAX).for_each(|subject| self.add_unseen(reason, subject, 1));
             self.add_unseen(reason, "", subjects.len().saturating_sub(SUBJECTS_MAX));
         }

@@ -190,6 +190,31 @@ fn ownerless_traffic_is_reported_only_if_it_is_sustained() {
 }
 
 #[test]
+fn instances_only_leaves_out_other_programs() {
+    for instances_only in [false, true] {
+        let mut observer = observer_of(InstanceConfig::default());
+        Arc::make_mut(&mut observer.config).map.instances_only = instances_only;
+        observer.owners.isolated.insert("queue".to_owned());
+        let table = &mut observer.table;
+        for name in ["shop", "cache"] {
+            table.listeners.add(Address::Unix(format!("/run/{name}.sock")), &service(name), BootTime(0));
+        }
+        for _ in 0..8 {
+            table.edge(&Arc::default(), Address::Unix("/run/db.sock".to_owned()), table.dumped);
+            dump(table, &[socket(ESTABLISHED, 8, 4)]);
+        }
+        let samples = LatestSamples::default();
+        let mut publisher = Publisher::new(&samples);
+        publisher.publish(&observer, true);
+        let has = |text: &str| samples.all().keys().any(|series| series.contains(text));
+        assert_eq!([DATABASE, "shop.sock"].map(has), [true; 2]);
+        assert_eq!(["db.sock", "cache.sock", "queue"].map(has), [!instances_only; 3]);
+        Arc::make_mut(&mut observer.config).instance.clear();
+        assert_eq!(observer.has_services(), !instances_only);
+    }
+}
+
+#[test]
 fn commands_minutes_apart_are_not_sustained() {
     let mut table = Table::default();
     for index in 0..30 {

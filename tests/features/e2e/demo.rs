@@ -105,8 +105,11 @@ async fn demo_starts_serves_tools_and_cleans_up() {
 #[ignore = "needs minutes"]
 async fn long_demo_names_its_bad_deploy_as_the_cause() {
     let (dir, programs) = (tempfile::tempdir().unwrap(), programs!());
+    let work = dir.path().join("work");
     let args = [
         OsStr::new("demo"),
+        OsStr::new("--dir"),
+        work.as_os_str(),
         OsStr::new("--agent-program"),
         programs.agent.as_os_str(),
         OsStr::new("--aggregator-program"),
@@ -124,6 +127,12 @@ async fn long_demo_names_its_bad_deploy_as_the_cause() {
             "{out}"
         );
     }
+    // Connections without an owner would appear after a minute.
+    eventually("the rollback", async || require(read(), |out| out.contains("Rolled shop back"))).await;
+    let config = work.join("client.toml");
+    let args = [OsStr::new("map"), OsStr::new("--config"), config.as_os_str()];
+    let map = Process::run(dir.path(), "map", &programs.client, &args).await;
+    assert!(map.stdout.contains("reports on n2") && !map.stdout.contains("unknown program"), "{map:?}");
     demo.stop().await;
 }
 

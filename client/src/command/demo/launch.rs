@@ -231,6 +231,8 @@ async fn start_agent(plan: &Plan, conn: &Connection, name: &str, index: usize) -
         .await?;
     let config = plan.dir.join(format!("{name}.toml"));
     let mut text = plan.service.agent_config() + &plan.logs.agent_config(index);
+    // All agents see the sockets of one host.
+    text += "\n[map]\ninstances_only = true\n";
     if index == 0 {
         text += &plan.service.log_config();
         text += &plan.callers.agent_config;
