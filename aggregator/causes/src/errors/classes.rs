@@ -82,8 +82,9 @@ const CLASSES: &[(Blame, Kind, &str, &str, &str)] = &[
         (missing|unexpected) chunk number|could not open file "(base|global)/"#),
     (Rejected, Other, "postgresql", "constraint violated", r"violates [\w -]+ constraint|value too long for type"),
     (Unreachable, Kind::NotRunning, "postgresql", "server starting or stopping", r"the database system is shutting"),
-    (Unreachable, Other, "postgresql", "server starting or stopping",
-        r"the database system is (starting|in recovery|not)|terminating connection (due to|because of)"),
+    (Unreachable, Kind::Starting, "postgresql", "server starting or stopping",
+        r"the database system is (starting|in recovery|not)|terminating connection because of"),
+    (Unreachable, Other, "postgresql", "server starting or stopping", r"terminating connection due to"),
     (Unreachable, Other, "postgresql", "connection lost",
         r"server closed the connection unexpectedly|connection terminated unexpectedly|ssl syscall error
         ssl connection has been closed|while sending to the backend"),

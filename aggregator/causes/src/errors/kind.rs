@@ -11,6 +11,8 @@ pub(crate) enum Kind {
     OpenFiles,
     OutOfMemory,
     ReadOnly,
+    /// The server is starting, or recovering from a crash.
+    Starting,
     /// A state of a server that has no kind of its own.
     State,
     TaskLimit,

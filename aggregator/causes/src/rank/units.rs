@@ -18,7 +18,7 @@ use quorate_identity::registry::Event;
 const RESTART_S: f64 = 15.0;
 /// A restart or a slow shutdown can be dated this much too late.
 const POLL_S: f64 = 15.0;
-/// Start times are rounded down to whole seconds.
+/// Start times, and those of many logs, are rounded down to whole seconds.
 const START_ERROR_S: f64 = 1.0;
 /// A change and a reload within this time are one action.
 const ACTION_S: f64 = 60.0;
@@ -58,10 +58,8 @@ fn events_at<'a>(facts: &'a Facts, place: &Place, kind: &str) -> impl Iterator<I
 /// When a stop took effect. Refused connections correct a late date, unless something else at the server explains them.
 fn stop_began(ranker: &Ranker<'_>, place: &Place, dated: f64) -> f64 {
     let Ranker { facts, signs, .. } = ranker;
-    let refused = signs
-        .errors
-        .iter()
-        .filter(|it| it.is(Kind::NotRunning) && it.blamed() == place && it.last >= dated - POLL_S);
+    let errors = |kind| signs.errors.iter().filter(move |it| it.is(kind) && it.blamed() == place);
+    let refused = errors(Kind::NotRunning).filter(|it| it.last >= dated - POLL_S);
     let first = refused.map(|it| it.first).fold(dated, f64::min);
     let before = first.min(facts.window.earliest) - POLL_S..dated;
     let changes =
@@ -73,6 +71,7 @@ fn stop_began(ranker: &Ranker<'_>, place: &Place, dated: f64) -> f64 {
         .map(|it| it.at.as_secs_f64())
         .chain(events_at(facts, place, OOM_KILL).map(|it| it.at.as_secs_f64()))
         .chain(restarts)
+        .chain(errors(Kind::Starting).map(|it| it.first + START_ERROR_S))
         .any(|at| before.contains(&at));
     if is_explained || signs.fault_at(place).is_some() { dated } else { first.max(dated - POLL_S) }
 }

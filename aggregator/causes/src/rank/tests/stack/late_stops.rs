@@ -32,7 +32,7 @@ fn stop_before_a_start_counts_unless_both_are_a_later_restart() {
 
 #[test]
 fn restart_is_not_blamed_for_refusals_that_another_change_began() {
-    for earlier in ["nothing", "exit", "reload", "restart", "crash", "kill", "error"] {
+    for earlier in ["nothing", "exit", "reload", "restart", "crash", "kill", "error", "recovery"] {
         let mut facts = stack("shop", "");
         let changed = |kind| change(-1.0, kind, "db", "postgresql", "postgresql.service");
         match earlier {
@@ -47,7 +47,8 @@ fn restart_is_not_blamed_for_refusals_that_another_change_began() {
                 facts.events.push(restart);
             }
             "kill" => facts.events.push(event(19.5, "oom_kill", "db", "postgresql", "postgresql was killed")),
-            "error" => {
+            "error" => facts.patterns.push(pattern("shop", "FATAL: sorry, too many clients already", 0..21)),
+            "recovery" => {
                 facts.patterns.push(pattern("shop", "FATAL: the database system is in recovery mode", 0..21))
             }
             _ => {}
