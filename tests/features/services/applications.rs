@@ -298,12 +298,14 @@ async fn the_listener_follows_reloads_and_outlasts_a_taken_port_and_leaked_conne
     }
     receiver.report(json!({"component": "db", "status": "healthy"})).await;
     assert_eq!(leaked[0].read(&mut [0]).await.unwrap(), 0, "the oldest connection was closed");
-    until_equal(2, async || cluster.node("n1").await.components.len()).await;
+    // A collector that fails on a busy host is a component too.
+    let has_db = async || cluster.node("n1").await.components.iter().any(|it| it.component == "db");
+    until_equal(true, has_db).await;
 
     receiver.configure("enabled = false");
     agent.signal(Signal::HUP);
     receiver.until_listening(false).await;
-    until_equal(1, async || cluster.node("n1").await.components.len()).await;
+    until_equal(false, has_db).await;
 
     std::fs::write(&receiver.config, "[receiver]\nlisten = ['0.0.0.0:4318']").unwrap();
     let args = [OsStr::new("check-config"), "--config".as_ref(), receiver.config.as_ref()];
