@@ -1,5 +1,6 @@
 //! When the host's OOM killer has struck. Podman often misses a kill, and the container's cgroup is gone by then.
 
+use crate::sample::HostPaths;
 use std::ops::RangeInclusive;
 
 /// A runtime notes the end of a container a little after the kill.
@@ -11,12 +12,26 @@ pub(super) struct HostKills {
     last: Option<(u64, i64)>,
     /// The latest interval in which the count rose.
     latest_s: Option<RangeInclusive<i64>>,
+    /// Whether the count includes the kills in other system containers.
+    is_shared: bool,
 }
 
 impl HostKills {
-    /// Takes the text of `/proc/vmstat`.
-    pub(super) fn update(&mut self, vmstat: &str, now_s: i64) {
-        let count = vmstat.lines().find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok());
+    /// Reads the count. The kernel's covers the whole machine, and a system container has its own only in cgroup v2.
+    pub(super) fn read(&mut self, paths: &HostPaths, now_s: i64) {
+        let text = |file: &str| std::fs::read_to_string(paths.join(file)).ok();
+        let is_container = paths.is_system_container();
+        let own = is_container.then(|| text("sys/fs/cgroup/memory.events")).flatten();
+        let is_shared = is_container && own.is_none();
+        if is_shared != self.is_shared {
+            *self = HostKills { is_shared, ..HostKills::default() };
+        }
+        self.update(&own.or_else(|| text("proc/vmstat")).unwrap_or_default(), now_s);
+    }
+
+    /// Takes the text of `/proc/vmstat` or `memory.events`.
+    pub(super) fn update(&mut self, counters: &str, now_s: i64) {
+        let count = counters.lines().find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok());
         if let (Some(count), Some((before, before_s))) = (count, self.last)
             && count > before
         {
@@ -26,8 +41,13 @@ impl HostKills {
         self.last = count.map(|count| (count, now_s));
     }
 
-    /// Whether a kill can explain an end at this time.
+    /// Whether a kill on this host can explain an end at this time.
     pub(super) fn includes(&self, at_s: i64) -> bool {
+        !self.is_shared && self.may_include(at_s)
+    }
+
+    /// The same, but the kill may have been in another system container.
+    pub(super) fn may_include(&self, at_s: i64) -> bool {
         self.latest_s.as_ref().is_some_and(|latest| latest.contains(&at_s))
     }
 }
@@ -43,5 +63,37 @@ mod tests {
             kills.update(&format!("pgfault 1\noom_kill {count}\n"), now_s);
         }
         assert_eq!([10, 20, 40, 55].map(|at_s| kills.includes(at_s)), [false, true, true, false]);
+    }
+
+    #[test]
+    fn a_kill_in_another_system_container_is_not_this_hosts() {
+        for (is_container, own_counts, expected) in [
+            (false, [None, None], (true, true)),
+            (true, [None, None], (false, true)),
+            (true, [Some(1), Some(1)], (false, false)),
+            (true, [Some(1), Some(2)], (true, true)),
+            (true, [None, Some(9)], (false, false)),
+        ] {
+            let (root, mut kills) = (tempfile::tempdir().unwrap(), HostKills::default());
+            let write = |dir: &str, name: &str, text: &str| {
+                std::fs::create_dir_all(root.path().join(dir)).unwrap();
+                std::fs::write(root.path().join(dir).join(name), text).unwrap();
+            };
+            if is_container {
+                write("run/systemd", "container", "lxc\n");
+            }
+            for ((total, now_s), own) in [(8, 0), (9, 15)].into_iter().zip(own_counts) {
+                write("proc", "vmstat", &format!("oom_kill {total}\n"));
+                if let Some(own) = own {
+                    write("sys/fs/cgroup", "memory.events", &format!("oom 3\noom_kill {own}\n"));
+                }
+                kills.read(&HostPaths::below(root.path()), now_s);
+            }
+            assert_eq!(
+                (kills.includes(10), kills.may_include(10)),
+                expected,
+                "{is_container} {own_counts:?}"
+            );
+        }
     }
 }

@@ -144,8 +144,7 @@ impl Runtime {
     }
 
     pub(super) async fn poll(&mut self, paths: &HostPaths, now_s: i64) -> Result<Found, FetchError> {
-        self.host_kills
-            .update(&std::fs::read_to_string(paths.join("proc/vmstat")).unwrap_or_default(), now_s);
+        self.host_kills.read(paths, now_s);
         self.api.version().await;
         let listed = self.api.get(&["containers", "json"], &[("all", "true")]).await;
         // The runtime may come back in another version.
@@ -187,7 +186,7 @@ impl Runtime {
                 }
             }
             if let Some(it) = &mut known.container {
-                it.was_oom_killed |= it.may_be_oom_killed && self.host_kills.includes(it.finished_s);
+                it.was_oom_killed |= it.may_be_oom_killed && self.host_kills.may_include(it.finished_s);
             }
             found.containers.extend(known.container.clone());
             self.known.insert(id, known);

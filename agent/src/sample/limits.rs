@@ -137,9 +137,7 @@ impl Sampler for Limits {
             }
         }
         // In a system container, the kernel's count includes the kills in all others.
-        if super::reader::attribute(&self.root.join("run/systemd/container")).is_some()
-            && after(&self.text("vmstat"), "oom_kill") > Some(0)
-        {
+        if self.root.is_system_container() && after(&self.text("vmstat"), "oom_kill") > Some(0) {
             self.series.finding("shared_oom_counter", "vmstat", 1.0, out);
         }
         self.series.finish(out);

@@ -81,6 +81,11 @@ impl HostPaths {
         self.rootfs != Path::new("/")
     }
 
+    /// Whether the host shares its kernel with others, as under LXC or systemd-nspawn.
+    pub(crate) fn is_system_container(&self) -> bool {
+        self.join("run/systemd/container").is_file()
+    }
+
     /// The location of a host file, given relative to the host's root, such as `proc/stat`.
     pub(crate) fn join(&self, file: impl AsRef<Path>) -> PathBuf {
         let file = file.as_ref();
