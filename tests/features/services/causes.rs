@@ -12,6 +12,8 @@ use quorate_tests::sink::{Received, Sink, Turn, always};
 use quorate_tests::wait::{eventually, require, until};
 use serde_json::{Value, json};
 use sqlx::{Connection, SqliteConnection};
+use std::io::Write;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::Duration;
@@ -92,7 +94,7 @@ async fn bad_deploy_is_named_in_the_page_and_after_a_restart() {
     tokio::time::sleep(BASELINE).await;
 
     shop.is_new.store(true, SeqCst);
-    std::fs::write(&log, format!("{ERROR_LINE}\n").repeat(6)).unwrap();
+    let logging = tokio::spawn(log_errors(log));
     until("the error lines", async || cluster.cli(r#"logs {job="shop"}"#).await.contains(ERROR_LINE)).await;
     cluster.cli("events add --service shop --kind deploy deployed 2.4").await;
     shop.is_broken.store(true, SeqCst);
@@ -104,6 +106,7 @@ async fn bad_deploy_is_named_in_the_page_and_after_a_restart() {
     assert_eq!((text(&trusted["log_line"]), text(&trusted["response_body"])), (ERROR_LINE, RESPONSE));
 
     until_ranking_is_stored(&cluster, text(&alert["fingerprint"])).await;
+    logging.abort();
     shop.is_broken.store(false, SeqCst);
     until_page(&sink, "resolved", "team", "shop").await;
     let versions =
@@ -135,6 +138,15 @@ async fn bad_deploy_is_named_in_the_page_and_after_a_restart() {
     assert_eq!(found, json!(["n1", "shop", NEW_VERSION, null]));
 }
 
+/// Logs until it is aborted. Errors that end well before a failure are not its cause.
+async fn log_errors(path: PathBuf) {
+    let mut file = std::fs::File::options().append(true).open(path).unwrap();
+    loop {
+        file.write_all(format!("{ERROR_LINE}\n").repeat(6).as_bytes()).unwrap();
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
 /// The check forgets the response when it passes, and no API says whether the ranking with it is stored.
 async fn until_ranking_is_stored(cluster: &Cluster, id: &str) {
     let options = quorate_identity::sqlite::options(&cluster.dir().join("aggregator/registry.db"));
@@ -159,7 +171,8 @@ async fn check_ranking(cluster: &Cluster, words: &str, id: &str) {
     assert!(candidates.iter().any(|it| text(&it["text"]).contains(NEW_VERSION)), "{ranking}");
     assert!(candidates.iter().any(|it| it["kind"] == "log" && it["excerpt"] == ERROR_LINE), "{ranking}");
     let error = &ranking["errors"][0];
-    assert_eq!(json!([error["trend"], error["count"], error["example"]]), json!(["new", 6, ERROR_LINE]));
+    assert_eq!(json!([error["trend"], error["example"]]), json!(["new", ERROR_LINE]));
+    assert!(error["count"].as_u64() >= Some(6), "{error}");
 }
 
 #[tokio::test]
