@@ -64,6 +64,18 @@ fn restart_is_not_blamed_for_refusals_that_another_change_began() {
 }
 
 #[test]
+fn start_that_is_logged_in_the_second_of_the_stop_is_no_earlier_crash() {
+    let mut facts = stack("shop", "");
+    facts.changes.push(change(20.5, ChangeKind::Stop, "db", "postgresql", "postgresql.service"));
+    facts.events.push(event(21.0, "restart", "db", "postgresql", "postgresql was restarted"));
+    facts.patterns.push(pattern("shop", "connect ECONNREFUSED db:5432", 0..21));
+    facts.patterns.push(pattern("shop", "FATAL: the database system is starting up", 20..24));
+    let ranking = rank(&facts);
+    let is_blamed = ranking.candidates.iter().any(|it| it.text.contains("was stopped") && it.strength > 0.5);
+    assert!(is_blamed, "{ranking:#?}");
+}
+
+#[test]
 fn slow_restart_after_a_silent_failure_is_not_blamed_as_a_stop() {
     let mut facts = stack("shop", "");
     let up = |at: f64| f64::from(at < 0.0);
