@@ -72,6 +72,7 @@ struct History {
     removals_s: BTreeMap<(i64, String), i64>,
     /// From the last poll.
     lacks_auto_remove: bool,
+    has_memory_limit: bool,
     /// The last `stop` event, `kill` event, clean exit or deployment. Unlike a second cleanup, none follows a crash.
     intended_end_s: Option<i64>,
     /// When Podman replaced a container that may have failed, since the last stable run.
@@ -192,7 +193,7 @@ impl Events {
             let kill = |at_s| OomKill { name: name.clone(), image: it.image.clone(), at_s };
             found.kills.extend(it.oom_kill_s.map(kill));
             for (key, &at_s) in &it.sigkills_s {
-                if found.host_kills.includes(at_s)
+                if found.host_kills.includes(at_s, it.has_memory_limit)
                     || it.oom_kill_s.is_some_and(|kill_s| kill_s.abs_diff(at_s) <= STOP_S)
                 {
                     insert_end(&mut it.failures_s, key.clone(), at_s);
@@ -314,6 +315,7 @@ impl History {
     /// Notes that the container exists, and returns when it was last stopped.
     fn observe(&mut self, container: &mut Container, now_s: i64) -> Option<i64> {
         (self.last_s, self.lacks_auto_remove) = (now_s, container.lacks_auto_remove);
+        self.has_memory_limit = container.has_memory_limit;
         if container.started_s > 0.0 {
             let before = std::mem::replace(&mut self.image_id, container.image_id.clone());
             if self.end.image.is_some() && !before.is_empty() && before != self.image_id {
@@ -605,6 +607,21 @@ mod tests {
             found.host_kills.update(vmstat, 40);
             events.apply(&mut found, 40);
             assert_eq!(found.loops[0].kind, kind, "{code} {vmstat}");
+        }
+    }
+
+    #[test]
+    fn a_shared_count_of_oom_kills_confirms_crashes_only_with_a_memory_limit() {
+        for (has_memory_limit, expect) in [(false, LoopKind::Unconfirmed), (true, LoopKind::Crashes)] {
+            let (mut events, mut found) = (Events::default(), running("", 31));
+            for end_s in [10, 20, 30] {
+                play(&mut events, "die@0 create@1000", end_s);
+            }
+            found.containers[0].has_memory_limit = has_memory_limit;
+            found.host_kills.is_shared = true;
+            found.host_kills.update("oom_kill 0", 0);
+            found.host_kills.update("oom_kill 3", 32);
+            assert_eq!(kind(&mut events, found, 32), Some(expect));
         }
     }
 

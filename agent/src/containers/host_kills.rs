@@ -13,7 +13,7 @@ pub(super) struct HostKills {
     /// The latest interval in which the count rose.
     latest_s: Option<RangeInclusive<i64>>,
     /// Whether the count includes the kills in other system containers.
-    is_shared: bool,
+    pub is_shared: bool,
 }
 
 impl HostKills {
@@ -41,14 +41,10 @@ impl HostKills {
         self.last = count.map(|count| (count, now_s));
     }
 
-    /// Whether a kill on this host can explain an end at this time.
-    pub(super) fn includes(&self, at_s: i64) -> bool {
-        !self.is_shared && self.may_include(at_s)
-    }
-
-    /// The same, but the kill may have been in another system container.
-    pub(super) fn may_include(&self, at_s: i64) -> bool {
-        self.latest_s.as_ref().is_some_and(|latest| latest.contains(&at_s))
+    /// Whether a kill can explain a container's end at this time. A shared count alone is too weak for that.
+    pub(super) fn includes(&self, at_s: i64, has_memory_limit: bool) -> bool {
+        (has_memory_limit || !self.is_shared)
+            && self.latest_s.as_ref().is_some_and(|latest| latest.contains(&at_s))
     }
 }
 
@@ -62,7 +58,7 @@ mod tests {
         for (count, now_s) in [(3, 0), (3, 15), (4, 30), (5, 45), (5, 60)] {
             kills.update(&format!("pgfault 1\noom_kill {count}\n"), now_s);
         }
-        assert_eq!([10, 20, 40, 55].map(|at_s| kills.includes(at_s)), [false, true, true, false]);
+        assert_eq!([10, 20, 40, 55].map(|at_s| kills.includes(at_s, false)), [false, true, true, false]);
     }
 
     #[test]
@@ -90,7 +86,7 @@ mod tests {
                 kills.read(&HostPaths::below(root.path()), now_s);
             }
             assert_eq!(
-                (kills.includes(10), kills.may_include(10)),
+                (kills.includes(10, false), kills.includes(10, true)),
                 expected,
                 "{is_container} {own_counts:?}"
             );

@@ -120,6 +120,7 @@ pub(super) struct Container {
     pub exits_cleanly: bool,
     pub layer_bytes: Option<f64>,
     pub was_oom_killed: bool,
+    pub has_memory_limit: bool,
     /// It has a memory limit, and ended by SIGKILL.
     pub may_be_oom_killed: bool,
     /// The bytes that each interface has received and sent.
@@ -186,7 +187,8 @@ impl Runtime {
                 }
             }
             if let Some(it) = &mut known.container {
-                it.was_oom_killed |= it.may_be_oom_killed && self.host_kills.may_include(it.finished_s);
+                it.was_oom_killed |=
+                    it.may_be_oom_killed && self.host_kills.includes(it.finished_s, it.has_memory_limit);
             }
             found.containers.extend(known.container.clone());
             self.known.insert(id, known);
@@ -250,6 +252,7 @@ impl Container {
         // This is far cheaper for the runtime than its statistics, and the file is readable for all.
         let devices =
             pid.and_then(|pid| std::fs::read_to_string(paths.join(format!("proc/{pid}/net/dev"))).ok());
+        let has_memory_limit = details["HostConfig"]["Memory"].as_u64() > Some(0);
         Container {
             id: text(&details["Id"]),
             name: text(&details["Name"]).trim_start_matches('/').to_owned(),
@@ -266,7 +269,8 @@ impl Container {
             exit_code: state["ExitCode"].as_i64().unwrap_or(0),
             // Docker sets the flag for any process since the start.
             was_oom_killed: state["OOMKilled"] == true && state["ExitCode"] == 137,
-            may_be_oom_killed: state["ExitCode"] == 137 && details["HostConfig"]["Memory"].as_u64() > Some(0),
+            may_be_oom_killed: state["ExitCode"] == 137 && has_memory_limit,
+            has_memory_limit,
             lacks_auto_remove: details["HostConfig"]["AutoRemove"] == false,
             has_ports: is_filled(&details["HostConfig"]["PortBindings"]),
             traffic: devices.unwrap_or_default().lines().filter_map(traffic).collect(),
