@@ -172,7 +172,8 @@ async fn check_ranking(cluster: &Cluster, words: &str, id: &str) {
     assert!(candidates.iter().any(|it| it["kind"] == "log" && it["excerpt"] == ERROR_LINE), "{ranking}");
     let error = &ranking["errors"][0];
     assert_eq!(json!([error["trend"], error["example"]]), json!(["new", ERROR_LINE]));
-    assert!(error["count"].as_u64() >= Some(6), "{error}");
+    let written = std::fs::read_to_string(cluster.dir().join("shop.log")).unwrap().lines().count();
+    assert!((6..=written as u64).contains(&error["count"].as_u64().unwrap()), "{written} lines: {error}");
 }
 
 #[tokio::test]
