@@ -358,7 +358,8 @@ fn survival(record: &Record, it: &Notification) -> Option<Range<u32>> {
 /// When the next leader may repeat a page, if the one that sent it had lost the database and could not record that.
 fn redelivery(record: &Record, it: &Notification) -> Option<Range<u32>> {
     let mut cuts = record.events.iter().filter(|event| event.kind == Kind::LeaderCutOff);
-    let cut = cuts.find(|event| event.during.contains(&it.at))?;
+    // The end of an event is rounded down, and the time of a notification up.
+    let cut = cuts.find(|event| (event.during.start..=event.during.end + 1).contains(&it.at))?;
     Some(it.at..cut.during.end + record.setup.group_wait_s() + SLACK_S)
 }
 

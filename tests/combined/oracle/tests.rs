@@ -210,4 +210,5 @@ fn accepts_one_repeat_of_a_page_that_a_leader_could_not_record() {
     assert_eq!(duplicates(402..410, &[409, 411]), 1);
     assert_eq!(duplicates(402..410, &[500]), 1);
     assert_eq!(duplicates(404..410, &[409]), 1);
+    assert_eq!([403, 402, 401].map(|end| duplicates(395..end, &[404])), [0, 0, 1]);
 }
