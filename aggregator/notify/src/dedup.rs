@@ -13,7 +13,6 @@ use quorate_alerting::Alert;
 use quorate_alerting::condition::MASS_LOSS_ANNOTATION;
 use quorate_common::model::time::WallTime;
 use std::collections::{BTreeSet, HashMap};
-use std::iter::successors;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -181,9 +180,7 @@ pub(super) fn mute_duplicates(
                         context.queued.get(key).map_or(queued.contains(key), |all| all.contains(name));
                     is_next || is_queued || case.told.contains_key(name)
                 };
-                let fallbacks =
-                    |name| successors(Some(name), |name| terms.receivers.get(*name)?.fallback.as_ref());
-                let reached = receivers(case).iter().filter(|name| fallbacks(*name).any(has_it));
+                let reached = receivers(case).iter().filter(|name| terms.with_fallbacks(name).any(has_it));
                 sources.entry(shared(case)).or_default().push((case, reached.collect()));
             }
         }

@@ -176,10 +176,29 @@ impl DeliveryLog {
         let prefix: Arc<str> = format!("{alert}/").into();
         let cases =
             incidents.cases.all().range(prefix.clone()..).take_while(|(key, _)| key.starts_with(&*prefix));
-        for (key, case) in cases.filter(|(_, case)| !case.is_over()) {
-            let same =
-                |other: &&crate::incidents::RoutedAlert| other.incident == case.incident && !other.is_over();
-            let others = incidents.cases.all().values().filter(same).count().saturating_sub(1);
+        let open = cases.filter(|(_, case)| !case.is_over());
+        self.route_cases(open.map(|(key, _)| key), incidents, terms, at);
+    }
+
+    /// Records the routes of these cases.
+    pub(crate) fn route_cases<'a>(
+        &mut self,
+        keys: impl Iterator<Item = &'a Arc<str>>,
+        incidents: &Incidents,
+        terms: &RoutingConfig,
+        at: WallTime,
+    ) {
+        let cases: Vec<_> = keys.filter_map(|key| Some((key, incidents.cases.get(key)?))).collect();
+        let mut sizes: BTreeMap<&Arc<str>, usize> =
+            cases.iter().map(|(_, case)| (&case.incident, 0)).collect();
+        for case in incidents.cases.all().values().filter(|case| !case.is_over()) {
+            if let Some(size) = sizes.get_mut(&case.incident) {
+                *size += 1;
+            }
+        }
+
+        for (key, case) in cases {
+            let others = sizes.get(&case.incident).map_or(0, |size| size.saturating_sub(1));
             let incident = case.incident.clone();
             let route =
                 incidents.incidents.get(&incident).map_or_else(|| route_of(key), |one| one.route.clone());

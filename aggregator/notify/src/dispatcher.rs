@@ -13,6 +13,7 @@ mod compose;
 mod context;
 mod heartbeat;
 mod holds;
+mod settings;
 mod unstored;
 
 pub(crate) use unstored::UNDATED;
@@ -22,7 +23,9 @@ use crate::delivery_log::{DeliveryEvent, DeliveryLog};
 use crate::dirty_map::{Changes, DirtyMap};
 use crate::escalation::Escalations;
 use crate::hold::Holds;
-use crate::incidents::{AlertContext, DeliveryState, Incident, Incidents, Policy, RoutedAlert};
+use crate::incidents::{
+    AlertContext, CatchUp, DeliveryState, Incident, Incidents, Policy, Removals, RoutedAlert,
+};
 use crate::mute::MuteInputs;
 use crate::outbox::{FailureOutcome, Folding, Outbox, QueuedPage};
 use crate::page::{Kind, Page};
@@ -91,6 +94,8 @@ pub struct Dispatcher {
     context: AlertContext,
     /// The holds after the last flush.
     holds: Holds,
+    catch_up: CatchUp,
+    removals: Removals,
 }
 
 impl Dispatcher {
@@ -105,12 +110,6 @@ impl Dispatcher {
         pager
     }
 
-    /// Applies a new routing config.
-    pub fn set_terms(&mut self, terms: Arc<RoutingConfig>, now: WallTime) {
-        self.state.route_again(&terms, now);
-        (self.terms, self.holds) = (terms, Holds::default());
-    }
-
     /// Sequence number of the last processed transition.
     pub fn seq(&self) -> u64 {
         self.seq
@@ -119,6 +118,11 @@ impl Dispatcher {
     /// The incidents and the outbox, for status reports.
     pub fn parts(&self) -> (&Incidents, &Outbox) {
         (&self.state, &self.outbox)
+    }
+
+    /// The routing config in effect.
+    pub(crate) fn terms(&self) -> &RoutingConfig {
+        &self.terms
     }
 
     /// Recent escalations, for status reports.
@@ -177,8 +181,8 @@ impl Dispatcher {
         let waiting = self.outbox.cases();
         self.context.queued = self.outbox.receivers_by_case();
         let mut holds = Holds::default();
-        let mut drafts =
-            self.state.plan_with(Policy { terms: &terms, quiet }, &waiting, &self.context, &mut holds, now);
+        let policy = Policy { terms: &terms, quiet, removals: &mut self.removals };
+        let mut drafts = self.state.plan_with(policy, &waiting, &self.context, &mut holds, now);
         drafts.extend(self.state.follow_up(&self.context, now));
         self.trail.mute(&self.state.muted, now);
         self.escalations.note(&drafts, (&self.state, &terms), now);
@@ -186,6 +190,7 @@ impl Dispatcher {
             let queued = self.write(draft, now);
             self.add(queued);
         }
+        self.queue_missing(now);
         self.drop_unwanted_resolved(now);
         self.state.forget(&waiting);
         self.log_holds(holds, now);
@@ -249,6 +254,9 @@ impl Dispatcher {
                     }
                     self.trail.page(&queued, (DeliveryEvent::Sent, ""), now);
                     self.arrived(&queued, receipt.thread);
+                    if queued.reports_firing() {
+                        self.state.record_last_page(&queued.cases, &queued.page.receiver, &queued.page.key);
+                    }
                 }
             }
             Err(refused) => self.refused(number, &refused, now),
@@ -294,6 +302,11 @@ impl Dispatcher {
         let fate = self.outbox.refused(number, refused, fallback.as_ref(), now);
         if let Some((queued, fate)) = queued.zip(fate.as_ref()) {
             self.trail.page(&queued, (fate.event(), refused.text.as_str()), now);
+        }
+        if let Some(FailureOutcome::Dead(queued)) = &fate
+            && queued.page.kind == Kind::Firing
+        {
+            self.state.record_last_page(&queued.cases, &queued.page.receiver, &queued.page.key);
         }
         match fate {
             Some(FailureOutcome::Dead(queued)) if queued.page.kind == Kind::Resolved => {

@@ -36,6 +36,7 @@ pub struct Notify {
     status: watch::Receiver<Arc<Status>>,
     /// Published by the dispatcher's task: the built-in inhibitions depend on what was delivered.
     pub inhibited: watch::Sender<Arc<crate::dedup::Inhibited>>,
+    pub(crate) muted_by: watch::Sender<crate::muted_by::MutedBy>,
 }
 
 /// Delivery status.
@@ -128,6 +129,7 @@ impl Notify {
             windows: StoredWindows::default(),
             status,
             inhibited: watch::Sender::default(),
+            muted_by: watch::Sender::default(),
         }
     }
 
@@ -144,6 +146,11 @@ impl Notify {
     /// The same with the clock that expired silences are retained by.
     pub(super) fn with_clock(self, clock: Arc<dyn Clock>) -> Notify {
         Notify { clock, ..self }
+    }
+
+    /// Why the alert with this ID is not notified, as the API's field `muted_by` has it. It is up to a second old.
+    pub fn muted_by(&self, alert: &str) -> Option<&'static str> {
+        self.muted_by.borrow().get(alert).copied()
     }
 
     /// Subscribes to the delivery status.

@@ -12,17 +12,22 @@
 //! Each delivery is recorded, and resolved notifications follow those records alone. A receiver gets `resolved` if and
 //! only if it got `firing`, regardless of later silences or config changes.
 
+mod catch_up;
 mod context;
 mod flush;
 mod join;
 mod relabel;
+mod removals;
+mod reroute;
 mod severity_rise;
 mod split;
 mod stored_routes;
 
+pub(crate) use catch_up::{CatchUp, Deliveries};
 pub(crate) use context::AlertContext;
 pub use context::MovedNodes;
 pub(crate) use relabel::Relabelled;
+pub(crate) use removals::Removals;
 
 use crate::dedup;
 use crate::dirty_map::DirtyMap;
@@ -135,6 +140,7 @@ impl RoutedAlert {
 pub(crate) struct Policy<'a> {
     pub terms: &'a RoutingConfig,
     pub quiet: &'a MuteInputs,
+    pub removals: &'a mut Removals,
 }
 
 impl Incidents {
@@ -171,27 +177,6 @@ impl Incidents {
             let kept = Arc::make_mut(&mut case.alert);
             (kept.labels, kept.severity) = (before.labels.clone(), before.severity.max(alert.severity));
         }
-    }
-
-    /// Reroutes after a config change: alerts that were not notified yet, and those whose route was removed, which
-    /// would otherwise get no reminders. A notified case is retained for its resolved notification.
-    pub fn route_again(&mut self, terms: &RoutingConfig, now: WallTime) {
-        let is_routed = |case: &RoutedAlert| {
-            self.route_of(case).is_some_and(|name| match case.is_called {
-                true => terms.route(name).is_some(),
-                false => terms.routes(&case.alert).iter().any(|route| route.name == *name),
-            })
-        };
-        let astray = self.cases.all().iter().filter(|(_, case)| !case.is_over() && !is_routed(case));
-        let astray: Vec<(Arc<str>, RoutedAlert)> =
-            astray.map(|(key, case)| (key.clone(), case.clone())).collect();
-        for (key, case) in astray {
-            if !case.is_called {
-                self.cases.remove(&key);
-            }
-            self.enter(&Transition { seq: 0, at: now, change: Change::Fired, alert: case.alert }, terms);
-        }
-        self.enter_missing_sources(terms, now);
     }
 
     pub(crate) fn route_of(&self, case: &RoutedAlert) -> Option<&Arc<str>> {
@@ -240,13 +225,14 @@ impl Incidents {
         waiting: &BTreeSet<Arc<str>>,
         now: WallTime,
     ) -> Vec<Draft> {
-        self.plan_with(Policy { terms, quiet }, waiting, &AlertContext::default(), &mut Holds::default(), now)
+        let policy = Policy { terms, quiet, removals: &mut Removals::default() };
+        self.plan_with(policy, waiting, &AlertContext::default(), &mut Holds::default(), now)
     }
 
     /// Like [`Incidents::plan`], with the current state of the alerts. Adds those that their routes hold back to `holds`.
     pub(super) fn plan_with(
         &mut self,
-        Policy { terms, quiet }: Policy<'_>,
+        Policy { terms, quiet, removals }: Policy<'_>,
         waiting: &BTreeSet<Arc<str>>,
         context: &AlertContext,
         holds: &mut Holds,
@@ -258,6 +244,7 @@ impl Incidents {
         self.mute_latecomers(terms, context, now);
         dedup::mute_duplicates(self, terms, waiting, context);
         dedup::await_recheck(self, now);
+        removals.prolong_mutes(self, now);
         let unmuted = self.unmuted(&context.lapsed);
         self.join(terms, &unmuted, context, now);
         drafts.extend(self.acknowledged(&unmuted));

@@ -30,6 +30,7 @@ pub mod incidents;
 pub mod maintenance_window;
 pub mod matcher;
 pub mod mute;
+mod muted_by;
 pub mod outbox;
 pub mod page;
 pub mod receiver;

@@ -258,6 +258,15 @@ impl Outbox {
         }
     }
 
+    /// Ends a receiver's backoff and its run of failures.
+    pub(crate) fn forget_failures(&mut self, receiver: &str) {
+        if let Some(queue) = self.queues.get_mut(receiver) {
+            queue.refusals = 0;
+            queue.has_taken = false;
+            queue.not_before = WallTime::default();
+        }
+    }
+
     fn queue(&mut self, receiver: &Arc<str>) -> &mut Queue {
         self.queues.entry(receiver.clone()).or_default()
     }

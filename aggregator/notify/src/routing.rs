@@ -3,9 +3,11 @@
 //! Routes form a tree, as in Alertmanager. Among siblings the first match wins, unless it has `continue`. An alert
 //! stays on a matching route only if none of that route's children matches.
 
+mod audience;
 mod check;
 mod receiver_kind;
 
+pub(crate) use check::receiver_errors;
 pub(crate) use receiver_kind::Protocol;
 use receiver_kind::ReceiverKind;
 
@@ -15,6 +17,7 @@ use crate::matcher::{self, Matcher};
 use crate::mute::MuteReason;
 use crate::receiver::template::Templates;
 use crate::self_alerts;
+use crate::stored::BrokenSetting;
 use crate::time_interval::TimeInterval;
 use quorate_alerting::Alert;
 use quorate_common::model::alert::Severity;
@@ -43,6 +46,8 @@ pub struct RoutingConfig {
     pub(crate) stored: BTreeSet<Arc<str>>,
     /// For the self-alerts that no stored route matches.
     stored_catch_all: Option<Route>,
+    /// The stored receivers and routes that are not fully in effect.
+    pub(crate) broken: Vec<BrokenSetting>,
     /// By name.
     pub receivers: BTreeMap<Arc<str>, ReceiverPolicy>,
     /// By receiver name.
@@ -253,11 +258,6 @@ impl RoutingConfig {
         self.routes.iter().filter(move |route| route.parent.as_deref() == parent)
     }
 
-    /// The receivers that accept alerts: all except heartbeats.
-    pub fn people(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.receivers.iter().filter(|(_, one)| !one.is_heartbeat).map(|(name, _)| name)
-    }
-
     /// The templates that were applied to the receivers.
     pub fn templates(&self) -> &Templates {
         &self.templates
@@ -270,11 +270,17 @@ impl RoutingConfig {
 
     /// The route with this name, if it exists.
     pub fn route(&self, name: &str) -> Option<&Route> {
-        self.routes
-            .iter()
-            .chain(&self.catch_all)
-            .chain(&self.stored_catch_all)
-            .find(|route| *route.name == *name)
+        self.with_catch_alls().find(|route| *route.name == *name)
+    }
+
+    /// All routes, and those for the self-alerts that none of them matches.
+    pub(crate) fn with_catch_alls(&self) -> impl Iterator<Item = &Route> {
+        self.routes.iter().chain(&self.catch_all).chain(&self.stored_catch_all)
+    }
+
+    /// The stored receivers and routes that are not fully in effect.
+    pub fn broken_settings(&self) -> &[BrokenSetting] {
+        &self.broken
     }
 }
 

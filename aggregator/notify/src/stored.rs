@@ -1,12 +1,15 @@
 //! Adds the receivers and routes that were stored through the API to those of the configuration file.
 //!
-//! Each is decoded alone. An unusable receiver fails its deliveries, which raises the usual alert. An unusable route is
-//! left out, so its receivers get every alert unless another route names them.
+//! Each is decoded alone, and one that is not fully in effect raises a self-alert. An unusable receiver fails its
+//! deliveries. An unusable route is left out, so its stored receivers get every alert unless another route names them.
 
+mod broken;
 mod receiver;
 mod route;
 
+pub use broken::BrokenSetting;
 pub use receiver::{keep_secrets, without_secrets};
+pub use route::stored_route_name;
 
 use crate::config::NotifyConfig;
 use crate::egress::{self, Egress};
@@ -82,6 +85,7 @@ impl Definitions {
     ) -> MergedSettings {
         let mut merged = MergedSettings { settings, config: file.clone(), problems: BTreeMap::new() };
         let egress = LazyCell::new(|| open_egress(&file.egress));
+        let mut unusable = Vec::new();
         for name in self.names(RECEIVER) {
             if file.receiver.contains_key(name) {
                 let problem = "the configuration file has a receiver of this name, which takes precedence";
@@ -93,12 +97,15 @@ impl Definitions {
             let opened = parsed.and_then(|parsed| parsed.open(name, (*egress).clone()?, dashboard));
             let opened = opened.unwrap_or_else(|problem| {
                 merged.problems.insert((RECEIVER, name.to_owned()), problem.clone());
+                unusable.push(name);
                 receiver::unusable(problem)
             });
             merged.config.receiver.insert(name.to_owned(), config);
             merged.settings.receivers.insert(name.into(), opened);
         }
+        broken::check_receiver_policies(self, file, &mut merged);
         route::add_all(self, file, &mut merged);
+        broken::publish(&unusable, &mut merged);
         merged
     }
 }

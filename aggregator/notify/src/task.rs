@@ -2,12 +2,15 @@
 //!
 //! Disk and receiver I/O run in separate tasks, so that a slow one delays nothing else.
 
+mod attempt;
 mod follow_up;
 mod partial;
 mod retire;
 mod status;
 #[cfg(feature = "test-util")]
 mod stepper;
+
+pub(super) use attempt::{deliver, send};
 
 use crate::database::PageStore;
 use crate::dedup;
@@ -16,9 +19,10 @@ use crate::eval_health::{is_on_time, is_progressing};
 use crate::handle::{Notify, Status};
 use crate::incidents::MovedNodes;
 use crate::mute::MuteInputs;
+use crate::muted_by;
 use crate::outbox::QueuedPage;
 use crate::page::Page;
-use crate::receiver::{Class, Delivery, DeliveryError, Notification, Outcome, Receipt, Receiver};
+use crate::receiver::{Delivery, DeliveryError, Notification, Receiver};
 use crate::routing::RoutingConfig;
 use crate::timers::later;
 use partial::Partial;
@@ -300,6 +304,7 @@ impl Owner {
         self.pager.follow_templates(&self.applied.terms.templates.failing(now), now);
         self.pager.advance(&MuteInputs { silences, nodes }, now);
         self.notify.inhibited.send_replace(Arc::new(dedup::inhibited(self.pager.parts().0)));
+        self.notify.muted_by.send_replace(muted_by::find(self.pager.parts().0, self.pager.terms()));
         self.write();
         for (number, page) in self.pager.send(now) {
             let page = Arc::new(page);
@@ -360,32 +365,6 @@ async fn pause(is_again: bool) {
     if is_again {
         tokio::time::sleep(EVERY).await;
     }
-}
-
-/// Sends a page outside the queues. It fails unless every recipient got it.
-pub(super) async fn send(
-    receiver: &dyn Receiver,
-    page: &Page,
-    within: Duration,
-) -> Result<Receipt, DeliveryError> {
-    let Delivery { receipt, rejected } = deliver(receiver, Notification::new(page, within)).await?;
-    let Some((_, first)) = rejected.first() else { return Ok(receipt) };
-    let all: Vec<String> = rejected.iter().map(|(to, refused)| partial::describe(to, refused)).collect();
-    Err(DeliveryError { class: first.class, may_have_arrived: true, text: all.join("; ").into() })
-}
-
-/// Makes one delivery attempt, and enforces the timeout even if the receiver does not.
-pub(super) async fn deliver(receiver: &dyn Receiver, notification: Notification<'_>) -> Outcome {
-    let within = notification.limit;
-    let late = |_| DeliveryError {
-        class: Class::Retry { after: None },
-        may_have_arrived: true,
-        text: format!("no answer within {} s", within.as_secs()).into(),
-    };
-    // The extra second lets the receiver report its own timeout, which names the stage.
-    tokio::time::timeout(within + Duration::from_secs(1), receiver.send_notification(notification))
-        .await
-        .map_err(late)?
 }
 
 fn failed(what: &'static str, error: &DatabaseError) {

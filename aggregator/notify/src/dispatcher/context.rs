@@ -2,7 +2,7 @@
 
 use super::Dispatcher;
 use crate::follow_up::FollowUps;
-use crate::incidents::MovedNodes;
+use crate::incidents::{MovedNodes, Removals};
 use crate::mute::StoredWindows;
 use crate::related::Relations;
 use crate::self_alerts;
@@ -39,6 +39,10 @@ impl Dispatcher {
         self.context.windows = windows;
     }
 
+    pub(crate) fn set_removals(&mut self, removals: Removals) {
+        self.removals = removals;
+    }
+
     pub(crate) fn set_relations(&mut self, relations: Relations) {
         self.context.relations = relations;
     }
@@ -51,7 +55,7 @@ impl Dispatcher {
 
     /// Names the failures in the self-alert for withheld canaries, which is about no receiver.
     pub(super) fn with_self_check_reasons(&self, mut transition: Transition) -> Transition {
-        if self.self_check.needs_page && self_alerts::about(&transition.alert) == Some("") {
+        if self.self_check.needs_page && self_alerts::is_about_withheld_canaries(&transition.alert) {
             let summary = format!("alerts may be missed: {}", self.self_check.reasons.join("; "));
             Arc::make_mut(&mut transition.alert).annotations = vec![("summary".into(), summary.into())];
         }
@@ -68,7 +72,11 @@ impl Dispatcher {
     /// Takes the current state of alerts from the engine's snapshot. An alert that holds again before its first
     /// notification gets its current annotations: the stored ones describe the earlier occurrence.
     pub(crate) fn follow_engine(&mut self, snapshot: &AlertSnapshot, now: WallTime) {
-        self.context.relabelled = self.state.relabel(snapshot, &self.terms, &mut self.trail, now);
+        self.context.relabelled = self.state.relabelled(snapshot);
+        if self.state.adopt_labels(&mut self.context.relabelled, &self.terms) {
+            self.reroute(now);
+        }
+
         let is_back = |id: &Arc<str>| self.context.lapsed.contains(id) && !snapshot.lapsed.contains(id);
         let outdated =
             self.state.cases.all().iter().filter(|(_, case)| !case.is_called && is_back(&case.alert.id));

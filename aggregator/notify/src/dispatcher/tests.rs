@@ -1,8 +1,10 @@
+mod changes;
 mod delivery;
 mod flapping;
 mod follow_up;
 mod holds;
 mod join;
+mod model;
 mod rig;
 mod rise;
 mod stored_routes;
@@ -465,10 +467,13 @@ fn reroutes_alert_when_route_is_removed() {
 }
 
 #[test]
-fn replacement_receiver_gets_reminders() {
+fn replacement_receiver_gets_the_alert_and_its_reminders() {
     let before = "[[route]]\nname = 'r'\nreceivers = ['a', 'e']\n[receiver.e]";
     let mut pager = changed(before, "[[route]]\nname = 'r'\nreceivers = ['a', 'b']");
-    assert_eq!(pass(&mut pager, 5..910), ["902 reminder a crit1", "902 reminder b crit1"]);
+    assert_eq!(
+        pass(&mut pager, 5..910),
+        ["7 firing b crit1", "902 reminder a crit1", "902 reminder b crit1"]
+    );
 }
 
 #[test]

@@ -159,13 +159,7 @@ impl Turn<'_> {
     ) -> Grouped {
         let mut pages = Grouped::default();
         for (key, case) in cases {
-            let avoided = self_alerts::avoided(&case.alert);
-            let is_left = |receiver: &&Arc<str>| Some(&***receiver) != avoided;
-            let mut left: Vec<&Arc<str>> = receivers.iter().filter(is_left).collect();
-            if left.is_empty() && avoided.is_some() {
-                left = self.terms.people().filter(is_left).collect();
-            }
-            for receiver in left {
+            for receiver in &self.terms.addressees(&case.alert, receivers) {
                 // A receiver gets the resolution under the incident of its first notification, so that must not change.
                 pages.add(
                     receiver,

@@ -1,22 +1,32 @@
-//! Overlapping routes: stored ones and the file's hide no alert from each other, and stored ones notify a receiver once.
+//! Notifies a receiver once of an alert that is on several stored routes, and on any routes of a self-alert or of an
+//! alert on a broken route, which may send it to everybody.
 
 use super::{AlertContext, Draft, Incidents, RoutedAlert};
 use crate::routing::RoutingConfig;
-use quorate_alerting::{Alert, Change, Transition};
-use quorate_common::model::time::WallTime;
+use crate::self_alerts;
+use crate::stored::{ROUTE, stored_route_name};
 use std::collections::HashSet;
 use std::sync::Arc;
 
 impl Incidents {
-    /// Removes the alerts that a receiver already gets through another stored route.
+    /// Removes the alerts that a receiver already gets through another such route.
     pub(super) fn without_repeats(
         &self,
         mut drafts: Vec<Draft>,
         terms: &RoutingConfig,
         context: &AlertContext,
     ) -> Vec<Draft> {
-        let is_stored = |case: &RoutedAlert| {
-            !case.is_over() && self.route_of(case).is_some_and(|name| terms.stored.contains(name))
+        let is_on_broken_route = |case: &RoutedAlert| {
+            let name = self.route_of(case).and_then(|name| stored_route_name(name));
+            terms.broken.iter().any(|setting| setting.kind == ROUTE && Some(setting.name.as_str()) == name)
+        };
+        let is_shared = |case: &RoutedAlert| {
+            if case.is_over() {
+                return false;
+            }
+            self.route_of(case).is_some_and(|name| terms.stored.contains(name))
+                || self_alerts::about(&case.alert).is_some()
+                || self.of(&case.alert.id).any(|(_, other)| !other.is_over() && is_on_broken_route(other))
         };
         let mut drafted = HashSet::new();
         for draft in &mut drafts {
@@ -26,8 +36,8 @@ impl Incidents {
                     || context.queued.get(key).is_some_and(|all| all.contains(receiver))
             };
             draft.cases.retain(|key| match self.cases.get(key) {
-                Some(case) if is_stored(case) && !is_known(key, case) => {
-                    !self.of(&case.alert.id).any(|(key, other)| is_stored(other) && is_known(key, other))
+                Some(case) if is_shared(case) && !is_known(key, case) => {
+                    !self.of(&case.alert.id).any(|(key, other)| is_shared(other) && is_known(key, other))
                         && drafted.insert((receiver.clone(), case.alert.id.clone()))
                 }
                 _ => true,
@@ -35,26 +45,5 @@ impl Incidents {
         }
         drafts.retain(|draft| !draft.cases.is_empty());
         drafts
-    }
-
-    /// After a change of the routes, routes the alerts again that only one of the two sources has.
-    pub(super) fn enter_missing_sources(&mut self, terms: &RoutingConfig, now: WallTime) {
-        if terms.stored.is_empty() {
-            return;
-        }
-        let open = self.cases.all().values().filter(|case| !case.is_over()).map(|case| &case.alert);
-        let alerts: Vec<_> = open.filter(|alert| self.lacks_a_source(alert, terms)).cloned().collect();
-        for alert in alerts {
-            self.enter(&Transition { seq: 0, at: now, change: Change::Fired, alert }, terms);
-        }
-    }
-
-    /// Whether a stored route matches the alert but none has it, or the same holds for the file's routes.
-    fn lacks_a_source(&self, alert: &Alert, terms: &RoutingConfig) -> bool {
-        let source = |case: &RoutedAlert| self.route_of(case).map(|name| terms.stored.contains(name));
-        terms.routes(alert).iter().any(|route| {
-            let wanted = Some(terms.stored.contains(&route.name));
-            self.of(&alert.id).all(|(_, case)| case.is_over() || source(case) != wanted)
-        })
     }
 }

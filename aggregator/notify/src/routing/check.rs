@@ -21,6 +21,15 @@ pub(super) fn check(config: &NotifyConfig) -> Result<RoutingConfig, Vec<RoutingE
     if check.wrong.is_empty() { Ok(terms) } else { Err(check.wrong) }
 }
 
+/// What is wrong with the fallback or the rate limit of one receiver.
+pub(crate) fn receiver_errors(config: &NotifyConfig, name: &str) -> Vec<RoutingError> {
+    let mut check = Check { config, intervals: Vec::new(), wrong: Vec::new() };
+    if let Some(receiver) = config.receiver.get(name) {
+        check.addressee(name, receiver);
+    }
+    check.wrong
+}
+
 /// A route to all receivers that accept alerts, without reminders.
 fn catch_all(people: &[String]) -> Route {
     Route {
@@ -77,6 +86,7 @@ impl Check<'_> {
             catch_all,
             stored: BTreeSet::new(),
             stored_catch_all: None,
+            broken: Vec::new(),
             receivers,
             kinds: ReceiverKind::all(&config.receiver),
             windows: config.window.iter().filter_map(|window| self.window(window)).collect(),

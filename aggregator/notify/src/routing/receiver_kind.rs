@@ -32,7 +32,7 @@ impl ReceiverKind {
         let kind = |one: &ReceiverConfig| ReceiverKind {
             protocol: Protocol::of(one),
             send_resolved: one.send_resolved,
-            is_unattended: one.redis.is_some() || one.log.is_some(),
+            is_unattended: one.is_unattended(),
         };
         receivers.iter().map(|(name, one)| (name.as_str().into(), kind(one))).collect()
     }
@@ -59,6 +59,13 @@ impl RoutingConfig {
     /// Whether a receiver is notified when alerts resolve.
     pub(crate) fn sends_resolved(&self, receiver: &str) -> bool {
         self.kinds.get(receiver).is_none_or(|kind| kind.send_resolved)
+    }
+}
+
+impl ReceiverConfig {
+    /// Whether it writes to Redis or a file, for programs instead of people.
+    pub(crate) fn is_unattended(&self) -> bool {
+        self.redis.is_some() || self.log.is_some()
     }
 }
 

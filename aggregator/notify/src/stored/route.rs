@@ -5,27 +5,43 @@ use crate::config::{NotifyConfig, RouteConfig, missing_receivers};
 use crate::routing::RoutingConfig;
 use std::sync::Arc;
 
+const PREFIX: &str = "api:";
 const KEYS: &[&str] = &["receivers", "severity_min", "match", "group_by", "group_wait", "reminders"];
 
-/// Adds the usable routes, and one for the stored receivers that none of them names.
+/// Adds the usable routes, and one for the stored receivers that none of them uses, even as a fallback.
 pub(super) fn add_all(definitions: &Definitions, file: &NotifyConfig, merged: &mut MergedSettings) {
-    let (mut config, mut routes) = (merged.config.clone(), Vec::new());
+    let mut config = merged.config.clone();
+    let people: Vec<String> =
+        config.receiver.keys().filter(|name| accepts_alerts(&config, name)).cloned().collect();
+    let mut unrouted: Vec<String> =
+        people.iter().filter(|name| !file.receiver.contains_key(*name)).cloned().collect();
+    let mut routes = Vec::new();
+
     for name in definitions.names(ROUTE) {
-        let problem = match parse(definitions, name, file, &mut config) {
-            Ok((route, missing)) => {
-                routes.push(route);
-                missing.map(|name| format!("there is no receiver `{name:.80}` that accepts alerts"))
+        let (mut route, missing) = match parse(definitions, name, file, &mut config) {
+            Ok(parsed) => parsed,
+            Err(problem) => {
+                merged.problems.insert((ROUTE, name.to_owned()), problem);
+                continue;
             }
-            Err(problem) => Some(problem),
         };
-        merged.problems.extend(problem.map(|problem| ((ROUTE, name.to_owned()), problem)));
+        for used in route.receivers.iter().flat_map(|receiver| with_fallbacks(receiver, &config)) {
+            unrouted.retain(|receiver| receiver != used);
+        }
+
+        if let Some(missing) = missing {
+            let mut problem = format!("there is no receiver `{missing:.80}` that accepts alerts");
+            if !reaches_a_person(&route, &config) {
+                route.receivers.clone_from(&people);
+                problem.push_str(", so the route's alerts go to all receivers");
+            }
+            merged.problems.insert((ROUTE, name.to_owned()), problem);
+        }
+        routes.push(route);
     }
-    let is_routed = |name: &String| routes.iter().any(|route| route.receivers.contains(name));
-    let stored = config.receiver.keys().filter(|name| !file.receiver.contains_key(*name));
-    let receivers: Vec<String> =
-        stored.filter(|name| accepts_alerts(&config, name) && !is_routed(name)).cloned().collect();
-    if !receivers.is_empty() {
-        routes.push(named("*", RouteConfig { receivers, ..RouteConfig::default() }));
+
+    if !unrouted.is_empty() {
+        routes.push(named("*", RouteConfig { receivers: unrouted, ..RouteConfig::default() }));
     }
     config.route = routes;
     // Each part has been validated.
@@ -56,9 +72,25 @@ fn parse(
     }
 }
 
+/// A receiver and its chain of fallbacks, which has been checked for cycles.
+fn with_fallbacks<'a>(receiver: &'a str, config: &'a NotifyConfig) -> impl Iterator<Item = &'a str> {
+    let next = |name: &&str| config.receiver.get(*name).map(|receiver| receiver.fallback.as_str());
+    std::iter::successors(Some(receiver), next).take_while(|name| !name.is_empty())
+}
+
+fn reaches_a_person(route: &RouteConfig, config: &NotifyConfig) -> bool {
+    let mut receivers = route.receivers.iter().filter_map(|name| config.receiver.get(name));
+    receivers.any(|receiver| !receiver.is_unattended())
+}
+
+/// The name under which a route is stored, given its name in incidents and logs. `None` for any other route.
+pub fn stored_route_name(route: &str) -> Option<&str> {
+    route.strip_prefix(PREFIX).filter(|name| !name.starts_with('*'))
+}
+
 /// Incidents refer to routes by name, so the prefix keeps these apart from the file's.
 fn named(name: &str, route: RouteConfig) -> RouteConfig {
-    RouteConfig { name: format!("api:{name}"), r#continue: true, ..route }
+    RouteConfig { name: format!("{PREFIX}{name}"), r#continue: true, ..route }
 }
 
 fn accepts_alerts(config: &NotifyConfig, name: &str) -> bool {

@@ -10,7 +10,8 @@ pub(super) fn status(pager: &Dispatcher, now: WallTime) -> Status {
     let (incidents, outbox) = pager.parts();
     let mut receivers: BTreeMap<&Arc<str>, ReceiverStatus> = BTreeMap::new();
     for (name, queue) in outbox.queues() {
-        let failing = (queue.is_failing(now) == Some(true)).then(|| queue.error.clone());
+        let is_failing = pager.terms().receivers.contains_key(name) && queue.is_failing(now) == Some(true);
+        let failing = is_failing.then(|| queue.error.clone());
         let status = ReceiverStatus {
             name: name.clone(),
             waiting: 0,

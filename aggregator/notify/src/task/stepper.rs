@@ -11,6 +11,9 @@ impl Owner {
         if let Some(Some(news)) = unconstrained(self.inputs.transitions.changed()).now_or_never() {
             self.news = news;
         }
+        if self.settings.has_changed().is_ok_and(|has_changed| has_changed) {
+            self.set();
+        }
         loop {
             self.listen();
             self.turn();

@@ -2,6 +2,7 @@ use super::*;
 use crate::dispatcher::StoredNotifyState;
 use crate::handle::NotifyError;
 use crate::page::Kind;
+use crate::receiver::Receipt;
 use crate::silence::Silence;
 use crate::test_util::terms;
 use futures_util::future::BoxFuture;

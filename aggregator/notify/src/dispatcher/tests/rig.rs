@@ -62,6 +62,11 @@ impl Rig {
         }
     }
 
+    pub(crate) fn configure(&mut self, config: &str) {
+        self.terms = Arc::new(terms(config));
+        self.pager.set_terms(self.terms.clone(), at(self.second));
+    }
+
     /// Fires the alert of a node, or raises its severity.
     pub(crate) fn fire(&mut self, node: &str, severity: Severity) {
         self.fire_with(node, severity, &[]);
@@ -177,7 +182,7 @@ impl Rig {
     }
 }
 
-fn store<K: PartialEq + Clone, V: Serialize + DeserializeOwned>(
+pub(super) fn store<K: PartialEq + Clone, V: Serialize + DeserializeOwned>(
     rows: &mut Vec<(K, V)>,
     changes: &Changes<K, V>,
 ) {
