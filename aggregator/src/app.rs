@@ -223,6 +223,7 @@ async fn build(
     let (mut services, health_task) = checks::wire(parts, &bound, &settings, last, shutdown).await?;
     services.lease = leader.as_ref().map(Leader::status);
     notify.removed.connect(services.checks.checks());
+    let paging = paging.with_subjects(alerting::subjects::Subjects::new(&services));
     causes::start(&services, &notify.causes, (last, leader.is_some()), shutdown);
     checkpoints.into_iter().for_each(|task| task.start(&services, shutdown));
     export.iter().for_each(|export| export.report(&services, shutdown));
@@ -255,6 +256,7 @@ fn start_upkeep(services: &Services, config: &AggregatorConfig, wall: &Arc<dyn C
     services.stored.start(services.web_pages.status_page.clone(), shutdown);
     alerting::settings_copy::start(&config.state_dir, services.stored.clone(), shutdown);
     storage::copier::start(services, shutdown);
+    self_metrics::broken_settings::start(services, shutdown);
     self_metrics::damaged_files::start(&config.state_dir, services, shutdown);
     self_metrics::empty_files::start(services, shutdown);
     self_metrics::failing_rules::start(services, shutdown);

@@ -6,3 +6,4 @@ pub(crate) mod evidence;
 pub(crate) mod pages;
 pub(crate) mod removed_checks;
 pub(crate) mod settings_copy;
+pub(crate) mod subjects;

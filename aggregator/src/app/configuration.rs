@@ -9,7 +9,8 @@
 pub(crate) mod diff;
 pub(crate) mod reload;
 mod reload_events;
-pub(crate) mod route_warnings;
+mod route_warnings;
+pub(crate) mod with_stored;
 
 use super::alerting::pages;
 use super::monitoring::checks;
@@ -31,6 +32,7 @@ use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
+use with_stored::MergedRouting;
 
 /// The configuration's location and the flags that override it. Used at startup and for each reload.
 pub(crate) struct ConfigSource {
@@ -143,6 +145,9 @@ pub(crate) fn made(
             for warning in warnings.iter().map(ToString::to_string).chain(of_config) {
                 tracing::warn!(class = "health", %warning, "rule files have a likely mistake");
             }
+            for warning in MergedRouting::new(&loaded.value, &pages).route_warnings(loaded) {
+                tracing::warn!(class = "action", %warning, "the routes have a likely mistake");
+            }
             Ok((Arc::new(rules), pages::templates(loaded, dashboard).apply(pages)))
         }
         (rules, pages) => {
@@ -178,7 +183,10 @@ pub(crate) fn check(common: &Common) -> Result<(), Failure> {
 }
 
 fn check_files(common: &Common) -> Result<(), Failure> {
-    let (loaded, mut problems) = read(common);
+    let (mut loaded, mut problems) = read(common);
+    if let (Some(loaded), Some(dir)) = (&mut loaded, &common.dir) {
+        loaded.value.state_dir.clone_from(dir);
+    }
     let loaded = loaded.as_ref();
     let dir = common.dir.as_ref().or(loaded.map(|loaded| &loaded.value.state_dir));
     problems.extend(dir.and_then(|dir| hosts_problem(dir)));
@@ -187,7 +195,7 @@ fn check_files(common: &Common) -> Result<(), Failure> {
         Some((loaded, Ok((rules, settings)))) if problems.is_empty() => {
             describe(loaded, &rules).iter().for_each(|line| print(line));
             loaded.value.scrape.jobs().print_check();
-            pages::show_warnings(loaded, &settings.terms);
+            pages::show_warnings(loaded, &settings);
             show_rule_warnings(&rules);
             if let Some(warning) = http_certificate::problem(&loaded.value, SystemClock.now().wall) {
                 writeln!(io::stderr(), "warning: {warning}").ok();

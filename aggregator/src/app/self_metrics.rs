@@ -1,5 +1,6 @@
 //! The series that the aggregator writes about itself.
 
+pub(crate) mod broken_settings;
 pub(crate) mod cert_metrics;
 pub(crate) mod churn_series;
 pub(crate) mod config_series;

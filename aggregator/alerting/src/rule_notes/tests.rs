@@ -83,6 +83,7 @@ fn shipped_rules_are_not_marked_for_failures_that_have_not_happened() {
         "ReloadFailed",
         "TokenExpires",
         "ReceiverFailing",
+        "StoredSettingBroken",
         "HighErrorRate",
         "RuleFailing",
         "RuleSkipped",

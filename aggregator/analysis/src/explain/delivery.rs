@@ -4,6 +4,7 @@ use super::{Mark, Outcome, Reason, Stage};
 use quorate_notify::delivery_log::{DeliveryEvent, DeliveryLogEntry, NO_RECEIVERS};
 use quorate_notify::mute::MuteReason;
 use quorate_notify::silence::Silence;
+use quorate_notify::stored::stored_route_name;
 use quorate_promql::LabelSet;
 
 /// Silences, for their author and comment.
@@ -49,6 +50,14 @@ pub(crate) fn inhibitor(labels: &LabelSet) -> String {
     }
 }
 
+/// Where a route is set.
+pub(super) fn route_setting(route: &str) -> String {
+    match stored_route_name(route) {
+        Some(name) => format!("quorate routes add {name} --replace"),
+        None => format!("[[notify.route]] name = \"{route}\""),
+    }
+}
+
 fn reason(step: &DeliveryLogEntry, silences: Silences<'_>) -> Reason {
     let DeliveryLogEntry { receiver, text, .. } = step;
     let kind = step.kind.map(|kind| kind.as_str()).unwrap_or_default();
@@ -56,14 +65,14 @@ fn reason(step: &DeliveryLogEntry, silences: Silences<'_>) -> Reason {
     match step.deed {
         DeliveryEvent::Routed if step.route.is_empty() => {
             Reason::new(Stage::Route, Mark::Stop, "no route matched")
-                .change("add a [[notify.route]] that matches it")
+                .change("add a [[notify.route]] that matches it, or run `quorate routes add`")
         }
         DeliveryEvent::Routed if **text == *NO_RECEIVERS => Reason::new(
             Stage::Route,
             Mark::Stop,
             format!("route `{}` matched, and has no receivers", step.route),
         )
-        .change(format!("[[notify.route]] name = \"{}\"", step.route)),
+        .change(route_setting(&step.route)),
         DeliveryEvent::Routed => {
             let others = match step.others {
                 0 => String::new(),

@@ -141,7 +141,7 @@ fn reason(Hold { cause, by, until, .. }: &Hold) -> Reason {
     let wait = |stage, text: String| Reason::new(stage, Mark::Wait, text);
     let by_route = |key: &str| {
         wait(Stage::Route, format!("{held} by `{key}` of route `{by}`"))
-            .change(format!("[[notify.route]] name = \"{by}\", {key}"))
+            .change(format!("{}, {key}", super::delivery::route_setting(by)))
     };
     match cause {
         HoldCause::GroupWait => by_route("group_wait"),

@@ -1,6 +1,8 @@
 //! Builds routing and receivers from the configuration, and starts the evidence and notification tasks.
 
 use super::removed_checks::RemovedChecks;
+use super::subjects::Subjects;
+use crate::app::configuration::with_stored::MergedRouting;
 use crate::app::ha::leader::{Leader, NotifyGate};
 use crate::app::ha::shards::DepartedNodes;
 use crate::config::AggregatorConfig;
@@ -13,6 +15,7 @@ use quorate_common::error::chain;
 use quorate_common::model::time::WallTime;
 use quorate_common::program::Failure;
 use quorate_common::shutdown::Shutdown;
+use quorate_common::terminal::text::clean;
 use quorate_db::Pool;
 use quorate_identity::auth_cache::AuthCache;
 use quorate_identity::registry::Registry;
@@ -62,9 +65,6 @@ pub(crate) fn settings(
         for warning in warnings(loaded) {
             tracing::warn!(class = "action", %warning, "a receiver is blocked by the egress policy");
         }
-        for warning in route_warnings(loaded, &terms) {
-            tracing::warn!(class = "action", %warning, "the routes have a likely mistake");
-        }
         Ok(Settings { terms: Arc::new(terms), receivers })
     } else {
         Err(ConfigError { problems })
@@ -99,15 +99,15 @@ fn warnings(loaded: &Loaded<AggregatorConfig>) -> Vec<Problem> {
     config.receiver.iter().filter_map(warning).collect()
 }
 
-fn route_warnings(loaded: &Loaded<AggregatorConfig>, routing: &RoutingConfig) -> Vec<Problem> {
-    let found = crate::app::configuration::route_warnings::find(routing, &loaded.value.rules.external_labels);
-    found.iter().map(|(key, text)| loaded.problem("aggregator", key, text)).collect()
-}
-
 /// Prints the warnings for `check-config`, which has no log.
-pub(crate) fn show_warnings(loaded: &Loaded<AggregatorConfig>, routing: &RoutingConfig) {
-    for warning in warnings(loaded).into_iter().chain(route_warnings(loaded, routing)) {
-        writeln!(io::stderr(), "warning: {warning}").ok();
+pub(crate) fn show_warnings(loaded: &Loaded<AggregatorConfig>, settings: &Settings) {
+    let merged = MergedRouting::new(&loaded.value, settings);
+    let blocked = warnings(loaded).into_iter().map(|problem| problem.to_string());
+    let stored = merged.findings().into_iter();
+    let stored = stored.map(|finding| format!("{}; {}", finding.text, finding.advice.unwrap_or_default()));
+
+    for warning in blocked.chain(merged.route_warnings(loaded)).chain(stored) {
+        writeln!(io::stderr(), "warning: {}", clean(&warning)).ok();
     }
 }
 
@@ -201,6 +201,12 @@ pub(in crate::app) async fn open(
 }
 
 impl NotifyTasks {
+    /// Connects what alerts are about, which is opened after the notifications.
+    pub(crate) fn with_subjects(mut self, subjects: Subjects) -> NotifyTasks {
+        self.owner = self.owner.with_subjects(move |alert| subjects.count(alert));
+        self
+    }
+
     /// Starts the tasks.
     pub(crate) fn begin(self, shutdown: &Shutdown) {
         let NotifyTasks { evidence, mut owner, registry, pool, nodes, dir } = self;

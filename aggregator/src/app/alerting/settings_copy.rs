@@ -1,4 +1,4 @@
-//! `settings.json`: a copy of the stored receivers and routes, for the notifications that are sent without a database.
+//! `settings.json`: a copy of the stored receivers and routes, for the notifications and commands that use no database.
 
 use crate::config::AggregatorConfig;
 use quorate_api::settings::{StoredSettings, read_definitions};
@@ -11,7 +11,9 @@ use quorate_notify::task::Settings;
 use std::convert::Infallible;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 const FILE: &str = "settings.json";
@@ -20,7 +22,20 @@ const STANDBY_EVERY: Duration = Duration::from_secs(5);
 
 /// Empty if the file is missing or damaged.
 pub(crate) fn read(dir: &Path) -> Definitions {
-    serde_json::from_slice(&std::fs::read(dir.join(FILE)).unwrap_or_default()).unwrap_or_default()
+    try_read(dir).unwrap_or_default()
+}
+
+/// Empty if the file is missing, which it is until something is stored.
+pub(crate) fn try_read(dir: &Path) -> io::Result<Definitions> {
+    let path = dir.join(FILE);
+    let read = std::fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
+    match read {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Definitions::default()),
+        Err(error) => {
+            Err(io::Error::new(error.kind(), format!("failed to read `{}`: {error}", path.display())))
+        }
+        Ok(definitions) => Ok(definitions),
+    }
 }
 
 /// Adds the copy to the settings of the configuration file.
@@ -35,11 +50,20 @@ pub(crate) fn add_to(
 /// Keeps a leader's copy up to date.
 pub(crate) fn start(dir: &Path, stored: StoredSettings, shutdown: &Shutdown) {
     let (mut writer, stop) = (CopyWriter::new(dir), shutdown.clone());
+    // `check-config` may follow a change at once.
+    let changed = Arc::new(Notify::new());
+    let signal = changed.clone();
+    stored.subscribe(move |_| signal.notify_one());
+
     // A hung disk must not delay the stop.
     shutdown.watch("settings copy", async move {
         while !stop.is_asked() {
             writer.write(stored.definitions()).await;
-            timeout(LEADER_EVERY, stop.asked()).await.ok();
+            tokio::select! {
+                () = stop.asked() => {}
+                () = changed.notified() => {}
+                () = sleep(LEADER_EVERY) => {}
+            }
         }
     });
 }
@@ -72,7 +96,7 @@ impl CopyWriter {
         }
         let dir = self.dir.clone();
         let write = move || -> io::Result<Definitions> {
-            if read(&dir) != definitions {
+            if try_read(&dir).ok().as_ref() != Some(&definitions) {
                 atomic_file::replace(
                     &dir.join(FILE),
                     &serde_json::to_vec(&definitions)?,

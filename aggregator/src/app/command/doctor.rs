@@ -1,5 +1,6 @@
 //! The `doctor` command: checks that the aggregator can start, as the user that runs it. It changes nothing.
 
+use crate::app::configuration::with_stored::MergedRouting;
 use crate::app::configuration::{configure, describe, made};
 use crate::app::listeners::http_certificate;
 use crate::app::runtime;
@@ -60,18 +61,22 @@ pub(crate) fn run(common: &Common, json: bool, now: WallTime) -> Result<(), Fail
 fn configuration(common: &Common) -> Vec<Finding> {
     const CHECK: &str = "configuration";
     let checked = configure(&common.into()).and_then(|loaded| {
-        let (rules, _) = made(&loaded, None).map_err(|error| Failure::configuration(&error))?;
+        let (rules, settings) = made(&loaded, None).map_err(|error| Failure::configuration(&error))?;
         let problems = crate::app::alerting::pages::template_problems(&loaded);
         if problems.is_empty() {
-            Ok((describe(&loaded, &rules), loaded.value.scrape.jobs()))
+            let stored = MergedRouting::new(&loaded.value, &settings).findings();
+            Ok((describe(&loaded, &rules), loaded.value.scrape.jobs(), stored))
         } else {
             Err(Failure::configuration(&quorate_common::config::ConfigError { problems }))
         }
     });
     match checked {
-        Ok((files, jobs)) => {
-            files.into_iter().map(|file| Finding::ok(CHECK, file)).chain(jobs.findings()).collect()
-        }
+        Ok((files, jobs, stored)) => files
+            .into_iter()
+            .map(|file| Finding::ok(CHECK, file))
+            .chain(jobs.findings())
+            .chain(stored)
+            .collect(),
         Err(Failure::Configuration(text) | Failure::Failed(text)) => {
             let advice = "fix it, then run `quorate-aggregator check-config`";
             text.lines().map(|line| Finding::failed(CHECK, line).advise(advice)).collect()

@@ -3,7 +3,7 @@
 use quorate_notify::routing::{Route, RoutingConfig};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Returns the configuration key of each, with a message.
+/// Returns the configuration key of each such route, with a message.
 pub(crate) fn find(
     routing: &RoutingConfig,
     external_labels: &BTreeMap<String, String>,
@@ -30,6 +30,12 @@ pub(crate) fn find(
             ));
         }
     }
+    found
+}
+
+/// Returns the configuration key of each receiver that nothing names, with a message.
+pub(crate) fn unused_receivers(routing: &RoutingConfig) -> Vec<(String, String)> {
+    let mut found = Vec::new();
     let routed = routing.all().iter().flat_map(|route| route.audience(u32::MAX));
     let fallbacks = routing.receivers.values().filter_map(|policy| policy.fallback.clone());
     let used: BTreeSet<_> = routed.chain(fallbacks).chain(routing.canaries.iter().cloned()).collect();
@@ -66,7 +72,7 @@ mod tests {
             let receivers =
                 ["a", "b"].map(|name| format!("[receiver.{name}.webhook]\nurl = 'https://example.com/'\n"));
             let config = toml::from_str(&(receivers.concat() + rest)).unwrap();
-            let found = find(&RoutingConfig::from_config(&config).unwrap(), &BTreeMap::new());
+            let found = unused_receivers(&RoutingConfig::from_config(&config).unwrap());
             found.into_iter().map(|(key, _)| key).collect::<Vec<_>>()
         };
         let route = "[[route]]\nname = 'r'\nreceivers = ['a']\n";

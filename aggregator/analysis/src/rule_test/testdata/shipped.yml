@@ -219,7 +219,15 @@ tests:
       - {series: 'quorate_node_series{node="a"}', values: '10x5'}
       - {series: 'quorate_receiver_failing{receiver="slack"}', values: '1x5'}
       - {series: 'quorate_receiver_failing{receiver="log"}', values: '0x5'}
+      - {series: 'quorate_stored_setting_broken{kind="route",name="urgent"}', values: '1x5'}
     alert_rule_test:
+      - eval_time: 0m
+        alertname: StoredSettingBroken
+        exp_alerts:
+          - exp_labels: {kind: route, name: urgent, severity: high}
+            exp_annotations:
+              summary: Stored route urgent is not fully in effect
+              description: "Alerts may go to the wrong receivers. `quorate routes` shows the cause."
       - eval_time: 0m
         alertname: AuthorityExpires
         exp_alerts:
@@ -249,7 +257,7 @@ tests:
       - eval_time: 4m
         alertname: ReceiverFailing
         exp_alerts:
-          - exp_labels: {receiver: slack, severity: critical}
+          - exp_labels: {receiver: slack, severity: high}
             exp_annotations:
               summary: Notifications to receiver slack are failing
               description: "Notifications may not be delivered. `quorate notify list` shows the error."
