@@ -102,7 +102,13 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
         limit: args.limit,
         ..AlertFilter::default()
     };
-    let list = conn.alerts(&question).await?;
+    let mut list = conn.alerts(&question).await?;
+    if output.format() == Format::Csv {
+        // A new column would shift those that scripts read by position.
+        for alert in &mut list.alerts {
+            alert.muted_by = None;
+        }
+    }
     // The alerts matter more than their marks.
     let silences =
         conn.silences(false).await.map(|list| ActiveSilences::new(&list.silences)).unwrap_or_default();
@@ -150,11 +156,9 @@ fn draw(list: &AlertList, silences: &ActiveSilences, now: Option<Stamp>, marks: 
     let mut alerts: Vec<&Alert> = list.alerts.iter().collect();
     alerts.sort_by_key(|alert| alert.triage_key());
     for alert in alerts {
-        let planned = if alert.muted_by_window { " (maintenance)" } else { "" };
-        let muted = if silences.contains(alert) { " (silenced)" } else { planned };
         table.row([
             Text::new().with(Style::Bold, &alert.name),
-            state(alert, marks).with(Style::Dim, muted),
+            state(alert, marks).with(Style::Dim, mute_note(alert, silences)),
             severity(alert, marks),
             Text::plain(alert.subject()),
             Text::plain(ago(alert.changed(), now)),
@@ -163,6 +167,24 @@ fn draw(list: &AlertList, silences: &ActiveSilences, now: Option<Stamp>, marks: 
         ]);
     }
     table.lines(marks)
+}
+
+/// Why an alert is not notified. Pending alerts, and aggregators up to 0.1.2, have only silences and windows to go by.
+fn mute_note(alert: &Alert, silences: &ActiveSilences) -> &'static str {
+    if silences.contains(alert) {
+        return " (silenced)";
+    }
+    if alert.muted_by_window {
+        return " (maintenance)";
+    }
+    match alert.muted_by.as_deref() {
+        None => "",
+        Some("silence") => " (silenced)",
+        Some("maintenance" | "window") => " (maintenance)",
+        Some("inhibition") => " (inhibited)",
+        Some("no_receiver") => " (no receiver)",
+        Some(_) => " (muted)",
+    }
 }
 
 /// The state with its mark.

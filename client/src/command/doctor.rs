@@ -141,6 +141,7 @@ async fn ask(conn: &Connection, format: Format) -> Vec<Finding> {
     let running: Vec<&str> =
         nodes.iter().filter(|one| one.liveness == Liveness::Up).map(|one| one.name.as_str()).collect();
     findings.extend(super::blind_spots::of_fleet(conn, &running).await);
+    findings.extend(broken_settings(conn).await);
     let (rules, skipped) = conn.rules_with_skips(false).await.unwrap_or_default();
     findings.extend(rules.iter().filter_map(|rule| {
         Some(unevaluated(&rule.name, rule.origin, rule.last_error.as_ref()?, skipped.get(&rule.id).copied()))
@@ -155,6 +156,30 @@ async fn ask(conn: &Connection, format: Format) -> Vec<Finding> {
         let note = rule.warnings.into_iter().next().unwrap_or_default();
         Finding::warning(format!("rule {}", rule.name), note).advise("resume it with `quorate rules resume`")
     }));
+    findings
+}
+
+/// The stored receivers and routes that are not fully in effect.
+async fn broken_settings(conn: &Connection) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for kind in ["receiver", "route"] {
+        let settings = match conn.stored_settings(kind).await {
+            Ok(settings) => settings,
+            // An older aggregator stores none.
+            Err(error) if error.is_unimplemented() => break,
+            Err(error) if error.is_denied() => {
+                return vec![Finding::ok("stored settings", format!("not checked: {error}"))];
+            }
+            Err(error) => return vec![Finding::warning("stored settings", error.to_string())],
+        };
+        for setting in settings.into_iter().filter(|setting| !setting.problem.is_empty()) {
+            let advice =
+                format!("correct the aggregator's file, or replace or remove it with `quorate {kind}s`");
+            findings.push(
+                Finding::warning(format!("stored {kind} {}", setting.name), setting.problem).advise(advice),
+            );
+        }
+    }
     findings
 }
 

@@ -36,6 +36,8 @@ views! {
         /// Only for tables: it would change the columns of CSV.
         #[serde(skip)]
         muted_by_window: bool,
+        /// Why it is not notified, such as `maintenance`.
+        muted_by: Option<String>,
     }
 
     /// An acknowledgement.

@@ -89,8 +89,12 @@ impl AlertService for AlertHandler {
             let (no_silences, now) = (MuteInputs::default(), self.now());
             let configured = Mutes::new(&routing, &no_silences, std::iter::empty(), now);
             for (message, alert) in response.alerts.iter_mut().zip(list.alerts.iter()) {
-                message.muted_by_window = alert.state != AlertState::Resolved
-                    && configured.why(alert).or_else(|| notify.windows().why(alert, now)).is_some();
+                if alert.state == AlertState::Resolved {
+                    continue;
+                }
+                message.muted_by_window =
+                    configured.why(alert).or_else(|| notify.windows().why(alert, now)).is_some();
+                message.muted_by = notify.muted_by(&alert.id).unwrap_or_default().to_owned();
             }
         }
         response.next_page_token = next.unwrap_or_default();

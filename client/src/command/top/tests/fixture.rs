@@ -197,6 +197,7 @@ pub(crate) fn alert(name: &str, summary: &str) -> Alert {
         ack: None,
         stale: false,
         muted_by_window: false,
+        muted_by: None,
         flapping: false,
     }
 }
