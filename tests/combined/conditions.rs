@@ -144,13 +144,14 @@ fn of_quorum(record: &Record) -> [Condition; 2] {
     [Condition { possible: voters_out(2, recovery_s), ..lost }, Condition { holds, ..at_risk }]
 }
 
-fn of_aggregator(record: &Record) -> [Condition; 4] {
+fn of_aggregator(record: &Record) -> [Condition; 5] {
     let (full, lag_s) = (record.during(Kind::AggregatorDiskFull), 2 * INTERVAL_S);
     [
         Condition::required(&["ReloadFailed"], "", record.during(Kind::BadReload)).within(lag_s, lag_s),
         Condition::required(&["HistoryNotDurable"], "", full.clone())
             .within(30 + lag_s + INTERVAL_S, 2 * lag_s),
         Condition::permitted(&["AlertPathBroken"], "", full.clone()).within(0, 2 * lag_s),
+        Condition::permitted(&["ReceiverFailing"], "", record.during(Kind::DeadReceiver)).within(0, 2),
         Condition::permitted(&["LogStoreFailing"], "", full).within(0, 2 * lag_s),
     ]
     // A new process needs time to meet the failure again.

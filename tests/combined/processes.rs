@@ -86,6 +86,7 @@ struct Deployment {
     refreshes: Refreshes,
     /// It never fails, so its stored quorum must never page.
     consul: Consul,
+    dead_receiver: Sink,
 }
 
 impl Deployment {
@@ -106,6 +107,7 @@ impl Deployment {
             changes,
             refreshes,
             consul,
+            dead_receiver: Sink::web(None, always(Turn::status(503))).await,
         };
         for name in NODES {
             this.nodes.insert(name, Node::new(&dir.join(name), setup.sampling_s, &programs.agent));
@@ -228,6 +230,13 @@ impl Driver for Deployment {
             }
             Kind::SetThreshold(name) => {
                 self.aggregators.cli(&format!("rules thresholds set CpuUsageHigh 82 node={name}")).await?;
+            }
+            Kind::DeadReceiver if is_on => {
+                let url = format!("http://{}/", self.dead_receiver.address);
+                self.aggregators.cli(&format!("receivers add dead webhook url={url} --replace")).await?;
+            }
+            Kind::DeadReceiver => {
+                self.aggregators.cli("receivers remove dead").await?;
             }
             Kind::Replace(name) => self.enrol(name, "--replace").await?,
             Kind::Acknowledge(_) => unreachable!("it has its own method"),

@@ -113,6 +113,7 @@ fn is_blocked(injection: &Injection, all: &[Injection], now: u32) -> bool {
         | Kind::EditCheck(_)
         | Kind::EditNode(_)
         | Kind::SetThreshold(_)
+        | Kind::DeadReceiver
         | Kind::Replace(_) => is_down || active().any(|kind| kind == Kind::AggregatorDiskFull),
         _ => false,
     }

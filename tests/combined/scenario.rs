@@ -81,6 +81,8 @@ pub enum Kind {
     SetThreshold(Name),
     /// The host of a dead node is rebuilt, and enrols with `--replace` and no other flag.
     Replace(Name),
+    /// A stored receiver that refuses every notification. It is removed at the end.
+    DeadReceiver,
 }
 
 #[derive(Clone, Debug)]
@@ -198,6 +200,7 @@ impl Generator {
         if self.setup.is_pair {
             self.database();
         }
+        self.add(Kind::DeadReceiver, 60..500, 90..200);
     }
 
     fn database(&mut self) {

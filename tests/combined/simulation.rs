@@ -12,7 +12,7 @@ use crate::scenario::{
     CHECK_INTERVAL_S, JOB, Kind, NODES, Name, ROUND_S, SERVICES, Scenario, Setup, TEAMS, cluster_of, is_voter,
 };
 use agent::Agent;
-use aggregator::{Aggregator, Host};
+use aggregator::{Aggregator, Host, notify_settings};
 use quorate_aggregator::config::AggregatorConfig;
 use quorate_alerting::request::NewAck;
 use quorate_checks::JobRun;
@@ -22,6 +22,7 @@ use quorate_common::model::node::{Maintenance, MemberRole};
 use quorate_common::model::time::{BootTime, Now, WallTime};
 use quorate_identity::registry::{Declaration, NodeEdit, Registry, Subject};
 use quorate_notify::silence::Silence;
+use quorate_notify::stored::{Definitions, RECEIVER};
 use quorate_probe::{CheckReport, RunResult, State, reason};
 use quorate_tests::programs;
 use quorate_tests::sink::{Sink, Turn, always};
@@ -94,6 +95,8 @@ struct Simulation {
     active: Vec<Kind>,
     /// IDs by matcher.
     silences: BTreeMap<String, Arc<str>>,
+    stored: Definitions,
+    dead_receiver: Sink,
 }
 
 impl Simulation {
@@ -103,7 +106,8 @@ impl Simulation {
         config.state_dir = dir.into();
         let clock = Arc::<SimulatedClock>::default();
         let hosts: Vec<Host> = (0..=u8::from(setup.is_pair)).map(|_| Host::default()).collect();
-        let mut aggregator = Aggregator::start(&config, &hosts[0], clock.clone(), None).await;
+        let stored = Definitions::default();
+        let mut aggregator = Aggregator::start(&config, &stored, &hosts[0], clock.clone(), None).await;
         let mut agents = Vec::new();
         for node in NODES {
             enrol(&aggregator.registry, node, TEAMS[0], false, clock.now().wall).await;
@@ -115,7 +119,18 @@ impl Simulation {
         put_check(&mut aggregator, JOB, TEAMS[0]).await;
         aggregator.checks.heartbeat(JOB, &JobRun::default()).await.unwrap();
         let (active, silences) = Default::default();
-        Simulation { clock, config, hosts, aggregator: Some(aggregator), agents, active, silences }
+        let dead_receiver = Sink::web(None, always(Turn::status(503))).await;
+        Simulation {
+            clock,
+            config,
+            hosts,
+            aggregator: Some(aggregator),
+            agents,
+            active,
+            silences,
+            stored,
+            dead_receiver,
+        }
     }
 
     async fn restart(&mut self, is_crash: bool, is_down: bool) {
@@ -128,8 +143,10 @@ impl Simulation {
             self.hosts[0].previous = Some(stopped);
         } else {
             let takeover = (self.hosts.len() > 1).then(|| std::time::Duration::from_secs(11));
-            self.aggregator =
-                Some(Aggregator::start(&self.config, &self.hosts[0], self.clock.clone(), takeover).await);
+            self.aggregator = Some(
+                Aggregator::start(&self.config, &self.stored, &self.hosts[0], self.clock.clone(), takeover)
+                    .await,
+            );
         }
     }
 
@@ -194,6 +211,14 @@ impl Simulation {
                 enrol(registry, node, member.labels().get("team").unwrap(), true, now).await;
             }
             Kind::EditCheck(service) => put_check(aggregator, service, TEAMS[1]).await,
+            Kind::DeadReceiver => {
+                self.stored = Definitions::default();
+                if is_on {
+                    let url = format!("http://{}/", self.dead_receiver.address);
+                    self.stored.insert(RECEIVER, "dead", json!({"type": "webhook", "url": url}).to_string());
+                }
+                notify.set(notify_settings(&self.config.notify, &self.stored));
+            }
             Kind::BadReload => aggregator.is_reload_good = Some(!is_on),
             _ => {}
         }

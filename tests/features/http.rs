@@ -22,6 +22,7 @@ mod remote_write;
 mod schema;
 mod sessions;
 mod settings;
+mod settings_changes;
 mod status_page;
 mod tls;
 mod web_ui;

@@ -30,6 +30,7 @@ use quorate_logstore::{LogStore, Origin};
 use quorate_notify::egress::Egress;
 use quorate_notify::handle::Notify;
 use quorate_notify::routing::RoutingConfig;
+use quorate_notify::stored::Definitions;
 use quorate_notify::task::{self, Owner, Settings};
 use quorate_probe::CheckReport;
 use quorate_proto::v1::ListServicesRequest;
@@ -101,6 +102,7 @@ impl Aggregator {
     /// `takeover` is the time that agents have to find a new leader.
     pub async fn start(
         config: &AggregatorConfig,
+        stored: &Definitions,
         host: &Host,
         clock: Arc<dyn Clock>,
         takeover: Option<Duration>,
@@ -132,7 +134,7 @@ impl Aggregator {
         let (transitions, nodes, rule_status) =
             (alerts.transitions(), in_maintenance.subscribe(), (rules, alerts.shown()));
         let inputs = task::Inputs { transitions, nodes, judged: rule_status, clock: clock.clone() };
-        let (notify, dispatcher) = task::open(notify_settings(&config.notify), inputs).await.unwrap();
+        let (notify, dispatcher) = task::open(notify_settings(&config.notify, stored), inputs).await.unwrap();
         let (intake, reports) = (Arc::new(Intake::new(store.clone())), Records::default());
         let quota = Arc::new(SeriesQuota::new(SERIES_MAX as usize, "the limit"));
         let gauges = LocalAppendable::new(Writer::own().name(), intake.clone(), quota, clock.clone())
@@ -277,13 +279,14 @@ fn rules(config: &quorate_rules::config::Config) -> RuleSet {
     rules
 }
 
-fn notify_settings(config: &quorate_notify::NotifyConfig) -> Settings {
+pub fn notify_settings(config: &quorate_notify::NotifyConfig, stored: &Definitions) -> Settings {
     let egress = Arc::new(Egress::new(&config.egress).unwrap());
     let open = |(name, config): (&String, &quorate_notify::receiver::ReceiverConfig)| {
         (name.as_str().into(), config.open(name, &egress, None).unwrap())
     };
-    Settings {
+    let of_file = Settings {
         terms: Arc::new(RoutingConfig::from_config(config).unwrap()),
         receivers: config.receiver.iter().map(open).collect(),
-    }
+    };
+    stored.add_to(of_file, config, None).settings
 }
