@@ -184,6 +184,24 @@ async fn redis_at_maxmemory_has_a_finding_until_the_limit_is_lifted() {
     api.until(&healthy, &[1.0]).await;
 }
 
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn subscription_errors_are_counted_under_the_names_of_any_version() {
+    let query = include_str!("../../../common/scrape/src/collector/postgresql/subscriptions.sql");
+    let server = quorate_db::testing::TestServer::start();
+    for counters in [
+        "1 AS apply_error_count, 6 AS sync_error_count",
+        "1 AS apply_error_count, 2 AS sync_seq_error_count, 4 AS sync_table_error_count",
+    ] {
+        // These hide the catalog's relations of the same names.
+        let relations = format!(
+            "WITH pg_subscription AS (SELECT 9 AS oid, 'shop' AS subname, false AS subenabled, true AS subdisableonerr), \
+             pg_stat_subscription_stats AS (SELECT 9 AS subid, 100 AS confl_insert_exists, {counters})"
+        );
+        assert_eq!(server.sql(&format!("{relations}\n{query}")).trim(), "subscription_failing|shop|7");
+    }
+}
+
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn databases_in_any_encoding_are_collected() {
