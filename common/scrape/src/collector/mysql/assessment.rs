@@ -180,7 +180,8 @@ impl Found {
 
     fn modes(&mut self, answers: &Answers) {
         let Answers { variables, status, results } = answers;
-        let is_galera = variables.is_on("wsrep_on") && status.0.contains_key("wsrep_local_state");
+        // Percona has `wsrep_on` only for sessions, so it is not among the global variables.
+        let is_galera = status.0.contains_key("wsrep_local_state") && variables.text("wsrep_on") != "OFF";
         let is_member = is_galera || !variables.text("group_replication_group_name").is_empty();
         let is_source = !is_member && results.get("channels").is_some_and(Vec::is_empty);
         let switches = ["read_only", "innodb_read_only", "tx_read_only", "transaction_read_only"];

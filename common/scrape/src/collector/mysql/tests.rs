@@ -40,7 +40,14 @@ fn states_become_findings() {
         ("channels Slave_IO_Running=Yes Slave_SQL_Running=No", "replication_stopped/default=1"),
         ("sessions user=a connections=2; limits user=a allowed=2", ""),
         ("variables wsrep_on=OFF; status wsrep_ready=OFF", ""),
+        ("variables wsrep_on=OFF; status wsrep_ready=OFF wsrep_local_state=0", ""),
         ("variables wsrep_on=ON; status wsrep_ready=OFF wsrep_local_state=0", "galera_not_ready/server=1"),
+        // Percona has no global `wsrep_on`.
+        ("status wsrep_ready=OFF wsrep_local_state=0", "galera_not_ready/server=1"),
+        (
+            "variables read_only=ON; status wsrep_ready=ON wsrep_cluster_status=Primary wsrep_local_state=4",
+            "",
+        ),
         (
             "variables rpl_semi_sync_source_enabled=ON; status Rpl_semi_sync_source_status=OFF",
             "semi_sync_off/=1",
