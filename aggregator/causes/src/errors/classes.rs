@@ -78,7 +78,7 @@ const CLASSES: &[(Blame, Kind, &str, &str, &str)] = &[
     (Rejected, Other, "postgresql", "memory or temporary space exhausted",
         r"out of shared memory|could not resize shared memory|exceeds temp_file_limit"),
     (Rejected, State, "postgresql", "data corrupt",
-        r#"invalid page in block|page verification failed|could not read blocks? \d
+        r#"invalid pages? (in|among) block|page verification failed|could not read blocks? \d
         (missing|unexpected) chunk number|could not open file "(base|global)/"#),
     (Rejected, Other, "postgresql", "constraint violated", r"violates [\w -]+ constraint|value too long for type"),
     (Unreachable, Kind::NotRunning, "postgresql", "server starting or stopping", r"the database system is shutting"),
