@@ -65,6 +65,25 @@ async fn starttls_uses_tls_options_a_token_and_names_in_any_script() {
 }
 
 #[tokio::test]
+async fn a_rejected_token_is_retried_but_not_a_password() {
+    let dir = tempfile::tempdir().unwrap();
+    let identity = Identity::new(dir.path());
+    let file = secret(dir.path(), "secret", "expired");
+    for (key, reply, expect) in [
+        ("token_file", "535 5.7.3 Authentication unsuccessful", "again: "),
+        ("token_file", "504 5.7.4 Unrecognized authentication type", "never: "),
+        ("password_file", "535 5.7.3 Authentication unsuccessful", "never: "),
+    ] {
+        let sink = Sink::mail(Some(&identity), always(Turn::Reply("AUTH", reply))).await;
+        let login = format!("user = 'quorate'\n{key} = '{}'", file.display());
+        let smtp = receiver(&section(&sink, &login), &identity.ca_file);
+
+        let found = verdict(smtp.send(&page(Kind::Firing), PATIENCE).await);
+        assert!(found.starts_with(expect) && found.contains("at AUTH"), "{key}: {found}");
+    }
+}
+
+#[tokio::test]
 async fn refuses_to_send_unencrypted() {
     let dir = tempfile::tempdir().unwrap();
     let identity = Identity::new(dir.path());

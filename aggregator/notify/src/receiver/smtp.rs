@@ -97,6 +97,7 @@ const GREETING: &str = "the greeting";
 const STARTTLS: &str = "STARTTLS";
 /// Without a reply to this step, the mail may have arrived.
 const MAIL: &str = "the mail";
+const CREDENTIALS_REJECTED: u16 = 535;
 /// The default for the greeting and each command: some servers delay their replies on purpose.
 pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the connection stays open for the reply to QUIT.
@@ -195,26 +196,37 @@ impl Smtp {
             Security::StartTls => (STARTTLS, Box::new(self.start_tls(tcp, &own).await?)),
         };
         let mut server = self.step(step, AsyncSmtpConnection::connect_with_transport(stream, &own)).await?;
-        let Config { user, password_file, token_file, .. } = &self.config;
-        if !user.is_empty() {
-            let (file, mechanisms): (_, &[Mechanism]) = if token_file.as_os_str().is_empty() {
-                (password_file, &[Mechanism::Plain, Mechanism::Login])
-            } else {
-                (token_file, &[Mechanism::Xoauth2])
-            };
-            let credentials =
-                Credentials::new(user.clone(), secret_text(&self.egress, file).await?.to_string());
-            self.step("AUTH", server.auth(mechanisms, &credentials)).await.map_err(|mut error| {
-                // The reply may echo a stored password.
-                if self.egress.stored_secrets().is_some() {
-                    let code = error.text.status();
-                    let reply = code.map_or_else(|| "no valid reply".to_owned(), |code| code.to_string());
-                    error.text = super::Reason::new(code, format!("`{host}` at AUTH: {reply}"));
-                }
-                error
-            })?;
+        if !self.config.user.is_empty() {
+            self.log_in(&mut server).await?;
         }
         Ok(server)
+    }
+
+    async fn log_in(&self, server: &mut AsyncSmtpConnection) -> Result<(), DeliveryError> {
+        let Config { host, user, password_file, token_file, .. } = &self.config;
+        let has_token = !token_file.as_os_str().is_empty();
+        let (file, mechanisms): (_, &[Mechanism]) = if has_token {
+            (token_file, &[Mechanism::Xoauth2])
+        } else {
+            (password_file, &[Mechanism::Plain, Mechanism::Login])
+        };
+        let credentials = Credentials::new(user.clone(), secret_text(&self.egress, file).await?.to_string());
+
+        let Err(mut error) = self.step("AUTH", server.auth(mechanisms, &credentials)).await else {
+            return Ok(());
+        };
+        let code = error.text.status();
+
+        // A token expires if its renewal is late, and the next attempt reads the file again.
+        if has_token && code == Some(CREDENTIALS_REJECTED) {
+            error.class = Class::Retry { after: None };
+        }
+        // The reply may echo a stored password.
+        if self.egress.stored_secrets().is_some() {
+            let reply = code.map_or_else(|| "no valid reply".to_owned(), |code| code.to_string());
+            error.text = Reason::new(code, format!("`{host}` at AUTH: {reply}"));
+        }
+        Err(error)
     }
 
     /// Upgrades a connection. lettre's own upgrade cannot use the TLS options of egress, so lettre gets a duplicate of
