@@ -25,6 +25,7 @@ mod recorded;
 mod redis_cluster;
 mod redis_server;
 mod sentinel;
+mod version;
 mod view;
 mod zookeeper;
 
@@ -33,8 +34,10 @@ pub use view::View;
 
 use access::Access;
 use quorate_fetch::{FetchError, Trace};
+use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::time::Duration;
+use version::Untested;
 
 const ADAPTERS: &[&Adapter] = &[
     &etcd::ADAPTER,
@@ -82,6 +85,9 @@ type Reading<'a> = Pin<Box<dyn Future<Output = Result<View, FetchError>> + Send 
 trait Reader: Send {
     fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a>;
 
+    /// The member's version, once it has been read and if it is newer than the last tested one.
+    fn untested(&self) -> Option<&Untested>;
+
     /// Completes the view that it has just read with what earlier reads found, also those of earlier connections.
     fn recall(&mut self, _memory: &mut memory::Memory, _view: &mut View) {}
 }
@@ -105,11 +111,17 @@ impl Adapter {
 
     /// Applies the service's rules to the views of one cluster.
     pub fn assess(&self, survey: &Survey<'_>) -> Assessment {
-        (self.assess)(survey).unwrap_or_else(|error| Assessment {
+        let mut assessment = (self.assess)(survey).unwrap_or_else(|error| Assessment {
             writes: Writes::Unknown(format!(
                 "a view is unreadable ({error}): upgrade the agents and the aggregator"
             )),
             ..Assessment::majority(survey)
-        })
+        });
+
+        // They come first, because a long list of notes is abridged.
+        let untested = survey.views.iter().filter_map(|view| view.untested.as_ref());
+        let version_notes: BTreeSet<String> = untested.map(Untested::note).collect();
+        assessment.notes.splice(..0, version_notes);
+        assessment
     }
 }

@@ -2,12 +2,12 @@
 
 use crate::check::CheckConfig;
 use crate::endpoint::Endpoint;
+use crate::protocol::excerpt;
 use crate::report::reason;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::BootTime;
 use quorate_common::net::Stream;
 use quorate_fetch::{Dialer, FetchError, SecretText, TlsOptions, Trace, Url, host_of};
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// How long a costly answer is reused while nothing else has changed.
@@ -77,24 +77,15 @@ pub(super) fn unreadable(what: &str, cause: impl std::fmt::Display) -> FetchErro
     FetchError::new(reason::PROTOCOL, format!("the answer to {what} is unreadable: {cause}"))
 }
 
-/// Fails unless the rules of a version are known. `known` holds major and minor versions.
-pub(super) fn verify_version(
-    service: &str,
-    version: &str,
-    known: RangeInclusive<(u32, u32)>,
-) -> Result<(), FetchError> {
-    let mut numbers =
-        version.trim_start_matches('v').split(['.', '-', '+']).map(|part| part.parse::<u32>().ok());
-    let found = numbers.next().flatten().zip(numbers.next().flatten());
-    if found.is_some_and(|found| known.contains(&found)) {
+/// Fails unless a field has one of the values whose meaning is known.
+pub(super) fn verify_value(what: &str, field: &str, value: &str, known: &[&str]) -> Result<(), FetchError> {
+    if known.contains(&value) {
         return Ok(());
     }
-    let ((major, minor), (newest, _)) = known.into_inner();
-    let message = format!(
-        "{service} `{version}` is not a known version ({major}.{minor} to {newest}.x): upgrade the older of it and \
-         Quorate, or let the votes follow `url` or `expr`"
-    );
-    Err(FetchError::new(reason::CONFIG, message))
+    Err(unreadable(
+        what,
+        format!("`{field}` is `{}`, expected {}", excerpt(value.as_bytes()), known.join(" or ")),
+    ))
 }
 
 /// The host and port of a URL, or of `HOST:PORT`.

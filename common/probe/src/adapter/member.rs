@@ -95,7 +95,13 @@ impl MemberProbe {
     }
 
     async fn read_with(&mut self, mut reader: Box<dyn Reader>, trace: &mut Trace) -> Result<View, Failure> {
-        let mut view = reader.read(&self.access, trace).await?;
+        let mut outcome = reader.read(&self.access, trace).await;
+        if let Some(untested) = reader.untested() {
+            outcome = outcome.map_err(|error| untested.explain(error));
+        }
+
+        let mut view = outcome?;
+        view.untested = reader.untested().cloned();
         reader.recall(&mut self.memory, &mut view);
         self.idle = Some((reader, trace.address));
         Ok(view)

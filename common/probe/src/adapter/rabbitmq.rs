@@ -3,6 +3,7 @@
 //! Khepri, the stream coordinator and `pause_minority` also need a majority of the nodes. The API does not show which
 //! of them are in use, so a stop must always leave that majority.
 
+mod leaders;
 mod limits;
 mod queues;
 mod read;
@@ -24,6 +25,8 @@ pub(super) const ADAPTER: Adapter = Adapter {
     assess,
 };
 
+const LOGIN: &str =
+    "set `username` and `password` to a user with the tag `monitoring` and access to every virtual host";
 /// A silent node is dropped after up to 75 s with the default `net_ticktime`.
 const FAILOVER_TIME: Duration = Duration::from_secs(90);
 const STALLED: &str =

@@ -2,7 +2,8 @@
 
 mod latent;
 
-use super::access::{Access, now, unreadable, verify_version};
+use super::access::{Access, now, unreadable, verify_value};
+use super::version::{Product, Untested};
 use super::{Assessment, View};
 use crate::protocol::redis::Connection;
 use crate::report::reason;
@@ -15,6 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 use std::time::Duration;
 
+const REDIS: Product = Product { name: "Redis", oldest: &[6, 2], last_tested: &[8, 8] };
+const VALKEY: Product = Product { name: "Valkey", oldest: &[7, 2], last_tested: &[9, 1] };
 /// A replica acknowledges every second, while its link stays `up` for a minute after a cut.
 const ACK_AGE_S_MAX: u64 = 4;
 /// How long a client's error counts as a refusal.
@@ -107,12 +110,23 @@ impl Fields {
         self.text("redis_mode") == mode || self.text("server_mode") == mode
     }
 
-    pub(super) fn version(&self) -> Result<String, FetchError> {
-        if let Some(version) = self.0.get("valkey_version") {
-            return verify_version("Valkey", version, (7, 2)..=(9, u32::MAX)).map(|()| version.clone());
-        }
-        let version = self.text("redis_version");
-        verify_version("Redis", version, (6, 2)..=(8, u32::MAX)).map(|()| version.to_owned())
+    /// Fails unless a field has one of the values whose meaning is known.
+    pub(super) fn verify(&self, name: &str, known: &[&str]) -> Result<(), FetchError> {
+        verify_value("a Redis command", name, self.text(name), known)
+    }
+
+    /// Valkey also reports the version of Redis from which it was forked.
+    pub(super) fn version(&self) -> &str {
+        self.text(if self.is_valkey() { "valkey_version" } else { "redis_version" })
+    }
+
+    pub(super) fn is_valkey(&self) -> bool {
+        self.0.contains_key("valkey_version")
+    }
+
+    pub(super) fn accept_version(&self) -> Result<Option<Untested>, FetchError> {
+        let product = if self.is_valkey() { VALKEY } else { REDIS };
+        product.accept(self.version())
     }
 
     /// The values of lines such as `db0:keys=1,expires=0`.
@@ -134,6 +148,13 @@ impl ErrorCounter {
 }
 
 impl Server {
+    /// Applies what a Sentinel needs that sends `FAILOVER ABORT` with each promotion.
+    pub(super) fn require_abort(&mut self) {
+        if self.settings.obstacle.is_none() {
+            self.settings.obstacle = self.settings.abort_obstacle.take();
+        }
+    }
+
     /// Why writes would not resume if it were chosen to replace `master`.
     fn why_unfit(&self, master: &Server) -> Option<String> {
         self.refusal.clone().or_else(|| self.settings.obstacle.clone()).or_else(|| {
@@ -191,7 +212,8 @@ pub(super) async fn read_server(
     history: &mut History,
     access: &Access,
 ) -> Result<(View, Server), FetchError> {
-    let version = info.version()?;
+    info.verify("role", &["master", "slave"])?;
+    let version = info.version().to_owned();
     let is_master = info.text("role") == "master";
     if info.is_loading() {
         if !is_master || info.is_mode("cluster") {

@@ -39,6 +39,8 @@ struct Sentinel {
     is_failing_over: bool,
     /// Whether it may still be waiting after a failover that came to nothing.
     is_backing_off: bool,
+    /// Whether it sends `FAILOVER ABORT` with each promotion, which then fails unless the replica allows that.
+    always_aborts: bool,
     /// The IDs of the replicas that it would promote.
     candidates: Vec<String>,
     /// The ID of a server that it also knows at another address.
@@ -54,6 +56,12 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
             Details::Server(server) => drop(servers.insert(&*view.id, server)),
         }
     }
+    if sentinels.iter().any(|(_, sentinel)| sentinel.always_aborts) {
+        for server in servers.values_mut() {
+            server.require_abort();
+        }
+    }
+
     let newest = sentinels.iter().max_by_key(|(view, _)| (view.term, view.side.is_some()));
     let master_id = newest.and_then(|(view, _)| view.leader.as_ref());
     let members = all_members(survey, master_id);

@@ -1,5 +1,6 @@
 //! What one member says about itself and its cluster.
 
+use super::version::Untested;
 use quorate_common::model::service_quorum::{Peer, Requirement};
 use quorate_common::records::Record;
 use serde::de::DeserializeOwned;
@@ -12,6 +13,9 @@ use serde::{Deserialize, Serialize};
 pub struct View {
     /// The server's version.
     pub version: String,
+    /// Set if the version is newer than the last one that its reader was tested with.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) untested: Option<Untested>,
     /// The cluster's identity; empty if the service has none, or if the member does not know it yet.
     pub cluster_id: String,
     /// Its own [`Peer::id`]. If it is empty, the member is identified by its address.

@@ -8,6 +8,7 @@ mod definition;
 mod error_page;
 mod http;
 mod mail;
+mod members;
 mod runner;
 mod tls;
 

@@ -30,7 +30,11 @@ pub(crate) fn acceptor(issuer: &Ca, year: i32, others: &[&CertificateDer<'static
     acceptor_for(&params(year), issuer, others)
 }
 
-fn acceptor_for(leaf: &CertificateParams, issuer: &Ca, others: &[&CertificateDer<'static>]) -> TlsAcceptor {
+pub(crate) fn acceptor_for(
+    leaf: &CertificateParams,
+    issuer: &Ca,
+    others: &[&CertificateDer<'static>],
+) -> TlsAcceptor {
     let key = KeyPair::generate().unwrap();
     let leaf = leaf.signed_by(&key, issuer).unwrap();
     let chain = [leaf.der()].iter().chain(others).map(|certificate| (*certificate).clone()).collect();

@@ -2,15 +2,17 @@
 
 use super::Details;
 use super::settings::Settings;
-use crate::adapter::access::{Access, host_and_port, verify_version};
+use crate::adapter::access::{Access, host_and_port, unreadable};
 use crate::adapter::history::History;
 use crate::adapter::http_api::HttpApi;
+use crate::adapter::version::{Product, Untested};
 use crate::adapter::{Reader, Reading, View};
 use quorate_common::model::service_quorum::Peer;
 use quorate_fetch::{FetchError, Trace};
 use serde::Deserialize;
 use tokio::time::timeout;
 
+const CONSUL: Product = Product { name: "Consul", oldest: &[1, 0], last_tested: &[1, 7] };
 const LOGIN: &str = "set `bearer_token` to an ACL token with agent:read and operator:read";
 /// The leader confirms its majority before it answers. The node need not exist, and ACLs only filter the result.
 const CONSISTENT_READ: &str = "/v1/catalog/node/quorate?consistent";
@@ -19,6 +21,7 @@ const CONSISTENT_READ: &str = "/v1/catalog/node/quorate?consistent";
 pub(super) struct ConsulReader {
     http: HttpApi,
     log_ends: History,
+    untested: Option<Untested>,
 }
 
 #[derive(Deserialize)]
@@ -73,13 +76,17 @@ impl Reader for ConsulReader {
     fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a> {
         Box::pin(self.view(access, trace))
     }
+
+    fn untested(&self) -> Option<&Untested> {
+        self.untested.as_ref()
+    }
 }
 
 impl ConsulReader {
     async fn view(&mut self, access: &Access, trace: &mut Trace) -> Result<View, FetchError> {
         let Agent { config, debug_config, stats } =
             self.http.get(access, "/v1/agent/self", trace).await?.json(LOGIN)?;
-        verify_version("Consul", &config.version, (1, 0)..=(2, u32::MAX))?;
+        self.untested = CONSUL.accept(&config.version)?;
         let mut details = Details { autopilot: None, settings: debug_config };
         let mut view = View {
             version: config.version,
@@ -102,7 +109,11 @@ impl ConsulReader {
             return Ok(view);
         }
         let read = timeout(access.patience(), self.http.get(access, CONSISTENT_READ, trace)).await;
-        if read.ok().transpose()?.is_none_or(|answer| answer.status != 200) {
+        let status = read.ok().transpose()?.map(|answer| answer.status);
+        if let Some(status @ (400 | 404 | 405 | 410)) = status {
+            return Err(unreadable(CONSISTENT_READ, format!("the request is unknown (HTTP {status})")));
+        }
+        if status != Some(200) {
             view.problem = Some("it completes no consistent read".into());
             return Ok(view);
         }

@@ -13,9 +13,11 @@ use prost::Message;
 use quorate_fetch::{FetchError, Trace};
 use tokio::task::JoinHandle;
 
-const LOGIN: &str = "set `username` and `password` to an etcd user, who needs the role root from etcd 3.6 on";
-/// `FAILED_PRECONDITION`, with which a server without authentication answers a login.
-const AUTH_DISABLED: u8 = 9;
+const LOGIN: &str = "set `username` and `password` to an etcd user, who needs no role, except root in etcd 3.5.28 to \
+    3.5.31 and 3.6.0 to 3.6.11";
+// Some versions give these two refusals the same code. etcd's own client also tells errors apart by their text.
+const AUTH_DISABLED: &str = "etcdserver: authentication is not enabled";
+const NOT_FOR_LEARNER: &str = "etcdserver: rpc not supported for learner";
 
 #[derive(Message)]
 pub(super) struct Header {
@@ -89,6 +91,15 @@ struct Token {
     token: String,
 }
 
+/// How a login has ended, unless it has failed.
+#[derive(PartialEq, Eq)]
+pub(super) enum Admission {
+    /// Also if authentication is off.
+    Admitted,
+    /// A learner refuses every login.
+    Learner,
+}
+
 /// A gRPC status other than `OK`.
 struct Refusal {
     code: u8,
@@ -126,15 +137,16 @@ impl Client {
     }
 
     /// Logs in, if there is a user. That takes a quorum.
-    pub(super) async fn log_in(&mut self, access: &Access) -> Result<(), FetchError> {
-        let Some(name) = access.username() else { return Ok(()) };
+    pub(super) async fn log_in(&mut self, access: &Access) -> Result<Admission, FetchError> {
+        let Some(name) = access.username() else { return Ok(Admission::Admitted) };
         let login = Login { name, password: access.password()?.unwrap_or_default().expose().to_owned() };
         match self.call::<Token>("Auth/Authenticate", &login).await? {
             Ok(Token { token }) => {
                 self.headers.insert("token", token.parse().map_err(|error| unreadable("the login", error))?);
-                Ok(())
+                Ok(Admission::Admitted)
             }
-            Err(refusal) if refusal.code == AUTH_DISABLED => Ok(()),
+            Err(refusal) if refusal.message == AUTH_DISABLED => Ok(Admission::Admitted),
+            Err(refusal) if refusal.message == NOT_FOR_LEARNER => Ok(Admission::Learner),
             Err(refusal) => Err(refusal.into()),
         }
     }

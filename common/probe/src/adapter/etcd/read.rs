@@ -1,10 +1,11 @@
 //! Reads one etcd member: its status, a linearizable read, the member list, its metrics and its flags.
 
 use super::Details;
-use super::api::{Client, Member, Status};
+use super::api::{Admission, Client, Member, Status};
 use super::flags::{Flags, Variables};
-use crate::adapter::access::{Access, host_and_port, now, verify_version};
+use crate::adapter::access::{Access, host_and_port, now};
 use crate::adapter::http_api::HttpApi;
+use crate::adapter::version::{Product, Untested};
 use crate::adapter::{Reader, Reading, View};
 use crate::report::reason;
 use memchr::memmem;
@@ -15,10 +16,12 @@ use std::net::IpAddr;
 use std::time::Duration;
 use tokio::time::timeout;
 
+const ETCD: Product = Product { name: "etcd", oldest: &[3, 4], last_tested: &[3, 5] };
 /// What an attempt at gRPC gets from a port that serves only HTTP, and the reverse.
 const OTHER_PROTOCOL: [&str; 4] = [reason::PROTOCOL, reason::CONNECTION_CLOSED, reason::STATUS, reason::TLS];
 /// The metrics are a thousand times the size of the other answers.
 const METRICS_REUSE_MAX: Duration = Duration::from_secs(60);
+const LEARNER: &str = "it is a learner, which has no vote until it is promoted";
 const NEARLY_FULL: f64 = 0.9;
 const OVER_QUOTA: &str =
     "database full: a member is at its --quota-backend-bytes, so the next write raises NOSPACE";
@@ -32,6 +35,7 @@ pub(super) struct EtcdReader {
     was_serving: bool,
     /// They hold for as long as the connection.
     flags: Option<Flags>,
+    untested: Option<Untested>,
 }
 
 struct Membership {
@@ -42,6 +46,22 @@ struct Membership {
     quota_bytes: Option<f64>,
     /// `None` without metrics.
     unreachable: Option<Vec<String>>,
+}
+
+impl Membership {
+    /// Adds the members, their links and the use of the quota.
+    fn describe(&self, status: &Status, view: &mut View, details: &mut Details) {
+        view.members.clone_from(&self.members);
+        view.unreachable = self.unreachable.clone().unwrap_or_default();
+        details.lacks_metrics = self.unreachable.is_none();
+
+        if let Some(quota) = self.quota_bytes {
+            details.is_nearly_full = status.used_bytes as f64 >= quota * NEARLY_FULL;
+            if status.database_bytes as f64 >= quota {
+                details.alarm.get_or_insert_with(|| OVER_QUOTA.into());
+            }
+        }
+    }
 }
 
 impl Reader for EtcdReader {
@@ -61,6 +81,10 @@ impl Reader for EtcdReader {
             }
         })
     }
+
+    fn untested(&self) -> Option<&Untested> {
+        self.untested.as_ref()
+    }
 }
 
 impl EtcdReader {
@@ -72,13 +96,20 @@ impl EtcdReader {
         let (status, early_read) = if self.was_serving {
             // Both calls share one round trip.
             let (status, read) = tokio::join!(client.status(), reads(&client, access));
-            (status?, Some(read?))
+            (Some(status?), Some(read?))
         } else {
             (self.status(&mut client, access).await?, None)
         };
-        verify_version("etcd", &status.version, (3, 4)..=(3, u32::MAX))?;
+        let Some(status) = status else {
+            self.client = Some(client);
+            // Its address identifies it.
+            let view = View { problem: Some(LEARNER.into()), ..View::default() };
+            return Ok(view.with_details(&Details::default()));
+        };
+
+        self.untested = ETCD.accept(&status.version)?;
         let mut view = View {
-            version: status.version,
+            version: status.version.clone(),
             cluster_id: hex(status.header.cluster_id),
             id: hex(status.header.member_id),
             leader: (status.leader != 0).then(|| hex(status.leader)),
@@ -89,7 +120,7 @@ impl EtcdReader {
         let mut details = Details { alarm: alarm(&status.errors), ..Details::default() };
         if status.is_learner {
             // It refuses the other calls.
-            view.problem = Some("it is a learner, which has no vote until it is promoted".into());
+            view.problem = Some(LEARNER.into());
             self.client = Some(client);
             return Ok(view.with_details(&details));
         }
@@ -117,15 +148,7 @@ impl EtcdReader {
             Some(known) if access.may_reuse(known.read_at) => known,
             known => self.read_membership(known, &client, &view, access, trace).await?,
         };
-        view.members.clone_from(&membership.members);
-        view.unreachable = membership.unreachable.clone().unwrap_or_default();
-        details.lacks_metrics = membership.unreachable.is_none();
-        if let Some(quota) = membership.quota_bytes {
-            details.is_nearly_full = status.used_bytes as f64 >= quota * NEARLY_FULL;
-            if status.database_bytes as f64 >= quota {
-                details.alarm.get_or_insert_with(|| OVER_QUOTA.into());
-            }
-        }
+        membership.describe(&status, &mut view, &mut details);
         if self.flags.is_none() && !details.lacks_metrics {
             let answer = self.http.get(access, "/debug/vars", trace).await?;
             self.flags = Some(answer.decode::<Variables>().unwrap_or_default().flags());
@@ -137,18 +160,23 @@ impl EtcdReader {
     }
 
     /// A login hangs without a leader, and a learner refuses it. So it follows the status, unless that needs it.
-    async fn status(&mut self, client: &mut Client, access: &Access) -> Result<Status, FetchError> {
+    ///
+    /// Returns `None` for a learner whose status needs a login.
+    async fn status(&mut self, client: &mut Client, access: &Access) -> Result<Option<Status>, FetchError> {
         let status = client.status().await;
         let is_login_due = match &status {
             Ok(status) => status.leader != 0 && !status.is_learner,
             Err(error) => error.reason == reason::AUTH,
         };
         if self.is_logged_in || !is_login_due || access.username().is_none() {
-            return status;
+            return status.map(Some);
         }
-        client.log_in(access).await?;
+
+        if client.log_in(access).await? == Admission::Learner {
+            return Ok(None);
+        }
         self.is_logged_in = true;
-        client.status().await
+        client.status().await.map(Some)
     }
 
     async fn read_membership(

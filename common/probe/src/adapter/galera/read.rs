@@ -1,7 +1,8 @@
 //! Reads one Galera member: its status, its settings and a causal read. None of them needs a privilege.
 
 use super::{ADAPTER, Details, State};
-use crate::adapter::access::{Access, host_and_port, now, unreadable, verify_version};
+use crate::adapter::access::{Access, host_and_port, now, unreadable, verify_value};
+use crate::adapter::version::{Product, Untested};
 use crate::adapter::{Reader, Reading, View};
 use crate::protocol::excerpt;
 use crate::protocol::mysql::connection::Connection;
@@ -16,6 +17,7 @@ use std::str::FromStr;
 use std::time::Duration;
 use tokio::time::timeout;
 
+const GALERA: Product = Product { name: "Galera", oldest: &[4], last_tested: &[4] };
 const STATUS: &str =
     "SHOW GLOBAL STATUS WHERE Variable_name LIKE 'wsrep%' OR Variable_name = 'Threads_connected'";
 const SETTINGS: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'read_only', 'pxc_maint_mode', \
@@ -48,6 +50,7 @@ pub(super) struct GaleraReader {
     causal_read: Option<CausalRead>,
     position: Option<u64>,
     read_at: BootTime,
+    untested: Option<Untested>,
 }
 
 /// Status and system variables, and provider options.
@@ -56,6 +59,10 @@ struct Variables(BTreeMap<String, String>);
 impl Reader for GaleraReader {
     fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a> {
         Box::pin(self.view(access, trace))
+    }
+
+    fn untested(&self) -> Option<&Untested> {
+        self.untested.as_ref()
     }
 }
 
@@ -75,7 +82,8 @@ impl GaleraReader {
         let release = variables.text("wsrep_provider_version").split('(').next().unwrap_or_default();
         // Some builds put the version of the wsrep API first.
         let release = release.strip_prefix("26.").or(release.strip_prefix("25.")).unwrap_or(release);
-        verify_version("Galera", release, (4, 0)..=(4, u32::MAX))?;
+        self.untested = GALERA.accept(release)?;
+        verify_value("SHOW", "wsrep_ready", variables.text("wsrep_ready"), &["ON", "OFF"])?;
         let started = now();
         // garbd cannot be read, so only a causal read shows that it was alive when a stop was asked for.
         let is_before_stop = access.wants_newer_than(std::mem::replace(&mut self.read_at, started));

@@ -4,7 +4,8 @@ use super::bson::Argument::{Number, True};
 use super::connection::Connection;
 use super::latent::Latent;
 use super::{ARBITER, DELAYED, Details, Primary, SECONDARY, WriteConcern, scram};
-use crate::adapter::access::{Access, host_and_port, verify_version};
+use crate::adapter::access::{Access, host_and_port};
+use crate::adapter::version::{Product, Untested};
 use crate::adapter::{Reader, Reading, View};
 use crate::report::reason;
 use quorate_common::model::service_quorum::Peer;
@@ -12,6 +13,7 @@ use quorate_fetch::{FetchError, Trace};
 use serde::Deserialize;
 use serde_json::Value;
 
+const MONGODB: Product = Product { name: "MongoDB", oldest: &[4, 4], last_tested: &[8, 3] };
 /// `health` stays 1 until a heartbeat has timed out, which takes five intervals by default.
 const MISSED_HEARTBEATS_MAX: i64 = 3;
 
@@ -21,17 +23,22 @@ pub(super) struct MongodbReader {
     /// Empty before the login.
     version: String,
     latent: Latent,
+    untested: Option<Untested>,
 }
 
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct Hello {
     set_name: Option<String>,
+    #[serde(default)]
     me: String,
     primary: Option<String>,
     ismaster: bool,
+    #[serde(default)]
     secondary: bool,
+    #[serde(default)]
     arbiter_only: bool,
+    #[serde(default)]
     isreplicaset: bool,
 }
 
@@ -112,6 +119,10 @@ impl Reader for MongodbReader {
     fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a> {
         Box::pin(self.view(access, trace))
     }
+
+    fn untested(&self) -> Option<&Untested> {
+        self.untested.as_ref()
+    }
 }
 
 impl MongodbReader {
@@ -140,6 +151,7 @@ impl MongodbReader {
         }
         if self.version.is_empty() {
             self.version = log_in(connection, access).await?;
+            self.untested = MONGODB.accept(&self.version)?;
         }
         view.version.clone_from(&self.version);
         view.side = hello.ismaster.then(|| view.id.clone());
@@ -154,9 +166,7 @@ async fn log_in(connection: &mut Connection, access: &Access) -> Result<String, 
         scram::log_in(connection, &username, access.password()?.unwrap_or_default().expose()).await?;
     }
     let build: Value = connection.run("buildInfo", &[]).await?;
-    let version = build["version"].as_str().unwrap_or_default();
-    verify_version("MongoDB", version, (4, 4)..=(8, u32::MAX))?;
-    Ok(version.to_owned())
+    Ok(build["version"].as_str().unwrap_or_default().to_owned())
 }
 
 async fn read_replication(

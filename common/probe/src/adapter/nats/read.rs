@@ -3,15 +3,17 @@
 use super::api::{Account, Healthz, Jsz, Routez, Stream, Varz, peer_id};
 use super::inventory::{Inventory, Replicas};
 use super::{Details, Follower, Placement, Route};
-use crate::adapter::access::{Access, now, verify_version};
+use crate::adapter::access::{Access, now, unreadable};
 use crate::adapter::http_api::HttpApi;
 use crate::adapter::memory::Memory;
+use crate::adapter::version::{Product, Untested};
 use crate::adapter::{Reader, Reading, View};
 use quorate_common::model::time::BootTime;
 use quorate_fetch::{FetchError, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+const NATS: Product = Product { name: "NATS", oldest: &[2, 9], last_tested: &[2, 10] };
 const LOGIN: &str =
     "set `username` and `password`, or `bearer_token`, for the proxy in front of the monitoring port";
 const WITH_STREAMS: &str = "/jsz?accounts=true&streams=true&config=true&limit=1000000";
@@ -31,6 +33,7 @@ pub(super) struct NatsReader {
     listing: Option<(String, Replicas)>,
     /// `/healthz` visits every stream and consumer, and logs each failure.
     health: Option<(BootTime, Option<String>)>,
+    untested: Option<Untested>,
 }
 
 struct Streams {
@@ -42,6 +45,10 @@ struct Streams {
 impl Reader for NatsReader {
     fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a> {
         Box::pin(self.view(access, trace))
+    }
+
+    fn untested(&self) -> Option<&Untested> {
+        self.untested.as_ref()
     }
 
     fn recall(&mut self, memory: &mut Memory, view: &mut View) {
@@ -66,6 +73,10 @@ impl NatsReader {
             Some(_) => self.read_varz(access, trace).await?,
             None => self.meet_server(access, trace).await?,
         };
+        if known.is_none() && jsz.streams > 0 && streams_by_name(&jsz).is_empty() {
+            return Err(unreadable("/jsz", "it counts streams, but lists none"));
+        }
+
         self.read_routes(access, trace).await?;
         let (mut view, mut details) = describe(&varz, &jsz);
         details.routes.clone_from(&self.routes);
@@ -91,7 +102,7 @@ impl NatsReader {
     /// Starts over with a server that is new, or has restarted.
     async fn meet_server(&mut self, access: &Access, trace: &mut Trace) -> Result<Varz, FetchError> {
         let varz = self.read_varz(access, trace).await?;
-        verify_version("NATS", &varz.version, (2, 9)..=(2, u32::MAX))?;
+        self.untested = NATS.accept(&varz.version)?;
         self.health = None;
         self.read_routes(access, trace).await?;
         tokio::time::sleep(ROUTE_PAUSE.min(access.patience() / 2)).await;

@@ -2,9 +2,10 @@
 
 use super::settings::{Settings, has_tag};
 use super::{Details, Standby};
-use crate::adapter::access::{Access, host_and_port, now, verify_version};
+use crate::adapter::access::{Access, host_and_port, now, unreadable};
 use crate::adapter::history::History;
 use crate::adapter::http_api::{Answer, HttpApi};
+use crate::adapter::version::{Product, Untested};
 use crate::adapter::{Reader, Reading, View};
 use crate::report::reason;
 use quorate_common::model::service_quorum::Peer;
@@ -15,6 +16,7 @@ use serde_json::{Map, Value};
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::time::timeout;
 
+const PATRONI: Product = Product { name: "Patroni", oldest: &[2, 1], last_tested: &[4, 1] };
 const LOGIN: &str = "set `username` and `password`, or a client certificate";
 /// Without its DCS, Patroni spends one of its few API threads on each such request until its own `retry_timeout`.
 const DCS_RETRY: Duration = Duration::from_secs(15);
@@ -29,6 +31,7 @@ pub(super) struct PatroniReader {
     dcs: Option<DcsState>,
     dcs_retry_at: Option<BootTime>,
     wal_ends: History,
+    untested: Option<Untested>,
 }
 
 struct DcsState {
@@ -48,7 +51,7 @@ struct Status {
     database_system_identifier: String,
     postmaster_start_time: String,
     timeline: Option<u64>,
-    xlog: Positions,
+    xlog: Option<Positions>,
     replication: Vec<Standby>,
     tags: Value,
     pause: bool,
@@ -92,9 +95,26 @@ struct ClusterMember {
     tags: Value,
 }
 
+impl Status {
+    /// Patroni omits most fields at times, so their defaults would hide an answer of another form.
+    fn verify(&self) -> Result<(), FetchError> {
+        if self.state.is_empty() {
+            return Err(unreadable("/patroni", "it lacks `state`"));
+        }
+        if self.state == "running" && self.xlog.is_none() {
+            return Err(unreadable("/patroni", "it lacks `xlog`"));
+        }
+        Ok(())
+    }
+}
+
 impl Reader for PatroniReader {
     fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a> {
         Box::pin(self.view(access, trace))
+    }
+
+    fn untested(&self) -> Option<&Untested> {
+        self.untested.as_ref()
     }
 }
 
@@ -102,9 +122,12 @@ impl PatroniReader {
     async fn view(&mut self, access: &Access, trace: &mut Trace) -> Result<View, FetchError> {
         let answer = self.http.get(access, "/patroni", trace).await?;
         let status: Status = answer.json(LOGIN)?;
-        verify_version("Patroni", &status.patroni.version, (2, 1)..=(4, u32::MAX))?;
+        self.untested = PATRONI.accept(&status.patroni.version)?;
+        status.verify()?;
+
         let has_dcs = self.follow_dcs(&status, dcs_age_s(&answer, &status), access, trace).await?;
-        let Positions { location, received_location, replayed_location, paused } = status.xlog;
+        let Positions { location, received_location, replayed_location, paused } =
+            status.xlog.unwrap_or_default();
         let wal_end = location.or(received_location.max(replayed_location)).unwrap_or_default();
         let details = Details {
             settings: self.dcs.as_ref().map(|dcs| dcs.settings.clone()),

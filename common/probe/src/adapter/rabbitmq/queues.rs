@@ -8,26 +8,31 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An entry of `/api/queues`. The lists of a queue that is down may be missing, or empty strings.
-#[derive(Default, Deserialize)]
-#[serde(default)]
+#[derive(Deserialize)]
 pub(super) struct Queue {
     name: String,
     pub vhost: String,
     #[serde(rename = "type")]
     kind: String,
+    #[serde(default)]
     durable: bool,
+    #[serde(default)]
     pub arguments: Value,
+    #[serde(default)]
     leader: Value,
+    #[serde(default)]
     node: Value,
+    #[serde(default)]
     members: Value,
+    #[serde(default)]
     online: Value,
 }
 
 /// A queue that a health check names.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 pub(super) struct QueueName {
-    virtual_host: String,
-    name: String,
+    pub virtual_host: String,
+    pub name: String,
 }
 
 /// The nodes, as the one that lists the queues sees them.
@@ -61,30 +66,45 @@ impl Queue {
         self.kind == "stream"
     }
 
-    pub(super) fn lacks_members(&self) -> bool {
-        !self.members.is_array()
+    /// A type that is not known is judged like a quorum queue if it is listed like one.
+    fn is_replicated(&self) -> bool {
+        self.is_quorum() || self.is_stream() || self.members.is_array() && self.online.is_array()
     }
-}
 
-pub(super) fn group(queues: &[Queue], nodes: &Nodes, leaderless: Option<&BTreeSet<QueueName>>) -> Vec<Group> {
-    let names = |list: &Value| -> BTreeSet<String> {
-        list.as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
-    };
-    let mut firsts: BTreeMap<_, &Queue> = BTreeMap::new();
-    for queue in queues.iter().filter(|queue| queue.is_stream() || queue.is_quorum()) {
-        let members = names(&queue.members);
-        let mut online = &names(&queue.online) & &members;
-        if queue.is_stream() {
+    pub(super) fn id(&self) -> QueueName {
+        QueueName { virtual_host: self.vhost.clone(), name: self.name.clone() }
+    }
+
+    /// Whether the node that lists it runs one of its replicas.
+    pub(super) fn runs_on_own(&self, nodes: &Nodes) -> bool {
+        self.running_members(nodes).contains(&nodes.own)
+    }
+
+    fn running_members(&self, nodes: &Nodes) -> BTreeSet<String> {
+        let mut online = &names(&self.online) & &names(&self.members);
+        if self.is_stream() {
             // A stream's list is a record that outlives its nodes.
             online.retain(|node| nodes.running.contains(node));
         } else {
             // RabbitMQ 4 lists every member whose node runs, although a drain stops its replicas.
             online.retain(|node| !nodes.drained.contains(node));
         }
+        online
+    }
+
+    pub(super) fn lacks_members(&self) -> bool {
+        !self.members.is_array()
+    }
+}
+
+pub(super) fn group(queues: &[Queue], nodes: &Nodes, leaderless: Option<&BTreeSet<QueueName>>) -> Vec<Group> {
+    let mut firsts: BTreeMap<_, &Queue> = BTreeMap::new();
+    for queue in queues.iter().filter(|queue| queue.is_replicated()) {
+        let members = names(&queue.members);
+        let online = queue.running_members(nodes);
         // `leader` is a stored record. Only a node with a running replica knows the present one.
-        let name = QueueName { virtual_host: queue.vhost.clone(), name: queue.name.clone() };
         let is_leaderless =
-            online.contains(&nodes.own) && leaderless.is_some_and(|names| names.contains(&name));
+            online.contains(&nodes.own) && leaderless.is_some_and(|names| names.contains(&queue.id()));
         let has_leader = !is_leaderless
             && queue.leader.as_str().or(queue.node.as_str()).is_some_and(|node| online.contains(node));
         let first = firsts.entry((members, online, has_leader)).or_insert(queue);
@@ -97,6 +117,10 @@ pub(super) fn group(queues: &[Queue], nodes: &Nodes, leaderless: Option<&BTreeSe
         Group { example, members, online, has_leader }
     });
     groups.collect()
+}
+
+fn names(list: &Value) -> BTreeSet<String> {
+    list.as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
 impl Group {

@@ -2,11 +2,13 @@
 //!
 //! Only the local health checks answer while a peer is silent. The rest waits for the net tick, about a minute.
 
+use super::leaders::Leaders;
 use super::limits::Limits;
-use super::queues::{self, Nodes, Queue, QueueName};
-use super::{Details, Queues, STALLED};
-use crate::adapter::access::{Access, now, unreadable, verify_version};
+use super::queues::{self, Nodes, Queue};
+use super::{Details, LOGIN, Queues, STALLED};
+use crate::adapter::access::{Access, now, unreadable};
 use crate::adapter::http_api::HttpApi;
+use crate::adapter::version::{Product, Untested};
 use crate::adapter::{Reader, Reading, View, Writes};
 use crate::report::reason;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -21,11 +23,11 @@ use std::pin::Pin;
 use std::time::Duration;
 use tokio::time::timeout;
 
-const LOGIN: &str =
-    "set `username` and `password` to a user with the tag `monitoring` and access to every virtual host";
+const RABBITMQ: Product = Product { name: "RabbitMQ", oldest: &[3, 9], last_tested: &[4, 2] };
 const NODES: &str = "nodes?columns=name,running,being_drained,partitions";
 const QUEUES: &str = "queues?columns=name,vhost,type,durable,leader,node,members,online,arguments";
-const LEADERLESS: &str = "/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts/";
+/// Any other alarm blocks publishers.
+const HARMLESS_ALARM: &str = "file descriptors";
 const GROUPS_MAX: usize = 256;
 /// How long the queues are reused while they are recovering.
 const UNSETTLED_REUSE_MAX: Duration = Duration::from_secs(3);
@@ -40,14 +42,7 @@ type Listing = Pin<Box<dyn Future<Output = (Api, Result<Option<Queues>, FetchErr
 #[derive(Default)]
 struct Api {
     http: HttpApi,
-    /// `None` if the node does not run that check.
-    leaderless: Option<BTreeSet<QueueName>>,
-    leaders_checked_at: Option<BootTime>,
-}
-
-#[derive(Deserialize)]
-struct Leaderless {
-    queues: BTreeSet<QueueName>,
+    leaders: Leaders,
 }
 
 #[derive(Default)]
@@ -64,6 +59,7 @@ pub(super) struct RabbitmqReader {
     /// It outlasts a read, on its own connection: older versions wait a second for each replica on a lost host.
     listing: Option<Listing>,
     listing_api: Api,
+    untested: Option<Untested>,
 }
 
 #[derive(Default, Deserialize)]
@@ -107,12 +103,15 @@ impl Reader for RabbitmqReader {
     fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a> {
         Box::pin(self.view(access, trace))
     }
+
+    fn untested(&self) -> Option<&Untested> {
+        self.untested.as_ref()
+    }
 }
 
 impl RabbitmqReader {
     async fn view(&mut self, access: &Access, trace: &mut Trace) -> Result<View, FetchError> {
-        let alarms = self.api.check(access, "alarms", trace).await?.unwrap_or_default().alarms;
-        let alarm = alarms.iter().find(|alarm| ["memory", "disk"].contains(&&*alarm.resource));
+        let alarm = self.api.blocking_alarm(access, trace).await?;
         let mut problem = self.local_problem(access, trace).await?;
         let started = now();
         let is_current =
@@ -178,7 +177,7 @@ impl RabbitmqReader {
         if nodes != self.nodes {
             self.nodes = nodes;
             self.listing_pause = Duration::ZERO;
-            self.listing_api.leaders_checked_at = None;
+            self.listing_api.leaders = Leaders::default();
             self.queues = None;
             self.listing = None;
         }
@@ -194,7 +193,7 @@ impl RabbitmqReader {
         // `suspend_listeners` closes this port too, but keeps its connections and passes the health checks.
         self.api = Api::default();
         self.overview = self.api.get(access, "overview?disable_stats=true", trace).await?;
-        verify_version("RabbitMQ", &self.overview.rabbitmq_version, (3, 9)..=(4, u32::MAX))?;
+        self.untested = RABBITMQ.accept(&self.overview.rabbitmq_version)?;
         let names = |is_wanted: fn(&&Node) -> bool| {
             self.nodes.iter().filter(is_wanted).map(|node| node.name.clone()).collect()
         };
@@ -245,6 +244,18 @@ impl RabbitmqReader {
 }
 
 impl Api {
+    async fn blocking_alarm(
+        &mut self,
+        access: &Access,
+        trace: &mut Trace,
+    ) -> Result<Option<Alarm>, FetchError> {
+        let Some(failed) = self.check(access, "alarms", trace).await? else { return Ok(None) };
+        if failed.alarms.is_empty() {
+            return Err(unreadable("/api/health/checks/alarms", "it fails, but names no alarm"));
+        }
+        Ok(failed.alarms.into_iter().find(|alarm| alarm.resource != HARMLESS_ALARM))
+    }
+
     async fn read_queues(
         &mut self,
         access: &Access,
@@ -254,10 +265,10 @@ impl Api {
         trace: &mut Trace,
     ) -> Result<Queues, FetchError> {
         let listed = self.list_queues(access, total, trace).await?;
-        if needs_leader_check && !self.leaders_checked_at.is_some_and(|at| access.may_reuse(at)) {
-            self.check_leaders(access, trace).await?;
+        if needs_leader_check {
+            self.leaders.refresh(&listed, nodes, &mut self.http, access, trace).await?;
         }
-        let groups = queues::group(&listed, nodes, self.leaderless.as_ref());
+        let groups = queues::group(&listed, nodes, self.leaders.leaderless.as_ref());
         if groups.len() > GROUPS_MAX {
             let message = format!(
                 "its queues have {} distinct memberships, and the limit is {GROUPS_MAX}: place them on fewer sets of nodes, \
@@ -266,30 +277,25 @@ impl Api {
             );
             return Err(FetchError::new(reason::CONFIG, message));
         }
-        let is_critical = self.check(access, "node-is-quorum-critical", trace).await?.is_some();
+        let is_critical = self.is_quorum_critical(access, trace).await?;
         let mut limits = Limits { http: &mut self.http, access, trace, is_incomplete: false };
         Ok(Queues {
             refusal: limits.refusal(&listed).await?,
             has_unread_limits: limits.is_incomplete,
             groups,
             is_critical,
-            lacks_leader_check: needs_leader_check && self.leaderless.is_none(),
+            lacks_leader_check: needs_leader_check && self.leaders.leaderless.is_none(),
             has_classic: listed.iter().any(Queue::is_durable_classic),
         })
     }
 
-    /// The node pings every leader, and logs a warning if one is missing.
-    async fn check_leaders(&mut self, access: &Access, trace: &mut Trace) -> Result<(), FetchError> {
-        let started_at = now();
-        let answer = self.http.get(access, LEADERLESS, trace).await?;
-        self.leaderless = match answer.status {
-            // Early versions lack the check, and a node with many processes declines it.
-            404 | 500 => None,
-            503 => Some(answer.decode::<Leaderless>()?.queues),
-            _ => answer.json::<IgnoredAny>(LOGIN).map(|_| Some(BTreeSet::new()))?,
-        };
-        self.leaders_checked_at = Some(started_at);
-        Ok(())
+    async fn is_quorum_critical(&mut self, access: &Access, trace: &mut Trace) -> Result<bool, FetchError> {
+        let answer = self.http.get(access, "/api/health/checks/node-is-quorum-critical", trace).await?;
+        // The failed check crashes while it names a queue whose name is not ASCII.
+        if [500, 503].contains(&answer.status) {
+            return Ok(true);
+        }
+        answer.json::<IgnoredAny>(LOGIN).map(|_| false)
     }
 
     async fn list_queues(

@@ -5,11 +5,13 @@ use super::{Details, REPLICA, SLOTS};
 use crate::adapter::access::{Access, now, unreadable};
 use crate::adapter::memory::Memory;
 use crate::adapter::redis_server::{Fields, History, advise, read_info, read_server};
+use crate::adapter::version::Untested;
 use crate::adapter::{Reader, Reading, View};
 use crate::protocol::redis::{CLUSTER_DOWN, Connection};
 use crate::report::reason;
 use quorate_common::model::service_quorum::Peer;
 use quorate_fetch::{FetchError, Trace};
+use std::net::IpAddr;
 use std::time::Duration;
 
 const LOGIN: &str = "set `username` and `password` to a user who may run INFO, PING, CLUSTER INFO, CLUSTER NODES and CONFIG GET";
@@ -25,6 +27,7 @@ pub(super) struct ClusterReader {
     /// The member's slots at the last read.
     owned: Slots,
     view_age_max: Duration,
+    untested: Option<Untested>,
 }
 
 /// A line of `CLUSTER NODES`.
@@ -32,6 +35,8 @@ struct Node<'a> {
     id: &'a str,
     host: &'a str,
     port: u16,
+    /// Its `cluster-announce-hostname`; empty if it has none.
+    hostname: &'a str,
     flags: Vec<&'a str>,
     master: Option<&'a str>,
     /// 0 unless a ping is unanswered.
@@ -47,6 +52,10 @@ impl Reader for ClusterReader {
         Box::pin(async move { self.view(access, trace).await.map_err(|error| advise(error, LOGIN)) })
     }
 
+    fn untested(&self) -> Option<&Untested> {
+        self.untested.as_ref()
+    }
+
     fn recall(&mut self, memory: &mut Memory, view: &mut View) {
         let owned = std::mem::take(&mut self.owned);
         let claim = memory.with(|slots: &mut SlotHistory| slots.claim(owned, now(), self.view_age_max));
@@ -58,12 +67,14 @@ impl ClusterReader {
     async fn view(&mut self, access: &Access, trace: &mut Trace) -> Result<View, FetchError> {
         let (connection, info) = read_info(self.idle.take(), &self.history, access, trace).await?;
         let connection = self.idle.insert(connection);
+        self.untested = info.accept_version()?;
         if !info.is_mode("cluster") {
             let message = "this server is not in cluster mode: check the port, or use the preset `sentinel`";
             return Err(FetchError::new(reason::CONFIG, message));
         }
         let (mut view, mut server) = read_server(connection, &info, &mut self.history, access).await?;
         let state = Fields::of_lines(&connection.text(&["CLUSTER", "INFO"]).await?);
+        state.verify("cluster_state", &["ok", "fail"])?;
         let table = connection.text(&["CLUSTER", "NODES"]).await?;
         let nodes: Option<Vec<Node<'_>>> = table.lines().map(Node::parse).collect();
         let mut nodes = nodes.ok_or_else(|| unreadable("CLUSTER NODES", "a line has an unknown form"))?;
@@ -117,6 +128,14 @@ impl ClusterReader {
     }
 }
 
+/// Whether certificates are compared with host names. Otherwise a member's IP address serves better, because the name
+/// that it announces to clients may not resolve here.
+fn verifies_host_names(access: &Access) -> bool {
+    let verifies_host =
+        access.tls.as_ref().is_some_and(|tls| tls.server_name.is_none() && !tls.insecure_skip_verify);
+    verifies_host && access.endpoint.host.parse::<IpAddr>().is_err()
+}
+
 fn parse_range(range: &str) -> Option<(u32, u32)> {
     let (first, last) = range.split_once('-').unwrap_or((range, range));
     first.parse().ok().zip(last.parse().ok())
@@ -128,11 +147,13 @@ impl<'a> Node<'a> {
         let [id, address, flags, master, ping_sent, _, epoch, link, ref slots @ ..] = words[..] else {
             return None;
         };
-        let (host, port) = address.split_once('@')?.0.rsplit_once(':')?;
+        let (client_address, rest) = address.split_once('@')?;
+        let (host, port) = client_address.rsplit_once(':')?;
         Some(Node {
             id,
             host,
             port: port.parse().ok()?,
+            hostname: rest.split(',').nth(1).unwrap_or_default(),
             flags: flags.split(',').collect(),
             master: (master != "-").then_some(master),
             ping_sent_ms: ping_sent.parse().ok()?,
@@ -158,6 +179,9 @@ impl<'a> Node<'a> {
         let votes = u32::from(self.first_slot.is_some());
         let mut peer = Peer::new(self.id, &format!("{host}:{}", self.port), host, role, votes);
         peer.port = Some(self.port).filter(|port| *port != 0);
+        if !self.hostname.is_empty() && verifies_host_names(access) {
+            peer.host = self.hostname.into();
+        }
         peer
     }
 }

@@ -18,8 +18,13 @@ const PROMOTION: [&[&str]; 5] = [
     &["CLIENT", "KILL", "TYPE", "normal"],
     &["EXEC"],
 ];
-/// The prefixes of the commands that block without a pause.
-const BLOCKING: [&str; 7] = ["bl", "br", "bz", "xread", "wait", "flush", "cluster"];
+/// Some Sentinels add this to the transaction.
+const ABORT: [&[&str]; 1] = [&["FAILOVER", "ABORT"]];
+/// The flags of the commands that no pause of writes holds back, or that also block without one. Scripts and `EXEC`
+/// may write although they lack the flag `write`.
+const NO_SIGN_OF_PAUSE: [&str; 3] = ["readonly", "blocking", "module"];
+/// The prefixes of such commands, for a server that has no such flag for them or refuses `COMMAND INFO`.
+const BLOCKING: [&str; 9] = ["bl", "br", "bz", "xread", "wait", "flush", "cluster", "vsim", "vadd"];
 const PAUSE_AGE_MAX: Duration = Duration::from_secs(15);
 /// Each user costs a round trip.
 const TRIED_USERS_MAX: usize = 8;
@@ -38,6 +43,8 @@ pub(in crate::adapter) struct Settings {
     pub readers: BTreeSet<String>,
     /// Why Sentinel cannot promote it.
     pub obstacle: Option<String>,
+    /// Why a Sentinel that also sends `FAILOVER ABORT` cannot.
+    pub abort_obstacle: Option<String>,
     /// The commands that the server refused.
     pub unread: Vec<String>,
 }
@@ -93,7 +100,9 @@ impl Latent {
             self.node_timeout_ms =
                 self.setting(connection, "cluster-node-timeout").await?.parse().unwrap_or(0);
         } else if info.text("role") != "master" {
-            self.settings.obstacle = self.obstacle(connection, info, users.unwrap_or_default()).await?;
+            let users = self.sentinel_users(connection, info, users.unwrap_or_default()).await?;
+            self.settings.obstacle = self.obstacle(connection, &users, &PROMOTION).await?;
+            self.settings.abort_obstacle = self.obstacle(connection, &users, &ABORT).await?;
         }
         self.settings.unread = self.commands.refused().map(str::to_owned).collect();
         Ok(())
@@ -116,25 +125,59 @@ impl Latent {
             && !self.clients_read_at.is_some_and(|at| access.may_reuse(at))
         {
             self.clients_read_at = Some(now());
-            let is_postponed = |client: &Fields| {
-                let command = client.text("cmd");
-                // A module's command has a dot, and may block.
-                client.text("flags").contains('b')
-                    && !command.contains('.')
-                    && !BLOCKING.iter().any(|prefix| command.starts_with(prefix))
-            };
-            self.paused_at = self.clients(connection, info).await?.iter().any(is_postponed).then(now);
+            self.paused_at = self.has_postponed_write(connection, info).await?.then(now);
         }
         Ok(self.paused_at.is_some_and(|at| now().since(at) < PAUSE_AGE_MAX))
     }
 
-    async fn obstacle(
+    /// Whether a client is blocked in a command that may write, and that only a pause blocks.
+    async fn has_postponed_write(
+        &mut self,
+        connection: &mut Connection,
+        info: &Fields,
+    ) -> Result<bool, FetchError> {
+        let clients = self.clients(connection, info).await?;
+        let blocked = clients.iter().filter(|client| client.text("flags").contains('b'));
+        let commands: BTreeSet<String> = blocked.map(|client| client.text("cmd").to_lowercase()).collect();
+
+        for command in commands {
+            // Most modules put a dot in their commands' names.
+            if command.contains('.') || BLOCKING.iter().any(|prefix| command.starts_with(prefix)) {
+                continue;
+            }
+            let description =
+                self.commands.run(connection, "COMMAND INFO", &[&command]).await?.unwrap_or_default();
+            if !description.iter().any(|word| NO_SIGN_OF_PAUSE.contains(&word.as_str())) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Those of `users` as whom a Sentinel is connected.
+    async fn sentinel_users(
         &mut self,
         connection: &mut Connection,
         info: &Fields,
         mut users: Vec<String>,
+    ) -> Result<Vec<String>, FetchError> {
+        if users.len() > 1 {
+            let clients = self.clients(connection, info).await?;
+            let sentinels = || clients.iter().filter(|client| client.text("name").starts_with("sentinel-"));
+            users.retain(|user| sentinels().any(|client| client.text("user") == user));
+        }
+        users.truncate(TRIED_USERS_MAX);
+        Ok(users)
+    }
+
+    /// Why one of Sentinel's users could not run all of `commands`.
+    async fn obstacle(
+        &mut self,
+        connection: &mut Connection,
+        users: &[String],
+        commands: &[&[&str]],
     ) -> Result<Option<String>, FetchError> {
-        let names = PROMOTION.map(|words| words[0]);
+        let names: Vec<&str> = commands.iter().map(|words| words[0]).collect();
         if let Some(known) = self.commands.run(connection, "COMMAND INFO", &names).await?
             && let Some(name) = names.iter().find(|name| !known.contains(&name.to_lowercase()))
         {
@@ -142,13 +185,9 @@ impl Latent {
                 "{name} is renamed, which Sentinel needs: restrict it with an ACL instead"
             )));
         }
-        if users.len() > 1 {
-            let clients = self.clients(connection, info).await?;
-            let sentinels = || clients.iter().filter(|client| client.text("name").starts_with("sentinel-"));
-            users.retain(|user| sentinels().any(|client| client.text("user") == user));
-        }
-        for user in users.iter().take(TRIED_USERS_MAX) {
-            for words in PROMOTION {
+
+        for user in users {
+            for words in commands {
                 if self.denies(connection, user, words).await? {
                     return Ok(Some(format!("its ACL denies {} to Sentinel's user {user}", words.join(" "))));
                 }

@@ -3,6 +3,7 @@
 use super::{Details, Sentinel};
 use crate::adapter::access::{Access, now};
 use crate::adapter::redis_server::{Fields, History, advise, read_info, read_server};
+use crate::adapter::version::Untested;
 use crate::adapter::{Reader, Reading, View};
 use crate::protocol::redis::Connection;
 use crate::report::reason;
@@ -28,11 +29,16 @@ pub(super) struct SentinelReader {
     history: History,
     /// When the ACL was last found to allow votes, or to be unreadable.
     acl_read_at: Option<BootTime>,
+    untested: Option<Untested>,
 }
 
 impl Reader for SentinelReader {
     fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a> {
         Box::pin(async move { self.view(access, trace).await.map_err(|error| advise(error, LOGIN)) })
+    }
+
+    fn untested(&self) -> Option<&Untested> {
+        self.untested.as_ref()
     }
 }
 
@@ -40,6 +46,8 @@ impl SentinelReader {
     async fn view(&mut self, access: &Access, trace: &mut Trace) -> Result<View, FetchError> {
         let (connection, info) = read_info(self.idle.take(), &self.history, access, trace).await?;
         let connection = self.idle.insert(connection);
+        self.untested = info.accept_version()?;
+
         if info.is_mode("sentinel") {
             let mut view = read_sentinel(connection, &info, access).await?;
             if !self.acl_read_at.is_some_and(|read_at| access.may_reuse(read_at)) {
@@ -54,7 +62,7 @@ impl SentinelReader {
         }
         // The view has no ID, because a server does not know the address under which it is listed.
         let (mut view, mut server) = read_server(connection, &info, &mut self.history, access).await?;
-        server.is_barred = info.text("slave_priority") == "0";
+        server.is_barred = !server.is_master && info.number::<u32>("slave_priority")? == 0;
         view.side = (server.is_master && !info.is_loading()).then(|| info.text("run_id").into());
         Ok(view.with_details(&Details::Server(server)))
     }
@@ -65,7 +73,7 @@ async fn read_sentinel(
     info: &Fields,
     access: &Access,
 ) -> Result<View, FetchError> {
-    let version = info.version()?;
+    info.verify("sentinel_tilt", &["0", "1"])?;
     let group = select(list(connection, &["SENTINEL", "MASTERS"]).await?, &access.endpoint.path())?;
     let name = group.text("name");
     let replicas = list(connection, &["SENTINEL", "REPLICAS", name]).await?;
@@ -78,7 +86,7 @@ async fn read_sentinel(
     let master = replicas.iter().find(is_promoted).unwrap_or(&group);
     let instances = || replicas.iter().chain(&others).chain([&group]);
     let mut view = View {
-        version,
+        version: info.version().into(),
         id: own.id.clone(),
         members: instances().map(peer).chain([own]).collect(),
         leader: Some(peer(master).id),
@@ -95,7 +103,9 @@ async fn read_sentinel(
     let voted_epoch = others.iter().filter_map(|other| other.number::<u64>("voted-leader-epoch").ok()).max();
     let delay = Duration::from_millis(group.number("failover-timeout")?).saturating_mul(2);
     let is_candidate = |replica: &&Fields| {
-        responds(replica) && replica.text("role-reported") == "slave" && replica.text("slave-priority") != "0"
+        responds(replica)
+            && replica.text("role-reported") == "slave"
+            && replica.number("slave-priority").is_ok_and(|priority: u32| priority > 0)
             // It is empty until Sentinel has read the replica's `INFO`.
             && !replica.text("runid").is_empty()
     };
@@ -107,6 +117,7 @@ async fn read_sentinel(
             epoch > view.term && election_age(format!("{own_id} {name} {epoch}")) < delay
         }),
         candidates: replicas.iter().filter(is_candidate).map(|replica| peer(replica).id).collect(),
+        always_aborts: info.is_valkey() && info.version() == "9.0.0",
         duplicate: find_duplicate(replicas.iter().chain([&group])),
     };
     if info.text("sentinel_tilt") == "1" {

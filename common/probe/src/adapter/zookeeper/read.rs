@@ -3,7 +3,8 @@
 use super::election::OpenPorts;
 use super::session::Session;
 use super::{Details, STANDALONE, config};
-use crate::adapter::access::{Access, now, unreadable, verify_version};
+use crate::adapter::access::{Access, now, unreadable, verify_value};
+use crate::adapter::version::{Product, Untested};
 use crate::adapter::{Reader, Reading, View};
 use crate::protocol::excerpt;
 use quorate_common::model::service_quorum::Peer;
@@ -14,13 +15,18 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
+const ZOOKEEPER: Product = Product { name: "ZooKeeper", oldest: &[3, 5], last_tested: &[3, 8] };
+const MODES: [&str; 5] = ["leader", "follower", "observer", "read-only", STANDALONE];
 const STATUS_BYTES_MAX: u64 = 16 << 10;
 /// A refused stop opens no new session, so a port's repair must be noticed without one.
 const PORT_RETRY_PAUSE: Duration = Duration::from_secs(10);
 
-/// A server closes its connections when its mode changes, so the status holds for as long as the session.
 #[derive(Default)]
-pub(super) struct ZooKeeperReader(Option<(Status, Session)>);
+pub(super) struct ZooKeeperReader {
+    /// A server closes its connections when its mode changes, so the status holds for as long as the session.
+    idle: Option<(Status, Session)>,
+    untested: Option<Untested>,
+}
 
 /// The answer to `srvr`, and what else is kept for one session.
 struct Status {
@@ -35,7 +41,7 @@ impl Reader for ZooKeeperReader {
     fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a> {
         Box::pin(async move {
             // A `sync` needs no quorum. A new session does, so one is opened before a stop.
-            let kept = self.0.take().filter(|(_, session)| session.opened_at >= access.refreshed_at);
+            let kept = self.idle.take().filter(|(_, session)| session.opened_at >= access.refreshed_at);
             let (mut status, session) = match kept {
                 Some((status, session)) => (status, Some(session)),
                 None => match read_status(access, trace).await? {
@@ -47,6 +53,8 @@ impl Reader for ZooKeeperReader {
                     }
                 },
             };
+            self.untested = ZOOKEEPER.accept(&status.version)?;
+            verify_value("srvr", "Mode", &status.mode, &MODES)?;
             if status.mode == "read-only" {
                 return Ok(failing("it is in read-only mode, because it has no leader"));
             }
@@ -66,9 +74,13 @@ impl Reader for ZooKeeperReader {
                 _ => member(&mut status, &mut session, &config, access).await?,
             };
             let version = status.version.clone();
-            self.0 = Some((status, session));
+            self.idle = Some((status, session));
             Ok(View { version, ..view })
         })
+    }
+
+    fn untested(&self) -> Option<&Untested> {
+        self.untested.as_ref()
     }
 }
 
@@ -98,7 +110,6 @@ async fn read_status(access: &Access, trace: &mut Trace) -> Result<Option<Status
         })
     };
     let status = parse().ok_or_else(|| unreadable("srvr", excerpt(&reply)))?;
-    verify_version("ZooKeeper", &status.version, (3, 5)..=(3, u32::MAX))?;
     Ok(Some(status))
 }
 
