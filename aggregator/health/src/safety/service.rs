@@ -36,6 +36,9 @@ impl<'a> SafetyCheck<'a> {
         }
         for quorum in quorums {
             self.check_service(quorum, stopping, safety);
+
+            let notes = quorum.notes.iter().map(|note| format!("quorum {}: {note}", quorum.title()));
+            safety.notes.extend(abridge(notes, NAMED_MAX));
         }
     }
 
@@ -77,7 +80,6 @@ impl<'a> SafetyCheck<'a> {
             let leader =
                 quorum.members.iter().find(|member| member.name == quorum.leader && is_stopping(member));
             safety.notes.extend(leader.map(|leader| line(&failover_note(&quorum.kind, &leader.name))));
-            safety.notes.extend(abridge(quorum.notes.iter().map(|note| line(note)), NAMED_MAX));
             let mut all = self.snapshot.service_quorums();
             if quorum.kind == "patroni" && !all.any(|other| is_dcs(&other.kind)) {
                 safety

@@ -5,7 +5,7 @@ mod settings;
 use crate::probes::address::Host;
 use crate::probes::exchange::{MemberRun, Outcome, Request, Status, Target};
 use crate::tests::{at, member};
-use crate::{Config, HealthEvaluator, NodeFacts, QuorumControl, SafetyCheck, Stability};
+use crate::{Config, HealthEvaluator, NodeFacts, QuorumControl, Safety, SafetyCheck, Stability};
 use proptest::prelude::*;
 use quorate_common::model::cluster::{QuorumStatus, Snapshot};
 use quorate_common::model::node::{Health, Maintenance, Member, MemberRole};
@@ -31,6 +31,8 @@ struct World {
     /// Members that run alone, with their cluster IDs.
     strays: BTreeMap<u8, &'static str>,
     cuts: BTreeSet<(u8, u8)>,
+    /// Members whose version is newer than the last tested one.
+    upgraded: BTreeSet<u8>,
     /// The refresh that the readers have reached.
     refresh: u64,
     /// Whether the agents may read the members, instead of the aggregator.
@@ -55,6 +57,7 @@ impl World {
             errors: BTreeMap::new(),
             strays: BTreeMap::new(),
             cuts: BTreeSet::new(),
+            upgraded: BTreeSet::new(),
             refresh: 0,
             is_read_by_agents: false,
         };
@@ -83,7 +86,9 @@ impl World {
         let listed = if stray.is_some() { vec![id] } else { self.voters.clone() };
         let peer = |id: &u8| json!({"id": id.to_string(), "host": format!("10.0.0.{id}"), "votes": 1});
         let unreachable = listed.iter().filter(|other| **other != id && !self.reaches(id, **other));
+        let untested = json!({"product": "etcd", "version": "4.0.0", "last_tested": "3.5"});
         json!({
+            "untested": self.upgraded.contains(&id).then_some(untested),
             "cluster_id": stray.unwrap_or(&"main"),
             "id": id.to_string(),
             "members": listed.iter().map(peer).collect::<Vec<_>>(),
@@ -170,11 +175,15 @@ impl World {
 
     /// Why these nodes may not stop; empty if they may.
     fn refusal(&self, ids: &[u8]) -> String {
+        self.safety(ids).reasons.join("; ")
+    }
+
+    fn safety(&self, ids: &[u8]) -> Safety {
         let config = &self.evaluator.config;
         let check =
             SafetyCheck::new(&self.stability, config, &self.nodes, &|_, _| None, at(self.now_ms).boot);
         let stopping: Vec<&Member> = ids.iter().map(|id| &self.nodes[usize::from(*id) - 1]).collect();
-        check.unwrap().without(&stopping).reasons.join("; ")
+        check.unwrap().without(&stopping)
     }
 }
 
@@ -266,6 +275,23 @@ fn what_cannot_be_read_is_unknown() {
         world.errors.extend(ids.iter().map(|id| (*id, error)));
         assert_eq!(world.run(8), [QuorumStatus::AtRisk, QuorumStatus::Unknown].into(), "{error:?}");
         assert_ne!(world.refusal(&[3]), "");
+    }
+}
+
+#[test]
+fn an_upgrade_to_an_untested_version_goes_on_with_a_note() {
+    let note = "etcd 4.0.0 is newer than 3.5, the last tested version";
+    let mut world = World::new(3);
+    for id in 1..=3 {
+        world.upgraded.insert(id);
+        assert_eq!(world.run(2), [QuorumStatus::Available].into());
+        assert!(matches!(&world.quorum().notes[..], [only] if only.starts_with(note)));
+
+        for (stopping, is_safe) in [(&[2][..], true), (&[2, 3], false)] {
+            let Safety { reasons, notes, .. } = world.safety(stopping);
+            assert_eq!(reasons.is_empty(), is_safe, "{reasons:?}");
+            assert!(notes.iter().any(|line| line.contains(note)), "{notes:?}");
+        }
     }
 }
 
