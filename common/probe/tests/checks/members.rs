@@ -87,12 +87,12 @@ async fn consul(version: &'static str, read_status: u16) -> String {
     format!("consul://{}", address.await)
 }
 
-/// A server that counts `streams`, and lists none.
-async fn nats(version: &'static str, streams: u32) -> String {
+/// A standalone server with this answer to `/jsz`.
+async fn nats(version: &'static str, jsz: Value) -> String {
     let address = serve_json(move |path| match path {
         "/varz" => (200, json!({"server_id": "1", "server_name": "a", "version": version})),
         "/healthz" => (200, json!({"status": "ok"})),
-        _ => (200, json!({"server_id": "1", "streams": streams})),
+        _ => (200, jsz.clone()),
     });
     format!("nats://{}", address.await)
 }
@@ -104,8 +104,8 @@ async fn a_newer_version_is_read_with_a_note() {
         (patroni("5.0.0", "xlog").await, true),
         (consul("1.7.3", 200).await, false),
         (consul("3.0.0", 200).await, true),
-        (nats("2.10.1", 0).await, false),
-        (nats("3.0.0", 0).await, true),
+        (nats("2.10.1", json!({"server_id": "1"})).await, false),
+        (nats("3.0.0", json!({"server_id": "1"})).await, true),
     ] {
         assert_eq!(is_available_with_note(&url).await, has_note, "{url}");
     }
@@ -122,7 +122,8 @@ async fn an_answer_of_another_form_is_unreadable() {
         (patroni("4.1.9", "wal").await, "lacks `xlog`", false),
         (patroni("5.0.0", "wal").await, "lacks `xlog`", true),
         (consul("3.0.0", 404).await, "HTTP 404", true),
-        (nats("3.0.0", 2).await, "lists none", true),
+        (nats("3.0.0", json!({"server_id": "1", "streams": 2})).await, "lists none", true),
+        (nats("3.0.0", json!({})).await, "lacks `server_id`", true),
     ] {
         let message = why_unreadable(&url).await;
         assert!(message.contains(cause), "{message}");

@@ -73,6 +73,10 @@ impl NatsReader {
             Some(_) => self.read_varz(access, trace).await?,
             None => self.meet_server(access, trace).await?,
         };
+        // Most fields are omitted while they are zero, so their defaults would hide an answer of another form.
+        if jsz.server_id.is_empty() {
+            return Err(unreadable("/jsz", "it lacks `server_id`"));
+        }
         if known.is_none() && jsz.streams > 0 && streams_by_name(&jsz).is_empty() {
             return Err(unreadable("/jsz", "it counts streams, but lists none"));
         }

@@ -51,7 +51,7 @@ struct Status {
     database_system_identifier: String,
     postmaster_start_time: String,
     timeline: Option<u64>,
-    xlog: Option<Positions>,
+    xlog: Positions,
     replication: Vec<Standby>,
     tags: Value,
     pause: bool,
@@ -101,8 +101,10 @@ impl Status {
         if self.state.is_empty() {
             return Err(unreadable("/patroni", "it lacks `state`"));
         }
-        if self.state == "running" && self.xlog.is_none() {
-            return Err(unreadable("/patroni", "it lacks `xlog`"));
+
+        let position = self.xlog.location.or(self.xlog.received_location).or(self.xlog.replayed_location);
+        if self.state == "running" && position.is_none() {
+            return Err(unreadable("/patroni", "it lacks `xlog` with a position"));
         }
         Ok(())
     }
@@ -126,8 +128,7 @@ impl PatroniReader {
         status.verify()?;
 
         let has_dcs = self.follow_dcs(&status, dcs_age_s(&answer, &status), access, trace).await?;
-        let Positions { location, received_location, replayed_location, paused } =
-            status.xlog.unwrap_or_default();
+        let Positions { location, received_location, replayed_location, paused } = status.xlog;
         let wal_end = location.or(received_location.max(replayed_location)).unwrap_or_default();
         let details = Details {
             settings: self.dcs.as_ref().map(|dcs| dcs.settings.clone()),

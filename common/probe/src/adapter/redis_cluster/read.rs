@@ -11,7 +11,6 @@ use crate::protocol::redis::{CLUSTER_DOWN, Connection};
 use crate::report::reason;
 use quorate_common::model::service_quorum::Peer;
 use quorate_fetch::{FetchError, Trace};
-use std::net::IpAddr;
 use std::time::Duration;
 
 const LOGIN: &str = "set `username` and `password` to a user who may run INFO, PING, CLUSTER INFO, CLUSTER NODES and CONFIG GET";
@@ -87,7 +86,7 @@ impl ClusterReader {
         view.id = own.id.into();
         // The current epoch also reaches members that have not heard who won it.
         view.term = owners().map(|node| node.epoch).max().unwrap_or_default();
-        view.members = nodes.iter().map(|node| node.peer(access)).collect();
+        view.members = members(&nodes, own, access);
         let silent = nodes.iter().filter(|node| node.id != own.id && !node.responds(now_ms));
         view.unreachable = silent.map(|node| node.id.into()).collect();
         if state.text("cluster_state") == "ok" {
@@ -128,12 +127,22 @@ impl ClusterReader {
     }
 }
 
-/// Whether certificates are compared with host names. Otherwise a member's IP address serves better, because the name
-/// that it announces to clients may not resolve here.
-fn verifies_host_names(access: &Access) -> bool {
+/// The members, at their announced host names where certificates need those.
+fn members(nodes: &[Node<'_>], own: &Node<'_>, access: &Access) -> Vec<Peer> {
     let verifies_host =
         access.tls.as_ref().is_some_and(|tls| tls.server_name.is_none() && !tls.insecure_skip_verify);
-    verifies_host && access.endpoint.host.parse::<IpAddr>().is_err()
+    // The names are meant for clients. That this member was reached at its own shows that they resolve here.
+    let uses_names = verifies_host && own.hostname.eq_ignore_ascii_case(&access.endpoint.host);
+
+    let mut members = Vec::new();
+    for node in nodes {
+        let mut peer = node.peer(access);
+        if uses_names && node.has_name_of_its_host(nodes) {
+            peer.host = node.hostname.into();
+        }
+        members.push(peer);
+    }
+    members
 }
 
 fn parse_range(range: &str) -> Option<(u32, u32)> {
@@ -165,6 +174,12 @@ impl<'a> Node<'a> {
         })
     }
 
+    /// Whether exactly the members at its IP address share its name. Equal hosts show which members stop together.
+    fn has_name_of_its_host(&self, nodes: &[Node<'_>]) -> bool {
+        let agrees = |other: &Node<'_>| (other.host == self.host) == (other.hostname == self.hostname);
+        !self.hostname.is_empty() && nodes.iter().all(agrees)
+    }
+
     fn responds(&self, now_ms: u64) -> bool {
         self.is_connected
             && !self.flags.iter().any(|flag| matches!(*flag, "fail" | "fail?" | "noaddr"))
@@ -179,9 +194,6 @@ impl<'a> Node<'a> {
         let votes = u32::from(self.first_slot.is_some());
         let mut peer = Peer::new(self.id, &format!("{host}:{}", self.port), host, role, votes);
         peer.port = Some(self.port).filter(|port| *port != 0);
-        if !self.hostname.is_empty() && verifies_host_names(access) {
-            peer.host = self.hostname.into();
-        }
         peer
     }
 }

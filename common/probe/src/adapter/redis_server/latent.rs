@@ -102,7 +102,11 @@ impl Latent {
         } else if info.text("role") != "master" {
             let users = self.sentinel_users(connection, info, users.unwrap_or_default()).await?;
             self.settings.obstacle = self.obstacle(connection, &users, &PROMOTION).await?;
-            self.settings.abort_obstacle = self.obstacle(connection, &users, &ABORT).await?;
+            // The dry run of a command that was renamed unseen would fail, and suspend all dry runs.
+            let sees_renames = self.commands.refused().all(|command| command != "COMMAND INFO");
+            if sees_renames {
+                self.settings.abort_obstacle = self.obstacle(connection, &users, &ABORT).await?;
+            }
         }
         self.settings.unread = self.commands.refused().map(str::to_owned).collect();
         Ok(())

@@ -13,10 +13,14 @@ use tokio_rustls::TlsAcceptor;
 /// Later lines replace these.
 const INFO: &str = "redis_version:7.0.15\nrole:master\nmaster_repl_offset:0\nmaxmemory:0\nused_memory:1\n\
     mem_not_counted_for_evict:0\nconnected_clients:1\nserver_time_usec:0\nsentinel_tilt:0\n";
-const CLUSTER_NODES: &str = "a 10.0.0.1:6379@16379,one.example myself,master - 0 0 1 connected 0-16383\n\
-    b 10.0.0.1:6380@16380,two.example,shard-id=1 slave a 0 0 1 connected\n\
-    c 10.0.0.3:6379@16379,,shard-id=1 slave a 0 0 1 connected\n\
-    d 10.0.0.4:6379@16379 slave a 0 0 1 connected\n";
+/// The members `c` and `d` share a host but not a name, and `e` and `f` a name but not a host.
+const CLUSTER_NODES: &str = "a 10.0.0.1:6379@16379,localhost myself,master - 0 0 1 connected 0-16383\n\
+    b 10.0.0.1:6380@16380,localhost,shard-id=1 slave a 0 0 1 connected\n\
+    c 10.0.0.2:6379@16379,c.example slave a 0 0 1 connected\n\
+    d 10.0.0.2:6380@16380,d.example slave a 0 0 1 connected\n\
+    e 10.0.0.3:6379@16379,proxy.example slave a 0 0 1 connected\n\
+    f 10.0.0.4:6379@16379,proxy.example slave a 0 0 1 connected\n\
+    g 10.0.0.5:6379@16379 slave a 0 0 1 connected\n";
 
 /// The start of a command, and its reply.
 type Replies = Vec<(&'static str, String)>;
@@ -103,8 +107,8 @@ async fn members_are_read_at_their_host_names_if_certificates_need_that() {
     let plain = cluster_member("", "cluster_state:ok", None).await.port();
     let trust = format!("tls.ca = '''{}'''", ca.pem());
 
-    let by_name = "one.example two.example 10.0.0.3 10.0.0.4";
-    let by_address = "10.0.0.1 10.0.0.1 10.0.0.3 10.0.0.4";
+    let by_name = "localhost localhost 10.0.0.2 10.0.0.2 10.0.0.3 10.0.0.4 10.0.0.5";
+    let by_address = "10.0.0.1 10.0.0.1 10.0.0.2 10.0.0.2 10.0.0.3 10.0.0.4 10.0.0.5";
     for (url, options, expect) in [
         (format!("+tls://localhost:{secured}"), trust.clone(), by_name),
         (
@@ -157,6 +161,7 @@ async fn views_without_failover_permission(sentinel_version: &str) -> [View; 3] 
     ];
     let replica_replies = vec![
         ("ACL USERS", words("default")),
+        ("COMMAND INFO", words("multi slaveof config client exec failover")),
         (
             "ACL DRYRUN default FAILOVER",
             text("User default has no permissions to run the 'failover' command"),
