@@ -7,20 +7,27 @@
 //!              └ list: long alternations of values, as a trie
 //! ```
 //!
+//! The expressions of stored settings share one memory budget: see [`Reservation`].
+//!
 //! Release 0.1.0 passed some patterns to the `regex` crate unchanged. Those places use [`Pattern::parse_lenient`], so
 //! that their configurations keep loading.
 
+mod budget;
 mod class;
 mod escape;
 mod expand;
+mod folding;
 mod list;
 mod matcher;
+mod pool;
+mod program;
 mod translate;
 
+pub use budget::{BudgetError, Reservation};
 pub use expand::{expand, group_name};
 pub use matcher::LabelMatcher;
 
-use regex::{Regex, RegexBuilder};
+use regex::Regex;
 use translate::Translator;
 
 /// The size limit for patterns from configuration files.
@@ -101,8 +108,8 @@ pub fn compile(source: &str, usage: Usage) -> Result<Regex, String> {
 
 /// Like [`compile`], for a search in bytes.
 pub fn compile_bytes(source: &str, bytes_max: usize) -> Result<regex::bytes::Regex, String> {
-    let mut builder = regex::bytes::RegexBuilder::new(Pattern::parse(source, Usage::Search)?.as_str());
-    builder.size_limit(bytes_max).dfa_size_limit(bytes_max).build().map_err(|error| cause(&error))
+    let pattern = Pattern::parse(source, Usage::Search)?;
+    budget::compile(pattern.as_str(), bytes_max).map_err(|error| cause(&error))
 }
 
 /// Compiles a lenient pattern that must match the whole text.
@@ -125,11 +132,21 @@ pub fn values(source: &str) -> Option<Vec<String>> {
 /// Compiles a pattern in the syntax of the `regex` crate within a size limit. A search allocates a table of states ×
 /// capture groups, which the limit of the crate does not cover: 30 KiB of groups would take gigabytes.
 pub fn compile_translated(pattern: &str, bytes_max: usize) -> Result<Regex, regex::Error> {
-    let regex = RegexBuilder::new(pattern).size_limit(bytes_max).build()?;
-    match regex.captures_len() {
-        ..=GROUPS_FREE => Ok(regex),
-        groups => RegexBuilder::new(pattern).size_limit(bytes_max * GROUPS_FREE / groups).build(),
+    compile_with_groups(pattern, bytes_max, bytes_max)
+}
+
+/// `group_bytes_max` is the limit that shrinks with the number of capture groups.
+fn compile_with_groups(
+    pattern: &str,
+    bytes_max: usize,
+    group_bytes_max: usize,
+) -> Result<Regex, regex::Error> {
+    let regex: Regex = budget::compile(pattern, bytes_max)?;
+    let shrunk_bytes_max = group_bytes_max.saturating_mul(GROUPS_FREE) / regex.captures_len();
+    if shrunk_bytes_max < bytes_max {
+        return budget::compile(pattern, shrunk_bytes_max);
     }
+    Ok(regex)
 }
 
 /// The cause of an error in one line, without the translated pattern.
