@@ -5,18 +5,22 @@
 //!   API, other shards ────► definitions ─┴─► merge ─► dispatcher, status page
 //! ```
 //!
-//! The definitions stay in memory, so notifications and reloads need no database.
+//! The definitions stay in memory, so notifications and reloads need no database. A merge holds neither the lock that
+//! readers take nor a transaction.
 
+mod merge;
 mod service;
 mod status_page;
 mod storage;
 
 pub use storage::read_definitions;
 
+use crate::grpc::notify::blocking;
+use merge::Merge;
 use quorate_common::clock::Clock;
 use quorate_common::error::chain;
 use quorate_common::shutdown::Shutdown;
-use quorate_identity::registry::{Registry, RegistryError};
+use quorate_identity::registry::Registry;
 use quorate_notify::NotifyConfig;
 use quorate_notify::receiver::DashboardUrl;
 use quorate_notify::stored::{Definitions, MergedSettings};
@@ -24,6 +28,7 @@ use quorate_notify::task::Settings;
 use quorate_status_page::{Config as PageConfig, StatusPage};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tonic::Status;
 
 /// The kind of the status page's definition, which has no name.
 pub(crate) const STATUS_PAGE: &str = "status_page";
@@ -51,10 +56,7 @@ pub struct StoredSettings {
 type Subscriber = Box<dyn Fn(&MergedSettings, &PageConfig) + Send>;
 
 struct State {
-    file: FileSettings,
-    definitions: Definitions,
-    merged: MergedSettings,
-    status_page: PageConfig,
+    current: Arc<Merge>,
     subscribers: Vec<Subscriber>,
 }
 
@@ -67,15 +69,6 @@ impl FileSettings {
         dashboard: Option<DashboardUrl>,
     ) -> FileSettings {
         FileSettings { settings, notify: notify.clone(), status_page: status_page.clone(), dashboard }
-    }
-
-    fn merge(&self, definitions: &Definitions) -> (MergedSettings, PageConfig) {
-        let mut merged = definitions.add_to(self.settings.clone(), &self.notify, self.dashboard.as_ref());
-        let page = status_page::merge(&self.status_page, definitions).unwrap_or_else(|problem| {
-            merged.problems.insert((STATUS_PAGE, String::new()), problem);
-            self.status_page.clone()
-        });
-        (merged, page)
     }
 }
 
@@ -92,20 +85,20 @@ impl StoredSettings {
             tracing::error!(class = "failure", error, "failed to read the stored settings: using their copy");
             copy
         });
-        let (merged, status_page) = (MergedSettings::default(), PageConfig::default());
-        let mut state = State { file, definitions, merged, status_page, subscribers: Vec::new() };
-        state.publish();
+        let current = Arc::new(Merge::new(Arc::new(file), definitions, &Default::default()));
+        current.log_problems();
+        let state = State { current, subscribers: Vec::new() };
         StoredSettings { registry, clock, state: Arc::new(Mutex::new(state)), turn: Arc::default() }
     }
 
     /// The definitions in effect, with their secrets.
     pub fn definitions(&self) -> Definitions {
-        self.state().definitions.clone()
+        self.current().definitions.clone()
     }
 
     /// The receivers and routes in effect.
     pub fn merged(&self) -> MergedSettings {
-        self.state().merged.clone()
+        self.current().merged.clone()
     }
 
     /// Calls `apply` for each later change, before its request returns.
@@ -115,15 +108,22 @@ impl StoredSettings {
 
     /// Applies a reloaded configuration.
     pub fn configure(&self, file: FileSettings) {
-        let mut state = self.state();
-        state.file = file;
-        state.publish();
+        let file = Arc::new(file);
+        loop {
+            let base = self.current();
+            let merge = Merge::new(file.clone(), base.definitions.clone(), &base.reservations);
+            let mut state = self.state();
+            // Otherwise a change of the definitions came first.
+            if Arc::ptr_eq(&state.current, &base) {
+                return state.publish(merge);
+            }
+        }
     }
 
     /// Configures `page` from now on, and follows the changes of other shards.
     pub fn start(&self, page: StatusPage, shutdown: &Shutdown) {
         let mut state = self.state();
-        page.configure(&state.status_page);
+        page.configure(&state.current.status_page);
         state
             .subscribers
             .push(Box::new(move |_: &MergedSettings, config: &PageConfig| page.configure(config)));
@@ -148,18 +148,39 @@ impl StoredSettings {
         }
     }
 
-    async fn refresh(&self) -> Result<(), RegistryError> {
+    async fn refresh(&self) -> Result<(), Status> {
         let _turn = self.turn.lock().await;
-        self.set(read_definitions(self.registry.shared_pool()).await?);
-        Ok(())
+        let definitions = read_definitions(self.registry.shared_pool()).await.map_err(service::failed)?;
+        self.set(definitions).await
     }
 
-    fn set(&self, definitions: Definitions) {
-        let mut state = self.state();
-        if state.definitions != definitions {
-            state.definitions = definitions;
-            state.publish();
+    /// Applies stored definitions. The caller holds `turn`.
+    async fn set(&self, definitions: Definitions) -> Result<(), Status> {
+        let base = self.current();
+        if base.definitions == definitions {
+            return Ok(());
         }
+        let merge = blocking(move || Merge::new(base.file.clone(), definitions, &base.reservations)).await?;
+        self.apply(merge).await
+    }
+
+    /// Puts a merge into effect, or repeats it if a reload came first. The caller holds `turn`.
+    async fn apply(&self, mut merge: Merge) -> Result<(), Status> {
+        loop {
+            let file = {
+                let mut state = self.state();
+                if Arc::ptr_eq(&state.current.file, &merge.file) {
+                    state.publish(merge);
+                    return Ok(());
+                }
+                state.current.file.clone()
+            };
+            merge = blocking(move || Merge::new(file, merge.definitions, &merge.reservations)).await?;
+        }
+    }
+
+    fn current(&self) -> Arc<Merge> {
+        self.state().current.clone()
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -168,11 +189,11 @@ impl StoredSettings {
 }
 
 impl State {
-    fn publish(&mut self) {
-        (self.merged, self.status_page) = self.file.merge(&self.definitions);
-        for ((kind, name), problem) in &self.merged.problems {
-            tracing::warn!(class = "action", %kind, %name, %problem, "a stored setting is not fully in effect");
+    fn publish(&mut self, merge: Merge) {
+        merge.log_problems();
+        for apply in &self.subscribers {
+            apply(&merge.merged, &merge.status_page);
         }
-        self.subscribers.iter().for_each(|apply| apply(&self.merged, &self.status_page));
+        self.current = Arc::new(merge);
     }
 }

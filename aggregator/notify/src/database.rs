@@ -105,15 +105,14 @@ impl PageStore {
     /// # Errors
     /// A database error.
     pub async fn keep_silence(&self, silence: &Silence, now: WallTime) -> Result<(), DatabaseError> {
-        self.store_silence(silence, now, SILENCES_KEPT).await
+        self.store_silence(silence, Some(retention_start(now, SILENCES_KEPT))).await
     }
 
-    /// Stores a silence, and deletes those that expired more than `kept` ago.
+    /// Stores a silence, and deletes those that expired before `purge_before`. That reads every row.
     pub(super) async fn store_silence(
         &self,
         silence: &Silence,
-        now: WallTime,
-        kept: Duration,
+        purge_before: Option<WallTime>,
     ) -> Result<(), DatabaseError> {
         let mut change = self.0.write_pool().begin().await?;
         let sql = "INSERT INTO silences (id, until_ms, body) VALUES ($1, $2, $3) \
@@ -121,10 +120,17 @@ impl PageStore {
         let (until, text) =
             (silence.until.as_millis(), serde_json::to_string(&StoredSilence::from(silence))?);
         db::query(sql).bind(&*silence.id).bind(until).bind(text).execute(&mut change).await?;
-        let old = now.as_millis().saturating_sub(i64::try_from(kept.as_millis()).unwrap_or(i64::MAX));
-        db::query("DELETE FROM silences WHERE until_ms < $1").bind(old).execute(&mut change).await?;
+        if let Some(old) = purge_before {
+            let purge = db::query("DELETE FROM silences WHERE until_ms < $1").bind(old.as_millis());
+            purge.execute(&mut change).await?;
+        }
         Ok(change.commit().await?)
     }
+}
+
+/// The earliest end of a silence that is still kept.
+pub(super) fn retention_start(now: WallTime, kept: Duration) -> WallTime {
+    WallTime(now.0.saturating_sub(i64::try_from(kept.as_nanos()).unwrap_or(i64::MAX)))
 }
 
 fn body<T: DeserializeOwned>(row: &Row) -> Result<T, DatabaseError> {

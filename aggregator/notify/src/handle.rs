@@ -2,12 +2,13 @@
 
 mod replication;
 
-use crate::database::{PageStore, SILENCES_KEPT};
+use crate::database::{PageStore, SILENCES_KEPT, retention_start};
+use crate::matcher::Matcher;
 use crate::mute::StoredWindows;
 use crate::page::Page;
 use crate::receiver::{Code, DeliveryError, Receipt};
 use crate::self_check::SelfCheck;
-use crate::silence::index::{Index, SILENCES_MAX};
+use crate::silence::index::{Entry, Index, SILENCES_MAX};
 use crate::silence::{Silence, SilenceError};
 use crate::task::{SEND_WAIT, Settings, send};
 use quorate_alerting::database::DatabaseError;
@@ -116,7 +117,10 @@ impl Notify {
         status: watch::Receiver<Arc<Status>>,
     ) -> Notify {
         let mut index = Index::default();
-        silences.into_iter().for_each(|silence| index.insert(silence));
+        let now = SystemClock.now().wall;
+        for silence in silences {
+            index.insert(Entry::new(silence, now));
+        }
         let (settings, silences) = (watch::Sender::new(settings), Arc::new(index.into()));
         Notify {
             pages,
@@ -178,7 +182,14 @@ impl Notify {
     /// The silences, including recently expired ones. Current when returned; later changes arrive within a second while
     /// the dispatcher runs.
     pub fn silences(&self) -> watch::Receiver<Arc<[Silence]>> {
-        self.index().subscribe()
+        let mut index = self.index();
+        index.release_ended(self.clock.now().wall);
+        index.subscribe()
+    }
+
+    /// The memory that is reserved for the regexes of a silence, which an update of it may use again.
+    pub fn silence_regex_bytes(&self, id: &str) -> usize {
+        self.index().regex_bytes(id)
     }
 
     /// Replaces the routing config and the receivers.
@@ -252,14 +263,31 @@ impl Notify {
     }
 
     async fn keep(&self, silence: Silence, now: WallTime) -> Result<(), NotifyError> {
-        self.pages.store_silence(&silence, now, self.clock.retention(SILENCES_KEPT)).await?;
-        self.index().insert(silence);
+        let entry = compile(silence, now).await;
+        let oldest = retention_start(now, self.clock.retention(SILENCES_KEPT));
+        let purge_before = self.index().has_ended_before(oldest).then_some(oldest);
+        self.pages.store_silence(&entry.silence, purge_before).await?;
+
+        let mut index = self.index();
+        index.remove_ended_before(oldest);
+        index.insert(entry);
         Ok(())
     }
 
     fn index(&self) -> MutexGuard<'_, Index> {
         self.silences.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Compiles the regexes of a silence off the async workers.
+async fn compile(silence: Silence, now: WallTime) -> Entry {
+    if silence.matchers.iter().any(Matcher::is_regex) {
+        let copy = silence.clone();
+        if let Ok(entry) = tokio::task::spawn_blocking(move || Entry::new(copy, now)).await {
+            return entry;
+        }
+    }
+    Entry::new(silence, now)
 }
 
 fn ended(silence: Silence, now: WallTime) -> Silence {

@@ -1,8 +1,10 @@
 //! Label matchers with Alertmanager's syntax and meaning: `team="db"`, `node=~"web-.*"`.
 
+mod index;
 mod severity;
 mod syntax;
 
+pub(crate) use index::MatcherIndex;
 pub use syntax::Dialect;
 
 use quorate_alerting::Alert;
@@ -11,7 +13,7 @@ use regex::Regex;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::fmt;
 use std::str::FromStr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// Size limit of a matcher's name and value.
 const TEXT_BYTES_MAX: usize = 16 << 10;
@@ -21,7 +23,27 @@ const TEXT_BYTES_MAX: usize = 16 << 10;
 pub struct Matcher {
     how: MatchOperator,
     /// Shared, because a cloned `Regex` allocates its own caches.
-    inner: Arc<LabelMatcher>,
+    inner: Arc<Condition>,
+}
+
+#[derive(Debug)]
+struct Condition {
+    name: String,
+    value: String,
+    /// Unset until it is needed, so that an ended silence keeps no regex. `None` if a stored regex is invalid.
+    compiled: OnceLock<Option<Compiled>>,
+}
+
+#[derive(Debug)]
+struct Compiled {
+    matcher: LabelMatcher,
+    prefixes: OnceLock<Vec<Vec<u8>>>,
+}
+
+impl From<LabelMatcher> for Compiled {
+    fn from(matcher: LabelMatcher) -> Compiled {
+        Compiled { matcher, prefixes: OnceLock::new() }
+    }
 }
 
 /// The match operator.
@@ -68,10 +90,9 @@ impl Matcher {
             return Err(MatcherError::Form(shorten(&format!("{name}{value}"))));
         }
         let regex = how.is_regex().then(|| compile(value)).transpose()?;
-        Ok(Matcher {
-            how,
-            inner: LabelMatcher::new(name.into(), value.into(), regex, !how.is_positive()).into(),
-        })
+        let matcher = LabelMatcher::new(name.into(), value.into(), regex, !how.is_positive());
+        let compiled = OnceLock::from(Some(matcher.into()));
+        Ok(Matcher { how, inner: Arc::new(Condition { name: name.into(), value: value.into(), compiled }) })
     }
 
     /// Parses one matcher. A comma in an unquoted value is part of the value.
@@ -88,23 +109,60 @@ impl Matcher {
         })
     }
 
-    /// Reads a matcher of a stored silence, whose value is a JSON string.
+    /// Reads a matcher of a stored silence, whose value is a JSON string. It is compiled on first use.
     pub(crate) fn from_stored(text: &str) -> Option<Matcher> {
         let (name, how, raw) = syntax::split(text, Dialect::Alertmanager)?;
-        let value: String = serde_json::from_str(raw).ok()?;
-        let inner = LabelMatcher::of_silence(name, value, how.is_regex(), !how.is_positive())?;
-        Some(Matcher { how, inner: inner.into() })
+        Some(Matcher::lazy(name, how, serde_json::from_str(raw).ok()?))
+    }
+
+    fn lazy(name: String, how: MatchOperator, value: String) -> Matcher {
+        Matcher { how, inner: Arc::new(Condition { name, value, compiled: OnceLock::new() }) }
+    }
+
+    /// An equal matcher that is compiled on first use.
+    pub(crate) fn uncompiled(&self) -> Matcher {
+        Matcher::lazy(self.inner.name.clone(), self.how, self.inner.value.clone())
+    }
+
+    pub(crate) fn is_regex(&self) -> bool {
+        self.how.is_regex()
+    }
+
+    /// Every value that matches starts with one of these. It compiles the matcher if necessary.
+    pub(crate) fn prefixes(&self) -> &[Vec<u8>] {
+        self.compiled().map_or(&[], |compiled| compiled.prefixes.get_or_init(|| compiled.matcher.prefixes()))
+    }
+
+    fn compiled(&self) -> Option<&Compiled> {
+        let compile = || {
+            let Condition { name, value, .. } = &*self.inner;
+            let matcher = LabelMatcher::of_silence(
+                name.clone(),
+                value.clone(),
+                self.is_regex(),
+                !self.how.is_positive(),
+            );
+            if matcher.is_none() {
+                tracing::error!(class = "failure", matcher = %self, "a stored matcher is invalid: it matches nothing");
+            }
+            matcher.map(Compiled::from)
+        };
+        self.inner.compiled.get_or_init(compile).as_ref()
     }
 
     /// Whether the alert matches.
     pub fn matches(&self, alert: &Alert) -> bool {
-        self.inner.matches(alert.labels.get(&self.inner.name))
+        self.matches_value(alert.labels.get(&self.inner.name))
+    }
+
+    fn matches_value(&self, value: &str) -> bool {
+        self.compiled().is_some_and(|compiled| compiled.matcher.matches(value))
     }
 
     /// Whether this is a positive matcher that accepts an absent label. Such a matcher alone does not narrow a
     /// selection.
     pub fn is_idle(&self) -> bool {
-        self.how.is_positive() && self.inner.matches("")
+        self.how.is_positive() && self.matches_value("")
     }
 
     /// The label name, operator and value.
@@ -155,7 +213,7 @@ pub fn all_match(matchers: &[Matcher], alert: &Alert) -> bool {
 
 /// Whether the matchers accept an alert without labels, which counts as matching everything.
 pub fn are_empty(matchers: &[Matcher]) -> bool {
-    matchers.iter().all(|matcher| matcher.inner.matches(""))
+    matchers.iter().all(|matcher| matcher.matches_value(""))
 }
 
 /// Compiles a Go regex that must match a whole value. As in Alertmanager, and unlike in PromQL, `.` does not match a
@@ -189,7 +247,7 @@ impl FromStr for Matcher {
 
 impl fmt::Display for Matcher {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        syntax::write(f, &self.inner)
+        syntax::write(f, self)
     }
 }
 

@@ -3,7 +3,7 @@
 //! Muting affects only notifications. A muted alert still fires and is listed, and is notified if it still fires when
 //! the mute ends. A receiver that got the firing notification always gets the resolved one, muted or not.
 
-use crate::matcher::all_match;
+use crate::matcher::{Matcher, MatcherIndex, all_match};
 use crate::routing::{Inhibit, RoutingConfig};
 use crate::silence::Silence;
 use quorate_alerting::Alert;
@@ -19,6 +19,26 @@ pub struct MuteInputs {
     pub silences: Arc<[Silence]>,
     /// Nodes in maintenance.
     pub nodes: Arc<BTreeSet<Arc<str>>>,
+}
+
+impl MuteInputs {
+    /// Inputs for a replay of the past. The regexes of ended silences are outside the memory budget, so it compiles its
+    /// own, and [`MuteInputs::drop_ended`] frees them.
+    pub fn for_replay(silences: &[Silence]) -> MuteInputs {
+        let copy = |silence: &Silence| Silence {
+            matchers: silence.matchers.iter().map(Matcher::uncompiled).collect(),
+            ..silence.clone()
+        };
+        MuteInputs { silences: silences.iter().map(copy).collect(), nodes: Arc::default() }
+    }
+
+    /// Drops the silences that have ended by `now`, and returns what is left.
+    pub fn drop_ended(&mut self, now: WallTime) -> &MuteInputs {
+        if self.silences.iter().any(|silence| silence.until <= now) {
+            self.silences = self.silences.iter().filter(|silence| silence.until > now).cloned().collect();
+        }
+        self
+    }
 }
 
 /// Why an alert is muted.
@@ -64,6 +84,8 @@ impl std::fmt::Debug for StoredWindows {
 /// The mutes in effect at one instant.
 pub struct Mutes<'a> {
     silences: Vec<&'a Silence>,
+    /// The matchers of `silences`.
+    silence_index: MatcherIndex<'a>,
     windows: Vec<&'a crate::maintenance_window::Window>,
     nodes: &'a BTreeSet<Arc<str>>,
     /// Each inhibit rule with its firing source alerts.
@@ -81,18 +103,26 @@ impl<'a> Mutes<'a> {
         let sources = |inhibit: &'a Inhibit| {
             (inhibit, firing.clone().filter(|alert| all_match(&inhibit.source, alert)).collect())
         };
+        let silences: Vec<&Silence> =
+            quiet.silences.iter().filter(|silence| silence.is_active(now)).collect();
         Mutes {
-            silences: quiet.silences.iter().filter(|silence| silence.is_active(now)).collect(),
+            silence_index: MatcherIndex::new(silences.iter().map(|&silence| &*silence.matchers)),
+            silences,
             windows: terms.windows.iter().filter(|window| window.schedule.is_open(now)).collect(),
             nodes: &quiet.nodes,
             inhibits: terms.inhibits.iter().map(sources).collect(),
         }
     }
 
+    /// The active silences that match an alert, in their given order.
+    pub fn silences(&self, alert: &Alert) -> impl Iterator<Item = &Silence> {
+        let candidates = self.silence_index.candidates(&alert.labels).into_iter();
+        candidates.filter_map(|position| self.silences.get(position).copied()).filter(|it| it.matches(alert))
+    }
+
     /// Why this alert is muted; `None` if it is not.
     pub fn why(&self, alert: &Alert) -> Option<MuteReason> {
-        let silence = self.silences.iter().find(|silence| silence.matches(alert));
-        let silence = silence.map(|silence| MuteReason::Silence(silence.id.clone()));
+        let silence = self.silences(alert).next().map(|silence| MuteReason::Silence(silence.id.clone()));
         let window = || self.windows.iter().find(|window| all_match(&window.matchers, alert));
         let window = || window().map(|window| MuteReason::Window(window.name.clone()));
         let node =

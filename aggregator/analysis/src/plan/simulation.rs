@@ -113,7 +113,7 @@ impl<'a> Simulation<'a> {
             pager: Dispatcher::new(Default::default(), Arc::new(terms), at),
             log: Log::default(),
             world: Arc::new(ClusterContext::new(Arc::new(Snapshot::empty()))),
-            quiet: MuteInputs { silences: stage.silences.clone(), nodes: Arc::default() },
+            quiet: MuteInputs::for_replay(&stage.silences),
             at_ms: from,
             lively_ms: from,
         }
@@ -383,7 +383,7 @@ impl<'a> Simulation<'a> {
         self.pager.set_lapsed(Arc::new(self.active.lapsed()));
         self.pager.set_damped(Arc::new(self.active.damped(now)));
         loop {
-            self.pager.advance(&self.quiet, now.at);
+            self.pager.advance(self.quiet.drop_ended(now.at), now.at);
             self.pager.take();
             self.pager.settle(true);
             let pages = self.pager.send(now.at);

@@ -71,9 +71,8 @@ impl AlertmanagerView {
 
     /// Determines what suppresses an alert.
     pub(crate) fn status(&self, alert: &Alert, mutes: &Mutes<'_>) -> Status {
-        let silences = self.quiet.silences.iter().filter(|one| one.is_active(self.now) && one.matches(alert));
         let mut status = Status {
-            silenced_by: silences.map(|one| one.id.to_string()).collect(),
+            silenced_by: mutes.silences(alert).map(|silence| silence.id.to_string()).collect(),
             inhibited_by: Vec::new(),
         };
         let reason = mutes.why(alert).or_else(|| self.windows.why(alert, self.now));

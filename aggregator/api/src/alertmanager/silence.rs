@@ -4,7 +4,7 @@ use super::Alertmanager;
 use super::body::{BoundedList, OptionalTime, read};
 use super::filter::{filters, no_pattern};
 use super::refusal::{AlertmanagerError, short};
-use crate::grpc::silence::audit_detail;
+use crate::grpc::silence::{admit, audit_detail};
 use crate::prometheus::parameter::Parameters;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
@@ -80,9 +80,20 @@ pub(crate) async fn keep(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Json<Value>, AlertmanagerError> {
-    let silence = api.wanted(read("silence", &headers, &body)?)?;
+    let posted: Posted = read("silence", &headers, &body)?;
+    let replaced_bytes = api.pages.notify.silence_regex_bytes(posted.id.as_deref().unwrap_or_default());
+    let has_regex = posted.matchers.iter().flat_map(|list| &list.0).any(|it| it.is_regex == Some(true));
+    let parser = api.clone();
+    let admitted = admit(has_regex, replaced_bytes, move || parser.wanted(posted)).await;
+    let admitted = admitted.map_err(|error| {
+        AlertmanagerError::new(StatusCode::SERVICE_UNAVAILABLE, error.message().to_owned())
+    })?;
+    let (silence, reservation) = admitted.map_err(|error| invalid(&error.to_string()))?;
+    let silence = silence?;
+
     // Spawned so that a client disconnect cannot leave an active silence without an audit entry.
     let kept = tokio::spawn(async move {
+        let _reservation = reservation;
         let pages = &api.pages;
         let action = if silence.id.is_empty() { "create_silence" } else { "change_silence" };
         let id = pages.notify.silence(silence.clone(), true, pages.now()).await;

@@ -57,6 +57,14 @@ pub(crate) async fn finish<T: Send + 'static>(
     ended.unwrap_or_else(|_| Err(Status::unavailable("aggregator is shutting down")))
 }
 
+/// Runs work such as compiling regexes off the async workers, which handle heartbeats.
+pub(crate) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Status> {
+    let ended = tokio::task::spawn_blocking(work).await;
+    ended.map_err(|_| Status::unavailable("aggregator is shutting down"))
+}
+
 #[tonic::async_trait]
 impl NotifyService for NotifyHandler {
     async fn list_receivers(

@@ -2,15 +2,17 @@
 
 use super::admin::actor;
 use super::alert::pagination::behind;
-use super::notify::{NotifyHandler, finish, refused};
+use super::notify::{NotifyHandler, blocking, finish, refused};
 use quorate_common::model::time::WallTime;
 use quorate_notify::silence::{Silence, matchers};
 use quorate_proto::convert::{timestamp, wall_time};
 use quorate_proto::v1::silence_service_server::SilenceService;
 use quorate_proto::{status, v1};
+use quorate_regexp::{BudgetError, Reservation};
 use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Mutex;
 use tonic::{Request, Response, Status};
 
 /// Maximum page size.
@@ -33,8 +35,15 @@ impl SilenceService for NotifyHandler {
         let (by, now, calls) = (actor(&request)?, self.now(), self.clone());
         let request = request.into_inner();
         let is_forced = request.everything;
-        let mut silence = wanted(request, by, now)?;
+        let replaced_bytes = self.notify.silence_regex_bytes(&request.silence_id);
+        let has_regex = request.matchers.iter().any(|text| text.contains('~'));
+        let admitted = admit(has_regex, replaced_bytes, move || wanted(request, by, now)).await?;
+        let (silence, reservation) = admitted
+            .map_err(|error| status::field("matchers", format!("the silence is refused: {error}")))?;
+        let mut silence = silence?;
+
         finish(async move {
+            let _reservation = reservation;
             let action = if silence.id.is_empty() { "create_silence" } else { "change_silence" };
             let kept = calls.notify.silence(silence.clone(), is_forced, now).await;
             silence.id = kept.map_err(|error| refused(&error))?;
@@ -61,6 +70,26 @@ impl SilenceService for NotifyHandler {
         })
         .await
     }
+}
+
+/// Parses a silence within the budget for regular expressions. One without any never waits for those that have some.
+pub(crate) async fn admit<T: Send + 'static>(
+    has_regex: bool,
+    replaced_bytes: usize,
+    parse: impl FnOnce() -> T + Send + 'static,
+) -> Result<Result<(T, Reservation), BudgetError>, Status> {
+    // Concurrent requests would take all blocking threads.
+    static COMPILING: Mutex<()> = Mutex::const_new(());
+
+    if !has_regex {
+        return Ok(Reservation::admit(replaced_bytes, parse));
+    }
+    let turn = COMPILING.lock().await;
+    blocking(move || {
+        let _turn = turn;
+        Reservation::admit(replaced_bytes, parse)
+    })
+    .await
 }
 
 /// Converts a request to a silence.

@@ -1,9 +1,10 @@
-//! `SettingService`. A change is validated inside its transaction, by the merge that later applies it.
+//! `SettingService`. A change is validated by the merge that then applies it.
 
-use super::{STATUS_PAGE, StoredSettings, storage};
+use super::{Merge, STATUS_PAGE, StoredSettings, storage};
 use crate::grpc::admin::{actor, refused};
-use crate::grpc::notify::finish;
+use crate::grpc::notify::{blocking, finish};
 use quorate_common::model::node::{NAME_RULE, is_name};
+use quorate_db::Transaction;
 use quorate_identity::registry::RegistryError;
 use quorate_identity::registry::storage::Audit;
 use quorate_notify::stored::{Definition, Definitions, RECEIVER, ROUTE, keep_secrets, without_secrets};
@@ -56,7 +57,7 @@ impl SettingService for StoredSettings {
 
 impl StoredSettings {
     pub(crate) fn list(&self) -> current::ListSettingsResponse {
-        let (state, mut response) = (self.state(), current::ListSettingsResponse::default());
+        let (state, mut response) = (self.current(), current::ListSettingsResponse::default());
         response.status_page_in_file = state.file.status_page.enabled;
         for (kind, ..) in KINDS {
             for name in state.definitions.names(kind) {
@@ -79,29 +80,46 @@ impl StoredSettings {
             return Err(Status::unavailable("the aggregator's disk is full: free some space and try again"));
         }
         let _turn = self.turn.lock().await;
-        let mut change = self.registry.begin_change().await.map_err(failed)?;
-        let mut definitions = storage::read(&mut change).await.map_err(failed)?;
-        let text = encode(&request, &definitions)?;
-        definitions.insert(kind, name, text.clone());
-        let file = self.state().file.clone();
-        let problem = file.merge(&definitions).0.problems.remove(&(kind, name.to_owned()));
-        if let Some(problem) = problem {
-            return Err(status::field("definition", format!("{problem:.500}")));
-        }
+        let (merge, text, mut change) = self.validate(kind, &request).await?;
         storage::write(&mut change, kind, name, &text).await.map_err(failed)?;
-        let definition = Value::Object(shown(&definitions, kind, name).0);
+        let definition = Value::Object(shown(&merge.definitions, kind, name).0);
         let given = request.definition.as_ref().map(|definition| json::object(definition.clone()));
         let line = Audit::new(actor, action, name, detail(kind, &definition, &given.unwrap_or_default()));
         self.registry.commit(change, line, self.clock.now().wall).await.map_err(failed)?;
-        self.set(definitions);
-        let stays_on = kind == STATUS_PAGE && file.status_page.enabled && definition["enabled"] != true;
+        let stays_on = kind == STATUS_PAGE && merge.file.status_page.enabled && definition["enabled"] != true;
+        self.apply(merge).await?;
         let warning = "the status page stays on, with the services of the configuration file";
         Ok(stays_on.then(|| warning.to_owned()).into_iter().collect())
     }
 
+    /// Returns the merge with a change, the text to store, and a transaction in which that merge is still current.
+    async fn validate(
+        &self,
+        kind: &'static str,
+        request: &current::PutSettingRequest,
+    ) -> Result<(Merge, String, Transaction), Status> {
+        loop {
+            let stored = storage::read_definitions(self.registry.shared_pool()).await.map_err(failed)?;
+            let text = encode(request, &stored)?;
+            let mut definitions = stored.clone();
+            definitions.insert(kind, &request.name, text.clone());
+
+            let base = self.current();
+            let name = request.name.clone();
+            let merge = blocking(move || base.with_change(definitions, kind, &name)).await?;
+            let merge = merge.map_err(|problem| status::field("definition", format!("{problem:.500}")))?;
+
+            let mut change = self.registry.begin_change().await.map_err(failed)?;
+            // Otherwise another shard has made a change meanwhile.
+            if storage::read(&mut change).await.map_err(failed)? == stored {
+                return Ok((merge, text, change));
+            }
+        }
+    }
+
     async fn delete(&self, actor: &str, kind: &str, name: &str) -> Result<(), Status> {
         let (kind, _, action) = kind_of(kind)?;
-        let is_in_file = kind == RECEIVER && self.state().file.notify.receiver.contains_key(name);
+        let is_in_file = kind == RECEIVER && self.current().file.notify.receiver.contains_key(name);
         let _turn = self.turn.lock().await;
         let mut change = self.registry.begin_change().await.map_err(failed)?;
         storage::delete(&mut change, kind, name).await.map_err(|error| match error {
@@ -116,8 +134,7 @@ impl StoredSettings {
         }
         let line = Audit::new(actor, action, name, String::new());
         self.registry.commit(change, line, self.clock.now().wall).await.map_err(failed)?;
-        self.set(definitions);
-        Ok(())
+        self.set(definitions).await
     }
 }
 
@@ -183,6 +200,6 @@ fn kind_of(wanted: &str) -> Result<Kind, Status> {
     found.ok_or_else(|| status::field("kind", "field `kind` must be receiver, route or status_page"))
 }
 
-fn failed(error: RegistryError) -> Status {
+pub(super) fn failed(error: RegistryError) -> Status {
     refused(&error)
 }

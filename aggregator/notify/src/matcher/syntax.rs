@@ -1,7 +1,6 @@
 //! The text form of matchers.
 
-use super::MatchOperator;
-use quorate_regexp::LabelMatcher;
+use super::{MatchOperator, Matcher};
 use std::fmt::{self, Write};
 
 /// How to read the forms that Alertmanager accepts, but not as their author meant them.
@@ -120,14 +119,15 @@ fn escape(rest: &str, quote: char) -> Option<(char, usize)> {
 }
 
 /// Writes a matcher. The quoted parts are also JSON strings, which clients rely on.
-pub(super) fn write(f: &mut fmt::Formatter<'_>, matcher: &LabelMatcher) -> fmt::Result {
-    let LabelMatcher { name, value, .. } = matcher;
+pub(super) fn write(f: &mut fmt::Formatter<'_>, matcher: &Matcher) -> fmt::Result {
+    let (name, how, value) = matcher.parts();
     if name.contains(is_reserved) {
         write_quoted(f, name)?
     } else {
         f.write_str(name)?
     }
-    f.write_str(matcher.operator())?;
+    let sign = OPERATORS.iter().find(|(_, operator)| *operator == how).map_or("", |(sign, _)| sign);
+    f.write_str(sign)?;
     write_quoted(f, value)
 }
 

@@ -106,7 +106,8 @@ impl Reload {
                     self.notifier.notify(&[State::Reloading { at_us: monotonic_us() }]);
                     self.reload_registry().await;
                     let (before, fingerprint) = (self.settings(), self.certificate.fingerprint());
-                    let taken = self.take();
+                    // It reads files and compiles regular expressions, which must not delay heartbeats.
+                    let taken = tokio::task::block_in_place(|| self.take());
                     if taken.is_ok() {
                         let events = before.events(&self.settings(), self.live.events.now());
                         events.into_iter().for_each(|event| self.live.events.record(event));
