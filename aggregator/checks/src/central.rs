@@ -45,6 +45,14 @@ pub(crate) struct Central {
 /// # Errors
 /// The first problem.
 pub fn validate_central(check: &CheckConfig) -> Result<(), CheckError> {
+    validate_placement(check)?;
+    if check.locations.is_empty() {
+        return Ok(());
+    }
+    check.validate_assigned()
+}
+
+fn validate_placement(check: &CheckConfig) -> Result<(), CheckError> {
     Schedule::of(check).map_err(|problem| check.error(&problem))?;
     if check.locations.is_empty() {
         return Ok(());
@@ -53,7 +61,7 @@ pub fn validate_central(check: &CheckConfig) -> Result<(), CheckError> {
         return Err(check.error("a push check has no `locations`"));
     }
     NodeSelector::parse(&check.locations).map_err(|problem| check.error(&problem))?;
-    check.validate_assigned()
+    Ok(())
 }
 
 /// Parses and validates a check from the API.
@@ -68,7 +76,7 @@ pub(crate) fn parse(keys: &Map<String, Value>) -> Result<CheckConfig, String> {
         }
     })?;
     let is_of_host = |url: &str| CheckReport::pending(&check, url).host.is_empty();
-    let valid = check.validate_assigned().and_then(|()| validate_central(&check)).and_then(|()| {
+    let valid = check.validate_assigned().and_then(|()| validate_placement(&check)).and_then(|()| {
         if is_redacted {
             Err(check.error("it has the placeholder of a redacted secret: send the secret itself"))
         } else if check.locations.is_empty() && !check.is_push() && check.all_urls().any(is_of_host) {
@@ -87,6 +95,11 @@ pub(crate) fn other_shard<'a>(check: &CheckConfig, auth_cache: &'a AuthCache) ->
     let placement = auth_cache.placement()?;
     let owner = &placement.owner(check.cluster.as_deref().unwrap_or_default()).name;
     (owner != placement.own()).then_some(owner)
+}
+
+/// Where the check with this name is, or belongs, in a list that is sorted by name.
+pub(crate) fn position(all: &[Central], name: &str) -> Result<usize, usize> {
+    all.binary_search_by(|central| central.check().name.as_str().cmp(name))
 }
 
 impl Definition {

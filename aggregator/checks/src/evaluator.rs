@@ -5,7 +5,7 @@ use crate::finding::{Finding, Instance, InstanceKey, Kind, add_instances};
 use crate::hosts::Hosts;
 use crate::inventory::Inventory;
 use crate::problem::{ProblemContext, Problems};
-use crate::reading::{Group, Location, Sources, collect};
+use crate::reading::{Group, Location, Sources, collect, collect_named};
 use crate::requirement::RequiredService;
 use crate::service::{Origin, Service, Status};
 use crate::status::{Tally, reason};
@@ -32,39 +32,19 @@ pub(crate) struct Evaluator {
     pub windows: Arc<[MaintenanceWindow]>,
     /// By name.
     pub required: Arc<[RequiredService]>,
+    /// Whether the services have their hosts, which are needed only while a window names nodes.
+    pub has_hosts: bool,
 }
+
+type Groups<'a> = BTreeMap<String, Vec<Group<'a>>>;
 
 impl Evaluator {
     pub(crate) fn evaluate(&mut self, sources: Sources<'_>) {
-        let (groups, hosts) = (collect(sources), Hosts::new(sources));
-        let (mut services, mut instances) = (Vec::new(), BTreeMap::new());
-        let coverage = Coverage { windows: &self.windows, now: sources.now, is_starting: false };
-        let names_nodes =
-            self.windows.iter().any(|it| !it.nodes.is_empty() && it.next(sources.now).is_some());
-        let known_hosts = Hosts::with_inventory(sources, &self.inventory);
-        for (name, groups) in &groups {
-            let tallies: Vec<(&Group<'_>, Tally)> =
-                groups.iter().map(|group| (group, group.tally())).collect();
-            tallies.iter().for_each(|tallied| add_instances(&mut instances, name, *tallied));
-            let Some(mut service) = self.service(name, &tallies, sources.now) else { continue };
-            if names_nodes {
-                locate(&mut service, groups, &known_hosts);
-            }
-            service.is_in_maintenance = coverage.explains(&service);
-            services.push(service);
-        }
-        drop(known_hosts);
-        let mut by_service: BTreeMap<&str, Option<&NodeVerdict>> = BTreeMap::new();
-        for (key, instance) in &instances {
-            by_service
-                .entry(&key.service)
-                .and_modify(|node| *node = None)
-                .or_insert_with(|| instance.node(&hosts));
-        }
-        for service in &mut services {
-            service.host =
-                by_service.get(&*service.name).copied().flatten().map(|node| node.member.name.to_string());
-        }
+        self.has_hosts = self.windows.iter().any(|it| !it.nodes.is_empty() && it.next(sources.now).is_some());
+        let groups = collect(sources);
+        let hosts = Hosts::new(sources);
+        let (services, instances) = self.services_of(&groups, &hosts, sources);
+
         let context = ProblemContext {
             instances: &instances,
             hosts: &hosts,
@@ -74,8 +54,58 @@ impl Evaluator {
         self.problems.update(&context);
         self.required_down = required_down(&context);
         self.services = services.into();
+
         self.inventory.update(sources);
         self.required = RequiredService::all(groups, &self.inventory, sources).into();
+    }
+
+    /// The services with these names as the next evaluation will show them, and the required ones among them.
+    pub(crate) fn preview(
+        &self,
+        sources: Sources<'_>,
+        names: &BTreeSet<String>,
+    ) -> (Vec<Service>, Vec<RequiredService>) {
+        let groups = collect_named(sources, names);
+        let (services, _) = self.services_of(&groups, &Hosts::new(sources), sources);
+
+        let mut required = RequiredService::all(groups, &self.inventory, sources);
+        required.retain(|service| names.contains(service.name()));
+        (services, required)
+    }
+
+    fn services_of<'a>(
+        &self,
+        groups: &'a Groups<'a>,
+        hosts: &Hosts<'a>,
+        sources: Sources<'a>,
+    ) -> (Vec<Service>, BTreeMap<InstanceKey, Instance<'a>>) {
+        let (mut services, mut instances) = (Vec::new(), BTreeMap::new());
+        let coverage = Coverage { windows: &self.windows, now: sources.now, is_starting: false };
+        let known_hosts = Hosts::with_inventory(sources, &self.inventory);
+        for (name, groups) in groups {
+            let tallies: Vec<(&Group<'_>, Tally)> =
+                groups.iter().map(|group| (group, group.tally())).collect();
+            tallies.iter().for_each(|tallied| add_instances(&mut instances, name, *tallied));
+            let Some(mut service) = self.service(name, &tallies, sources.now) else { continue };
+            if self.has_hosts {
+                locate(&mut service, groups, &known_hosts);
+            }
+            service.is_in_maintenance = coverage.explains(&service);
+            services.push(service);
+        }
+
+        let mut by_service: BTreeMap<&str, Option<&NodeVerdict>> = BTreeMap::new();
+        for (key, instance) in &instances {
+            by_service
+                .entry(&key.service)
+                .and_modify(|node| *node = None)
+                .or_insert_with(|| instance.node(hosts));
+        }
+        for service in &mut services {
+            service.host =
+                by_service.get(&*service.name).copied().flatten().map(|node| node.member.name.to_string());
+        }
+        (services, instances)
     }
 
     /// A service has the worst known status of its groups.

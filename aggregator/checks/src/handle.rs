@@ -1,22 +1,25 @@
 //! The handle that the APIs use: it reads services, changes API-created checks and records heartbeats.
 
+mod follow;
+
+use crate::api_checks::ApiChecks;
 use crate::bounded;
 use crate::central::{self, Definition};
+use crate::changes::Changes;
 use crate::config::ApiConfig;
 use crate::evaluator::RequiredDown;
 use crate::heartbeat::{Heartbeat, JobRun};
+use crate::published::Published;
 use crate::removal::Removals;
 use crate::requirement::RequiredService;
 use crate::service::{Origin, Service};
 use crate::state_store::StateStore;
 use crate::storage;
-use crate::task::api_checks;
-use crate::window::{self, MaintenanceWindow};
+use crate::window::MaintenanceWindow;
 use quorate_common::clock::Clock;
 use quorate_common::error::Kind;
 use quorate_common::model::time::BootTime;
 use quorate_common::secret::Secret;
-use quorate_common::shutdown::Shutdown;
 use quorate_common::tls::sha256;
 use quorate_identity::registry::{NewCheck, Registry, RegistryError};
 use quorate_probe::CheckConfig;
@@ -89,10 +92,15 @@ pub(crate) struct Shared {
     pub clock: Arc<dyn Clock>,
     pub store: StateStore,
     pub defined: watch::Sender<Defined>,
+    pub api_checks: ApiChecks,
+    /// What the task has yet to apply. It changes together with `defined`.
+    pub changes: Mutex<Changes>,
     /// The revision of `defined` that the published services reflect.
     pub evaluated: watch::Sender<u64>,
-    pub services: watch::Sender<Arc<[Service]>>,
-    pub required: watch::Sender<Arc<[RequiredService]>>,
+    pub services: Published<Service>,
+    /// The services as of the last full evaluation.
+    pub subscribers: watch::Sender<Arc<[Service]>>,
+    pub required: Published<RequiredService>,
     pub required_down: watch::Sender<RequiredDown>,
     pub windows: watch::Sender<Arc<[MaintenanceWindow]>>,
     pub started: BootTime,
@@ -138,6 +146,12 @@ impl Defined {
         all.map(|entry| (&entry.0.name, entry)).collect::<BTreeMap<_, _>>().into_values()
     }
 
+    /// The active check with this name.
+    pub(crate) fn get(&self, name: &str) -> Option<(&CheckConfig, Origin)> {
+        let configured = self.configured(name).map(|check| (check, Origin::Config));
+        configured.or_else(|| Some((self.api.get(name)?, Origin::Api)))
+    }
+
     fn configured(&self, name: &str) -> Option<&CheckConfig> {
         self.configured.iter().find(|check| check.name == name)
     }
@@ -146,12 +160,12 @@ impl Defined {
 impl Checks {
     /// The required services, by name, including those that an agent is expected to report.
     pub fn required_services(&self) -> Arc<[RequiredService]> {
-        self.0.required.borrow().clone()
+        self.0.required.all()
     }
 
     /// All services, by name.
     pub fn services(&self) -> Arc<[Service]> {
-        self.0.services.borrow().clone()
+        self.0.services.all()
     }
 
     /// One service.
@@ -159,8 +173,7 @@ impl Checks {
     /// # Errors
     /// No service has this name.
     pub fn service(&self, name: &str) -> Result<Service, CheckError> {
-        let found = self.services().iter().find(|service| service.name == name).cloned();
-        found.ok_or_else(|| CheckError::NoService(shown(name)))
+        self.0.services.get(name).ok_or_else(|| CheckError::NoService(shown(name)))
     }
 
     /// If the alert with these labels ended because its check was removed, a summary that says so.
@@ -168,9 +181,9 @@ impl Checks {
         lock(&self.0.removals).summary(labels)
     }
 
-    /// Subscribes to the services.
+    /// Subscribes to the services, which are evaluated every second.
     pub fn subscribe(&self) -> watch::Receiver<Arc<[Service]>> {
-        self.0.services.subscribe()
+        self.0.subscribers.subscribe()
     }
 
     /// Subscribes to the required services that are down.
@@ -191,14 +204,19 @@ impl Checks {
     /// The names of central checks whose [`Definition`] hides credentials in a URL.
     pub fn with_url_credentials(&self) -> Vec<String> {
         let defined = self.0.defined.borrow();
-        let redacted =
-            defined.active().filter(|(check, _)| check.endpoints() != check.all_urls().collect::<Vec<_>>());
+        let redacted = defined.active().filter(|(check, _)| has_url_credentials(check));
         redacted.map(|(check, _)| check.name.clone()).collect()
+    }
+
+    /// Whether the [`Definition`] of this central check hides credentials in a URL.
+    pub fn has_url_credentials(&self, name: &str) -> bool {
+        self.0.defined.borrow().get(name).is_some_and(|(check, _)| has_url_credentials(check))
     }
 
     /// Applies the validated checks of a reload, and its limits on checks from the API.
     pub fn set_config(&self, checks: Vec<CheckConfig>, api: ApiConfig) {
-        self.define(|defined| {
+        self.define(|defined, changes| {
+            changes.is_all = true;
             defined.configured = checks;
             defined.api_config = api;
         });
@@ -214,21 +232,21 @@ impl Checks {
         keys: Map<String, Value>,
         is_new: bool,
     ) -> Result<Definition, CheckError> {
-        let check = central::parse(&keys).map_err(CheckError::Invalid)?;
-        let (json, actor) = (Value::Object(keys).to_string(), actor.to_owned());
+        let (json, actor) = (Value::Object(keys.clone()).to_string(), actor.to_owned());
         if json.len() > DEFINITION_BYTES_MAX {
             return Err(CheckError::Invalid(format!(
                 "the check is larger than {DEFINITION_BYTES_MAX} bytes"
             )));
         }
-        self.change(|checks| async move {
-            let name = check.name.clone();
+        let (check, reservation) = self.0.api_checks.admit(keys).await?;
+        self.change(check.name.clone(), |checks, name| async move {
             checks.ensure_room(&name, is_new)?;
             let definition = Definition::new(&check, Origin::Api);
             let redacted = Value::Object(definition.keys.clone()).to_string();
             let row = NewCheck { name: &name, definition: &json, redacted: &redacted };
             storage::write_check(&checks.0.registry, &actor, row, checks.0.clock.now().wall).await?;
-            checks.define(|defined| drop(defined.api.insert(name, check)));
+            checks.0.api_checks.insert(name.clone(), json, reservation);
+            checks.define_check(name, Some(check));
             Ok(definition)
         })
         .await
@@ -239,8 +257,8 @@ impl Checks {
     /// # Errors
     /// It does not exist, is from the configuration, or the registry fails.
     pub async fn delete(&self, actor: &str, name: &str) -> Result<(), CheckError> {
-        let (actor, name) = (actor.to_owned(), name.to_owned());
-        self.change(|checks| async move {
+        let actor = actor.to_owned();
+        self.change(name.to_owned(), |checks, name| async move {
             let deleted =
                 storage::delete_check(&checks.0.registry, &actor, &name, checks.0.clock.now().wall).await;
             deleted.map_err(|error| match (error, checks.0.defined.borrow().configured(&name)) {
@@ -249,7 +267,8 @@ impl Checks {
                 (error, _) => error.into(),
             })?;
             lock(&checks.0.tokens).remove(&name);
-            checks.define(|defined| drop(defined.api.remove(&name)));
+            checks.0.api_checks.remove(&name);
+            checks.define_check(name, None);
             Ok(())
         })
         .await
@@ -277,8 +296,8 @@ impl Checks {
     /// # Errors
     /// There is no such push check, or the registry fails.
     pub async fn create_token(&self, actor: &str, name: &str) -> Result<String, CheckError> {
-        let (actor, name) = (actor.to_owned(), name.to_owned());
-        self.change(|checks| async move {
+        let actor = actor.to_owned();
+        self.change(name.to_owned(), |checks, name| async move {
             checks.ensure_push(&name)?;
             let secret = Secret::random(TOKEN_BYTES).map_err(RegistryError::from)?;
             let digits = secret.expose().iter().map(|byte| format!("{byte:02x}"));
@@ -301,12 +320,13 @@ impl Checks {
     /// Runs one change at a time, to its end even if the caller disconnects, and waits until the services show it.
     async fn change<T: Send + 'static, F: Future<Output = Result<T, CheckError>> + Send + 'static>(
         &self,
-        change: impl FnOnce(Checks) -> F,
+        name: String,
+        change: impl FnOnce(Checks, String) -> F,
     ) -> Result<T, CheckError> {
-        let (checks, change) = (self.clone(), change(self.clone()));
+        let (checks, change) = (self.clone(), change(self.clone(), name.clone()));
         let task = tokio::spawn(async move {
             let _turn = checks.0.changing.lock().await;
-            checks.refresh().await?;
+            checks.refresh_check(&name).await?;
             change.await
         });
         let result = task.await.map_err(|_| CheckError::Stopped)??;
@@ -319,41 +339,22 @@ impl Checks {
         drop(tokio::time::timeout(PATIENCE, evaluated.wait_for(|done| *done >= revision)).await);
     }
 
-    /// Applies the changes that other shards make to checks, windows and heartbeat tokens, until shutdown.
-    pub async fn follow(self, shutdown: Shutdown) {
-        let (mut revisions, mut applied) = (self.0.registry.revisions(), None);
-        loop {
-            tokio::select! { Ok(()) = revisions.changed() => {}, () = shutdown.asked() => return }
-            let revision = Some(revisions.borrow_and_update().checks);
-            if revision != applied {
-                let _turn = self.0.changing.lock().await;
-                // After a failure, the next poll tries again.
-                if self.refresh().await.is_ok() {
-                    applied = revision;
-                }
-            }
-        }
-    }
-
-    /// Reads the stored checks, windows and tokens if other shards can change them. The caller holds `changing`.
-    async fn refresh(&self) -> Result<(), RegistryError> {
-        let registry = &self.0.registry;
-        if registry.postgres().is_some() {
-            self.0.windows.send_replace(window::load(registry).await?);
-            let (api, tokens) =
-                (api_checks(registry).await?, storage::list_heartbeat_tokens(registry).await?);
-            *lock(&self.0.tokens) = tokens.into_iter().collect();
-            if self.0.defined.borrow().api != api {
-                self.define(|defined| defined.api = api);
-            }
-        }
-        Ok(())
-    }
-
-    pub(crate) fn define(&self, change: impl FnOnce(&mut Defined)) {
+    /// Changes the definitions, and records what the task must apply.
+    pub(crate) fn define(&self, change: impl FnOnce(&mut Defined, &mut Changes)) {
         self.0.defined.send_modify(|defined| {
-            change(defined);
+            change(defined, &mut lock(&self.0.changes));
             defined.revision += 1;
+        });
+    }
+
+    /// Sets or removes one API-created check.
+    fn define_check(&self, name: String, check: Option<CheckConfig>) {
+        self.define(|defined, changes| {
+            match check {
+                Some(check) => defined.api.insert(name.clone(), check),
+                None => defined.api.remove(&name),
+            };
+            changes.checks.insert(name);
         });
     }
 
@@ -370,14 +371,13 @@ impl Checks {
     fn ensure_here(&self, name: &str) -> Result<(), CheckError> {
         let auth_cache = self.0.registry.auth_cache().borrow().clone();
         let defined = self.0.defined.borrow();
-        let check = defined.configured(name).or(defined.api.get(name));
-        let shard = check.and_then(|check| central::other_shard(check, &auth_cache));
+        let shard = defined.get(name).and_then(|(check, _)| central::other_shard(check, &auth_cache));
         shard.map_or(Ok(()), |shard| Err(CheckError::OtherShard(name.to_owned(), shard.to_owned())))
     }
 
     fn ensure_push(&self, name: &str) -> Result<(), CheckError> {
         let defined = self.0.defined.borrow();
-        match defined.configured(name).or(defined.api.get(name)).map(|check| check.is_push()) {
+        match defined.get(name).map(|(check, _)| check.is_push()) {
             Some(true) => Ok(()),
             Some(false) => Err(CheckError::NotPush(name.to_owned())),
             None => Err(CheckError::NoCheck(shown(name))),
@@ -387,6 +387,10 @@ impl Checks {
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn has_url_credentials(check: &CheckConfig) -> bool {
+    check.endpoints() != check.all_urls().collect::<Vec<_>>()
 }
 
 fn shown(name: &str) -> String {

@@ -9,7 +9,9 @@
 //!
 //! Everything from readings to problems is pure. [`ServiceTask`] owns that state, and [`Checks`] is its handle.
 
+mod api_checks;
 mod central;
+mod changes;
 mod compat;
 mod config;
 mod dependencies;
@@ -23,6 +25,7 @@ mod hosts;
 mod intermittent;
 mod inventory;
 mod problem;
+mod published;
 mod reading;
 mod removal;
 mod requirement;

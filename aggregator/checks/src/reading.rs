@@ -1,6 +1,6 @@
 //! Pairs each endpoint and location of each check with its current result, or with the reason why there is none. Pure.
 
-use crate::central::Central;
+use crate::central::{self, Central};
 use crate::inventory::Inventory;
 use crate::restart::Restarts;
 use crate::service::Origin;
@@ -10,7 +10,7 @@ use quorate_common::model::node::{Liveness, NodeId};
 use quorate_common::model::time::WallTime;
 use quorate_probe::{CheckReport, ResponseBody, RestartReport, RunReport, State, reason};
 use std::borrow::Cow;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 /// How much later than due a report may be.
@@ -197,15 +197,42 @@ pub(crate) fn collect(sources: Sources<'_>) -> BTreeMap<String, Vec<Group<'_>>> 
     for central in sources.central {
         services.entry(central.check().name.clone()).or_default().extend(sources.central_group(central));
     }
-    for node in sources.snapshot.nodes.iter().filter(|node| !node.is_departed()) {
-        let reports = sources.reports.latest.get(&Some(node.member.id)).into_iter().flatten();
-        for (id, (settings, arrived)) in reports.filter(|(_, (report, _))| is_own(report)) {
-            let run = sources.run(Some(node), settings, (Some(settings), *arrived));
-            let run = run.map(|run| sources.reports.with_body(Some(node.member.id), id, run));
-            add_own(&mut services, sources, node, Reading { settings, run });
+    add_agent_checks(&mut services, sources, |_| true);
+    services
+}
+
+/// Like [`collect`], for only the services with these names.
+pub(crate) fn collect_named<'a>(
+    sources: Sources<'a>,
+    names: &BTreeSet<String>,
+) -> BTreeMap<String, Vec<Group<'a>>> {
+    let mut services: BTreeMap<String, Vec<Group<'_>>> = BTreeMap::new();
+    for name in names {
+        if let Ok(index) = central::position(sources.central, name) {
+            services.insert(name.clone(), Vec::from_iter(sources.central_group(&sources.central[index])));
         }
     }
+    add_agent_checks(&mut services, sources, |report| {
+        names.contains(&bounded(&report.service, NAME_BYTES_MAX))
+    });
     services
+}
+
+fn add_agent_checks<'a>(
+    services: &mut BTreeMap<String, Vec<Group<'a>>>,
+    sources: Sources<'a>,
+    is_wanted: impl Fn(&CheckReport) -> bool,
+) {
+    for node in sources.snapshot.nodes.iter().filter(|node| !node.is_departed()) {
+        let reports = sources.reports.latest.get(&Some(node.member.id)).into_iter().flatten();
+        for (id, (settings, arrived)) in
+            reports.filter(|(_, (report, _))| is_own(report) && is_wanted(report))
+        {
+            let run = sources.run(Some(node), settings, (Some(settings), *arrived));
+            let run = run.map(|run| sources.reports.with_body(Some(node.member.id), id, run));
+            add_own(services, sources, node, Reading { settings, run });
+        }
+    }
 }
 
 /// The groups of the required services, including the endpoints that agents are expected to report.

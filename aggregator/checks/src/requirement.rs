@@ -219,6 +219,10 @@ impl RequiredService {
         collect_required(groups, inventory, sources).into_iter().map(service).collect()
     }
 
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
     /// Why this required service would be down or unknown without the `stopping` nodes. `valid_after` gives the time
     /// after which results describe a node's present state, and `None` for a node that must not be relied on.
     pub fn why_lost_without(&self, stopping: &[&Member], valid_after: ValidAfter<'_>) -> Option<String> {

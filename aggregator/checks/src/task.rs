@@ -1,24 +1,33 @@
 //! The task that runs and assigns central checks, evaluates all services every second, and publishes the results.
+//!
+//! A change through the API touches only its own checks and services. Their problems follow with the next evaluation.
 
 mod bodies;
 mod inventory;
+mod placement;
 mod restarts;
 mod stepper;
 
+use crate::api_checks::ApiChecks;
 use crate::central::{self, ASSIGNMENT_PREFIX, Central};
+use crate::changes::Changes;
 use crate::config::ApiConfig;
 use crate::dependencies::Dependencies;
 use crate::evaluator::Evaluator;
 use crate::finding::{InstanceKey, Kind};
 use crate::handle::{Checks, Defined, HEARTBEAT_PREFIX, Shared, lock};
-use crate::heartbeat::{Heartbeat, Timing};
+use crate::heartbeat::Timing;
 use crate::problem::{Problem, Problems};
+use crate::published::Published;
 use crate::reading::{Fleet, Reports, Sources, agent_report};
+use crate::requirement::RequiredService;
 use crate::series::{ProblemSeries, SERVICE_WRITER, StateSeries};
+use crate::service::Service;
 use crate::state_store::StateStore;
 use crate::storage;
 use crate::{after, between};
 use quorate_common::appender::{SERIES_MAX, SeriesQuota};
+use quorate_common::clock::Clock;
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::node::NodeId;
 use quorate_common::model::time::WallTime;
@@ -27,14 +36,12 @@ use quorate_common::shutdown::Shutdown;
 use quorate_identity::auth_cache::AuthCache;
 use quorate_identity::registry::{Registry, RegistryError};
 use quorate_ingest::samples::{LocalAppendable, Writer};
-use quorate_probe::{
-    CheckAssignment, CheckConfig, CheckReport, Dialer, HostPaths, RequiredEndpoint, RunReport, Runner,
-};
+use quorate_probe::{CheckConfig, CheckReport, HostPaths, RequiredEndpoint, RunReport, Runner};
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
@@ -59,6 +66,8 @@ pub struct ServiceTask {
     announced: FleetView<RequiredEndpoint>,
     /// By name.
     central: Vec<Central>,
+    /// The nodes that `central` was placed on.
+    placed_on: Arc<AuthCache>,
     /// The revision of the definitions in `central`.
     revision: u64,
     reports: Reports,
@@ -98,31 +107,8 @@ impl ServiceTask {
         let Dependencies { registry, records, snapshots, intake, clock } = dependencies;
         let state = storage::service_state(&registry).await?;
         let stored: BTreeMap<_, _> = entries(&state, PROBLEM_PREFIX, |key| serde_json::from_str(key).ok());
-        let shared = Arc::new(Shared {
-            store: StateStore::new(registry.clone()),
-            defined: watch::Sender::new(Defined {
-                revision: 0,
-                configured,
-                api_config,
-                api: api_checks(&registry).await?,
-            }),
-            evaluated: watch::Sender::default(),
-            services: watch::Sender::default(),
-            required_down: watch::Sender::default(),
-            required: watch::Sender::default(),
-            windows: watch::Sender::new(crate::window::load(&registry).await?),
-            started: clock.now().boot,
-            heartbeats: entries(&state, HEARTBEAT_PREFIX, |name| Some(name.to_owned())).into(),
-            tokens: storage::list_heartbeat_tokens(&registry)
-                .await?
-                .into_iter()
-                .collect::<BTreeMap<_, _>>()
-                .into(),
-            removals: std::sync::Mutex::default(),
-            changing: tokio::sync::Mutex::default(),
-            registry,
-            clock: clock.clone(),
-        });
+        let defined = Defined { configured, api_config, ..Defined::default() };
+        let shared = Arc::new(load_shared(registry, clock.clone(), defined, &state).await?);
         let destination = |writer: &str, factor: usize| {
             let quota = SeriesQuota::new(factor * SERIES_MAX as usize, "the built-in limit for checks");
             LocalAppendable::new(writer, intake.clone(), Arc::new(quota), clock.clone())
@@ -144,6 +130,7 @@ impl ServiceTask {
                 HostPaths::default(),
             ),
             central: Vec::new(),
+            placed_on: shared.registry.auth_cache().borrow().clone(),
             revision: 0,
             reports: Reports::default(),
             evaluator: inventory::evaluator(&state, Problems::restore(stored.clone())),
@@ -160,7 +147,7 @@ impl ServiceTask {
         task.series.1.set(&task.stored);
         intake.end_previous_run(&Writer::local(SERVICE_WRITER), task.series.1.list(), task.evaluated_at);
         intake.end_previous_run(&Writer::local(Writer::CHECKS), &[], task.evaluated_at);
-        task.place();
+        task.place_all();
         task.excuse(&(stopped.unwrap_or(task.evaluated_at)..task.evaluated_at));
         task.series.1.write();
         Ok((Checks(shared), task))
@@ -180,74 +167,84 @@ impl ServiceTask {
                 biased;
                 () = shutdown.asked() => break,
                 _ = tick.tick() => {
-                    if self.auth_cache.has_changed().unwrap_or(false) {
-                        self.place();
+                    if self.have_nodes_changed() {
+                        self.place_all();
                     }
                     self.evaluate();
                     self.write();
                 }
-                Ok(()) = self.defined.changed() => {
-                    self.place();
-                    self.evaluate();
-                }
+                Ok(()) = self.defined.changed() => self.follow_changes(),
             }
         }
         self.series.1.leave_open();
         drop(tokio::time::timeout(LAST_WRITE_WITHIN, self.shared.store.flush()).await);
     }
 
-    /// Starts each central check on the aggregator or assigns it to agents.
-    fn place(&mut self) {
-        let (auth_cache, now) = (self.auth_cache.borrow_and_update().clone(), self.shared.clock.now().wall);
-        let defined = self.defined.borrow_and_update();
-        let old = std::mem::take(&mut self.central);
-        for (check, origin) in defined.active() {
-            let mut central = Central::new(check, origin, auth_cache.members(), now);
-            if central.is_elsewhere(&auth_cache) {
-                continue;
-            }
-            let before = old.binary_search_by(|old| old.check().name.cmp(&check.name)).ok();
-            let before = before.and_then(|index| old.get(index)).filter(|old| old.is_same(&central));
-            central.since = before.map_or(now, |old| old.since);
-            self.central.push(central);
+    /// Applies the changes of checks and windows, and publishes the services that they affect.
+    fn follow_changes(&mut self) {
+        let Changes { is_all, checks, mut services, nodes } = self.take_changes();
+        if is_all || self.have_nodes_changed() {
+            self.place_all();
+            return self.evaluate();
         }
-        let api = Dialer::restricted(defined.api_config.allow_list().unwrap_or_default());
-        self.revision = defined.revision;
-        drop(defined);
-        self.runner.set(self.central.iter().filter_map(|central| central.job(&api)));
-        let members = old.iter().flat_map(|central| central.nodes.iter().flatten());
-        let mut assignments: BTreeMap<NodeId, Vec<(&str, &CheckAssignment)>> =
-            members.map(|member| (member.id, Vec::new())).collect();
-        for central in &self.central {
-            for member in central.nodes.iter().flatten() {
-                assignments.entry(member.id).or_default().push((&central.check().name, &central.assigned));
-            }
+
+        for name in &checks {
+            self.place_one(name);
         }
-        // Writing the records of a forgotten node would bring them back.
-        for member in auth_cache.members() {
-            if let Some(checks) = assignments.remove(&member.id) {
-                self.records.node(member.id).assigned.replace(ASSIGNMENT_PREFIX, checks);
+        if !nodes.is_empty() {
+            if !self.evaluator.has_hosts {
+                return self.evaluate();
             }
+            services.extend(self.shared.services.names_where(|service| !nodes.is_disjoint(&service.hosts)));
         }
-        self.expect_heartbeats(now);
+        services.extend(checks);
+        self.preview(&services);
     }
 
-    /// Starts the first period of new push checks and schedules, and forgets removed checks.
-    fn expect_heartbeats(&self, now: WallTime) {
-        let mut heartbeats = lock(&self.shared.heartbeats);
-        let mut old = std::mem::take(&mut *heartbeats);
-        for (name, timing) in self.push_checks() {
-            let known = old.remove(name);
-            let mut heartbeat = known.clone().unwrap_or_else(|| Heartbeat::awaited(now));
-            // A heartbeat may have arrived since `now`.
-            heartbeat.limit_to(self.shared.clock.now().wall);
-            heartbeat.follow(timing, || self.is_down(name), now);
-            if known.as_ref() != Some(&heartbeat) {
-                self.shared.store.set(format!("{HEARTBEAT_PREFIX}{name}"), Some(&heartbeat));
-            }
-            heartbeats.insert(name.clone(), heartbeat);
-        }
-        old.keys().for_each(|name| self.shared.store.set(format!("{HEARTBEAT_PREFIX}{name}"), None::<&()>));
+    fn take_changes(&mut self) -> Changes {
+        // The borrow keeps the revision and the changes together.
+        let defined = self.defined.borrow_and_update();
+        self.revision = defined.revision;
+        std::mem::take(&mut *lock(&self.shared.changes))
+    }
+
+    /// Publishes only the services with these names.
+    fn preview(&mut self, names: &BTreeSet<String>) {
+        let snapshot = self.snapshots.borrow().clone();
+        let now = self.shared.clock.now().wall;
+        let positions = names.iter().filter_map(|name| central::position(&self.central, name).ok());
+        let heartbeats = self.heartbeat_reports(positions.map(|index| &self.central[index]), now);
+
+        self.evaluator.windows = self.shared.windows.borrow().clone();
+        let sources = Sources {
+            central: &self.central,
+            reports: &self.reports,
+            heartbeats: &heartbeats,
+            restarts: &self.restarts.reports,
+            snapshot: &snapshot,
+            fleet: &self.records,
+            now,
+        };
+        let (services, required) = self.evaluator.preview(sources, names);
+
+        self.shared.services.replace_named(names, services);
+        self.shared.required.replace_named(names, required);
+        publish(&self.shared.evaluated, &self.revision);
+    }
+
+    /// The results of the push checks among these, with the time of their last heartbeat.
+    fn heartbeat_reports<'a>(
+        &self,
+        checks: impl Iterator<Item = &'a Central>,
+        now: WallTime,
+    ) -> BTreeMap<String, (CheckReport, Option<WallTime>)> {
+        let states = lock(&self.shared.heartbeats);
+        let report = |central: &Central| {
+            let timing = central.timing.as_ref()?;
+            let (name, state) = states.get_key_value(&central.check().name)?;
+            Some((name.clone(), (state.report(timing, now), state.last)))
+        };
+        checks.filter_map(report).collect()
     }
 
     fn is_down(&self, service: &str) -> bool {
@@ -287,13 +284,8 @@ impl ServiceTask {
         self.bodies.read(&mut self.reports);
         self.read_announcements();
         self.answer_restart_requests(now);
-        let states = lock(&self.shared.heartbeats);
-        let report = |(name, timing): (&String, &Timing)| {
-            let state = states.get(name)?;
-            Some((name.clone(), (state.report(timing, now), state.last)))
-        };
-        let heartbeats = self.push_checks().filter_map(report).collect();
-        drop(states);
+        let heartbeats = self.heartbeat_reports(self.central.iter(), now);
+        self.evaluator.services = self.shared.services.all();
         self.evaluator.windows = self.shared.windows.borrow().clone();
         let (central, reports, fleet) = (&self.central, &self.reports, &self.records);
         self.evaluator.evaluate(Sources {
@@ -305,9 +297,10 @@ impl ServiceTask {
             fleet,
             now,
         });
-        publish(&self.shared.services, &self.evaluator.services);
+        self.shared.services.replace(self.evaluator.services.clone());
+        self.shared.required.replace(self.evaluator.required.clone());
+        publish(&self.shared.subscribers, &self.evaluator.services);
         publish(&self.shared.required_down, &self.evaluator.required_down);
-        self.shared.required.send_replace(self.evaluator.required.clone());
         publish(&self.shared.evaluated, &self.revision);
     }
 
@@ -350,6 +343,40 @@ impl ServiceTask {
     }
 }
 
+/// Reads the stored checks, windows, heartbeats and tokens.
+async fn load_shared(
+    registry: Registry,
+    clock: Arc<dyn Clock>,
+    mut defined: Defined,
+    state: &[(String, String)],
+) -> Result<Shared, RegistryError> {
+    let api_checks = ApiChecks::default();
+    let loaded = api_checks.load_all(&registry).await?;
+    defined.api = loaded.into_iter().filter_map(|(name, check)| Some((name, check?))).collect();
+    let windows = crate::window::load(&registry).await?;
+    let tokens = storage::list_heartbeat_tokens(&registry).await?;
+
+    Ok(Shared {
+        store: StateStore::new(registry.clone()),
+        defined: watch::Sender::new(defined),
+        api_checks,
+        changes: Mutex::default(),
+        evaluated: watch::Sender::default(),
+        services: Published::new(|service: &Service| &service.name),
+        subscribers: watch::Sender::default(),
+        required_down: watch::Sender::default(),
+        required: Published::new(RequiredService::name),
+        windows: watch::Sender::new(windows),
+        started: clock.now().boot,
+        heartbeats: entries(state, HEARTBEAT_PREFIX, |name| Some(name.to_owned())).into(),
+        tokens: Mutex::new(tokens.into_iter().collect()),
+        removals: Mutex::default(),
+        changing: tokio::sync::Mutex::default(),
+        registry,
+        clock,
+    })
+}
+
 fn publish<T: Clone + PartialEq>(sender: &watch::Sender<T>, value: &T) {
     sender.send_if_modified(|old| {
         let is_new = old != value;
@@ -370,20 +397,4 @@ fn entries<K: Ord, V: serde::de::DeserializeOwned>(
         Some((key(name.strip_prefix(prefix)?)?, serde_json::from_str(value).ok()?))
     };
     state.iter().filter_map(entry).collect()
-}
-
-/// The stored checks. One that this release cannot run stays stored, and can be replaced or deleted.
-pub(crate) async fn api_checks(registry: &Registry) -> Result<BTreeMap<String, CheckConfig>, RegistryError> {
-    let parse = |(name, json): (String, String)| {
-        let check = serde_json::from_str(&json).ok().and_then(|keys| central::parse(&keys).ok());
-        if check.is_none() {
-            tracing::error!(
-                class = "failure",
-                check = name,
-                "a stored check is invalid: replace or remove it"
-            );
-        }
-        Some((name, check?))
-    };
-    Ok(storage::list_checks(registry).await?.into_iter().filter_map(parse).collect())
 }

@@ -55,6 +55,21 @@ fn check(name: &str, url: &str, more: &str) -> CheckConfig {
     toml::from_str(&format!("name = '{name}'\n{url}\n{more}")).unwrap()
 }
 
+/// Evaluates, and asserts that a preview of the first service has shown the same.
+fn evaluate(evaluator: &mut Evaluator, sources: Sources<'_>) {
+    let names = evaluator.services.iter().take(1).map(|service| service.name.clone()).collect();
+    let (previewed, required) = evaluator.preview(sources, &names);
+    let had_hosts = evaluator.has_hosts;
+
+    evaluator.evaluate(sources);
+    if evaluator.has_hosts == had_hosts {
+        let services = evaluator.services.iter().filter(|service| names.contains(&service.name));
+        assert_eq!(previewed, services.cloned().collect::<Vec<_>>());
+    }
+    let is_required = evaluator.required.iter().any(|service| names.contains(service.name()));
+    assert!(!is_required || !required.is_empty());
+}
+
 impl World {
     fn new(checks: &[CheckConfig]) -> World {
         let node = |id: i64| NodeVerdict {
@@ -142,15 +157,8 @@ impl World {
                 self.reports.set((*node > 0).then_some(NodeId(*node)), reports, now);
             }
             let World { central, reports, restarts, snapshot, sessions: fleet, evaluator, .. } = &mut *self;
-            evaluator.evaluate(Sources {
-                central,
-                reports,
-                heartbeats: &BTreeMap::new(),
-                restarts,
-                snapshot,
-                fleet,
-                now,
-            });
+            let heartbeats = &BTreeMap::new();
+            evaluate(evaluator, Sources { central, reports, heartbeats, restarts, snapshot, fleet, now });
         }
         self.evaluator.services.first().map_or(Status::Unknown, |service| service.status)
     }

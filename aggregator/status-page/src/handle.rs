@@ -111,8 +111,15 @@ impl StatusPage {
 
     /// Whether visitors see a maintenance window.
     pub fn announces(&self, window: &MaintenanceWindow) -> bool {
-        let (services, config) = (self.0.checks.services(), self.0.config.borrow());
-        config.enabled && Announcement::of(window, &config, &services, self.0.clock.now().wall).is_some()
+        let config = self.0.config.borrow();
+        if !config.enabled {
+            return false;
+        }
+
+        let shown = config.service.iter().filter_map(|service| self.0.checks.service(&service.name).ok());
+        let mut services: Vec<_> = shown.collect();
+        services.sort_by(|one, other| one.name.cmp(&other.name));
+        Announcement::of(window, &config, &services, self.0.clock.now().wall).is_some()
     }
 
     /// What keeps visitors from seeing what operators expect.

@@ -35,9 +35,11 @@ const CONFIRM_DELAY_MAX: Duration = Duration::from_secs(20);
 /// Runs checks until it is dropped. Use it inside a tokio runtime.
 pub struct Runner {
     shared: Arc<Shared>,
-    tasks: BTreeMap<Key, watch::Sender<Option<Plan>>>,
+    tasks: Tasks,
     report_ids: BTreeSet<String>,
 }
+
+type Tasks = BTreeMap<Key, watch::Sender<Option<Plan>>>;
 
 struct Shared {
     samples: Arc<dyn Appendable>,
@@ -73,6 +75,38 @@ impl Runner {
     /// Replaces the set of checks. Unchanged ones keep their schedule, and push checks are ignored.
     pub fn set(&mut self, jobs: impl IntoIterator<Item = Job>) {
         let mut old = std::mem::take(&mut self.tasks);
+        let (report_ids, required) = self.start(jobs, &mut old);
+        self.shared.reports.replace("", required.iter().map(|(id, endpoint)| (id.as_str(), endpoint)));
+        self.stop(old, self.report_ids.difference(&report_ids));
+        self.report_ids = report_ids;
+    }
+
+    /// Replaces or removes the job of one assignment, at a cost that does not grow with the others. No other job may
+    /// have the name of its check.
+    pub fn set_assigned(&mut self, assignment: &str, job: Option<Job>) {
+        let first: Key = (Some(assignment.to_owned()), String::new(), String::new());
+        let own = self.tasks.range(first..).map(|(key, _)| key);
+        let keys: Vec<Key> = own.take_while(|key| key.0.as_deref() == Some(assignment)).cloned().collect();
+        let mut old: Tasks = keys.iter().filter_map(|key| self.tasks.remove_entry(key)).collect();
+        let old_report_id = |task: &watch::Sender<Option<Plan>>| {
+            task.borrow().as_ref().map(|plan| plan.job.report_id(plan.index))
+        };
+        let old_report_ids: Vec<String> = old.values().filter_map(old_report_id).collect();
+        for id in &old_report_ids {
+            self.report_ids.remove(id);
+        }
+
+        let (report_ids, _) = self.start(job, &mut old);
+        self.stop(old, old_report_ids.iter().filter(|id| !report_ids.contains(*id)));
+        self.report_ids.extend(report_ids);
+    }
+
+    /// Gives each endpoint its task from `old`, or a new one. Returns their report IDs, and the required local ones.
+    fn start(
+        &mut self,
+        jobs: impl IntoIterator<Item = Job>,
+        old: &mut Tasks,
+    ) -> (BTreeSet<String>, Vec<(String, RequiredEndpoint)>) {
         let (mut report_ids, mut stored, mut started) = (BTreeSet::new(), BTreeSet::new(), 0);
         let mut required = Vec::new();
         for job in jobs.into_iter().filter(|job| !job.check.is_push()).map(Arc::new) {
@@ -103,15 +137,19 @@ impl Runner {
                 self.tasks.insert(key, task);
             }
         }
-        self.shared.reports.replace("", required.iter().map(|(id, endpoint)| (id.as_str(), endpoint)));
+        (report_ids, required)
+    }
+
+    fn stop<'a>(&self, tasks: Tasks, report_ids: impl Iterator<Item = &'a String>) {
         // Stop the tasks first, so that none can restore a removed report.
-        old.into_values().for_each(|task| drop(task.send_replace(None)));
-        for id in self.report_ids.difference(&report_ids) {
+        for task in tasks.into_values() {
+            task.send_replace(None);
+        }
+        for id in report_ids {
             self.shared.reports.remove::<CheckReport>(id);
             self.shared.reports.remove::<ResponseBody>(id);
             self.shared.reports.remove::<View>(id);
         }
-        self.report_ids = report_ids;
     }
 
     fn spawn(&self) -> watch::Sender<Option<Plan>> {

@@ -14,7 +14,7 @@ use quorate_common::error::chain;
 use quorate_identity::auth_cache::Principal;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,8 +36,8 @@ impl ServiceChecks {
         self.0.as_ref().map(|handler| handler.checks.services()).unwrap_or_default()
     }
 
-    fn with_url_credentials(&self) -> Vec<String> {
-        self.0.as_ref().map(|handler| handler.checks.with_url_credentials()).unwrap_or_default()
+    fn has_url_credentials(&self, name: &str) -> bool {
+        self.0.as_ref().is_some_and(|handler| handler.checks.has_url_credentials(name))
     }
 
     pub(super) fn handler(&self) -> Result<&CheckHandler, Failure> {
@@ -140,9 +140,10 @@ pub(crate) async fn list_checks(
     checks: ServiceChecks,
     Query(NoParams {}): Query<NoParams>,
 ) -> Result<Success<Vec<CheckRecord>>, Failure> {
-    let (all, redacted) =
-        (checks.0.iter().flat_map(|it| it.checks.definitions()), checks.with_url_credentials());
-    Ok(Success::of(all.map(|definition| record(definition, &redacted)).collect()))
+    let all = checks.0.iter().flat_map(|it| it.checks.definitions());
+    let redacted: BTreeSet<String> =
+        checks.0.iter().flat_map(|it| it.checks.with_url_credentials()).collect();
+    Ok(Success::of(all.map(|definition| record(definition, |name| redacted.contains(name))).collect()))
 }
 
 /// Creates a check. It starts at once and persists across restarts.
@@ -154,7 +155,7 @@ pub(crate) async fn create_check(
     Body(keys): Body<Map<String, Value>>,
 ) -> Result<Success<CheckRecord>, Failure> {
     let stored = checks.handler()?.checks.put(&caller.name, keys, true).await;
-    Ok(Success::of(record(stored.map_err(refused)?, &checks.with_url_credentials())))
+    Ok(Success::of(record(stored.map_err(refused)?, |name| checks.has_url_credentials(name))))
 }
 
 /// Creates or replaces a check.
@@ -173,7 +174,7 @@ pub(crate) async fn put_check(
         ));
     }
     let stored = checks.handler()?.checks.put(&caller.name, keys, false).await;
-    Ok(Success::of(record(stored.map_err(refused)?, &checks.with_url_credentials())))
+    Ok(Success::of(record(stored.map_err(refused)?, |name| checks.has_url_credentials(name))))
 }
 
 /// Deletes a check that was created through the API.
@@ -189,8 +190,11 @@ pub(crate) async fn delete_check(
     Ok(Success::of(None))
 }
 
-fn record(Definition { name, origin, keys }: Definition, with_url_credentials: &[String]) -> CheckRecord {
-    let url_credentials = with_url_credentials.contains(&name).then_some(true);
+fn record(
+    Definition { name, origin, keys }: Definition,
+    has_url_credentials: impl Fn(&str) -> bool,
+) -> CheckRecord {
+    let url_credentials = has_url_credentials(&name).then_some(true);
     CheckRecord { name, origin: origin.as_str(), definition: keys.into_iter().collect(), url_credentials }
 }
 

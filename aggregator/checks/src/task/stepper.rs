@@ -22,7 +22,7 @@ impl ServiceTask {
     #[doc(hidden)]
     pub fn apply_changes(&mut self) {
         if self.auth_cache.has_changed().unwrap_or(false) || self.defined.has_changed().unwrap_or(false) {
-            self.place();
+            self.follow_changes();
             self.runner.set([]);
         }
         self.evaluate();

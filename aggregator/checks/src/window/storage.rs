@@ -14,7 +14,7 @@ use std::time::Duration;
 
 const SELECT: &str = "SELECT id, definition FROM maintenance_windows ORDER BY id";
 /// A new window beyond this replaces the oldest that has ended.
-const WINDOWS_MAX: usize = 200;
+const WINDOWS_MAX: i64 = 200;
 const TITLE_DEFAULT: &str = "Planned maintenance";
 /// Enough for agents to reconnect, and for checks that run every minute.
 const STARTUP: Duration = Duration::from_secs(70);
@@ -77,8 +77,6 @@ impl Checks {
         let (checks, actor) = (self.clone(), actor.to_owned());
         let task = tokio::spawn(async move { checks.store_window(&actor, &id, change).await });
         let window = task.await.map_err(RegistryError::Stopped)??;
-        // Only an evaluation finds the services on its nodes.
-        self.define(|_| {});
         self.await_evaluation().await;
         Ok(window)
     }
@@ -91,15 +89,14 @@ impl Checks {
     ) -> Result<MaintenanceWindow, RegistryError> {
         let _turn = self.0.changing.lock().await;
         let mut transaction = self.0.registry.begin_change().await?;
-        let mut all = decode(db::query_as(SELECT).fetch_all(&mut transaction).await?);
-        let (now, is_deleted) =
-            (from_millis(self.0.clock.now().wall.as_millis()), matches!(change, Change::Delete));
-        let old = all.iter().find(|window| window.id == id).cloned();
+        let now = from_millis(self.0.clock.now().wall.as_millis());
+        let is_deleted = matches!(change, Change::Delete);
+        let old = db::query_as("SELECT id, definition FROM maintenance_windows WHERE id = $1").bind(id);
+        let old = decode(old.fetch_all(&mut transaction).await?).pop();
         let (action, mut window) = self.apply(id, old, change, now)?;
         (window.changed, window.changed_by) = (now, actor.to_owned());
-        let replaced =
-            if id.is_empty() && all.len() >= WINDOWS_MAX { oldest_ended(&all, now)? } else { id.to_owned() };
-        all.retain(|window| window.id != replaced);
+
+        let replaced = if id.is_empty() { make_room(&mut transaction, now).await? } else { id.to_owned() };
         db::query("DELETE FROM maintenance_windows WHERE id = $1")
             .bind(&replaced)
             .execute(&mut transaction)
@@ -108,14 +105,28 @@ impl Checks {
             let json = serde_json::to_string(&window).unwrap_or_default();
             let insert = db::query("INSERT INTO maintenance_windows (id, definition) VALUES ($1, $2)");
             insert.bind(&window.id).bind(&json).execute(&mut transaction).await?;
-            all.push(window.clone());
         }
         self.0
             .registry
             .commit(transaction, Audit::new(actor, action, &window.id, describe(&window)), now)
             .await?;
-        self.0.windows.send_replace(all.into());
+        self.replace_window(&replaced, (!is_deleted).then(|| window.clone()));
         Ok(window)
+    }
+
+    /// Replaces a window in memory, and has the services of both evaluated.
+    fn replace_window(&self, id: &str, new: Option<MaintenanceWindow>) {
+        let before = self.windows();
+        let others = before.iter().filter(|window| window.id != id);
+        self.0.windows.send_replace(others.chain(&new).cloned().collect());
+
+        let old = before.iter().find(|window| window.id == id);
+        self.define(|_, changes| {
+            for window in old.into_iter().chain(&new) {
+                changes.services.extend(window.services.iter().cloned());
+                changes.nodes.extend(window.nodes.iter().cloned());
+            }
+        });
     }
 
     /// The action for the audit log, and the window after it.
@@ -187,7 +198,14 @@ fn decode(rows: Vec<(String, String)>) -> Vec<MaintenanceWindow> {
     rows.into_iter().map(one).collect()
 }
 
-fn oldest_ended(all: &[MaintenanceWindow], now: WallTime) -> Result<String, RegistryError> {
+/// The ID of the window that a new one must replace; empty if there is room.
+async fn make_room(transaction: &mut db::Transaction, now: WallTime) -> Result<String, RegistryError> {
+    let count = db::query_scalar::<i64>("SELECT COUNT(*) FROM maintenance_windows");
+    if count.fetch_one(&mut *transaction).await? < WINDOWS_MAX {
+        return Ok(String::new());
+    }
+
+    let all = decode(db::query_as(SELECT).fetch_all(transaction).await?);
     let oldest = all.iter().filter(|window| window.next(now).is_none()).min_by_key(|window| window.start);
     let full = || invalid("windows", format!("are at the limit of {WINDOWS_MAX}: remove some"));
     oldest.map(|window| window.id.clone()).ok_or_else(full)
