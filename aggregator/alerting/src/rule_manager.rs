@@ -8,6 +8,7 @@
 //! Files take precedence: a rule defined in a file can only be changed there. Any alerting rule can be paused.
 
 mod adjust;
+mod compiler;
 mod definitions;
 mod overrides;
 mod storage;
@@ -17,7 +18,8 @@ pub use adjust::ListedThreshold;
 use crate::log_eval::Logs;
 use crate::rule_definition::Definition;
 use adjust::Paused;
-use definitions::{compile, load, log_warning, log_warnings};
+use compiler::Compiler;
+use definitions::{load, log_warning, log_warnings};
 use overrides::{Changes, Override};
 use quorate_common::clock::Clock;
 use quorate_common::error::Kind;
@@ -110,6 +112,7 @@ pub struct RuleManager {
     configured: Option<watch::Receiver<Vec<LabelThreshold>>>,
     /// This lock serialises all rule changes.
     made: Arc<Mutex<Stored>>,
+    compiler: Compiler,
     /// The nodes whose series selectors are checked against.
     fleet: Option<watch::Receiver<Arc<Snapshot>>>,
     logs: Logs,
@@ -137,6 +140,7 @@ impl RuleManager {
             paused: watch::Sender::default(),
             configured: None,
             made: Arc::new(Mutex::new(made)),
+            compiler: Compiler::default(),
             fleet: None,
             logs: Logs::default(),
         };
@@ -202,6 +206,13 @@ impl RuleManager {
         self.made.lock().await.rules.clone()
     }
 
+    /// The definitions of the API-created rules that have these names.
+    pub async fn definitions_of(&self, names: &[Arc<str>]) -> BTreeMap<String, Definition> {
+        let made = self.made.lock().await;
+        let found = names.iter().filter_map(|name| made.rules.get_key_value(&**name));
+        found.map(|(name, definition)| (name.clone(), definition.clone())).collect()
+    }
+
     /// Finds an active or paused rule by id, or by name if that is unique.
     ///
     /// # Errors
@@ -218,7 +229,7 @@ impl RuleManager {
     pub async fn create(&self, mut definition: Definition, by: &str) -> Result<Placed, RuleError> {
         let mut made = self.lock_current().await?;
         let changes = Changes::take(&mut definition)?;
-        let new = compile(&definition)?;
+        let (new, _reservation) = self.compiler.admit(&definition, None).await?;
         let name = new.1.name.to_string();
         self.check_free(&name, &made)?;
         if made.rules.len() >= RULES_MAX {
@@ -246,7 +257,7 @@ impl RuleManager {
         let old = self.owned(id)?;
         let mut definition = made.rules.get(&old).cloned().ok_or_else(|| RuleError::NotFound(old.clone()))?;
         definition.change(changes);
-        let new = compile(&definition)?;
+        let (new, _reservation) = self.compiler.admit(&definition, Some(&old)).await?;
         let name = new.1.name.to_string();
         if name != old {
             self.check_free(&name, &made)?;
@@ -270,10 +281,11 @@ impl RuleManager {
         // A rule that is shadowed by a file is not active, but can still be deleted.
         let name = if made.rules.contains_key(id) { id.to_owned() } else { self.owned(id)? };
         storage::delete_rule(&self.registry, by, &name, self.clock.now().wall).await?;
-        let removed = made.rules.remove(&name).and_then(|definition| compile(&definition).ok());
+        let removed = self.compiler.rule(&name);
+        made.rules.remove(&name);
         self.publish(&made);
         match removed {
-            Some((_, rule)) => self.forget_pause(&rule.id, &mut made, by).await,
+            Some(rule) => self.forget_pause(&rule.id, &mut made, by).await,
             None => Ok(()),
         }
     }
@@ -309,6 +321,8 @@ impl RuleManager {
         if self.registry.postgres().is_some() {
             let stored = load(&self.registry).await?;
             if stored != *made {
+                let config = self.files.borrow().config.clone();
+                self.compiler.prepare(stored.rules.clone(), config).await;
                 *made = stored;
                 self.publish(&made);
             }

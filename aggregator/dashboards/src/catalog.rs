@@ -175,7 +175,9 @@ impl Catalog {
             return Err(DashboardError::Unavailable(text.to_owned()));
         }
         self.clone().read_files().await;
-        self.sync().await?;
+        if !self.has_all_stored().await? {
+            self.sync().await?;
+        }
         self.state().check_room(&new)?;
         let mut row = DashboardRow::default();
         (row.uid, row.version) = (new.uid.clone(), new.version.clone());
@@ -184,7 +186,10 @@ impl Catalog {
             check(old, &new, expected)
         })
         .await?;
-        self.refresh().await;
+
+        // The next read of any dashboard repeats this if it fails.
+        let _syncing = self.0.syncing.lock().await;
+        self.read_stored(&new.uid).await.ok();
         new.changed = Some((row.changed, row.changed_by));
         Ok(new)
     }
@@ -232,6 +237,14 @@ impl Catalog {
         read.await.ok();
     }
 
+    /// Whether as many dashboards are in memory as are stored. Unlike a sync, it does not read a row for each.
+    async fn has_all_stored(&self) -> Result<bool, RegistryError> {
+        let count = quorate_db::query_scalar::<i64>("SELECT COUNT(*) FROM dashboards");
+        let count = count.fetch_one(self.0.registry.shared_pool()).await?;
+        let state = self.state();
+        Ok(usize::try_from(count) == Ok(state.stored.len() + state.invalid.len()))
+    }
+
     /// Reads the dashboards that have changed.
     async fn sync(&self) -> Result<(), RegistryError> {
         let _syncing = self.0.syncing.lock().await;
@@ -247,14 +260,21 @@ impl Catalog {
             if is_invalid || self.state().stored.get(&row.uid).is_some_and(is_current) {
                 continue;
             }
-            let Some((row, model)) = storage::read_dashboard(&self.0.registry, &row.uid).await? else {
-                continue;
-            };
+            self.read_stored(&row.uid).await?;
+        }
+        Ok(())
+    }
+
+    /// Reads one dashboard. The caller holds `syncing`.
+    async fn read_stored(&self, uid: &str) -> Result<(), RegistryError> {
+        if let Some((row, model)) = storage::read_dashboard(&self.0.registry, uid).await? {
             match parse(model.into_bytes(), row.uid.clone()).await {
                 Ok((mut dashboard, _)) => {
                     (dashboard.version, dashboard.changed) =
                         (row.version, Some((row.changed, row.changed_by)));
-                    self.state().stored.insert(row.uid, Arc::new(dashboard));
+                    let mut state = self.state();
+                    state.invalid.remove(uid);
+                    state.stored.insert(row.uid, Arc::new(dashboard));
                 }
                 Err(error) => {
                     tracing::error!(class = "failure", uid = row.uid, %error, "a stored dashboard is invalid");

@@ -92,7 +92,9 @@ impl LeafCache {
                 let keep = if leaf.is_latest { Keep::Newest } else { Keep::All };
                 let retention = reduction.map_or(Retention { back_ms: leaf.back_ms, keep }, Retention::of);
                 let shape = Shape { retention, offset_ms: leaf.offset_ms, reduction };
-                let named = by_name.entry(selection.name.clone()).or_default();
+                let values: Vec<String> =
+                    selection.matchers.matchers.iter().map(|it| it.value.clone()).collect();
+                let named = by_name.entry((selection.name.clone(), values)).or_default();
                 let is_equal = |other: &Leaf| {
                     other.shape == shape
                         && other.uses.first().is_some_and(|(_, it)| it.matchers == selection.matchers)

@@ -206,7 +206,9 @@ impl RuleManager {
 
     /// The active and the paused rules, with their thresholds.
     pub(super) fn merged(&self, files: &RuleSet, rows: &Stored) -> (RuleSet, Paused) {
-        let (mut set, mut paused) = (combined(files, &rows.rules, self.default), Paused::default());
+        let compiled = self.compiler.groups(&rows.rules, &files.config);
+        let mut set = combined(files, &rows.rules, compiled, self.default);
+        let mut paused = Paused::default();
         apply_thresholds(&mut set, self.configured(), rows);
         let mut notes: BTreeMap<_, _> =
             Override::all(rows).filter_map(|it| Some((it.id, it.paused?))).collect();

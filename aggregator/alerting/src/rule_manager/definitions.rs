@@ -2,12 +2,11 @@
 
 use super::{Placed, RuleError, Stored, storage};
 use crate::rule_definition::Definition;
-use quorate_common::error::chain;
 use quorate_identity::registry::{Registry, RegistryError};
 use quorate_rules::preset::{self, DefaultPresets};
-use quorate_rules::{Origin, Rule, RuleSet, beside, called};
+use quorate_rules::{Group, Origin, Rule, RuleSet, beside, called};
 use serde::de::DeserializeOwned;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 /// Maximum size of a definition.
 const DEFINITION_BYTES_MAX: usize = 64 * 1024;
@@ -57,32 +56,19 @@ pub(super) fn log_warning(rule: &Rule) {
     }
 }
 
-/// Merges rules from files with API-created ones and applies the presets. Logs and skips any that fail to compile.
+/// Merges rules from files with the `compiled` API-created ones, and applies the presets.
 pub(super) fn combined(
     files: &RuleSet,
     made: &BTreeMap<String, Definition>,
+    compiled: Vec<Group>,
     default: DefaultPresets,
 ) -> RuleSet {
-    let compiled =
-        made.iter().filter_map(|(name, definition)| match called(&definition.to_string(), &files.config) {
-            Ok(groups) => Some(groups),
-            Err(error) => {
-                tracing::error!(
-                    class = "failure",
-                    rule = name,
-                    error = chain(&error),
-                    "failed to compile a rule"
-                );
-                None
-            }
-        });
-    let mut set = beside(files, compiled.flatten().collect());
+    let mut set = beside(files, compiled);
     preset::select(&mut set.groups, &files.config, default);
-    let in_force = |name: &str| {
-        let called = set.groups.iter().filter(|group| group.origin == Origin::Call);
-        called.flat_map(|group| &group.rules).any(|rule| *rule.name == *name)
-    };
-    for (name, _) in made.iter().filter(|(name, _)| !in_force(name)) {
+
+    let called = set.groups.iter().filter(|group| group.origin == Origin::Call);
+    let active: HashSet<&str> = called.flat_map(|group| &group.rules).map(|rule| &*rule.name).collect();
+    for name in made.keys().filter(|name| !active.contains(name.as_str())) {
         tracing::warn!(class = "health", rule = name, "API-created rule is not active");
     }
     set

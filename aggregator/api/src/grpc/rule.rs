@@ -82,7 +82,8 @@ impl RuleHandler {
     }
 
     async fn messages(&self, rules: Vec<RuleWithStatus>) -> Vec<v1::Rule> {
-        let made = self.book.made().await;
+        let names: Vec<_> = rules.iter().map(|evaluated| evaluated.rule.name.clone()).collect();
+        let made = self.book.definitions_of(&names).await;
         let message = |(evaluated, notes): (RuleWithStatus, Notes)| {
             let mut message = rule(&evaluated, notes, &made);
             let pause = self.book.pause_note(&message.id);
