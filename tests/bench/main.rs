@@ -33,6 +33,7 @@ mod quorum;
 mod replay_flags;
 mod report;
 mod scrape;
+mod settings;
 mod sockets;
 mod status_page;
 mod steady;
@@ -266,6 +267,9 @@ async fn features(
     }
     if is_asked(Part::Check) {
         figures.extend(check::measure(programs.clone()).await.context("check benchmark failed")?);
+    }
+    if is_asked(Part::Settings) {
+        figures.extend(settings::measure(programs).await.context("settings benchmark failed")?);
     }
     if is_asked(Part::Quorum) {
         figures.extend(quorum::measure(programs, core).await.context("quorum benchmark failed")?);

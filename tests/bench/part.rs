@@ -39,6 +39,8 @@ pub enum Part {
     Store,
     /// HTTP checks, compared with blackbox_exporter.
     Check,
+    /// How the cost of adding settings grows, and the time to refuse an oversized route.
+    Settings,
     /// Time to page for a lost etcd quorum, and the cost of 100 quorums.
     Quorum,
     /// The PromQL evaluator alone.

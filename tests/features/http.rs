@@ -21,6 +21,7 @@ mod reload;
 mod remote_write;
 mod schema;
 mod sessions;
+mod setting_costs;
 mod settings;
 mod settings_changes;
 mod status_page;
