@@ -23,3 +23,7 @@ mod release_7011a342 {
 mod release_3249269e {
     include!("releases/3249269e.rs.in");
 }
+
+mod release_60c01ef1 {
+    include!("releases/60c01ef1.rs.in");
+}
