@@ -15,10 +15,10 @@ const STATUS_PAGE: &str = "status_page";
 pub(crate) struct NewReceiver {
     /// Receiver name
     name: String,
-    /// slack, smtp, pagerduty, telegram, discord, teams, ntfy, webhook or heartbeat
+    /// slack, smtp, pagerduty, telegram, discord, teams, ntfy, webhook, heartbeat, alertmanager or redis
     #[arg(value_name = "TYPE")]
     kind: String,
-    /// Keys of that type, such as host=mail.example.org
+    /// Keys as in the configuration file, such as host=mail.example.org, timeout=30s or proxy_url=http://proxy:3128
     #[arg(value_name = "KEY=VALUE")]
     keys: Vec<String>,
     /// Read a value from a local file, which keeps a secret off the command line
@@ -111,6 +111,7 @@ pub(crate) async fn add_receiver(
     }
     for pair in &pairs {
         let (key, text) = pair.split_once('=').context("expected KEY=VALUE after the type")?;
+        // An aggregator of 0.1.2 does not convert text to these types.
         let value: Value = match key {
             "to" => json!([text]),
             "port" | "message_thread_id" | "send_resolved" | "include_excerpts" => {

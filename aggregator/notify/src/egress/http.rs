@@ -35,6 +35,8 @@ pub struct EgressResponse {
 pub const BODY_BYTES_MAX: usize = 64 << 10;
 /// For the response body, after the status line has decided the outcome.
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
+/// Every notification waits this long on a host whose name servers do not answer.
+const PROXIED_LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Egress {
     /// Sends a request and returns the response, whatever its status.
@@ -71,6 +73,25 @@ impl Egress {
             .ok();
         Ok(EgressResponse { status: head.status, retry_after: retry_after(&head.headers), body })
     }
+
+    /// Applies the policy to a target that a proxy will contact. The file's receivers may leave a name to the proxy.
+    pub(super) async fn check_behind_proxy(&self, target: &Url) -> Result<(), EgressError> {
+        if let Some(denied) = self.blocks(&target.host) {
+            return Err(denied);
+        }
+        if self.stored_secrets().is_none() {
+            return Ok(());
+        }
+
+        // A network that needs a proxy often has no public DNS, so a failed lookup is no denial.
+        let lookup = self.names.addresses(&target.host, target.port);
+        let Ok(Ok(addresses)) = tokio::time::timeout(PROXIED_LOOKUP_TIMEOUT, lookup).await else {
+            return Ok(());
+        };
+
+        // The proxy chooses among the addresses, so all must be allowed.
+        addresses.iter().try_for_each(|address| self.check_address(address.ip()))
+    }
 }
 
 struct EgressConnector<'a>(&'a Egress);
@@ -78,11 +99,9 @@ struct EgressConnector<'a>(&'a Egress);
 impl Connector for EgressConnector<'_> {
     type Error = EgressError;
 
-    /// Behind a proxy, the policy applies only to a target that is an address. A name is resolved by the proxy alone,
-    /// because a network that needs one often has no public DNS.
     async fn dial(&mut self, route: &Route<'_>) -> Result<TcpStream, EgressError> {
-        if let Some(denied) = route.proxy().and_then(|_| self.0.blocks(&route.target().host)) {
-            return Err(denied);
+        if route.proxy().is_some() {
+            self.0.check_behind_proxy(route.target()).await?;
         }
         let first = route.proxy().unwrap_or(route.target());
         self.0.connect(&first.host, first.port).await

@@ -53,6 +53,25 @@ async fn connects_only_to_allowed_addresses() {
     assert_eq!(listener.accept().await.unwrap().1, ours.local_addr().unwrap());
 }
 
+#[tokio::test]
+async fn proxy_leads_a_stored_receiver_to_no_denied_name() {
+    let target: Url = "http://chat.example/".parse().unwrap();
+    let check = async |addresses: &[&str], is_stored: bool| {
+        let answers = vec![addresses.iter().map(|address| address.parse().unwrap()).collect()];
+        let names = Box::new(Fickle { answers, asked: Arc::default() });
+        let mut egress = Egress::with_names(&allowing(&["127.0.0.1"]), names).unwrap();
+        if is_stored {
+            egress = egress.with_stored_secrets(BTreeMap::new());
+        }
+        egress.check_behind_proxy(&target).await.map_err(|error| error.to_string())
+    };
+
+    assert_eq!(check(&["127.0.0.1", "127.0.0.2"], true).await, Err(denied("127.0.0.2 (loopback)")));
+    assert_eq!(check(&["127.0.0.1"], true).await, Ok(()));
+    assert_eq!(check(&[], true).await, Ok(()));
+    assert_eq!(check(&["127.0.0.2"], false).await, Ok(()));
+}
+
 /// Listeners on one port of 127.0.0.1 and 127.0.0.2.
 async fn two_listeners() -> ([IpAddr; 2], u16, [TcpListener; 2]) {
     let addresses = [1, 2].map(|last| IpAddr::from([127, 0, 0, last]));

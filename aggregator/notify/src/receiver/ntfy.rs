@@ -57,7 +57,7 @@ pub(super) fn open(config: &Config, links: &Links, egress: &Arc<Egress>) -> supe
     }
     // ntfy cannot run below a path, and would publish the JSON itself to the topic that the path names.
     if config.url.path.split('?').next() != Some("/") {
-        return Err(("url", "must not have a path: set `topic` or `topic_file` instead".to_owned()));
+        return Err(("url", "must not have a path: put the topic in `topic` or `topic_file`".to_owned()));
     }
     Ok(Arc::new(Ntfy { config: config.clone(), links: links.clone(), egress: egress.clone() }))
 }

@@ -1,5 +1,6 @@
 //! Validates the options that stand beside a receiver's type. One that would have no effect is an error.
 
+use super::redis::RedisUrl;
 use super::{ReceiverConfig, checked_timeout, smtp};
 use crate::egress::Egress;
 use quorate_fetch::HttpSettings;
@@ -23,7 +24,7 @@ pub(super) fn apply(config: &ReceiverConfig, egress: &Egress) -> Result<Egress, 
     tls.validate().map_err(|problem| ("tls_config".to_owned(), format!("is invalid: {problem}")))?;
     let egress = egress.with_options(timeout.unwrap_or(default), tls, http);
     // Like `DATABASE_URL`, `REDIS_URL` comes from the host's administrator and names an internal server.
-    let is_from_url = config.redis.as_ref().and_then(super::redis::RedisUrl::naming).is_some();
+    let is_from_url = config.redis.as_ref().and_then(|redis| RedisUrl::usable_by(redis, &egress)).is_some();
     Ok(if is_from_url { egress.with_private_networks() } else { egress })
 }
 

@@ -111,7 +111,7 @@ pub(super) fn open_with_links(
     }
     Ok(Arc::new(Redis {
         config: config.clone(),
-        password: RedisUrl::naming(config).and_then(|url| url.password_for(config)),
+        password: RedisUrl::usable_by(config, egress).and_then(|url| url.password_for(config)),
         keys: keys.clone(),
         links: links.clone(),
         egress: egress.clone(),
@@ -208,11 +208,13 @@ impl Redis {
         let late =
             || io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {} s", timeout.as_secs()));
         let done = tokio::time::timeout(timeout, what).await.unwrap_or_else(|_| Err(late().into()));
-        done.map_err(|error| refused(&self.config.host, name, &error))
+        // A reply may echo a stored password.
+        let is_quotable = self.egress.stored_secrets().is_none();
+        done.map_err(|error| refused(&self.config.host, name, &error, is_quotable))
     }
 }
 
-fn refused(host: &str, step: &str, error: &RedisError) -> DeliveryError {
+fn refused(host: &str, step: &str, error: &RedisError, is_quotable: bool) -> DeliveryError {
     // Every error is retryable: an operator can fix a password or an ACL.
     let class = Class::Retry { after: None };
     // The first refusal in a pipeline or transaction is the cause of the others.
@@ -221,8 +223,14 @@ fn refused(host: &str, step: &str, error: &RedisError) -> DeliveryError {
     let is_cluster = first.is_some_and(|refusal| RedisError::from(refusal.clone()).is_cluster_error());
     let fix = if is_cluster { "; a Redis Cluster needs `keys = false`" } else { "" };
     let cause = match first {
-        Some(refusal) => format!("{}: {}", refusal.code(), refusal.details().unwrap_or_default()),
-        None => error.to_string(),
+        Some(refusal) if is_quotable => {
+            format!("{}: {}", refusal.code(), refusal.details().unwrap_or_default())
+        }
+        Some(refusal) if refusal.code().bytes().all(|byte| byte.is_ascii_uppercase()) => {
+            refusal.code().to_owned()
+        }
+        None if is_quotable || error.is_io_error() => error.to_string(),
+        _ => error.category().to_owned(),
     };
     let text = super::escape::line(&format!("`{host}` at {step}: {cause}"));
     let text = super::escape::cut(&text, 400) + fix;

@@ -21,7 +21,7 @@ mod markup;
 
 pub use files::TemplateFiles;
 
-use super::{DashboardUrl, Links, layer};
+use super::{DashboardUrl, Links, Receiver, ReceiverConfig, layer};
 use crate::config::NotifyConfig;
 use crate::page::Page;
 use crate::task::Settings;
@@ -59,6 +59,8 @@ pub(super) static NO_TEXTS: Texts = Texts { title: None, text: None, body: None 
 pub struct Templates {
     receivers: BTreeMap<Arc<str>, Arc<ReceiverTemplates>>,
     problems: Vec<(String, String)>,
+    /// `None` until they are read.
+    files: Option<Arc<TemplateFiles>>,
 }
 
 impl Templates {
@@ -67,7 +69,11 @@ impl Templates {
         let files = Arc::new(TemplateFiles::read(&config.template_files));
         let key = "notify.template_files";
         let problems = files.problems().iter().map(|text| (key.to_owned(), format!("`{key}`: {text}")));
-        let mut templates = Templates { receivers: BTreeMap::new(), problems: problems.collect() };
+        let mut templates = Templates {
+            receivers: BTreeMap::new(),
+            problems: problems.collect(),
+            files: Some(files.clone()),
+        };
         for (name, receiver) in config.receiver.iter().filter(|(_, it)| it.template != Config::default()) {
             let links = Links { custom: receiver.link.clone(), dashboard: dashboard.cloned() };
             let own = ReceiverTemplates::new(receiver, files.clone(), links);
@@ -94,6 +100,24 @@ impl Templates {
         }
         Arc::make_mut(&mut settings.terms).templates = self.clone();
         settings
+    }
+
+    /// Adds the templates of a stored receiver, and wraps it. They can call those of `file`. Returns the first problem.
+    pub(crate) fn add_stored(
+        &mut self,
+        file: &NotifyConfig,
+        name: &str,
+        config: &ReceiverConfig,
+        dashboard: Option<&DashboardUrl>,
+        receiver: &mut Arc<dyn Receiver>,
+    ) -> Option<String> {
+        let files = self.files.get_or_insert_with(|| Arc::new(TemplateFiles::read(&file.template_files)));
+        let links = Links { custom: config.link.clone(), dashboard: dashboard.cloned() };
+        let own = Arc::new(ReceiverTemplates::new(config, files.clone(), links));
+
+        layer::wrap(receiver, own.clone());
+        self.receivers.insert(name.into(), own.clone());
+        own.problems().next().map(|(field, problem)| format!("`template.{field}` {problem}"))
     }
 
     /// Renders the templates of a page's receiver without sending: each key, with its text or why the default is used.

@@ -1,109 +1,69 @@
-//! A stored receiver: its `type`, some keys of that type's section, and secrets in place of the keys `*_file`.
+//! A stored receiver: its `type`, the keys of that type's section, and the keys that stand beside the section.
 //!
-//! Only listed keys are accepted, so a key that is added to the configuration file gives no access to the host.
+//! It is decoded and opened as one from the file is. It differs only in that it has no access to the host's files and
+//! environment, so it holds each secret itself.
 
-use super::{Definition, check_keys, decode};
+mod keys;
+mod schema;
+mod secrets;
+
+pub use secrets::{keep_secrets, without_secrets};
+
+use super::{Definition, MergedSettings, RECEIVER};
+use crate::config::NotifyConfig;
 use crate::egress::{Egress, Url};
+use crate::receiver::http_config::BasicAuth;
 use crate::receiver::{
     DashboardUrl, DeliveryError, Destination, Notification, Outcome, Receiver, ReceiverConfig,
 };
+use keys::{KeyPath, Keys};
+use schema::{Schema, is_server_url, split_login};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A type's name, its secret keys and its other keys.
-type ReceiverType = (&'static str, &'static [&'static str], &'static [&'static str]);
-
-const TYPES: &[ReceiverType] = &[
-    ("slack", &["url", "token"], &["channel"]),
-    ("smtp", &["password"], &["host", "port", "security", "user", "from", "to"]),
-    ("pagerduty", &["routing_key"], &["url"]),
-    ("telegram", &["token"], &["chat_id", "message_thread_id", "api_url"]),
-    ("discord", &["url"], &["content"]),
-    ("teams", &["url"], &[]),
-    ("ntfy", &["topic", "token"], &["url"]),
-    ("webhook", &["url", "token"], &[]),
-    ("heartbeat", &["url"], &[]),
-];
-/// The keys that stand beside the type's section.
-const OPTIONS: &[&str] = &["send_resolved", "include_excerpts"];
-/// The keys that decide who gets to see a secret.
-const DESTINATION: &[&str] = &["url", "api_url", "host", "port", "security", "user"];
-
 /// A decoded definition.
 pub(super) struct StoredReceiver {
-    /// Its keys `*_file` name entries of `secrets`.
+    /// Without its secrets.
     pub config: ReceiverConfig,
-    secrets: BTreeMap<String, String>,
+    /// With them. Its keys `*_file` name entries of `secret_files`.
+    complete: ReceiverConfig,
+    secret_files: BTreeMap<String, String>,
 }
 
 struct UnusableReceiver(String);
 
-/// The keys of a receiver that may be shown, and the names of its secrets. Unknown keys count as secrets.
-pub fn without_secrets(definition: &Definition) -> (Definition, Vec<String>) {
-    let plain = type_of(definition).map(|(_, _, plain)| plain).unwrap_or_default();
-    let is_plain = |key: &str| key == "type" || OPTIONS.contains(&key) || plain.contains(&key);
-    let mut shown = definition.clone();
-    shown.retain(|key, _| is_plain(key));
-    (shown, definition.keys().filter(|key| !is_plain(key)).cloned().collect())
-}
-
-/// Gives a receiver's `new` definition the secrets of `old` that it does not mention, and removes its empty keys.
-///
-/// # Errors
-/// A secret would be sent to another destination.
-pub fn keep_secrets(new: &mut Definition, old: &Definition) -> Result<(), String> {
-    let (_, secrets, _) = type_of(new)?;
-    let given = new.clone();
-    new.retain(|_, value| !value.is_null() && value.as_str().is_none_or(|text| !text.trim().is_empty()));
-    if old.get("type") != new.get("type") {
-        return Ok(());
-    }
-    // A secret is never compared, because the outcome would confirm a guess.
-    let changed = DESTINATION.iter().copied().find(|&key| match secrets.contains(&key) {
-        true => new.contains_key(key),
-        false => new.get(key) != old.get(key),
-    });
-    for (key, value) in old.iter().filter(|(key, _)| secrets.contains(&key.as_str())) {
-        match changed {
-            _ if given.contains_key(key) => {}
-            Some(changed) => {
-                return Err(format!("`{changed}` has changed: enter `{key}` again, or remove it"));
-            }
-            None => drop(new.insert(key.clone(), value.clone())),
-        }
-    }
-    Ok(())
-}
-
-/// No error quotes a secret, because they are taken out before the rest is decoded.
+/// No error quotes a secret.
 pub(super) fn parse(definition: Definition) -> Result<StoredReceiver, String> {
-    let (name, secret_keys, plain_keys) = type_of(&definition)?;
-    check_keys(&definition, &[&["type"][..], secret_keys, plain_keys, OPTIONS].concat())?;
-    if definition.contains_key("user") != definition.contains_key("password") {
-        return Err("`user` and `password` must be set together".to_owned());
-    }
-    let (mut receiver, mut section, mut secrets) = (Definition::new(), Definition::new(), BTreeMap::new());
-    for (key, value) in definition {
-        if secret_keys.contains(&key.as_str()) {
-            let secret = value.as_str().ok_or_else(|| format!("`{key}` must be a string"))?;
-            section.insert(format!("{key}_file"), Value::from(key.as_str()));
-            secrets.insert(key, secret.trim().to_owned());
-        } else if key.ends_with("url") && value.as_str().is_some_and(|url| url.contains('?')) {
-            return Err(format!("`{key}` must not have a query, because it is not kept secret"));
-        } else if OPTIONS.contains(&key.as_str()) {
-            receiver.insert(key, value);
-        } else if key != "type" {
-            section.insert(key, value);
+    let schema = Schema::of(&definition)?;
+    let mut complete = Keys::new();
+    let mut public = Keys::new();
+    let mut secret_files = BTreeMap::new();
+
+    for (path, value) in schema.keys(&definition)? {
+        let key = schema.read(&path, &value)?;
+        let is_secret_file = schema.is_secret_file(&path);
+        if is_secret_file {
+            let text = key.value.as_str().unwrap_or_default().trim();
+            let text = if is_server_url(&path) { split_login(text).0 } else { text.to_owned() };
+            secret_files.insert(path.to_string(), text);
         }
+        if is_secret_file || !key.is_secret {
+            public.insert(path.clone(), key.value.clone());
+        }
+        complete.insert(path, key.value);
     }
-    // Slack takes either of its secrets, and SMTP needs none.
-    let required = secret_keys.first().filter(|_| !matches!(name, "slack" | "smtp"));
-    if let Some(key) = required.filter(|key| !secrets.contains_key(**key)) {
+
+    let mut receiver =
+        StoredReceiver { config: schema.decode(&public)?, complete: schema.decode(&complete)?, secret_files };
+    if let Some(key) = schema.required_secrets().find(|key| !receiver.secret_files.contains_key(*key)) {
         return Err(format!("`{key}` is missing"));
     }
-    receiver.insert(name.to_owned(), Value::Object(section));
-    Ok(StoredReceiver { config: decode(receiver)?, secrets })
+    for (path, value) in &complete {
+        receiver.take_login_from_url(path, value)?;
+    }
+    receiver.validate()?;
+    Ok(receiver)
 }
 
 impl StoredReceiver {
@@ -113,15 +73,69 @@ impl StoredReceiver {
         egress: Egress,
         dashboard: Option<&DashboardUrl>,
     ) -> Result<Arc<dyn Receiver>, String> {
-        let url = self.secrets.get("url").map(|url| url.parse::<Url>()).transpose();
-        let url =
-            url.map_err(|_| "`url` is invalid, expected https://host/path without a user or password")?;
-        let blocked = self.config.blocked(&egress).map(|(_, error)| error);
+        let url = self.secret_files.get("url").map(|url| url.parse::<Url>()).transpose();
+        let url = url.map_err(|error| format!("`url` {error}"))?;
+        let egress = Arc::new(egress.with_stored_secrets(self.secret_files));
+
+        let blocked = self.complete.blocked(&egress).map(|(_, error)| error);
         if let Some(error) = blocked.or_else(|| egress.blocks(&url?.host)) {
             return Err(format!("{error} in the configuration file"));
         }
-        let opened = self.config.open(name, &Arc::new(egress.with_stored_secrets(self.secrets)), dashboard);
-        opened.map_err(|error| error.replace(&format!("notify.receiver.{name}."), "").replace("_file`", "`"))
+
+        self.complete.open(name, &egress, dashboard).map_err(|error| in_stored_terms(&error, name))
+    }
+
+    /// Sends the user and password of a server's URL as Basic authentication.
+    fn take_login_from_url(&mut self, path: &KeyPath, value: &Value) -> Result<(), String> {
+        if !is_server_url(path) {
+            return Ok(());
+        }
+        let Some((username, password)) = split_login(value.as_str().unwrap_or_default()).1 else {
+            return Ok(());
+        };
+
+        let http = self.complete.http_config.get_or_insert_default();
+        if http.authenticates() {
+            return Err(format!("`{path}` has a user and password: remove them, or the other credentials"));
+        }
+
+        let mut login = BasicAuth::default();
+        login.username = username;
+        login.password = Some(password.into());
+        http.basic_auth = Some(login);
+        Ok(())
+    }
+
+    /// Refuses what [`ReceiverConfig::open`] accepts, but which would fail later.
+    fn validate(&self) -> Result<(), String> {
+        if self.complete.pages_per_minute_max == 0 {
+            return Err("`pages_per_minute_max` is 0, expected 1 or more".to_owned());
+        }
+        if let Some(smtp) = &self.complete.smtp
+            && smtp.user.is_empty() != self.secret_files.is_empty()
+        {
+            return Err("`user` must be set together with `password` or `token`".to_owned());
+        }
+        Ok(())
+    }
+}
+
+/// Puts the templates of the stored receivers in effect. A receiver with a broken one sends its default.
+pub(super) fn add_templates(
+    file: &NotifyConfig,
+    dashboard: Option<&DashboardUrl>,
+    merged: &mut MergedSettings,
+) {
+    for (name, config) in &merged.config.receiver {
+        if file.receiver.contains_key(name) || config.template == Default::default() {
+            continue;
+        }
+        let Some(receiver) = merged.settings.receivers.get_mut(name.as_str()) else { continue };
+
+        let templates = &mut Arc::make_mut(&mut merged.settings.terms).templates;
+        if let Some(problem) = templates.add_stored(file, name, config, dashboard, receiver) {
+            merged.problems.entry((RECEIVER, name.clone())).or_insert(problem);
+        }
     }
 }
 
@@ -136,10 +150,15 @@ impl Destination for UnusableReceiver {
     }
 }
 
-fn type_of(definition: &Definition) -> Result<ReceiverType, String> {
-    let wanted = definition.get("type").and_then(Value::as_str);
-    TYPES.iter().copied().find(|(name, ..)| Some(*name) == wanted).ok_or_else(|| {
-        let names: Vec<&str> = TYPES.iter().map(|(name, ..)| *name).collect();
-        format!("`type` must be one of {}", names.join(", "))
-    })
+/// Rewords an error about the file's section for a stored receiver, which has `KEY` in place of `KEY_file`.
+fn in_stored_terms(error: &str, name: &str) -> String {
+    let mut text = error.replace(&format!("notify.receiver.{name}."), "");
+
+    // Where the file has a choice between the two, a stored receiver has none.
+    for key in error.split('`').filter_map(|word| word.strip_suffix("_file")) {
+        if error.contains(&format!("{key}`")) {
+            text = text.replace(&format!(" or `{key}_file`"), "");
+        }
+    }
+    text.replace("_file`", "`")
 }

@@ -4,6 +4,7 @@
 //! here when it is opened.
 
 use super::Config;
+use crate::egress::Egress;
 use percent_encoding::percent_decode_str;
 use quorate_common::config::Environment;
 use zeroize::Zeroizing;
@@ -54,6 +55,11 @@ impl RedisUrl {
     /// The variable of this process, if it names the server of `config`.
     pub fn naming(config: &Config) -> Option<RedisUrl> {
         RedisUrl::of(&Environment::capture()).ok().flatten().filter(|url| url.is_server_of(config))
+    }
+
+    /// As [`RedisUrl::naming`], but a stored receiver gets nothing from the environment.
+    pub(crate) fn usable_by(config: &Config, egress: &Egress) -> Option<RedisUrl> {
+        if egress.stored_secrets().is_some() { None } else { RedisUrl::naming(config) }
     }
 
     /// Whether `config` has the same host and port.
