@@ -25,5 +25,7 @@ mod setting_costs;
 mod settings;
 mod settings_changes;
 mod status_page;
+mod storable_keys;
+mod stored_options;
 mod tls;
 mod web_ui;

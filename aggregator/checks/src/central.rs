@@ -104,10 +104,7 @@ pub(crate) fn position(all: &[Central], name: &str) -> Result<usize, usize> {
 
 impl Definition {
     pub(crate) fn new(check: &CheckConfig, origin: Origin) -> Definition {
-        let mut keys = match serde_json::to_value(check.redacted()) {
-            Ok(Value::Object(keys)) => keys,
-            _ => Map::new(),
-        };
+        let mut keys = check.redacted_keys();
         keys.retain(|key, _| key != "interval" || check.schedule.is_none());
         Definition { name: check.name.clone(), origin, keys }
     }

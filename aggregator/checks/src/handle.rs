@@ -229,10 +229,15 @@ impl Checks {
     pub async fn put(
         &self,
         actor: &str,
-        keys: Map<String, Value>,
+        mut keys: Map<String, Value>,
         is_new: bool,
     ) -> Result<Definition, CheckError> {
-        let (json, actor) = (Value::Object(keys.clone()).to_string(), actor.to_owned());
+        let name = keys.get("name").and_then(Value::as_str).unwrap_or_default();
+        let old = self.0.defined.borrow().api.get(name).cloned();
+        CheckConfig::keep_secrets(&mut keys, old.as_ref()).map_err(CheckError::Invalid)?;
+
+        let json = Value::Object(keys.clone()).to_string();
+        let actor = actor.to_owned();
         if json.len() > DEFINITION_BYTES_MAX {
             return Err(CheckError::Invalid(format!(
                 "the check is larger than {DEFINITION_BYTES_MAX} bytes"

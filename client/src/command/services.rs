@@ -1,5 +1,6 @@
 //! `quorate services`: the state of services, the checks on the aggregator, and heartbeats.
 
+mod definition;
 pub(super) mod draw;
 mod outages;
 mod report;
@@ -11,8 +12,7 @@ use crate::conn::Connection;
 use crate::output::Output;
 use crate::quantity::parse_duration;
 use crate::text::Text;
-use crate::view::CheckList;
-use anyhow::{Context, bail};
+use anyhow::bail;
 use serde_json::{Map, Value};
 use std::time::Duration;
 
@@ -49,7 +49,9 @@ pub(crate) enum Action {
     /// List the checks that are defined on the aggregator, without their secrets
     Checks,
     /// Add a check; it alerts without a rule
-    Add(Add),
+    Add(definition::Add),
+    /// Change a check that was added through the API; its secrets stay unless the destination changes
+    Edit(definition::Edit),
     /// Remove a check that was added through the API
     Remove {
         /// Check name
@@ -76,46 +78,6 @@ pub(crate) enum Action {
     },
 }
 
-/// The flags of `services add`.
-#[derive(Debug, clap::Args)]
-pub(crate) struct Add {
-    /// Service name
-    pub name: String,
-    /// Endpoints, such as https://example.org/health or tcp://db-3:5432; `push:` waits for heartbeats
-    #[arg(value_name = "URL", required = true)]
-    pub urls: Vec<String>,
-    /// Time between runs, or between heartbeats [default: 30s]
-    #[arg(long, value_name = "DURATION")]
-    pub interval: Option<String>,
-    /// When the job of a push check starts, as in a crontab, such as '30 2 * * mon-fri'
-    #[arg(long, value_name = "CRON", conflicts_with = "interval")]
-    pub schedule: Option<String>,
-    /// Time zone of the schedule, such as Europe/Berlin [default: UTC]
-    #[arg(long, value_name = "ZONE")]
-    pub time_zone: Option<String>,
-    /// How long the scheduled job may run before its heartbeat is due [default: 0s]
-    #[arg(long, value_name = "DURATION")]
-    pub run_time: Option<String>,
-    /// How long the service must be down before it alerts [default: two failed runs]
-    #[arg(long = "for", value_name = "DURATION")]
-    pub for_duration: Option<String>,
-    /// Severity of that alert [default: critical]
-    #[arg(long, value_name = "SEVERITY")]
-    pub severity: Option<String>,
-    /// Run on the agents that these matchers select, such as 'zone="a"' [default: on the aggregator]
-    #[arg(long, value_name = "MATCHERS")]
-    pub locations: Option<String>,
-    /// A label for the check's series and alerts; repeatable
-    #[arg(long = "label", value_name = "NAME=VALUE", value_parser = pair)]
-    pub labels: Vec<(String, String)>,
-    /// Any other key of a [[check]] section, such as timeout=2s or http.status=401; repeatable
-    #[arg(long = "set", value_name = "KEY=VALUE", value_parser = pair)]
-    pub settings: Vec<(String, String)>,
-    /// Replace a check of the same name
-    #[arg(long)]
-    pub replace: bool,
-}
-
 const HISTORY_DEFAULT: Duration = Duration::from_secs(3_600);
 /// The outages that `show` lists.
 const OUTAGES_SHOWN: usize = 5;
@@ -139,16 +101,8 @@ pub(crate) async fn run(args: Args, conn: &Connection, output: &mut Output) -> a
         Action::Outages(args) => outages::run(&args, conn, output).await?,
         Action::Report(args) => return report::run(args, conn, output).await,
         Action::Checks => output.show(&conn.checks().await?, draw::checks)?,
-        Action::Add(add) => {
-            let check = conn.put_check(&add.keys()?, add.replace).await?;
-            output.show(&CheckList { checks: vec![check] }, draw::checks)?;
-            if add.urls.iter().any(|url| url.starts_with("push:")) && !add.replace {
-                output.message(&format!(
-                    "to send heartbeats over HTTP, run: quorate services token {}",
-                    add.name
-                ));
-            }
-        }
+        Action::Add(add) => definition::add(&add, conn, output).await?,
+        Action::Edit(edit) => definition::edit(&edit, conn, output).await?,
         Action::Remove { name } => {
             conn.delete_check(&name).await?;
             output.message(&format!("check {name} removed"));
@@ -191,76 +145,4 @@ async fn show(name: &str, last: Duration, conn: &Connection, output: &mut Output
     warnings.dedup();
     output.warn(&warnings);
     Ok(())
-}
-
-impl Add {
-    /// The definition. The aggregator validates it.
-    fn keys(&self) -> anyhow::Result<Map<String, Value>> {
-        let mut keys = Map::from_iter([("name".to_owned(), self.name.as_str().into())]);
-        match &self.urls[..] {
-            [url] => keys.insert("url".to_owned(), url.as_str().into()),
-            urls => keys.insert("urls".to_owned(), urls.into()),
-        };
-        let flags = [
-            ("interval", &self.interval),
-            ("schedule", &self.schedule),
-            ("time_zone", &self.time_zone),
-            ("run_time", &self.run_time),
-            ("for", &self.for_duration),
-            ("severity", &self.severity),
-            ("locations", &self.locations),
-        ];
-        keys.extend(
-            flags.into_iter().filter_map(|(key, text)| Some((key.to_owned(), text.as_deref()?.into()))),
-        );
-        let labels =
-            self.labels.iter().map(|(name, value)| (format!("labels.{name}"), value.as_str().into()));
-        for (path, value) in
-            labels.chain(self.settings.iter().map(|(path, text)| (path.clone(), value(text))))
-        {
-            let (sections, key) = path.rsplit_once('.').unwrap_or(("", &path));
-            let mut table = &mut keys;
-            for section in sections.split('.').filter(|section| !section.is_empty()) {
-                let inner = table.entry(section).or_insert_with(|| Map::new().into()).as_object_mut();
-                table = inner.with_context(|| format!("cannot set `{path}`: `{section}` is not a table"))?;
-            }
-            table.insert(key.to_owned(), value);
-        }
-        Ok(keys)
-    }
-}
-
-/// A TOML value, or else the text itself, so that `2s` needs no quotes.
-fn value(text: &str) -> Value {
-    let table = toml::from_str::<Map<String, Value>>(&format!("value = {text}")).ok();
-    table.and_then(|mut table| table.remove("value")).unwrap_or_else(|| text.into())
-}
-
-fn pair(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or("expected a name, `=` and a value")?;
-    Ok((key.to_owned(), value.to_owned()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::cli::{Cli, Command};
-    use clap::Parser;
-    use serde_json::json;
-
-    #[test]
-    fn flags_become_the_keys_of_a_check() {
-        let line = "quorate services -o json add web http://a/ http://b/ --for 1m --label tier=1 --set timeout=2s \
-                    --set required=true --set http.status=[200,401] --set http.headers.Host=c";
-        let Command::Services(Args { action: Some(Action::Add(add)), .. }) =
-            Cli::try_parse_from(line.split_whitespace()).unwrap().command
-        else {
-            panic!("not parsed as `services add`")
-        };
-        let expect = json!({
-            "name": "web", "urls": ["http://a/", "http://b/"], "for": "1m", "labels": {"tier": "1"}, "timeout": "2s",
-            "required": true, "http": {"status": [200, 401], "headers": {"Host": "c"}},
-        });
-        assert_eq!(Value::Object(add.keys().unwrap()), expect);
-    }
 }

@@ -14,6 +14,7 @@ mod check;
 pub mod client;
 mod compat;
 pub mod dbus;
+mod edit;
 mod endpoint;
 mod environment;
 #[doc(hidden)]

@@ -73,8 +73,7 @@ pub(crate) struct CheckRecord {
     origin: &'static str,
     /// The keys of a `[[check]]` section. Secrets are redacted.
     definition: BTreeMap<String, Value>,
-    /// True if a URL is shown without its user name, password or secret query values; absent otherwise. A request that
-    /// replaces the check must send them again.
+    /// True if a URL is shown without its user name, password or secret query values; absent otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]
     url_credentials: Option<bool>,
 }
@@ -158,7 +157,7 @@ pub(crate) async fn create_check(
     Ok(Success::of(record(stored.map_err(refused)?, |name| checks.has_url_credentials(name))))
 }
 
-/// Creates or replaces a check.
+/// Creates or replaces a check. The placeholder `<secret>` keeps a secret, unless the destination changes.
 #[utoipa::path(put, path = "/api/v1/checks/{name}", tag = "services", request_body = CheckRequest,
     params(("name" = String, Path, description = "Check name")),
     responses((status = 200, body = Success<CheckRecord>), CommonErrors, MutationErrors))]
