@@ -91,13 +91,9 @@ test("adds a check, and edits it without losing its secrets or other keys", asyn
 
   await button(row(page, "<b>a/pi"), "Edit").click();
   await expectUsable(page);
-  await expect(dialog.getByRole("checkbox", { name: /put it back in the URL/ })).toHaveAttribute("required");
-  await dialog.getByRole("checkbox").check();
-  await submit(page, { Interval: "1s" });
-  await expect(dialog.getByRole("alert")).toContainText("parameter token is hidden");
-  await submit(page, { URL: `http://${target}`, "Secret: http.headers.x-key": "k1" });
-  await expect(dialog.getByRole("alert")).toContainText("The stored password is hidden");
-  await submit(page, { "Secret: password": "p@ss" });
+  await submit(page, { URL: `http://${target.replace("/?", "/other?")}` });
+  await expect(dialog.getByRole("alert")).toContainText("has changed: enter");
+  await submit(page, { URL: definition.url, Interval: "1s" });
   await button(page, "Done").click();
   expect((await stored()).definition).toEqual({ ...definition, interval: "1s" });
   const [{ headers, url }] = await once(server, "request");
@@ -147,6 +143,37 @@ test("tests a receiver, and shows why a test fails", async ({ cluster, open }) =
   await expect(dialog).toContainText("hook accepted the test notification");
   expect(tests()).toBe(before + 1);
   await reload(config);
+});
+
+test("edits a stored receiver without losing its login or other keys", async ({ cluster, open }) => {
+  const page = await open("#/admin/receivers");
+  const dialog = page.getByRole("dialog");
+  const stored = async () => (await cluster.http("GET", "api/v1/settings")).data.settings[0];
+  await button(page, "Add receiver").click();
+  await page.getByRole("combobox", { name: "Type" }).selectOption("ntfy");
+  await submit(page, { Name: "own", Topic: "alerts", Server: `http://${cluster.mock}/alerts` });
+  await expect(dialog.getByRole("alert")).toContainText("put the topic in the Topic field");
+
+  await page.getByRole("combobox", { name: "Type" }).selectOption("Webhook");
+  await dialog.getByText("Advanced").click();
+  const further = JSON.stringify({ timeout: "9s", http_config: { http_headers: { "X-Key": { secrets: ["k1"] } } } });
+  const login = { User: "ann", Password: "p@ss", Proxy: `http://${cluster.mock}` };
+  await submit(page, { URL: `http://${cluster.mock}/own`, ...login, "Further keys": further });
+  await expect(row(page, "own")).toContainText("webhook");
+  const before = await stored();
+  expect(before.secrets).toEqual(["http_config.basic_auth.password", "http_config.http_headers.X-Key.secrets", "url"]);
+
+  await button(row(page, "own"), "Edit").click();
+  await expectUsable(page);
+  await submit(page, { Proxy: "" });
+  await expect(dialog.getByRole("alert")).toContainText("The Proxy field has changed: enter the Password field");
+  await dialog.getByLabel("Notify when alerts resolve").uncheck();
+  await submit(page, { Proxy: login.Proxy });
+  await expect.poll(stored).toEqual({ ...before, definition: { ...before.definition, send_resolved: false } });
+
+  await button(row(page, "own"), "Delete").click();
+  await submit(page);
+  await expect(row(page, "own")).toHaveCount(0);
 });
 
 test("creates and revokes an API token and a user", async ({ cluster, open }) => {

@@ -2,7 +2,7 @@
 import type { Data } from "../../api/client";
 import type { Labels } from "../../api/promql";
 import type { Fields } from "../../components/form";
-import { linesOf, parseLabels } from "./fields";
+import { linesOf, parseFurtherKeys, parseLabels } from "./fields";
 
 export type Check = Data<"/api/v1/checks">[number];
 
@@ -11,6 +11,8 @@ export interface Definition {
   name: string;
   url?: string;
   urls?: string[];
+  /** A placeholder for what the URLs hide. */
+  url_credentials?: string;
   interval?: string;
   schedule?: string;
   time_zone?: string;
@@ -25,6 +27,7 @@ const OWN_FIELDS = [
   "name",
   "url",
   "urls",
+  "url_credentials",
   "interval",
   "schedule",
   "time_zone",
@@ -70,20 +73,21 @@ export function hasSecretField(path: string): boolean {
   return /^(password|bearer_token|http\.headers\..+)$/.test(path);
 }
 
-/** The definition to save. It throws if a redacted value has not been entered again. */
+/** The definition to save. The aggregator replaces each placeholder with the stored secret. */
 export function parseDefinition(fields: Fields, previous?: Definition): Definition {
   const urls = linesOf(fields.text("urls"));
-  const hidden = previous && urls.map((url) => REDACTED_PARAMETER.exec(url)?.[1]).find(Boolean);
+  const urlCredentials = fields.checked("remove url_credentials") ? undefined : previous?.url_credentials;
+  const hidden = previous && !urlCredentials && urls.map((url) => REDACTED_PARAMETER.exec(url)?.[1]).find(Boolean);
   if (hidden) throw new Error(`The URL's parameter ${hidden} is hidden. Replace xxxxx with its value.`);
-  const further = mapSecrets(parseFurtherKeys(fields.text("further")), (path) => {
-    const secret = fields.text(`secret ${path}`);
-    if (secret) return secret;
-    const fix = hasSecretField(path) ? "Enter it again" : `Replace ${REDACTED} with its value`;
-    throw new Error(`The stored ${path} is hidden. ${fix}, or delete it from Further keys.`);
-  }) as Record<string, unknown>;
+
+  const given = parseFurtherKeys(fields.text("further"), OWN_FIELDS);
+  const further = mapSecrets(given, (path) => fields.text(`secret ${path}`) || REDACTED) as Record<string, unknown>;
+  const [url = ""] = urls;
+  const single = urlCredentials ? { url } : splitCredentials(url, further);
   return {
     ...further,
-    ...(urls.length === 1 ? splitCredentials(urls[0] ?? "", further) : { urls }),
+    ...(urls.length === 1 ? single : { urls }),
+    url_credentials: urlCredentials,
     name: previous?.name ?? fields.text("name"),
     interval: fields.text("interval") || undefined,
     schedule: fields.text("schedule") || undefined,
@@ -95,26 +99,13 @@ export function parseDefinition(fields: Fields, previous?: Definition): Definiti
   };
 }
 
-function parseFurtherKeys(text: string): object {
-  let keys: unknown;
-  try {
-    keys = JSON.parse(text || "{}");
-  } catch {
-    // The parser's message would quote the text, secrets included.
-  }
-  if (typeof keys !== "object" || keys === null || Array.isArray(keys)) {
-    throw new Error('Further keys must be a JSON object, such as {"timeout": "2s"}.');
-  }
-  const own = OWN_FIELDS.find((key) => key in keys);
-  if (own) throw new Error(`Remove ${own} from Further keys: it has its own field.`);
-  return keys;
-}
-
 /** The API omits a URL's credentials. As keys, the user name stays visible and the password gets its own field. */
-function splitCredentials(url: string, further: object): Partial<Definition> {
+function splitCredentials(url: string, further: Record<string, unknown>): Partial<Definition> {
   const [, scheme, username, password, rest] =
     /^((?:https?|postgres(?:ql)?|mysql(?:\+tls)?|rediss?):\/\/)([^:/?#]*)(?::([^/?#]*))?@(.*)$/i.exec(url) ?? [];
-  if (!scheme || ["username", "password", "bearer_token"].some((key) => key in further)) return { url };
+  const replacesLogin = password !== undefined && further.password === REDACTED;
+  const hasLogin = ["username", "password", "bearer_token"].some((key) => key in further);
+  if (!scheme || (hasLogin && !replacesLogin)) return { url };
   try {
     const decode = (text?: string): string | undefined => (text ? decodeURIComponent(text) : undefined);
     return { url: scheme + rest, username: decode(username), password: decode(password) };

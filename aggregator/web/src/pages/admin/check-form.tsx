@@ -14,7 +14,7 @@ import {
   type Definition,
 } from "./check-definition";
 import { CheckResult, createHeartbeatCommand } from "./check-result";
-import { LabelsField, SelectField, TextField, VERBATIM } from "./fields";
+import { FurtherKeysField, LabelsField, SelectField, TextField, VERBATIM } from "./fields";
 import { Wizard } from "./wizard";
 
 const PROTOCOLS = [
@@ -44,18 +44,10 @@ export function AddCheck(): JSX.Element {
   );
 }
 
-export function EditCheck({ check, hasUrlSecret }: { check: Definition; hasUrlSecret?: boolean | null }): JSX.Element {
+export function EditCheck({ check }: { check: Definition }): JSX.Element {
   return (
     <Wizard label="Edit" title={`Edit ${check.name}`} submit="Save" onSubmit={(fields) => save(fields, check)}>
       <CheckFields check={check} />
-      {hasUrlSecret && (
-        <Notice tone="warn">
-          <p>The stored URL has a user, password or token that is not shown. Saving replaces the whole URL.</p>
-          <label>
-            <input type="checkbox" required /> I have put it back in the URL, or the check does not need it
-          </label>
-        </Notice>
-      )}
     </Wizard>
   );
 }
@@ -171,10 +163,15 @@ function CheckFields({ check }: { check?: Definition }): JSX.Element {
 function Secrets({ check }: { check: Definition }): JSX.Element {
   return (
     <>
+      {check.url_credentials && (
+        <label>
+          <input name="remove url_credentials" type="checkbox" /> Remove the URL's hidden user, password or token
+        </label>
+      )}
       {secretsOf(check)
         .filter(hasSecretField)
         .map((path) => (
-          <Field key={path} label={`Secret: ${path}`} hint="Stored secrets are never shown, so saving needs it again.">
+          <Field key={path} label={`Secret: ${path}`} hint="Stored, and never shown. Leave it empty to keep it.">
             <input name={`secret ${path}`} type="password" autocomplete="new-password" />
           </Field>
         ))}
@@ -187,18 +184,11 @@ function FurtherKeys({ text }: { text: string }): JSX.Element {
     <details class="admin-more" open={text !== ""}>
       <summary>Advanced</summary>
       <div class="stack">
-        <Field
-          label="Further keys"
+        <FurtherKeysField
+          text={text}
           hint="Any other keys of a [[check]] section, as JSON: for, timeout, min_failing, grace, bearer_token, http, tls…"
-        >
-          <textarea
-            {...VERBATIM}
-            name="further"
-            rows={Math.min(Math.max(text.split("\n").length, 3), 12)}
-            placeholder='{"for": "2m", "http": {"status": 401, "body_contains": "ok"}}'
-            defaultValue={text}
-          />
-        </Field>
+          example='{"for": "2m", "http": {"status": 401, "body_contains": "ok"}}'
+        />
       </div>
     </details>
   );

@@ -24,7 +24,6 @@ interface Row {
   status: string;
   service?: Service;
   check?: Definition;
-  url_credentials?: boolean | null;
 }
 
 const ORIGINS: Labels = { api: "API", config: "aggregator.toml", agent: "agent.toml" };
@@ -48,12 +47,12 @@ const COLUMNS: Column<Row>[] = [
     cell: ({ check }) => <TextCell>{check ? (check.locations ?? "aggregator") : "its agents"}</TextCell>,
   },
   { title: "Defined in", class: "wide-only", sortBy: ({ origin }) => origin, cell: ({ origin }) => ORIGINS[origin] },
-  buttonsColumn(({ name, origin, check, url_credentials: hasUrlSecret }) => (
+  buttonsColumn(({ name, origin, check }) => (
     <>
       {check && isHeartbeat(check) && <NewToken name={name} />}
       {check && origin === "api" ? (
         <>
-          <EditCheck check={check} hasUrlSecret={hasUrlSecret} />
+          <EditCheck check={check} />
           <DeleteCheck name={name} />
         </>
       ) : (

@@ -1,82 +1,20 @@
 // Adds, edits and deletes a stored receiver. Its secrets are never loaded.
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { api } from "../../api/client";
+import { api, messageOf } from "../../api/client";
 import { Action } from "../../components/dialog";
 import { Field, type Fields } from "../../components/form";
-import { SelectField, TextField, VERBATIM } from "./fields";
+import { FurtherKeysField, SelectField, TextField, VERBATIM } from "./fields";
+import { furtherKeysOf, inFormTerms, keysOf, parseDefinition, TYPES, type Key } from "./receiver-definition";
 import { refuseTakenName, valuesOf, type Setting } from "./settings-api";
 
 const ONE = "/api/v1/receivers/{name}";
-
-interface Key {
-  name: string;
-  label: string;
-  hint?: string;
-  isSecret?: boolean;
-  options?: Record<string, string>;
-  parse?: (text: string) => unknown;
-}
-
-const secret = (name: string, label: string, hint?: string): Key => ({ name, label, hint, isSecret: true });
-
-const TYPES: Record<string, { text: string; keys: Key[] }> = {
-  slack: {
-    text: "Slack",
-    keys: [
-      secret("url", "Webhook URL"),
-      secret("token", "Bot token", "Instead of a webhook. A bot posts each incident as one thread."),
-      { name: "channel", label: "Channel", hint: "Needed for a bot." },
-    ],
-  },
-  smtp: {
-    text: "Email",
-    keys: [
-      { name: "to", label: "To", hint: "Addresses, separated by commas.", parse: (text) => [text] },
-      { name: "from", label: "From" },
-      { name: "host", label: "SMTP server" },
-      { name: "port", label: "Port", hint: "Default: 587.", parse: (text) => Number(text) || text },
-      { name: "security", label: "Security", options: { "": "STARTTLS", tls: "TLS", none: "None" } },
-      { name: "user", label: "User", hint: "Optional." },
-      secret("password", "Password"),
-    ],
-  },
-  pagerduty: {
-    text: "PagerDuty",
-    keys: [
-      secret("routing_key", "Integration key"),
-      { name: "url", label: "Events URL", hint: "For EU accounts: https://events.eu.pagerduty.com/v2/enqueue" },
-    ],
-  },
-  telegram: {
-    text: "Telegram",
-    keys: [
-      secret("token", "Bot token"),
-      { name: "chat_id", label: "Chat", hint: "Its number, or a name such as @ops." },
-    ],
-  },
-  discord: { text: "Discord", keys: [secret("url", "Webhook URL")] },
-  teams: { text: "Microsoft Teams", keys: [secret("url", "Workflow URL")] },
-  ntfy: {
-    text: "ntfy",
-    keys: [
-      secret("topic", "Topic"),
-      { name: "url", label: "Server", hint: "Default: https://ntfy.sh" },
-      secret("token", "Access token", "Optional."),
-    ],
-  },
-  webhook: { text: "Webhook", keys: [secret("url", "URL"), secret("token", "Bearer token", "Optional.")] },
-  heartbeat: {
-    text: "Heartbeat",
-    keys: [secret("url", "URL", "Requested every minute while alerting works. It gets no alerts.")],
-  },
-};
 
 export function AddReceiver(): JSX.Element {
   const add = async (fields: Fields): Promise<void> => {
     const name = fields.text("name");
     await refuseTakenName("receiver", name);
-    await api("put", ONE, { path: { name }, body: definitionOf(fields) });
+    await save(name, fields);
   };
   return (
     <Action label="Add receiver" title="Add a receiver" role="admin" primary onSubmit={add}>
@@ -88,10 +26,14 @@ export function AddReceiver(): JSX.Element {
 
 export function ChangeReceiver({ stored }: { stored: Setting }): JSX.Element {
   const path = { name: stored.name };
-  const save = (fields: Fields): Promise<unknown> => api("put", ONE, { path, body: definitionOf(fields, stored) });
   return (
     <>
-      <Action label="Edit" title={`Edit ${stored.name}`} role="admin" onSubmit={save}>
+      <Action
+        label="Edit"
+        title={`Edit ${stored.name}`}
+        role="admin"
+        onSubmit={(fields) => save(stored.name, fields, stored)}
+      >
         <Keys stored={stored} />
       </Action>
       <Action
@@ -110,6 +52,9 @@ export function ChangeReceiver({ stored }: { stored: Setting }): JSX.Element {
 function Keys({ stored }: { stored?: Setting }): JSX.Element {
   const [type, setType] = useState(valuesOf(stored, "type")[0] ?? "slack");
   const own = stored?.definition.type === type ? stored : undefined;
+  const { main, advanced } = keysOf(type, own);
+  const further = furtherKeysOf(type, own);
+  const isSet = ({ name }: Key): boolean => valuesOf(own, name).length > 0 || own?.secrets.includes(name) === true;
   return (
     <>
       <Field label="Type">
@@ -121,20 +66,35 @@ function Keys({ stored }: { stored?: Setting }): JSX.Element {
           ))}
         </select>
       </Field>
-      {TYPES[type]?.keys.map((key) => (
+      {main.map((key) => (
         <KeyField key={`${type} ${key.name}`} {...key} stored={own} />
       ))}
       <label>
         <input name="send_resolved" type="checkbox" defaultChecked={stored?.definition.send_resolved !== false} />{" "}
         Notify when alerts resolve
       </label>
+      <details key={type} class="admin-more" open={further !== "" || advanced.some(isSet)}>
+        <summary>Advanced</summary>
+        <div class="stack">
+          {advanced.map((key) => (
+            <KeyField key={key.name} {...key} stored={own} />
+          ))}
+          <FurtherKeysField
+            text={further}
+            hint="Any other keys of a receiver, as JSON: fallback, timeout, template, http_config…"
+            example='{"fallback": "mail", "timeout": "30s"}'
+          />
+        </div>
+      </details>
     </>
   );
 }
 
 function KeyField({ name, label, hint, isSecret, options, stored }: Key & { stored?: Setting }): JSX.Element {
   const field = { name, label, hint, value: valuesOf(stored, name).join(", ") };
-  if (!isSecret) return options ? <SelectField {...field} options={options} /> : <TextField {...field} />;
+  // The stored value may be another spelling of the default.
+  if (options) return <SelectField {...field} options={{ [field.value]: field.value, ...options }} />;
+  if (!isSecret) return <TextField {...field} />;
   const isSet = stored?.secrets.includes(name);
   // With `off`, browsers would fill in the user's own password.
   return (
@@ -151,14 +111,11 @@ function KeyField({ name, label, hint, isSecret, options, stored }: Key & { stor
   );
 }
 
-/** Keeps the stored keys that the form lacks. */
-function definitionOf(fields: Fields, stored?: Setting): Setting["definition"] {
-  const type = fields.text("type");
-  const kept = stored?.definition.type === type ? stored.definition : {};
-  const definition: Setting["definition"] = { ...kept, type, send_resolved: fields.checked("send_resolved") };
-  for (const { name, isSecret, parse } of TYPES[type]?.keys ?? []) {
-    const text = fields.text(name);
-    if (text || !isSecret || fields.checked(`remove ${name}`)) definition[name] = text && parse ? parse(text) : text;
+async function save(name: string, fields: Fields, stored?: Setting): Promise<void> {
+  const body = parseDefinition(fields, stored);
+  try {
+    await api("put", ONE, { path: { name }, body });
+  } catch (error) {
+    throw new Error(inFormTerms(messageOf(error), fields.text("type")), { cause: error });
   }
-  return definition;
 }

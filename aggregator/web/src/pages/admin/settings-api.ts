@@ -16,7 +16,9 @@ export async function refuseTakenName(kind: string, name: string): Promise<void>
     throw new Error(`The ${kind} ${name} exists already.`);
 }
 
-/** A key's value or values, as text. */
+/** The value or values of a dotted key, as text. */
 export function valuesOf(setting: Setting | undefined, key: string): string[] {
-  return [setting?.definition[key] ?? []].flat().map(String);
+  let value: unknown = setting?.definition;
+  for (const name of key.split(".")) value = (value as Record<string, unknown> | undefined)?.[name];
+  return [value ?? []].flat().map(String);
 }
