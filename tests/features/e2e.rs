@@ -29,6 +29,7 @@ mod range;
 mod rate;
 mod reflection;
 mod restart;
+mod restore_report;
 mod resume;
 mod rules;
 mod self_check;

@@ -1,11 +1,14 @@
 //! The `restore` command: unpacks a backup into the state directory of a stopped aggregator.
 
+mod effects;
+
 use crate::app::storage::database;
 use crate::app::storage::database::with_registry;
 use crate::app::storage::integrity::is_missing_or_empty;
 use crate::app::storage::recover::previous_copy;
 use crate::app::{configure, runtime};
 use crate::cli::Restore;
+use effects::{Effects, Settings};
 use quorate_common::archive::Summary;
 use quorate_common::atomic_file;
 use quorate_common::clock::{Clock, SystemClock};
@@ -82,20 +85,30 @@ fn unpack(flags: &Restore, file: File, dir: &Path, postgres: Option<&Postgres>) 
         flags.force && postgres.is_none() && (replaced.try_exists().unwrap_or(true) || has_copy);
     let revocations =
         is_replaced.then(|| runtime().map(|it| it.block_on(read_revocations(&replaced)))).transpose()?;
+    // Opening an empty file would delete its WAL.
+    let has_settings = is_replaced && !is_missing_or_empty(&replaced);
+    let settings = if has_settings { runtime()?.block_on(Settings::read(&replaced)) } else { None };
+
     let all = file.metadata().map_or(0, |metadata| metadata.len());
     let mut progress = Progress { all, shown: None, live: io::stderr().is_terminal() };
     let staged = Staged::unpack((&flags.from, file), dir, flags.force, &mut |bytes| progress.show(bytes));
     progress.end();
     let staged = staged.map_err(|error| Failure::failed(&error))?;
     let paths = StatePaths::below(staged.path());
-    match postgres {
+    let effects = match postgres {
         Some(postgres) => runtime()?.block_on(load(flags, postgres, &paths, dir))?,
         None => {
             let revocations = revocations.filter(|_| !is_other_installation(&StatePaths::below(dir), &paths));
             runtime()?.block_on(keep_revocations(revocations, &paths.registry))?;
+            Some(runtime()?.block_on(Effects::read(&paths, settings, SystemClock.now().wall)))
         }
-    }
+    };
+
     let summary = staged.finish().map_err(|error| Failure::failed(&error))?;
+    if let Some(effects) = effects {
+        effects.log();
+    }
+
     let only = if flags.keep_database { ", without the database" } else { "" };
     let detail = format!("backup of {} at {}{only}", summary.about.aggregator, created(&summary));
     with_registry((postgres, &StatePaths::below(dir)), async |registry| {
@@ -138,16 +151,27 @@ async fn check_database(flags: &Restore, postgres: &Postgres) -> Result<Vec<Stri
     Err(Failure::Failed(format!("the PostgreSQL database {postgres} {problem}")))
 }
 
-/// Moves the staged databases into PostgreSQL.
-async fn load(flags: &Restore, postgres: &Postgres, staged: &StatePaths, dir: &Path) -> Result<(), Failure> {
+/// Moves the staged databases into PostgreSQL. Returns no effects if its contents stay.
+async fn load(
+    flags: &Restore,
+    postgres: &Postgres,
+    staged: &StatePaths,
+    dir: &Path,
+) -> Result<Option<Effects>, Failure> {
     let is_initialised = database::belongs(postgres, &check_database(flags, postgres).await?, staged)?;
+    let mut effects = None;
     if !flags.keep_database {
         database::prepare(postgres).await?;
-        let revocations = match is_initialised {
-            true => Some(Revocations::read(&save_database(postgres, dir).await?).await),
-            false => None,
-        };
+        let mut revocations = None;
+        let mut settings = None;
+        if is_initialised {
+            let replaced = save_database(postgres, dir).await?;
+            revocations = Some(Revocations::read(&replaced).await);
+            settings = Settings::read(&replaced).await;
+        }
         keep_revocations(revocations, &staged.registry).await?;
+        effects = Some(Effects::read(staged, settings, SystemClock.now().wall).await);
+
         let files = Files { registry: &staged.registry, alerts: &staged.alerts };
         let existing = if is_initialised { Existing::Replace } else { Existing::Refuse };
         let counts = transfer::import(postgres, files, &database::roots(staged)?, existing).await;
@@ -158,7 +182,8 @@ async fn load(flags: &Restore, postgres: &Postgres, staged: &StatePaths, dir: &P
         // A file that stays does no harm: the marker says that it is stale.
         std::fs::remove_file(file).ok();
     }
-    database::mark(postgres, staged)
+    database::mark(postgres, staged)?;
+    Ok(effects)
 }
 
 /// Whether two states have different CAs, so that equal names mean different nodes. A damaged CA proves nothing.
