@@ -134,7 +134,7 @@ async fn dispatch(
         Command::Demo(args) => demo::run(&args, output).await,
         Command::Check(args) => check::run(&args, cli.global.timeout, output).await,
         Command::Doctor => doctor::run(target(&cli.global), output).await,
-        Command::Enroll(args) => enroll::run(&args, output).await,
+        Command::Enroll(args) => enroll::run(&args, cli.global.config.as_deref(), output).await,
         Command::CheckConfig(args) => check_config::run(&args, output),
         Command::Version => version::run(connect().await, output).await,
         Command::Completions { shell } => completions::run(shell, output),

@@ -25,7 +25,7 @@ pub(crate) struct Args {
     /// Token printed by `quorate token create --user`
     #[arg(long)]
     pub token: String,
-    /// Directory for the certificate, key and client.toml [default: ~/.config/quorate]
+    /// Directory for the certificate, key and client.toml [default: that of --config, or ~/.config/quorate]
     #[arg(long, value_name = "DIR")]
     pub dir: Option<PathBuf>,
     /// Overwrite an existing credential and client.toml
@@ -33,21 +33,52 @@ pub(crate) struct Args {
     pub force: bool,
 }
 
-/// Enrols, then prints the credential's location and expiry.
-pub(crate) async fn run(args: &Args, output: &mut Output) -> anyhow::Result<u8> {
-    let dir = args.dir.clone().or_else(config::directory).context("no home directory: pass --dir DIR")?;
+/// Enrols, then prints the credential's location and expiry. `config` is the value of `--config`.
+pub(crate) async fn run(args: &Args, config: Option<&Path>, output: &mut Output) -> anyhow::Result<u8> {
+    let (dir, file_name) = destination(args.dir.as_deref(), config)?;
     let token = Token::parse(&args.token)?;
-    let issued = enrol(&token, &dir, args.force, SystemClock.now().wall).await?;
+    let issued = enrol(&token, &dir, file_name, args.force, SystemClock.now().wall).await?;
+
     let who = format!("{} {}", token.role, issued.name);
     output.message(&format!("enrolled as {who} in `{}`, until {}", dir.display(), issued.not_after));
-    let config = dir.join(config::FILE);
-    let flag = args.dir.as_ref().map(|_| format!("--config {} ", quoted(&config))).unwrap_or_default();
+
+    let written = dir.join(file_name);
+    if let Some(config) = config
+        && config.canonicalize().ok() != written.canonicalize().ok()
+    {
+        output.warn(&[format!("`{}` was not written, because --dir takes precedence", config.display())]);
+    }
+    let is_default = args.dir.is_none() && config.is_none();
+    let flag = if is_default { String::new() } else { format!("--config {} ", quoted(&written)) };
     output.message(&format!("try: quorate {flag}status"));
     Ok(0)
 }
 
-/// Enrols a user into `dir`, which then holds `ca.crt`, `client.crt`, `client.key` and `client.toml`.
-async fn enrol(token: &Token, dir: &Path, force: bool, now: WallTime) -> anyhow::Result<Issued> {
+/// The directory for the credential, and the name of the configuration file in it.
+fn destination<'a>(dir: Option<&Path>, config: Option<&'a Path>) -> anyhow::Result<(PathBuf, &'a str)> {
+    if let Some(dir) = dir {
+        return Ok((dir.to_owned(), config::FILE));
+    }
+    let Some(config) = config else {
+        return Ok((config::directory().context("no home directory: pass --dir DIR")?, config::FILE));
+    };
+
+    let file_name = match config.file_name().and_then(|name| name.to_str()) {
+        Some(name) if !config.is_dir() => name,
+        _ => bail!("--config `{}` names no file: for a directory, pass --dir", config.display()),
+    };
+    let parent = config.parent().filter(|parent| !parent.as_os_str().is_empty());
+    Ok((parent.unwrap_or(Path::new(".")).to_owned(), file_name))
+}
+
+/// Enrols a user into `dir`, which then holds `ca.crt`, `client.crt`, `client.key` and the configuration file.
+async fn enrol(
+    token: &Token,
+    dir: &Path,
+    file_name: &str,
+    force: bool,
+    now: WallTime,
+) -> anyhow::Result<Issued> {
     if !matches!(token.role, Role::Viewer | Role::Operator | Role::Admin) {
         bail!(
             "token is for {} {}, not for a user: use quorate-agent enroll on the node",
@@ -55,7 +86,7 @@ async fn enrol(token: &Token, dir: &Path, force: bool, now: WallTime) -> anyhow:
             token.name
         );
     }
-    let paths = IdentityPaths::below(dir, "client", config::FILE);
+    let paths = IdentityPaths::below(dir, "client", file_name);
     if !force {
         refuse_overwriting(&paths)?;
     }
@@ -191,7 +222,7 @@ mod tests {
     }
 
     async fn run(token: &Token, dir: &Path, force: bool) -> Result<Issued, String> {
-        let enrolled = enrol(token, dir, force, SystemClock.now().wall).await;
+        let enrolled = enrol(token, dir, config::FILE, force, SystemClock.now().wall).await;
         enrolled.map_err(|error| chain(error.as_ref()))
     }
 

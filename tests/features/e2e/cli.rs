@@ -176,3 +176,20 @@ async fn unreachable_aggregator_gives_one_line_error() {
     assert_eq!((ended.code, ended.stdout.as_str()), (Some(1), ""), "{ended:?}");
     assert_eq!(ended.stderr, format!("quorate: failed to connect to {closed}: connection refused\n"));
 }
+
+#[tokio::test]
+async fn enroll_writes_the_file_that_config_names() {
+    let cluster = Cluster::start(programs!()).await;
+    let token = json(&cluster, &["token", "create", "--user", "ann", "--role", "viewer"]).await;
+    let home = cluster.dir().join("home");
+    let config = cluster.dir().join("ann/work.toml");
+
+    for command in [&["enroll", "--token", token["token"].as_str().unwrap()][..], &["nodes"]] {
+        let mut args = vec![OsStr::new("--config"), config.as_os_str()];
+        args.extend(command.iter().map(OsStr::new));
+        let variables = [("XDG_CONFIG_HOME", home.to_str().unwrap())];
+        let mut client = Process::start_with(cluster.dir(), "ann", &programs!().client, &args, &variables);
+        assert!(client.ended().await.success(), "{command:?}: {}", client.log());
+    }
+    assert!(!home.try_exists().unwrap());
+}
