@@ -11,4 +11,5 @@ mod history;
 mod logs;
 mod release;
 mod state;
+mod stored;
 mod upgrade;

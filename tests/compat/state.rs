@@ -3,6 +3,7 @@
 //! The expected values are the responses that the release itself gave.
 
 use crate::release::Release;
+use crate::stored;
 use crate::upgrade::{Source, Upgrade, api_token};
 use quorate_proto::v1::Role;
 use quorate_tests::http::get;
@@ -135,6 +136,10 @@ async fn check_state(release: &Release, upgrade: &Upgrade, name: &str) {
     if release.has("password.txt") {
         check_logins(upgrade, release.text("password.txt").trim()).await;
         check_reservation(upgrade, release.text("holder.txt").trim()).await;
+    }
+    if let Some(servers) = &upgrade.servers {
+        let mut incidents = state.iter().filter_map(|recorded| recorded.request.strip_prefix("incidents "));
+        stored::check(upgrade, servers, incidents.next().unwrap()).await;
     }
 }
 

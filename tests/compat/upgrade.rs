@@ -4,6 +4,7 @@
 
 use crate::credentials;
 use crate::release::Release;
+use crate::stored::Servers;
 use quorate_common::atomic_file;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_db::testing::TestServer;
@@ -42,6 +43,8 @@ pub struct Upgrade {
     pub cluster: Cluster,
     /// The webhook receiver that was unreachable when the fixture was written.
     pub webhook: Sink,
+    /// Those of the stored receivers and quorum, if the release has them.
+    pub servers: Option<Servers>,
     token: OnceCell<String>,
     _clock: TempDir,
     _postgres: Option<TestServer>,
@@ -79,13 +82,18 @@ impl Upgrade {
             }
             _ => {}
         }
-        let register_keys = credentials::issue(&state, &agent).await;
+        let mut changes = credentials::issue(&state, &agent).await;
+        let servers = Servers::start(release).await;
+        if let Some(servers) = &servers {
+            changes = format!("{changes}; {}", servers.replace_addresses(&state.join("registry.db")).await);
+        }
         cluster.redirect("n1", &cluster.ports.grpc);
 
         let webhook = Sink::web(None, always(Turn::status(200))).await;
         std::fs::write(cluster.dir().join("rules.toml"), release.text("rules.toml")).unwrap();
         let config = release.text("aggregator.toml").replace("/mnt", cluster.dir().to_str().unwrap());
         let mut config = config.replace("127.0.0.1:9/", &format!("{}/", webhook.address)) + sections;
+        config.extend(servers.as_ref().map(Servers::config));
         let postgres = matches!(source, Source::Postgres | Source::PostgresDump).then(TestServer::start);
         if let Some(server) = &postgres {
             let url_file = cluster.dir().join("url");
@@ -98,7 +106,7 @@ impl Upgrade {
             (Some(server), Source::PostgresDump) => {
                 load_dump(release, server, &state);
                 copy_outage_files(release, &state);
-                server.sql(&register_keys);
+                server.sql(&changes);
                 (stopped_at, downtime_s) = ("postgres/stopped-at.txt", DUMP_DOWNTIME_S);
             }
             (Some(_), _) => migrate(&cluster).await,
@@ -109,7 +117,7 @@ impl Upgrade {
         let offset_s = stopped_s + downtime_s - SystemClock.now().wall.as_millis() / 1000;
         std::fs::write(&clock_file, format!("{offset_s}s")).unwrap();
         let cluster = cluster.revive_aggregator().await;
-        Upgrade { token: OnceCell::new(), cluster, webhook, _clock: clock, _postgres: postgres }
+        Upgrade { token: OnceCell::new(), cluster, webhook, servers, _clock: clock, _postgres: postgres }
     }
 
     /// Sends a request, which is an HTTP path or CLI arguments, and returns the JSON response.
@@ -121,7 +129,11 @@ impl Upgrade {
         let args: Vec<_> = request.split(' ').chain(["-o", "json"]).collect();
         let ended = self.cluster.run_client(&args).await;
         assert_eq!(ended.code, Some(0), "quorate {request}: {}", ended.stderr);
-        serde_json::from_str(&ended.stdout).unwrap()
+        let response = match &self.servers {
+            Some(servers) => servers.as_pinned(&ended.stdout),
+            None => ended.stdout,
+        };
+        serde_json::from_str(&response).unwrap()
     }
 }
 

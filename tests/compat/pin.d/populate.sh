@@ -73,7 +73,10 @@ populate() {
   quorate services heartbeat backup --exit-code 3 --message "no space left"
   quorate services add yearly push: --schedule '30 2 1 jul *' --time-zone UTC --run-time 45m
   quorate events add --service shop --node n1 --kind deploy "deployed 2.4 ✓"
+  add_receivers
+  add_windows
   start_agent
+  add_quorum
   remote_write written "$began" 241
   quorate silence add 'alertname="Silenced"' --for 1d --comment "active"
   quorate silence add 'node=~"db-.*"' 'team!="web"' --from $((began + 86400)) --for 2h --comment "pending"

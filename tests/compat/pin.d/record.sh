@@ -68,6 +68,7 @@ record_database() {
   record "why $(alert_id Ranked)" '.summary | contains("deployed 3.0")' "warnings dashboard_url"
   record "rules thresholds" '[.thresholds[].value] == [97, 80.5]' "note recover"
   record "rules show Paused" .rule.disabled "state health last_evaluation evaluation_seconds warnings"
+  record_settings
   record "audit --actor admin" '.lines | length > 10'
 }
 
