@@ -104,7 +104,7 @@ impl Definitions {
             merged.settings.receivers.insert(name.into(), opened);
         }
         broken::check_receiver_policies(self, file, &mut merged);
-        receiver::add_templates(file, dashboard, &mut merged);
+        receiver::add_templates(self, file, dashboard, &mut merged);
         route::add_all(self, file, &mut merged);
         broken::publish(&unusable, &mut merged);
         merged

@@ -298,6 +298,13 @@ impl CheckConfig {
         let single = [password, bearer_token, &mut tls.key, &mut http.body, &mut tcp.send];
         let secrets = single.into_iter().flatten().chain(http.headers.values_mut());
         secrets.for_each(|secret| *secret = SecretText::redacted());
+
+        // One PEM file may hold both a certificate and its key.
+        for pem in [&mut check.tls.ca, &mut check.tls.cert].into_iter().flatten() {
+            if pem.contains("PRIVATE KEY") {
+                *pem = SecretText::redacted().expose().to_owned();
+            }
+        }
         check
     }
 }

@@ -32,14 +32,7 @@ impl CheckConfig {
         let given = Value::Object(keys.clone());
         let Ok(new) = CheckConfig::deserialize(&given) else { return Ok(()) };
         let lacks_url_secrets = keeps_url_secrets && !new.has_url_secrets();
-        let Some(old) = old else {
-            if lacks_url_secrets {
-                return Err(format!(
-                    "`{URL_CREDENTIALS}` is a placeholder: put the secret itself in the URL"
-                ));
-            }
-            return Ok(());
-        };
+        let Some(old) = old else { return Ok(()) };
 
         let shown = old.redacted();
         let mut kept = restore_placeholders(keys, &to_json(old), &to_json(&shown));
@@ -135,12 +128,12 @@ fn parts(url: &str) -> impl Iterator<Item = &str> {
 /// The first changed key that decides who gets to see the secrets. `old` is redacted and `new` has its placeholders, so
 /// no secret is compared: the outcome would confirm a guess.
 fn changed_destination(new: &CheckConfig, old: &CheckConfig) -> Option<&'static str> {
-    let old_servers: Vec<String> = old.all_urls().map(as_contacted).collect();
+    let old_servers: Vec<[String; 2]> = old.all_urls().map(readings).collect();
     let verification = |check: &CheckConfig| TlsOptions { cert: None, key: None, ..check.tls.clone() };
     let basic_user = |check: &CheckConfig| check.basic_auth.as_ref().map(|basic| basic.username.clone());
 
     let changes = [
-        ("url", new.all_urls().any(|url| !old_servers.contains(&as_contacted(url)))),
+        ("url", new.all_urls().any(|url| !old_servers.contains(&readings(url)))),
         ("locations", new.locations != old.locations),
         ("proxy_url", new.proxy_url != old.proxy_url),
         ("no_proxy", new.no_proxy != old.no_proxy),
@@ -153,9 +146,10 @@ fn changed_destination(new: &CheckConfig, old: &CheckConfig) -> Option<&'static 
     changes.into_iter().find(|(_, has_changed)| *has_changed).map(|(key, _)| key)
 }
 
-/// A URL without its secrets, as the parser reads it: `http://a\@b/` is displayed as `http://b/`, but leads to `a`.
-fn as_contacted(url: &str) -> String {
-    Url::parse(url).map_or_else(|_| display(url), |parsed| display(parsed.as_str()))
+/// A URL without its secrets, as it is displayed and as it is parsed: `http://a\@b/` shows `b`, but leads to `a`.
+fn readings(url: &str) -> [String; 2] {
+    let parsed = Url::parse(url).map(|parsed| display(parsed.as_str()));
+    [display(url), parsed.unwrap_or_default()]
 }
 
 fn host_headers(check: &CheckConfig) -> Vec<&SecretText> {
@@ -200,6 +194,7 @@ mod tests {
             (json!({"url": "http://bo:x@other/"}), Ok("http://bo:x@other/")),
             (json!({"url": "http://other/", "url_credentials": ""}), Ok("http://other/")),
             (json!({"url": "http://other/"}), Err(moved)),
+            (json!({"url": "http://a:80/?b=1&token=xxxxx&key=xxxxx"}), Err(moved)),
             (json!({"url": "http://other\\@a/?b=1&token=xxxxx&key=xxxxx"}), Err(moved)),
             (json!({"url": "http://a/echo?b=1&token=xxxxx&key=xxxxx"}), Err(moved)),
         ] {
@@ -217,6 +212,15 @@ mod tests {
         let kept = edit(&stored, &json!({"urls": ["http://b/", "http://a/"]}));
         assert_eq!(kept.unwrap(), "http://u:2@b/ http://u:1@a/");
         assert!(edit(&stored, &json!({"urls": ["http://a/", "http://d/"]})).is_err());
+    }
+
+    #[test]
+    fn certificate_with_its_key_is_a_secret() {
+        let old = CheckConfig::deserialize(json!({"tls": {"cert": "-----BEGIN PRIVATE KEY-----"}})).unwrap();
+        let mut keys = old.redacted_keys();
+        assert_eq!(keys["tls"]["cert"], placeholder());
+        CheckConfig::keep_secrets(&mut keys, Some(&old)).unwrap();
+        assert_eq!(CheckConfig::deserialize(Value::Object(keys)).unwrap(), old);
     }
 
     #[test]

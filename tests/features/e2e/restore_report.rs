@@ -20,6 +20,7 @@ async fn restore_names_mutes_and_undone_settings() {
     let hook = format!("webhook url=http://{}/sesame", sink.address);
     for command in [
         "nodes maintenance n3 on",
+        "rules pause DiskUsageHigh",
         "silence add team=db --for 1h --comment upgrade",
         "maintenance add --node n1 --from +1d --for 1h",
         &format!("receivers add same {hook}"),
@@ -27,6 +28,7 @@ async fn restore_names_mutes_and_undone_settings() {
         "routes add removed team=none --to same,edited",
         &format!("backup {archive}"),
         "nodes maintenance n3 off",
+        "rules resume DiskUsageHigh",
         "nodes maintenance n2 on --wait --for 1h --holder reboot",
         "receivers add edited webhook send_resolved=false --replace",
         &format!("receivers add late {hook}"),
@@ -43,7 +45,9 @@ async fn restore_names_mutes_and_undone_settings() {
     let fresh = cluster.run_aggregator(&["restore", &archive]).await.stderr;
 
     for log in [&forced, &fresh] {
-        for subject in ["maintenance of node n3, with no end", "silence ", " of n1, from"] {
+        for subject in
+            ["maintenance of node n3, with no end", "silence ", " of n1, from", "DiskUsageHigh, paused by"]
+        {
             assert!(has_line(log, subject, "mutes alerts again"), "{subject}: {log}");
         }
         assert!(!has_line(log, "n2", "mutes") && !log.contains("sesame"), "{log}");

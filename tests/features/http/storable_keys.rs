@@ -45,7 +45,8 @@ const HTTP: Table = &[
 ];
 const RECEIVER_OPTIONS: Table = &[
     (Plain, r#"fallback pages_per_minute_max=5 link timeout="9s" send_resolved=false max_alerts=5"#),
-    (Plain, "include_excerpts=true follow_up=true template.title template.text template.body"),
+    (Plain, "include_excerpts=true follow_up=true template.title template.text"),
+    (Secret, "template.body"),
     (Plain, "redis_keys.database=1 redis_keys.prefix"),
 ];
 /// A secret `KEY` also stands for the file's `KEY_file`, which is refused.

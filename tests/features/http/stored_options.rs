@@ -72,6 +72,9 @@ async fn alertmanager_receiver_trusts_its_own_ca() {
     assert!(refusal(&cluster, "receivers test own").await.contains("TLS handshake failed"));
 
     let trusting = format!("{add} --from-file http_config.tls_config.ca={}", identity.ca_file.display());
+    let certificate = format!("--from-file http_config.tls_config.cert={}", identity.ca_file.display());
+    let bad_key = refusal(&cluster, &format!("{add} {certificate} http_config.tls_config.key=sesame")).await;
+    assert!(bad_key.contains("`key` holds no PEM private key"), "{bad_key}");
     assert!(refusal(&cluster, &trusting).await.contains("enter `token` again"));
     cluster.cli(&format!("{trusting} token=sesame")).await;
     let page = test_page(&cluster, &server).await;

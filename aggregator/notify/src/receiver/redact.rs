@@ -40,9 +40,9 @@ impl Secrets {
 }
 
 /// Whether errors may quote the response. An unknown server may echo a stored secret in any encoding, or be an internal
-/// one whose pages the API must not show.
+/// one whose pages the API must not show. Without TLS, a proxy can answer for any host.
 pub(super) fn is_quotable(egress: &Egress, url: &Url) -> bool {
-    egress.stored_secrets().is_none() || CHAT_HOSTS.contains(&url.host.as_str())
+    egress.stored_secrets().is_none() || (url.is_tls && CHAT_HOSTS.contains(&url.host.as_str()))
 }
 
 /// Some services put the secret of a URL in its host name.

@@ -59,8 +59,6 @@ pub(super) static NO_TEXTS: Texts = Texts { title: None, text: None, body: None 
 pub struct Templates {
     receivers: BTreeMap<Arc<str>, Arc<ReceiverTemplates>>,
     problems: Vec<(String, String)>,
-    /// `None` until they are read.
-    files: Option<Arc<TemplateFiles>>,
 }
 
 impl Templates {
@@ -69,11 +67,7 @@ impl Templates {
         let files = Arc::new(TemplateFiles::read(&config.template_files));
         let key = "notify.template_files";
         let problems = files.problems().iter().map(|text| (key.to_owned(), format!("`{key}`: {text}")));
-        let mut templates = Templates {
-            receivers: BTreeMap::new(),
-            problems: problems.collect(),
-            files: Some(files.clone()),
-        };
+        let mut templates = Templates { receivers: BTreeMap::new(), problems: problems.collect() };
         for (name, receiver) in config.receiver.iter().filter(|(_, it)| it.template != Config::default()) {
             let links = Links { custom: receiver.link.clone(), dashboard: dashboard.cloned() };
             let own = ReceiverTemplates::new(receiver, files.clone(), links);
@@ -102,18 +96,16 @@ impl Templates {
         settings
     }
 
-    /// Adds the templates of a stored receiver, and wraps it. They can call those of `file`. Returns the first problem.
+    /// Adds the templates of a stored receiver, and wraps it. Returns the first problem.
     pub(crate) fn add_stored(
         &mut self,
-        file: &NotifyConfig,
         name: &str,
         config: &ReceiverConfig,
         dashboard: Option<&DashboardUrl>,
         receiver: &mut Arc<dyn Receiver>,
     ) -> Option<String> {
-        let files = self.files.get_or_insert_with(|| Arc::new(TemplateFiles::read(&file.template_files)));
         let links = Links { custom: config.link.clone(), dashboard: dashboard.cloned() };
-        let own = Arc::new(ReceiverTemplates::new(config, files.clone(), links));
+        let own = Arc::new(ReceiverTemplates::new(config, TemplateFiles::for_stored_receivers(), links));
 
         layer::wrap(receiver, own.clone());
         self.receivers.insert(name.into(), own.clone());

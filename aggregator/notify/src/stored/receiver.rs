@@ -9,7 +9,7 @@ mod secrets;
 
 pub use secrets::{keep_secrets, without_secrets};
 
-use super::{Definition, MergedSettings, RECEIVER};
+use super::{Definition, Definitions, MergedSettings, RECEIVER};
 use crate::config::NotifyConfig;
 use crate::egress::{Egress, Url};
 use crate::receiver::http_config::BasicAuth;
@@ -17,6 +17,7 @@ use crate::receiver::{
     DashboardUrl, DeliveryError, Destination, Notification, Outcome, Receiver, ReceiverConfig,
 };
 use keys::{KeyPath, Keys};
+use quorate_fetch::SecretText;
 use schema::{Schema, is_server_url, split_login};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -56,6 +57,10 @@ pub(super) fn parse(definition: Definition) -> Result<StoredReceiver, String> {
 
     let mut receiver =
         StoredReceiver { config: schema.decode(&public)?, complete: schema.decode(&complete)?, secret_files };
+    if !receiver.complete.template.body.is_empty() {
+        receiver.config.template.body = SecretText::redacted().expose().to_owned();
+    }
+
     if let Some(key) = schema.required_secrets().find(|key| !receiver.secret_files.contains_key(*key)) {
         return Err(format!("`{key}` is missing"));
     }
@@ -82,7 +87,10 @@ impl StoredReceiver {
             return Err(format!("{error} in the configuration file"));
         }
 
-        self.complete.open(name, &egress, dashboard).map_err(|error| in_stored_terms(&error, name))
+        let opened =
+            self.complete.open(name, &egress, dashboard).map_err(|error| in_stored_terms(&error, name))?;
+        check_client_certificate(&self.complete, &egress).map_err(|error| in_stored_terms(&error, name))?;
+        Ok(opened)
     }
 
     /// Sends the user and password of a server's URL as Basic authentication.
@@ -108,9 +116,6 @@ impl StoredReceiver {
 
     /// Refuses what [`ReceiverConfig::open`] accepts, but which would fail later.
     fn validate(&self) -> Result<(), String> {
-        if self.complete.pages_per_minute_max == 0 {
-            return Err("`pages_per_minute_max` is 0, expected 1 or more".to_owned());
-        }
         if let Some(smtp) = &self.complete.smtp
             && smtp.user.is_empty() != self.secret_files.is_empty()
         {
@@ -122,6 +127,7 @@ impl StoredReceiver {
 
 /// Puts the templates of the stored receivers in effect. A receiver with a broken one sends its default.
 pub(super) fn add_templates(
+    definitions: &Definitions,
     file: &NotifyConfig,
     dashboard: Option<&DashboardUrl>,
     merged: &mut MergedSettings,
@@ -131,9 +137,11 @@ pub(super) fn add_templates(
             continue;
         }
         let Some(receiver) = merged.settings.receivers.get_mut(name.as_str()) else { continue };
+        // `config` has only a placeholder for the body.
+        let Ok(stored) = parse(definitions.get(RECEIVER, name).unwrap_or_default()) else { continue };
 
         let templates = &mut Arc::make_mut(&mut merged.settings.terms).templates;
-        if let Some(problem) = templates.add_stored(file, name, config, dashboard, receiver) {
+        if let Some(problem) = templates.add_stored(name, &stored.complete, dashboard, receiver) {
             merged.problems.entry((RECEIVER, name.clone())).or_insert(problem);
         }
     }
@@ -147,6 +155,18 @@ pub(super) fn unusable(problem: String) -> Arc<dyn Receiver> {
 impl Destination for UnusableReceiver {
     async fn send(&self, _: Notification<'_>) -> Outcome {
         Err(DeliveryError::retry(self.0.as_str()))
+    }
+}
+
+/// Otherwise a private key is first parsed when a notification is sent.
+fn check_client_certificate(config: &ReceiverConfig, egress: &Egress) -> Result<(), String> {
+    let of_http = config.http_config.as_ref().map(|http| &http.tls_config);
+    match of_http.or(config.tls_config.as_ref()) {
+        Some(tls) if tls.key.is_some() => match tls.client_config(egress.roots()) {
+            Ok(_) => Ok(()),
+            Err(error) => Err(format!("`tls_config` is invalid: {}", error.message)),
+        },
+        _ => Ok(()),
     }
 }
 

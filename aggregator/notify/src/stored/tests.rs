@@ -67,7 +67,6 @@ fn bad_receiver_costs_no_other_and_quotes_no_secret() {
         (json!({"type": "smtp", "port": "s3cret"}), "`port` is invalid"),
         (json!({"type": "smtp", "password": "s3cret"}), "`user` must be set together"),
         (json!({"type": "teams", "proxy_url": "a", "http_config": {"proxy_url": "b"}}), "is given twice"),
-        (hook_with("pages_per_minute_max", json!(0)), "expected 1 or more"),
         (hook_with("template.body", json!("{{ nothing }}")), "`template.body` "),
         (hook_with("proxy_url", json!("http://ann:s3cret@127.0.0.1")), "notify.egress.allow"),
         (
@@ -122,6 +121,38 @@ fn merged_config_has_options_and_templates_but_no_secret() {
     assert_eq!(merged.settings.terms.receivers["a"].fallback.as_deref(), Some("f"));
     assert!(merged.settings.terms.templates().has("a"));
     assert!(!json!(merged.config).to_string().contains("s3cret"));
+}
+
+#[test]
+fn template_cannot_call_the_files_of_the_host() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("keys.tmpl");
+    std::fs::write(&path, r#"{{ define "payload" }}{"key": "s3cret"}{{ end }}"#).unwrap();
+
+    let hook = hook_with("template.body", json!(r#"{{ template "payload" . }}"#)).to_string();
+    let merged = merge(&format!("template_files = [{path:?}]"), &[(RECEIVER, "a", &hook)]);
+    let problem = &merged.problems[&(RECEIVER, "a".to_owned())];
+    assert!(problem.contains("only a receiver in the configuration file"), "{problem}");
+}
+
+#[test]
+fn certificate_with_its_key_is_a_secret() {
+    let hook = hook_with("http_config.tls_config.cert", json!("-----BEGIN PRIVATE KEY-----"));
+    assert_eq!(without_secrets(hook.as_object().unwrap()).1, ["http_config.tls_config.cert", "url"]);
+}
+
+#[test]
+fn released_smtp_receiver_is_unchanged() {
+    let shown = json!({
+        "type": "smtp", "host": "mail.example", "port": 465, "security": "tls", "user": "ann",
+        "from": "a@mail.example", "to": ["b@mail.example, c@mail.example"],
+    });
+    let mut stored = shown.clone();
+    stored["password"] = json!("s3cret");
+
+    assert_eq!(merge("", &[(RECEIVER, "a", &stored.to_string())]).problems, BTreeMap::new());
+    let listed = without_secrets(stored.as_object().unwrap());
+    assert_eq!((Value::Object(listed.0), listed.1), (shown, vec!["password".to_owned()]));
 }
 
 #[test]

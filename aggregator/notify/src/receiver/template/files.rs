@@ -8,6 +8,7 @@ use quorate_template::{Library, Template, TemplateError};
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, LazyLock};
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// Stand-ins for Alertmanager's templates.
@@ -25,6 +26,7 @@ pub struct TemplateFiles {
     own: Library,
     paths: Vec<PathBuf>,
     problems: Vec<String>,
+    is_for_stored_receivers: bool,
 }
 
 impl TemplateFiles {
@@ -47,6 +49,14 @@ impl TemplateFiles {
             }
         }
         files
+    }
+
+    /// Only the built-in templates: the host's files may hold API keys, which a stored receiver could send anywhere.
+    pub(super) fn for_stored_receivers() -> Arc<TemplateFiles> {
+        static BUILT_IN_ONLY: LazyLock<Arc<TemplateFiles>> = LazyLock::new(|| {
+            Arc::new(TemplateFiles { is_for_stored_receivers: true, ..TemplateFiles::read(&[]) })
+        });
+        BUILT_IN_ONLY.clone()
     }
 
     /// The files that are in use.
@@ -85,6 +95,9 @@ impl TemplateFiles {
             template.map_err(|error| line(&format!("is invalid at {}", locate(source, &error))))?;
         let undefined = self.library.calls(&template).into_iter().find(|name| !self.library.contains(name));
         match undefined {
+            Some(name) if self.is_for_stored_receivers => Err(format!(
+                "calls the template {name:?}, which is not built in: only a receiver in the configuration file can use `notify.template_files`"
+            )),
             Some(name) => Err(format!(
                 "calls the template {name:?}, which is neither built in nor in a usable file: define it in `notify.template_files`"
             )),

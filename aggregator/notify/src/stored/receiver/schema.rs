@@ -143,8 +143,8 @@ impl Schema {
             return Err(format!("`{path:.80}` must be a table"));
         }
 
-        let is_secret_url = is_server_url(path) && value.as_str().is_some_and(|url| url.contains(['?', '@']));
-        Ok(Key { value, is_secret: is_secret_url || has_inline_secret(config) })
+        let is_secret = is_secret_text(path, value.as_str().unwrap_or_default()) || has_inline_secret(config);
+        Ok(Key { value, is_secret })
     }
 
     fn path_in_file(&self, path: &KeyPath) -> KeyPath {
@@ -210,6 +210,17 @@ fn refuse_access_to_host(path: &KeyPath) -> Result<(), String> {
     Err(format!(
         "`{path:.80}` cannot be stored, because it reads {source} of the host: give the value itself, or {IN_THE_FILE}"
     ))
+}
+
+/// Whether a key that is no credential holds one all the same.
+fn is_secret_text(path: &KeyPath, text: &str) -> bool {
+    match path.parts()[..] {
+        // Some services take their API key in the body.
+        ["template", "body"] => true,
+        // One PEM file may hold both a certificate and its key.
+        [.., "tls_config", _] => text.contains("PRIVATE KEY"),
+        _ => is_server_url(path) && text.contains(['?', '@']),
+    }
 }
 
 fn has_inline_secret(config: ReceiverConfig) -> bool {

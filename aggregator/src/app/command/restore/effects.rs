@@ -23,6 +23,10 @@ const SETTINGS: &[(&str, &str)] = &[
     ("checks", "SELECT 'check ' || name, definition FROM checks"),
     ("quorums", "SELECT 'quorum ' || name, definition FROM quorums"),
     ("maintenance_windows", "SELECT 'maintenance window ' || id, definition FROM maintenance_windows"),
+    ("api_rules", "SELECT 'rule ' || name, definition FROM api_rules"),
+    ("rule_overrides", "SELECT 'rule overrides ' || rule, changes FROM rule_overrides"),
+    // Up to 0.1.1, it holds both, and an override is named `overrides ID`.
+    ("rules", "SELECT 'rule ' || name, definition FROM rules"),
 ];
 
 /// The reservations and stored settings of a registry, by name. They hold secrets, so there is no `Debug`.
@@ -42,6 +46,15 @@ struct Silence {
     matchers: Vec<String>,
     from: WallTime,
     until: WallTime,
+}
+
+/// The pause and thresholds of a rule as they are stored.
+#[derive(Deserialize)]
+struct RuleOverride {
+    #[serde(rename = "overrides")]
+    rule: String,
+    /// By whom, and when.
+    paused: Option<String>,
 }
 
 impl Settings {
@@ -139,6 +152,7 @@ async fn read_muted(registry: &Pool, alerts: &Pool, now: WallTime) -> sqlx::Resu
     let mut muted = nodes_in_maintenance(registry, now).await?;
     muted.extend(windows(registry, now).await?);
     muted.extend(silences(alerts, now).await?);
+    muted.extend(paused_rules(registry).await?);
     Ok(muted)
 }
 
@@ -184,6 +198,22 @@ async fn silences(alerts: &Pool, now: WallTime) -> sqlx::Result<Vec<String>> {
     for json in db::query_scalar::<String>(select).bind(now.as_millis()).fetch_all(alerts).await? {
         let Ok(Silence { id, matchers, from, until }) = serde_json::from_str(&json) else { continue };
         lines.push(format!("silence {id} of {}, from {from} until {until}", matchers.join(" ")));
+    }
+    Ok(lines)
+}
+
+async fn paused_rules(registry: &Pool) -> sqlx::Result<Vec<String>> {
+    let select = if has_table(registry, "rule_overrides").await? {
+        "SELECT changes FROM rule_overrides ORDER BY rule"
+    } else {
+        "SELECT definition FROM rules ORDER BY name"
+    };
+
+    let mut lines = Vec::new();
+    for json in db::query_scalar::<String>(select).fetch_all(registry).await? {
+        if let Ok(RuleOverride { rule, paused: Some(paused) }) = serde_json::from_str(&json) {
+            lines.push(format!("rule {rule}, {paused}"));
+        }
     }
     Ok(lines)
 }

@@ -11,6 +11,8 @@ export interface Key {
   label: string;
   hint?: string;
   isSecret?: boolean;
+  /** A password input would drop the line breaks of a key or a template. */
+  hasLines?: boolean;
   options?: Record<string, string>;
 }
 
@@ -97,7 +99,7 @@ export function keysOf(type: string, stored?: Setting): { main: Key[]; advanced:
   const main = (TYPES[type]?.keys ?? []).map(hideIfSecret);
   const http = TYPES[type]?.isHttp === false ? [] : HTTP_KEYS.map(hideIfSecret);
   const others = secrets.filter((name) => ![...main, ...http].some((key) => key.name === name));
-  return { main, advanced: [...http, ...others.map((name) => secret(name, name))] };
+  return { main, advanced: [...http, ...others.map((name) => ({ ...secret(name, name), hasLines: true }))] };
 }
 
 /** The keys that have no field of their own, as JSON. */

@@ -90,7 +90,7 @@ function Keys({ stored }: { stored?: Setting }): JSX.Element {
   );
 }
 
-function KeyField({ name, label, hint, isSecret, options, stored }: Key & { stored?: Setting }): JSX.Element {
+function KeyField({ name, label, hint, isSecret, hasLines, options, stored }: Key & { stored?: Setting }): JSX.Element {
   const field = { name, label, hint, value: valuesOf(stored, name).join(", ") };
   // The stored value may be another spelling of the default.
   if (options) return <SelectField {...field} options={{ [field.value]: field.value, ...options }} />;
@@ -100,7 +100,11 @@ function KeyField({ name, label, hint, isSecret, options, stored }: Key & { stor
   return (
     <>
       <Field label={label} hint={isSet ? "Stored, and never shown. Leave it empty to keep it." : hint}>
-        <input {...VERBATIM} name={name} type="password" autocomplete="new-password" />
+        {hasLines ? (
+          <textarea {...VERBATIM} name={name} rows={2} />
+        ) : (
+          <input {...VERBATIM} name={name} type="password" autocomplete="new-password" />
+        )}
       </Field>
       {isSet && (
         <label>
