@@ -132,11 +132,34 @@ async fn failing_stored_receiver_is_reported_once_and_until_its_removal() {
 }
 
 #[tokio::test]
+async fn change_that_breaks_another_stored_setting_is_refused() {
+    let team = sink(200).await;
+    let cluster = Cluster::configured(programs!(), &[], Some(EGRESS)).await;
+    let url = format!("url=http://{}/", team.address);
+    cluster.cli(&format!("receivers add spare webhook {url}")).await;
+    cluster.cli(&format!("receivers add main webhook {url} fallback=spare")).await;
+    cluster.cli("routes add all --to main").await;
+
+    for (command, cause) in [
+        (format!("receivers add other webhook {url} fallback=absent"), "absent"),
+        (format!("receivers add spare webhook {url} fallback=main --replace"), "fallback"),
+        (format!("receivers add main heartbeat {url} --replace"), "would break route `all`"),
+        ("receivers remove spare".to_owned(), "`main` has `spare` as its fallback"),
+    ] {
+        let refusal = cluster.run_client(&command.split(' ').collect::<Vec<_>>()).await.stderr;
+        assert!(refusal.contains(cause), "{command}: {refusal}");
+    }
+
+    fire(&cluster, "Outage").await;
+    until_notified(&team, "Outage", &["firing critical"]).await;
+}
+
+#[tokio::test]
 async fn muted_node_is_shown_as_such_and_its_removal_notifies_nobody() {
     let team = sink(200).await;
     let cluster = Cluster::configured(programs!(), &[], Some(&team.receiver())).await;
     cluster.enrol("n1", MemberRole::Observer, "").await;
-    let mut agent = cluster.start_agent("n1");
+    let agent = cluster.start_agent("n1");
     cluster.until_all("up", &["n1"], Liveness::Up, WAIT_MAX).await;
 
     cluster.cli("nodes maintenance n1 on --for 1h").await;

@@ -120,10 +120,9 @@ async fn file_rule_shadows_api_rule_until_removed() {
 fn api_rule_uses_configured_interval() {
     let config = Arc::new(toml::from_str("interval = '1m'").unwrap());
     let made = [("High CPU Usage".to_owned(), definition(HIGH_CPU))].into();
-    assert_eq!(
-        combined(&RuleSet { groups: Vec::new(), config }, &made, DefaultPresets::All).groups[0].interval_ms,
-        60_000
-    );
+    let compiled = Compiler::default().groups(&made, &config);
+    let set = combined(&RuleSet { groups: Vec::new(), config }, &made, compiled, DefaultPresets::All);
+    assert_eq!(set.groups[0].interval_ms, 60_000);
 }
 
 #[tokio::test]

@@ -63,10 +63,16 @@ impl Merge {
         }
 
         let merge = Merge::new(self.file.clone(), definitions, &reservations);
-        match merge.merged.problems.get(&(kind, name.to_owned())) {
-            Some(problem) => Err(problem.clone()),
-            None => Ok(merge),
+        if let Some(problem) = merge.merged.problems.get(&(kind, name.to_owned())) {
+            return Err(problem.clone());
         }
+
+        let mut problems = merge.merged.problems.iter();
+        let newly_broken = problems.find(|(item, _)| !self.merged.problems.contains_key(item));
+        if let Some(((kind, name), problem)) = newly_broken {
+            return Err(format!("the change would break {kind} `{name}`: {problem}"));
+        }
+        Ok(merge)
     }
 
     pub(super) fn log_problems(&self) {

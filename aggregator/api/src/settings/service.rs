@@ -130,7 +130,7 @@ impl StoredSettings {
         })?;
         let definitions = storage::read(&mut change).await.map_err(failed)?;
         if kind == RECEIVER && !is_in_file {
-            check_unrouted(&definitions, name)?;
+            check_unused(&definitions, name)?;
         }
         let line = Audit::new(actor, action, name, String::new());
         self.registry.commit(change, line, self.clock.now().wall).await.map_err(failed)?;
@@ -168,12 +168,20 @@ fn encode(request: &current::PutSettingRequest, stored: &Definitions) -> Result<
     Ok(text)
 }
 
-fn check_unrouted(definitions: &Definitions, receiver: &str) -> Result<(), Status> {
+fn check_unused(definitions: &Definitions, receiver: &str) -> Result<(), Status> {
     for route in definitions.names(ROUTE) {
         let definition = Value::Object(definitions.get(ROUTE, route).unwrap_or_default());
         if definition["receivers"].as_array().is_some_and(|names| names.contains(&Value::from(receiver))) {
             let text =
                 format!("route `{route}` names receiver `{receiver}`: change or remove the route first");
+            return Err(Status::failed_precondition(text));
+        }
+    }
+
+    for other in definitions.names(RECEIVER) {
+        let definition = Value::Object(definitions.get(RECEIVER, other).unwrap_or_default());
+        if definition["fallback"] == receiver {
+            let text = format!("receiver `{other}` has `{receiver}` as its fallback: change `{other}` first");
             return Err(Status::failed_precondition(text));
         }
     }

@@ -5,6 +5,7 @@ use super::subjects::Subjects;
 use crate::app::configuration::with_stored::MergedRouting;
 use crate::app::ha::leader::{Leader, NotifyGate};
 use crate::app::ha::shards::DepartedNodes;
+use crate::app::listeners::Services;
 use crate::config::AggregatorConfig;
 use quorate_alerting::handle::Alerts;
 use quorate_analysis::evidence::task as evidence;
@@ -202,7 +203,10 @@ pub(in crate::app) async fn open(
 
 impl NotifyTasks {
     /// Connects what alerts are about, which is opened after the notifications.
-    pub(crate) fn with_subjects(mut self, subjects: Subjects) -> NotifyTasks {
+    pub(crate) fn with_removals(mut self, removed: &RemovedChecks, services: &Services) -> NotifyTasks {
+        removed.connect(services.checks.checks());
+
+        let subjects = Subjects::new(services);
         self.owner = self.owner.with_subjects(move |alert| subjects.count(alert));
         self
     }
