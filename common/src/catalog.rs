@@ -433,7 +433,7 @@ catalog! {
     PAGES = Counter "quorate_pages_total" COUNT "pages" Other "Pages by receiver and result: sent, refused (will be retried; with the response code), dead (abandoned).";
     PAGES_WAITING = Gauge "quorate_pages_waiting" COUNT "pages" Other "Pages queued for a receiver.";
     RECEIVER_FAILING = Gauge "quorate_receiver_failing" COUNT "" Other "Whether delivery to a receiver is failing.";
-    STORED_SETTING_BROKEN = Gauge "quorate_stored_setting_broken" COUNT "" Other "Set to 1 for a stored receiver or route that is not fully in effect, by `kind` and `name`. Stored, but not at `/metrics`.";
+    STORED_SETTING_BROKEN = Gauge "quorate_stored_setting_broken" COUNT "" Other "A stored receiver or route that is not fully in effect, by `kind` and `name`. Stored, but not at `/metrics`.";
     FOLLOW_UPS_DROPPED = Counter "quorate_follow_ups_dropped_total" COUNT "messages" Other "Follow-ups with a likely cause that were not sent, by `reason`. Stored, but not at `/metrics`.";
     GROUPING_FALLBACKS = Counter "quorate_grouping_fallbacks_total" COUNT "alerts" Other "Alerts that a limit kept from being grouped by their root, once per route. Stored, but not at `/metrics`.";
     INCIDENTS = Gauge "quorate_incidents" COUNT "incidents" Other "Open incidents: groups of firing alerts that are notified together.";

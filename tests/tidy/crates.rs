@@ -42,11 +42,14 @@ const EDGES: &[(&str, &[&str])] = &[
     ("aggregator/ingest", &["common", "proto", "tsdb", "promql", "query", "identity", "limits"]),
     (
         "aggregator/alerting",
-        &["common", "tsdb", "promql", "query", "rules", "identity", "logs", "logql", "db"],
+        &["common", "tsdb", "promql", "query", "rules", "identity", "logs", "logql", "db", "regexp"],
     ),
     ("aggregator/notify", &["common", "fetch", "promql", "regexp", "template", "rules", "alerting", "db"]),
     ("aggregator/import", &["common", "rules", "notify"]),
-    ("aggregator/checks", &["common", "db", "probe", "tsdb", "promql", "query", "identity", "ingest"]),
+    (
+        "aggregator/checks",
+        &["common", "db", "probe", "regexp", "tsdb", "promql", "query", "identity", "ingest"],
+    ),
     (
         "aggregator/analysis",
         &[
@@ -92,6 +95,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "dashboards",
             "login",
             "status-page",
+            "regexp",
         ],
     ),
     ("client", &["common", "proto", "probe", "logs", "regexp"]),

@@ -212,7 +212,12 @@ impl Incidents {
         if let Some((key, _)) = all.find(|(key, incident)| is_it(incident) && !without.contains(*key)) {
             return key.clone();
         }
-        let key = digest(["incident", case]);
+
+        // A case may leave the incident that it began.
+        let mut key = digest(["incident", case]);
+        while self.incidents.get(&key).is_some() {
+            key = digest(["incident", &key]);
+        }
         self.incidents.put(key.clone(), Incident { route: route.clone(), group, clock: Clock::default() });
         key
     }

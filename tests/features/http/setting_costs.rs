@@ -153,6 +153,7 @@ async fn full_budget_refuses_only_new_expressions() {
     }
 
     let cluster = cluster.restart_aggregator().await;
+    let admin = Admin { address: cluster.ports.http.clone(), ..admin };
     admin.accepts("POST /-/reload", Value::Null).await;
     let new = [r"\pL{3}".to_owned()];
     for (line, body) in requests(&new, &sink) {

@@ -227,7 +227,7 @@ tests:
           - exp_labels: {kind: route, name: urgent, severity: high}
             exp_annotations:
               summary: Stored route urgent is not fully in effect
-              description: "Alerts may go to the wrong receivers. `quorate routes` shows the cause."
+              description: "Alerts may go to the wrong receivers. `quorate doctor` shows the cause."
       - eval_time: 0m
         alertname: AuthorityExpires
         exp_alerts:

@@ -46,7 +46,7 @@ pub(super) struct World {
     pager: Dispatcher,
     /// The attempts under way. Their answers come from the URLs that they began with.
     attempts: Vec<(u64, Page, Option<Answer>)>,
-    /// The keys of the `firing` notifications that receivers have accepted.
+    /// The alerts that receivers have accepted, with the keys of the notifications that were not for a fallback.
     delivered: BTreeMap<Delivery, BTreeSet<Arc<str>>>,
     /// When the last restore was, after which notifications may be repeated.
     restored: WallTime,
@@ -227,15 +227,21 @@ impl World {
             return Ok(Receipt::default());
         }
 
+        // A page also lists the alerts of its incident that the receiver knows.
+        let mut is_repeat = page.instead_of.is_none();
         for alert in &page.alerts {
-            let keys = self
-                .delivered
-                .entry((page.receiver.clone(), alert.id.clone(), alert.fired, alert.severity))
-                .or_default();
-            keys.insert(page.key.clone());
-            if keys.len() > 1 && self_alerts::about(alert).is_some() && alert.since > self.restored {
-                self.violation = Some(format!("{} got {} twice", page.receiver, alert.labels));
+            let delivery = (page.receiver.clone(), alert.id.clone(), alert.fired, alert.severity);
+            let is_self_alert = self_alerts::about(alert).is_some() && alert.since > self.restored;
+            let keys = self.delivered.entry(delivery).or_default();
+
+            is_repeat &= is_self_alert && !keys.is_empty() && !keys.contains(&page.key);
+            if page.instead_of.is_none() {
+                keys.insert(page.key.clone());
             }
+        }
+
+        if is_repeat {
+            self.violation = Some(format!("{} got {} twice", page.receiver, page.alerts[0].labels));
         }
         Ok(Receipt::default())
     }
