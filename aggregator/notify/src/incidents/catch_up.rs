@@ -45,11 +45,12 @@ impl CatchUp {
         let mut incomplete = Vec::new();
         let mut cases = BTreeMap::new();
         for (key, alert) in state.open_alerts(relabelled) {
-            let Some(case) = state.cases.get(&key).filter(|case| case.is_called) else { continue };
+            let Some(case) = state.cases.get(&key) else { continue };
             if deliveries.is_complete(&alert.id) {
                 continue;
             }
-            if state.route_matches(case, &alert, terms) {
+            // One that was not notified yet gets its route's receivers when it is.
+            if case.is_called && state.route_matches(case, &alert, terms) {
                 cases.insert(key, Receivers::new());
             }
             incomplete.push(alert);
