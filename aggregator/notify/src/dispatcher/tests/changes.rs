@@ -81,6 +81,17 @@ fn log_or_failing_fallback_does_not_stand_for_its_receiver() {
 }
 
 #[test]
+fn alert_in_its_group_wait_takes_an_added_route() {
+    let first = route("'a'") + "continue = true\n";
+    let mut rig = Rig::new(&first);
+    rig.fire("x", Severity::High);
+    assert_eq!(rig.run(2), [""; 0]);
+
+    rig.configure(&(first + "[[route]]\nname = 'added'\nreminders = []\nreceivers = ['b']"));
+    assert_eq!(rig.run(60), ["firing a x:high", "firing b x:high"]);
+}
+
+#[test]
 fn acknowledged_alert_reaches_a_new_receiver_when_that_ends() {
     let mut rig = firing(&route(""), &[]);
     rig.change("x", Change::Acknowledged);

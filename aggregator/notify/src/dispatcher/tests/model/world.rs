@@ -169,6 +169,14 @@ impl World {
     fn tick(&mut self, seconds: i64) {
         self.second += seconds;
         let now = at(self.second);
+
+        // A receiver that is removed and added again is a new one, for which nothing is a repeat.
+        for ((receiver, ..), keys) in &mut self.delivered {
+            if !self.routing.receivers.contains_key(receiver) {
+                keys.clear();
+            }
+        }
+
         for (number, page, answer) in std::mem::take(&mut self.attempts) {
             let result = self.deliver(&page, answer);
             self.pager.answer(number, result, now);
