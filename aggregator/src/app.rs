@@ -222,7 +222,7 @@ async fn build(
     };
     let (mut services, health_task) = checks::wire(parts, &bound, &settings, last, shutdown).await?;
     services.lease = leader.as_ref().map(Leader::status);
-    let paging = paging.with_removals(&notify.removed, &services);
+    let paging = paging.with_removals(&services);
     causes::start(&services, &notify.causes, (last, leader.is_some()), shutdown);
     checkpoints.into_iter().for_each(|task| task.start(&services, shutdown));
     export.iter().for_each(|export| export.report(&services, shutdown));

@@ -14,7 +14,7 @@ use crate::request::{AlertError, NewAck, NewAlert, check_person, is_wanted};
 use crate::state::Event;
 use crate::statistic::Statistic;
 use crate::transition_reader::Transitions;
-use crate::{Alert, Change, Transition};
+use crate::{Ack, Alert, Change, Transition};
 use quorate_common::clock::Clock;
 use quorate_common::model::alert::{AlertState, Ending};
 use quorate_common::model::time::WallTime;
@@ -253,6 +253,16 @@ impl Alerts {
         let alert = self.ask(ask, person.clone()).await?.unwrap_or(before);
         self.note(by, "resolve_alert", &alert, audit_detail(person.as_deref(), message));
         Ok(alert)
+    }
+
+    /// Resolves a recovered alert that only flap damping keeps open, because what it is about has been removed.
+    ///
+    /// # Errors
+    /// The write fails.
+    pub async fn end_flapping(&self, id: Arc<str>) -> Result<(), AlertError> {
+        let at = self.clock.now().wall;
+        let nobody = Ack { by: "".into(), message: "".into(), is_auto: true, at, until: None };
+        self.ask(EngineCommand::Change(id, Event::Gone(Ending::Recovered), nobody), None).await.map(drop)
     }
 
     /// Evaluates all rules now and returns the resulting snapshot.

@@ -19,7 +19,7 @@ impl NodeSelector {
         let query = Query::parse(&format!("{METRIC}{{{inner}}}")).ok();
         match query.map(|query| query.selections()).as_deref() {
             Some([(selection, _)]) => Ok(NodeSelector(selection.clone())),
-            _ => Err(r#"`locations` is not a list of label matchers with quoted values, such as zone="a" or cluster="prod",node=~"web-.*""#
+            _ => Err(r#"`locations` is not a list of label matchers with quoted values, such as zone="a" or cluster="prod",node=~"web-.*", or has an invalid or oversized regular expression"#
                 .to_owned()),
         }
     }

@@ -1,16 +1,21 @@
 //! Says why an alert is not notified, for lists of alerts.
 
-use crate::incidents::Incidents;
+use crate::dispatcher::Dispatcher;
+use crate::incidents::Deliveries;
 use crate::mute::MuteReason;
-use crate::routing::RoutingConfig;
+use quorate_common::model::time::WallTime;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 /// The value of the API's field `muted_by`, by alert ID.
 pub(crate) type MutedBy = HashMap<Arc<str>, &'static str>;
 
-/// The alerts that the last flush sent to no receiver, and would not send to any now.
-pub(crate) fn find(state: &Incidents, terms: &RoutingConfig) -> MutedBy {
+/// The alerts that are muted as of the last flush, have no receiver, or were refused by all.
+pub(crate) fn find(pager: &Dispatcher, now: WallTime) -> MutedBy {
+    let (state, outbox) = pager.parts();
+    let terms = pager.terms();
+    let deliveries = Deliveries::new(state, terms, outbox, now);
+
     let with_receivers = terms.with_catch_alls().filter(|route| !route.audience(u32::MAX).is_empty());
     let with_receivers: HashSet<&Arc<str>> = with_receivers.map(|route| &route.name).collect();
 
@@ -23,10 +28,12 @@ pub(crate) fn find(state: &Incidents, terms: &RoutingConfig) -> MutedBy {
 
         if let Some(reason) = state.muted.get(key) {
             muted_by.insert(id.clone(), word(reason));
-        } else if has_receiver {
-            notified.insert(id);
-        } else {
+        } else if !has_receiver {
             muted_by.entry(id.clone()).or_insert("no_receiver");
+        } else if deliveries.is_given_up(id) {
+            muted_by.insert(id.clone(), "undelivered");
+        } else {
+            notified.insert(id);
         }
     }
 

@@ -304,7 +304,7 @@ impl Owner {
         self.pager.follow_templates(&self.applied.terms.templates.failing(now), now);
         self.pager.advance(&MuteInputs { silences, nodes }, now);
         self.notify.inhibited.send_replace(Arc::new(dedup::inhibited(self.pager.parts().0)));
-        self.notify.muted_by.send_replace(muted_by::find(self.pager.parts().0, self.pager.terms()));
+        self.notify.muted_by.send_replace(muted_by::find(&self.pager, now));
         self.write();
         for (number, page) in self.pager.send(now) {
             let page = Arc::new(page);

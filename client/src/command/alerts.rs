@@ -183,6 +183,7 @@ fn mute_note(alert: &Alert, silences: &ActiveSilences) -> &'static str {
         Some("maintenance" | "window") => " (maintenance)",
         Some("inhibition") => " (inhibited)",
         Some("no_receiver") => " (no receiver)",
+        Some("undelivered") => " (undelivered)",
         Some(_) => " (muted)",
     }
 }

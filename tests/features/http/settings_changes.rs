@@ -111,6 +111,9 @@ async fn replacement_of_a_dead_receiver_gets_its_alerts() {
         let name = format!("Outage{status}");
         fire(&cluster, &name).await;
         old.until(|all| !all.is_empty()).await;
+        if status == 404 {
+            until_listed(&cluster, &name, Some("firing (undelivered)")).await;
+        }
         cluster.cli("routes add all --to new --replace").await;
         cluster.cli("receivers remove old").await;
         until_notified(&new, &name, &["firing critical"]).await;
@@ -174,4 +177,39 @@ async fn muted_node_is_shown_as_such_and_its_removal_notifies_nobody() {
     // A notification would have been queued before the alert left the list.
     tokio::time::sleep(Duration::from_secs(3)).await;
     assert_eq!(notifications(&team.received(), "NodeDown"), [""; 0]);
+}
+
+#[tokio::test]
+async fn flapping_alert_resolves_with_the_removal_of_its_check() {
+    let team = sink(200).await;
+    let cluster = Cluster::configured(programs!(), &[], Some(&team.receiver())).await;
+    cluster.cli("services add job push: --interval 1h").await;
+    let created: Value = serde_json::from_str(&cluster.cli("services token job -o json").await).unwrap();
+    let token = created["token"].as_str().unwrap();
+
+    for (exit_code, state) in [(1, Some("firing")), (0, None), (1, Some("firing"))] {
+        let line = format!("POST /heartbeat/job?exit_code={exit_code}");
+        assert_eq!(request(&cluster.ports.http, token, &line, "").await.status, 200);
+        until_listed(&cluster, "ServiceDown", state).await;
+    }
+
+    // That is its fourth change within five minutes.
+    cluster.cli("services remove job").await;
+    until_listed(&cluster, "ServiceDown", None).await;
+}
+
+#[tokio::test]
+async fn stored_receiver_that_a_reload_blocks_is_listed_as_failing() {
+    let team = sink(200).await;
+    let cluster = Cluster::configured(programs!(), &[], Some(EGRESS)).await;
+    cluster.cli(&format!("receivers add team webhook url=http://{}/", team.address)).await;
+    fire(&cluster, "Outage").await;
+    let until_state = async |state: &str| {
+        eventually(state, async || require(cluster.cli("notify").await, |text| text.contains(state))).await
+    };
+    until_state("working").await;
+
+    cluster.configure("");
+    post(&cluster, "POST /-/reload", "").await;
+    until_state("failing").await;
 }

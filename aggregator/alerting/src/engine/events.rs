@@ -148,7 +148,8 @@ impl Engine {
             }
             EngineCommand::Post(posted) => self.apply_posted(posted, now),
             EngineCommand::Change(id, event, ack) => {
-                Ok(self.active.change_on_behalf(&id, event, Some(ack), on_behalf_of, now))
+                let is_by_user = !matches!(event, Event::Gone(_));
+                Ok(self.active.change_on_behalf(&id, event, is_by_user.then_some(ack), on_behalf_of, now))
             }
             EngineCommand::Check => {
                 self.due.extend(0..self.rules.groups.len());

@@ -152,6 +152,13 @@ impl<'a> Deliveries<'a> {
         }
     }
 
+    /// Whether every notification of an alert has become a dead letter.
+    pub(crate) fn is_given_up(&self, alert: &str) -> bool {
+        !self.of_alert(alert, &self.given_up).is_empty()
+            && self.of_alert(alert, &self.queued).is_empty()
+            && self.reached(alert).is_empty()
+    }
+
     fn is_complete(&self, alert: &str) -> bool {
         let reached = self.reached(alert);
         let has_person = reached.iter().any(|name| !self.terms.is_unattended(name));

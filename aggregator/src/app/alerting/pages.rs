@@ -139,8 +139,6 @@ pub(crate) fn show_windows(settings: &Settings, now: WallTime) -> Result<(), Fai
 pub(crate) struct NotifyHandles {
     /// Handle for silences and notification status.
     pub handle: Notify,
-    /// Marks the alerts of removed checks.
-    pub removed: RemovedChecks,
     /// Adds probable causes.
     pub causes: Notifications,
     /// Applies new routing and receivers.
@@ -151,6 +149,8 @@ pub(crate) struct NotifyHandles {
 pub(crate) struct NotifyTasks {
     evidence: evidence::Owner,
     owner: Owner,
+    alerts: Alerts,
+    removed: RemovedChecks,
     registry: Registry,
     pool: Pool,
     nodes: watch::Sender<Nodes>,
@@ -195,16 +195,16 @@ pub(in crate::app) async fn open(
     let notify = handle.clone();
     stored.subscribe(move |merged| notify.set(wrap(merged)));
     let owner = owner.with_follow_ups(causes.follow_ups()).with_relations(causes.relations());
-    Ok((
-        NotifyHandles { handle, removed, causes, stored },
-        NotifyTasks { evidence, owner, registry, pool, nodes, dir: leader.map(|leader| leader.dir.clone()) },
-    ))
+
+    let dir = leader.map(|leader| leader.dir.clone());
+    let tasks = NotifyTasks { evidence, owner, alerts: alerts.clone(), removed, registry, pool, nodes, dir };
+    Ok((NotifyHandles { handle, causes, stored }, tasks))
 }
 
 impl NotifyTasks {
     /// Connects what alerts are about, which is opened after the notifications.
-    pub(crate) fn with_removals(mut self, removed: &RemovedChecks, services: &Services) -> NotifyTasks {
-        removed.connect(services.checks.checks());
+    pub(crate) fn with_removals(mut self, services: &Services) -> NotifyTasks {
+        self.removed.connect(services.checks.checks());
 
         let subjects = Subjects::new(services);
         self.owner = self.owner.with_subjects(move |alert| subjects.count(alert));
@@ -213,7 +213,7 @@ impl NotifyTasks {
 
     /// Starts the tasks.
     pub(crate) fn begin(self, shutdown: &Shutdown) {
-        let NotifyTasks { evidence, mut owner, registry, pool, nodes, dir } = self;
+        let NotifyTasks { evidence, mut owner, alerts, removed, registry, pool, nodes, dir } = self;
         if let Some(dir) = dir {
             owner = owner.with_state_dir(dir, shutdown);
         }
@@ -222,6 +222,7 @@ impl NotifyTasks {
         }
         shutdown.spawn("evidence", evidence.run(shutdown.clone()));
         shutdown.spawn("pages", owner.run(shutdown.clone()));
+        shutdown.spawn("removed checks", removed.end_flapping(alerts, shutdown.clone()));
         let (mut auth_cache, stop) = (registry.auth_cache(), shutdown.clone());
         shutdown.spawn("maintenance", async move {
             loop {

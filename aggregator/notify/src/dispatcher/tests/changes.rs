@@ -158,7 +158,7 @@ fn says_why_an_alert_is_not_notified() {
         MuteInputs { silences: [silence("crit3", 0)].into(), nodes: Arc::new(["crit4".into()].into()) };
     pager.advance(&quiet, at(0));
 
-    let found = muted_by::find(&pager.state, &pager.terms);
+    let found = muted_by::find(&pager, at(0));
     let words = nodes.map(|node| found.get(node).copied().unwrap_or_default());
     assert_eq!(words, ["", "inhibition", "silence", "maintenance", "no_receiver"]);
 }

@@ -72,7 +72,13 @@ impl Edit<'_> {
             Some(moved) if !omitted.is_empty() => {
                 let names: Vec<String> = omitted.keys().map(|path| format!("`{path}`")).collect();
                 let them = if names.len() == 1 { "it" } else { "them" };
-                Err(format!("`{moved}` has changed: enter {} again, or remove {them}", names.join(" and ")))
+                let hint = if self.was_secret(moved) {
+                    format!(". To keep `{moved}`, omit it")
+                } else {
+                    String::new()
+                };
+                let names = names.join(" and ");
+                Err(format!("`{moved}` has changed: enter {names} again, or remove {them}{hint}"))
             }
             _ => Ok(omitted),
         }

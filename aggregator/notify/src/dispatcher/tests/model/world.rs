@@ -96,7 +96,7 @@ impl World {
         let settings = self.settings();
         let works = |name: &Name| settings.answer(name) == Some(Answer::Accepts);
 
-        let muted_by = muted_by::find(&self.pager.state, &self.routing);
+        let muted_by = muted_by::find(&self.pager, at(self.second));
         for (node, alert) in &self.database.alerts {
             let audience = settings.audience(alert.labels.get("team"));
             if alert.state == AlertState::Acknowledged || self.is_known(alert) {
@@ -105,8 +105,11 @@ impl World {
             if !self.is_muted(node) && audience.iter().any(works) {
                 return Err(format!("nobody has the alert of {node}, which {audience:?} should get"));
             }
-            if self.is_muted(node) && !muted_by.contains_key(*node) {
-                return Err(format!("the alert of {node} is not shown as muted"));
+
+            let mut waiting = self.pager.parts().1.waiting().flat_map(|(_, queued)| &queued.page.alerts);
+            let is_retried = waiting.any(|it| it.id == alert.id);
+            if !muted_by.contains_key(*node) && (self.is_muted(node) || !is_retried) {
+                return Err(format!("nothing shows that nobody has the alert of {node}"));
             }
         }
 
