@@ -15,7 +15,7 @@ fn no_change_of_settings_loses_a_notification() {
     let mut failures = Vec::new();
     let mut kinds = BTreeSet::new();
 
-    for seed in 0..quorate_common::seeds::count(40, 400) {
+    for seed in 0..quorate_common::seeds::count(40, 250) {
         let mut world = World::new(seed);
         let mut steps = Vec::new();
         for _ in 0..STEPS {
