@@ -152,11 +152,11 @@ impl<'a> Deliveries<'a> {
         }
     }
 
-    /// Whether every notification of an alert has become a dead letter.
+    /// Whether every notification of an alert has become a dead letter, or went to a receiver that is gone.
     pub(crate) fn is_given_up(&self, alert: &str) -> bool {
         !self.of_alert(alert, &self.given_up).is_empty()
             && self.of_alert(alert, &self.queued).is_empty()
-            && self.reached(alert).is_empty()
+            && !self.reached(alert).iter().any(|name| self.terms.accepts_alerts(name))
     }
 
     fn is_complete(&self, alert: &str) -> bool {
