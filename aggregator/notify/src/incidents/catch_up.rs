@@ -172,7 +172,7 @@ impl<'a> Deliveries<'a> {
     /// The receivers that have accepted an alert at its present severity.
     fn reached(&self, alert: &str) -> Receivers {
         let mut reached = Receivers::new();
-        for (key, case) in self.state.of(alert).filter(|(_, case)| !case.is_over()) {
+        for (key, case) in self.state.of(alert).filter(|(_, case)| !case.is_over() && !case.has_risen()) {
             for (receiver, told) in &case.told {
                 if !self.dead_pages.contains(&told.page) && !self.unannounced.contains(&(key, receiver)) {
                     reached.insert(receiver.clone());
