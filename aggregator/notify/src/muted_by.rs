@@ -30,7 +30,7 @@ pub(crate) fn find(pager: &Dispatcher, now: WallTime) -> MutedBy {
             muted_by.insert(id.clone(), word(reason));
         } else if !has_receiver {
             muted_by.entry(id.clone()).or_insert("no_receiver");
-        } else if deliveries.is_given_up(id) {
+        } else if case.is_called && deliveries.is_undelivered(id) {
             muted_by.insert(id.clone(), "undelivered");
         } else {
             notified.insert(id);

@@ -152,10 +152,9 @@ impl<'a> Deliveries<'a> {
         }
     }
 
-    /// Whether every notification of an alert has become a dead letter, or went to a receiver that is gone.
-    pub(crate) fn is_given_up(&self, alert: &str) -> bool {
-        !self.of_alert(alert, &self.given_up).is_empty()
-            && self.of_alert(alert, &self.queued).is_empty()
+    /// Whether no existing receiver has an alert, and no notification of it is waiting.
+    pub(crate) fn is_undelivered(&self, alert: &str) -> bool {
+        self.of_alert(alert, &self.queued).is_empty()
             && !self.reached(alert).iter().any(|name| self.terms.accepts_alerts(name))
     }
 
