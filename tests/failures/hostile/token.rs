@@ -84,12 +84,13 @@ async fn guessed_tokens(siege: &Siege, stolen: &Stolen) {
     let mut raw = raw(siege, stolen, 173).await;
     let mut guess = request(&victim, good_csr());
     let mut codes = [0_u32; 17];
-    for stream in (1..2001).step_by(2) {
+    // All must fit in the minute that a connection without a certificate may last.
+    for stream in (1..101).step_by(2) {
         guess.token_secret[..4].copy_from_slice(&u32::to_be_bytes(stream));
         let (code, _) = raw.call(stream, ENROL, &guess.encode_to_vec()).await.status();
         codes[usize::try_from(code).unwrap()] += 1;
     }
-    assert_eq!((codes[16], codes[8]), (5, 995), "five tries in a minute");
+    assert_eq!((codes[16], codes[8]), (5, 45), "five tries in a minute");
     // A client from another address can still use a valid token.
     let mut honest = crate::hostile::token::raw(siege, stolen, 174).await;
     let good = request(&victim, good_csr()).encode_to_vec();
