@@ -18,7 +18,7 @@ CARGO_TEST := RUSTC_WORKSPACE_WRAPPER=clippy-driver $(CARGO_DEBUG)
 NEXTEST := $(CARGO_TEST:cargo=.ci/nextest) run --locked -p quorate-programs $(if $(QUORATE_SERVICES),--run-ignored all)
 
 WEB := aggregator/web
-WEB_SOURCES := $(shell find $(WEB)/src ! -name schema.d.ts) $(WEB)/index.html $(WEB)/vite.config.ts
+WEB_SOURCES := $(shell find $(WEB)/src -type f ! -name schema.d.ts) $(WEB)/index.html $(WEB)/vite.config.ts
 # The agent and the CLI can be built without Node.js.
 EMBED := $(if $(filter quorate-aggregator,$(PROGRAMS)),web)
 
