@@ -273,7 +273,8 @@ impl Checks {
         name: String,
         change: impl FnOnce(Checks, String) -> F,
     ) -> Result<T, CheckError> {
-        let (checks, change) = (self.clone(), change(self.clone(), name.clone()));
+        let checks = self.clone();
+        let change = change(self.clone(), name.clone());
         let task = tokio::spawn(async move {
             let _turn = checks.0.changing.lock().await;
             checks.refresh_check(&name).await?;

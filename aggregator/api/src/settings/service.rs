@@ -57,7 +57,8 @@ impl SettingService for StoredSettings {
 
 impl StoredSettings {
     pub(crate) fn list(&self) -> current::ListSettingsResponse {
-        let (state, mut response) = (self.current(), current::ListSettingsResponse::default());
+        let state = self.current();
+        let mut response = current::ListSettingsResponse::default();
         response.status_page_in_file = state.file.status_page.enabled;
         for (kind, ..) in KINDS {
             for name in state.definitions.names(kind) {
