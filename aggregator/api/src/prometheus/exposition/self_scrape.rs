@@ -27,6 +27,8 @@ use tokio::time::MissedTickBehavior;
 
 /// A typical Prometheus scrape interval.
 const EVERY: Duration = Duration::from_secs(15);
+/// The delay of a scrape that is due while the last one still runs.
+const RETRY: Duration = Duration::from_secs(1);
 /// Identifies this source among the internal series.
 const SOURCE: &str = "metrics";
 
@@ -39,15 +41,24 @@ impl Metrics {
         let leftovers = Arc::new(Mutex::new(None));
         let mut snapshots = self.snapshots.clone();
         let mut scraped = snapshots.borrow().clone();
+        let mut configuration = self.own.configuration.clone();
         loop {
             tokio::select! {
                 () = shutdown.asked() => return,
                 _ = period.tick() => {}
                 // Queries and rules should not see a node's old labels for another interval.
                 true = async { snapshots.wait_for(|now| is_edited(&scraped, now)).await.is_ok() } => {}
+                // Nor should they see a failed reload after its repair.
+                Ok(()) = configuration.changed() => {}
             }
             scraped = snapshots.borrow().clone();
-            let Some(slot) = rounds.take(1) else { continue };
+
+            // The round that is still running may have missed the change.
+            let Some(slot) = rounds.take(1) else {
+                period.reset_after(RETRY);
+                continue;
+            };
+
             let known = self.agents.roll().await;
             let (metrics, writer) = (self.clone(), writer.clone());
             let (leftovers, snapshot) = (leftovers.clone(), scraped.clone());
