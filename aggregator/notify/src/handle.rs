@@ -1,5 +1,6 @@
 //! The public handle to notifications: silences, test pages and delivery status.
 
+mod receivers;
 mod replication;
 
 use crate::database::{PageStore, SILENCES_KEPT, retention_start};
@@ -38,6 +39,8 @@ pub struct Notify {
     /// Published by the dispatcher's task: the built-in inhibitions depend on what was delivered.
     pub inhibited: watch::Sender<Arc<crate::dedup::Inhibited>>,
     pub(crate) muted_by: watch::Sender<crate::muted_by::MutedBy>,
+    /// The receivers whose last attempt failed, each with the error. Tests count as attempts.
+    last_errors: Arc<std::sync::Mutex<BTreeMap<Arc<str>, Arc<str>>>>,
 }
 
 /// Delivery status.
@@ -134,6 +137,7 @@ impl Notify {
             status,
             inhibited: watch::Sender::default(),
             muted_by: watch::Sender::default(),
+            last_errors: Arc::default(),
         }
     }
 
@@ -162,18 +166,6 @@ impl Notify {
         self.status.clone()
     }
 
-    /// The status of each receiver, sorted by name. Includes unused receivers, and removed ones that still have a
-    /// queue.
-    pub fn receivers(&self) -> Vec<ReceiverStatus> {
-        let unused = |name: &Arc<str>| ReceiverStatus { name: name.clone(), ..ReceiverStatus::default() };
-        let settings = self.settings.borrow();
-        let defined = settings.receivers.keys().map(|name| (name.clone(), unused(name)));
-        let mut receivers: BTreeMap<Arc<str>, ReceiverStatus> = defined.collect();
-        let status = self.status.borrow();
-        receivers.extend(status.receivers.iter().map(|one| (one.name.clone(), one.clone())));
-        receivers.into_values().collect()
-    }
-
     /// Subscribes to the settings.
     pub fn settings(&self) -> watch::Receiver<Settings> {
         self.settings.subscribe()
@@ -194,6 +186,7 @@ impl Notify {
 
     /// Replaces the routing config and the receivers.
     pub fn set(&self, settings: Settings) {
+        self.last_errors().retain(|name, _| settings.receivers.contains_key(name));
         self.settings.send_replace(settings);
     }
 
@@ -206,7 +199,10 @@ impl Notify {
         let found = settings.receivers.get_key_value(receiver);
         let (name, to) = found.ok_or_else(|| NotifyError::Receiver(receiver.to_owned()))?;
         let page = Page::test(name, now);
-        let receipt = send(&**to, &page, SEND_WAIT).await?;
+        let outcome = send(&**to, &page, SEND_WAIT).await;
+        self.record_attempt(name, outcome.as_ref().err());
+
+        let receipt = outcome?;
         match settings.terms.templates.test_failure(&page) {
             Some(cause) => {
                 Err(DeliveryError::permanent(format!("{cause}; the default was sent instead")).into())

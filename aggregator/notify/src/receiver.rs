@@ -12,6 +12,7 @@ pub mod edit;
 mod escape;
 pub mod heartbeat;
 pub mod http_config;
+mod invalid_key;
 mod layer;
 mod links;
 pub mod log;
@@ -35,6 +36,7 @@ pub mod webhook;
 
 #[doc(hidden)]
 pub use crate::compat::receiver::{AddedConfig, Config, blocked, open, open_with_dashboard};
+pub use invalid_key::InvalidKey;
 pub use links::DashboardUrl;
 pub(crate) use links::Links;
 pub(crate) use notification::{Destination, Notification, Outcome};
@@ -307,11 +309,21 @@ impl ReceiverConfig {
         egress: &Arc<Egress>,
         dashboard: Option<&DashboardUrl>,
     ) -> Result<Arc<dyn Receiver>, String> {
-        let egress = options::apply(self, egress);
-        let egress =
-            &Arc::new(egress.map_err(|(key, wrong)| format!("`notify.receiver.{name}.{key}` {wrong}"))?);
+        self.try_open(egress, dashboard).map_err(|invalid| invalid.in_file(name))
+    }
+
+    /// As [`ReceiverConfig::open`], with the invalid key apart from the problem.
+    ///
+    /// # Errors
+    /// A key is invalid, or there is not exactly one type.
+    pub fn try_open(
+        &self,
+        egress: &Arc<Egress>,
+        dashboard: Option<&DashboardUrl>,
+    ) -> Result<Arc<dyn Receiver>, InvalidKey> {
+        let egress = &Arc::new(options::apply(self, egress)?);
         let keys = &self.redis_keys.clone().unwrap_or_default();
-        escape::check_link(name, &self.link)?;
+        escape::check_link(&self.link)?;
         let links = &Links { custom: self.link.clone(), dashboard: dashboard.cloned() };
         let kinds = [
             ("slack", self.slack.as_ref().map(|it| slack::open_with_links(it, links, egress))),
@@ -336,13 +348,13 @@ impl ReceiverConfig {
         let mut found = kinds.into_iter().filter_map(|(kind, opened)| Some((kind, opened?)));
         match (found.next(), found.next()) {
             (Some((kind, opened)), None) => {
-                opened.map_err(|(field, wrong)| format!("`notify.receiver.{name}.{kind}.{field}` {wrong}"))
+                opened.map_err(|(field, problem)| InvalidKey::new(format!("{kind}.{field}"), problem))
             }
             (None, _) => {
-                Err(format!("`notify.receiver.{name}` has no receiver type, expected a subsection: {KINDS}"))
+                Err(InvalidKey::new("", format!("has no receiver type, expected a subsection: {KINDS}")))
             }
             (Some((one, _)), Some((other, _))) => {
-                Err(format!("`notify.receiver.{name}` is both {one} and {other}, expected one of them"))
+                Err(InvalidKey::new("", format!("is both {one} and {other}, expected one of them")))
             }
         }
     }

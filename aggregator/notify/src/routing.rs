@@ -48,6 +48,8 @@ pub struct RoutingConfig {
     stored_catch_all: Option<Route>,
     /// The stored receivers and routes that are not fully in effect.
     pub(crate) broken: Vec<BrokenSetting>,
+    /// The receivers, from the file or stored, whose settings let nothing be delivered, each with the cause.
+    pub(crate) unusable: BTreeMap<Arc<str>, Arc<str>>,
     /// By name.
     pub receivers: BTreeMap<Arc<str>, ReceiverPolicy>,
     /// By receiver name.

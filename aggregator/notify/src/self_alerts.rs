@@ -6,7 +6,7 @@ use crate::canary;
 use crate::incidents::{Incidents, digest};
 use crate::outbox::Queue;
 use crate::routing::RoutingConfig;
-use crate::stored::BrokenSetting;
+use crate::stored::{self, BrokenSetting};
 use crate::timers::later;
 use quorate_alerting::{Alert, Change, Transition};
 use quorate_common::model::alert::{AlertState, Ending, Severity};
@@ -40,8 +40,10 @@ impl<'a> Problem<'a> {
         Problem { labels: vec![(RECEIVER, receiver)], summary }
     }
 
-    fn of_setting(setting: &'a BrokenSetting) -> Problem<'a> {
-        let receiver = if setting.is_unusable_receiver { setting.name.as_str() } else { "" };
+    fn of_setting(setting: &'a BrokenSetting, terms: &RoutingConfig) -> Problem<'a> {
+        let is_unusable =
+            setting.kind == stored::RECEIVER && terms.unusable.contains_key(setting.name.as_str());
+        let receiver = if is_unusable { setting.name.as_str() } else { "" };
         let labels = vec![("kind", setting.kind), ("name", setting.name.as_str()), (RECEIVER, receiver)];
         Problem { labels, summary: setting.to_string() }
     }
@@ -89,7 +91,7 @@ pub fn due(
 ) -> Vec<Transition> {
     let open = all(incidents);
     let silent = silent.iter().map(|receiver| Problem::of_receiver(receiver, canary::summary(receiver)));
-    let settings = terms.broken.iter().map(Problem::of_setting);
+    let settings = terms.broken.iter().map(|setting| Problem::of_setting(setting, terms));
 
     let mut transitions = due_for_receivers(&open, terms, queues, now);
     transitions.extend(follow(&open, BROKEN, Severity::Critical, silent.collect(), now));

@@ -19,6 +19,7 @@ use quorate_common::error::chain;
 use serde_json::{Map, Value};
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The kind of a receiver's definition.
 pub const RECEIVER: &str = "receiver";
@@ -85,7 +86,16 @@ impl Definitions {
     ) -> MergedSettings {
         let mut merged = MergedSettings { settings, config: file.clone(), problems: BTreeMap::new() };
         let egress = LazyCell::new(|| open_egress(&file.egress));
-        let mut unusable = Vec::new();
+        let mut unusable = BTreeMap::new();
+
+        for (name, config) in &file.receiver {
+            if let Ok(egress) = &*egress
+                && let Some((_, error)) = config.blocked(egress)
+            {
+                unusable.insert(name.as_str().into(), error.to_string().into());
+            }
+        }
+
         for name in self.names(RECEIVER) {
             if file.receiver.contains_key(name) {
                 let problem = "the configuration file has a receiver of this name, which takes precedence";
@@ -94,19 +104,21 @@ impl Definitions {
             }
             let parsed = receiver::parse(self.get(RECEIVER, name).unwrap_or_default());
             let config = parsed.as_ref().map(|parsed| parsed.config.clone()).unwrap_or_default();
-            let opened = parsed.and_then(|parsed| parsed.open(name, (*egress).clone()?, dashboard));
+            let opened = parsed.and_then(|parsed| parsed.open((*egress).clone()?, dashboard));
             let opened = opened.unwrap_or_else(|problem| {
                 merged.problems.insert((RECEIVER, name.to_owned()), problem.clone());
-                unusable.push(name);
+                unusable.insert(name.into(), problem.as_str().into());
                 receiver::unusable(problem)
             });
             merged.config.receiver.insert(name.to_owned(), config);
             merged.settings.receivers.insert(name.into(), opened);
         }
+
         broken::check_receiver_policies(self, file, &mut merged);
         receiver::add_templates(self, file, dashboard, &mut merged);
         route::add_all(self, file, &mut merged);
-        broken::publish(&unusable, &mut merged);
+        broken::publish(&mut merged);
+        Arc::make_mut(&mut merged.settings.terms).unusable = unusable;
         merged
     }
 }

@@ -272,6 +272,7 @@ impl Owner {
                 tracing::warn!(class = "failure", page = number, error = %refused, "delivery failed")
             }
         }
+        self.notify.record_attempt(&page.receiver, answer.as_ref().err());
         self.pager.answer(number, answer.map(|delivery| delivery.receipt), now);
     }
 

@@ -198,18 +198,76 @@ async fn flapping_alert_resolves_with_the_removal_of_its_check() {
     until_listed(&cluster, "ServiceDown", None).await;
 }
 
-#[tokio::test]
-async fn stored_receiver_that_a_reload_blocks_is_listed_as_failing() {
-    let team = sink(200).await;
-    let cluster = Cluster::configured(programs!(), &[], Some(EGRESS)).await;
-    cluster.cli(&format!("receivers add team webhook url=http://{}/", team.address)).await;
-    fire(&cluster, "Outage").await;
-    let until_state = async |state: &str| {
-        eventually(state, async || require(cluster.cli("notify").await, |text| text.contains(state))).await
+/// Waits until `quorate notify` lists exactly these receivers and states.
+async fn until_states(cluster: &Cluster, expect: &[&str]) {
+    let listed = async || {
+        let list: Value = serde_json::from_str(&cluster.cli("notify -o json").await).unwrap();
+        let row = |it: &Value| format!("{} {}", it["name"].as_str().unwrap(), it["state"].as_str().unwrap());
+        list["receivers"].as_array().unwrap().iter().map(row).collect::<Vec<_>>()
     };
-    until_state("working").await;
+    eventually("the list of receivers", async || require(listed().await, |rows| rows == expect)).await;
+}
 
-    cluster.configure("");
+#[tokio::test]
+async fn receivers_that_a_reload_blocks_are_listed_as_failing() {
+    let team = sink(200).await;
+    let file = webhook("file", &team);
+    let cluster = Cluster::configured(programs!(), &[], Some(&format!("{EGRESS}{file}"))).await;
+    cluster.cli(&format!("receivers add stored webhook url=http://{}/", team.address)).await;
+    until_states(&cluster, &["file working", "stored working"]).await;
+
+    cluster.configure(&file);
     post(&cluster, "POST /-/reload", "").await;
-    until_state("failing").await;
+    until_states(&cluster, &["file failing", "stored failing"]).await;
+
+    cluster.configure(&format!("{EGRESS}{file}"));
+    post(&cluster, "POST /-/reload", "").await;
+    until_states(&cluster, &["file working", "stored working"]).await;
+}
+
+#[tokio::test]
+async fn receiver_is_listed_by_its_last_attempt_until_it_is_removed() {
+    let refusing = sink(403).await;
+    let working = sink(200).await;
+    let cluster = Cluster::configured(programs!(), &[], Some(EGRESS)).await;
+    cluster.cli(&format!("receivers add team webhook url=http://{}/", refusing.address)).await;
+    let token = cluster.http_token("tester", Role::Admin).await.token;
+    let test = async || request(&cluster.ports.http, &token, "POST /api/v1/receivers/team/test", "").await;
+
+    assert!(test().await.status >= 400);
+    until_states(&cluster, &["team failing"]).await;
+
+    cluster.cli(&format!("receivers add team webhook url=http://{}/ --replace", working.address)).await;
+    assert!(test().await.status < 300);
+    until_states(&cluster, &["team working"]).await;
+
+    cluster.cli(&format!("receivers add team webhook url=http://{}/ --replace", refusing.address)).await;
+    fire(&cluster, "Outage").await;
+    until_states(&cluster, &["team failing"]).await;
+
+    cluster.cli("receivers remove team").await;
+    until_states(&cluster, &[]).await;
+}
+
+/// Otherwise `ReloadFailed` fires after the repair.
+#[tokio::test]
+async fn every_reload_records_its_outcome() {
+    let cluster = Cluster::configured(programs!(), &[], Some("")).await;
+    let token = cluster.http_token("tester", Role::Admin).await.token;
+    let samples = async || {
+        let line = "GET /api/v1/query?query=quorate_config_last_reload_success%5B10m%5D";
+        let answer = request(&cluster.ports.http, &token, line, "").await.json();
+        answer["data"]["result"][0]["values"].as_array().cloned().unwrap_or_default()
+    };
+
+    for (settings, outcome) in [("broken = [", "0"), ("", "1"), ("broken = [", "0"), ("", "1")] {
+        cluster.configure(settings);
+        request(&cluster.ports.http, &token, "POST /-/reload", "").await;
+        let is_recorded = |samples: &Vec<Value>| samples.last().is_some_and(|sample| sample[1] == outcome);
+        eventually("the outcome", async || require(samples().await, is_recorded)).await;
+    }
+
+    // Periodic samples alone are all 15 s apart.
+    let times: Vec<f64> = samples().await.iter().map(|sample| sample[0].as_f64().unwrap()).collect();
+    assert!(times.windows(2).any(|pair| pair[1] - pair[0] < 10.0), "{times:?}");
 }

@@ -72,11 +72,8 @@ impl NotifyService for NotifyHandler {
         _: Request<v1::ListReceiversRequest>,
     ) -> Result<Response<v1::ListReceiversResponse>, Status> {
         let status = self.notify.status().borrow().clone();
-        let (mut receivers, settings) = (self.notify.receivers(), self.notify.settings().borrow().clone());
-        // A removed receiver stays listed only for the notifications that it has not got.
-        receivers.retain(|it| settings.receivers.contains_key(&it.name) || it.waiting > 0 || it.dead > 0);
         let mut response = Response::new(v1::ListReceiversResponse {
-            receivers: receivers.into_iter().map(receiver).collect(),
+            receivers: self.notify.receivers().into_iter().map(receiver).collect(),
             dead_pages: status.dead.iter().map(dead).collect(),
             incidents: status.incidents as u64,
         });

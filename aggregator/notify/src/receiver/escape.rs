@@ -1,5 +1,6 @@
 //! Escapes and truncates text for receivers. Alert names and messages are untrusted input.
 
+use super::InvalidKey;
 use crate::egress::Url;
 use quorate_common::terminal::text::steers;
 
@@ -42,14 +43,13 @@ pub(crate) fn is_link(text: &str) -> bool {
 }
 
 /// Checks the `link` of a receiver.
-pub(crate) fn check_link(receiver: &str, link: &str) -> Result<(), String> {
+pub(crate) fn check_link(link: &str) -> Result<(), InvalidKey> {
     if link.is_empty() || is_link(link) {
         return Ok(());
     }
-    Err(format!(
-        "`notify.receiver.{receiver}.link` is not an absolute URL, expected one such as \
-         `https://grafana.example.org/d/quorate`, without spaces or credentials"
-    ))
+    let problem = "is not an absolute URL, expected one such as `https://grafana.example.org/d/quorate`, without \
+                   spaces or credentials";
+    Err(InvalidKey::new("link", problem))
 }
 
 /// Truncates to `chars_max` characters, including the truncation marker.

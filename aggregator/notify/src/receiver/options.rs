@@ -1,27 +1,28 @@
 //! Validates the options that stand beside a receiver's type. One that would have no effect is an error.
 
 use super::redis::RedisUrl;
-use super::{ReceiverConfig, checked_timeout, smtp};
+use super::{InvalidKey, ReceiverConfig, checked_timeout, smtp};
 use crate::egress::Egress;
 use quorate_fetch::HttpSettings;
 
-/// The egress for one receiver, or the invalid key and the problem.
-pub(super) fn apply(config: &ReceiverConfig, egress: &Egress) -> Result<Egress, (String, String)> {
+/// The egress for one receiver.
+pub(super) fn apply(config: &ReceiverConfig, egress: &Egress) -> Result<Egress, InvalidKey> {
     if let Some((key, problem)) = misplaced(config) {
-        return Err((key.to_owned(), problem.to_owned()));
+        return Err(InvalidKey::new(key, problem));
     }
     let timeout = config.timeout.map(checked_timeout).transpose();
-    let timeout = timeout.map_err(|problem| ("timeout".to_owned(), problem))?;
+    let timeout = timeout.map_err(|problem| InvalidKey::new("timeout", problem))?;
     let default = if config.smtp.is_some() { smtp::COMMAND_TIMEOUT } else { egress.timeout() };
     let (tls, http) = match &config.http_config {
         Some(http) => {
-            let settings =
-                http.strict_settings().map_err(|(key, problem)| (format!("http_config.{key}"), problem))?;
+            let settings = http
+                .strict_settings()
+                .map_err(|(key, problem)| InvalidKey::new(format!("http_config.{key}"), problem))?;
             (http.tls_config.clone(), settings)
         }
         None => (config.tls_config.clone().unwrap_or_default(), HttpSettings::default()),
     };
-    tls.validate().map_err(|problem| ("tls_config".to_owned(), format!("is invalid: {problem}")))?;
+    tls.validate().map_err(|problem| InvalidKey::new("tls_config", format!("is invalid: {problem}")))?;
     let egress = egress.with_options(timeout.unwrap_or(default), tls, http);
     // Like `DATABASE_URL`, `REDIS_URL` comes from the host's administrator and names an internal server.
     let is_from_url = config.redis.as_ref().and_then(|redis| RedisUrl::usable_by(redis, &egress)).is_some();

@@ -87,6 +87,7 @@ impl Check<'_> {
             stored: BTreeSet::new(),
             stored_catch_all: None,
             broken: Vec::new(),
+            unusable: BTreeMap::new(),
             receivers,
             kinds: ReceiverKind::all(&config.receiver),
             windows: config.window.iter().filter_map(|window| self.window(window)).collect(),

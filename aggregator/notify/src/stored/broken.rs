@@ -17,8 +17,6 @@ pub struct BrokenSetting {
     pub name: String,
     /// The cause.
     pub problem: String,
-    /// Whether it is a receiver to which nothing can be delivered.
-    pub(crate) is_unusable_receiver: bool,
 }
 
 impl BrokenSetting {
@@ -55,13 +53,12 @@ pub(super) fn check_receiver_policies(
     }
 }
 
-/// Hands the problems to the dispatcher. `unusable` names the receivers that could not be opened.
-pub(super) fn publish(unusable: &[&str], merged: &mut MergedSettings) {
+/// Hands the problems to the dispatcher.
+pub(super) fn publish(merged: &mut MergedSettings) {
     let broken = merged.problems.iter().map(|((kind, name), problem)| BrokenSetting {
         kind,
         name: name.clone(),
         problem: problem.clone(),
-        is_unusable_receiver: *kind == RECEIVER && unusable.contains(&name.as_str()),
     });
     Arc::make_mut(&mut merged.settings.terms).broken = broken.collect();
 }

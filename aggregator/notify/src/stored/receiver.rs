@@ -14,7 +14,7 @@ use crate::config::NotifyConfig;
 use crate::egress::{Egress, Url};
 use crate::receiver::http_config::BasicAuth;
 use crate::receiver::{
-    DashboardUrl, DeliveryError, Destination, Notification, Outcome, Receiver, ReceiverConfig,
+    DashboardUrl, DeliveryError, Destination, InvalidKey, Notification, Outcome, Receiver, ReceiverConfig,
 };
 use keys::{KeyPath, Keys};
 use quorate_fetch::SecretText;
@@ -74,7 +74,6 @@ pub(super) fn parse(definition: Definition) -> Result<StoredReceiver, String> {
 impl StoredReceiver {
     pub(super) fn open(
         self,
-        name: &str,
         egress: Egress,
         dashboard: Option<&DashboardUrl>,
     ) -> Result<Arc<dyn Receiver>, String> {
@@ -87,9 +86,8 @@ impl StoredReceiver {
             return Err(format!("{error} in the configuration file"));
         }
 
-        let opened =
-            self.complete.open(name, &egress, dashboard).map_err(|error| in_stored_terms(&error, name))?;
-        check_client_certificate(&self.complete, &egress).map_err(|error| in_stored_terms(&error, name))?;
+        let opened = self.complete.try_open(&egress, dashboard).map_err(|invalid| message(&invalid))?;
+        check_client_certificate(&self.complete, &egress).map_err(|invalid| message(&invalid))?;
         Ok(opened)
     }
 
@@ -159,24 +157,25 @@ impl Destination for UnusableReceiver {
 }
 
 /// Otherwise a private key is first parsed when a notification is sent.
-fn check_client_certificate(config: &ReceiverConfig, egress: &Egress) -> Result<(), String> {
+fn check_client_certificate(config: &ReceiverConfig, egress: &Egress) -> Result<(), InvalidKey> {
     let of_http = config.http_config.as_ref().map(|http| &http.tls_config);
     match of_http.or(config.tls_config.as_ref()) {
         Some(tls) if tls.key.is_some() => match tls.client_config(egress.roots()) {
             Ok(_) => Ok(()),
-            Err(error) => Err(format!("`tls_config` is invalid: {}", error.message)),
+            Err(error) => Err(InvalidKey::new("tls_config", format!("is invalid: {}", error.message))),
         },
         _ => Ok(()),
     }
 }
 
-/// Rewords an error about the file's section for a stored receiver, which has `KEY` in place of `KEY_file`.
-fn in_stored_terms(error: &str, name: &str) -> String {
-    let mut text = error.replace(&format!("notify.receiver.{name}."), "");
+/// The message for a stored receiver, which has `KEY` where the file has `KEY_file`.
+fn message(invalid: &InvalidKey) -> String {
+    let original = format!("`{}` {}", invalid.key, invalid.problem);
+    let mut text = original.clone();
 
     // Where the file has a choice between the two, a stored receiver has none.
-    for key in error.split('`').filter_map(|word| word.strip_suffix("_file")) {
-        if error.contains(&format!("{key}`")) {
+    for key in original.split('`').filter_map(|word| word.strip_suffix("_file")) {
+        if original.contains(&format!("{key}`")) {
             text = text.replace(&format!(" or `{key}_file`"), "");
         }
     }

@@ -4,7 +4,6 @@ use super::*;
 use crate::routing::RoutingConfig;
 use crate::test_util::alert;
 use serde_json::json;
-use std::sync::Arc;
 
 const HOOK: &str = r#"{"type": "webhook", "url": "https://hooks.example/s3cret"}"#;
 

@@ -23,13 +23,6 @@ pub(super) fn status(pager: &Dispatcher, now: WallTime) -> Status {
         receivers.insert(name, status);
     }
 
-    // Its earlier deliveries prove nothing.
-    for setting in pager.terms().broken.iter().filter(|setting| setting.is_unusable_receiver) {
-        if let Some((name, _)) = pager.terms().receivers.get_key_value(setting.name.as_str()) {
-            receivers.entry(name).or_default().failing = Some(setting.problem.as_str().into());
-        }
-    }
-
     for (_, queued) in outbox.waiting() {
         receivers.entry(&queued.page.receiver).or_default().waiting += 1;
     }

@@ -56,9 +56,8 @@ pub(crate) fn settings(
         .map_err(|error| report("notify.egress", &format!("`notify.egress`: {}", chain(&error))));
     let egress = egress.ok().map(Arc::new);
     let opened = config.receiver.iter().filter_map(|(name, config)| {
-        let opened = config.open(name, egress.as_ref()?, dashboard);
-        // The error starts with the key in backticks.
-        let opened = opened.map_err(|error| report(error.split('`').nth(1).unwrap_or_default(), &error));
+        let opened = config.try_open(egress.as_ref()?, dashboard);
+        let opened = opened.map_err(|invalid| report(&invalid.path_in_file(name), &invalid.in_file(name)));
         Some((Arc::from(name.as_str()), opened.ok()?))
     });
     let receivers: BTreeMap<Arc<str>, Arc<dyn Receiver>> = opened.collect();
