@@ -72,6 +72,7 @@ pub(crate) fn main(mut cli: Cli) -> Result<(), Failure> {
 fn locate_config(cli: &mut Cli) {
     let is_daemon = matches!(cli.command, None | Some(Command::Run(_)));
     let is_check = matches!(cli.command, Some(Command::CheckConfig { .. } | Command::Doctor { .. }));
+
     let common = match &mut cli.command {
         // `--once` works for any user, whatever state the service is in.
         None if cli.run.once => return,
@@ -86,6 +87,7 @@ fn locate_config(cli: &mut Cli) {
             | Command::Discover { common, .. },
         ) => common,
     };
+
     common.config = match common.config.take() {
         None if is_check => Service::AGENT.default_config(),
         given => Service::AGENT.config(given.as_deref(), common.dir.as_deref()),
@@ -98,17 +100,21 @@ fn start(run: &Run) -> Result<(), Failure> {
     if run.once {
         return print_once(&config, run.format);
     }
+
     let environment = Environment::capture();
     let log_level = telemetry::start(config.log, &environment).map_err(|error| Failure::failed(&error))?;
     let notifier = Notifier::from_environment(&environment).map_err(|error| Failure::failed(&error))?;
+
     // Before any other thread starts, so that all of them inherit the user.
     if let Some(owner) = Service::AGENT.account(&config.state_dir) {
         owner.enter()?;
     }
+
     telemetry::write_in_background(config.log, &environment).map_err(|error| Failure::failed(&error))?;
     let runtime = runtime()?;
     let result = runtime.block_on(async {
         let shutdown = Shutdown::new();
+
         // Install the handler first: by default SIGHUP terminates the process.
         let hangups = signal(SignalKind::hangup()).map_err(|error| Failure::failed(&error))?;
         let (publish, current) = watch::channel(Arc::new(config.clone()));
@@ -118,9 +124,11 @@ fn start(run: &Run) -> Result<(), Failure> {
             "damaged files",
             damage::report(config.state_dir.clone(), agent.samples.clone(), shutdown.clone()),
         );
+
         let empty =
             empty_files::report(run.common.clone(), unread, publish.subscribe(), agent.samples.clone());
         shutdown.watch("empty files", empty);
+
         let reload = reload::Reload {
             common: run.common.clone(),
             config,
@@ -131,11 +139,14 @@ fn start(run: &Run) -> Result<(), Failure> {
         };
         shutdown.spawn("reload", reload.run(hangups, shutdown.clone()));
         shutdown.ask_on_signal().map_err(|error| Failure::failed(&error))?;
+
         if run.stop_on_stdin_eof {
             shutdown.ask_on_stdin_eof().map_err(|error| Failure::failed(&error))?;
         }
+
         agent.run(notifier, shutdown).await
     });
+
     // Lets a write finish, but does not wait for a hung mount.
     runtime.shutdown_timeout(Duration::from_secs(5));
     result
@@ -157,19 +168,25 @@ fn examine(common: &Common, json: bool) -> Result<(), Failure> {
         }
         (examined, files)
     };
+
     if let Some(owner) = Service::AGENT.account(&read().0.config.state_dir) {
         owner.enter()?;
     }
+
     let (examined, files) = read();
     let runtime = runtime()?;
     let mut report = runtime.block_on(examined.run(&environment, &SystemClock));
+
     // A hung DNS lookup or mount must not delay the exit.
     runtime.shutdown_background();
     if examined.errors.is_empty() {
         let files = examined.config.scrape.jobs().describe_config(Service::AGENT, &files);
         let findings = report.findings.iter_mut().filter(|finding| finding.check == "configuration");
-        findings.for_each(|finding| finding.text = files.join("; "));
+        for finding in findings {
+            finding.text = files.join("; ");
+        }
     }
+
     doctor::print(&report, json, &environment).map_err(|error| Failure::failed(&error))?;
     match report.exit_code() {
         0 => Ok(()),
@@ -199,6 +216,7 @@ fn print_once(config: &AgentConfig, format: OnceFormat) -> Result<(), Failure> {
 fn enroll(args: &enrol::Args, no_start: bool, common: &Common) -> Result<(), Failure> {
     let (config, _) = configure_for_start(common)?;
     telemetry::start_quietly(config.log, &Environment::capture()).map_err(|error| Failure::failed(&error))?;
+
     // Before switching users: only root may be able to read the token file.
     let request = args.resolve().map_err(|error| Failure::failed(&error))?;
     let dir = &config.state_dir;
@@ -210,12 +228,14 @@ fn enroll(args: &enrol::Args, no_start: bool, common: &Common) -> Result<(), Fai
     if let enrol::Outcome::Enrolled(enrolled) = &outcome {
         tracing::info!(class = "success", node = enrolled.name, dir = %dir.display(), "enrolled");
     }
+
     print(&outcome.to_string());
     if !outcome.is_changed() {
         print(
             "Its name, cluster and labels are unchanged. To change the last two, use `quorate nodes edit`.",
         );
     }
+
     if !no_start && Service::AGENT.start(dir, outcome.is_changed())? {
         print("quorate-agent is running and enabled at boot.");
     } else {
@@ -224,6 +244,7 @@ fn enroll(args: &enrol::Args, no_start: bool, common: &Common) -> Result<(), Fai
             "Start the agent, or restart it if it runs with an earlier identity:\n\n  {command}\n"
         ));
     }
+
     print("Next, on the aggregator's host: quorate status");
     Ok(())
 }
@@ -248,6 +269,7 @@ fn build(
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let paths = enrol::paths(&config.state_dir);
     identity::look(&paths).map_err(|error| Failure::failed(&error))?;
+
     // Lock before changing anything in the directory.
     let lock = StateLock::take(&config.state_dir).map_err(|error| Failure::failed(&error))?;
     let renewer = renewer(&config, clock.clone())?;
@@ -256,17 +278,21 @@ fn build(
     let facts = sample::host_facts_at(&config.path);
     let me = AgentInfo { epoch, boot_id, interval_ms: config.sample.interval_ms, facts };
     let worker = spool_worker(&config, (me.epoch, me.boot_id), shutdown);
+
     let (rounds, inbox) = mpsc::channel(ROUNDS_MAX);
-    let (pulse, (standing, shown)) = (Pulse::default(), watch::channel(SendStatus::default()));
+    let pulse = Pulse::default();
+    let (standing, shown) = watch::channel(SendStatus::default());
     let recorder = recorder::Shared::begin(config.recorder);
     let tap = recorder.clone().map(|shared| Box::new(shared) as _);
     let outlet = sample::Outlet { rounds, tap, budget: Some(config.budget) };
+
     let directories = sample::Directories { root: &config.path, state: Some(&config.state_dir) };
     let sampling = sample::start_in(&config.sample, &directories, clock.clone(), outlet, shutdown)
         .map_err(|error| Failure::failed(&error))?;
     let round_max = Duration::from_millis(config.sample.interval_ms.into()) + HANG_MIN;
     let progress =
         Progress::default().with("sampling", sampling.pulse(), round_max).with("sending", &pulse, round_max);
+
     let backfiller = worker.clone().map(|spool_worker| Backfiller {
         keeper: spool_worker,
         standing: shown.clone(),
@@ -275,9 +301,12 @@ fn build(
         rng: Box::new(SystemRng),
         backoff: Backoff::default(),
     });
+
     shutdown
         .spawn("selection", reload::follow_selection(sampling.clone(), current.clone(), shutdown.clone()));
-    let (samples, containers) = (sampling.inbox(), sampling.containers.clone());
+    let samples = sampling.inbox();
+    let containers = sampling.containers.clone();
+
     let answerer = RequestHandler::new(
         renewer.identity.shown(),
         sampling,
@@ -287,6 +316,7 @@ fn build(
     let sources = sources::Sources::new(current, samples, &answerer, clock.clone());
     sources.start(containers, shutdown);
     logs::start(&sources, shown.clone(), &renewer.identity, shutdown);
+
     let sender = Sender {
         me,
         aggregators: renewer.aggregators.subscribe(),
@@ -306,6 +336,7 @@ fn build(
         pulse,
         standing,
     };
+
     Ok(Agent {
         sender,
         backfiller,
@@ -324,6 +355,7 @@ fn spool_worker(config: &AgentConfig, me: (Epoch, [u8; 16]), shutdown: &Shutdown
     if let Err(error) = enrol::discard_stale_spool(&config.state_dir, &directory) {
         tracing::warn!(class = "failure", %error, "failed to remove the spool of an earlier enrolment");
     }
+
     let open = move || -> std::io::Result<Log> {
         atomic_file::create_directory(&directory)?;
         let mut log = Log::open(Arc::new(SystemDisk), &directory, size_max, me, Box::new(SystemRng))?;
@@ -343,7 +375,8 @@ fn renewer(config: &AgentConfig, clock: Arc<dyn Clock>) -> Result<Renewer, Failu
         true => config.aggregators.clone(),
         false => damage::read_aggregators(&identity.paths)?,
     };
-    let (aggregators, expired) = (watch::Sender::new(aggregators.into()), Arc::default());
+    let aggregators = watch::Sender::new(aggregators.into());
+    let expired = Arc::default();
     Ok(Renewer { identity, aggregators, is_configured, expired, clock, rng: Box::new(SystemRng) })
 }
 
@@ -355,21 +388,27 @@ impl Agent {
             aggregators = sender.aggregators.borrow().join(", "),
             "agent started"
         );
-        let (session, assigned) = (standing.clone(), sender.answerer.records.1.clone());
+
+        let session = standing.clone();
+        let assigned = sender.answerer.records.1.clone();
         let peer = move || session.borrow().peer.clone();
         shutdown.spawn("renew", renewer.run_following(peer, assigned, shutdown.clone()));
         shutdown.spawn("send", sender.run(shutdown.clone()));
+
         if let Some(backfiller) = backfiller {
             shutdown.spawn("backfill", backfiller.run(shutdown.clone()));
         }
+
         let status = move || standing.borrow().to_string();
         shutdown.spawn("notify", notifier.clone().report(progress, status, shutdown.clone()));
         shutdown.asked().await;
         tracing::info!(class = "action", "stopping");
         let finished = notifier.stopping(shutdown.finished(STOP_DEADLINE)).await;
+
         if let Some(part) = shutdown.failed() {
             return Err(Failure::Failed(format!("`{part}` failed, see above")));
         }
+
         if finished {
             Ok(())
         } else {

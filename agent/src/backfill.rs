@@ -91,8 +91,13 @@ impl Backfiller {
             let live = self.standing.wait_for(|standing| standing.peer.is_some()).await;
             live.ok().and_then(|standing| standing.peer.clone())
         },);
+
         // The spool or the sender has stopped, so the process is exiting.
-        let (true, Some(address)) = (due, peer) else { return std::future::pending().await };
+        if !due {
+            return std::future::pending().await;
+        }
+
+        let Some(address) = peer else { return std::future::pending().await };
         let mut standing = self.standing.clone();
         let sent = tokio::select! {
             biased;

@@ -59,10 +59,13 @@ pub(crate) fn run(
             for (change, at) in detector.poll(&current, transitions, now) {
                 recent.add(change, corrected(at));
             }
-            dropped.into_iter().for_each(|(kind, count)| recent.omit(kind, count));
+            for (kind, count) in dropped {
+                recent.omit(kind, count);
+            }
         } else {
             detector = Detector::default();
         }
+
         recent.publish(corrected(now.wall));
         if stop.recv_timeout(INTERVAL) != Err(RecvTimeoutError::Timeout) {
             return;
@@ -125,7 +128,8 @@ impl Detector {
     }
 
     fn start_scan(&self, config: &AgentConfig, now: WallTime) -> Receiver<FileScan> {
-        let (mut files, config) = (self.files.clone(), config.clone());
+        let mut files = self.files.clone();
+        let config = config.clone();
         let (done, result) = sync_channel(1);
         let scan = move || {
             let found = files.scan(&config, now);

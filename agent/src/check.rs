@@ -45,6 +45,7 @@ fn validate_restarts(checks: &[CheckConfig]) -> Result<(), ConfigError> {
         };
         Some(problem(&check.error(&message)))
     };
+
     let problems: Vec<Problem> = checks.iter().filter_map(problem_of).collect();
     if problems.is_empty() { Ok(()) } else { Err(ConfigError { problems }) }
 }

@@ -93,6 +93,7 @@ impl AgentConfig {
             self.instance.values().map(|it| it.container.clone()).filter(|it| !it.is_empty()).collect();
         let in_units = self.instance.values().filter(|it| !it.container.is_empty() && !it.unit.is_empty());
         self.containers.units = in_units.map(|it| (it.container.clone(), it.unit.clone())).collect();
+
         for (name, instance) in &self.instance {
             let sources = self.logs.file.iter_mut().filter(|it| it.labels.get("service") == Some(name));
             let kind = if instance.kind.is_empty() { "application" } else { instance.kind.as_str() };

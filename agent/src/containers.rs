@@ -56,10 +56,13 @@ pub(crate) async fn run(
 ) -> Infallible {
     let Ok(mut runtime) = Runtime::new(config.socket.clone()) else { return std::future::pending().await };
     runtime.saved.clone_from(&config.saved);
+
     let Ok(api) = Api::new(config.socket.clone()) else { return std::future::pending().await };
     let events = Mutex::new(events::Events::default());
     let mut following = std::pin::pin!(events::follow(api, &events, clock));
-    let (mut state, mut units, mut last_error) = (State::default(), units::Units::default(), None);
+    let mut state = State::default();
+    let mut units = units::Units::default();
+    let mut last_error = None;
     loop {
         let now_s = clock.now().wall.as_millis() / 1_000;
         let mut polled = tokio::select! {
@@ -79,11 +82,13 @@ pub(crate) async fn run(
             );
             error.clone_from(&found.warning);
         }
+
         let (series, values) = state.update(polled.ok(), now_s);
         let error = samples.append(&series, &values).err().map(|error| error.to_string()).or(error);
         if let Some(error) = error.as_ref().filter(|error| last_error.as_ref() != Some(*error)) {
             tracing::warn!(class = "failure", error, "failed to read containers from `containers.socket`");
         }
+
         last_error = error;
         tokio::time::timeout(INTERVAL, &mut following).await.ok();
     }

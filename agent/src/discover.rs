@@ -83,7 +83,8 @@ pub(crate) struct Service {
 
 /// The services behind some sockets, known programs first, and then those without a port. Blocks.
 pub(crate) fn services(sockets: &[Socket], config: &AgentConfig) -> Vec<Service> {
-    let (paths, processes) = (&config.path, process::processes(&config.path));
+    let paths = &config.path;
+    let processes = process::processes(&config.path);
     let mut all = group(sockets, &processes, config);
     let mut units: BTreeSet<String> = all.iter().map(|it| it.unit.clone()).chain([String::new()]).collect();
     for process in processes.iter().filter(|it| it.container_id().is_none()) {
@@ -96,9 +97,11 @@ pub(crate) fn services(sockets: &[Socket], config: &AgentConfig) -> Vec<Service>
             all.push(Service::of_process(process, 0, &processes, paths));
         }
     }
+
     let workers = worker::workers(&all, &processes, sockets, config);
     all.extend(workers);
     all.truncate(ListeningService::MAX);
+
     let programs: Vec<_> = all.iter().filter(|it| it.is_instance()).filter_map(|it| it.program).collect();
     for service in &mut all {
         service.has_sibling = programs.iter().filter(|it| Some(**it) == service.program).count() > 1;
@@ -123,6 +126,7 @@ fn group(sockets: &[Socket], processes: &[Process], config: &AgentConfig) -> Vec
             service.addresses.push(socket.address);
         }
     }
+
     let mut all: Vec<Service> = groups.into_values().collect();
     all.sort_by_key(|it| (it.program.is_none(), it.process.is_empty(), it.process.clone(), it.port()));
     all
@@ -151,15 +155,19 @@ impl Service {
                 };
                 return (stem, service);
             }
+
             let service = Service::of_process(holder, port, processes, &config.path);
             let identity =
                 service.program.map_or_else(|| service.unit.clone(), |_| service.pid().to_string());
             return (identity, service);
         }
+
         if let Some((name, saved)) = config.instance.iter().find(|(_, it)| it.ports.contains(&port)) {
-            let (unit, container) = (saved.unit.clone(), saved.container.clone());
+            let unit = saved.unit.clone();
+            let container = saved.container.clone();
             return (name.clone(), Service { unit, container, ..Service::named(&saved.process) });
         }
+
         let mut service = Service::named(process::likely_owner(socket, processes).unwrap_or_default());
         let of_user: Vec<&Process> = processes.iter().filter(|it| it.uid == socket.uid).collect();
         let units: BTreeSet<&str> =
@@ -167,6 +175,7 @@ impl Service {
         service.unit = units.first().filter(|_| units.len() == 1).copied().unwrap_or_default().to_owned();
         service.is_transient =
             service.program.is_none() && !of_user.is_empty() && of_user.iter().all(|it| it.is_transient());
+
         let is_single =
             service.process.is_empty() || matches!(service.kind(), Some(Kind::Postgres | Kind::Redis));
         let saved = service.saved(&config.instance).map(|(name, _)| name.clone());
@@ -177,9 +186,11 @@ impl Service {
         let leader = process.leader(all);
         let children = all.iter().filter(|it| it.parent == leader.pid && it.cgroup == leader.cgroup);
         let container = leader.container(port, all, paths).unwrap_or_default();
+
         // A server on its usual port is meant to stay, even if it was started by hand.
         let is_usual = Program::of(&leader.name).is_some_and(|it| it.ports.contains(&port))
             && leader.uid < process::FIRST_PERSON_UID;
+
         // The paths and users of an unnamed container must not be taken for the host's.
         let is_stray = leader.container_id().is_some() || leader.is_transient() && !is_usual;
         Service {
@@ -227,10 +238,12 @@ impl Service {
                     && it.script == worker.script
                     && (it.command.is_empty() || it.command == worker.command);
             }
+
             let has_port = self.addresses.iter().any(|address| it.ports.contains(&address.port()));
             let has_supervisor = self.is_supervised()
                 && it.unit == self.unit
                 && (!it.unit.is_empty() || it.container == self.container);
+
             // One unit may start several servers.
             let is_alone = !self.has_sibling || self.addresses.is_empty();
             it.kind == self.program_name()
@@ -266,6 +279,7 @@ impl Service {
             text.split(|c: char| !c.is_ascii_digit()).filter_map(|word| word.parse().ok()).collect()
         };
         let [low, high] = numbers("sys/net/ipv4/ip_local_port_range")[..] else { return Vec::new() };
+
         let is_chosen = |port: &u16| {
             let names_it = |file: &str| numbers(&format!("{}/{file}", self.pid())).contains(port);
             self.program.is_some()
@@ -273,6 +287,7 @@ impl Service {
                 || config.instance.values().any(|it| it.ports.contains(port))
                 || self.process != process::DOCKER_PROXY && (names_it("cmdline") || names_it("environ"))
         };
+
         // Tuned hosts extend the range over the ports of servers.
         self.ports()
             .into_iter()

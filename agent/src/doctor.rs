@@ -66,29 +66,36 @@ impl Examination {
 
     /// Runs every check. Takes several seconds if something hangs.
     pub(crate) async fn run(&self, environment: &Environment, clock: &dyn Clock) -> Report {
-        let (config, root) = (&self.config, Path::new("/"));
+        let config = &self.config;
+        let root = Path::new("/");
         let mut findings = configuration(&self.errors);
         findings.extend(config.scrape.jobs().findings());
         findings.extend(state::check(&config.state_dir));
+
         let identity = identity::Identity::load(&config.state_dir);
         findings.extend(identity.findings(clock.now().wall));
         findings.extend(reach(config, &identity, clock).await);
         findings.push(rights(&sample::host_facts_at(&config.path).missing_rights));
+
         let in_container = || container::findings(&container::ContainerInfo::read(root));
         findings.extend(host_paths::findings(&config.path).unwrap_or_else(in_container));
         let mounts = mount::check(root);
         let has_hung_mount = mounts.iter().any(|it| it.level == Level::Failed);
         findings.extend(mounts);
+
         if config.check.iter().any(|check| check.restart.is_some()) {
             findings.extend(polkit::check(root));
         }
+
         findings.extend(config.logs.findings());
         findings.extend(blind_spot_notes(config, has_hung_mount));
+
         if !config.instance.is_empty() {
             let text =
                 "database grants are not examined: only the running collectors know which ones they lack";
             findings.push(Finding::ok(BLIND_SPOT, text).advise("run `quorate doctor`"));
         }
+
         findings.push(supervisor::finding(environment, config.sample.interval_ms));
         Report { findings }
     }
@@ -145,6 +152,7 @@ async fn reach(config: &AgentConfig, identity: &identity::Identity, clock: &dyn 
                 has_time |= probe.skew.is_some();
                 probed.push(probe.findings());
             }
+
             let mut findings =
                 if config.aggregators.is_empty() { any_suffices(probed) } else { probed.concat() };
             if !has_time {

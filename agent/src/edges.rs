@@ -74,15 +74,18 @@ pub(crate) fn run(
     let mut observer = Observer::new(config.borrow().clone(), names.clone(), reported.clone());
     let mut publisher = None;
     let mut was_available = true;
+
     // The thread's CPU time at which the budget is spent.
     let mut cpu_max = BURST;
     loop {
         let now = timer.now();
         cpu_max = (cpu_max + ROUND_CPU).min(worked() + BURST);
+
         let current = config.borrow().clone();
         if current.instance != observer.config.instance || current.map != observer.config.map {
             observer = observer.reloaded(current);
         }
+
         let scan = observer.config.map.enabled.then(|| observer.scan(now, cpu_max.saturating_sub(worked())));
         if let Some(scan) = scan.filter(|_| observer.has_services()) {
             if was_available && let Err(error) = &scan {
@@ -99,11 +102,13 @@ pub(crate) fn run(
         } else {
             publisher = None;
         }
+
         samples.set_map_cpu(worked());
         if !timer.sleep((now + INTERVAL).since(timer.now())) {
             break;
         }
     }
+
     // A restart of the agent does not end the edges.
     std::mem::forget(publisher);
 }

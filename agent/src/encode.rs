@@ -87,6 +87,7 @@ impl TickBuilder {
         let cells: Arc<[i64]> = round.cells.into();
         let sampled: Vec<u32> = round.sampled.into_iter().filter(|group| self.live_of(*group) > 0).collect();
         let windows: BTreeSet<Window> = sampled.iter().filter_map(|group| self.window_of(*group)).collect();
+
         let mut frames: Vec<(Option<Window>, Vec<u32>, u64)> = Vec::new();
         for window in windows {
             let groups = sampled.iter().copied().filter(|group| self.window_of(*group) == Some(window));
@@ -94,11 +95,14 @@ impl TickBuilder {
                 self.pack(groups).into_iter().zip(0..).map(|(groups, part)| (Some(window), groups, part)),
             );
         }
+
         if frames.is_empty() {
             frames.push((None, Vec::new(), 0));
         }
+
         // Times never decrease, and differ within a window's chain.
-        let (mut at, mut ticks) = (self.whole_us(round.at), Vec::with_capacity(frames.len()));
+        let mut at = self.whole_us(round.at);
+        let mut ticks = Vec::with_capacity(frames.len());
         for (window, sampled, part) in frames {
             if part > 0 {
                 at = Now {
@@ -106,8 +110,10 @@ impl TickBuilder {
                     wall: WallTime(at.wall.0.saturating_add_unsigned(US_NS)),
                 };
             }
+
             self.seq += 1;
             self.collected_total += sampled.iter().map(|group| self.live_of(*group)).sum::<u64>();
+
             ticks.push(Tick {
                 seq: self.seq,
                 at,
@@ -124,7 +130,8 @@ impl TickBuilder {
 
     /// Divides groups among as few frames as fit the aggregator's frame size limit.
     fn pack(&self, groups: impl Iterator<Item = u32>) -> Vec<Vec<u32>> {
-        let (mut frames, mut series): (Vec<Vec<u32>>, u64) = (Vec::new(), 0);
+        let mut frames: Vec<Vec<u32>> = Vec::new();
+        let mut series: u64 = 0;
         for group in groups {
             series += self.live_of(group);
             match frames.last_mut().filter(|_| series <= GROUP_SERIES_MAX as u64) {
@@ -145,11 +152,13 @@ impl TickBuilder {
             self.windows.push(Window::of_interval_ms(group.interval_ms));
             self.live.push(0);
         }
+
         for slot in &round.retired {
             if let Some(group) = self.group_of.get_mut(*slot as usize).and_then(Option::take) {
                 self.live[group as usize] -= 1;
             }
         }
+
         for series in &round.registered {
             let slot = series.slot as usize;
             self.group_of.resize(self.group_of.len().max(slot + 1), None);

@@ -146,6 +146,7 @@ async fn retry<T, F: Future<Output = Result<T, CallError>>>(call: impl Fn() -> F
             }
             done => return done,
         }
+
         let jitter = Duration::from_millis(SystemRng.u64() % 2000);
         tokio::time::sleep(jitter).await;
     }

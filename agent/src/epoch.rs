@@ -43,6 +43,7 @@ pub fn begin(state: &Path, rng: &mut dyn Rng) -> Result<Epoch, EpochError> {
     if let Err(error) = atomic_file::replace(&path, format!("{order}\n").as_bytes(), atomic_file::PRIVATE) {
         tracing::warn!(class = "failure", path = %path.display(), %error, "failed to save the epoch counter");
     }
+
     // Reserve space for the next start, when the disk may be full.
     atomic_file::reserve(&path).ok();
     Ok(Epoch { order, nonce: rng.u64() })

@@ -51,6 +51,7 @@ pub(crate) fn take_at(
         let span = Duration::from_secs(*seconds as u64);
         Some((recording?.select(&host_stats::is_source, span).ok()?, *seconds))
     };
+
     let (series, seconds) = SECONDS.iter().find_map(read).unwrap_or_default();
     let process_count = u32::try_from(rows.len()).ok().filter(|count| *count > 0);
     let command = |pid| config.command_lines.then(|| command::of(root, pid)).flatten();

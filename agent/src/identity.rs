@@ -115,7 +115,8 @@ fn read(paths: &IdentityPaths) -> Result<(Arc<ClientConfig>, String, ValidityPer
     let credential = Credential::load(&paths.chain, &paths.key)?;
     let name = peer_identity(&credential.chain).map_err(nobody)?.identity.name.to_string();
     let leaf = credential.chain.first().ok_or(tls::PeerError).map_err(nobody)?;
-    let (dates, leaf) = (validity(leaf).map_err(nobody)?, leaf.to_vec());
+    let dates = validity(leaf).map_err(nobody)?;
+    let leaf = leaf.to_vec();
     let roots = tls::load_certificates(&paths.roots)?;
     let config = tls::client_config(&roots, Some(credential))?;
     Ok((Arc::new(config), name, ValidityPeriod { begins: dates.not_before, ends: dates.not_after }, leaf))

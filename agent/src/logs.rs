@@ -69,19 +69,24 @@ impl Logs {
             true = async { config.wait_for(|config| section(config).has_sources()).await.is_ok() } => {}
             () = shutdown.asked() => return,
         }
+
         let (publish, current) = watch::channel(section(&config.borrow_and_update()));
         let (wake, woken) = mpsc::sync_channel(1);
-        let (stop, otlp) = (shutdown.clone(), self.otlp.clone());
+        let stop = shutdown.clone();
+        let otlp = self.otlp.clone();
         let samples = self.samples.clone();
+
         let progress = Arc::new(AtomicBool::new(false));
         let for_thread = progress.clone();
         let collecting = spawn("logs", &shutdown, move || self.collect(current, &woken, &for_thread, &stop));
         let mut reporter = StallReporter::default();
         let mut ticks = tokio::time::interval(stall::TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         loop {
             otlp.set_label_attributes(&publish.borrow().otlp.label_attributes);
             otlp.set_enabled(publish.borrow().otlp.enabled);
+
             tokio::select! {
                 Ok(()) = config.changed() => drop(publish.send_replace(section(&config.borrow_and_update()))),
                 () = otlp.arrived() => {}
@@ -94,6 +99,7 @@ impl Logs {
             }
             wake.try_send(()).ok();
         }
+
         drop(wake);
         tokio::time::timeout(STOP_WAIT, collecting).await.ok();
     }
@@ -110,7 +116,8 @@ impl Logs {
         let Some(spool) = self.open_spool(sleep) else { return Ok(()) };
         let shared =
             Arc::new(Shared { spool, committed: Notify::new(), skew: Skew::new(self.certificate_begins) });
-        let (shipper, stop) = (ship::Shipper::new(self.clone(), shared.clone()), shutdown.clone());
+        let shipper = ship::Shipper::new(self.clone(), shared.clone());
+        let stop = shutdown.clone();
         drop(spawn("logs-send", shutdown, move || {
             tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(shipper.run(stop));
             Ok(())
@@ -123,29 +130,36 @@ impl Logs {
         let started = self.clock.now();
         let first = settings(&mut config).map_err(io::Error::other)?;
         let mut collector = Collector::new(first, shared.spool.clone(), started);
-        let (mut appender, mut report_at) = (self.samples.appender(REPORT_INTERVAL), started.boot);
-        let (mut cpu, mut listener_cpu) = (Duration::ZERO, Duration::ZERO);
+        let mut appender = self.samples.appender(REPORT_INTERVAL);
+        let mut report_at = started.boot;
+        let mut cpu = Duration::ZERO;
+        let mut listener_cpu = Duration::ZERO;
         loop {
             if config.has_changed().unwrap_or(false)
                 && let Ok(settings) = settings(&mut config)
             {
                 collector.configure(settings);
             }
+
             let now = self.clock.now();
             let skew_ns = shared.skew.at(now);
             let mut exports = if skew_ns.is_some() { self.otlp.take() } else { Vec::new() };
             exports.retain(|export| collector.receive(export.batch(), now, skew_ns.unwrap_or(0)));
+
             let pause = collector.step(now, skew_ns);
             exports.into_iter().for_each(LogExport::confirm);
             shared.committed.notify_one();
             progress.store(true, Ordering::Relaxed);
+
             if now.boot >= report_at {
                 collector.report(&mut *appender);
                 report_at = now.boot + REPORT_INTERVAL;
             }
+
             self.count_cpu(&mut cpu);
             let total = collector.listener_cpu_time();
             self.samples.add_log_cpu(total.saturating_sub(std::mem::replace(&mut listener_cpu, total)));
+
             if !sleep(pause) {
                 collector.stop();
                 return Ok(());
@@ -160,8 +174,8 @@ impl Logs {
             match Spool::open_or_create(&self.directory, self.clock.now().wall.0) {
                 Ok(spool) => return Some(Arc::new(Mutex::new(spool))),
                 Err(error) if !std::mem::replace(&mut is_reported, true) => {
-                    let (directory, advice) =
-                        (self.directory.display(), "check its owner and the free disk space");
+                    let directory = self.directory.display();
+                    let advice = "check its owner and the free disk space";
                     tracing::error!(class = "failure", %directory, %error, advice, "failed to open the log spool, retrying");
                 }
                 Err(_) => {}
@@ -183,7 +197,8 @@ fn spawn(
     shutdown: &Shutdown,
     work: impl FnOnce() -> io::Result<()> + Send + 'static,
 ) -> oneshot::Receiver<()> {
-    let ((alive, ended), stop) = (oneshot::channel(), shutdown.clone());
+    let (alive, ended) = oneshot::channel();
+    let stop = shutdown.clone();
     let fail = move |error: io::Error, shutdown: &Shutdown| {
         tracing::error!(class = "failure", thread = name, %error, "log collection failed");
         shutdown.fail(name);

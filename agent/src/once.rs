@@ -63,8 +63,10 @@ pub(crate) fn once_at(
 ) -> Result<(), OnceError> {
     config.check()?;
     let mut config = config.clone();
-    (config.process.enter_life_ms, config.process.whole_life) = (0, true);
+    config.process.enter_life_ms = 0;
+    config.process.whole_life = true;
     let at = clock.now();
+
     let setup = Setup {
         collectors: collectors_at(&config, root),
         interval_ms: config.interval_ms,
@@ -85,6 +87,7 @@ fn write_prometheus(round: &Round, out: &mut impl Write) -> std::io::Result<()> 
     for new in &round.registered {
         by_name.entry(&new.spec.metric.name).or_default().push(new);
     }
+
     for (name, series) in by_name {
         if let Some(def) = catalog::find(name) {
             writeln!(out, "# HELP {name} {}", def.help.replace('\\', "\\\\").replace('\n', "\\n"))?;

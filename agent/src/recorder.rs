@@ -119,8 +119,10 @@ impl Recorder {
     /// Records one round.
     pub fn record(&mut self, moment: &Moment<'_>) {
         let (ended, begun) = self.follow(moment);
+
         // A rate change added a group.
         self.roll(|open| open.segment.groups != moment.groups);
+
         // A round that does not fit the open segment starts a new one.
         let done = match &mut self.open {
             Some(open) => open.append(moment, &begun),
@@ -130,7 +132,9 @@ impl Recorder {
             (Ok(()), Some(open)) => open.segment.bytes += ended,
             _ => self.open = None,
         }
+
         let bytes_max = self.config.bytes_max();
+
         // Roll when long, or so large that one eviction would drop nearly everything.
         self.roll(|open| {
             open.segment.frames.len() >= FRAMES_PER_SEGMENT || open.segment.bytes > bytes_max / 4
@@ -170,12 +174,14 @@ impl Recorder {
         let mut base: Vec<(u32, Known)> =
             self.live.iter().map(|(slot, known)| (*slot, known.clone())).collect();
         base.sort_by_key(|(_, known)| known.group);
+
         let mut open = Open::new(moment.groups);
         for group in 0..moment.groups {
             let from = base.partition_point(|(_, known)| known.group < group);
             let members = base[from..].iter().take_while(|(_, known)| known.group == group);
             open.register(group, members)?;
         }
+
         open.segment.bytes = base.len() * (size_of::<Known>() + INDEX_BYTES);
         open.segment.base = base.into_iter().map(|(_, known)| known).collect();
         open.write(moment, Box::default(), Box::default())?;
@@ -259,7 +265,8 @@ impl Open {
         let seq = self.segment.frames.len() as u64 + 1;
         let frame = self.encoder.encode(seq, WINDOW, &moment.sampled, &self.row, false)?;
         self.segment.bytes += size_of::<Recorded>() + frame.groups.len() + frame.cells.len();
-        let (groups, cells) = (frame.groups, frame.cells);
+        let groups = frame.groups;
+        let cells = frame.cells;
         self.segment.frames.push(Recorded { at: moment.at, retired, begun, groups, cells });
         Ok(())
     }

@@ -134,6 +134,7 @@ impl Renewer {
                 },
                 step => step,
             };
+
             let failed = tokio::select! {
                 () = shutdown.asked() => return,
                 done = self.take(step, peer()) => done.err(),
@@ -163,6 +164,7 @@ impl Renewer {
         if self.clock.now().wall >= self.identity.life().ends {
             return;
         }
+
         let roots = load_certificates(&self.identity.paths.roots);
         let Ok(tls) = roots.and_then(|roots| client_config(&roots, None)).map(Arc::new) else { return };
         for address in self.addresses(true) {
@@ -187,6 +189,7 @@ impl Renewer {
             addresses.retain(|address| *address != peer);
             addresses.push(peer);
         }
+
         let mut least = Duration::ZERO;
         while let Some(address) = addresses.pop() {
             match self.ask(&address, rejoining).await {
@@ -219,13 +222,15 @@ impl Renewer {
         } else {
             self.aggregators.borrow().to_vec()
         };
+
         all.reverse();
         all
     }
 
     async fn ask(&mut self, address: &str, rejoining: bool) -> Result<(), NotRenewed> {
         self.identity.refresh()?;
-        let (paths, now) = (&self.identity.paths, self.clock.now().wall);
+        let paths = &self.identity.paths;
+        let now = self.clock.now().wall;
         let issued = if rejoining {
             rejoin(address, paths, now).await?
         } else {
@@ -233,6 +238,7 @@ impl Renewer {
             renew(address, tls, (paths, &self.identity.name), now).await?
         };
         self.identity.replace(&issued)?;
+
         if !self.is_configured {
             self.aggregators.send_if_modified(|known| {
                 let is_new = **known != *issued.aggregators;
@@ -240,6 +246,7 @@ impl Renewer {
                 is_new
             });
         }
+
         tracing::info!(class = "success", until = %issued.not_after, rejoining, "certificate renewed");
         Ok(())
     }

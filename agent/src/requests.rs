@@ -72,6 +72,7 @@ impl RequestHandler {
             tracing::warn!(class = "failure", id = request.id, "too many concurrent requests, dropping one");
             return;
         };
+
         let answerer = self.clone();
         self.shutdown.spawn("answer", async move {
             let deadline = Duration::from_millis(u64::from(request.deadline_ms));
@@ -130,6 +131,7 @@ impl RequestHandler {
             RequestKind::Drain => Ok(vec![ResponseBody::Done]),
             RequestKind::SetRate => self.set_rate(request.rate.clone()).await,
         };
+
         let bodies = bodies.unwrap_or_else(|error| vec![ResponseBody::Failed(error)]);
         let count = bodies.len();
         let messages: Vec<v1::AnswerRequest> = (0..)
@@ -138,6 +140,7 @@ impl RequestHandler {
                 Response { id: request.id, part, last: part as usize + 1 == count, body }.into()
             })
             .collect();
+
         let tls = self.tls.borrow().clone();
         let channel = channel(address, tls, Options::CALL).await.map_err(AnswerError::Connect)?;
         let mut client = IngestServiceClient::new(channel);
@@ -149,7 +152,8 @@ impl RequestHandler {
 impl RequestHandler {
     async fn observed(&self) -> Result<Evidence, String> {
         let rows = self.sampling.process_table().await.map_err(|error| chain(&error))?;
-        let (recording, config) = (self.recorder.as_ref().map(recorder::Shared::recording), self.evidence);
+        let recording = self.recorder.as_ref().map(recorder::Shared::recording);
+        let config = self.evidence;
         let paths = self.paths.clone();
         // Blocking: replays a recording and reads files.
         let take = move || evidence::take_at(rows, recording.as_ref(), config, &paths);
@@ -170,7 +174,9 @@ impl RequestHandler {
 /// Splits series into parts of bounded size. A single series is never split, since the recorder holds at most 60
 /// minutes.
 fn recorded_parts(series: Vec<RecordedSeries>) -> Vec<ResponseBody> {
-    let (mut parts, mut open, mut samples) = (Vec::new(), Vec::new(), 0);
+    let mut parts = Vec::new();
+    let mut open = Vec::new();
+    let mut samples = 0;
     for one in series {
         samples += one.samples.len();
         if samples > SAMPLES_PER_PART && !open.is_empty() {
@@ -179,6 +185,7 @@ fn recorded_parts(series: Vec<RecordedSeries>) -> Vec<ResponseBody> {
         }
         open.push(one);
     }
+
     parts.push(ResponseBody::Recording(open));
     parts
 }

@@ -53,22 +53,29 @@ impl Restarter {
         if unit != self.report.unit {
             *self = Restarter::default();
         }
-        let (interval_ms, delay_ms) = (check.interval.as_millis().max(1), options.delay.as_millis());
+
+        let interval_ms = check.interval.as_millis().max(1);
+        let delay_ms = options.delay.as_millis();
         let until_run = Duration::from_millis(delay_ms.next_multiple_of(interval_ms) + interval_ms);
         self.period = until_run + check.effective_timeout().duration() + EXCHANGE;
         self.report.labels.clone_from(&check.labels);
+
         let instance = CheckReport::pending(check, check.all_urls().next().unwrap_or_default()).endpoint;
         let own = [("severity", check.severity.as_str().to_owned()), ("instance", instance)];
         let own = own.into_iter().chain(check.cluster.clone().map(|cluster| ("cluster", cluster)));
         self.report.labels.extend(own.map(|(name, value)| (name.to_owned(), value)));
-        (self.report.unit, self.report.attempts_max, self.options) = (unit, options.attempts, options);
+        self.report.unit = unit;
+        self.report.attempts_max = options.attempts;
+        self.options = options;
     }
 
     /// Advances to `now`, and returns whether to restart the unit. Then call `record` or `postpone`.
     pub(crate) fn step(&mut self, seen: Observation, permit: Option<&RestartPermit>, now: BootTime) -> bool {
         let is_new_run = std::mem::replace(&mut self.runs, seen.runs) != seen.runs;
         if seen.is_down != Some(true) {
-            (self.failing_since, self.is_due, self.requested) = (None, false, None);
+            self.failing_since = None;
+            self.is_due = false;
+            self.requested = None;
             let is_over =
                 |at: &&BootTime| seen.is_down.is_some() && now.since(**at) >= self.options.window.duration();
             let expired = self.attempted.iter().take_while(is_over).count();
@@ -76,12 +83,15 @@ impl Restarter {
             self.report.attempts.drain(..expired);
             return false;
         }
+
         let since = *self.failing_since.get_or_insert(now);
         self.is_due |= is_new_run && now.since(since) + RUN_JITTER >= self.options.delay.duration();
+
         if !self.is_due || !self.has_attempts_left() {
             self.requested = None;
             return false;
         }
+
         let requested = self.requested.filter(|at| now.since(*at) < REQUEST_LIFETIME).unwrap_or(now);
         self.requested = Some(requested);
         permit.is_some_and(|permit| permit.request == requested.0 && permit.refusal.is_empty())
@@ -90,7 +100,8 @@ impl Restarter {
     /// Counts an attempt. `error` is empty if systemd accepted it.
     pub(crate) fn record(&mut self, error: String, now: Now) {
         let mut attempt = RestartAttempt::default();
-        (attempt.time_ms, attempt.error) = (now.wall.as_millis(), error);
+        attempt.time_ms = now.wall.as_millis();
+        attempt.error = error;
         self.report.attempts.push(attempt);
         self.attempted.push(now.boot);
         self.postpone(now.boot);
@@ -98,7 +109,9 @@ impl Restarter {
 
     /// Waits for another delay.
     pub(crate) fn postpone(&mut self, now: BootTime) {
-        (self.failing_since, self.is_due, self.requested) = (Some(now), false, None);
+        self.failing_since = Some(now);
+        self.is_due = false;
+        self.requested = None;
     }
 
     pub(crate) fn report(&mut self) -> &RestartReport {
@@ -110,7 +123,8 @@ impl Restarter {
         } else {
             self.period * (self.options.attempts + 1)
         };
-        (self.report.request, self.report.wait_seconds) = (self.requested.map(|at| at.0), wait.as_secs());
+        self.report.request = self.requested.map(|at| at.0);
+        self.report.wait_seconds = wait.as_secs();
         &self.report
     }
 

@@ -212,6 +212,7 @@ fn reloadable_collectors(
     let config = current.borrow().clone();
     let every = |ms: u32| ms.max(config.interval_ms);
     let tick = config.interval_ms;
+
     // Enough for a healthy network, while leaving time for the rest of the collector.
     let patience = Duration::from_millis(u64::from(config.deadline_ms) / 2);
     let all: Vec<Box<dyn Sampler>> = vec![
@@ -241,6 +242,7 @@ fn reloadable_collectors(
         Box::new(systemd::Systemd::new(root, every(15_000), patience, current.clone(), changes.clone())),
         Box::new(limits::Limits::new(root, every(15_000))),
     ];
+
     let all = all.into_iter().chain(subsystem::all(root, tick));
     all.filter(|one| !config.disabled.iter().any(|name| name == one.name())).collect()
 }

@@ -143,7 +143,11 @@ impl Sender {
         if self.meanwhile(looked(self.keeper.clone()), &shutdown).await.is_none() {
             return;
         }
-        let (mut route, mut before, mut ready) = (Route::default(), None, None::<Stream>);
+
+        let mut route = Route::default();
+        let mut before = None;
+        let mut ready = None::<Stream>;
+
         // Once per outage: if new certificates are rejected too, the delay must limit the rejoins.
         let mut may_skip_delay = true;
         loop {
@@ -157,19 +161,23 @@ impl Sender {
                     (dialled.address.clone(), Stream::new(dialled))
                 }
             };
+
             let next = match opened {
                 Ok(stream) => self.session(stream, before.take(), &mut route, &shutdown).await,
                 Err(ended) => Next::Again(ended),
             };
             self.answerer.session_ended();
+
             let ended = match next {
                 Next::Stop => return,
                 Next::TakeOver { old, new } => {
-                    (before, ready) = (Some(*old), Some(*new));
+                    before = Some(*old);
+                    ready = Some(*new);
                     continue;
                 }
                 Next::Again(ended) => ended,
             };
+
             if ended.is_last() {
                 tracing::error!(
                     class = "failure",
@@ -178,6 +186,7 @@ impl Sender {
                 );
                 return shutdown.fail("send");
             }
+
             may_skip_delay |= self.was_live;
             let wait = self.rest(&mut route, address.as_deref(), &ended);
             let paused = pause(wait, self.tls.clone(), &mut may_skip_delay);
@@ -225,18 +234,22 @@ impl Sender {
     fn rest(&mut self, route: &mut Route, answered: Option<&str>, ended: &Ended) -> Duration {
         let address = answered.map_or_else(|| route.first(), str::to_owned);
         self.standing.send_modify(|standing| standing.peer = None);
+
         // A renewal during the attempt has replaced the certificate that was rejected.
         let is_current = !self.tls.has_changed().unwrap_or(false);
         if is_current && ended.is_certificate_expired() {
             self.expired.notify_one();
         }
+
         if matches!(ended, Ended::Status(status) if ErrorReason::NotEnrolled.matches(status)) {
             let advice = "run `quorate-agent enroll` with a valid token";
             tracing::warn!(class = "action", "this node was forgotten or has expired: {advice}");
         }
+
         if is_current && let Some(doubt) = SkewHint::of(ended, *self.life.borrow(), self.clock.now().wall) {
             tracing::warn!(class = "action", address, %doubt, "possible clock skew");
         }
+
         let status = if let Ended::Status(status) = ended { Some(status) } else { None };
         let failure = Failure { address: answered, status, was_live: std::mem::take(&mut self.was_live) };
         let wait = route.failed(failure, &mut self.backoff, (self.clock.now().boot, &mut *self.rng));
@@ -248,8 +261,12 @@ impl Sender {
     /// Reports progress and publishes the status.
     fn turned(&self) {
         self.pulse.beat();
-        let (series, waiting) = (self.cutter.series(), self.spool.waiting());
-        self.standing.send_modify(|standing| (standing.series, standing.waiting) = (series, waiting));
+        let series = self.cutter.series();
+        let waiting = self.spool.waiting();
+        self.standing.send_modify(|standing| {
+            standing.series = series;
+            standing.waiting = waiting;
+        });
     }
 
     fn take(&mut self, round: Round) {
@@ -267,6 +284,7 @@ impl Sender {
         if gone && !spool_worker.rebase_packed(self.spool.registered_packed(0)) {
             return;
         }
+
         let is_live = self.standing.borrow().peer.is_some();
         for tick in self.spool.after(self.kept) {
             // A stalled disk must not make every round unpack the same tick.

@@ -160,6 +160,7 @@ impl Session {
             held: holding.held,
             facts: me.facts.clone(),
         };
+
         let session = Session {
             phase: Phase::Greeting,
             is_backed: holding.is_backed,
@@ -172,6 +173,7 @@ impl Session {
             resent_until: 0,
             fragmented_by: None,
         };
+
         (session, AgentMessage::Hello(hello))
     }
 
@@ -228,9 +230,11 @@ impl Session {
         if self.phase != Phase::Live {
             return Ok(messages);
         }
+
         while let Some(part) = self.register_part(spool) {
             messages.extend(part);
         }
+
         for tick in spool.after(self.sent) {
             let next = self.sent + 1;
             if tick.seq > next {
@@ -294,7 +298,8 @@ impl Session {
 
 /// Fails if the aggregator has frames that this process has not sampled.
 fn check_known(spool: &Spool, durable: u64, above: &[SeqRange]) -> Result<(), SessionError> {
-    let (known, newest) = (above.iter().map(|range| range.last).fold(durable, u64::max), spool.newest());
+    let known = above.iter().map(|range| range.last).fold(durable, u64::max);
+    let newest = spool.newest();
     if known > newest { Err(SessionError::SetBack { newest }) } else { Ok(()) }
 }
 

@@ -35,7 +35,8 @@ impl SkewHint {
             AlertReceived(CertificateExpired) if now >= own.ends => None,
             // TLS has no alert for "not yet valid", the likely cause of `BadCertificate` here.
             AlertReceived(CertificateExpired | BadCertificate) => {
-                let (from, until) = (Some(own.begins), Some(own.ends));
+                let from = Some(own.begins);
+                let until = Some(own.ends);
                 Some(SkewHint { whose: "this node's certificate", from, until, now })
             }
             InvalidCertificate(NotValidYetContext { not_before, .. }) => {
@@ -52,12 +53,14 @@ impl fmt::Display for SkewHint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let SkewHint { whose, from, until, now } = self;
         write!(f, "{whose} was rejected as outside its validity period: valid")?;
+
         if let Some(from) = from {
             write!(f, " from {from}")?;
         }
         if let Some(until) = until {
             write!(f, " until {until}")?;
         }
+
         write!(f, ", local time {now}")?;
         if until.is_some_and(|until| until < *now) {
             write!(f, "; if the local time is right, run `quorate-aggregator doctor`")?;

@@ -103,7 +103,8 @@ impl Spool {
 
     /// Appends a tick, evicting the oldest if the queue is full.
     pub fn push(&mut self, tick: Tick) {
-        (self.newest, self.collected) = (tick.seq, tick.collected_total);
+        self.newest = tick.seq;
+        self.collected = tick.collected_total;
         let is_pinned = tick.at.boot < self.pinned_until;
         self.ticks.push_back(tick);
         if !is_pinned {

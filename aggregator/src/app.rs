@@ -146,9 +146,11 @@ impl Settings {
         let dashboard = url.complete(&mut loaded.value);
         let compiled = compiled.map_or_else(|| made(&loaded, dashboard.as_ref()), Ok);
         let (rules, pages) = compiled.map_err(|error| Failure::configuration(&error))?;
-        let (rules, Loaded { value: config, files, .. }) = (watch::Sender::new(rules), loaded);
+        let rules = watch::Sender::new(rules);
+        let Loaded { value: config, files, .. } = loaded;
         let pages = FileSettings::new(pages, &config.notify, &config.status_page, dashboard);
         tracing::info!(limits = %status::limits(&config.scaled_limits()), "limits");
+
         let limits = watch::Sender::new(Arc::new(config.scaled_limits()));
         let evaluate = watch::Sender::new(shards::own_evaluate(&config));
         let rule_files = watch::Sender::new(config.rules.for_rule_set());
@@ -174,24 +176,30 @@ async fn build(
 ) -> Result<Aggregator, Failure> {
     let postgres = leader.as_ref().map(|leader| &leader.postgres);
     let State { paths, registry, lock } = State::open(&loaded.value, postgres, lock).await?;
+
     // Certificates and tokens use the wall clock. Samples, health and alerts use the aggregator's own clock.
     let (own, last) = clock::resume(&registry, wall.clone(), &paths, leader.as_ref()).await?;
-    let (clock, started): (Arc<dyn Clock>, _) = (own.clone(), wall.now().wall);
+    let clock: Arc<dyn Clock> = own.clone();
+    let started = wall.now().wall;
     let bound = open_listeners(&loaded.value, &paths, listeners, started).await?;
     let settings = Settings::new(loaded, compiled, &bound.public_url, log_level, started)?;
     let history = History::open(&paths.history, &settings.config, own, last).await?;
     history.protect_node_ids(&registry).await;
     remote_read::attach(&settings, &history.store, leader.as_ref(), clock.now().wall)?;
+
     let export = export::start(&settings, &history.store, &registry, &clock, shutdown).await?;
     let checkpoints = checkpoint::resume(leader.as_ref(), &history.store, export.as_ref()).await?;
     let gaps = gap::open(&registry, history.store.clone(), clock.now().wall).await?;
     let (agents, agents_task) = Agents::new(history.store.clone(), gaps);
     let agents = agents.with_leadership(checkpoints.as_ref().map(|task| task.leadership()));
-    let (verdicts, store) = (watch::Sender::new(Arc::new(Snapshot::empty())), history.store.clone());
+
+    let verdicts = watch::Sender::new(Arc::new(Snapshot::empty()));
+    let store = history.store.clone();
     let (intake, writer) = history.writers(verdicts.subscribe())?;
     let outage = || last.unwrap_or(started)..clock.now().wall;
     let logs = log_takeover::begin(&settings, &history.logs, leader.as_ref(), &registry, outage()).await?;
     alert::follow_logs(&logs, &history.logs, outage(), clock.clone(), shutdown).await;
+
     let rules = settings.open_rules(&registry, &wall).await?.with_logs(logs);
     let sources = alert::Sources {
         rules: rules.in_force(),
@@ -220,12 +228,20 @@ async fn build(
         notify: notify.handle.clone(),
         stored: notify.stored.clone(),
     };
+
     let (mut services, health_task) = checks::wire(parts, &bound, &settings, last, shutdown).await?;
     services.lease = leader.as_ref().map(Leader::status);
     let paging = paging.with_removals(&services);
     causes::start(&services, &notify.causes, (last, leader.is_some()), shutdown);
-    checkpoints.into_iter().for_each(|task| task.start(&services, shutdown));
-    export.iter().for_each(|export| export.report(&services, shutdown));
+
+    if let Some(task) = checkpoints {
+        task.start(&services, shutdown);
+    }
+
+    for export in &export {
+        export.report(&services, shutdown);
+    }
+
     Ok(Aggregator {
         listeners: bound,
         services,
@@ -245,8 +261,10 @@ async fn build(
 
 /// Spawns the periodic tasks that maintain the registry. `wall` is the wall clock.
 fn start_upkeep(services: &Services, config: &AggregatorConfig, wall: &Arc<dyn Clock>, shutdown: &Shutdown) {
-    let (registry, clock) = (&services.registry, &services.clusters.clock);
-    let (gaps, live) = (services.ingest.agents.gaps(), services.ingest.live.clone());
+    let registry = &services.registry;
+    let clock = &services.clusters.clock;
+    let gaps = services.ingest.agents.gaps();
+    let live = services.ingest.live.clone();
     let gaps = gap::GapTask { gaps, registry: registry.clone(), live, clock: clock.clone() };
     shutdown.spawn("gaps", gaps.run(shutdown.clone()));
     shutdown
@@ -261,6 +279,7 @@ fn start_upkeep(services: &Services, config: &AggregatorConfig, wall: &Arc<dyn C
     self_metrics::failing_rules::start(services, shutdown);
     logs::export_metrics(services, shutdown);
     remote_read::report(services, shutdown);
+
     let expiry = node_expiry::NodeExpiry::new(services, &config.history);
     shutdown.spawn("node expiry", expiry.run(shutdown.clone()));
     let writer = (services.internal_writer.clone(), Duration::from_secs(config.identity.node_leaf_s.into()));
@@ -295,6 +314,7 @@ impl Aggregator {
         let pools = [self.services.registry.write_pool(), alerts.write_pool()];
         let reserves = reserve::Reserves::begin(pools, &shutdown).await;
         let mut resets = clock::heal::start(&self, &loading, &shutdown);
+
         let (inputs, publish) = self.health_task;
         let progress = Progress::default().with("judge", &inputs.pulse, HANG_MIN);
         let snapshots = publish.subscribe();
@@ -303,7 +323,9 @@ impl Aggregator {
         health::start((inputs, publish), &self.alerting, leader, &self.services, &shutdown);
         self.alerting.begin(self.services.registry.clone(), &shutdown);
         shutdown.spawn("rules", self.services.rules.book.clone().run(shutdown.clone()));
-        let (checks, stored) = (self.services.checks.checks().clone(), self.services.stored.clone());
+
+        let checks = self.services.checks.checks().clone();
+        let stored = self.services.stored.clone();
         state_files(&self.settings.config, &self.services, &shutdown);
         self.paging.begin(&shutdown);
         start_upkeep(&self.services, &self.settings.config, &self.clock, &shutdown);
@@ -311,16 +333,20 @@ impl Aggregator {
         churn_series::start(&self.services, self.history.store.clone(), &shutdown);
         leader.inspect(|leader| log_takeover::start(leader, &self.services, &shutdown));
         log_export::start(&self.settings, &self.services, &shutdown).await?;
+
         // Ends when the last handle is dropped, so shutdown does not wait for it.
         shutdown.watch("agents", self.agents);
         let ready = self.listeners.ready();
         let registry = self.services.registry.clone();
         let scrape = scrape::start(&self.services, &self.settings.config.scrape, &shutdown);
         let public_url = self.listeners.public_url.reloader(&self.services);
-        let (web_pages, causes) = (self.services.web_pages.clone(), self.services.causes.clone());
+
+        let web_pages = self.services.web_pages.clone();
+        let causes = self.services.causes.clone();
         let quorums = self.services.quorums.clone();
         let served = self.listeners.serve(self.services, &shutdown);
         let (certificate, advertised) = served.map_err(|error| Failure::failed(&error))?;
+
         let Settings { config, log_level, limits, rules, rule_files, shown, .. } = self.settings;
         let live = ReloadTargets {
             log_level,
@@ -338,16 +364,21 @@ impl Aggregator {
             web_pages,
             events: causes.causes().events().clone(),
         };
-        let (reporter, clock) = (notifier.clone(), self.clock);
+
+        let reporter = notifier.clone();
+        let clock = self.clock;
         let reload = Reload { loading, config, live, shown, registry, certificate, notifier, clock };
         shutdown.spawn("reload", reload.run(hangups, shutdown.clone()));
+
         let shown = self.alerts.shown();
         let status = move || status::line(&snapshots.borrow(), shown.borrow().firing());
         shutdown.spawn("notify", reporter.clone().report(progress, status, shutdown.clone()));
         tracing::info!(class = "success", grpc = %ready.grpc, enrol = %ready.enrol, http = %ready.http, "aggregator is listening");
+
         if let Some(path) = &run.ready_file {
             write_ready(path, &ready)?;
         }
+
         shutdown.asked().await;
         let stop = stop::Stop { history: self.history, export: self.export, reserves, leader };
         stop.run(resets.try_recv().ok(), &reporter, &shutdown).await

@@ -218,6 +218,7 @@ impl AggregatorConfig {
             ("identity.person_leaf_s", u64::from(self.identity.person_leaf_s), PERSON_LEAF_S),
             ("http.session_lifetime", self.http.session_lifetime.as_millis(), SESSION_LIFETIME_MS),
         ];
+
         let limits = self.limits.bounds().into_iter().map(|bound| (bound.key, bound.value, bound.allowed));
         let all = identity
             .into_iter()
@@ -265,6 +266,7 @@ impl AggregatorConfig {
             ("log.format, log.colour", log(self) != log(new)),
             ("remote_read_logs", self.remote_read_logs != new.remote_read_logs),
         ];
+
         parts.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()
     }
 

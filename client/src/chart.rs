@@ -41,14 +41,17 @@ pub(crate) fn draw(points: &[(Stamp, f64)], frame: Frame) -> Vec<Text> {
     let points: Vec<_> = points.iter().copied().filter(|(_, value)| value.is_finite()).collect();
     let low = points.iter().map(|(_, value)| *value).fold(f64::INFINITY, f64::min);
     let high = points.iter().map(|(_, value)| *value).fold(f64::NEG_INFINITY, f64::max);
+
     if points.is_empty() {
         return vec![Text::new().with(Style::Dim, "no values")];
     }
+
     let labels = labels(low, high, frame.height);
     let margin = labels.iter().map(|label| label.width()).max().unwrap_or(0);
     let columns = frame.width.saturating_sub(margin + 3).max(WIDTH_MIN);
     let mut canvas = Canvas::new(columns, frame.height);
     canvas.plot(&points, low, high, frame);
+
     let (tick, corner, line) = if frame.unicode { ("┤", "└", "─") } else { ("|", "+", "-") };
     let mut lines: Vec<Text> = labels
         .iter()
@@ -60,6 +63,7 @@ pub(crate) fn draw(points: &[(Stamp, f64)], frame: Frame) -> Vec<Text> {
         })
         .collect();
     lines.push(Text::new().with(Style::Dim, format!("{:margin$} {corner}{}", "", line.repeat(columns))));
+
     let times = times(frame.start, frame.end, columns);
     lines.push(Text::new().with(Style::Dim, format!("{:margin$}  {times}", "")));
     lines
@@ -87,11 +91,13 @@ fn times(start: Stamp, end: Stamp, columns: usize) -> String {
         part.map_or_else(|| text.clone(), |part| part.replace('T', " "))
     };
     let middle = shown(end.before(span / 2));
-    let (start, end) = (shown(start), shown(end));
+    let start = shown(start);
+    let end = shown(end);
     let room = columns.saturating_sub(start.len() + end.len());
     if room < middle.len() + 4 {
         return format!("{start}{}{end}", " ".repeat(room.max(1)));
     }
+
     let left = (columns / 2).saturating_sub(start.len() + middle.len() / 2);
     let right = room.saturating_sub(left + middle.len());
     format!("{start}{}{middle}{}{end}", " ".repeat(left), " ".repeat(right))
@@ -117,7 +123,8 @@ impl Canvas {
     }
 
     fn plot(&mut self, points: &[(Stamp, f64)], low: f64, high: f64, frame: Frame) {
-        let (across, down) = (self.columns * DOTS.0 - 1, self.height * DOTS.1 - 1);
+        let across = self.columns * DOTS.0 - 1;
+        let down = self.height * DOTS.1 - 1;
         let span = frame.end.0.0.saturating_sub(frame.start.0.0).max(1) as f64;
         let place = |(at, value): (Stamp, f64)| {
             let x = (at.0.0.saturating_sub(frame.start.0.0)) as f64 / span * across as f64;
@@ -125,6 +132,7 @@ impl Canvas {
             let share = if low < high { (high / 2.0 - value / 2.0) / (high / 2.0 - low / 2.0) } else { 0.5 };
             Dot { x: x.round().clamp(0.0, across as f64) as usize, y: (share * down as f64).round() as usize }
         };
+
         let mut before: Option<(Stamp, Dot)> = None;
         for point in points {
             let here = place(*point);
@@ -136,12 +144,15 @@ impl Canvas {
 
     /// Connects two dots, filling each column vertically where the line is steep.
     fn line(&mut self, from: Dot, to: Dot) {
-        let (Dot { x: from_x, y: from_y }, Dot { x: to_x, y: to_y }) = (from, to);
+        let Dot { x: from_x, y: from_y } = from;
+        let Dot { x: to_x, y: to_y } = to;
         let mut last = from_y;
         for x in from_x..=to_x {
             let share = if to_x > from_x { (x - from_x) as f64 / (to_x - from_x) as f64 } else { 1.0 };
             let y = (from_y as f64 + (to_y as f64 - from_y as f64) * share).round() as usize;
-            (last.min(y)..=last.max(y)).for_each(|y| self.set(x, y));
+            for y in last.min(y)..=last.max(y) {
+                self.set(x, y);
+            }
             last = y;
         }
     }

@@ -69,12 +69,16 @@ pub(crate) async fn run(cli: Cli, output: &mut Output) -> anyhow::Result<u8> {
         move || opened.get().map(Connection::warnings).unwrap_or_default()
     };
     output.set_shard_warnings(shard_warnings.clone());
+
     let certificate = OnceLock::new();
     let result = dispatch(cli, &opened, &certificate, output).await;
     if let Some(path) = certificate.get() {
         expiry::warn(path, result.as_ref().err(), output);
     }
-    shard_warnings().iter().for_each(|warning| output.message(&format!("warning: {warning}")));
+
+    for warning in &shard_warnings() {
+        output.message(&format!("warning: {warning}"));
+    }
     result
 }
 

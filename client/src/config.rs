@@ -84,6 +84,7 @@ impl Target {
             (Some(path), Some(_)) => Partial::load(path)?,
             (Some(path), None) => Partial::load_if_there(path)?,
         };
+
         let place = path.map_or_else(|| FILE.to_owned(), |path| format!("`{}`", path.display()));
         let need = |value: Option<PathBuf>, name, variable| {
             value.ok_or_else(|| ConfigError::Missing(name, place.clone(), variable))
@@ -162,10 +163,12 @@ impl FromStr for Address {
             None if port.is_empty() => PORT,
             None => return Err(refuse()),
         };
+
         let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_' | ':');
         if host.is_empty() || !host.chars().all(plain) {
             return Err(refuse());
         }
+
         Ok(Address { host: host.to_owned(), port })
     }
 }

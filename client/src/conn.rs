@@ -128,6 +128,7 @@ impl Connection {
                 return Ok(view::NodeList { nodes });
             }
         }
+
         Err(CallError::Answer { action: "list nodes", problem: "has too many pages" })
     }
 
@@ -272,14 +273,16 @@ impl Connection {
         lasts: Option<Duration>,
     ) -> Result<(), CallError> {
         let lasts = lasts.and_then(|lasts| prost_types::Duration::try_from(lasts).ok());
-        let (name, reason) = (name.to_owned(), reason.to_owned());
+        let name = name.to_owned();
+        let reason = reason.to_owned();
         let request = v1::SetMaintenanceRequest { name, maintenance: true, reason, lasts };
         self.call("start maintenance", self.admin().set_maintenance(self.request(request))).await.map(drop)
     }
 
     /// Unmutes the pages of a node.
     pub(crate) async fn end_maintenance(&self, name: &str, reason: &str) -> Result<(), CallError> {
-        let (name, reason) = (name.to_owned(), reason.to_owned());
+        let name = name.to_owned();
+        let reason = reason.to_owned();
         let request = v1::SetMaintenanceRequest { name, maintenance: false, reason, lasts: None };
         self.call("end maintenance", self.admin().set_maintenance(self.request(request))).await.map(drop)
     }
@@ -302,12 +305,14 @@ impl Connection {
                 return Ok(view::AuditList { lines, more: !page_token.is_empty() });
             }
         }
+
         Err(CallError::Answer { action: "read the audit log", problem: "has too many pages" })
     }
 
     /// Temporarily shortens the sampling interval of all of a node's collectors.
     pub(crate) async fn set_rate(&self, node: &str, interval_ms: u32, seconds: u32) -> Result<(), CallError> {
-        let (node, collector) = (node.to_owned(), String::new());
+        let node = node.to_owned();
+        let collector = String::new();
         let request = self.request(v1::SetRateRequest { node, collector, interval_ms, seconds });
         self.call("set the rate", self.admin().set_rate(request)).await.map(drop)
     }

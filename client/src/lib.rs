@@ -48,6 +48,7 @@ pub fn main() -> ExitCode {
     if let Some(code) = quorate_common::manual::write_if_requested(documented) {
         return code;
     }
+
     let line: Vec<_> = std::env::args_os().collect();
     let cli = match cli::forms::parse(&any_case(words()), &line)
         .and_then(|matches| Cli::from_arg_matches(&matches))
@@ -59,6 +60,7 @@ pub fn main() -> ExitCode {
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(USAGE));
         }
     };
+
     let environment = Environment::capture();
     let failure = cli.command.failure_code();
     let mut output = Output::new(cli.global.output, cli.global.color, &environment);
@@ -84,10 +86,16 @@ fn report(error: &anyhow::Error, failure: u8, output: &mut Output) -> u8 {
     if is_closed_pipe(error) {
         return SUCCESS;
     }
+
     match error.downcast_ref() {
-        Some(ConfigError::File(file)) => file.problems.iter().for_each(|it| output.message(&it.to_string())),
+        Some(ConfigError::File(file)) => {
+            for it in &file.problems {
+                output.message(&it.to_string());
+            }
+        }
         _ => output.message(&format!("{error:#}")),
     }
+
     let credential = matches!(error.downcast_ref(), Some(OpenError::Credential(_)));
     if error.is::<ConfigError>() || error.is::<config::local::NoCredential>() || credential {
         CONFIGURATION

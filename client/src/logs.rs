@@ -71,6 +71,7 @@ pub(crate) fn error_lines(lines: &[LogLine], indent: &str) -> Vec<Text> {
             texts.push(std::mem::replace(&mut start, next).with(Style::Plain, row));
         }
     }
+
     let heading =
         (!lines.is_empty()).then(|| Text::new().with(Style::Dim, format!("{indent}last error lines:")));
     heading.into_iter().chain(texts).collect()

@@ -147,7 +147,9 @@ impl Output {
 
     /// Writes each warning as a message.
     pub(crate) fn warn(&mut self, warnings: &[String]) {
-        warnings.iter().for_each(|warning| self.message(&format!("warning: {warning}")));
+        for warning in warnings {
+            self.message(&format!("warning: {warning}"));
+        }
     }
 
     /// Continues a message with indented lines that can be copied.

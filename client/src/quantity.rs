@@ -32,6 +32,7 @@ pub(crate) fn bytes(count: u64) -> String {
     if count < 1024 {
         return format!("{count} B");
     }
+
     let mut value = count as f64 / 1024.0;
     let mut unit = UNITS[0];
     for next in &UNITS[1..] {
@@ -41,6 +42,7 @@ pub(crate) fn bytes(count: u64) -> String {
         value /= 1024.0;
         unit = next;
     }
+
     format!("{value:.1} {unit}")
 }
 
@@ -51,6 +53,7 @@ pub(crate) fn figure(value: f64) -> String {
     if size != 0.0 && !(1e-3..1e15).contains(&size) {
         return format!("{value:.3e}");
     }
+
     let thousands = LETTERS.iter().zip([1.0, 1e3, 1e6, 1e9, 1e12]);
     let (letter, unit) = thousands.rev().find(|(_, unit)| size >= *unit).unwrap_or((&"", 1.0));
     let scaled = value / unit;
@@ -61,6 +64,7 @@ pub(crate) fn figure(value: f64) -> String {
     } else {
         3
     };
+
     let text = format!("{scaled:.places$}");
     format!("{}{letter}", text.trim_end_matches('0').trim_end_matches('.'))
 }

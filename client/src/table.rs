@@ -85,6 +85,7 @@ impl Table {
 
     fn line(&self, row: &[Text], shown: &[usize], widths: &[usize]) -> Text {
         let mut line = Text::new();
+
         // Padding is deferred until visible text follows, to avoid trailing spaces.
         let mut owed = 0;
         for (at, cell) in shown.iter().filter_map(|at| Some((*at, row.get(*at)?))) {

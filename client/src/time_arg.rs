@@ -72,10 +72,12 @@ fn local_now() -> ZonedDateTime {
 }
 
 fn parse(text: &str, now: &ZonedDateTime, day: Day) -> Result<Moment, String> {
-    let (text, lower) = (text.trim(), text.trim().to_ascii_lowercase());
+    let text = text.trim();
+    let lower = text.to_ascii_lowercase();
     if lower == "now" {
         return Ok(Moment::Ago(Duration::ZERO));
     }
+
     // The span keeps its letter case, because `1M` is ambiguous.
     let offset = if lower.starts_with("now") { text[3..].trim_start() } else { text };
     if let Some(span) = offset.strip_prefix('-').or_else(|| text.strip_suffix(" ago")) {
@@ -84,11 +86,13 @@ fn parse(text: &str, now: &ZonedDateTime, day: Day) -> Result<Moment, String> {
     if let Some(span) = offset.strip_prefix('+').or_else(|| text.strip_prefix("in ")) {
         return parse_duration(span).map(Moment::In);
     }
+
     absolute(text, now, day).map(|at| Moment::At(Stamp(at))).map_err(|problem| format!("`{text}` {problem}"))
 }
 
 fn absolute(text: &str, now: &ZonedDateTime, day: Day) -> Result<WallTime, String> {
     let is_number = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+
     // As Unix seconds, a date such as 20261120 would be in August 1970.
     let is_compact_date = text.len() == 8 && text.starts_with("20") && !text.contains('.');
     if is_number && !is_compact_date {
@@ -99,6 +103,7 @@ fn absolute(text: &str, now: &ZonedDateTime, day: Day) -> Result<WallTime, Strin
             _ => EXAMPLES.to_owned(),
         });
     }
+
     let zoned = text.strip_suffix(" UTC").map_or_else(|| text.to_owned(), |civil| format!("{civil}Z"));
     let at = match zoned.parse::<Timestamp>() {
         Ok(at) => at,
@@ -112,6 +117,7 @@ fn absolute(text: &str, now: &ZonedDateTime, day: Day) -> Result<WallTime, Strin
             ambiguous.compatible().map_err(|_| EXAMPLES)?
         }
     };
+
     at.as_nanosecond().try_into().map(WallTime).map_err(|_| "is after the year 2262 or before 1678".into())
 }
 
@@ -125,6 +131,7 @@ fn civil(text: &str, now: &ZonedDateTime, day: Day) -> Result<DateTime, String> 
     if let Ok(civil) = text.parse::<DateTime>() {
         return Ok(civil);
     }
+
     let padded = if text.find(':') == Some(1) { format!("0{text}") } else { text.to_owned() };
     let time: Time = padded.parse().ok().filter(|_| text.contains(':')).ok_or(EXAMPLES)?;
     let today = now.date();

@@ -35,7 +35,8 @@ impl Account {
     pub(crate) fn owner_of(dir: &Path) -> Option<Account> {
         let link = dir.components().as_path().symlink_metadata();
         let owned = [dir.metadata(), link].into_iter().flatten().find(|metadata| metadata.uid() != 0)?;
-        let (uid, gid) = (owned.uid(), owned.gid());
+        let uid = owned.uid();
+        let gid = owned.gid();
         let known = find(&system_file("/etc/passwd"), &system_file("/etc/group"), |_, id| id == uid);
         known.or_else(|| Some(Account { name: uid.to_string(), uid, gid, groups: Vec::new() }))
     }
@@ -61,7 +62,8 @@ impl Account {
     fn set_credentials(&self) -> io::Result<()> {
         use rustix::process::{Gid, Uid};
         use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
-        let (uid, gid) = (Uid::from_raw(self.uid), Gid::from_raw(self.gid));
+        let uid = Uid::from_raw(self.uid);
+        let gid = Gid::from_raw(self.gid);
         set_thread_groups(&self.groups.iter().copied().map(Gid::from_raw).collect::<Vec<_>>())?;
         set_thread_res_gid(gid, gid, gid)?;
         Ok(set_thread_res_uid(uid, uid, uid)?)
@@ -101,9 +103,11 @@ pub fn check_access(dir: &Path) -> Finding {
     let mut denied = Vec::new();
     collect_denied(dir, DEPTH_MAX, &mut denied);
     denied.sort();
+
     let Some(first) = denied.first() else {
         return Finding::ok(CHECK, format!("readable by user {user}"));
     };
+
     let more = if denied.len() > 1 { format!(" and {} more", denied.len() - 1) } else { String::new() };
     let advice = match dir.metadata() {
         Ok(metadata) if metadata.uid() == uid => {

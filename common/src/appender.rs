@@ -92,7 +92,8 @@ impl SeriesQuota {
     /// # Errors
     /// They do not fit. The source keeps its share.
     pub fn resize(&self, held: usize, series: usize) -> Result<(), AppendError> {
-        let (mut used, limit) = (lock(&self.used), self.limit());
+        let mut used = lock(&self.used);
+        let limit = self.limit();
         let others = used.saturating_sub(held);
         let fits = match series <= SMALL_LIST {
             true => series <= held || others + series <= limit + limit / 10,

@@ -112,6 +112,7 @@ fn header(name: &str, bytes: u64, modified_s: i64) -> [u8; BLOCK] {
     put(&mut block, 136, &number(modified));
     put(&mut block, 156, b"0");
     put(&mut block, 257, b"ustar\x0000");
+
     // The checksum is computed with its own field filled with spaces.
     put(&mut block, 148, b"        ");
     let sum: u32 = block.iter().map(|byte| u32::from(*byte)).sum();
@@ -120,7 +121,9 @@ fn header(name: &str, bytes: u64, modified_s: i64) -> [u8; BLOCK] {
 }
 
 fn put(block: &mut [u8; BLOCK], at: usize, bytes: &[u8]) {
-    block.iter_mut().skip(at).zip(bytes).for_each(|(to, from)| *to = *from);
+    for (to, from) in block.iter_mut().skip(at).zip(bytes) {
+        *to = *from;
+    }
 }
 
 /// Eleven octal digits or, for larger values, a marker followed by the binary number.
@@ -128,7 +131,9 @@ fn number(value: u64) -> [u8; 12] {
     let mut field = [0; 12];
     if value < 1 << 33 {
         let digits = format!("{value:011o}\0");
-        field.iter_mut().zip(digits.bytes()).for_each(|(to, from)| *to = from);
+        for (to, from) in field.iter_mut().zip(digits.bytes()) {
+            *to = from;
+        }
     } else {
         field[0] = 0x80;
         field[4..].copy_from_slice(&value.to_be_bytes());

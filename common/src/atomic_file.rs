@@ -35,11 +35,13 @@ pub fn create(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
 /// Writes or replaces a file atomically, using its reserve if the disk is full.
 pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
     let temporary = beside(path, UNFINISHED);
+
     // Remove a leftover from a crash, so that the new file gets the requested mode.
     match std::fs::remove_file(&temporary) {
         Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
         _ => {}
     }
+
     match write(&temporary, bytes, mode) {
         Err(error) if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => {
             // Remove any partial write.

@@ -75,20 +75,31 @@ pub fn encode(times: &[i64], columns: &[Column]) -> Result<Vec<u8>, BlockError> 
     if columns.len() > COLUMNS_MAX || rows == 0 || rows > ROWS_MAX || !columns.iter().all(fits) {
         return Err(BlockError::Shape { columns: columns.len(), rows });
     }
+
     let mut first = Vec::new();
     column::put_twice(&mut first, times.iter().copied());
+
     let (bodies, bits): (Vec<Vec<u8>>, Vec<Vec<u8>>) = columns.iter().map(write).unzip();
     let parts: Vec<Vec<u8>> = std::iter::once(first).chain(bodies).collect();
     let mut body = Vec::new();
-    parts.iter().chain(&bits).for_each(|part| varint::put(&mut body, part.len() as u64));
-    parts.iter().for_each(|part| body.extend_from_slice(part));
+    for part in parts.iter().chain(&bits) {
+        varint::put(&mut body, part.len() as u64);
+    }
+
+    for part in &parts {
+        body.extend_from_slice(part);
+    }
+
     let packed = body::pack(&body).map_err(|error| BlockError::Zstd("compress", error))?;
     let mut out = vec![VERSION, columns.len() as u8];
     varint::put(&mut out, rows as u64);
     varint::put(&mut out, body.len() as u64);
     varint::put(&mut out, packed.len() as u64);
     out.extend_from_slice(&packed);
-    bits.iter().for_each(|bits| out.extend_from_slice(bits));
+
+    for bits in &bits {
+        out.extend_from_slice(bits);
+    }
     Ok(out)
 }
 
@@ -113,22 +124,28 @@ impl Block {
         if version != VERSION {
             return Err(BlockError::Version(version));
         }
-        let (rows, length) = (varint::take(&mut rest)? as usize, varint::take(&mut rest)? as usize);
+
+        let rows = varint::take(&mut rest)? as usize;
+        let length = varint::take(&mut rest)? as usize;
+
         if usize::from(columns) > COLUMNS_MAX || rows == 0 || rows > ROWS_MAX {
             return Err(BlockError::Shape { columns: columns.into(), rows });
         }
         if length > BODY_BYTES_MAX {
             return Err(BlockError::Damaged("body exceeds the size limit"));
         }
+
         let packed = usize::try_from(varint::take(&mut rest)?).unwrap_or(usize::MAX);
         let (rest, bits) = rest.split_at_checked(packed).ok_or(BlockError::Damaged("truncated body"))?;
         let body = body::unpack(rest, length).map_err(|error| BlockError::Zstd("read", error))?;
         if body.len() != length {
             return Err(BlockError::Damaged("body is shorter than declared"));
         }
-        let (mut lengths, columns) = (body.as_slice(), usize::from(columns));
-        let (parts, bit_parts) =
-            (take_lengths(&mut lengths, columns + 1)?, take_lengths(&mut lengths, columns)?);
+
+        let mut lengths = body.as_slice();
+        let columns = usize::from(columns);
+        let parts = take_lengths(&mut lengths, columns + 1)?;
+        let bit_parts = take_lengths(&mut lengths, columns)?;
         let ends = self::ends(body.len() - lengths.len(), parts, body.len())?;
         let bit_ends = self::ends(0, bit_parts, bits.len())?;
         Ok(Block { rows, body, ends, bits: bits.to_vec(), bit_ends })

@@ -225,9 +225,13 @@ pub(crate) fn read_all<T: Decode>(
     drop_ins: Option<&Path>,
     environment: &Environment,
 ) -> (Option<Loaded<T>>, Vec<Problem>) {
-    let (mut problems, mut files, mut merged) = (Vec::new(), Vec::new(), Table::new());
+    let mut problems = Vec::new();
+    let mut files = Vec::new();
+    let mut merged = Table::new();
     let mut list = |path: Option<&Path>| path.map(|path| expand(path, &mut problems)).unwrap_or_default();
-    let (main, mut drop_ins) = (list(path), list(drop_ins));
+    let main = list(path);
+    let mut drop_ins = list(drop_ins);
+
     // Editors leave hidden files, some of which are dangling links.
     drop_ins.retain(|file| file.file_name().is_some_and(|name| !name.as_encoded_bytes().starts_with(b".")));
     let mut earlier = Vec::new();
@@ -241,6 +245,7 @@ pub(crate) fn read_all<T: Decode>(
         merge(&mut merged, parsed.table.clone(), layer);
         earlier.push(parsed);
     }
+
     let mut variables = Vec::new();
     for (name, key, text) in overrides(program, environment) {
         match typed::<T>(&key, &text) {
@@ -249,6 +254,7 @@ pub(crate) fn read_all<T: Decode>(
         }
         variables.push((name, key.join(".")));
     }
+
     match T::from_table(&merged) {
         Ok(value) => (Some(Loaded { value, files, variables }), problems),
         Err(error) => {

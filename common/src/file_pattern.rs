@@ -34,7 +34,8 @@ fn walk(dir: &Path, pattern: &str, with_hidden: bool) -> Result<Matches, &'stati
     Pattern::new(pattern).map_err(|error| error.msg)?;
     let names: Vec<&str> = pattern.split('/').filter(|name| !name.is_empty()).collect();
     let start = if pattern.starts_with('/') { Path::new("/") } else { dir };
-    let (mut found, mut stack) = (Matches::default(), vec![(start.to_owned(), names.as_slice())]);
+    let mut found = Matches::default();
+    let mut stack = vec![(start.to_owned(), names.as_slice())];
     while let Some((path, parts)) = stack.pop() {
         let path = path.strip_prefix(".").unwrap_or(&path);
         let entries = |with_hidden: bool| -> io::Result<Vec<_>> {
@@ -43,6 +44,7 @@ fn walk(dir: &Path, pattern: &str, with_hidden: bool) -> Result<Matches, &'stati
             all.retain(|name| with_hidden || !name.as_encoded_bytes().starts_with(b"."));
             Ok(all)
         };
+
         let visited = match parts {
             [] => path.symlink_metadata().map(|_| found.files.push(path.to_owned())),
             // This names only directories.
@@ -63,12 +65,14 @@ fn walk(dir: &Path, pattern: &str, with_hidden: bool) -> Result<Matches, &'stati
                 Ok(())
             }
         };
+
         if let Err(error) = visited
             && !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
         {
             found.unreadable.insert(path.to_owned(), format!("failed to read: {error}"));
         }
     }
+
     found.files.sort();
     found.files.dedup();
     Ok(found)

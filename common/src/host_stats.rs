@@ -81,6 +81,7 @@ pub fn evidence(series: &[RecordedSeries], seconds: usize) -> Evidence {
     let last = |def| host.level(def).pop_last().map(|(_, value)| value);
     let memory = last(&catalog::MEMORY_MEM_TOTAL);
     let available = host.available_memory().pop_last().map(|(_, value)| value);
+
     let curves = Vital::ALL
         .iter()
         .map(|vital| Curve { vital: *vital, values: second_by_second(&host.line(*vital), at, seconds) });
@@ -172,7 +173,8 @@ impl<'a> Host<'a> {
             Vital::CpuWaiting => percent(self.rate(&catalog::PRESSURE_CPU_WAITING)),
             Vital::Load => self.level(&catalog::LOAD1),
             Vital::MemoryUsed => {
-                let (all, left) = (self.level(&catalog::MEMORY_MEM_TOTAL), self.available_memory());
+                let all = self.level(&catalog::MEMORY_MEM_TOTAL);
+                let left = self.available_memory();
                 percent(join(&all, &left, |all, left| (all > 0.0).then(|| 1.0 - left / all)))
             }
             Vital::MemoryWaiting => percent(self.rate(&catalog::PRESSURE_MEMORY_WAITING)),
@@ -191,10 +193,8 @@ impl<'a> Host<'a> {
             Vital::Dropped => self.count(&[&catalog::NETWORK_RECEIVE_DROP, &catalog::NETWORK_TRANSMIT_DROP]),
             Vital::Broken => self.count(&[&catalog::NETWORK_RECEIVE_ERRS, &catalog::NETWORK_TRANSMIT_ERRS]),
             Vital::Resent => {
-                let (sent, again) = (
-                    self.rate(&catalog::NETSTAT_TCP_OUT_SEGS),
-                    self.rate(&catalog::NETSTAT_TCP_RETRANS_SEGS),
-                );
+                let sent = self.rate(&catalog::NETSTAT_TCP_OUT_SEGS);
+                let again = self.rate(&catalog::NETSTAT_TCP_RETRANS_SEGS);
                 percent(join(&again, &sent, |again, sent| (sent > 0.0).then(|| again / sent)))
             }
         }
@@ -206,6 +206,7 @@ impl<'a> Host<'a> {
             let named = self.0.iter().filter(|one| *one.spec.metric.name == *name);
             sum(named.flat_map(|one| one.samples.iter().copied()))
         });
+
         // The ARC is sampled less often than memory.
         let near =
             |line: &Line, at| line.range(..=at).next_back().or(line.first_key_value()).map(|(_, it)| *it);
@@ -258,6 +259,7 @@ impl<'a> Host<'a> {
             if mounts.contains_key(path) {
                 continue;
             }
+
             let last = |def| {
                 let same = |one: &&RecordedSeries| one.spec.labels.get("mountpoint") == Some(path);
                 self.all(def).find(same)?.samples.last().map(|(_, value)| *value)
@@ -273,11 +275,13 @@ impl<'a> Host<'a> {
                 is_failing: last(&catalog::FILESYSTEM_DEVICE_ERROR) == Some(1.0),
             };
             let is_deliberate = mount.is_read_only && last(&catalog::FILESYSTEM_FORCED_READONLY) != Some(1.0);
+
             let is_inaccessible = mount.is_failing && last(&catalog::FILESYSTEM_INACCESSIBLE) == Some(1.0);
             if !is_deliberate && !is_inaccessible && last(&catalog::FILESYSTEM_DUPLICATE).is_none() {
                 mounts.insert(path, mount);
             }
         }
+
         let is_full = |mount: &Mount| mount.used_percent.is_some_and(|used| used >= FULL_PERCENT);
         let mut mounts: Vec<Mount> =
             mounts.into_values().filter(|it| it.is_read_only || it.is_failing || is_full(it)).collect();

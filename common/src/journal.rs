@@ -215,6 +215,7 @@ impl<'a> Iterator for Pieces<'a> {
             self.at += HEAD_BYTES + payload.len() + CHECK_BYTES;
             return Some(Piece::Record { kind, payload, at: begin });
         }
+
         (self.at > begin).then(|| Piece::Damage { at: begin, bytes: self.at - begin })
     }
 }

@@ -59,6 +59,7 @@ impl Piece {
     fn extend(&mut self, next: &Piece) {
         self.range.last = next.range.last;
         self.tally.add(&next.tally);
+
         match (&mut self.totals, next.totals) {
             (Some(mine), Some(theirs)) => {
                 let cause = self.above.or(next.below).unwrap_or(Cause::Node);
@@ -174,7 +175,8 @@ impl Ledger {
     /// exactly a hole, or a total at its edges is unknown.
     pub fn hole_samples(&self, first: u64, last: u64) -> Option<u64> {
         let at = self.holes().position(|hole| hole == SeqRange { first, last })?;
-        let (lower, upper) = (self.pieces.get(at)?.totals?, self.pieces.get(at + 1)?.totals?);
+        let lower = self.pieces.get(at)?.totals?;
+        let upper = self.pieces.get(at + 1)?.totals?;
         upper.before.checked_sub(lower.after)
     }
 
@@ -244,7 +246,8 @@ impl Ledger {
         cause: Cause,
         collected_total: u64,
     ) -> Result<(), LedgerError> {
-        let (mut next, top) = (self.clone(), self.last());
+        let mut next = self.clone();
+        let top = self.last();
         for part in self.unknown(first, last) {
             let total = if part.first > top { collected_total } else { 0 };
             // Ignore a total that contradicts the known ones.
@@ -255,6 +258,7 @@ impl Ledger {
                 result?;
             }
         }
+
         *self = next;
         Ok(())
     }
@@ -287,6 +291,7 @@ impl Ledger {
             }
             next = range.last.checked_add(1);
         }
+
         if let Some(first) = next.filter(|&first| first <= last && !self.contains(first)) {
             parts.push(SeqRange { first, last });
         }
@@ -309,6 +314,7 @@ impl Ledger {
         if !self.fits(piece.range) {
             return Err(LedgerError::Full { first, last });
         }
+
         self.check_totals(&piece)?;
         let at = self.after(first).max(1);
         self.pieces.insert(at, piece);

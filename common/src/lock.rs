@@ -39,6 +39,7 @@ impl StateLock {
         let failed = |error| LockError::File(path.clone(), error);
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false).mode(0o600);
+
         let mut file = match options.open(&path) {
             Err(error) if error.kind() == ErrorKind::ReadOnlyFilesystem => File::open(&path),
             opened => opened,
@@ -53,6 +54,7 @@ impl StateLock {
             }
             Err(error) => return Err(failed(error.into())),
         }
+
         // Overwrite in place, which needs no new block.
         let holder = format!("{}\n", std::process::id());
         file.write_all(holder.as_bytes()).and_then(|()| file.set_len(holder.len() as u64)).ok();

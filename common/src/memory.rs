@@ -37,6 +37,7 @@ fn detect_in(root: &Path) -> Option<u64> {
             limits.extend(texts.filter_map(|text| text.trim().parse::<u64>().ok()));
         }
     }
+
     limits.into_iter().filter(|bytes| *bytes > 0).min()
 }
 

@@ -95,10 +95,14 @@ impl FromStr for Period {
     /// Numbers with units, the largest unit first, no unit twice.
     fn from_str(text: &str) -> Result<Period, QuantityError> {
         let wrong = || QuantityError::Period(shorten(text));
-        let (mut rest, mut units, mut total) = (text.trim(), PERIOD_UNITS, 0u64);
+        let mut rest = text.trim();
+        let mut units = PERIOD_UNITS;
+        let mut total = 0u64;
+
         if rest == "0" {
             return Ok(Period::default());
         }
+
         loop {
             let (number, unit, after) = part(rest).filter(|(_, unit, _)| *unit != "M").ok_or_else(wrong)?;
             let at = position(units, unit).ok_or_else(wrong)?;
@@ -107,8 +111,11 @@ impl FromStr for Period {
             if !is_exact {
                 return Err(wrong());
             }
+
             total = total.checked_add(ms).ok_or_else(large)?;
-            (rest, units) = (after, &units[at + 1..]);
+            rest = after;
+            units = &units[at + 1..];
+
             if rest.is_empty() {
                 return Ok(Period::from_millis(total));
             }

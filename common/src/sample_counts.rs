@@ -67,7 +67,9 @@ impl Tally {
     /// Adds another set of counts.
     pub fn add(&mut self, other: &Tally) {
         self.stored += other.stored;
-        self.dropped.iter_mut().zip(other.dropped).for_each(|(mine, theirs)| *mine += theirs);
+        for (mine, theirs) in self.dropped.iter_mut().zip(other.dropped) {
+            *mine += theirs;
+        }
     }
 
     /// The non-zero dropped counts, by cause.

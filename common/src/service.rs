@@ -131,7 +131,8 @@ impl Service {
 
     fn change(self, args: &[&str]) -> Result<(), Failure> {
         self.systemctl(args).map(drop).map_err(|error| {
-            let (name, args) = (self.name(), args.join(" "));
+            let name = self.name();
+let args = args.join(" ");
             Failure::Failed(format!(
                 "`systemctl {args} {name}` failed: {error}\nfind the cause with `journalctl -u {name} -n 20`, \
                  then run `systemctl restart {name}`"

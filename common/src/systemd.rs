@@ -117,6 +117,7 @@ impl Notifier {
             None => return Err(NotifyError::Address(name.to_owned())),
         };
         let address = address.map_err(|error| NotifyError::Name(name.to_owned(), error))?;
+
         let socket = UnixDatagram::unbound().map_err(NotifyError::Socket)?;
         socket.set_write_timeout(Some(SEND_DEADLINE)).map_err(NotifyError::Socket)?;
         let watchdog = watchdog(environment, std::process::id());
@@ -149,11 +150,14 @@ impl Notifier {
             () = shutdown.asked() => return,
             () = progress.begun() => self.notify(&[State::Ready, State::Status(&status())]),
         }
+
         let step = line.watchdog.map_or(NOTIFY_EVERY_MAX, |span| span / PINGS_PER_WATCHDOG);
         let step = step.clamp(NOTIFY_EVERY_MIN, NOTIFY_EVERY_MAX);
         let mut every = tokio::time::interval(step);
         every.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut stalled, mut sent) = (None, String::new());
+
+        let mut stalled = None;
+        let mut sent = String::new();
         loop {
             tokio::select! {
                 biased;
@@ -165,13 +169,16 @@ impl Notifier {
                     continue;
                 }
             }
+
             sent = status();
             let was = std::mem::replace(&mut stalled, progress.stalled(step));
+
             match stalled {
                 None if line.watchdog.is_some() => self.notify(&[State::Status(&sent), State::Watchdog]),
                 None => self.notify(&[State::Status(&sent)]),
                 Some(part) => self.notify(&[State::Status(&format!("{part} is stalled, {sent}"))]),
             }
+
             if let Some(part) = stalled.filter(|_| stalled != was) {
                 tracing::error!(class = "failure", part, "task stalled, withholding watchdog pings");
             }

@@ -141,7 +141,8 @@ thread_local! {
 pub fn write_in_background(config: Config, environment: &Environment) -> std::io::Result<()> {
     QUEUE.set(Queue::start(style_of(config, environment), std::io::stderr())?).ok();
     std::panic::set_hook(Box::new(|panic| {
-        let (thread, trace) = (std::thread::current(), Backtrace::capture());
+        let thread = std::thread::current();
+        let trace = Backtrace::capture();
         let trace =
             if trace.status() == BacktraceStatus::Captured { trace.to_string() } else { String::new() };
         let text = format!("thread '{}' {panic}\n{trace}", thread.name().unwrap_or("<unnamed>"));
@@ -206,11 +207,13 @@ pub fn format_fatal_errors(program: &str, config: Option<&Path>, flag: Option<Fo
     struct Document {
         log: Section,
     }
+
     #[derive(Default, serde::Deserialize)]
     #[serde(default)]
     struct Section {
         format: Option<Format>,
     }
+
     let configured =
         || crate::config::survey::<Document>(program, config, &Environment::capture()).0?.value.log.format;
     let format = flag.or_else(configured).unwrap_or(Format::Auto);

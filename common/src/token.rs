@@ -78,10 +78,12 @@ impl Token {
         bytes.extend(self.root_spki_sha256);
         put_subject(&mut bytes, &format!("{}/{}", self.role, self.name))?;
         bytes.push(u8::try_from(self.addresses.len()).map_err(|_| InvalidToken::Part("address"))?);
+
         for address in &self.addresses {
             bytes.push(u8::try_from(address.len()).map_err(|_| InvalidToken::Part("address"))?);
             bytes.extend(address.as_bytes());
         }
+
         let sum = checksum(&bytes);
         bytes.extend(sum);
         let mut text = Zeroizing::new(PREFIX.to_owned());
@@ -115,10 +117,12 @@ fn read(content: &[u8]) -> Result<Token, InvalidToken> {
     if !is_name(name) && (role, name) != (Role::Agent, ANY_NAME) {
         return Err(InvalidToken::Part("name"));
     }
+
     let addresses = rest.addresses()?;
     if !rest.0.is_empty() {
         return Err(InvalidToken::Damaged);
     }
+
     Ok(Token { id: format!("{id:016x}"), secret, root_spki_sha256, role, name: name.to_owned(), addresses })
 }
 

@@ -110,9 +110,12 @@ async fn race<T: Send + 'static, F: Future<Output = Result<T, ConnectError>> + S
     stagger: Duration,
     connect: impl Fn(String) -> F,
 ) -> Result<(String, T), ConnectError> {
-    let (mut attempts, mut errors) = (tokio::task::JoinSet::new(), std::collections::BTreeMap::new());
+    let mut attempts = tokio::task::JoinSet::new();
+    let mut errors = std::collections::BTreeMap::new();
+
     let start = |at: usize, address: &String, delay: Option<Duration>| {
-        let (address, attempt) = (address.clone(), connect(address.clone()));
+        let address = address.clone();
+        let attempt = connect(address.clone());
         async move {
             if let Some(delay) = delay {
                 tokio::time::sleep(delay).await;
@@ -120,11 +123,13 @@ async fn race<T: Send + 'static, F: Future<Output = Result<T, ConnectError>> + S
             (at, address, attempt.await)
         }
     };
+
     let mut untried = addresses.iter().enumerate().peekable();
     while errors.len() < addresses.len() {
         if let Some((at, address)) = untried.next() {
             attempts.spawn(start(at, address, None));
         }
+
         let ended = tokio::select! {
             ended = attempts.join_next() => ended,
             () = tokio::time::sleep(stagger), if untried.peek().is_some() => continue,
@@ -139,6 +144,7 @@ async fn race<T: Send + 'static, F: Future<Output = Result<T, ConnectError>> + S
             _ => break,
         }
     }
+
     let error = errors.into_values().min_by_key(|error| !has_answered(error));
     Err(error.unwrap_or_else(|| ConnectError::Address(String::new())))
 }
@@ -160,12 +166,15 @@ async fn channel_with(
     let refuse = || ConnectError::Address(address.chars().take(300).collect());
     let uri: Uri = format!("https://{address}").parse().map_err(|_| refuse())?;
     let authority = uri.authority().ok_or_else(refuse)?;
+
     // `http` also accepts user names and an empty host, which are invalid here.
     if authority.port_u16().is_none() || authority.as_str() != address || address.contains('@') {
         return Err(refuse());
     }
+
     let server = ServerName::try_from(host(authority.host()).to_owned()).map_err(|_| refuse())?;
     let connector = Connector { resolver: resolver.clone(), server, tls: TlsConnector::from(tls), options };
+
     let mut endpoint = Endpoint::from(uri)
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW);
@@ -173,6 +182,7 @@ async fn channel_with(
         endpoint =
             endpoint.http2_keep_alive_interval(period).keep_alive_timeout(period).keep_alive_while_idle(true);
     }
+
     endpoint
         .connect_with_connector(connector)
         .await

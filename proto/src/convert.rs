@@ -48,7 +48,8 @@ impl ConvertError {
 
 /// Converts a time to a protobuf timestamp.
 pub fn timestamp(time: WallTime) -> Timestamp {
-    let (seconds, nanos) = (time.0.div_euclid(1_000_000_000), time.0.rem_euclid(1_000_000_000));
+    let seconds = time.0.div_euclid(1_000_000_000);
+    let nanos = time.0.rem_euclid(1_000_000_000);
     Timestamp { seconds, nanos: i32::try_from(nanos).unwrap_or(0) }
 }
 

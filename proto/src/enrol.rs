@@ -80,8 +80,9 @@ pub async fn exchange_as(
 ) -> Result<Issued, EnrolError> {
     let pending = Pending::make(paths)?;
     let (mut client, address) = open(token).await?;
-    let (token_id, token_secret, csr) =
-        (token.id.clone(), token.secret.expose().to_vec(), pending.csr.clone());
+    let token_id = token.id.clone();
+    let token_secret = token.secret.expose().to_vec();
+    let csr = pending.csr.clone();
     let issued = if token.is_join() {
         let request = v1::JoinRequest { token_id, token_secret, csr, name: name.to_owned() };
         call(&address, client.join(request)).await?.issued

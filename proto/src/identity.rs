@@ -145,6 +145,7 @@ impl Pending {
         if let Some(dir) = path.parent() {
             atomic_file::create_directory(dir).map_err(|source| written(dir, source))?;
         }
+
         let key = if is_there(path)? {
             KeyPair::try_from(&tls::load_key(path).map_err(IdentityError::PendingKey)?)
                 .map_err(IdentityError::Request)?
@@ -174,6 +175,7 @@ impl Issued {
         let refuse = |what| Err(IdentityError::Answer(what));
         let chain = certificates_from_pem(chain_pem.as_bytes(), "answer")?;
         certificates_from_pem(roots_pem.as_bytes(), "answer")?;
+
         let nobody = |_| IdentityError::Answer("a certificate without an identity");
         let peer = peer_identity(&chain).map_err(nobody)?;
         if peer.identity.role != role || *peer.identity.name != *name || answer.name != name {
@@ -185,11 +187,14 @@ impl Issued {
         if peer.not_after <= now {
             return refuse("a certificate that has expired: is this machine's clock right?");
         }
+
         let mut addresses = aggregators.iter().chain(&enrolment);
         if aggregators.is_empty() || addresses.any(|address| address.contains(char::is_whitespace)) {
             return refuse("no usable aggregator address");
         }
-        let (name, not_after) = (answer.name, peer.not_after);
+
+        let name = answer.name;
+        let not_after = peer.not_after;
         Ok(Issued { name, aggregators, enrolment, not_after, chain_pem, roots_pem })
     }
 
@@ -202,6 +207,7 @@ impl Issued {
             (&paths.enrolment, &*enrolment),
             (&paths.pending_chain, &self.chain_pem),
         ];
+
         // Users have no rejoin addresses.
         for (path, text) in texts.into_iter().filter(|(_, text)| !text.is_empty()) {
             atomic_file::replace(path, text.as_bytes(), atomic_file::PRIVATE)

@@ -107,6 +107,7 @@ impl Cause {
     fn of(error: &(dyn std::error::Error + 'static)) -> Cause {
         use rustls::AlertDescription::{BadCertificate, CertificateExpired};
         use rustls::CertificateError as Invalid;
+
         let is_refused = matches!(error.downcast_ref::<dial::DialError>(),
             Some(dial::DialError::Failed { source, .. }) if source.kind() == std::io::ErrorKind::ConnectionRefused);
         let fault = match connect::tls_error(error) {
@@ -123,6 +124,7 @@ impl Cause {
             _ if is_refused => Fault::Refused,
             _ => Fault::Other,
         };
+
         Cause { text: chain(error), fault }
     }
 }
@@ -167,7 +169,8 @@ impl Diagnosis {
     /// One finding for each step, and one for the clock.
     pub fn findings(&self) -> Vec<Finding> {
         let step = |step: &Outcome| {
-            let (name, ms) = (format!("{} {}", self.address, step.part.word()), step.took_ms);
+            let name = format!("{} {}", self.address, step.part.word());
+            let ms = step.took_ms;
             match &step.result {
                 Ok(text) => Finding::ok(name, format!("{text} ({ms} ms)")),
                 Err(cause) => Finding::failed(name, format!("{} (after {ms} ms)", cause.text))
@@ -187,7 +190,8 @@ impl Skew {
 
     /// Warns only if the skew certainly exceeds the limit.
     fn finding(self, address: &str) -> Finding {
-        let (name, text) = (format!("{address} clock"), format!("{self} (from the response's Date header)"));
+        let name = format!("{address} clock");
+        let text = format!("{self} (from the response's Date header)");
         if self.is_sure() {
             return Finding::warning(name, text).advise("synchronize both machines with NTP");
         }
@@ -198,7 +202,8 @@ impl Skew {
 impl Display for Skew {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let direction = if self.ms < 0 { "behind" } else { "ahead of" };
-        let (seconds, error) = (self.ms.unsigned_abs() as f64 / 1000.0, self.error_ms as f64 / 1000.0);
+        let seconds = self.ms.unsigned_abs() as f64 / 1000.0;
+        let error = self.error_ms as f64 / 1000.0;
         write!(f, "{seconds:.1} s {direction} the aggregator, within {error:.1} s")
     }
 }

@@ -106,6 +106,7 @@ impl Components {
         if self.operations.len() >= OPERATIONS_MAX && !self.operations.contains_key(&id) {
             return Err(ReportError::Operations.into());
         }
+
         let component = record.component.as_deref().unwrap_or_default();
         let mut add = |def, percentile, value: Option<f64>, mode| {
             let labels =
@@ -113,6 +114,7 @@ impl Components {
             let samples = value.and_then(|value| sample(def, &labels, value)).into_iter().collect();
             store.add(samples, (mode, Span::default()), now)
         };
+
         match record.measurement {
             Measurement::Throughput { count, rate_per_sec, .. } => {
                 // The count comes last, so that a report that is rejected and sent again is not counted twice.
@@ -128,6 +130,7 @@ impl Components {
                 )?;
             }
         }
+
         self.records.set(&id, record);
         self.operations.insert(id, now);
         Ok(())

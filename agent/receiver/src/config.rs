@@ -72,6 +72,7 @@ impl ReceiverConfig {
         if let Some(address) = self.listen.iter().find(|address| !address.ip().is_loopback()) {
             return Err(ConfigError::NotLoopback(*address));
         }
+
         let is_wrong =
             |(at, address): (usize, &SocketAddr)| address.port() == 0 || self.listen[..at].contains(address);
         if self.enabled && self.listen.is_empty() || self.listen.iter().enumerate().any(is_wrong) {
@@ -80,8 +81,10 @@ impl ReceiverConfig {
         if !self.enabled && !self.expected_components.is_empty() {
             return Err(ConfigError::Disabled);
         }
+
         let names = &self.expected_components;
         names.iter().try_for_each(|name| check_component_name(name)).map_err(ConfigError::Component)?;
+
         let ranges = [
             (names.len() <= COMPONENTS_MAX, "expected_components", "at most 256 names"),
             (TTL_RANGE.contains(&self.component_ttl.duration()), "component_ttl", "from 1s to 35d"),
@@ -94,6 +97,7 @@ impl ReceiverConfig {
                 "from 1KiB to 64MiB",
             ),
         ];
+
         let wrong = ranges.into_iter().find(|(is_valid, ..)| !is_valid);
         wrong.map_or(Ok(()), |(_, key, range)| Err(ConfigError::Range(key, range)))
     }

@@ -107,12 +107,14 @@ impl LogQueue {
                 false => self.0.sender.reserve().await.ok(),
             };
             let permit = permit.ok_or_else(busy)?;
-            let ((batch, result), (spooled, confirmed)) = (decode(&body)?, oneshot::channel());
+            let (batch, result) = decode(&body)?;
+            let (spooled, confirmed) = oneshot::channel();
             drop(body);
             permit.send(LogExport { batch, spooled });
             self.0.arrived.notify_one();
             confirmed.await.map(|()| result).map_err(|_| busy())
         };
+
         tokio::time::timeout(WAIT, submit).await.unwrap_or_else(|_| Err(busy()))
     }
 }

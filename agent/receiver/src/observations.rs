@@ -58,6 +58,7 @@ fn samples(observation: &Observation) -> Vec<Sample> {
         ];
         sample(def, &labels, value?)
     };
+
     let field = |name: &str| fields.get(name).unwrap_or(&Value::Null);
     let all = match kind {
         ObservationKind::HealthCheck => vec![
@@ -76,5 +77,6 @@ fn samples(observation: &Observation) -> Vec<Sample> {
         }
         _ => Vec::new(),
     };
+
     all.into_iter().flatten().collect()
 }

@@ -91,6 +91,7 @@ impl<'a> Export<'a> {
         encoding: Encoding,
     ) -> Result<Option<PartialSuccess>, WireError> {
         let request = Encoded::request(body, encoding)?;
+
         // A sender does not retry a request that failed, so check first that it can be stored at all.
         request.each(&[message::RESOURCE_METRICS], &mut |_, _| {})?;
         request.each(&[message::RESOURCE_METRICS], &mut |_, resource| {
@@ -98,6 +99,7 @@ impl<'a> Export<'a> {
                 self.reject("resource", 1, &error);
             }
         })?;
+
         let causes: Vec<String> =
             self.causes.iter().map(|(name, cause)| format!("{name}: {cause}")).collect();
         let partial =
@@ -114,6 +116,7 @@ impl<'a> Export<'a> {
             Ok((self.streams.intern(target.origin(), self.now)?, target))
         });
         let accepted = self.accepted;
+
         all.each(&[message::SCOPE_METRICS], &mut |_, scope| {
             let walked = match &target {
                 Ok((resource, target)) => self.scope(scope, target, resource),
@@ -124,6 +127,7 @@ impl<'a> Export<'a> {
                 self.reject("scope", 1, &error.into());
             }
         })?;
+
         if let Some((_, target)) = target.ok().filter(|_| self.accepted > accepted)
             && let Err(error) = self.add_info(target)
         {
@@ -168,12 +172,14 @@ impl<'a> Export<'a> {
         let name = name.filter(|name| !name.is_empty()).ok_or(PointError::Name)?.into();
         let family = Family { target: sender.target, name, mode };
         let metric = self.streams.intern(metric_origin(header, number, mode), self.now)?;
+
         let translate = |point: Encoded<'_>| match number {
             _ if number == HISTOGRAM.0 => family.histogram(point.leaf()?),
             _ if number == EXPONENTIAL_HISTOGRAM.0 => family.exponential(point.leaf()?),
             _ if number == SUMMARY.0 => family.summary(point.leaf()?),
             _ => family.number(point.leaf()?),
         };
+
         Ok(data.each(&[DATA_POINTS], &mut |_, point| {
             if let Err(error) = translate(point).and_then(|point| self.add(point, sender, &metric)) {
                 self.reject(&header.name, 1, &error);

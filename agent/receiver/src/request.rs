@@ -68,14 +68,17 @@ impl Handler {
             GRPC | "application/grpc+proto" => Protocol::Grpc,
             _ => Protocol::Json,
         };
+
         let refusal = match self.route(&head, &mut body, protocol).await {
             Ok(response) => return response,
             Err(refusal) => refusal,
         };
         self.state().refuse(Refused::Request, 1, &refusal.message, self.now());
+
         if loses_data(&head, refusal.status) {
             self.state().refuse(Refused::Batch, 1, &refusal.message, self.now());
         }
+
         // A client that is still sending would see a reset instead of the error.
         let rest = async { while body.frame().await.is_some_and(|frame| frame.is_ok()) {} };
         tokio::time::timeout(DISCARD_TIMEOUT, rest).await.ok();
@@ -112,6 +115,7 @@ impl Handler {
                     let count = partial.rejected_data_points.cast_unsigned();
                     self.state().refuse(Refused::LogRecord, count, &partial.error_message, self.now());
                 }
+
                 Ok(response::exported(protocol, "rejectedLogRecords", partial))
             }
             (&Method::POST, COMPONENTS, _) => {
@@ -166,8 +170,10 @@ impl Handler {
         if body.size_hint().lower() > limit.0 as u64 {
             return Err(too_large(limit));
         }
+
         let buffered_max = self.state().config.body_size_max.bytes() as usize * 2;
-        let (mut bytes, mut reservation) = (Vec::new(), Reservation(&self.buffered, 0));
+        let mut bytes = Vec::new();
+        let mut reservation = Reservation(&self.buffered, 0);
         let whole = async {
             while let Some(frame) = body.frame().await {
                 let frame =
@@ -175,17 +181,21 @@ impl Handler {
                 let Ok(data) = frame.into_data() else { continue };
                 reservation.1 += data.len();
                 let buffered = self.buffered.fetch_add(data.len(), Ordering::Relaxed) + data.len();
+
                 if reservation.1 > limit.0 {
                     return Err(too_large(limit));
                 }
+
                 if reservation.1 > SMALL_BODY_BYTES && buffered > buffered_max {
                     let message = "too many large requests at once: try again";
                     return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, message));
                 }
+
                 bytes.extend_from_slice(&data);
             }
             Ok(())
         };
+
         let late =
             |_| Refusal::new(StatusCode::REQUEST_TIMEOUT, format!("the body took over {BODY_TIMEOUT:?}"));
         tokio::time::timeout(BODY_TIMEOUT, whole).await.map_err(late)??;
@@ -235,6 +245,7 @@ fn unpack(head: &Parts, mut body: Vec<u8>, protocol: Protocol, limit: Limit) -> 
         encoding = if is_compressed { header(head, "grpc-encoding") } else { "" };
         body.drain(..5);
     }
+
     match &*encoding.to_ascii_lowercase() {
         "" | "identity" => Ok(body),
         "gzip" => {

@@ -50,6 +50,7 @@ impl Refusal {
             StatusCode::SERVICE_UNAVAILABLE => 14,
             _ => 3,
         };
+
         let mut response = match protocol {
             Protocol::Json => json(status, &json!({"code": code, "message": message})),
             Protocol::Protobuf => full(status, PROTOBUF, Status { code, message }.encode_to_vec()),
@@ -62,6 +63,7 @@ impl Refusal {
                 response
             }
         };
+
         if status == StatusCode::SERVICE_UNAVAILABLE {
             response.headers_mut().insert(RETRY_AFTER, 1.into());
         }
@@ -84,10 +86,12 @@ pub(crate) fn exported(
             });
         return json(StatusCode::OK, &body);
     }
+
     let message = ExportResponse { partial_success }.encode_to_vec();
     if protocol == Protocol::Protobuf {
         return full(StatusCode::OK, PROTOBUF, message);
     }
+
     let frame = [&[0][..], &(message.len() as u32).to_be_bytes(), &message].concat();
     let mut trailers = HeaderMap::new();
     trailers.insert("grpc-status", 0.into());

@@ -66,12 +66,14 @@ impl Server {
     pub(crate) async fn listen(&mut self, addresses: &[SocketAddr]) {
         self.listeners.retain(|address, _| addresses.contains(address));
         self.connections.retain(|connection| addresses.contains(&connection.address));
+
         for &address in addresses {
             let is_new = !self.listeners.contains_key(&address);
             let listener = self.listeners.entry(address).or_default();
             if listener.is_some() {
                 continue;
             }
+
             match TcpListener::bind(address).await {
                 Ok(bound) => {
                     tracing::info!(class = "success", %address, "receiver is listening");
@@ -125,6 +127,7 @@ impl Server {
     fn serve(&mut self, address: SocketAddr, stream: TcpStream) {
         let now = self.handler.now();
         self.close_idle(now.boot);
+
         if self.connections.len() >= CONNECTIONS_MAX {
             self.connections.sort_by_key(Connection::idle_since);
             self.connections.remove(0);
@@ -132,13 +135,16 @@ impl Server {
                 format!("more than {CONNECTIONS_MAX} connections: closed the one that was idle longest");
             self.handler.state().refuse(Refused::Connection, 1, &cause, now);
         }
+
         let last_request = Arc::new(AtomicU64::new(0));
-        let (handler, activity) = (self.handler.clone(), last_request.clone());
+        let handler = self.handler.clone();
+        let activity = last_request.clone();
         let service = service_fn(move |request: http::Request<hyper::body::Incoming>| {
             activity.store(handler.now().boot.0, Ordering::Relaxed);
             let handler = handler.clone();
             async move { Ok::<_, Infallible>(handler.handle(request).await) }
         });
+
         stream.set_nodelay(true).ok();
         let task = tokio::spawn(async move {
             let mut builder = auto::Builder::new(TokioExecutor::new());
@@ -147,6 +153,7 @@ impl Server {
             // A connection error only means that the client went away or did not speak HTTP.
             builder.serve_connection(TokioIo::new(stream), service).await.ok();
         });
+
         self.connections.push(Connection {
             address,
             accepted: now.boot,

@@ -73,7 +73,10 @@ impl State {
     pub(crate) fn report(&mut self, body: &[u8], now: Now) -> Result<(StatusCode, Value), Refusal> {
         let reports = parse_any_reports(body, now.wall)
             .map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, error))?;
-        let (mut accepted, mut rejected, mut errors) = (0, 0, Vec::new());
+
+        let mut accepted = 0;
+        let mut rejected = 0;
+        let mut errors = Vec::new();
         for (index, report) in reports.into_iter().enumerate() {
             let report = report.map_err(ApplyError::from);
             match report.and_then(|report| self.components.apply(report, &mut self.store, &self.config, now))
@@ -88,8 +91,10 @@ impl State {
                 }
             }
         }
+
         self.store.flush();
         self.components.publish();
+
         let status = match (accepted, rejected) {
             (_, 0) => StatusCode::OK,
             (0, _) => StatusCode::BAD_REQUEST,

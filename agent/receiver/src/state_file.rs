@@ -56,7 +56,8 @@ impl StateFile {
         state: impl FnOnce() -> T,
     ) {
         if has_changed || self.is_failing {
-            let (path, saved) = (self.path.clone(), state());
+            let path = self.path.clone();
+            let saved = state();
             let write =
                 move || atomic_file::replace(&path, &serde_json::to_vec(&saved)?, atomic_file::PRIVATE);
             self.writing = Some(tokio::task::spawn_blocking(write));

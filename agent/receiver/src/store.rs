@@ -160,9 +160,11 @@ impl SeriesStore {
             }
             _ => {}
         }
+
         self.admit(owner, &samples)?;
         for (spec, value) in samples {
             let entry = self.series.entry(spec);
+
             // The stored key, so that all copies of a series share its labels.
             let spec = entry.key().clone();
             let entry = entry.or_insert_with(|| {
@@ -175,7 +177,9 @@ impl SeriesStore {
             {
                 self.baselines.entry(spec.clone()).or_insert(entry.value);
             }
+
             let value = if mode == Mode::Delta { entry.value + value } else { value };
+
             // Some NaN patterns are markers in storage and queries.
             let value = if value.is_nan() { f64::NAN } else { value };
             let is_first = self.unsent.insert(spec, value).is_none();
@@ -190,10 +194,12 @@ impl SeriesStore {
         if let Some(taken) = to.iter().find(|spec| self.series.contains_key(spec)) {
             return Err(StoreError::Taken(taken.metric.name.clone()));
         }
+
         let [before, after] = [from, to].map(|list| list.iter().map(text_bytes).sum::<usize>());
         if self.bytes + after > self.bytes_max() + before {
             return Err(StoreError::Bytes(self.bytes_max()));
         }
+
         for (from, to) in from.iter().zip(to) {
             let Some(entry) = self.series.remove(from) else { continue };
             self.bytes = self.bytes + text_bytes(to) - text_bytes(from);
@@ -242,17 +248,24 @@ impl SeriesStore {
     }
 
     fn admit(&mut self, owner: u64, samples: &[(SeriesSpec, f64)]) -> Result<(), StoreError> {
-        let (mut count, mut bytes) = (0, 0);
+        let mut count = 0;
+        let mut bytes = 0;
         for (spec, _) in samples {
             match self.series.get(spec) {
                 Some(entry) if entry.owner != owner => {
                     return Err(StoreError::Taken(spec.metric.name.clone()));
                 }
                 Some(_) => {}
-                None => (count, bytes) = (count + 1, bytes + text_bytes(spec)),
+                None => {
+                    count += 1;
+                    bytes += text_bytes(spec);
+                }
             }
         }
-        let (series, bytes_max) = (self.series.len() + count, self.bytes_max());
+
+        let series = self.series.len() + count;
+        let bytes_max = self.bytes_max();
+
         if count == 0 {
             return Ok(());
         }
@@ -262,6 +275,7 @@ impl SeriesStore {
         if self.bytes + bytes > bytes_max {
             return Err(StoreError::Bytes(bytes_max));
         }
+
         if series > self.held {
             self.sink.reserve(self.held, series)?;
             self.held = series;
@@ -273,7 +287,8 @@ impl SeriesStore {
     pub(crate) fn end(&mut self, spec: &SeriesSpec) {
         // The series keeps its place until it expires, so that ending series cannot be used to exceed the limits.
         if let Some(entry) = self.series.get_mut(spec) {
-            (entry.value, entry.is_current) = (0.0, false);
+            entry.value = 0.0;
+            entry.is_current = false;
             self.unsent.insert(spec.clone(), STALE);
         }
     }

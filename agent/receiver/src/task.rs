@@ -117,7 +117,8 @@ impl Task {
         let state =
             State::new(store, Components::new(inputs.outputs.reported.clone()), inputs.hostname.clone());
         let handler = Arc::new(Handler::new(state, inputs.outputs.logs.clone(), inputs.clock.clone()));
-        let (server, file) = (Server::new(handler.clone()), StateFile::new(inputs.state_file.clone()));
+        let server = Server::new(handler.clone());
+        let file = StateFile::new(inputs.state_file.clone());
         let splits_file = StateFile::new(inputs.state_file.with_file_name(SPLITS_FILE));
         Task { inputs, handler, server, file, splits_file, splits_saved: BootTime(0), series: None }
     }
@@ -126,6 +127,7 @@ impl Task {
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         self.configure().await;
+
         loop {
             tokio::select! {
                 () = shutdown.asked() => break,
@@ -134,19 +136,24 @@ impl Task {
                 () = self.server.accept() => {}
             }
         }
+
         self.server.listen(&[]).await;
+
         // Dropping the appender would mark the health series as stale, which resolves their alerts.
         std::mem::forget(self.series.take());
         self.save_now().await;
     }
 
     async fn configure(&mut self) {
-        let (config, now) = (self.inputs.config.borrow_and_update().clone(), self.handler.now());
+        let config = self.inputs.config.borrow_and_update().clone();
+        let now = self.handler.now();
         self.server.listen(if config.enabled { &config.listen } else { &[] }).await;
+
         if !config.enabled {
             self.save_now().await;
             self.series = None;
         }
+
         let mut state = self.handler.state();
         if !config.enabled {
             state.components.table = ComponentTable::default();
@@ -156,6 +163,7 @@ impl Task {
             state.streams.splits.restore(self.splits_file.load(), now.boot);
             self.series = Some(HealthSeries::new(self.inputs.outputs.samples.appender(SAMPLE_EVERY)));
         }
+
         state.store.set_limit(config.series_max as usize);
         state.components.table.expect(&config.expected_components, config.component_ttl.duration(), now);
         state.components.publish();
@@ -163,21 +171,26 @@ impl Task {
     }
 
     async fn tick(&mut self) {
-        let (config, now) = (self.handler.state().config.clone(), self.handler.now());
+        let config = self.handler.state().config.clone();
+        let now = self.handler.now();
         self.server.listen(&config.listen).await;
         self.server.close_idle(now.boot);
         self.handler.state().expire(config.stale_after.duration(), now);
+
         if let Some(series) = &mut self.series {
             let samples = self.handler.state().samples();
             series.append(samples.into_iter().chain(self.server.samples()).unzip(), now.boot);
         }
+
         if self.file.is_idle() {
             self.save_components().await;
         }
+
         if self.splits_file.is_idle() && now.boot.since(self.splits_saved) >= SAVE_SPLITS_EVERY {
             self.splits_saved = now.boot;
             self.save_splits().await;
         }
+
         self.inputs.outputs.pushed.set_cpu(clock::worked());
     }
 
@@ -230,6 +243,8 @@ impl HealthSeries {
         if let Some(error) = result.as_ref().err().filter(|_| !self.is_failing) {
             tracing::error!(class = "failure", %error, "failed to store the health of components");
         }
-        (self.values, self.at, self.is_failing) = (values, now, result.is_err());
+        self.values = values;
+        self.at = now;
+        self.is_failing = result.is_err();
     }
 }

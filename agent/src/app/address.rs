@@ -18,9 +18,11 @@ pub(crate) fn set(flags: &SetAddress) -> Result<(), Failure> {
         let text = "`aggregators` in the configuration overrides the stored address: remove it and try again";
         return Err(Failure::Failed(text.to_owned()));
     }
+
     let dir = &config.state_dir;
     let address = Service::AGENT.with_state(dir, || replace(flags, &enrol::paths(dir)))?;
     print(&format!("The aggregator's address is {address}."));
+
     match Service::AGENT.if_running(dir, "restart")? {
         true => print("Restarted quorate-agent."),
         false => print("Next: restart the agent."),
@@ -33,6 +35,7 @@ fn replace(flags: &SetAddress, paths: &IdentityPaths) -> Result<String, Failure>
     crate::identity::look(paths).map_err(|error| Failure::failed(&error))?;
     let grpc = address(&flags.host, flags.grpc_port, &paths.aggregators)?;
     let enrolment = address(&flags.host, flags.enroll_port, &paths.enrolment)?;
+
     // The enrolment listener needs no client certificate, so this works after the node's has expired.
     let tls = tls::load_certificates(&paths.roots).and_then(|roots| tls::client_config(&roots, None));
     let tls = Arc::new(tls.map_err(|error| Failure::failed(&error))?);
@@ -43,6 +46,7 @@ fn replace(flags: &SetAddress, paths: &IdentityPaths) -> Result<String, Failure>
             flags.host
         ))
     })?;
+
     for (path, address) in [(&paths.enrolment, &enrolment), (&paths.aggregators, &grpc)] {
         atomic_file::replace(path, format!("{address}\n").as_bytes(), atomic_file::PRIVATE)
             .map_err(|error| Failure::Failed(format!("failed to write `{}`: {error}", path.display())))?;

@@ -31,11 +31,13 @@ fn validate(
 ) -> Result<AgentConfig, Failure> {
     let loaded = loaded.map_err(|error| Failure::configuration(&error))?;
     let scrape = loaded.value.scrape.resolved(&loaded).map_err(|error| Failure::configuration(&error))?;
+
     if loaded.value.check.iter().any(|check| check.name.is_empty())
         && let Some(place) = loaded.files.iter().find_map(|file| unnamed_check(file))
     {
         return Err(Failure::Configuration(format!("{place}: this [[check]] needs a `name`")));
     }
+
     let mut config = loaded.value;
     config.scrape = scrape;
     apply(common, &mut config);
@@ -44,9 +46,11 @@ fn validate(
     config.path.check().map_err(|error| Failure::configuration(&error))?;
     config.containers.check().map_err(Failure::Configuration)?;
     receiver::validate(&config)?;
+
     if let Some(error) = config.log_errors().into_iter().chain(config.instance_errors()).next() {
         return Err(Failure::Configuration(error));
     }
+
     config.recorder.check().map_err(|error| Failure::configuration(&error))?;
     crate::check::complete(&mut config.check, &Environment::capture())
         .map_err(|error| Failure::configuration(&error))?;
@@ -78,6 +82,7 @@ pub(super) fn apply(common: &Common, config: &mut AgentConfig) {
 /// Runs `check-config`.
 pub(super) fn check(common: &Common) -> Result<(), Failure> {
     let config = configure(common)?;
+
     // The service's own file is read as its user, who may not have root's access to it.
     let is_installed = common.config.is_some() && common.config == Service::AGENT.default_config();
     let owner = Service::AGENT.account(&config.state_dir).filter(|_| is_installed);
@@ -87,7 +92,10 @@ pub(super) fn check(common: &Common) -> Result<(), Failure> {
             .and_then(|loaded| crate::check::verify_files(&loaded.value.check).map(|()| loaded))
             .map_err(|error| Failure::configuration(&error))
     })?;
-    config.scrape.jobs().describe_config(Service::AGENT, &loaded.files).iter().for_each(|line| print(line));
+    for line in &config.scrape.jobs().describe_config(Service::AGENT, &loaded.files) {
+        print(line);
+    }
+
     config.scrape.jobs().print_check();
     logs::print_check(&config, owner.as_ref())?;
     Ok(())

@@ -46,6 +46,7 @@ pub(super) fn load_identity(paths: IdentityPaths) -> Result<Identity, Failure> {
     if enrol::read_addresses(&paths.enrolment).is_ok_and(|lines| !has_address(&lines)) {
         damaged::keep_or_warn(&paths.enrolment);
     }
+
     Identity::load(paths).map_err(|error| {
         let fix =
             "if the file is damaged or lost, enrol again with `quorate token create --node NAME --replace`";
@@ -83,9 +84,11 @@ pub(super) async fn report(state_dir: PathBuf, samples: Inbox, shutdown: Shutdow
             appender = None;
             continue;
         }
+
         let labels = files.iter().filter_map(|file| Labels::new([("file", file.as_str())]).ok());
         let list: SeriesList = labels.map(|labels| series(STATE_FILE_DAMAGED.name.into(), labels)).collect();
         let appender = appender.get_or_insert_with(|| samples.appender(REPORT_INTERVAL));
+
         // The series quota has its own message and metric.
         appender.append(&list, &vec![1.0; list.len()]).ok();
     }

@@ -48,8 +48,11 @@ pub(super) fn command(common: &Common, write: bool) -> Result<(), Failure> {
     let mut config = configure(common)?;
     let (directory, located) = locate(common, &config, write)?;
     let sockets = listening(&config.path);
-    let (found, runtime) = (services(&sockets, &config), super::runtime()?);
-    let (mut grants, mut names, mut notes) = (Vec::new(), Vec::new(), Vec::new());
+    let found = services(&sockets, &config);
+    let runtime = super::runtime()?;
+    let mut grants = Vec::new();
+    let mut names = Vec::new();
+    let mut notes = Vec::new();
     let mut has_collector = false;
     for service in found.iter().filter(|_| write) {
         let recipe = Recipe::of(service, &Coverage::of(&config), &sockets, &directory, &runtime);
@@ -65,11 +68,13 @@ pub(super) fn command(common: &Common, write: bool) -> Result<(), Failure> {
         grants.extend(paragraph(&recipe.name, &recipe.grants));
         notes.extend(recipe.notes);
     }
+
     let volumes = Recipe::of_volumes(&config);
     if let Some((file, text)) = volumes.file(&directory).filter(|_| write) {
         config = save(&file, &text, &directory, &located)?;
         names.push(volumes.name.clone());
     }
+
     let counts = config.state_dir.join(super::checks::PROCESS_COUNTS);
     if write
         && counts.is_dir()
@@ -77,31 +82,42 @@ pub(super) fn command(common: &Common, write: bool) -> Result<(), Failure> {
     {
         print(&format!("Failed to reset the usual process counts in {}: {error}", quoted(&counts)));
     }
+
     let coverage = Coverage::of(&config);
     let rows: Vec<_> = found.iter().map(|service| coverage.describe(service)).collect();
     print_table(&rows);
     print_clustered(&rows);
     print_list("Not monitored:", &notes);
+
     if !write {
         print_missing(&rows);
     }
     if let Some(saved) = config.instance.get(&volumes.name) {
         print_list("Must stay mounted:", &saved.mounts);
     }
+
     print_limits(&config);
     if !names.is_empty() {
         print(&format!("\nWrote drop-in files for {} to {}.", names.join(", "), quoted(&directory)));
     }
+
     let is_complete = write || !rows.iter().any(|row| row.built_in);
     let of_logs = if is_complete { log_grants(&found, &coverage, &config) } else { Vec::new() };
     grants.extend(paragraph("Logs", &of_logs));
+
     let joins_group = grants.iter().any(|line: &String| line.starts_with("usermod "));
     let verb = if joins_group { "restart" } else { "reload" };
     let has_changes = !names.is_empty() || grants.iter().any(|line| line.ends_with("|| true"));
     grants.extend(paragraph("Mounts", &search_grants(&coverage, &config)));
     install_acl(&mut grants, |program| Path::new("/usr/bin").join(program).is_file());
-    grants.extend(has_collector.then(|| verify_command(&located)));
-    grants.extend(has_changes.then(|| format!("systemctl {verb} quorate-agent")));
+
+    if has_collector {
+        grants.push(verify_command(&located));
+    }
+    if has_changes {
+        grants.push(format!("systemctl {verb} quorate-agent"));
+    }
+
     // Last, so that the rest of the output is a script.
     print_list("Now run as root:", &grants);
     Ok(())
@@ -113,7 +129,8 @@ pub(super) fn verify(common: &Common) -> Result<(), Failure> {
     let user = service::Service::AGENT.user(&config.state_dir).filter(|_| account::is_root());
     let results = account::run_as(user.as_ref(), || {
         // The threads of a new runtime inherit the user.
-        let (runtime, mut results) = (super::runtime()?, Vec::new());
+        let runtime = super::runtime()?;
+        let mut results = Vec::new();
         for seconds in VERIFY_WAITS_SECONDS {
             runtime.block_on(async { tokio::time::sleep(Duration::from_secs(seconds)).await });
             results = runtime.block_on(config.scrape.jobs().try_collectors());
@@ -123,15 +140,18 @@ pub(super) fn verify(common: &Common) -> Result<(), Failure> {
         }
         Ok(results)
     })?;
+
     if results.is_empty() {
         print("No collector is configured.");
     }
+
     for (name, result) in &results {
         print(&clean(&match result {
             Ok(()) => format!("The collector of {name} works."),
             Err(problem) => format!("{name} is not fully monitored: {problem}"),
         }));
     }
+
     if results.iter().all(|(_, result)| result.is_ok()) { Ok(()) } else { Err(Failure::Verdict(1)) }
 }
 
@@ -155,14 +175,17 @@ fn verify_command(common: &Common) -> String {
             .and_then(|it| std::path::absolute(it).ok());
         path.map(|it| format!(" --{name} {}", quoted(&it))).unwrap_or_default()
     };
-    let (config, dir) = (flag("config", common.config.as_deref()), flag("dir", common.dir.as_deref()));
+    let config = flag("config", common.config.as_deref());
+    let dir = flag("dir", common.dir.as_deref());
     format!("quorate-agent discover --verify{config}{dir} || true")
 }
 
 fn print_list(heading: &str, lines: &[String]) {
     if !lines.is_empty() {
         print(&format!("\n{heading}\n"));
-        lines.iter().for_each(|line| print(format!("  {}", clean(line)).trim_end()));
+        for line in lines {
+            print(format!("  {}", clean(line)).trim_end());
+        }
     }
 }
 
@@ -202,6 +225,7 @@ pub(super) async fn report(Sources { mut config, reported, samples, .. }: Source
             // The series quota has its own message and metric.
             appender.append(&list, &vec![1.0; list.len()]).ok();
         }
+
         let scan = move || {
             let sockets = listening(&current.path);
             // Reading all processes costs far more than reading the sockets.
@@ -212,30 +236,36 @@ pub(super) async fn report(Sources { mut config, reported, samples, .. }: Source
             let spots = blind_spots(&known.1, &coverage, false);
             (known.1.iter().map(|service| coverage.describe(service)).collect::<Vec<_>>(), Some(spots), known)
         };
+
         let scanned = tokio::select! {
             scanned = tokio::task::spawn_blocking(scan) => scanned,
             () = shutdown.asked() => break,
         };
         let (rows, spots);
         (rows, spots, known) = scanned.unwrap_or_default();
+
         if let Some((list, values)) = spots.map(spot_series) {
             spot_appender.append(&list, &values).ok();
         }
+
         let ids: Vec<String> = (0..rows.len()).map(|at| format!("{at:03}")).collect();
         reported.replace("", ids.iter().map(String::as_str).zip(&rows));
+
         tokio::select! {
             Ok(()) = config.changed() => {}
             () = tokio::time::sleep(REPORT_INTERVAL) => {}
             () = shutdown.asked() => break,
         }
     }
+
     // Stale markers would interrupt the joins of rules at each restart.
     std::mem::forget(appender);
 }
 
 /// Reports how the host differs from its saved instances, until shutdown.
 pub(super) async fn report_drift(Sources { config, samples, .. }: Sources, shutdown: Shutdown) {
-    let (mut drift, mut appender) = (Drift::default(), None);
+    let mut drift = Drift::default();
+    let mut appender = None;
     loop {
         let current = config.borrow().clone();
         let scan = tokio::task::spawn_blocking(move || {
@@ -244,20 +274,24 @@ pub(super) async fn report_drift(Sources { config, samples, .. }: Sources, shutd
             let sockets = if has_ports { listening(&current.path) } else { Vec::new() };
             drift.scan(&sockets, &current)
         });
+
         drift = tokio::select! {
             scanned = scan => scanned.unwrap_or_default(),
             () = shutdown.asked() => break,
         };
+
         let list = drift.series();
         if !list.is_empty() || appender.is_some() {
             let appender = appender.get_or_insert_with(|| samples.appender(DRIFT_INTERVAL));
             appender.append(&list, &vec![1.0; list.len()]).ok();
         }
+
         tokio::select! {
             () = tokio::time::sleep(DRIFT_INTERVAL) => {}
             () = shutdown.asked() => break,
         }
     }
+
     // Stale markers would resolve the alerts at each restart.
     std::mem::forget(appender);
 }
@@ -272,6 +306,7 @@ fn save(file: &Path, text: &str, directory: &Path, common: &Common) -> Result<Ag
             quorate_common::error::chain(error)
         ))
     };
+
     // Whatever the umask, the agent's user must be able to read them.
     let set_mode = |path: &Path, mode| {
         std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).map_err(|it| failed(&it))
@@ -280,10 +315,12 @@ fn save(file: &Path, text: &str, directory: &Path, common: &Common) -> Result<Ag
         atomic_file::create(path, text.as_bytes(), atomic_file::PUBLIC).map_err(|it| failed(&it))?;
         set_mode(path, atomic_file::PUBLIC)
     };
+
     if !directory.try_exists().unwrap_or(false) {
         std::fs::create_dir_all(directory).map_err(|it| failed(&it))?;
         set_mode(directory, 0o755)?;
     }
+
     // Drop-in files are read only beside their main file.
     let main = common.config.as_deref().filter(|main| !main.try_exists().unwrap_or(false));
     main.map_or(Ok(()), |main| create(main, ""))?;
@@ -295,6 +332,7 @@ fn log_grants(found: &[Service], coverage: &Coverage<'_>, config: &AgentConfig) 
     if !account::is_root() {
         return Vec::new();
     }
+
     let user = service::Service::AGENT.user(&config.state_dir);
     let can_read = |path: &Path| {
         let open = || Ok(rustix::fs::access(path, rustix::fs::Access::READ_OK).is_ok());
@@ -348,11 +386,13 @@ fn print_table(services: &[ListeningService]) {
     if services.is_empty() {
         return print("Nothing listens on a TCP port of this host.");
     }
+
     let mark = |is_monitored: Option<bool>| is_monitored.map_or("-", |it| if it { "yes" } else { "no" });
     let line = |[name, check, metrics, logs, addresses]: [&str; 5]| {
         print(&format!("{name:<16} {check:<6} {metrics:<8} {logs:<5} {addresses}"));
     };
     line(["SERVICE", "CHECK", "METRICS", "LOGS", "ADDRESSES"]);
+
     for ListeningService { name, addresses, check, metrics, logs, unchecked_ports, .. } in services {
         let check = if *check && !unchecked_ports.is_empty() { "part" } else { mark(Some(*check)) };
         let name = clean(if name.is_empty() { "unknown" } else { name });

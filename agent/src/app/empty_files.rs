@@ -26,7 +26,9 @@ pub(super) async fn report(
     if let Some(directory) = &unread {
         tracing::warn!(class = "action", directory = %directory.display(), "drop-in files not read: run `quorate-agent check-config`");
     }
-    let (mut list, mut appender) = (find(&common, unread), None);
+
+    let mut list = find(&common, unread);
+    let mut appender = None;
     loop {
         let changed = tokio::time::timeout(EVERY, loaded.changed()).await;
         match changed {
@@ -34,6 +36,7 @@ pub(super) async fn report(
             Ok(Ok(())) => list = find(&common, None),
             Err(_) => {}
         }
+
         if list.is_empty() {
             appender = None;
         } else if changed.is_err() || appender.is_some() {

@@ -17,12 +17,15 @@ pub(super) fn validate(config: &AgentConfig) -> Result<(), Failure> {
 /// Runs until shutdown.
 pub(super) async fn run(sources: Sources, shutdown: Shutdown) {
     let Sources { mut config, samples, reported, clock, otlp_logs, .. } = sources;
+
     // These two need a restart, so a reload must not change them.
-    let (state_dir, paths) = (config.borrow().state_dir.clone(), config.borrow().path.clone());
+    let state_dir = config.borrow().state_dir.clone();
+    let paths = config.borrow().path.clone();
     tokio::select! {
         true = async { config.wait_for(|config| config.receiver.enabled).await.is_ok() } => {}
         () = shutdown.asked() => return,
     }
+
     let (publish, current) = watch::channel(config.borrow_and_update().receiver.clone());
     let outputs = Outputs::new(Arc::new(samples.clone()), Arc::new(samples), reported, otlp_logs);
     let hostname = sample::host_facts_at(&paths).hostname;

@@ -46,8 +46,12 @@ impl Reload {
     pub(crate) async fn run(mut self, mut signals: Signal, shutdown: Shutdown) {
         let specs =
             [RELOAD_SUCCESS.name, RELOAD_TIME.name].map(|name| series(name.into(), Labels::default()));
-        let (without_time, with_time) = (SeriesList::from(&specs[..1]), SeriesList::from(&specs[..]));
-        let (mut appender, mut succeeded, mut reloaded_s) = (None, None, None);
+
+        let without_time = SeriesList::from(&specs[..1]);
+        let with_time = SeriesList::from(&specs[..]);
+        let mut appender = None;
+        let mut succeeded = None;
+        let mut reloaded_s = None;
         loop {
             tokio::select! {
                 () = shutdown.asked() => return,
@@ -61,9 +65,11 @@ impl Reload {
                 }
                 () = tokio::time::sleep(REPORT_INTERVAL), if succeeded.is_some() => {}
             }
+
             let appender = appender.get_or_insert_with(|| self.samples.appender(REPORT_INTERVAL));
             let list = if reloaded_s.is_some() { &with_time } else { &without_time };
             let values = [f64::from(u8::from(succeeded == Some(true))), reloaded_s.unwrap_or(0.0)];
+
             // The series quota has its own message and metric.
             appender.append(list, &values[..list.len()]).ok();
         }
@@ -73,6 +79,7 @@ impl Reload {
     fn once(&mut self) -> bool {
         // The default file may have been created since the start.
         self.common.config = Service::AGENT.config(self.common.config.as_deref(), self.common.dir.as_deref());
+
         // As `check-config` does, whose verdict `systemctl reload` reports.
         let verify = |new: AgentConfig| crate::check::verify_files(&new.check).map(|()| new);
         match configure(&self.common)

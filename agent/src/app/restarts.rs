@@ -26,7 +26,8 @@ struct Restarted {
 /// Runs until shutdown.
 pub(super) async fn run(sources: Sources, shutdown: Shutdown) {
     let Sources { mut config, reported, assigned, clock, .. } = sources;
-    let (mut results, mut permits) = (reported.view::<CheckReport>(), assigned.view::<RestartPermit>());
+    let mut results = reported.view::<CheckReport>();
+    let mut permits = assigned.view::<RestartPermit>();
     let socket = config.borrow().path.rootfs.join(SYSTEM_BUS);
     let mut checks = configure(&config.borrow_and_update(), BTreeMap::new());
     loop {
@@ -34,6 +35,7 @@ pub(super) async fn run(sources: Sources, shutdown: Shutdown) {
             // An earlier restart may have taken a while.
             results.refresh();
             permits.refresh();
+
             let permit = permits.get(name);
             if let Some(permit) = permit.filter(|permit| permit.refusal != *refusal) {
                 refusal.clone_from(&permit.refusal);
@@ -45,6 +47,7 @@ pub(super) async fn run(sources: Sources, shutdown: Shutdown) {
                     );
                 }
             }
+
             if restarter.step(observe(check, &results), permit, clock.now().boot) {
                 let unit = restarter.report().unit.clone();
                 match attempt(&socket, name, &unit).await {
@@ -53,8 +56,10 @@ pub(super) async fn run(sources: Sources, shutdown: Shutdown) {
                 }
             }
         }
+
         let reports = checks.iter_mut().map(|(name, it)| (name.as_str(), it.restarter.report()));
         reported.replace::<RestartReport>("", reports);
+
         tokio::select! {
             Ok(()) = config.changed() => checks = configure(&config.borrow_and_update(), checks),
             () = results.changed(), if !checks.is_empty() => {}
@@ -78,7 +83,10 @@ fn configure(config: &AgentConfig, mut old: BTreeMap<String, Restarted>) -> BTre
 
 fn observe(check: &CheckConfig, results: &RecordView<CheckReport>) -> Observation {
     let reports = (0..check.all_urls().count()).map(|at| results.get(&Job::local_report_id(&check.name, at)));
-    let (mut down, mut unknown, mut passing, mut runs) = (0, 0, 0, 0);
+    let mut down = 0;
+    let mut unknown = 0;
+    let mut passing = 0;
+    let mut runs = 0;
     for report in reports {
         match report.and_then(|report| report.state) {
             // A restart would drop the clients that are still served, and leave the cause.
@@ -93,6 +101,7 @@ fn observe(check: &CheckConfig, results: &RecordView<CheckReport>) -> Observatio
             None => unknown += 1,
         }
     }
+
     let is_down = match check.require {
         Require::All if down > 0 => Some(true),
         Require::Any if passing > 0 => Some(false),
@@ -116,6 +125,7 @@ async fn attempt(socket: &Path, service: &str, unit: &str) -> Option<String> {
         id.as_ref().and_then(Property::text).unwrap_or(unit).clone_into(&mut primary);
         bus.restart_unit(unit).await.map(|()| true)
     };
+
     let timed_out = |_| Err(BusError::Io(std::io::ErrorKind::TimedOut.into()));
     let outcome = tokio::time::timeout(BUS_TIMEOUT, restart).await.unwrap_or_else(timed_out);
     match outcome {

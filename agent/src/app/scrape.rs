@@ -6,7 +6,9 @@ use quorate_scrape::{Destination, Scraper, textfile};
 use std::sync::Arc;
 
 pub(super) fn start(sources: &Sources, shutdown: &Shutdown) {
-    let (inbox, packed) = (sources.samples.clone(), Arc::new(sources.samples.clone()));
+    let inbox = sources.samples.clone();
+    let packed = Arc::new(sources.samples.clone());
+
     let destination = Destination {
         samples: Arc::new(inbox.clone()),
         quota: Arc::new(move || inbox.limit()),
@@ -16,6 +18,7 @@ pub(super) fn start(sources: &Sources, shutdown: &Shutdown) {
     };
     let files = textfile::run(destination.clone(), sources.config.clone(), |config| config.textfile.clone());
     shutdown.spawn("textfile", files);
+
     shutdown.spawn(
         "scrape",
         Scraper::new(destination, 1)

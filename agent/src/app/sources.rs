@@ -79,7 +79,9 @@ impl Sources {
                 () = assigned.changed() => {}
                 () = shutdown.asked() => return,
             }
-            assigned.iter().for_each(|(_, limits)| self.samples.set_limit(limits.application_series_max));
+            for (_, limits) in assigned.iter() {
+                self.samples.set_limit(limits.application_series_max);
+            }
         }
     }
 }

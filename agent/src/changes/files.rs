@@ -51,8 +51,10 @@ impl Files {
             *self = Files::default();
             return Vec::new();
         }
+
         let mut before = std::mem::take(&mut self.known);
         self.walk(config, &before);
+
         let Some(scanned) = self.scanned.replace(now) else { return Vec::new() };
         let since = WallTime(scanned.0 - COARSE_NS);
         let mut found = Vec::new();
@@ -63,6 +65,7 @@ impl Files {
                 found.push((Change { service: service.clone(), ..change.clone() }, at.max(since)));
             }
         };
+
         for (path, file) in &mut self.known {
             let to = match before.remove(path) {
                 Some(old) => file.compare(&old),
@@ -73,6 +76,7 @@ impl Files {
                 report(path, file, to, file.changed);
             }
         }
+
         for (path, file) in &before {
             let place = host_path(&config.path, path);
             if place.metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound) {
@@ -95,13 +99,16 @@ impl Files {
             {
                 continue;
             }
+
             if self.known.len() >= FILES_MAX {
                 omitted += 1;
                 continue;
             }
+
             let Some(file) = File::read(&host_path(&config.path, &path), depth, before.get(&path)) else {
                 continue;
             };
+
             if file.version.is_none() && depth > 0 {
                 let names = names_in(&config.path, &path);
                 let room = (2 * FILES_MAX).saturating_sub(queue.len());
@@ -112,8 +119,10 @@ impl Files {
                     depth: depth - 1,
                 }));
             }
+
             self.known.entry(path).or_insert(file).services.insert(service.to_owned());
         }
+
         if !std::mem::replace(&mut self.is_full, omitted > 0) && self.is_full {
             tracing::warn!(
                 class = "failure",
@@ -132,6 +141,7 @@ impl File {
         if !target.is_file() && !target.is_dir() {
             return None;
         }
+
         let has_version =
             target.is_file() || depth > 0 && rustix::fs::access(place, Access::READ_OK).is_err();
         let version = has_version.then(|| (target.ino(), target.len(), target.mtime(), target.mtime_nsec()));
@@ -141,6 +151,7 @@ impl File {
             _ if target.is_file() && target.len() <= HASHED_BYTES_MAX => hash(place),
             _ => None,
         };
+
         let access = [target.mode(), target.uid(), target.gid()];
         Some(File { services: BTreeSet::new(), changed, access, version, hash, history: 0 })
     }

@@ -47,15 +47,18 @@ impl Packages {
         let Some((database, stamp)) = first.filter(|(_, stamp)| *stamp != self.stamp) else {
             return Vec::new();
         };
+
         let (since, _) = std::mem::replace(&mut self.stamp, stamp);
         let Some(versions) = versions(database, paths).filter(|it| !it.is_empty()) else {
             tracing::info!(database, "failed to list the installed packages, skipping");
             return Vec::new();
         };
+
         let before = std::mem::replace(&mut self.versions, versions);
         if before.is_empty() {
             return Vec::new();
         }
+
         let names: BTreeSet<&String> = before.keys().chain(self.versions.keys()).collect();
         let mut found = Vec::new();
         for name in names.into_iter().filter(|name| before.get(*name) != self.versions.get(*name)) {
@@ -70,6 +73,7 @@ impl Packages {
                 provides: provides(&files),
                 service: String::new(),
             };
+
             // dpkg writes its database only after the package's scripts have restarted the service.
             let unpacked = dpkg_list(name, paths).metadata().ok().as_ref().map(changed_at);
             let at = unpacked.filter(|at| *at > since).unwrap_or(stamp.0);
@@ -93,11 +97,16 @@ fn versions(database: &str, paths: &HostPaths) -> Option<Versions> {
         }
         return Some(all);
     }
+
     let mut name = String::new();
     let mut is_shared = false;
+
     // Both programs write the version after the other fields that are used here.
     read_fields(&paths.join(database), |key, value| match key {
-        "Package" | "P" => (name, is_shared) = (value.to_owned(), false),
+        "Package" | "P" => {
+            name = value.to_owned();
+            is_shared = false;
+        }
         "Status" if value.ends_with("not-installed") || value.ends_with("config-files") => name.clear(),
         "Architecture" if !name.is_empty() => name = format!("{name}:{value}"),
         "Multi-Arch" => is_shared = value == "same",
@@ -164,12 +173,14 @@ fn services(files: &str, config: &AgentConfig, watched: &Files) -> BTreeSet<Stri
         .filter(|it| !it.is_empty())
         .cloned()
         .collect();
+
     for (name, instance) in &config.instance {
         let ends = [format!("/system/{}", unit_file(&instance.unit)), format!("bin/{}", instance.process)];
         if files.lines().any(|file| ends.iter().any(|end| file.ends_with(end.as_str()))) {
             found.insert(name.clone());
         }
     }
+
     if found.is_empty() {
         found.insert(String::new());
     }

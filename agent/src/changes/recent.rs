@@ -85,6 +85,7 @@ impl Recent {
                 self.insert(Change { kind, to: count.to_string(), ..Change::default() }, now, now.boot);
             }
         }
+
         let had_series = std::mem::replace(&mut self.has_series, !self.entries.is_empty());
         if (had_series || self.has_series) && !self.append() {
             self.shrink(now.boot);

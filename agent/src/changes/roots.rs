@@ -38,6 +38,7 @@ pub(super) fn all(config: &AgentConfig) -> Vec<Root<'_>> {
     for (service, instance) in &config.instance {
         let mut add = |path: String, depth: u8| roots.push(Root { service, path, depth });
         add_unit(instance, &config.path, &mut add);
+
         let unit = instance.unit.split(['@', '.']).next().unwrap_or_default();
         let names = [service.as_str(), instance.kind.as_str(), instance.process.as_str(), unit];
         for name in names.into_iter().filter(|name| !name.is_empty()) {
@@ -54,7 +55,10 @@ pub(super) fn all(config: &AgentConfig) -> Vec<Root<'_>> {
                 }
             }
         }
-        instance.files.iter().for_each(|path| add(path.trim_end_matches('/').to_owned(), DEPTH_MAX));
+
+        for path in &instance.files {
+            add(path.trim_end_matches('/').to_owned(), DEPTH_MAX);
+        }
     }
     roots
 }
@@ -68,6 +72,7 @@ fn add_unit(instance: &InstanceConfig, paths: &HostPaths, add: &mut impl FnMut(S
             .replace("%i", argument)
             .replace("%N", name);
         add(file, 0);
+
         for (key, value) in text.lines().filter_map(|line| line.split_once('=')) {
             let words = value
                 .split([' ', '=', '"', '\''])

@@ -92,13 +92,16 @@ pub(super) async fn follow(mut api: Api, events: &Mutex<Events>, clock: &dyn Clo
     let lock = || events.lock().unwrap_or_else(PoisonError::into_inner);
     loop {
         let connected_s = clock.now().wall.as_millis() / 1_000;
-        let (since, version) = ((connected_s - REPLAY_S).to_string(), api.version().await);
+        let since = (connected_s - REPLAY_S).to_string();
+        let version = api.version().await;
         let path: Vec<&str> = version.as_deref().into_iter().chain(["events"]).collect();
+
         let add = |event: Value| {
             lock().begin(&event, connected_s);
             lock().add(&event);
             Ok(())
         };
+
         lock().error = None;
         let ended =
             api.json.stream(&path, &[("since", &since), ("filters", FILTERS)], STREAM_TIMEOUT, add).await;
@@ -126,15 +129,20 @@ impl Events {
         else {
             return;
         };
+
         let it = self.by_name.entry(attribute("name")).or_default();
-        (it.image, it.last_s) = (attribute("image"), it.last_s.max(at_s));
+        it.image = attribute("image");
+        it.last_s = it.last_s.max(at_s);
         let code =
             ["exitCode", "containerExitCode"].into_iter().find_map(|key| attribute(key).parse::<i64>().ok());
-        let (id, at_ns) = (text(&event["Actor"]["ID"]), event["timeNano"].as_i64().unwrap_or(0));
+
+        let id = text(&event["Actor"]["ID"]);
+        let at_ns = event["timeNano"].as_i64().unwrap_or(0);
         let is_podman = !attribute("containerExitCode").is_empty();
         if matches!(event["Action"].as_str(), Some("die" | "died")) {
             let exit_s = if code == Some(0) { &mut it.clean_exit_s } else { &mut it.other_exit_s };
             *exit_s = (*exit_s).max(Some(at_s));
+
             if at_ns > it.end.at_ns {
                 it.end = End {
                     id: id.clone(),
@@ -147,6 +155,7 @@ impl Events {
                 };
             }
         }
+
         let shows_stop = event["Action"] == "cleanup" && it.end.add_cleanup(&id, at_ns);
         let was_stopped = it.stop_s.is_some_and(|stop_s| stop_s.abs_diff(at_s) <= STOP_S);
         let was_restarted = is_podman && it.start_ns < it.restart_ns && it.restart_ns < at_ns;
@@ -178,7 +187,10 @@ impl Events {
     /// Adds OOM kills and loops to a poll, and decides which of its containers are dead.
     pub(super) fn apply(&mut self, found: &mut Found, now_s: i64) {
         // A replay brings old failures back, which must not decide whether a run is stable.
-        self.by_name.values_mut().for_each(|it| it.expire(now_s));
+        for it in self.by_name.values_mut() {
+            it.expire(now_s);
+        }
+
         for container in &mut found.containers {
             let stop_s = self.by_name.get_mut(&container.name).and_then(|it| it.observe(container, now_s));
             let was_stopped = stop_s.is_some_and(|stop_s| stop_s.abs_diff(container.finished_s) <= STOP_S);
@@ -188,10 +200,12 @@ impl Events {
             container.may_be_dead = container.is_ended_service && has_failed && !was_followed;
             container.is_dead |= container.is_ended_service && has_failed && was_followed && !was_stopped;
         }
+
         self.by_name.retain(|_, it| now_s - it.last_s <= REPLAY_S);
         for (name, it) in &mut self.by_name {
             let kill = |at_s| OomKill { name: name.clone(), image: it.image.clone(), at_s };
             found.kills.extend(it.oom_kill_s.map(kill));
+
             for (key, &at_s) in &it.sigkills_s {
                 if found.host_kills.includes(at_s, it.has_memory_limit)
                     || it.oom_kill_s.is_some_and(|kill_s| kill_s.abs_diff(at_s) <= STOP_S)
@@ -199,12 +213,14 @@ impl Events {
                     insert_end(&mut it.failures_s, key.clone(), at_s);
                 }
             }
+
             it.expire(now_s);
             if let Some((kind, failures)) = it.find_loop(&found.containers, now_s) {
                 let ended_s = it.other_exit_s.unwrap_or(now_s);
                 found.loops.push(Loop { name: name.clone(), unit: it.unit.clone(), failures, kind, ended_s });
             }
         }
+
         found.warning = found.warning.take().or_else(|| self.error.clone());
     }
 }
@@ -215,6 +231,7 @@ impl History {
         self.is_replaced_in_loop = self.replacements_s.len() >= REPLACEMENTS_MIN
             && self.recent_replacements(now_s) + usize::from(self.is_replaced_in_loop) >= FAILURES_MIN;
         let failures = self.failures(containers);
+
         // The agent's previous run may have known these SIGKILLs as OOM kills.
         let ends = failures + self.sigkills_s.len();
         let ends = ends + self.failures_s.keys().filter(|key| self.may_be_forced(key)).count();
@@ -233,7 +250,10 @@ impl History {
             (true, true) => self.unit_stop_s = end_s,
             // A unit also runs `podman stop` after a crash, so a container that stays down is dead.
             (true, false) => self.good_s = self.good_s.max(at_s),
-            (false, _) => (self.stop_s, self.good_s) = (self.stop_s.max(end_s), self.good_s.max(at_s)),
+            (false, _) => {
+                self.stop_s = self.stop_s.max(end_s);
+                self.good_s = self.good_s.max(at_s);
+            }
         }
     }
 
@@ -272,7 +292,8 @@ impl History {
     }
 
     fn add_intended_end(&mut self, at_s: i64) {
-        (self.intended_end_s, self.good_s) = (self.intended_end_s.max(Some(at_s)), self.good_s.max(at_s));
+        self.intended_end_s = self.intended_end_s.max(Some(at_s));
+        self.good_s = self.good_s.max(at_s);
         self.replacements_s.retain(|replaced_s| *replaced_s > at_s);
     }
 
@@ -289,11 +310,13 @@ impl History {
         if self.end.image.as_ref().is_some_and(|it| *it != self.image) {
             self.add_new_image(end_s);
         }
+
         let was_intended = self.intended_end_s >= Some(end_s - STOP_S as i64);
         let stayed_stopped = self.stop_s.max(self.unit_stop_s) >= Some(end_s) && at_s - end_s > REPLACE_S;
         if !std::mem::take(&mut self.end.awaits_replacement) || was_intended || stayed_stopped {
             return;
         }
+
         // No poll has seen the stable runs in a replay.
         if self
             .replacements_s
@@ -302,9 +325,11 @@ impl History {
         {
             self.replacements_s.clear();
         }
+
         if self.replacements_s.len() >= FAILURES_MAX {
             self.replacements_s.remove(0);
         }
+
         self.replacements_s.push(at_s);
     }
 
@@ -314,21 +339,26 @@ impl History {
 
     /// Notes that the container exists, and returns when it was last stopped.
     fn observe(&mut self, container: &mut Container, now_s: i64) -> Option<i64> {
-        (self.last_s, self.lacks_auto_remove) = (now_s, container.lacks_auto_remove);
+        self.last_s = now_s;
+        self.lacks_auto_remove = container.lacks_auto_remove;
         self.has_memory_limit = container.has_memory_limit;
+
         if container.started_s > 0.0 {
             let before = std::mem::replace(&mut self.image_id, container.image_id.clone());
             if self.end.image.is_some() && !before.is_empty() && before != self.image_id {
                 self.add_new_image(container.started_s as i64);
             }
         }
+
         if self.policy_restarts.0 != container.id || self.failures_s.is_empty() {
             self.policy_restarts = (container.id.clone(), 0);
         }
+
         self.policy_restarts.1 = self.policy_restarts.1.max(container.restarts as usize);
         if container.state == "running" && now_s - container.started_s as i64 >= 2 {
             self.stayed_up = Some((container.id.clone(), now_s));
         }
+
         let has_stayed_up =
             self.stayed_up.as_ref().is_some_and(|(id, at_s)| *id == container.id && now_s - *at_s < LOOP_S);
         let is_recent = |at_s: Option<i64>| at_s.is_some_and(|at_s| now_s - at_s < JOB_S);
@@ -336,6 +366,7 @@ impl History {
             && !container.has_ports
             && is_recent(self.clean_exit_s)
             && !is_recent(self.other_exit_s);
+
         let run_s = if container.state == "running" { now_s - container.started_s as i64 } else { 0 };
         if is_stable(run_s, self.failures_s.values()) {
             self.good_s = container.started_s as i64;
@@ -349,6 +380,7 @@ impl History {
         if container.health.is_empty() && self.recent_replacements(now_s) >= FAILURES_MIN {
             container.health = "unknown".into();
         }
+
         self.stop_s.max(self.unit_stop_s.filter(|_| !container.was_oom_killed))
     }
 }

@@ -148,19 +148,28 @@ impl Runtime {
         self.host_kills.read(paths, now_s);
         self.api.version().await;
         let listed = self.api.get(&["containers", "json"], &[("all", "true")]).await;
+
         // The runtime may come back in another version.
         let mut listed: Vec<Value> = listed.inspect_err(|_| self.api.version = None)?;
-        let (mut found, mut before, mut timeouts) = (Found::default(), std::mem::take(&mut self.known), 0);
+        let mut found = Found::default();
+        let mut before = std::mem::take(&mut self.known);
+        let mut timeouts = 0;
         listed.sort_by_key(has_ended);
+
         if listed.get(CONTAINERS_MAX).is_some_and(|first_omitted| !has_ended(first_omitted)) {
             found.warning = Some(format!("only {CONTAINERS_MAX} of the running containers are read"));
         }
+
         listed.truncate(CONTAINERS_MAX);
+
         // Those that hang come last, and in turn, so that they delay no other.
-        listed.sort_by_cached_key(|it| before.get(&text(&it["Id"])).and_then(|it| it.failed_s));
+        listed
+            .sort_by_cached_key(|summary| before.get(&text(&summary["Id"])).and_then(|known| known.failed_s));
+
         let mut answers = 0;
         for summary in &listed {
-            let (id, status) = (text(&summary["Id"]), text(&summary["Status"]));
+            let id = text(&summary["Id"]);
+            let status = text(&summary["Status"]);
             let mut known = before.remove(&id).unwrap_or_default();
             if known.ended_as.as_ref() != Some(&status) && timeouts < TIMEOUTS_MAX {
                 match self.inspect(&id, &[]).await {
@@ -186,16 +195,20 @@ impl Runtime {
                     }
                 }
             }
+
             if let Some(it) = &mut known.container {
                 it.was_oom_killed |=
                     it.may_be_oom_killed && self.host_kills.includes(it.finished_s, it.has_memory_limit);
             }
+
             found.containers.extend(known.container.clone());
             self.known.insert(id, known);
         }
+
         if timeouts > 0 && answers == 0 {
             return Err(FetchError::new(reason::TIMEOUT, "the runtime lists containers, but describes none"));
         }
+
         found.host_kills = self.host_kills.clone();
         self.add_sizes(&mut found.containers, now_s).await;
         Ok(found)
@@ -237,6 +250,7 @@ impl Runtime {
             };
             self.sizes.insert(id, (now_s + pause_s, details.and_then(|it| it["SizeRw"].as_f64())));
         }
+
         for it in containers {
             it.layer_bytes = self.sizes.get(&it.id).and_then(|size| size.1);
         }
@@ -245,10 +259,13 @@ impl Runtime {
 
 impl Container {
     fn read(details: &Value, paths: &HostPaths) -> Container {
-        let (state, mode) = (&details["State"], text(&details["HostConfig"]["NetworkMode"]));
+        let state = &details["State"];
+        let mode = text(&details["HostConfig"]["NetworkMode"]);
+
         // A shared network would be counted once for each of its users.
         let has_network = mode != "host" && !mode.starts_with("container:");
         let pid = state["Pid"].as_u64().filter(|pid| *pid > 0 && has_network);
+
         // This is far cheaper for the runtime than its statistics, and the file is readable for all.
         let devices =
             pid.and_then(|pid| std::fs::read_to_string(paths.join(format!("proc/{pid}/net/dev"))).ok());
@@ -279,8 +296,10 @@ impl Container {
     }
 
     fn classify_end(&mut self, details: &Value, is_saved: bool) {
-        let (policy, config) = (&details["HostConfig"]["RestartPolicy"], &details["Config"]);
+        let policy = &details["HostConfig"]["RestartPolicy"];
+        let config = &details["Config"];
         let has_label = |name: &str| config["Labels"][name].is_string();
+
         // An orchestrator keeps the containers that it has replaced.
         if has_label("io.kubernetes.pod.name")
             || has_label("com.docker.swarm.task.id")
@@ -288,17 +307,20 @@ impl Container {
         {
             return;
         }
+
         let has_policy = !matches!(policy["Name"].as_str(), None | Some("" | "no"));
         let may_serve = is_filled(&config["Healthcheck"])
             || is_filled(&config["ExposedPorts"])
             || has_label("com.docker.compose.service")
             || details["HostConfig"]["NetworkMode"] == "host";
         let run_s_min = if may_serve { SERVICE_S } else { LONG_RUN_S };
+
         // Compose sets `AttachStdout` even with `up -d`.
         let ran_unattended = self.finished_s as f64 - self.started_s >= run_s_min
             && config["OpenStdin"] != true
             && (config["AttachStdout"] != true || has_label("com.docker.compose.service"));
         self.is_ended_service = is_saved || has_policy || self.has_ports || ran_unattended;
+
         let is_out_of_retries =
             policy["MaximumRetryCount"].as_f64().is_some_and(|max| max > 0.0 && self.restarts >= max);
         let cannot_start = has_policy && !text(&details["State"]["Error"]).is_empty();

@@ -30,8 +30,10 @@ impl State {
             None if now_s - self.polled_s > HELD_S => (self.containers, self.loops) = Default::default(),
             None => {}
         }
+
         self.kills.retain(|_, kill| now_s - kill.at_s < REPORTED_S);
-        let (mut list, mut values) = (Vec::new(), Vec::new());
+        let mut list = Vec::new();
+        let mut values = Vec::new();
         let mut set = |metric: &MetricDef, own: &[(&str, &str)], more: &[(&str, &str)], value: f64| {
             if let Ok(labels) = Labels::new(own.iter().chain(more).copied()) {
                 list.push(series(metric.name.into(), labels));
@@ -39,28 +41,33 @@ impl State {
             }
         };
         set(&catalog::CONTAINER_RUNTIME_UP, &[], &[], f64::from(is_up));
+
         for Container { name, image, state, health, restarts, started_s, traffic, layer_bytes, .. } in
             self.containers.values()
         {
             let own = [("name", name.as_str()), ("image", image)];
             set(&catalog::CONTAINER_INFO, &own, &[("state", state), ("health", health)], 1.0);
             set(&catalog::CONTAINER_RESTARTS, &own, &[], *restarts);
+
             if state == "running" && *started_s > 0.0 {
                 set(&catalog::CONTAINER_START, &own, &[], *started_s);
             }
             if let Some(bytes) = layer_bytes.filter(|_| state == "running") {
                 set(&catalog::CONTAINER_FS_USAGE, &own, &[], bytes);
             }
+
             for (interface, [received, sent]) in traffic.iter().filter(|_| is_up) {
                 set(&catalog::CONTAINER_RECEIVE_BYTES, &own, &[("interface", interface)], *received);
                 set(&catalog::CONTAINER_TRANSMIT_BYTES, &own, &[("interface", interface)], *sent);
             }
         }
+
         let dead = self.containers.values().filter(|it| it.is_dead || it.may_be_dead);
         let dead = dead.map(|it| {
             let finding = if it.is_dead { "container_dead" } else { "container_ended" };
             (finding, &it.name, it.unit.as_str(), it.exit_code as f64)
         });
+
         let loops = self
             .loops
             .iter()
@@ -75,6 +82,7 @@ impl State {
                 value,
             );
         }
+
         for OomKill { name, image, at_s } in self.kills.values() {
             set(
                 &catalog::CONTAINER_OOM_KILL_AGE,
@@ -99,6 +107,7 @@ impl State {
                 self.kills.insert(kill.name.clone(), kill);
             }
         }
+
         // A job that has ended needs no series. One that crashes in a loop is often seen between two runs.
         let is_reported = |it: &Container| {
             matches!(&*it.state, "running" | "restarting" | "paused")
@@ -108,7 +117,8 @@ impl State {
         };
         self.containers =
             containers.into_iter().filter(is_reported).map(|it| (it.name.clone(), it)).collect();
-        (self.loops, self.polled_s) = (loops, now_s);
+        self.loops = loops;
+        self.polled_s = now_s;
     }
 }
 

@@ -60,11 +60,14 @@ impl Units {
         for (name, unit) in containers.chain(loops).filter(|it| it.1.is_empty()) {
             *unit = self.by_command.get(name).or_else(|| saved.get(name)).cloned().unwrap_or_default();
         }
+
         for it in found.containers.iter_mut().filter(|it| it.is_dead && !it.unit.is_empty()) {
             if now_s.abs_diff(it.finished_s) < UNIT_WAIT_S.unsigned_abs() {
-                (it.is_dead, it.may_be_dead) = (false, true);
+                it.is_dead = false;
+                it.may_be_dead = true;
             }
         }
+
         let before = std::mem::take(&mut self.looping_since_s);
         for it in found.loops.iter_mut().filter(|it| !it.unit.is_empty()) {
             let since_s = before.get(&it.name).copied().unwrap_or(now_s);
@@ -82,6 +85,7 @@ fn read_commands(paths: &HostPaths) -> BTreeMap<String, String> {
         let entries = std::fs::read_dir(paths.join(directory)).into_iter().flatten().flatten();
         entries.map(|it| format!("{directory}/{}", it.file_name().to_string_lossy())).collect()
     };
+
     let top: Vec<String> = DIRECTORIES.into_iter().flat_map(list).collect();
     let below = |end: &str| -> Vec<String> {
         top.iter().filter(|it| it.ends_with(end)).flat_map(|it| list(it)).collect()

@@ -32,12 +32,14 @@ pub(crate) fn blind_spots(
         Finding::warning("mount", format!("the usage of {at} cannot be read"))
             .advise(fix.as_deref().unwrap_or("let the agent's user search its parent directories"))
     };
+
     let mounts = mount_grants(coverage, |it| reads_everything || can_search(it));
     let mut spots: Vec<Finding> = mounts.into_iter().map(of_mount).collect();
     if lacks_runtime_socket(coverage.config) {
         let fix = "set `containers.socket`: see docs/reference/containers.md";
         spots.push(Finding::ok("containers", "the health and exits of containers are not seen").advise(fix));
     }
+
     let descriptors = coverage.config.path.join("proc/1/fd");
     if descriptors.metadata().is_ok_and(|it| it.len() == 0)
         && entries(&descriptors).is_empty()
@@ -48,6 +50,7 @@ pub(crate) fn blind_spots(
             "use Linux 6.2 or later, or the drop-in ptrace.conf, which also lets the agent read every file";
         spots.push(Finding::ok("limits", text).advise(fix));
     }
+
     spots.extend(services.iter().flat_map(|service| of_service(service, coverage)));
     if coverage.config.changes.enabled && !reads_everything {
         spots.extend(closed_directories(coverage.config));
@@ -65,6 +68,7 @@ fn closed_directories(config: &AgentConfig) -> Vec<Finding> {
             .read_dir()
             .is_err_and(|it| it.kind() == std::io::ErrorKind::PermissionDenied)
     });
+
     let note = |path: &String| {
         Finding::ok("changes", format!("edits within {path} may not be seen"))
             .advise("let the agent's user list the directory")
@@ -80,7 +84,8 @@ pub(crate) fn lacks_runtime_socket(config: &AgentConfig) -> bool {
 }
 
 fn of_service(service: &Service, coverage: &Coverage<'_>) -> Vec<Finding> {
-    let (row, mut spots) = (coverage.describe(service), Vec::new());
+    let row = coverage.describe(service);
+    let mut spots = Vec::new();
     let name = if row.name.is_empty() { "an unknown program" } else { row.name.as_str() };
     if !row.unchecked_ports.is_empty() {
         let ports: Vec<String> = row.unchecked_ports.iter().map(u16::to_string).collect();
@@ -90,6 +95,7 @@ fn of_service(service: &Service, coverage: &Coverage<'_>) -> Vec<Finding> {
     } else if service.is_instance() && !row.check {
         spots.push(Finding::ok("check", format!("{name} has no check")).advise(DISCOVER));
     }
+
     if service.is_instance() && service.kind().is_some_and(|kind| kind != Kind::Other) && !row.metrics {
         let fix = format!("{DISCOVER}, or add the job that it names under `Not monitored`");
         spots.push(Finding::ok("collector", format!("{name} has no collector")).advise(fix));
@@ -99,10 +105,12 @@ fn of_service(service: &Service, coverage: &Coverage<'_>) -> Vec<Finding> {
                 .advise(DISCOVER),
         );
     }
+
     if service.kind() == Some(Kind::Nginx) && Nginx::read(service, &coverage.config.path).hides_statuses() {
         let fix = "add an `access_log` in the format `combined`, without `buffer`";
         spots.push(Finding::warning("logs", format!("the 5xx answers of {name} are not seen")).advise(fix));
     }
+
     if row.logs == Some(false) {
         spots.push(Finding::ok("logs", format!("the logs of {name} are not collected")).advise(DISCOVER));
     }
@@ -113,6 +121,7 @@ fn of_service(service: &Service, coverage: &Coverage<'_>) -> Vec<Finding> {
 pub(crate) fn spot_series(mut spots: Vec<Finding>) -> (SeriesList, Vec<f64>) {
     spots.sort_by(|a, b| (b.level, &a.text).cmp(&(a.level, &b.text)));
     spots.dedup_by(|a, b| a.text == b.text);
+
     let labels = |spot: &Finding| {
         Labels::new([
             ("kind", "coverage"),
@@ -122,6 +131,7 @@ pub(crate) fn spot_series(mut spots: Vec<Finding>) -> (SeriesList, Vec<f64>) {
             ("level", if spot.level == Level::Ok { "note" } else { "warning" }),
         ])
     };
+
     let total = (Labels::new([("kind", "coverage"), ("finding", "total")]), spots.len() as f64);
     let all = [total].into_iter().chain(spots.iter().take(SERIES_MAX).map(|spot| (labels(spot), 1.0)));
     let (list, values): (Vec<_>, Vec<_>) =

@@ -51,7 +51,8 @@ impl Recipe {
     }
 
     fn add_job(&mut self, target: &str, collector: &str, keys: &str) {
-        let (name, target) = (&self.name, json!(target));
+        let name = &self.name;
+        let target = json!(target);
         let targets =
             format!("static_configs = [{{ targets = [{target}], labels = {{ service = {name:?} }} }}]");
         let (name, filter) = if self.is_beside_exporter {
@@ -67,7 +68,8 @@ impl Recipe {
     fn add_password(&mut self, context: &Context<'_>, what: &str) -> PathBuf {
         let file = context.directory.join(format!("{}.password", self.name));
         if self.password_file.replace(file.clone()).is_none() {
-            let (path, user) = (quoted(&file), word(&agent_user(context.coverage)));
+            let path = quoted(&file);
+            let user = word(&agent_user(context.coverage));
             self.grants.push(format!("test -s {path} || install -m 400 -o {user} /dev/null {path}"));
             self.grants.push(match password_source(context) {
                 Some(source) => format!(
@@ -83,21 +85,28 @@ impl Recipe {
     /// Returns the directory of the server's socket and its port. Over that socket, the server accepts the role with
     /// the name of the agent's user without a password.
     pub(super) fn grant_postgres(&mut self, context: &Context<'_>) -> Option<(PathBuf, u16)> {
-        let (service, paths) = (context.service, &context.coverage.config.path);
+        let service = context.service;
+        let paths = &context.coverage.config.path;
         let usual =
             ["run/postgresql", "tmp"].map(|it| paths.join(format!("{it}/.s.PGSQL.{}", service.port())));
         let mut sockets = unix_sockets(service.pid(), paths);
+
         // The agent's unit may have a `/tmp` of its own.
         sockets.sort_by_key(|it| it.starts_with(paths.join("tmp")));
+
         // Any user can create a socket in `/tmp`.
         let is_own = |it: &PathBuf| {
             !it.starts_with(paths.join("tmp")) && it.try_exists().unwrap_or(false)
-                || it.symlink_metadata().is_ok_and(|it| it.uid() == service.uid)
+                || it.symlink_metadata().is_ok_and(|file| file.uid() == service.uid)
         };
+
         let socket = sockets.into_iter().chain(usual).find(is_own)?;
-        let (directory, port) = (socket.parent()?, socket.extension()?.to_str()?.parse().ok()?);
+        let directory = socket.parent()?;
+        let port = socket.extension()?.to_str()?.parse().ok()?;
         let owner = name_of("/etc/passwd", service.uid).filter(|_| service.uid != 0);
-        let (owner, role) = (word(owner.as_deref().unwrap_or("postgres")), role(context));
+        let owner = word(owner.as_deref().unwrap_or("postgres"));
+
+        let role = role(context);
         let psql = format!("runuser -u {owner} -- psql -Xqw -h {} -p {port}", quoted(directory));
         let create = format!("CREATE ROLE {role} LOGIN IN ROLE pg_monitor");
         if paths.join(format!("proc/{}/cwd/standby.signal", service.pid())).is_file() {
@@ -106,6 +115,7 @@ impl Recipe {
             ));
             return Some((directory.to_owned(), port));
         }
+
         let run = |sql: &str| format!("{psql} -d postgres -c {}", word(sql));
         let databases = "SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate";
         let sequences = word(SEQUENCE_GRANTS);
@@ -121,11 +131,14 @@ impl Recipe {
                  while read -r db; do PGDATABASE=\"$db\" {psql} -c {sequences} || true; done"
             ),
         ]);
+
         Some((directory.to_owned(), port))
     }
 
     fn add_postgres(&mut self, context: &Context<'_>) {
-        let (service, user, role) = (context.service, agent_user(context.coverage), role(context));
+        let service = context.service;
+        let user = agent_user(context.coverage);
+        let role = role(context);
         let socket = self.grant_postgres(context);
         let port = socket.as_ref().map_or(service.port(), |(_, port)| *port);
         let login = match socket {
@@ -137,6 +150,7 @@ impl Recipe {
                 path_key("password_file", &self.add_password(context, "that password"))
             }
         };
+
         self.add_job(
             &service.address_of(port).to_string(),
             "postgresql",
@@ -145,15 +159,20 @@ impl Recipe {
     }
 
     fn add_mysql(&mut self, context: &Context<'_>, sockets: &[PathBuf]) {
-        let (service, user) = (context.service, agent_user(context.coverage));
+        let service = context.service;
+        let user = agent_user(context.coverage);
+
         let Some(socket) = sockets.iter().find(|it| !it.ends_with("mysqlx.sock")) else {
             return self
                 .note("metrics", "the server has no Unix socket on this host; add a job with a password");
         };
+
         let program =
             std::fs::read_link(context.coverage.config.path.join(format!("proc/{}/exe", service.pid())));
-        let (account, path) = (format!("`{}`@localhost", user.replace('`', "``")), quoted(socket));
+        let account = format!("`{}`@localhost", user.replace('`', "``"));
+        let path = quoted(socket);
         let create = format!("CREATE USER IF NOT EXISTS {account} IDENTIFIED WITH");
+
         // A transaction in a replica's own binary log would break a later failover.
         let local = |sql: &str| word(&format!("SET sql_log_bin=0; {sql}"));
         let grants = |more: [&str; 2]| {
@@ -166,6 +185,7 @@ impl Recipe {
             ];
             common.map(|it| format!("GRANT {it} TO {account}")).join("; ")
         };
+
         self.grants.push("# REFERENCES reveals the definitions and statistics of tables, for warnings about AUTO_INCREMENT.".to_owned());
         let is_mariadb = service.process == "mariadbd" || program.is_ok_and(|it| it.ends_with("mariadbd"));
         if is_mariadb {
@@ -195,6 +215,7 @@ impl Recipe {
                 format!("{mysql} {}", local(&format!("{create} auth_socket; {}", grants([errors, group])))),
             ]);
         }
+
         let target = service.address_of(if service.port() == 0 { 3306 } else { service.port() });
         self.add_job(
             &target.to_string(),
@@ -213,11 +234,13 @@ impl Recipe {
                 ![reason::PROTOCOL, reason::CONNECTION_CLOSED, reason::TIMEOUT].contains(&failure.as_str());
             is_plain.then(|| (trial.address.to_string(), failure == reason::AUTH))
         });
+
         let Some((target, is_locked)) = answered.or_else(|| self.redis_socket(context, sockets.first()?))
         else {
             return self
                 .note("metrics", "no port answers without TLS, and no Unix socket is open to its own group");
         };
+
         let login =
             is_locked.then(|| path_key("password_file", &self.add_password(context, "Redis' password")));
         self.add_job(&target, "redis", &login.unwrap_or_default());
@@ -242,13 +265,16 @@ impl Recipe {
             context.sockets.iter().all(|it| it.address.port() != *port)
                 && !context.coverage.scrapes_port(*port)
         };
+
         // Root must not test a configuration that another user controls.
         let directory = nginx.drop_ins.as_ref().filter(|_| context.service.uid == 0);
+
         // Moving the page of an earlier installation would close a port that has just got a check.
         let port = nginx.status_port.or_else(|| STATUS_PORTS.into_iter().find(is_free));
         let Some((directory, port)) = directory.zip(port) else {
             return self.note("metrics", "add a `stub_status` page and its job by hand");
         };
+
         self.grants.push("# A status page on loopback.".to_owned());
         let mut labelled = String::new();
         if context.coverage.config.path.join("sys/fs/selinux/enforce").is_file() {
@@ -256,10 +282,13 @@ impl Recipe {
             self.grants.push("# SELinux lets nginx listen only on labelled ports.".to_owned());
             labelled = format!("({} || {}) && ", label("-a"), label("-m"));
         }
-        let (address, file) = (format!("127.0.0.1:{port}"), quoted(&directory.join(STATUS_FILE)));
+
+        let address = format!("127.0.0.1:{port}");
+        let file = quoted(&directory.join(STATUS_FILE));
         let server = format!(
             "server {{ listen {address}; access_log off; location = /stub_status {{ stub_status; }} }}"
         );
+
         let mut program = if nginx.file == DEFAULT_FILE {
             "nginx".to_owned()
         } else {
@@ -268,10 +297,12 @@ impl Recipe {
         if let Some(prefix) = argument(context.service.pid(), "-p", &context.coverage.config.path) {
             write!(program, " -p {}", word(&prefix)).ok();
         }
+
         let reload = match context.service.unit.as_str() {
             "nginx.service" => "systemctl reload nginx".to_owned(),
             _ => format!("{program} -s reload"),
         };
+
         // A file that nginx rejects would keep it from starting.
         self.grants
             .push(format!("{labelled}echo '{server}' > {file} && {program} -t && {reload} || rm -f {file}"));

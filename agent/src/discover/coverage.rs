@@ -33,7 +33,8 @@ impl Coverage<'_> {
         let mut row = ListeningService::default();
         row.program = service.program.map_or(service.process.as_str(), |it| it.name).to_owned();
         row.name = saved.map_or(service.name(), |(name, _)| name.as_str()).to_owned();
-        (row.unit, row.container) = (service.unit.clone(), service.container.clone());
+        row.unit = service.unit.clone();
+        row.container = service.container.clone();
         row.addresses = service.addresses.iter().map(ToString::to_string).collect();
         row.check = self.checks_of(service).next().is_some();
         row.unchecked_ports = service.ports();
@@ -41,14 +42,17 @@ impl Coverage<'_> {
         row.metrics =
             self.scraped.iter().any(|(url, collector)| self.is_scraped_at(url, *collector, service));
         row.journal = saved.is_some_and(|(_, it)| it.journal);
+
         let sources = self.config.logs.file.iter().filter(|it| it.labels.get("service") == Some(&row.name));
         row.log_files = sources.flat_map(|source| source.paths.clone()).collect();
         row.logs = match service.logs.is_empty() {
             true => (row.journal || !row.log_files.is_empty()).then_some(true),
             false => Some(self.missing_logs(service).is_empty()),
         };
+
         let lacks_metrics = service.kind().is_some_and(|kind| kind != Kind::Other) && !row.metrics
             || self.has_only_exporter(service);
+
         // `ContainerDead` reports the failure of a saved container.
         row.check |= saved.is_some()
             && service.worker.as_ref().is_some_and(|it| it.may_finish)
@@ -82,6 +86,7 @@ impl Coverage<'_> {
                 && (url.scheme() != "tcp" || check.tcp.expect.is_some())
                 && site.is_none_or(|site| host == site || site.is_empty() && host == "localhost")
         };
+
         self.checked.iter().any(asks)
             || self
                 .scraped
@@ -94,12 +99,14 @@ impl Coverage<'_> {
         let Some(program) = service.program.filter(|program| program.kind != Kind::Other) else {
             return false;
         };
+
         let saved = service.saved(&self.config.instance);
         let has_collector = saved.is_some_and(|(name, _)| self.config.scrape.jobs().has(&findings_job(name)))
             || self
                 .scraped
                 .iter()
                 .any(|(url, by)| *by == Some(program.name) && self.is_scraped_at(url, *by, service));
+
         !has_collector
             && self.scraped.iter().any(|(url, by)| {
                 by.is_none() && url.port() == program.exporter && self.is_local(url, service)

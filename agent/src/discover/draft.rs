@@ -33,9 +33,12 @@ impl Draft {
 
     /// Sets a key. Null or an empty string removes it.
     pub(super) fn with(&self, key: &'static str, value: impl Into<Value>) -> Draft {
-        let (mut keys, value): (_, Value) = (self.0.clone(), value.into());
+        let mut keys = self.0.clone();
+        let value: Value = value.into();
         keys.retain(|(known, _)| *known != key);
-        keys.extend((!value.is_null() && value != "").then_some((key, value)));
+        if !value.is_null() && value != "" {
+            keys.push((key, value));
+        }
         Draft(keys)
     }
 

@@ -31,14 +31,17 @@ impl Drift {
         if config.instance.is_empty() {
             return next;
         }
+
         let table = host_mounts(&config.path);
         let urls = config.check.iter().flat_map(|it| it.all_urls()).filter_map(|it| Url::parse(it).ok());
+
         let is_local = |url: &Url| {
             let host = quorate_fetch::host_of(url);
             host == "localhost" || host.parse::<std::net::IpAddr>().is_ok()
         };
         let checked: Vec<u16> =
             urls.filter(is_local).filter_map(|it| super::coverage::port_of(&it)).collect();
+
         let on = |port: u16| sockets.iter().filter(move |it| it.address.port() == port);
         for (name, saved) in &config.instance {
             for &port in &saved.outside_ports {
@@ -50,15 +53,18 @@ impl Drift {
                     next.findings.insert(finding);
                 }
             }
+
             let closed: Vec<u16> = saved.ports.iter().copied().filter(|it| on(*it).count() == 0).collect();
             let has_failed_check = closed.iter().any(|it| checked.contains(it));
             let closed = closed.iter().map(|it| ("port_closed", name.clone(), it.to_string()));
             next.findings.extend(closed.filter(|it| !has_failed_check || self.findings.contains(it)));
+
             let is_gone = |at: &&String| !table.is_empty() && mount_table(&table).all(|(it, _)| it != **at);
             next.findings.extend(
                 saved.mounts.iter().filter(is_gone).map(|at| ("unmounted", name.clone(), at.clone())),
             );
         }
+
         if config.instance.values().any(|it| !it.unit.is_empty() || !it.process.is_empty()) {
             next.add_halted(self, config);
         }
@@ -74,6 +80,7 @@ impl Drift {
             if !state.trim_start().starts_with(['T', 't', 'D']) {
                 continue;
             }
+
             let key = (pid, status.lines().filter(|it| it.contains("ctxt_switches")).collect::<String>());
             if previous.halted.contains(&key)
                 && let Some(process) = process::one(pid, &config.path)
@@ -113,12 +120,14 @@ fn owns(saved: &InstanceConfig, process: &Process, paths: &HostPaths) -> bool {
     if process.container_id().is_none() && process.is_transient() {
         return false;
     }
+
     if !saved.command.is_empty()
         && (saved.process != "*" && saved.process != process.name
             || Worker::read(process, paths).command != saved.command)
     {
         return false;
     }
+
     match saved.script.as_str() {
         "" => saved.process == process.name,
         script => {

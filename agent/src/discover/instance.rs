@@ -60,13 +60,16 @@ impl InstanceConfig {
 fn dependency_address(entry: &str) -> Option<String> {
     let is_name =
         |name: &str| !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "-_.@".contains(c));
+
     if entry.len() > DEPENDENCY_BYTES_MAX || entry.contains(char::is_control) {
         return None;
     }
+
     if let Ok(address) = entry.parse::<SocketAddr>() {
         return (address.port() != 0)
             .then(|| SocketAddr::new(address.ip().to_canonical(), address.port()).to_string());
     }
+
     match entry.split_once(':') {
         Some(("unix", path)) => path.starts_with(['/', '@']).then(|| entry.to_owned()),
         Some((host, port)) => {

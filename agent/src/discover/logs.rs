@@ -20,7 +20,9 @@ pub(super) fn find(service: &Service, paths: &HostPaths) -> Vec<String> {
     if !service.is_instance() || !service.container.is_empty() {
         return Vec::new();
     }
+
     let open = service.pids.iter().flat_map(|pid| open_logs(&paths.join(format!("proc/{pid}"))));
+
     // Redis opens its log for each line.
     let named = redis::setting(service, "logfile", paths)
         .map(|(_, value)| value)
@@ -28,13 +30,16 @@ pub(super) fn find(service: &Service, paths: &HostPaths) -> Vec<String> {
     let named = named.and_then(|path| real_path(&path, paths)).filter(|path| {
         host_path(paths, path).symlink_metadata().is_ok_and(|it| it.is_file() && it.uid() == service.uid)
     });
+
     let is_plain = |path: &String| {
         path.starts_with('/')
             && !path.starts_with("/dev/")
             && !path.contains(|c: char| c.is_control() || "*?[]{}".contains(c))
     };
+
     let seen = |path: String| host_path(paths, &undated(&path)).to_string_lossy().into_owned();
     let mut logs: BTreeSet<String> = open.chain(named).filter(is_plain).map(seen).collect();
+
     // A web server gains a file with each site, but a database's directory gains those of other servers.
     let takes_all = logs.is_empty() || matches!(service.kind(), Some(Kind::Nginx | Kind::Other));
     let usual = service.program.filter(|_| takes_all && !service.has_sibling).map_or(&[][..], |it| it.logs);
@@ -45,6 +50,7 @@ pub(super) fn find(service: &Service, paths: &HostPaths) -> Vec<String> {
         logs.retain(|path| !matches_glob(&glob, path));
         logs.insert(glob);
     }
+
     logs.into_iter().take(FILES_MAX).collect()
 }
 
@@ -107,6 +113,7 @@ pub(crate) fn log_grant(
         patterns().flat_map(expand).chain(directories).filter(|it| !can_read(it)).collect();
     let has_capability = Path::new(READ_LOGS).try_exists().unwrap_or(false);
     let group = closed.first().filter(|_| !has_capability)?.metadata().ok()?.gid();
+
     // The service's own group may write its data, so only the one that exists for reading logs is joined.
     let is_for_group =
         |path: &PathBuf| path.metadata().is_ok_and(|it| it.gid() == group && it.mode() & 0o040 != 0);
@@ -129,12 +136,14 @@ fn acl_grant(directory: &Path, closed: &[PathBuf], coverage: &Coverage<'_>) -> S
     let is_private = |path: &PathBuf| {
         path.starts_with(directory) && path.metadata().is_ok_and(|it| it.is_file() && it.mode() & 0o040 == 0)
     };
-    let (path, user) = (quoted(directory), quoted(Path::new(&agent_user(coverage))));
+    let path = quoted(directory);
+    let user = quoted(Path::new(&agent_user(coverage)));
     if directory.parent() == Some(coverage.config.path.join("var/log").as_path())
         && !closed.iter().any(is_private)
     {
         return format!("setfacl -RP -m u:{user}:rX,d:u:{user}:rX {path}");
     }
+
     format!(
         "# The agent cannot read the logs in {path}. Write them to /var/log/NAME/ with mode 0640\n\
          # (PostgreSQL: log_directory, log_file_mode), or see read-logs.conf in docs/reference/log-collection.md."

@@ -17,7 +17,8 @@ pub(crate) fn mount_table(text: &str) -> impl Iterator<Item = (String, &str)> {
     let escapes = [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
     text.lines().filter_map(move |line| {
         let mut words = line.split(' ').skip(1);
-        let (at, kind) = (words.next()?, words.next()?);
+        let at = words.next()?;
+        let kind = words.next()?;
         Some((escapes.iter().fold(at.to_owned(), |text, (code, plain)| text.replace(code, plain)), kind))
     })
 }
@@ -31,7 +32,9 @@ pub(super) fn host_mounts(paths: &HostPaths) -> String {
 /// The mount points of the block devices and network filesystems that are meant to stay. Blocks.
 pub(super) fn volumes(paths: &HostPaths) -> Vec<String> {
     const PASSING: &str = "/media /snap /dev /proc /sys /etc /tmp /var/lib/docker /var/lib/snapd";
-    let (table, declared) = (&host_mounts(paths), declared_mounts(paths));
+    let table = &host_mounts(paths);
+    let declared = declared_mounts(paths);
+
     // An automounter unmounts what is idle.
     let automatic: Vec<String> = mount_table(table).filter(|it| it.1 == "autofs").map(|it| it.0).collect();
     let volume = |line: &str| {
@@ -46,6 +49,7 @@ pub(super) fn volumes(paths: &HostPaths) -> Vec<String> {
                 || automatic.iter().any(|it| Path::new(&at).starts_with(it));
         (is_storage && !is_passing && at != "/" && !at.contains(char::is_control)).then_some(at)
     };
+
     let mut all: Vec<String> = table.lines().filter_map(volume).collect();
     all.sort();
     all.dedup();
@@ -60,6 +64,7 @@ fn declared_mounts(paths: &HostPaths) -> BTreeMap<PathBuf, bool> {
         let is_manual = words.get(3).is_some_and(|options| options.split(',').any(|it| it == "noauto"));
         all.extend(mount_table(&words.join(" ")).map(|(at, _)| (PathBuf::from(at), !is_manual)));
     }
+
     let units = std::fs::read_dir(paths.join("etc/systemd/system")).into_iter().flatten().flatten();
     for unit in units.map(|it| it.path()).filter(|it| it.extension().is_some_and(|end| end == "mount")) {
         let text = read_text(&unit);
@@ -89,12 +94,14 @@ pub(crate) fn mount_grants(
     can_search: impl Fn(&Path) -> bool,
 ) -> BTreeMap<String, Option<String>> {
     let paths = &coverage.config.path;
+
     // On an open directory, the entry would take away the permission to list it.
     let is_closed = |directory: &Path| {
         let seen = host_path(paths, &directory.to_string_lossy());
         seen.metadata().is_ok_and(|it| it.mode() & 0o001 == 0) && !can_search(&seen)
     };
     let user = agent_user(coverage);
+
     // The entry overrides the permissions of the agent's groups, which a log pattern needs to list the directory.
     let entry = |directory: &Path| {
         is_closed(directory)
@@ -113,7 +120,8 @@ fn grants(
     let remote = mount_table(table).filter(|(_, kind)| is_remote(kind)).map(|(at, _)| at);
     let skipped: Vec<String> = remote.chain(IGNORED.split(' ').map(String::from)).collect();
     let argument = |it: &Path| Some(format!(" -m {} {}", quoted(Path::new(&entry(it)?)), quoted(it)));
-    let (mut closed, mut measured) = (Vec::new(), Vec::new());
+    let mut closed = Vec::new();
+    let mut measured = Vec::new();
     for line in table.lines() {
         let Some((at, kind)) = mount_table(line).next() else { continue };
         let parents = || Path::new(&at).ancestors().skip(1);
@@ -128,6 +136,7 @@ fn grants(
             false => closed.push((device, at, format!("setfacl -P{arguments}"))),
         }
     }
+
     closed.retain(|(device, ..)| device.is_none_or(|it| !measured.contains(&it)));
     let is_printable = |at: &str| !at.contains(|c: char| c == '`' || c.is_control());
     closed.into_iter().map(|(_, at, command)| (at.clone(), is_printable(&at).then_some(command))).collect()

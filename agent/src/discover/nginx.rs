@@ -80,6 +80,7 @@ impl Nginx {
             (own == port)
                 .then(|| full.filter(|it| !it.ip().is_unspecified()).unwrap_or(service.address_of(port)))
         };
+
         // `ssl` in one server applies to all on that port.
         let is_tls =
             self.servers.iter().flat_map(|it| &it.listens).any(|(at, ssl)| *ssl && address_of(at).is_some());
@@ -108,16 +109,19 @@ impl Nginx {
         {
             self.drop_ins = pattern.parent().map(PathBuf::from);
         }
+
         for file in expand(&host_path(paths, &pattern.to_string_lossy())) {
             self.files += 1;
             if self.files > FILES_MAX || depth > DEPTH_MAX {
                 return;
             }
+
             let text = read_text(&file);
             if file.ends_with(STATUS_FILE) {
                 self.status_port =
                     STATUS_PORTS.into_iter().find(|port| text.contains(&format!("127.0.0.1:{port};")));
             }
+
             for (words, end) in statements(&text) {
                 match &words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
                     ["include", pattern] => self.include(pattern, paths, depth + 1),
@@ -132,7 +136,9 @@ impl Nginx {
         match (end, words, self.servers.last_mut().filter(|_| is_in_server)) {
             ('{', ..) => {
                 self.blocks.push(words.first().copied().unwrap_or_default().to_owned());
-                self.servers.extend((self.blocks == ["http", "server"]).then(Server::default));
+                if self.blocks == ["http", "server"] {
+                    self.servers.push(Server::default());
+                }
             }
             ('}', ..) => drop(self.blocks.pop()),
             (_, ["worker_processes", "auto"], _) => {
@@ -144,11 +150,12 @@ impl Nginx {
             (_, ["log_format", name, parts @ ..], _) => {
                 let format = parts.concat();
                 let is_known = format.contains("] \"$request\" $status") || format.contains("\"status\":");
-                self.unknown_formats.extend((!is_known).then(|| (*name).to_owned()));
+                if !is_known {
+                    self.unknown_formats.push((*name).to_owned());
+                }
             }
-            (_, ["access_log", "off"], _) => {
-                self.access_logs.extend((self.blocks == ["http"]).then_some(false))
-            }
+            (_, ["access_log", "off"], _) if self.blocks == ["http"] => self.access_logs.push(false),
+            (_, ["access_log", "off"], _) => {}
             (_, ["access_log", _, options @ ..], _) => {
                 let has = |prefix: &str| options.iter().any(|it| it.starts_with(prefix));
                 let is_known = !self.unknown_formats.iter().any(|it| options.contains(&it.as_str()));
@@ -174,7 +181,10 @@ pub(super) fn is_host_name(text: &str) -> bool {
 
 /// The words before each `;`, `{` and `}`.
 fn statements(text: &str) -> Vec<(Vec<String>, char)> {
-    let (mut all, mut words, mut word, mut quote) = (Vec::new(), Vec::new(), String::new(), None);
+    let mut all = Vec::new();
+    let mut words = Vec::new();
+    let mut word = String::new();
+    let mut quote = None;
     let mut chars = text.chars();
     while let Some(c) = chars.next() {
         match c {
@@ -186,7 +196,9 @@ fn statements(text: &str) -> Vec<(Vec<String>, char)> {
             '{' if word.ends_with('$') => quote = Some('}'),
             _ if c.is_whitespace() || ";{}".contains(c) => {
                 words.extend(Some(std::mem::take(&mut word)).filter(|it| !it.is_empty()));
-                all.extend((!c.is_whitespace()).then(|| (std::mem::take(&mut words), c)));
+                if !c.is_whitespace() {
+                    all.push((std::mem::take(&mut words), c));
+                }
             }
             _ => word.push(c),
         }

@@ -77,12 +77,15 @@ impl Owners {
         let paths = &config.path;
         let mut processes = process::processes(paths);
         processes.sort_by_key(|process| (!is_quorate(process), process.pid));
+
         let mut root = paths.join("sys/fs/cgroup");
         if !root.join("cgroup.controllers").is_file() {
             root.push("unified");
         }
+
         let (mut cgroups, containers) = list_cgroups(&root, paths, names);
         let prefix = process::cgroup_prefix(paths);
+
         // The listing ends at containers, and some have a further level.
         cgroups.extend(
             processes
@@ -90,6 +93,7 @@ impl Owners {
                 .filter(|it| it.container_id().is_some())
                 .map(|it| format!("{prefix}{}", it.cgroup)),
         );
+
         // The first process of a unit or container decides for all of it.
         let mut groups: BTreeMap<String, Ownership> = BTreeMap::new();
         let mut of_group = |process: &Process| {
@@ -97,6 +101,7 @@ impl Owners {
             let key = keys.into_iter().find(|key| !key.is_empty()).unwrap_or(&process.cgroup);
             groups.entry(key.to_owned()).or_insert_with(|| classify(process, &containers, config)).clone()
         };
+
         let mut owners = Owners { own_uid: rustix::process::geteuid().as_raw(), ..Owners::default() };
         for process in &processes {
             let group = of_group(process);
@@ -112,6 +117,7 @@ impl Owners {
             }
             owners.by_uid.entry(process.uid).or_default().insert(ownership);
         }
+
         for path in cgroups {
             let Ok(directory) = root.join(path.trim_start_matches('/')).metadata() else { continue };
             let path = path.strip_prefix(&prefix).unwrap_or(&path);
@@ -165,6 +171,7 @@ impl Owners {
         if ownership != Ownership::Unknown {
             return ownership;
         }
+
         let has_word = |name: &str| {
             !name.is_empty()
                 && path.match_indices(name).any(|(at, _)| {
@@ -172,6 +179,7 @@ impl Owners {
                         && !path[at + name.len()..].starts_with(char::is_alphanumeric)
                 })
         };
+
         // systemd listens as root for services of any user.
         let users = self.by_uid.iter().filter(|(uid, _)| creator.uid == 0 || **uid == creator.uid);
         let services: BTreeSet<&Arc<Owner>> =
@@ -195,6 +203,7 @@ fn is_quorate(process: &Process) -> bool {
 
 fn classify(leader: &Process, containers: &BTreeMap<String, String>, config: &AgentConfig) -> Ownership {
     let unit = leader.own_unit();
+
     // The sockets in the units of cron and sshd are those of users' commands.
     let is_transient = Process { cgroup: leader.cgroup.clone(), ..Process::default() }.is_transient();
     let container = leader.container_id().map_or("", |id| {
@@ -203,6 +212,7 @@ fn classify(leader: &Process, containers: &BTreeMap<String, String>, config: &Ag
     if is_quorate(leader) || is_transient && container.is_empty() {
         return Ownership::Ignored;
     }
+
     let in_container =
         config.instance.iter().find(|(_, it)| !container.is_empty() && it.container == container);
     let in_unit = config.instance.iter().filter(|(_, it)| !unit.is_empty() && it.unit == unit);
@@ -210,6 +220,7 @@ fn classify(leader: &Process, containers: &BTreeMap<String, String>, config: &Ag
     if let Some((name, instance)) = saved {
         return Ownership::Service(Arc::new(Owner::of_instance(name, instance)));
     }
+
     let service = if container.is_empty() { unit.trim_end_matches(".service") } else { container };
     if service.is_empty() {
         return Ownership::Unknown;
@@ -217,6 +228,7 @@ fn classify(leader: &Process, containers: &BTreeMap<String, String>, config: &Ag
     if container.is_empty() && (unit.starts_with("systemd-") || process::is_job(unit, &config.path)) {
         return Ownership::Ignored;
     }
+
     Ownership::Service(Arc::new(Owner {
         service: service.to_owned(),
         unit: unit.to_owned(),

@@ -73,11 +73,13 @@ impl Process {
                 words.contains(&format!("\0--name\0{name}\0")) && !is_job(it.unit(), paths)
             })
         };
+
         let described = |directory: PathBuf| {
             let stays = !read_text(&directory.join("hostconfig.json")).contains(r#""AutoRemove":true"#);
             let config: Value = serde_json::from_str(&read_text(&directory.join("config.v2.json"))).ok()?;
             (stays || is_run_by_unit(config["Name"].as_str()?.trim_start_matches('/'))).then_some(config)
         };
+
         // A unit creates its container again.
         let monitored = |it: &Process| {
             argument(it.pid, "-n", paths)
@@ -217,9 +219,11 @@ pub(super) fn socket_unit(port: u16, paths: &HostPaths) -> Option<(String, Strin
         let stem = file.file_stem()?.to_str()?;
         let main =
             roots.into_iter().map(|it| paths.join(format!("{it}/{stem}.socket"))).find(|it| it.is_file());
+
         let parts = main.into_iter().chain(files(&format!("{stem}.socket.d/*.conf")));
         let text: String = parts.map(|it| read_text(&it) + "\n").collect();
-        let (mut has_port, mut unit) = (false, format!("{stem}.service"));
+        let mut has_port = false;
+        let mut unit = format!("{stem}.service");
         for (key, value) in text.lines().filter_map(|line| line.split_once('=')) {
             match (key.trim(), value.trim()) {
                 ("ListenStream", "") => has_port = false,
@@ -231,6 +235,7 @@ pub(super) fn socket_unit(port: u16, paths: &HostPaths) -> Option<(String, Strin
                 _ => {}
             }
         }
+
         has_port.then(|| (stem.to_owned(), unit))
     })
 }
@@ -239,6 +244,7 @@ pub(super) fn socket_unit(port: u16, paths: &HostPaths) -> Option<(String, Strin
 pub(super) fn likely_owner<'a>(socket: &Socket, processes: &'a [Process]) -> Option<&'a str> {
     let names: BTreeSet<&str> =
         processes.iter().filter(|it| it.uid == socket.uid).map(|it| &*it.name).collect();
+
     let known = || names.iter().copied().filter_map(|name| Some((name, Program::of(name)?)));
     let only = |mut names: Vec<&'a str>| names.pop().filter(|_| names.is_empty());
     let by_port = known().filter(|(_, program)| program.ports.contains(&socket.address.port()));

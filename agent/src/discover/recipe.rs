@@ -70,13 +70,14 @@ impl Recipe {
         directory: &Path,
         runtime: &Runtime,
     ) -> Recipe {
-        let (row, context) =
-            (coverage.describe(service), Context { service, coverage, sockets, directory, runtime });
+        let row = coverage.describe(service);
+        let context = Context { service, coverage, sockets, directory, runtime };
         let mut recipe = Recipe { name: instance_name(service, coverage), ..Recipe::default() };
         let is_unchecked = |port: &u16| !coverage.checks_port(service, *port, None);
         for port in service.ephemeral.iter().copied().filter(is_unchecked) {
             recipe.note(&format!("port {port}"), "it is in the ephemeral range, and may change");
         }
+
         let is_idle = service.is_socket_activated && service.pids.is_empty();
         if !service.is_instance() {
             let why = match is_idle {
@@ -88,19 +89,26 @@ impl Recipe {
             }
             return recipe;
         }
+
         let is_new = service.saved(&coverage.config.instance).is_none();
         if is_new {
             recipe.add_instance(service, coverage);
         }
+
         let nginx =
             (service.kind() == Some(Kind::Nginx)).then(|| Nginx::read(service, &coverage.config.path));
         let nginx = nginx.unwrap_or_default();
-        service.ports().into_iter().for_each(|port| recipe.add_port(&context, &nginx, port));
+        for port in service.ports() {
+            recipe.add_port(&context, &nginx, port);
+        }
+
         if recipe.checks.is_empty() && !row.check && !recipe.is_failing {
             recipe.add_liveness(&context);
         }
+
         let has_job = coverage.config.scrape.jobs().has(&recipe.name);
         recipe.is_beside_exporter = coverage.has_only_exporter(service);
+
         if is_idle && !row.metrics && service.kind() != Some(Kind::Other) {
             recipe.note("metrics", "it was not running before its check; repeat `--write`");
         } else if recipe.is_beside_exporter || !row.metrics && !has_job {
@@ -114,6 +122,7 @@ impl Recipe {
                 &format!("its job needs `connections_max = {}`", nginx.connections_max()),
             );
         }
+
         recipe.add_logs(service, coverage);
         recipe
     }
@@ -121,7 +130,8 @@ impl Recipe {
     /// Saves the volumes that no instance lists. Blocks.
     pub(crate) fn of_volumes(config: &crate::config::AgentConfig) -> Recipe {
         let name = first_free(&["volumes"], |name| !config.instance.contains_key(name));
-        let (mut mounts, mut sections) = (volumes(&config.path), String::new());
+        let mut mounts = volumes(&config.path);
+        let mut sections = String::new();
         mounts.retain(|at| config.instance.values().all(|it| !it.mounts.contains(at)));
         if !mounts.is_empty() {
             writeln!(sections, "\n[instance.{name}]\nmounts = {}", json!(mounts)).ok();
@@ -157,11 +167,13 @@ impl Recipe {
         for (key, value) in keys.into_iter().filter(|(_, value)| !value.is_empty()) {
             writeln!(self.sections, "{key} = {}", json!(clean(value))).ok();
         }
+
         let journal = service.is_supervised() && coverage.config.path.join("run/systemd/journal").is_dir();
         writeln!(self.sections, "ports = {:?}\njournal = {journal}", service.ports()).ok();
         let mut outside = service.ports();
         outside
             .retain(|port| service.addresses.iter().any(|it| it.port() == *port && !it.ip().is_loopback()));
+
         if !outside.is_empty() {
             writeln!(self.sections, "outside_ports = {outside:?}").ok();
         }
@@ -177,12 +189,14 @@ impl Recipe {
             };
             self.add_checks(context, port, "", tried);
         }
+
         for site in
             sites.iter().take(SITES_MAX).filter(|it| !coverage.checks_port(service, port, Some(&it.name)))
         {
             let tried = Trial { runtime, address: site.address }.http(site.is_tls, &site.name);
             self.add_checks(context, port, &site.name, tried);
         }
+
         if sites.len() > SITES_MAX {
             self.note(&format!("port {port}"), &format!("it has {} sites, limit {SITES_MAX}", sites.len()));
         }
@@ -204,6 +218,7 @@ impl Recipe {
                 Err(rejection) => self.note("process", &rejection.message),
             };
         }
+
         let url = match context.service {
             // It may exit while it is idle.
             Service { is_socket_activated: true, .. } => return,
@@ -211,6 +226,7 @@ impl Recipe {
             Service { program: Some(_), has_sibling: false, process, .. } => format!("process:{process}"),
             _ => return,
         };
+
         let states = (!context.service.unit.is_empty()).then(|| json!(["active", "between-runs"]));
         match Draft::new(url.clone()).with("systemd.states", states).run(context.runtime) {
             Ok(draft) => self.add_check(context, "running", &draft),
@@ -254,12 +270,15 @@ impl Recipe {
         if paths.is_empty() {
             return;
         }
+
         let is_free = |name: &str| {
             !["journal", "docker", "otlp", "syslog"].contains(&name)
                 && coverage.config.logs.file.iter().all(|it| it.name != name)
         };
-        let (name, paths) = (first_free(&[&self.name], is_free), json!(paths));
+        let name = first_free(&[&self.name], is_free);
+        let paths = json!(paths);
         let source = format!("name = {name:?}\npaths = {paths}\nlabels = {{ service = {:?} }}", self.name);
+
         // A statement's further lines begin with a tab.
         let records = if service.kind() == Some(Kind::Postgres) { "multiline_start = '^\\S'\n" } else { "" };
         write!(self.sections, "\n[[logs.file]]\n{source}\nfollow_links = false\n{records}").ok();
@@ -278,6 +297,7 @@ fn instance_name(service: &Service, coverage: &Coverage<'_>) -> String {
     if let Some((name, _)) = service.saved(&config.instance) {
         return plain_name(name);
     }
+
     let short = plain_name(service.name());
     let long =
         if service.addresses.is_empty() { short.clone() } else { format!("{short}-{}", service.port()) };
@@ -286,6 +306,7 @@ fn instance_name(service: &Service, coverage: &Coverage<'_>) -> String {
         let is_unused = config.check.iter().all(|it| it.name != name) && !config.scrape.jobs().has(name);
         !config.instance.contains_key(name) && (is_unused || is_own(name))
     };
+
     let is_unusual = service.program.is_some_and(|it| {
         matches!(it.kind, Kind::Postgres | Kind::Redis | Kind::Mysql) && !it.ports.contains(&service.port())
     });
@@ -323,6 +344,7 @@ pub(super) fn agent_user(coverage: &Coverage<'_>) -> String {
 
 /// The name of a user or group.
 pub(super) fn name_of(file: &str, id: u32) -> Option<String> {
-    let (text, id) = (std::fs::read_to_string(file).ok()?, id.to_string());
+    let text = std::fs::read_to_string(file).ok()?;
+    let id = id.to_string();
     text.lines().find(|line| line.split(':').nth(2) == Some(&id))?.split(':').next().map(String::from)
 }

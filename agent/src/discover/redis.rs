@@ -11,6 +11,7 @@ use std::path::PathBuf;
 pub(super) fn setting(service: &Service, key: &str, paths: &HostPaths) -> Option<(PathBuf, String)> {
     service.kind().filter(|kind| *kind == Kind::Redis && service.container.is_empty())?;
     let program = service.process.trim_end_matches("-server");
+
     // Any user can call a process `redis-server`, and must not be sent another's password.
     let is_packaged =
         name_of("/etc/passwd", service.uid).is_some_and(|user| user == "root" || user == program);

@@ -35,8 +35,12 @@ fn fill<'a>(pieces: impl Iterator<Item = (&'a str, &'a str)>, indent: &str) -> V
 
 /// Splits a command between its words, and inside quoted SQL.
 fn pieces(command: &str) -> Vec<(&str, &str)> {
-    let (mut all, mut start, mut word, mut continuation) = (Vec::new(), 0, command, "");
-    let (mut quote, mut is_escaped) = (None::<char>, false);
+    let mut all = Vec::new();
+    let mut start = 0;
+    let mut word = command;
+    let mut continuation = "";
+    let mut quote = None::<char>;
+    let mut is_escaped = false;
     for (at, c) in command.char_indices() {
         match c {
             _ if is_escaped => is_escaped = false,
@@ -51,6 +55,7 @@ fn pieces(command: &str) -> Vec<(&str, &str)> {
             _ => {}
         }
     }
+
     all.push((&command[start..], continuation));
     all
 }

@@ -73,13 +73,17 @@ impl Trial<'_> {
         let base = if is_tls { self.tls(host)? } else { self.draft("http") };
         let base = base.with("http.headers.Host", host).with("http.follow_redirects", false);
         let get = |path: &str| self.patiently(&base.with("url", url(path)));
-        let (mut path, mut answer) = ("/".to_owned(), get("/"));
+        let mut path = "/".to_owned();
+        let mut answer = get("/");
+
         // The proxy may answer a redirect itself, so the check asks for its target.
         for _ in 0..REDIRECTS_MAX {
             let is_redirect = matches!(answer, Err(Rejection { status: Some(300..400), .. }));
             let Some(next) = is_redirect.then(|| self.location(host, &url(&path))).flatten() else { break };
-            (answer, path) = (get(&next), next);
+            answer = get(&next);
+            path = next;
         }
+
         let (accepted, is_success) = match answer {
             Ok(_) => (json!(["2xx"]), true),
             Err(Rejection { status: Some(300..400), .. }) => (json!(["2xx", "3xx"]), false),
@@ -91,8 +95,10 @@ impl Trial<'_> {
             }
             Err(rejection) => return Err(rejection),
         };
+
         let start = path.as_str();
         let root = self.patiently(&base.with("url", url(start)).with("http.status", accepted))?;
+
         // A health path is one that is answered differently from a path that does not exist.
         let absent = get("/quorate-discover").err().map(|it| it.status);
         for path in HEALTH_PATHS {
@@ -130,6 +136,7 @@ impl Trial<'_> {
     fn location(&self, host: &str, url: &str) -> Option<String> {
         let mut from = Url::parse(url).ok()?;
         let mut request = Request::get(from.clone());
+
         // The request has no secret, and the check itself verifies the certificate.
         let mut tls = TlsOptions { insecure_skip_verify: true, ..TlsOptions::default() };
         if !host.is_empty() {
@@ -137,9 +144,11 @@ impl Trial<'_> {
             request.headers.insert(HOST, host.parse().ok()?);
             tls.server_name = Some(host.to_owned());
         }
+
         let options = HttpOptions { tls, follow_redirects: false, ..HttpOptions::default() };
         let location = self.runtime.block_on(async {
-            let (mut client, mut trace) = (HttpClient::new(Dialer::default(), options), Trace::default());
+            let mut client = HttpClient::new(Dialer::default(), options);
+            let mut trace = Trace::default();
             let response =
                 tokio::time::timeout(REPLY_WAIT, client.send(&request, &mut trace)).await.ok()?.ok()?;
             response.headers.get(LOCATION).cloned()
@@ -188,10 +197,12 @@ impl Trial<'_> {
 
     fn silent(&self) -> Result<Vec<Draft>, Rejection> {
         let handshake = self.draft("tls").with("tls.insecure_skip_verify", true).guess(self.runtime);
+
         // An HTTPS server answers a plain request with 400, which says nothing about its site.
         if handshake.is_ok() || self.address.port() == 443 {
             return self.secure();
         }
+
         // Redis logs an attack if it sees a `Host` header.
         let draft = match self.ask("GET / HTTP/1.0\r\n\r\n", REPLY_WAIT).unwrap_or_default().as_slice() {
             [b'H', b'T', b'T', b'P', b'/', ..] => return self.http(false, ""),
@@ -205,6 +216,7 @@ impl Trial<'_> {
                     .ok_or_else(|| Rejection::new("it answers no known request"))
             }
         };
+
         draft.map(|draft| vec![draft])
     }
 
@@ -297,7 +309,8 @@ impl Trial<'_> {
 
     /// The first bytes that the server sends.
     fn ask(&self, request: &str, wait: Duration) -> std::io::Result<Vec<u8>> {
-        let (mut stream, mut reply) = (TcpStream::connect_timeout(&self.address, REPLY_WAIT)?, [0; 4096]);
+        let mut stream = TcpStream::connect_timeout(&self.address, REPLY_WAIT)?;
+        let mut reply = [0; 4096];
         stream.set_read_timeout(Some(wait))?;
         stream.write_all(request.as_bytes())?;
         let length = stream.read(&mut reply).unwrap_or(0);

@@ -91,9 +91,11 @@ impl Worker {
             let title = file_name(first).split(|c: char| !c.is_ascii_alphabetic()).find(|it| !it.is_empty());
             title.map(|it| (format!("^([^ ]*[^ a-zA-Z])?{it}([^a-zA-Z]|$)"), it.to_owned()))
         };
+
         let (pattern, script) = found.filter(|(_, script)| !script.is_empty()).unwrap_or_default();
         let has_title =
             !is_interpreter(first) && (!script.is_empty() || !line.split('\0').next().is_some_and(is_plain));
+
         let process = if is_plain(name) { name } else { "*" };
         let regex = if has_title || pattern.is_empty() { None } else { regex::Regex::new(&pattern).ok() };
         let matches = regex.map(|it| move |word: &str| it.is_match(word));
@@ -165,6 +167,7 @@ pub(super) fn workers(
         let Some(new) = candidate(process, all, &config.path) else { continue };
         let mut family = all.iter().filter(|it| it.pid == process.pid || it.parent == process.pid);
         let listens = family.any(|it| sockets.iter().any(|socket| it.sockets.contains(&socket.inode)));
+
         // Without its descriptors, it cannot be told from the owner of an unknown socket.
         let is_hidden = std::fs::read_dir(config.path.join(format!("proc/{}/fd", process.pid))).is_err();
         let is_listed = |it: &Service| {
@@ -176,12 +179,14 @@ pub(super) fn workers(
         {
             servers.push(process);
         }
+
         if listens
             || known.iter().chain(&found).any(is_listed)
             || is_hidden && new.saved(&config.instance).is_none()
         {
             continue;
         }
+
         let mut others = found.iter_mut().filter_map(|it| it.worker.as_mut());
         let is_same = |it: &Worker| new.worker.as_ref().is_some_and(|new| new.is_like(it));
         match others.find(|it| is_same(it)) {
@@ -189,6 +194,7 @@ pub(super) fn workers(
             None => found.push(new),
         }
     }
+
     // The check also matches servers that look alike and have the same supervisor.
     for process in servers {
         let server = Worker::read(process, &config.path).below(parent_name(process, all));
@@ -245,7 +251,9 @@ fn candidate(process: &Process, all: &[Process], paths: &HostPaths) -> Option<Se
     } else {
         return None;
     };
+
     worker.may_finish = !container.is_empty() && !is_permanent(process, paths);
+
     // A client waits for a container that is meant to finish. One that a unit runs has the unit's check.
     let waits = |it: &Process| {
         let has = |word: &str| command_line(it, paths).split(['\0', '=']).any(|found| found == word);

@@ -85,6 +85,7 @@ pub(crate) fn findings(vantage: &ContainerInfo) -> Vec<Finding> {
             Finding::ok(CHECK, "host")
         }];
     };
+
     let text = format!("container ({runtime}): processes and mounts are the container's, not the host's");
     let mut findings = vec![
         Finding::warning(CHECK, text)

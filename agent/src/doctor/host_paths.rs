@@ -11,11 +11,13 @@ pub(crate) fn findings(paths: &HostPaths) -> Option<Vec<Finding>> {
     if *paths == HostPaths::default() {
         return None;
     }
+
     if let Err(error) = paths.check() {
         return Some(vec![
             Finding::failed(CHECK, chain(&error)).advise("mount it there, or correct the path"),
         ]);
     }
+
     let [procfs, sysfs, rootfs] = [&paths.procfs, &paths.sysfs, &paths.rootfs].map(|path| path.display());
     let mut findings = vec![Finding::ok(CHECK, format!("procfs {procfs}, sysfs {sysfs}, rootfs {rootfs}"))];
     let mounts = |pid: &str| std::fs::read(paths.procfs.join(pid).join("mounts")).ok();

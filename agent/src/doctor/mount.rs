@@ -46,7 +46,8 @@ fn parse(text: &str) -> Vec<Mount> {
 fn hung(mounts: &[&str]) -> Vec<String> {
     let (answered, answers) = mpsc::sync_channel(mounts.len());
     for (number, mount) in mounts.iter().enumerate() {
-        let (answered, mount) = (answered.clone(), (*mount).to_owned());
+        let answered = answered.clone();
+        let mount = (*mount).to_owned();
         let ask = move || {
             // Even an error shows that the mount does not hang.
             drop(rustix::fs::statvfs(mount.as_str()));
@@ -55,11 +56,13 @@ fn hung(mounts: &[&str]) -> Vec<String> {
         // If the thread cannot start, its mount counts as unresponsive.
         std::thread::Builder::new().name("mount".into()).spawn(ask).ok();
     }
+
     drop(answered);
     let mut open: Vec<Option<String>> = mounts.iter().map(|mount| Some((*mount).to_owned())).collect();
     while let Ok(number) = answers.recv_timeout(ANSWER_MAX) {
         open[number] = None;
     }
+
     open.into_iter().flatten().collect()
 }
 
@@ -74,6 +77,7 @@ fn findings(local: usize, remote: usize, hung: &[String], unasked: usize) -> Vec
     if unasked > 0 {
         findings.push(Finding::warning(CHECK, format!("{unasked} network mounts were not checked")));
     }
+
     let answer = remote - hung.len().min(remote) - unasked.min(remote);
     findings.push(Finding::ok(CHECK, format!("{local} local, {answer} of {remote} network mounts respond")));
     findings

@@ -7,7 +7,8 @@ const CHECK: &str = "systemd";
 
 /// Checks that the agent can satisfy the configured watchdog.
 pub(crate) fn finding(environment: &Environment, interval_ms: u32) -> Finding {
-    let (socket, watchdog) = (environment.get("NOTIFY_SOCKET"), environment.get("WATCHDOG_USEC"));
+    let socket = environment.get("NOTIFY_SOCKET");
+    let watchdog = environment.get("WATCHDOG_USEC");
     match (socket, watchdog) {
         (None, None) => Finding::ok(CHECK, "not started by systemd: watchdog not checked"),
         (None, Some(_)) => Finding::failed(CHECK, "WATCHDOG_USEC is set and NOTIFY_SOCKET is not")

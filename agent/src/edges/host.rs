@@ -24,13 +24,16 @@ impl OwnTargets {
         let mut targets = OwnTargets::default();
         let mut checks = reported.view::<CheckReport>();
         checks.refresh();
+
         for (_, check) in checks.iter() {
             let url =
                 check.address.map_or_else(|| check.endpoint.clone(), |address| format!("tcp://{address}"));
             targets.add(&url, check.interval);
         }
+
         let mut scrapes = reported.view::<TargetReport>();
         scrapes.refresh();
+
         for (_, scrape) in scrapes.iter() {
             targets.add(&scrape.url, scrape.interval.parse().unwrap_or(Period::from_secs(60)));
         }
@@ -88,6 +91,7 @@ fn parse_addresses(fib_trie: &str, if_inet6: &str) -> BTreeSet<IpAddr> {
             all.extend(leaf.map(IpAddr::V4));
         }
     }
+
     let numbers = if_inet6.lines().filter_map(|line| u128::from_str_radix(line.get(..32)?, 16).ok());
     all.extend(numbers.map(Ipv6Addr::from_bits).filter(|ip| !ip.is_unicast_link_local()).map(IpAddr::V6));
     all.retain(|ip| !ip.is_loopback());

@@ -43,7 +43,9 @@ impl Listeners {
         self.dropped = 0;
         self.ports.retain(|_, port| now.since(port.seen) < LINGER);
         self.reported.retain(|_, listener| now.since(listener.seen) < RETENTION);
-        self.reported.values_mut().for_each(|listener| listener.is_open = false);
+        for listener in self.reported.values_mut() {
+            listener.is_open = false;
+        }
     }
 
     pub(super) fn add(
@@ -61,20 +63,24 @@ impl Listeners {
             self.ports.entry(local).or_default().seen = now;
             is_notable |= local.port() < EPHEMERAL_MIN;
         }
+
         let is_new = !self.reported.contains_key(&address);
         if *ownership == Ownership::Ignored || is_new && !is_notable {
             return None;
         }
+
         if is_new && self.reported.len() >= ENTRIES_MAX {
             self.dropped += 1;
             let closed = self.reported.iter().filter(|(_, it)| now.since(it.seen) > LINGER);
             let oldest = closed.min_by_key(|(_, it)| it.seen)?.0.clone();
             self.reported.remove(&oldest);
         }
+
         let listener = self.reported.entry(address).or_default();
         if let Some(owner) = ownership.service().filter(|owner| owner.service != listener.owner.service) {
             listener.owner = owner.clone();
         }
+
         listener.is_open = true;
         listener.seen = now;
         Some(listener)
@@ -109,7 +115,9 @@ impl Listeners {
 
     /// Takes the counts since the last dump.
     pub(super) fn settle(&mut self) {
-        self.reported.values_mut().for_each(|listener| listener.clients = 0);
+        for listener in self.reported.values_mut() {
+            listener.clients = 0;
+        }
         for (local, port) in &mut self.ports {
             let clients = std::mem::take(&mut port.clients);
             if let Some(listener) = self.reported.get_mut(&Address::Tcp(*local)) {

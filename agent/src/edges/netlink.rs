@@ -129,6 +129,7 @@ impl Netlink {
             IPPROTO_TCP,
             WITH_TCP_INFO,
         ]);
+
         for (address, port_at, ip_at) in [(local, 8, 12), (remote, 10, 28)] {
             request[port_at..port_at + 2].copy_from_slice(&address.port().to_be_bytes());
             match address.ip() {
@@ -136,11 +137,13 @@ impl Netlink {
                 IpAddr::V6(ip) => request[ip_at..ip_at + 16].copy_from_slice(&ip.octets()),
             }
         }
+
         // Any cookie.
         request[48..].fill(0xff);
         self.send(GET_BY_FAMILY, REQUEST, &request).ok()?;
         let mut found = None;
         self.receive(&mut |body| found = parse_tcp(body)).ok()?;
+
         // The kernel falls back to a listener on the local port.
         found.filter(|socket| socket.remote == remote && socket.creator.inode != 0)
     }
@@ -196,6 +199,7 @@ fn parse_tcp(body: &[u8]) -> Option<TcpSocket> {
         };
         SocketAddr::new(ip, u16::from_be_bytes(bytes(body, port_at)))
     };
+
     let info = attribute(attributes, TCP_INFO);
     let traffic = Traffic {
         // `tcpi_bytes_acked` counts the SYN.
@@ -205,6 +209,7 @@ fn parse_tcp(body: &[u8]) -> Option<TcpSocket> {
         received_ms: (word(info, 152) > 0).then(|| word(info, 52)),
         acknowledged_ms: word(info, 56),
     };
+
     let cgroup = u64::from_ne_bytes(bytes(attribute(attributes, CGROUP_ID), 0));
     let creator = Creator { uid: word(body, 64), inode: word(body, 68), cgroup };
     Some(TcpSocket { state: body[1], local: address(4, 8), remote: address(6, 24), creator, traffic })

@@ -90,7 +90,11 @@ impl Observer {
         };
         table.edges.retain(|_, edges| edges.values().all(|edge| is_kept(&edge.owner)));
         table.listeners.reported.retain(|_, listener| !listener.is_open && is_kept(&listener.owner));
-        table.destinations.values_mut().for_each(|it| it.backoff = Backoff::default());
+
+        for it in table.destinations.values_mut() {
+            it.backoff = Backoff::default();
+        }
+
         Observer { table, ..Observer::new(config, self.names, self.reported) }
     }
 
@@ -107,29 +111,36 @@ impl Observer {
         if now < self.idle_until {
             return Ok(());
         }
+
         let closed = std::mem::take(&mut self.closed);
+
         // An early return unsubscribes.
         let notices = self.notices.take();
         if !is_on_host_network(Path::new("/proc/self"), &self.config.path) {
             return Err(ScanError::Namespace);
         }
+
         let mut netlink = Netlink::open()?;
         self.may_rescan = !credit.is_zero();
+
         if now >= self.owners_due {
             self.owners_due = now + OWNERS_INTERVAL;
             self.strangers.clear();
             self.scan_owners();
         }
+
         self.scan_listeners(&mut netlink)?;
         if !self.has_services() {
             self.idle_until = now + IDLE_SCAN_INTERVAL;
             return Ok(());
         }
+
         self.notices = notices;
         self.table.close(&closed, now);
         self.activity -= self.activity / f64::from(RATE_ROUNDS);
         self.activity +=
             closed.iter().filter(|socket| self.table.listeners.is_inbound(socket.local)).count() as f64;
+
         let is_idle = self.config.instance.is_empty() && self.table.destinations.is_empty();
         let interval = if is_idle { IDLE_DUMP_INTERVAL } else { DUMP_INTERVAL };
         if !self.has_dumped || now.since(self.table.dumped) >= interval.max(self.dump_cpu * DUMP_SHARE) {
@@ -144,6 +155,7 @@ impl Observer {
         let known =
             std::mem::replace(&mut self.listener_inodes, sockets.iter().map(|it| it.creator.inode).collect());
         self.table.listeners.begin(self.now);
+
         for socket in sockets {
             self.learn(socket.creator);
             // Without cgroup IDs, a new listener is the only sign of a new service of a known user.
@@ -153,6 +165,7 @@ impl Observer {
             let ownership = self.listener_owner(&socket);
             self.table.listeners.add(Address::Tcp(socket.local), &ownership, self.now);
         }
+
         self.scan_unix_listeners(netlink);
         self.table.listeners.end(self.now);
         Ok(())
@@ -173,6 +186,7 @@ impl Observer {
         let started = worked();
         self.owners_cpu = Duration::ZERO;
         let interval = if self.has_dumped { self.now.since(self.table.dumped) } else { DUMP_INTERVAL };
+
         // Any command may run as root, so that user does not identify the agent.
         let own_sockets = (self.owners.own_uid == 0).then(host::own_sockets);
         netlink.tcp(&[ESTABLISHED, SYN_SENT], |socket| {
@@ -194,12 +208,14 @@ impl Observer {
                 }
             }
         })?;
+
         self.table.listeners.settle();
         self.scan_unix_connections(netlink, true);
         self.table.own = OwnTargets::read(&self.reported);
         self.table.settle(self.now);
         self.addresses = host::addresses(&self.config.path);
         self.has_dumped = true;
+
         // A restarted service causes a scan of the owners, which must not delay the next states.
         self.dump_cpu = worked().saturating_sub(started + self.owners_cpu);
         Ok(())
@@ -227,14 +243,17 @@ impl Observer {
         if self.notices.is_none() {
             self.notices = Netlink::subscribe().ok();
         }
+
         if self.is_sampling {
             timer.sleep(SAMPLE_TIME);
             self.drain();
             self.is_sampling = self.closed.len() > QUIET_SAMPLE;
             self.notices.take_if(|_| self.is_sampling);
         }
+
         let has_searched = self.search(timer, credit).is_ok();
         let end = self.now + INTERVAL;
+
         // The socket's buffer holds a quiet host's notices of a whole round.
         let step = if self.activity < 20.0 && self.table.busy().next().is_none() {
             INTERVAL
@@ -244,6 +263,7 @@ impl Observer {
         while timer.now() < end && timer.sleep(end.since(timer.now()).min(step)) {
             self.drain();
         }
+
         self.drain();
         self.has_notices |= !self.closed.is_empty();
         self.misses_notices = self.notices.is_none() || !self.has_notices || !has_searched;

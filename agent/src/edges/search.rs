@@ -53,7 +53,9 @@ impl Observer {
         if credit < SEARCH_CPU {
             return Ok(());
         }
+
         let mut targets = self.targets(credit > BURST / 2);
+
         // Unix sockets have no notices, so TCP traffic stands in for theirs.
         let has_unix = !self.unix_paths.is_empty()
             && self.activity >= 1.0
@@ -61,6 +63,7 @@ impl Observer {
         if targets.is_empty() && !has_unix {
             return Ok(());
         }
+
         let mut netlink = Netlink::open()?;
         let sockstat = std::fs::File::open(self.config.path.join("proc/net/sockstat")).ok();
         let mut count = None;
@@ -74,11 +77,14 @@ impl Observer {
             } else if polls == 0 {
                 continue;
             }
+
             polls -= 1;
             self.look_up(&mut netlink, &mut targets);
+
             if has_unix {
                 self.scan_unix_connections(&mut netlink, false);
             }
+
             // Lookups miss rare connections, because the kernel reshuffles source ports every 10 s.
             if count > previous
                 && dumps_cpu + self.dump_cpu / 2 < DUMPS_CPU
@@ -107,6 +113,7 @@ impl Observer {
         busy.sort_by_key(|(has_client, remote, _)| {
             (*has_client, self.table.destinations.get(remote).map(|it| it.backoff.delay))
         });
+
         let due = busy.into_iter().filter_map(|(_, remote, rate)| {
             let destination = self.table.destinations.get_mut(&remote)?;
             let source = destination.source?;
@@ -118,9 +125,11 @@ impl Observer {
     fn look_up(&mut self, netlink: &mut Netlink, targets: &mut BTreeMap<SocketAddr, SocketAddr>) {
         let known = self.closed.len();
         self.drain();
+
         for socket in &self.closed[known..] {
             targets.entry(socket.remote).and_modify(|source| *source = socket.local);
         }
+
         for (remote, source) in &*targets {
             for step in (2..=PORT_STEP_MAX).step_by(2) {
                 let local = SocketAddr::new(source.ip(), source.port().wrapping_add(step));

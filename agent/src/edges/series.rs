@@ -55,8 +55,10 @@ impl Publisher {
                 listener.clients,
             );
         }
+
         let mut ownerless = BTreeSet::new();
         let edges = table.all().filter(|(_, it)| is_wanted(&it.owner.service));
+
         // The aggregator remembers a withdrawn edge, so a command's must never be reported.
         for (address, edge) in edges.filter(|(_, it)| it.is_sustained || !it.owner.service.is_empty()) {
             let address = address.to_string();
@@ -67,14 +69,19 @@ impl Publisher {
                 ownerless.insert(address);
             }
         }
+
         for ip in observer.addresses.iter().take(ENTRIES_MAX) {
             self.map.add(&HOST_ADDRESS, &[("address", ip.to_string().as_str())], 1);
         }
+
         let isolated = observer.owners.isolated.iter().filter(|it| is_wanted(it)).cloned().collect();
         for (reason, subjects) in [("owner", ownerless), ("container", isolated)] {
-            subjects.iter().take(SUBJECTS_MAX).for_each(|subject| self.add_unseen(reason, subject, 1));
+            for subject in subjects.iter().take(SUBJECTS_MAX) {
+                self.add_unseen(reason, subject, 1);
+            }
             self.add_unseen(reason, "", subjects.len().saturating_sub(SUBJECTS_MAX));
         }
+
         self.add_unseen("short_connections", "", usize::from(observer.misses_notices));
         self.add_unseen("unavailable", "unix", usize::from(observer.lacks_unix));
         (table.dropped + table.listeners.dropped) as usize
@@ -137,9 +144,11 @@ impl Output {
         } else if specs.is_empty() {
             return invalid;
         }
+
         if self.appender.append(&self.last, &values).is_ok() {
             return invalid;
         }
+
         // The previous states must not pass for current ones.
         self.appender.append(&SeriesList::default(), &[]).ok();
         invalid + values.len()

@@ -42,8 +42,10 @@ impl Tally {
             self.failed += 1;
             return;
         }
+
         let sent = traffic.sent_ms.unwrap_or(u32::MAX);
         let received = traffic.received_ms.unwrap_or(u32::MAX);
+
         // Within one tick of the kernel's clock, only a delayed acknowledgement shows that no answer followed.
         let has_sent_last = sent < received
             || sent == received && DELAYED_ACK_MS.contains(&sent.saturating_sub(traffic.acknowledged_ms));
@@ -87,6 +89,7 @@ impl Health {
         } else {
             State::Idle
         };
+
         if tally.waiting == 0 {
             self.prompt = (self.prompt + tally.prompt).min(PROMPT_MAX);
         } else if self.state == State::Ok {

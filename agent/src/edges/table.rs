@@ -134,7 +134,10 @@ impl Table {
     /// Takes the sockets that closed in a round.
     pub(super) fn close(&mut self, sockets: &[TcpSocket], now: BootTime) {
         let interval = now.since(self.dumped).max(INTERVAL);
-        self.destinations.values_mut().for_each(|it| it.recent -= it.recent / f64::from(RATE_ROUNDS));
+        for it in self.destinations.values_mut() {
+            it.recent -= it.recent / f64::from(RATE_ROUNDS);
+        }
+
         for socket in sockets {
             if socket.remote.ip().is_unspecified() || self.listeners.count_inbound(socket.local, now) {
                 continue;
@@ -159,6 +162,7 @@ impl Table {
             self.dropping += 1;
             return None;
         }
+
         let destination = self.destinations.entry(socket.remote).or_default();
         let is_from_ephemeral = socket.local.port() >= EPHEMERAL_MIN;
         let previous = destination.source.replace(socket.local);
@@ -189,9 +193,11 @@ impl Table {
                     .map(|(other, edge)| (edge.owner.service.clone(), other.clone()))?;
                 self.edges.get_mut(&service)?.remove(&evicted);
             }
+
             let edge = Edge { owner: owner.clone(), ..Edge::default() };
             self.edges.entry(owner.service.clone()).or_default().insert(address.clone(), edge);
         }
+
         let edge = self.edges.get_mut(&owner.service)?.get_mut(&address)?;
         edge.seen = now;
         edge.is_renewed = true;
@@ -231,6 +237,7 @@ impl Table {
         self.update_ownerless(now);
         self.add_closed(now.since(self.dumped));
         self.add_refusals(now);
+
         for (address, edge) in self.edges.values_mut().flatten() {
             edge.health.update(std::mem::take(&mut edge.open));
             if self
@@ -241,23 +248,28 @@ impl Table {
             {
                 edge.health.state = State::Hanging;
             }
+
             if edge.health.connections > 0 {
                 edge.seen = now;
             }
+
             // The average rate renews a TCP edge long after a burst. Short Unix connections are seen but not counted.
             let is_caught = std::mem::take(&mut edge.is_renewed) && matches!(address, Address::Unix(_));
             edge.count_use(edge.health.connections > 0 || is_caught, now);
         }
+
         self.edges.retain(|service, edges| {
             let retention = if service.is_empty() { SHORT_RETENTION } else { RETENTION };
             edges.retain(|_, edge| now.since(edge.seen) < retention);
             !edges.is_empty()
         });
+
         self.destinations.retain(|_, destination| {
             destination.closed = Tally::default();
             destination.explained.take_if(|at| now.since(*at) >= SHORT_RETENTION);
             now.since(destination.seen) < SHORT_RETENTION
         });
+
         self.dropped = std::mem::take(&mut self.dropping);
         self.dumped = now;
     }
@@ -273,10 +285,12 @@ impl Table {
             });
             self.edges.insert(String::new(), edges);
         }
+
         busy.retain(|remote| {
             !self.has_client(*remote)
                 && self.destinations.get(remote).is_some_and(|it| it.rounds >= ROUNDS_MIN)
         });
+
         for remote in busy {
             self.edge(&Arc::default(), Address::Tcp(remote), now);
         }
@@ -310,12 +324,14 @@ impl Table {
                 stopped.entry(remote.ip()).or_default().push((remote.port(), edge));
             }
         }
+
         // Edges that were in use until now go before those that had paused.
         for edges in stopped.values_mut() {
             if edges.iter().any(|(_, edge)| edge.health.connections > 0) {
                 edges.retain(|(_, edge)| edge.health.connections > 0);
             }
         }
+
         let unambiguous =
             stopped.into_values().filter(|edges| edges.iter().all(|(port, _)| *port == edges[0].0));
         for (_, edge) in unambiguous.flatten() {

@@ -37,22 +37,26 @@ impl Observer {
         if self.unix_paths.is_empty() {
             return;
         }
+
         let sockets = self.unix_sockets(netlink, ESTABLISHED);
         for accepted in sockets.values() {
             if !self.unix_paths.contains(&accepted.path) {
                 continue;
             }
+
             let address = Address::Unix(accepted.path.clone());
             if !self.table.listeners.reported.contains_key(&address) {
                 // The listener may be root's, but an accepted socket has the user of the service.
                 let ownership = self.owners.of_path(accepted.creator, &accepted.path);
                 self.table.listeners.add(address.clone(), &ownership, self.now);
             }
+
             let Some(listener) = self.table.listeners.reported.get_mut(&address) else { continue };
             listener.clients += u32::from(is_dump);
             let server = listener.owner.clone();
             let Some(peer) = sockets.get(&accepted.peer) else { continue };
             self.learn(peer.creator);
+
             let client = self.owners.of_user(peer.creator.uid, &server.service);
             if client != Ownership::Ignored
                 && let Some(edge) =

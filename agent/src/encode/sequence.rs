@@ -96,6 +96,7 @@ impl TickSequence {
         for one in series {
             members.entry(one.group).or_default().push(one);
         }
+
         self.groups.extend(groups.iter().cloned());
         for (group, members) in members {
             if let Some(info) = self.groups.get(group as usize).cloned() {
@@ -108,6 +109,7 @@ impl TickSequence {
     fn register_group(&mut self, info: &GroupInfo, members: &[&NewSeries], parts: &mut Parts<'_>) {
         let forms: Vec<Form> = members.iter().map(|s| s.spec.metric.form.into()).collect();
         let window = Window::of_interval_ms(info.interval_ms);
+
         // Cannot fail: groups arrive in order and indices are dense.
         let Ok(first) = self.encoder.register(info.group, window, &forms) else { return };
         for (index, member) in (first..).zip(members) {
@@ -117,6 +119,7 @@ impl TickSequence {
             self.slot_of.push(member.slot);
             self.row.push(0);
         }
+
         self.indices_of.resize(self.groups.len(), Vec::new());
         if let Some(ranges) = self.indices_of.get_mut(info.group as usize) {
             match ranges.last_mut() {
@@ -124,6 +127,7 @@ impl TickSequence {
                 _ => ranges.push(first as usize..self.row.len()),
             }
         }
+
         parts.add(info, first, members);
     }
 
@@ -134,6 +138,7 @@ impl TickSequence {
                 *cell = tick.cells.get(*slot as usize).copied().unwrap_or(*cell);
             }
         }
+
         let mut frame = Frame {
             seq: tick.seq,
             window: tick.window,
@@ -144,10 +149,12 @@ impl TickSequence {
             echo,
             ..Frame::default()
         };
+
         if let Some(window) = tick.window {
             let encoded = self.encoder.encode(tick.seq, window, &tick.sampled, &self.row, false)?;
-            (frame.predecessor, frame.groups, frame.cells) =
-                (encoded.predecessor, encoded.groups, encoded.cells);
+            frame.predecessor = encoded.predecessor;
+            frame.groups = encoded.groups;
+            frame.cells = encoded.cells;
         }
         Ok(frame)
     }

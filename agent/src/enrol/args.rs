@@ -84,6 +84,7 @@ impl Args {
         if token.role != Role::Agent {
             return Err(ArgsError::User(token.role, token.name));
         }
+
         let name = match &self.name {
             Some(name) if token.is_join() || *name == token.name => name.parse()?,
             Some(_) => return Err(ArgsError::OtherName(token.name)),

@@ -59,6 +59,7 @@ impl fmt::Display for Outcome {
 pub async fn ensure(request: &Request, state_dir: &Path, clock: &dyn Clock) -> Result<Outcome, EnsureError> {
     let paths = paths(state_dir);
     paths.finish().map_err(EnrolError::from)?;
+
     let mut is_other_node = false;
     if let Some(name) = own_name(&paths) {
         is_other_node = match membership(&request.token, &paths).await.map_err(EnrolError::from)? {
@@ -68,10 +69,12 @@ pub async fn ensure(request: &Request, state_dir: &Path, clock: &dyn Clock) -> R
             Membership::Enrol => name != request.name.as_str(),
         };
     }
+
     let enrolled = exchange(&request.token, request.name.as_str(), paths, clock).await?;
     if is_other_node && let Err(error) = std::fs::write(state_dir.join(STALE_SPOOL), "") {
         tracing::warn!(%error, "failed to mark the samples from before this enrolment for removal");
     }
+
     Ok(Outcome::Enrolled(Box::new(enrolled)))
 }
 

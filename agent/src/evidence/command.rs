@@ -82,6 +82,7 @@ fn hide(word: &str) -> String {
     if short == "-p" || USER.contains(&short) && word.contains(':') {
         return format!("{short}{HIDDEN}");
     }
+
     if let Some((scheme, rest)) = word.split_once("://") {
         // `scheme://user:password@host`; the query after the host may contain a token.
         return match rest.rsplit_once('@') {
@@ -89,10 +90,12 @@ fn hide(word: &str) -> String {
             None => format!("{scheme}://{}", hide(rest)),
         };
     }
+
     let split = word.char_indices().find(|(at, c)| matches!(c, '=' | ':') && is_secret(&word[..*at]));
     if let Some((at, sign)) = split.filter(|(at, _)| at + 1 < word.len()) {
         return format!("{}{sign}{HIDDEN}", &word[..at]);
     }
+
     let value = word.rsplit(['=', ':', ',']).next().unwrap_or_default();
     if is_random(value) { word.replace(value, HIDDEN) } else { word.to_owned() }
 }

@@ -93,9 +93,12 @@ pub(super) fn hold_back(reply: &ShipHeldLogsResponse) -> Option<HoldBack> {
 
 fn deleted(batches: DeletedBatches) -> DeletedLogBatches {
     let mut wire = DeletedLogBatches::default();
-    (wire.first, wire.last, wire.from_ns, wire.to_ns) =
-        (batches.first, batches.last, batches.from_ns, batches.to_ns);
-    (wire.is_exported, wire.shard) = (batches.is_exported, batches.shard);
+    wire.first = batches.first;
+    wire.last = batches.last;
+    wire.from_ns = batches.from_ns;
+    wire.to_ns = batches.to_ns;
+    wire.is_exported = batches.is_exported;
+    wire.shard = batches.shard;
     wire
 }
 

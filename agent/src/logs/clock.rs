@@ -72,6 +72,7 @@ impl Skew {
     pub(crate) fn at(&self, now: Now) -> Option<i64> {
         let mut state = self.state();
         state.first.take_if(|first| has_stepped(*first, now));
+
         let is_first = state.first.is_none();
         let first = *state.first.get_or_insert(now);
         let behind_ns = self.certificate_begins.0.saturating_sub(first.wall.0);
@@ -89,6 +90,7 @@ impl Skew {
             }
             None => (START_WAIT, 0),
         };
+
         (now.boot.since(first.boot) >= wait).then(|| state.apply(skew_ns))
     }
 
@@ -102,9 +104,11 @@ impl State {
         if skew_ns.abs_diff(self.applied_ns) < JITTER_NS {
             return self.applied_ns;
         }
+
         let round_trip_ns = self.measurement.map_or(0, |last| last.round_trip_ns);
         if skew_ns.unsigned_abs() > TOLERANCE_NS.saturating_add(round_trip_ns) {
-            let (seconds, advice) = (skew_ns / 1_000_000_000, "synchronise the clocks");
+            let seconds = skew_ns / 1_000_000_000;
+            let advice = "synchronise the clocks";
             tracing::warn!(class = "action", seconds, advice, "shifting log times to the aggregator's clock");
             self.applied_ns = skew_ns;
         } else if std::mem::take(&mut self.applied_ns) != 0 {

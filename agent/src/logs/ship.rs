@@ -91,6 +91,7 @@ impl Shipper {
     async fn round(&mut self) -> Option<()> {
         let address = self.logs.status.wait_for(|status| status.peer.is_some()).await.ok()?.peer.clone()?;
         let mut status = self.logs.status.clone();
+
         let sent = tokio::select! {
             () = SendStatus::moved(&mut status, &address) => Ok(()),
             sent = self.send(&address) => sent,
@@ -101,8 +102,10 @@ impl Shipper {
             tracing::warn!(class = "failure", address, reason, "cannot send logs, keeping them in the spool");
             self.failure = Some(reason);
         }
+
         let now = self.logs.clock.now().boot;
         let pause = self.backoff.refused(now, &mut SystemRng).since(now);
+
         // A new session means that the aggregator is back, or has been upgraded.
         let pause = if matches!(ended, Ended::Unsupported) { CONNECTION_LIFETIME } else { pause };
         timeout(pause, status.wait_for(|status| status.peer.as_ref() != Some(&address))).await.ok();
@@ -112,7 +115,8 @@ impl Shipper {
     async fn send(&mut self, address: &str) -> Result<(), Ended> {
         let tls = self.logs.tls.borrow().clone();
         let channel = channel(address, tls, Options::AGENT).await?;
-        let (clock, shared) = (self.logs.clock.clone(), self.shared.clone());
+        let clock = self.logs.clock.clone();
+        let shared = self.shared.clone();
         let call = open(&channel, &*clock, &shared.skew).await?;
         tokio::select! {
             sent = self.send_batches(call) => sent,
@@ -123,9 +127,13 @@ impl Shipper {
     async fn send_batches(&mut self, call: Call) -> Result<(), Ended> {
         let Call { outbox, mut replies, leader, .. } = call;
         self.spool().follow(leader);
+
         let mut progress = self.logs.clock.now().boot;
-        let (mut end, mut sent, mut in_flight) = (progress + CONNECTION_LIFETIME, 0, VecDeque::new());
-        let (mut marker, mut last_id) = (self.spool().marker()?, None);
+        let mut end = progress + CONNECTION_LIFETIME;
+        let mut sent = 0;
+        let mut in_flight = VecDeque::new();
+        let mut marker = self.spool().marker()?;
+        let mut last_id = None;
         loop {
             let now = self.logs.clock.now();
             if in_flight.is_empty() {
@@ -134,6 +142,7 @@ impl Shipper {
                     return Ok(());
                 }
             }
+
             while in_flight.len() < IN_FLIGHT_MAX && now.boot < end {
                 let next = self.spool().next(sent, now.wall.0)?;
                 let Some(shipment) = marker.take().or(next) else { break };
@@ -143,6 +152,7 @@ impl Shipper {
                 // If the stream is closed, the receiving half reports why.
                 outbox.try_send(call::request(shipment, &self.spool(), is_first)).ok();
             }
+
             self.logs.count_cpu(&mut self.cpu);
             let reply = tokio::select! {
                 reply = replies.next() => reply.ok_or(Ended::Closed)??,
@@ -151,7 +161,9 @@ impl Shipper {
                     return Err(Ended::Silent);
                 }
             };
-            let (now, mut confirmed) = (self.logs.clock.now(), 0);
+
+            let now = self.logs.clock.now();
+            let mut confirmed = 0;
             if let Some(stored) = &reply.stored
                 && let Some(batch) = in_flight.pop_front()
             {
@@ -166,6 +178,7 @@ impl Shipper {
                     confirmed = stored.sequence.min(sent);
                 }
             }
+
             self.record(&reply, confirmed, now);
             if let Some(stored) = reply.stored {
                 self.accepted(&stored.warnings, now);

@@ -24,13 +24,16 @@ impl StallReporter {
             self.appender = None;
             return;
         }
+
         let appender = self.appender.get_or_insert_with(|| {
             let advice = "check the disks of the state directory and of the log files";
             tracing::error!(class = "failure", advice, "log collection is stalled");
             samples.appender(TICK)
         });
+
         let labels = Labels::new([("source", SOURCE)]).unwrap_or_default();
         let list: SeriesList = vec![series(AGENT_LOG_FAILING.name.into(), labels)].into();
+
         // The aggregator's series quota has its own message and metric.
         appender.append(&list, &[1.0]).ok();
     }

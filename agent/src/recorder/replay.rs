@@ -98,25 +98,31 @@ fn replay(
         let to = segment.base.partition_point(|known| known.group <= group);
         replay.register(group, &segment.base[from..to], found)?;
     }
+
     for (seq, frame) in (1..).zip(&segment.frames) {
         for index in &frame.retired {
             replay.decoder.retire(*index)?;
             replay.wanted.retain(|(wanted, ..)| wanted != index);
         }
+
         for run in frame.begun.chunk_by(|a, b| a.group == b.group) {
             replay.register(run[0].group, run, found)?;
         }
+
         let head = FrameHead { seq, predecessor: seq - 1, window: WINDOW };
         let groups: Vec<u32> = replay.decoder.decode(head, &frame.groups, &frame.cells)?.groups.to_vec();
+
         if frame.at.boot < since {
             continue;
         }
+
         for (index, group, number) in &replay.wanted {
             if groups.contains(group) {
                 let cell = replay.decoder.row().get(*index as usize).copied().unwrap_or_default();
                 found.push(*number, frame.at.wall, cell);
             }
         }
+
         if found.samples > SAMPLES_MAX {
             let first = found.series.first().map(|series| series.spec.metric.name.to_string());
             return Err(ReplayError::Many(first.unwrap_or_default()));

@@ -167,16 +167,20 @@ impl PackedAppender for InboxAppender {
         if self.id.is_none() && queues.open >= SOURCES_MAX {
             return Err(AppendError::Sources(SOURCES_MAX));
         }
+
         self.inbox.0.quota.resize(self.held, series.len())?;
         self.held = series.len();
+
         let id = *self.id.get_or_insert_with(|| {
-            (queues.open, queues.next_id) = (queues.open + 1, queues.next_id + 1);
+            queues.open += 1;
+            queues.next_id += 1;
             queues.next_id
         });
         let runs = &mut queues.by_source.entry(id).or_default().runs;
         if runs.len() >= QUEUED_MAX {
             runs.pop_front();
         }
+
         runs.push_back(run);
         Ok(())
     }
@@ -262,42 +266,58 @@ struct Source {
 impl Sources {
     /// Moves the queued runs into the round that is about to close.
     pub(crate) fn drain(&mut self, table: &mut SeriesTable, groups: &mut Arc<[GroupInfo]>) {
-        self.stale.drain(..).for_each(|slot| table.end_unrecorded(slot));
+        for slot in self.stale.drain(..) {
+            table.end_unrecorded(slot);
+        }
+
         self.free.append(&mut self.closing);
-        let (mut added, runs) = (Vec::new(), self.inbox.take());
+        let mut added = Vec::new();
+        let runs = self.inbox.take();
         self.reserve(&runs, table);
+
         for (id, run) in runs {
             let mut source = self.sources.remove(&id).unwrap_or_default();
             let is_closed = run.is_none();
+
             let run =
                 run.unwrap_or(Run { interval_ms: 0, series: PackableSeries::default(), values: Vec::new() });
             if !source.series.is_same(&run.series) {
                 let mut new_group = || group(&mut self.free, groups, &mut added, run.interval_ms);
                 source.change(run.series, table, &mut self.stale, &mut new_group);
             }
+
             for ((slot, _), value) in source.places.iter().zip(&run.values) {
                 table.set(*slot, value.to_bits().cast_signed());
             }
-            source.groups.iter().for_each(|(group, _)| table.mark_sampled(*group));
+
+            for (group, _) in &source.groups {
+                table.mark_sampled(*group);
+            }
+
             self.load.runs += 1;
             self.load.samples += run.values.len() as u64;
+
             match is_closed {
                 true => self.closing.extend(source.groups.iter().map(|(group, _)| group)),
                 false => drop(self.sources.insert(id, source)),
             }
         }
+
         let pushed = {
             let mut queues = self.inbox.queues();
-            (self.load.receiver_cpu, self.load.log_cpu) = (queues.receiver_cpu, queues.log_cpu);
+            self.load.receiver_cpu = queues.receiver_cpu;
+            self.load.log_cpu = queues.log_cpu;
             self.load.map_cpu = queues.map_cpu;
             queues.pushed.take(|spec| self.pushed.is_waiting(spec))
         };
         self.load.samples += pushed.len() as u64;
+
         let mut new_group = || group(&mut self.free, groups, &mut added, PUSHED_INTERVAL_MS);
         self.closing.extend(self.pushed.apply(pushed, table, &mut self.stale, &mut new_group));
         let series = self.sources.values().map(|source| source.places.len()).sum::<usize>();
         let series = (series + self.pushed.len()) as u64;
         self.load.series_peak = self.load.series_peak.max(series);
+
         if !added.is_empty() {
             *groups = groups.iter().cloned().chain(added).collect();
         }
@@ -338,12 +358,14 @@ impl Source {
     ) {
         let old_series = std::mem::replace(&mut self.series, series).list();
         let mut old: HashMap<&SeriesSpec, (u32, u32)> = HashMap::with_capacity(old_series.len());
+
         // A duplicate must not leak its slot.
         let mut gone: Vec<(u32, u32)> = old_series
             .iter()
             .zip(self.places.drain(..))
             .filter_map(|(spec, place)| old.insert(spec, place))
             .collect();
+
         for spec in self.series.list().iter() {
             self.places.push(old.remove(spec).unwrap_or_else(|| {
                 let at = self.groups.iter().position(|(_, count)| *count < GROUP_SERIES_MAX);
@@ -355,6 +377,7 @@ impl Source {
                 (table.begin_unrecorded(self.groups[at].0, spec.clone()), at as u32)
             }));
         }
+
         gone.extend(old.into_values());
         for (slot, at) in gone {
             table.set(slot, STALE_BITS.cast_signed());

@@ -112,6 +112,7 @@ impl BudgetController {
         let before = self.step;
         self.over = if self.exceeds(spent, 100) { self.over + 1 } else { 0 };
         self.room = if self.exceeds(spent, ROOM_PERCENT) { 0 } else { self.room + 1 };
+
         if self.over >= OVER_MAX && self.step + 1 < LADDER.len() {
             self.step += 1;
             if std::mem::take(&mut self.on_trial) {
@@ -125,7 +126,9 @@ impl BudgetController {
         } else {
             return false;
         }
-        (self.over, self.room) = (0, 0);
+
+        self.over = 0;
+        self.room = 0;
         self.step != before
     }
 
@@ -143,7 +146,8 @@ impl Meter {
     /// Records the agent's cumulative CPU time and its memory.
     pub(crate) fn measure(&mut self, now: BootTime, cpu: Duration, bytes: Option<u64>) -> ResourceSample {
         let share = self.last.replace((now, cpu)).and_then(|(at, before)| {
-            let (used, whole) = (cpu.saturating_sub(before).as_nanos(), now.since(at).as_nanos());
+            let used = cpu.saturating_sub(before).as_nanos();
+            let whole = now.since(at).as_nanos();
             u32::try_from((used * 10_000).checked_div(whole)?).ok()
         });
         ResourceSample { cpu, share, bytes }

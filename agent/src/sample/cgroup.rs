@@ -89,7 +89,9 @@ impl Cgroups {
         let text = self.diskstats.read().map(|(_, text)| String::from_utf8_lossy(text)).unwrap_or_default();
         let device = |line: &str| {
             let mut words = line.split_whitespace();
-            let (major, minor, name) = (words.next()?, words.next()?, words.next()?);
+            let major = words.next()?;
+            let minor = words.next()?;
+            let name = words.next()?;
             (!name.starts_with("loop")).then(|| (format!("{major}:{minor}"), format!("/dev/{name}")))
         };
         text.lines().filter_map(device).collect()
@@ -115,13 +117,18 @@ impl Sampler for Cgroups {
 
     fn sample(&mut self, now: Now, out: &mut Sink) -> Result<(), SampleError> {
         let hierarchy = Hierarchy::at(&self.root.join("sys/fs/cgroup"));
-        let (ids, devices) = (tree::list(&hierarchy.roots())?, self.devices());
+        let ids = tree::list(&hierarchy.roots())?;
+        let devices = self.devices();
         let runtimes = Runtimes::new(&self.root);
         let listed = ids.iter().map(|id| (id.as_str(), tree::is_default(id)));
         let mut omitted = self.selector.update(now.boot, listed, |id| runtimes.labels(id));
+
         for (id, labels) in &mut self.selector.admitted {
-            labels.iter_mut().for_each(|labels| container::rename(labels, id, &self.names));
+            for labels in labels.iter_mut() {
+                container::rename(labels, id, &self.names);
+            }
         }
+
         let mut io_room = (GROUP_SERIES_MAX - 1).saturating_sub(self.selector.admitted.len() * BASE_SERIES);
         for id in &ids {
             let Some(Some(labels)) = self.selector.admitted.get(id) else { continue };
@@ -129,14 +136,17 @@ impl Sampler for Cgroups {
             for (finding, percent) in findings(id, &usage) {
                 self.series.finding(finding, labels.get("name").unwrap_or(id), percent, out);
             }
+
             let mut series = self.series.object(labels, out);
             series.set(&catalog::CONTAINER_LAST_SEEN, (now.wall.0 / 1_000_000_000) as f64);
             set_usage(&mut series, &usage);
             usage.devices.retain(|device| devices.contains_key(&device.number));
+
             let Some(left) = io_room.checked_sub(usage.devices.len() * IO.len()) else {
                 omitted += 1;
                 continue;
             };
+
             io_room = left;
             for device in &usage.devices {
                 for (def, value) in IO.into_iter().zip(device.counters) {
@@ -144,9 +154,11 @@ impl Sampler for Cgroups {
                 }
             }
         }
+
         if !ids.is_empty() {
             self.series.object(&Labels::default(), out).set(&catalog::CGROUPS_OMITTED, omitted as f64);
         }
+
         self.series.finish(out);
         Ok(())
     }
@@ -172,12 +184,14 @@ fn set_usage(series: &mut Object<'_>, usage: &Usage) {
     if let Some(seconds) = usage.cpu {
         series.set_with(&catalog::CONTAINER_CPU_USAGE, "cpu", "total", seconds);
     }
+
     let quota = usage.quota.as_ref();
     let seconds = [
         (&catalog::CONTAINER_CPU_USER, usage.cpu_user),
         (&catalog::CONTAINER_CPU_SYSTEM, usage.cpu_system),
         (&catalog::CONTAINER_CPU_THROTTLED, quota.and_then(|quota| quota.throttled)),
     ];
+
     let working_set = usage.memory.map(|bytes| bytes.saturating_sub(usage.inactive_file.unwrap_or(0)));
     let counts = [
         (&catalog::CONTAINER_CPU_QUOTA, quota.map(|quota| quota.quota_us)),
@@ -194,6 +208,7 @@ fn set_usage(series: &mut Object<'_>, usage: &Usage) {
         (&catalog::CONTAINER_THREADS, usage.threads),
         (&catalog::CONTAINER_THREADS_MAX, usage.threads_max),
     ];
+
     let counts = counts.map(|(def, count)| (def, count.map(|count| count as f64)));
     for (def, value) in seconds.into_iter().chain(counts) {
         if let Some(value) = value {

@@ -96,8 +96,10 @@ impl Collection {
         let mut own = SelfSeries::new(setup.collectors.len() as u32);
         let mut collectors = Vec::with_capacity(setup.collectors.len());
         for (group, sampler) in (0..).zip(setup.collectors) {
-            let (name, interval_ms) = (sampler.name(), sampler.interval_ms().max(1));
+            let name = sampler.name();
+            let interval_ms = sampler.interval_ms().max(1);
             groups.push(GroupInfo { group, collector: name.to_owned(), interval_ms, class: sampler.class() });
+
             collectors.push(Collector {
                 group,
                 name,
@@ -111,6 +113,7 @@ impl Collection {
                 duration: own.sink.slot(&COLLECTOR_DURATION, one_label("collector", name)),
             });
         }
+
         let fastest = groups.iter().map(|group| group.interval_ms).min();
         let interval_ms = fastest.unwrap_or(setup.interval_ms).min(setup.interval_ms);
         let group = own.group;
@@ -120,6 +123,7 @@ impl Collection {
             interval_ms,
             class: SeriesClass::System,
         });
+
         let deadline = Duration::from_millis(u64::from(setup.deadline_ms));
         Ok(Collection {
             clock: setup.clock,
@@ -160,9 +164,12 @@ impl Collection {
     /// Runs the due collectors. Their samples also go into the next round.
     pub fn sample(&mut self, at: Now, due: Due) -> Moment<'_> {
         if self.limiter.refresh() {
-            self.collectors.iter_mut().for_each(|one| self.table.hold_all(&mut one.map));
+            for one in &mut self.collectors {
+                self.table.hold_all(&mut one.map);
+            }
             self.table.regroup(self.own.group, self.own.group, &mut self.own.map);
         }
+
         let mut called: Vec<usize> = Vec::with_capacity(self.collectors.len());
         for (index, collector) in self.collectors.iter_mut().enumerate() {
             if !collector.runs(self.rung) {
@@ -174,6 +181,7 @@ impl Collection {
                 called.push(index);
             }
         }
+
         // Finish inline collectors first, while the threaded ones work.
         called.sort_by_key(|index| self.collectors[*index].runner.is_thread());
         let start = self.clock.now().boot;
@@ -183,6 +191,7 @@ impl Collection {
             collector.record(result, took, &mut self.table, &mut self.own);
             self.applications.load.add_collector_run(collector.map.unrecorded_series());
         }
+
         let limited = self.collectors.iter_mut().filter(|one| one.map.is_limited());
         let mut maps: Vec<_> = limited.map(|one| (one.group, &mut one.map)).collect();
         let omitted = self.limiter.apply(&mut self.table, &mut maps, self.own.sink.cells().len());
@@ -218,9 +227,11 @@ impl Collection {
                 self.round_ms = self.round_ms.min(interval_ms);
             }
         }
+
         if let Some(own) = groups.last_mut() {
             own.interval_ms = self.round_ms;
         }
+
         self.groups = groups.into();
         self
     }
@@ -238,13 +249,17 @@ impl Collection {
             return Err(RateError::Collector { name, known: known.join(", ") });
         }
         let selected = self.collectors.iter_mut().filter(|one| is_selected(one.name));
-        selected.for_each(|one| one.pace.ask(asked.interval_ms, asked.for_ms, now));
+        for one in selected {
+            one.pace.ask(asked.interval_ms, asked.for_ms, now);
+        }
         Ok(())
     }
 
     /// Cancels all requested rates, effective with the next [`Collection::settle`].
     pub fn end_rates(&mut self) {
-        self.collectors.iter_mut().for_each(|one| one.pace.stop());
+        for one in &mut self.collectors {
+            one.pace.stop();
+        }
     }
 
     /// Moves the series of each collector whose interval changed, by request or budget, to a group with the new
@@ -259,9 +274,12 @@ impl Collection {
             if self.groups[one.group as usize].interval_ms != interval_ms {
                 let group = group_of(&mut self.groups, one.group, interval_ms);
                 self.table.regroup(one.group, group, &mut one.map);
-                (one.group, one.due, one.round_due) = (group, BootTime(0), BootTime(0));
+                one.group = group;
+                one.due = BootTime(0);
+                one.round_due = BootTime(0);
             }
         }
+
         let own_ms = round_ms.saturating_mul(self.rung.factor);
         if self.groups[self.own.group as usize].interval_ms != own_ms {
             let group = group_of(&mut self.groups, self.own.group, own_ms);
@@ -348,9 +366,11 @@ impl Collector {
             }
             _ => {}
         }
+
         if self.is_failing && !has_failed {
             tracing::info!(collector = self.name, "collector recovered");
         }
+
         tracing::trace!(collector = self.name, duration_seconds = took.as_secs_f64(), "collector ran");
         self.is_failing = has_failed;
         own.sink.set(self.success, i64::from(!has_failed));

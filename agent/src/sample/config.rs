@@ -291,6 +291,7 @@ impl Config {
         range("process.top", self.process.top as u64, 0, 1000)?;
         range("process.groups_max", self.process.groups_max as u64, 0, 2000)?;
         range("process.descriptors_max", self.process.descriptors_max as u64, 0, 1 << 20)?;
+
         // At these limits, a collector's series still fit in one frame.
         range("cgroup.cgroups_max", self.cgroups().limit as u64, 0, 800)?;
         range("systemd.units_max", self.units().limit as u64, 0, 2500)?;
@@ -298,6 +299,7 @@ impl Config {
         #[cfg(target_os = "linux")]
         super::process::Watch::parse(&self.process.watch)
             .map_err(|(entry, why)| ConfigError::Watch { entry, why })?;
+
         match self.disabled.iter().find(|name| !NAMES.contains(&name.as_str())) {
             Some(name) => Err(ConfigError::Collector { name: name.chars().take(80).collect() }),
             None => Ok(()),

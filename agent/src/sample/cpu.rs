@@ -64,9 +64,11 @@ impl Sampler for Cpu {
 
     fn sample(&mut self, _now: Now, out: &mut Sink) -> Result<(), SampleError> {
         let (path, bytes) = self.file.read()?;
-        let (mut lines, mut has_core) = (Lines::new(path, bytes), false);
+        let mut lines = Lines::new(path, bytes);
+        let mut has_core = false;
         lines.each(out, |mut line, out| {
             let key = line.word().unwrap_or_default();
+
             // The aggregate line has no number. Queries can sum the CPUs.
             if let Some(number) = key.strip_prefix(b"cpu").filter(|number| !number.is_empty()) {
                 let number = digits(number).ok_or_else(|| line.error("`cpu` has no number"))?;
@@ -80,6 +82,7 @@ impl Sampler for Cpu {
             }
             Ok(())
         })?;
+
         self.cores
             .finish(|core| core.modes.iter().filter_map(|mode| mode.0).for_each(|slot| out.retire(slot)));
         self.scalars.finish(|slot| out.retire(slot));

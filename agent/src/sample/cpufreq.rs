@@ -63,6 +63,7 @@ impl Sampler for Cpufreq {
             else {
                 continue;
             };
+
             let labels = Labels::new([("cpu", number)])?;
             let directory = self.directory.join(&*name).join("cpufreq");
             for (file, def) in FILES {
@@ -73,6 +74,7 @@ impl Sampler for Cpufreq {
                 }
             }
         }
+
         self.info.finish(out);
         Ok(())
     }

@@ -71,7 +71,8 @@ struct Disk {
 impl Diskstats {
     /// Reads below `root`, every `interval_ms`.
     pub(crate) fn new(root: &HostPaths, interval_ms: u32) -> Diskstats {
-        let (file, filter) = (File::new(root, "proc/diskstats"), Filter::new(Subject::Disks));
+        let file = File::new(root, "proc/diskstats");
+        let filter = Filter::new(Subject::Disks);
         Diskstats { root: root.clone(), file, interval_ms, filter, disks: Keyed::default() }
     }
 
@@ -92,12 +93,15 @@ impl Diskstats {
             if !line.has_words(COLUMNS_MIN) {
                 return Err(line.error(format!("expected at least {COLUMNS_MIN} counters")));
             }
+
             let disk = self.disks.entry(name, || Disk::new(name))?;
             out.prioritize(disk.priority);
+
             for (slot, def) in disk.slots.iter_mut().zip(COLUMNS) {
                 let value = out.or_skip(line.number_if_any(def.name)).flatten();
                 out.put(slot, value.map(cell), def, || disk.labels.clone());
             }
+
             disk.set_info(&self.root, number, out)
         })
     }
@@ -137,6 +141,7 @@ fn info_labels(root: &HostPaths, device: &str, (major, minor): (u64, u64)) -> Re
             text.lines().filter_map(|line| line.strip_prefix("E:")?.strip_prefix(name)?.strip_prefix('='));
         values.next().map(str::to_owned)
     };
+
     let mut labels =
         vec![("device", device.to_owned()), ("major", major.to_string()), ("minor", minor.to_string())];
     for (label, names) in PROPERTIES {
@@ -163,7 +168,9 @@ impl Sampler for Diskstats {
         self.parse(out)?;
         self.disks.finish(|disk| {
             let info = disk.info.map(|(slot, _)| slot);
-            disk.slots.into_iter().chain([info]).flatten().for_each(|slot| out.retire(slot));
+            for slot in disk.slots.into_iter().chain([info]).flatten() {
+                out.retire(slot);
+            }
         });
         Ok(())
     }

@@ -87,8 +87,10 @@ impl Filesystem {
     fn with(kernel: Arc<dyn Statvfs>, root: &HostPaths, interval_ms: u32, patience: Duration) -> Filesystem {
         let files = ["proc/1/mounts", "proc/self/mounts"].map(|path| File::new(root, path));
         let workers = Workers::new(Arc::clone(&kernel));
-        let (root, mounts) = (root.clone(), Keyed::default());
-        let (points, types) = (Filter::new(Subject::MountPoints), Filter::new(Subject::FsTypes));
+        let root = root.clone();
+        let mounts = Keyed::default();
+        let points = Filter::new(Subject::MountPoints);
+        let types = Filter::new(Subject::FsTypes);
         Filesystem { root, files, points, types, interval_ms, patience, kernel, workers, mounts }
     }
 
@@ -115,6 +117,7 @@ impl Filesystem {
             }
             return Ok((all, missing));
         }
+
         let (path, bytes) = host.read().or_else(|_| own.read())?;
         Ok((parse(Lines::new(path, bytes), None, is_selected, out)?, HashSet::new()))
     }
@@ -140,11 +143,13 @@ impl Filesystem {
             server: it.server().to_vec(),
             place: place(it),
         }));
+
         let local = |mount: &Mount| match missing.contains(&mount.point) {
             true => Some(Err(Failure::Inaccessible)),
             false => (!mount.is_remote()).then(|| self.kernel.ask(&place(mount))),
         };
         let local: Vec<Option<Answer>> = mounts.iter().map(local).collect();
+
         let remote = self.workers.finish(self.patience);
         let either =
             |(mount, local): (&Mount, Option<Answer>)| local.or_else(|| remote.get(&mount.key()).copied());
@@ -172,6 +177,7 @@ impl Sampler for Filesystem {
     fn sample(&mut self, _now: Now, out: &mut Sink) -> Result<(), SampleError> {
         self.points.refresh();
         self.types.refresh();
+
         let (table, missing) = self.list(out)?;
         let mounts = self.reachable(table);
         let answers = self.ask(&mounts, &missing);
@@ -189,10 +195,13 @@ impl Sampler for Filesystem {
             let is_forced = is_forced_read_only(&self.root, mount, &writable, series.was_writable);
             series.write(answer, is_forced, is_duplicate, out);
         }
+
         self.mounts.finish(|mut series| {
             series.end_numbers(out);
             let flags = [Some(series.error), series.forced_read_only, series.inaccessible, series.duplicate];
-            flags.into_iter().flatten().for_each(|slot| out.retire(slot));
+            for slot in flags.into_iter().flatten() {
+                out.retire(slot);
+            }
         });
         Ok(())
     }
@@ -203,12 +212,15 @@ impl Sampler for Filesystem {
 /// Names such as `tmpfs` are shared by unrelated filesystems, and a directory with a project quota has its own size.
 fn duplicates(mounts: &[Mount], answers: &[Answer]) -> Vec<bool> {
     let identity = |at: usize| {
-        let (mount, [size, ..]) = (&mounts[at], answers[at].ok()?);
+        let mount = &mounts[at];
+        let [size, ..] = answers[at].ok()?;
         let is_named = mount.device.contains(&b'/') && mount.device != b"/dev/fuse" || mount.kind == b"zfs";
         is_named.then_some((&mount.device, size))
     };
+
     let mut order: Vec<usize> = (0..mounts.len()).collect();
     order.sort_by_key(|at| (mounts[*at].is_read_only, mounts[*at].point.len()));
+
     let mut first = HashMap::new();
     let mut duplicates = vec![false; mounts.len()];
     for at in order {
@@ -269,6 +281,7 @@ impl Series {
             let mountpoint = self.labels.get("mountpoint");
             tracing::warn!(mountpoint, "mount is not measured: allow the agent to reach its mount point");
         }
+
         for (slot, def, is_set) in [
             (&mut self.forced_read_only, &catalog::FILESYSTEM_FORCED_READONLY, is_forced_read_only),
             (&mut self.inaccessible, &catalog::FILESYSTEM_INACCESSIBLE, is_inaccessible),
@@ -276,14 +289,19 @@ impl Series {
         ] {
             out.put(slot, is_set.then_some(1), def, || self.labels.clone());
         }
+
         let Ok(cells) = answer else { return self.end_numbers(out) };
         let begin = || DEFS.map(|def| out.slot(def, self.labels.clone()));
         let slots = *self.numbers.get_or_insert_with(begin);
-        slots.iter().zip(cells).for_each(|(slot, cell)| out.set(*slot, cell));
+        for (slot, cell) in slots.iter().zip(cells) {
+            out.set(*slot, cell);
+        }
     }
 
     fn end_numbers(&mut self, out: &mut Sink) {
-        self.numbers.take().into_iter().flatten().for_each(|slot| out.retire(slot));
+        for slot in self.numbers.take().into_iter().flatten() {
+            out.retire(slot);
+        }
     }
 }
 

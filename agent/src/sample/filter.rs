@@ -113,8 +113,8 @@ impl Filter {
     }
 
     pub(crate) fn selects(&self, name: &[u8]) -> bool {
-        let (name, Patterns { include, exclude, is_custom }) =
-            (String::from_utf8_lossy(name), &self.patterns);
+        let name = String::from_utf8_lossy(name);
+        let Patterns { include, exclude, is_custom } = &self.patterns;
         if !is_custom {
             return !self.subject.is_excluded_by_default(&name);
         }
@@ -149,7 +149,9 @@ pub(super) fn check(config: &Config) -> Result<(), PatternError> {
 
 impl Subject {
     fn compile(self, config: &Config) -> Result<Patterns, PatternError> {
-        let (disks, network, mounts) = (&config.diskstats, &config.network, &config.filesystem);
+        let disks = &config.diskstats;
+        let network = &config.network;
+        let mounts = &config.filesystem;
         let (key, include, exclude, default) = match self {
             Subject::Disks => {
                 ("diskstats.device", &disks.device_include, &disks.device_exclude, DISKS_EXCLUDE)
@@ -165,6 +167,7 @@ impl Subject {
                 ("filesystem.fs_types", &mounts.fs_types_include, &mounts.fs_types_exclude, FS_TYPES_EXCLUDE)
             }
         };
+
         let compile = |end: &str, pattern: &str| {
             let regex = (!pattern.is_empty()).then(|| quorate_regexp::compile(pattern, Usage::Search));
             regex.transpose().map_err(|why| PatternError { field: format!("{key}_{end}"), why })

@@ -62,7 +62,11 @@ pub(super) fn show(board: &mut Board) -> String {
     board.table.absorb(0, &mut board.sink, &mut board.map);
     let round = board.table.close(AT, 1000, Arc::new([]), &[]);
     board.live.extend(round.registered.into_iter().map(|new| (new.slot, new)));
-    round.retired.iter().for_each(|slot| assert!(board.live.remove(slot).is_some()));
+
+    for slot in &round.retired {
+        assert!(board.live.remove(slot).is_some());
+    }
+
     let line = |new: &NewSeries| {
         let metric = &new.spec.metric;
         let value = metric.form.value(round.cells[new.slot as usize]);
@@ -97,6 +101,7 @@ fn check_collectors(tree: &str, is_wanted: fn(&str) -> bool) {
             text += &format!("# {}\n{message}", sampler.name());
         }
     }
+
     let expect = std::fs::read_to_string(root.join("expect.txt")).unwrap();
     assert_eq!(text, expect, "the tree {tree} now says\n{text}");
 }

@@ -22,6 +22,7 @@ pub fn host_facts_at(root: &HostPaths) -> HostFacts {
     let kinds = RefreshKind::nothing()
         .with_cpu(CpuRefreshKind::nothing())
         .with_memory(MemoryRefreshKind::nothing().with_ram());
+
     // A session is still useful without even the CPU count.
     let system = System::new_with_specifics(kinds).ok();
     let cpus = system.as_ref().map(System::cpus).unwrap_or_default();
@@ -36,6 +37,7 @@ pub fn host_facts_at(root: &HostPaths) -> HostFacts {
         agent_version: env!("CARGO_PKG_VERSION").to_owned(),
         missing_rights: missing_rights(root),
     };
+
     #[cfg(target_os = "linux")]
     if *root != HostPaths::default() {
         return of_host(root, own);
@@ -64,6 +66,7 @@ fn missing_rights(root: &HostPaths) -> Vec<String> {
             std::fs::File::open(path).and_then(|mut file| std::io::Read::read(&mut file, &mut [0; 64]));
         matches!(read, Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied)
     };
+
     let rights = [
         (root.join("proc/1/io"), "bytes read and written by processes of other users"),
         (root.join("proc/1/fd"), "open files of processes of other users"),
@@ -139,7 +142,9 @@ mod other {
             ];
             let slots =
                 self.slots.get_or_insert_with(|| values.map(|(def, _)| out.slot(def, Labels::default())));
-            slots.iter().zip(values).for_each(|(slot, (def, value))| out.set(*slot, def.form.cell(value)));
+            for (slot, (def, value)) in slots.iter().zip(values) {
+                out.set(*slot, def.form.cell(value));
+            }
             Ok(())
         }
     }

@@ -49,6 +49,7 @@ impl Hwmon {
             let labels = Labels::new([("chip", chip), ("chip_name", &*clean(&name))])?;
             self.info.set(&HWMON_CHIP_NAMES, &labels, 1, out)?;
         }
+
         // Old drivers keep the files of their sensors with the device.
         for directory in [directory.to_owned(), directory.join("device")] {
             for file in names(&directory, FILES_MAX)? {
@@ -74,6 +75,7 @@ impl Hwmon {
             let labels = Labels::new([("chip", chip), ("sensor", &*name), ("label", &*text)])?;
             return self.info.set(&HWMON_SENSOR_LABEL, &labels, 1, out);
         }
+
         let Some(def) = sensor.metric() else { return Ok(()) };
         if let Some(number) = attribute(file).and_then(|text| text.parse::<i64>().ok()) {
             let labels = Labels::new([("chip", chip), ("sensor", &*name)])?;

@@ -25,6 +25,7 @@ impl Kind {
     /// Classifies an interface by its name and its directory in `/sys/class/net`.
     pub(crate) fn of(name: &[u8], directory: &Path) -> Kind {
         let has = |path: &str| directory.join(path).try_exists().unwrap_or(false);
+
         // The ports of an embedded switch have a device too, but are linked to the interface that carries their traffic.
         let is_linked = || {
             let link = attribute(&directory.join("iflink")).filter(|link| link != "0");

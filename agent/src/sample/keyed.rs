@@ -51,9 +51,13 @@ impl<V> Keyed<V> {
             let (kept, lost) = std::mem::take(&mut self.entries).into_iter().partition(|entry| entry.seen);
             self.entries = kept;
             let lost: Vec<Entry<V>> = lost;
-            lost.into_iter().for_each(|entry| gone(entry.value));
+            for entry in lost {
+                gone(entry.value);
+            }
         }
-        self.entries.iter_mut().for_each(|entry| entry.seen = false);
+        for entry in &mut self.entries {
+            entry.seen = false;
+        }
     }
 
     /// All values.

@@ -56,10 +56,13 @@ impl Limits {
 
     fn ephemeral_ports(&mut self, sockstat: &str, now: BootTime) -> Option<f64> {
         let [first, last] = [0, 1].map(|column| self.number("sys/net/ipv4/ip_local_port_range", column));
-        let (range, size) = (first?..=last?, last?.checked_sub(first?)?.checked_add(1));
+        let range = first?..=last?;
+        let size = last?.checked_sub(first?)?.checked_add(1);
+
         // Listing sockets is slow, and needless while all of them together would fit.
         let sockets = after(sockstat, "alloc")?.checked_add(after(sockstat, "tw")?)?;
         high_usage(Some(sockets), size)?;
+
         if self.ports.is_none_or(|(at, pause, _)| now.since(at) >= pause) {
             let count = self.ports_to_busiest_destination(&range);
             let pause_max =
@@ -67,6 +70,7 @@ impl Limits {
             self.ports =
                 Some((now, Duration::from_millis(sockets.saturating_mul(PAUSE_MS)).min(pause_max), count));
         }
+
         high_usage(self.ports.map(|(.., count)| count), size)
     }
 
@@ -75,13 +79,15 @@ impl Limits {
         let reuse = self.number("sys/net/ipv4/tcp_tw_reuse", 0);
         let route = |line: String| {
             let mut words = line.split_ascii_whitespace().skip(1);
-            let ((source, port), destination) = (words.next()?.split_once(':')?, words.next()?);
+            let (source, port) = words.next()?.split_once(':')?;
+            let destination = words.next()?;
             let is_local = destination.starts_with(source) || source.ends_with("0100007F");
             let is_reusable =
                 words.next()? == TIME_WAIT && (reuse == Some(1) || reuse == Some(2) && is_local);
             let is_ephemeral = range.contains(&u64::from_str_radix(port, 16).ok()?);
             (is_ephemeral && !is_reusable).then(|| format!("{source}{destination}"))
         };
+
         let mut counts: HashMap<String, u64> = HashMap::new();
         for table in ["net/tcp", "net/tcp6"] {
             let Ok(file) = std::fs::File::open(self.root.procfs.join(table)) else { continue };
@@ -90,6 +96,7 @@ impl Limits {
                 *counts.entry(key).or_default() += 1;
             }
         }
+
         counts.into_values().max().unwrap_or(0)
     }
 }
@@ -112,7 +119,8 @@ impl Sampler for Limits {
     }
 
     fn sample(&mut self, now: Now, out: &mut Sink) -> Result<(), SampleError> {
-        let (sockstat, threads) = (self.text("net/sockstat"), self.number("loadavg", 4));
+        let sockstat = self.text("net/sockstat");
+        let threads = self.number("loadavg", 4);
         let ports = self.ephemeral_ports(&sockstat, now.boot);
         let tracked = self.number("sys/net/netfilter/nf_conntrack_count", 0);
         let of = |used, file: &str, column| high_usage(used, self.number(file, column));
@@ -131,15 +139,18 @@ impl Sampler for Limits {
             ("committed_memory", "vm.overcommit_ratio", self.committed_memory()),
             ("ephemeral_ports", "net.ipv4.ip_local_port_range", ports),
         ];
+
         for (finding, setting, percent) in all {
             if let Some(percent) = percent {
                 self.series.finding(finding, setting, percent, out);
             }
         }
+
         // In a system container, the kernel's count includes the kills in all others.
         if self.root.is_system_container() && after(&self.text("vmstat"), "oom_kill") > Some(0) {
             self.series.finding("shared_oom_counter", "vmstat", 1.0, out);
         }
+
         self.series.finish(out);
         Ok(())
     }

@@ -34,6 +34,7 @@ impl Memory {
         let (path, bytes) = self.file.read()?;
         let mut lines = Lines::new(path, bytes);
         self.parsed.clear();
+
         lines.each(out, |mut line, out| {
             let name = line.until(b':').ok_or_else(|| line.error("no colon"))?;
             let value = line.number(&String::from_utf8_lossy(name))?;
@@ -43,6 +44,7 @@ impl Memory {
             }
             Ok(())
         })?;
+
         if self.parsed.is_empty() { Err(lines.error("no line `MemTotal`")) } else { Ok(()) }
     }
 }
@@ -62,7 +64,9 @@ impl Sampler for Memory {
 
     fn sample(&mut self, _now: Now, out: &mut Sink) -> Result<(), SampleError> {
         self.parse(out)?;
-        self.parsed.iter().for_each(|(slot, cell)| out.set(*slot, *cell));
+        for (slot, cell) in &self.parsed {
+            out.set(*slot, *cell);
+        }
         self.fields.finish(|slot| slot.into_iter().for_each(|slot| out.retire(slot)));
         Ok(())
     }

@@ -67,6 +67,7 @@ impl Netclass {
                 self.info.set(def, &labels, number, out)?;
             }
         }
+
         let text = |name| Some((name, attribute(&directory.join(name))?));
         let texts: Vec<(&str, String)> = TEXTS.into_iter().filter_map(text).collect();
         let is_up = texts.contains(&("operstate", "up".to_owned()));
@@ -100,17 +101,21 @@ impl Sampler for Netclass {
             if !self.filter.selects(device.as_bytes()) {
                 continue;
             }
+
             let directory = self.directory.join(&device);
             let kind = Kind::of(device.as_bytes(), &directory);
             if kind == Kind::Guest && guests.next().is_none() {
                 continue;
             }
+
             out.prioritize(kind.priority());
+
             // There are plain files too, such as `bonding_masters`.
             if attribute(&directory.join("ifindex")).is_some() {
                 self.interface(&label_value(device.as_bytes()), &directory, out)?;
             }
         }
+
         self.info.finish(out);
         Ok(())
     }

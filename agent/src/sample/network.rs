@@ -82,6 +82,7 @@ impl Network {
             let heading = lines.next().ok_or_else(|| lines.error("no heading"))?;
             check_heading(heading)?;
         }
+
         self.rounds = (self.rounds + 1) % CLASSIFY_ROUNDS;
         lines.each(out, |mut line, out| {
             let name =
@@ -92,6 +93,7 @@ impl Network {
             if !line.has_words(COLUMNS.len()) {
                 return Err(line.error(format!("expected {} counters", COLUMNS.len())));
             }
+
             let kind = || Kind::of(name, &self.class_directory.join(OsStr::from_bytes(name)));
             let device = self.devices.entry(name, || {
                 let labels = Labels::new([("device", label_value(name))])?;
@@ -100,6 +102,7 @@ impl Network {
             if self.rounds == 0 && device.kind == Kind::Physical {
                 device.kind = kind();
             }
+
             out.prioritize(device.kind.priority());
             for (slot, def) in device.slots.iter_mut().zip(COLUMNS) {
                 let value = out.or_skip(line.number(def.name));
@@ -148,7 +151,9 @@ impl Sampler for Network {
         self.filter.refresh();
         self.parse(out)?;
         self.devices.finish(|device| {
-            device.slots.into_iter().chain([device.stacked]).flatten().for_each(|slot| out.retire(slot));
+            for slot in device.slots.into_iter().chain([device.stacked]).flatten() {
+                out.retire(slot);
+            }
         });
         self.mark_stacked(out);
         Ok(())

@@ -67,13 +67,16 @@ impl Sampler for Os {
         let pick = |names: &[&'static str]| {
             Labels::new(names.iter().filter_map(|name| Some((*name, reported.get(*name)?.as_str()))))
         };
-        let (all, some) = (pick(&LABELS)?, pick(&["id", "id_like", "name"])?);
+        let all = pick(&LABELS)?;
+        let some = pick(&["id", "id_like", "name"])?;
+
         if !all.is_empty() {
             self.info.set(&OS_INFO, &all, 1, out)?;
         }
         if let Some(version) = reported.get("version_id").and_then(|text| decimal(text)) {
             self.info.set(&OS_VERSION, &some, OS_VERSION.form.cell(version), out)?;
         }
+
         self.info.finish(out);
         Ok(())
     }
@@ -97,7 +100,8 @@ fn read(bytes: &[u8]) -> BTreeMap<String, String> {
 
 fn unquote(value: &str) -> String {
     let quoted = ['"', '\''].into_iter().find_map(|mark| value.strip_prefix(mark)?.strip_suffix(mark));
-    let (mut plain, mut escaped) = (String::new(), false);
+    let mut plain = String::new();
+    let mut escaped = false;
     for c in quoted.unwrap_or(value).chars() {
         escaped = c == '\\' && !escaped;
         if !escaped {

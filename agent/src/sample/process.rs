@@ -143,27 +143,33 @@ impl Process {
     }
 
     fn report_findings(&mut self, now: Now, out: &mut Sink) {
-        let (processes, units) = (self.table.processes(), self.table.units());
+        let processes = self.table.processes();
+        let units = self.table.units();
+
         let command = |pid: u32| {
             let line =
                 attribute(&self.root.join(format!("proc/{pid}/cmdline"))).filter(|it| !it.is_empty())?;
             Some(BuildHasherDefault::<DefaultHasher>::default().hash_one(line))
         };
+
         self.supervised.update(
             processes.as_slice(),
             units.ticks_per_second,
             now.boot.0 / 1_000_000_000,
             command,
         );
+
         let loops = self.supervised.loops();
         if let Some(file) = &mut self.loop_file {
             file.save(&loops);
         }
+
         let open_files = processes.filter_map(|one| {
             let percent = descriptor::usage(one.descriptors, one.descriptors_max)?;
             // PostgreSQL caches open files up to just below its limit.
             (&*one.name != "postgres" || percent >= 100.0).then_some(("open_files", &*one.name, percent))
         });
+
         let loops = loops.iter().flat_map(|it| {
             let findings = it
                 .program
@@ -173,26 +179,31 @@ impl Process {
                 .chain(["process_restarting"]);
             findings.map(move |finding| (finding, &*it.name, f64::from(it.program.ends)))
         });
+
         let mut worst: BTreeMap<(&str, &str), f64> = BTreeMap::new();
         for (finding, name, value) in open_files.chain(loops) {
             let known = worst.entry((finding, name)).or_default();
             *known = known.max(value);
         }
+
         for ((finding, name), value) in worst.into_iter().take(FINDINGS_MAX) {
             self.findings.finding(finding, name, value, out);
         }
+
         self.findings.finish(out);
     }
 
     fn row(&self, one: &One, users: &user::Users) -> ProcessRow {
         let units = self.table.units();
         let reading = one.reading(units);
+
         let percent =
             |part: f64, whole: f64| if whole > 0.0 { (part / whole * 10_000.0).round() / 100.0 } else { 0.0 };
         let io = match one.io {
             Traffic::Known(io) => Some(io),
             Traffic::Unread | Traffic::Denied => None,
         };
+
         let memory_bytes = reading.level.resident_bytes;
         ProcessRow {
             pid: one.pid,
@@ -228,22 +239,27 @@ impl Sampler for Process {
 
     fn sample(&mut self, now: Now, out: &mut Sink) -> Result<(), SampleError> {
         let units = self.table.units();
+
         // Read before the processes; the next round corrects for their usage in between.
         let busy = self.unattributed.busy_centis(units.ticks_per_second);
         self.table.refresh(now.boot, self.unattributed.forks())?;
         self.keep_time(now);
         self.groups.round(now.boot.0 / 1_000_000, self.table.processes().map(|one| one.reading(units)));
+
         for (name, group) in self.groups.series() {
             let series = self.series.entry(name.as_bytes(), || Series::begin(name, out))?;
             series.set(name, group, self.boot_wall_ms, out)?;
         }
+
         self.series.finish(|series| series.end(out));
         self.report_findings(now, out);
+
         // Without the host total there is nothing to compare with; the `cpu` collector reports the error.
         if let Ok(busy) = busy {
             let centis = self.unattributed.advance(busy, self.groups.attributed_centis());
             set_late(&mut self.host.unattributed, &catalog::UNATTRIBUTED_CPU_SECONDS, cell(centis), out);
         }
+
         set_late(&mut self.host.unread, &catalog::PROCESSES_UNREAD, cell(self.table.unread()), out);
         Ok(())
     }
@@ -272,7 +288,8 @@ impl Series {
         boot_wall_ms: i64,
         out: &mut Sink,
     ) -> Result<(), SampleError> {
-        let (usage, level) = (&group.usage, &group.level);
+        let usage = &group.usage;
+        let level = &group.level;
         let started = |centis: u64| (boot_wall_ms + cell(centis.saturating_mul(10))).div_euclid(1000);
         let [running, sleeping, waiting, zombie, other] = level.states.map(cell);
         let cells: [i64; SERIES.len()] = [
@@ -291,31 +308,43 @@ impl Series {
             zombie,
             other,
         ];
-        self.always.iter().zip(cells).for_each(|(slot, cell)| out.set(*slot, cell));
+
+        for (slot, cell) in self.always.iter().zip(cells) {
+            out.set(*slot, cell);
+        }
+
         let labels = || Labels::new([("groupname", name)]);
         if level.with_io > 0 && self.io.is_none() {
             let [read, write] = [&catalog::GROUP_READ_BYTES, &catalog::GROUP_WRITE_BYTES];
             self.io = Some([out.slot(read, labels()?), out.slot(write, labels()?)]);
         }
+
         if let Some([read, write]) = self.io {
             out.set(read, cell(usage.read_bytes));
             out.set(write, cell(usage.write_bytes));
         }
+
         if level.with_descriptors > 0 && self.descriptors.is_none() {
             self.descriptors = Some(out.slot(&catalog::GROUP_OPEN_FILES, labels()?));
         }
         if level.fullest.is_some() && self.fullest.is_none() {
             self.fullest = Some(out.slot(&catalog::GROUP_WORST_FILES, labels()?));
         }
+
         let late = [(self.descriptors, level.descriptors), (self.fullest, level.fullest.unwrap_or(0))];
-        late.into_iter()
-            .for_each(|(slot, value)| slot.into_iter().for_each(|slot| out.set(slot, cell(value))));
+        for (slot, value) in late {
+            if let Some(slot) = slot {
+                out.set(slot, cell(value));
+            }
+        }
         Ok(())
     }
 
     fn end(self, out: &mut Sink) {
         let late = self.io.into_iter().flatten().chain(self.descriptors).chain(self.fullest);
-        self.always.into_iter().chain(late).for_each(|slot| out.retire(slot));
+        for slot in self.always.into_iter().chain(late) {
+            out.retire(slot);
+        }
     }
 }
 

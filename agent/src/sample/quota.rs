@@ -92,13 +92,17 @@ impl Limiter {
         if std::mem::replace(&mut self.room, room) == room && changed == 0 {
             return self.omitted;
         }
+
         let total: usize = maps.iter().map(|(_, map)| map.series().count()).sum();
         let omitted = if total <= room {
-            maps.iter_mut().for_each(|(group, map)| table.release_all(*group, map));
+            for (group, map) in maps.iter_mut() {
+                table.release_all(*group, map);
+            }
             0
         } else {
             select(table, maps, room)
         };
+
         if omitted > 0 && self.omitted == 0 {
             tracing::warn!(
                 class = "action",
@@ -107,7 +111,9 @@ impl Limiter {
                 "over the series quota: exclude devices in `[sample]`, or raise `limits.agent.series_per_node_max`"
             );
         }
-        (self.registered, self.omitted) = (reserved + total - omitted, omitted);
+
+        self.registered = reserved + total - omitted;
+        self.omitted = omitted;
         omitted
     }
 }
@@ -121,11 +127,13 @@ fn select(table: &mut SeriesTable, maps: &mut [(u32, &mut SlotMap)], room: usize
             ((priority(spec, given), map.is_held(local), device_hash(spec)), at, local)
         }));
     }
+
     ranked.sort_unstable();
     let kept = ranked.get(room).map_or(ranked.len(), |first| ranked.partition_point(|one| one.0 < first.0));
     for &(_, at, local) in &ranked[kept..] {
         table.hold(maps[at].1, local);
     }
+
     for &(_, at, local) in &ranked[..kept] {
         let (group, map) = &mut maps[at];
         table.release(*group, map, local);
@@ -135,7 +143,8 @@ fn select(table: &mut SeriesTable, maps: &mut [(u32, &mut SlotMap)], room: usize
 
 /// The priority that the collector gave, or else one that follows from the series.
 fn priority(spec: &SeriesSpec, given: Priority) -> Priority {
-    let (name, has) = (&*spec.metric.name, |label| spec.labels.get(label).is_some());
+    let name = &*spec.metric.name;
+    let has = |label| spec.labels.get(label).is_some();
     if given != Priority::Normal {
         given
     } else if spec.labels.is_empty() {

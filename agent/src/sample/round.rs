@@ -163,29 +163,39 @@ impl SeriesTable {
         for local in sink.take_gone() {
             self.hold(map, local);
             map.held.remove(&local);
-            (map.specs[local as usize], map.is_changed) = (None, true);
+            map.specs[local as usize] = None;
+            map.is_changed = true;
         }
+
         map.slots.resize(sink.cells().len(), NONE);
         map.specs.resize(sink.cells().len(), None);
         map.priorities.resize(sink.cells().len(), Priority::default());
+
         for fresh in sink.take_fresh() {
             map.specs[fresh.slot as usize] =
                 Some(SeriesSpec { metric: fresh.def.metric(), labels: fresh.labels });
-            (map.priorities[fresh.slot as usize], map.is_changed) = (fresh.priority, true);
+            map.priorities[fresh.slot as usize] = fresh.priority;
+            map.is_changed = true;
             map.held.insert(fresh.slot, 0);
             if !map.is_limited {
                 self.release(group, map, fresh.slot);
             }
         }
-        map.held.iter_mut().for_each(|(local, cell)| *cell = sink.cells()[*local as usize]);
+
+        for (local, cell) in &mut map.held {
+            *cell = sink.cells()[*local as usize];
+        }
+
         for (cell, slot) in sink.cells().iter().zip(&map.slots) {
             if *slot != NONE {
                 self.cells[*slot as usize] = *cell;
             }
         }
+
         if !map.is_unrecorded {
             self.pending.sampled.push(group);
         }
+
         self.unsent.sampled.push(group);
     }
 
@@ -215,7 +225,9 @@ impl SeriesTable {
     /// Holds all series of a map that count against the quota.
     pub(crate) fn hold_all(&mut self, map: &mut SlotMap) {
         if map.is_limited {
-            (0..map.slots.len() as u32).for_each(|local| self.hold(map, local));
+            for local in 0..map.slots.len() as u32 {
+                self.hold(map, local);
+            }
             map.is_changed = true;
         }
     }

@@ -33,8 +33,10 @@ impl RoundLog {
         if !is_info && !tracing::enabled!(Level::DEBUG) {
             return;
         }
+
         let (system_metrics, process_metrics) = collection.sampled_series(round);
-        let (hostname, duration_seconds) = (&*self.hostname, took.as_secs_f64());
+        let hostname = &*self.hostname;
+        let duration_seconds = took.as_secs_f64();
         if is_info {
             self.next_info = self.next_info.max(round.at.boot) + INFO_APART;
             tracing::info!(hostname, system_metrics, process_metrics, duration_seconds, "metrics collected");

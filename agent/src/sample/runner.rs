@@ -77,6 +77,7 @@ impl Runner {
                 worker.wait(deadline.saturating_sub(clock.now().boot.since(start)), deadline)
             }
         };
+
         let deadline_ms = u32::try_from(deadline.as_millis()).unwrap_or(u32::MAX);
         let is_late = took >= deadline && result.is_ok();
         (if is_late { Err(SampleError::Timeout { deadline_ms }) } else { result }, took)
@@ -126,6 +127,7 @@ impl Worker {
                 }
             }
         };
+
         // Never joined: it may hang in the kernel, and exits when its channel closes.
         drop(std::thread::Builder::new().name("sample-blocking".into()).spawn(run)?);
         Ok(Worker { calls, returns, sink: Some(Sink::default()), is_called: false, is_gone: false })
@@ -147,10 +149,12 @@ impl Worker {
         if self.is_gone {
             return (Err(SampleError::Gone), Duration::ZERO);
         }
+
         if !std::mem::take(&mut self.is_called) {
             // An earlier call has not returned: there is nothing to wait for.
             return (Err(SampleError::Timeout { deadline_ms }), deadline);
         }
+
         match self.returns.recv_timeout(left) {
             Ok(returned) => {
                 self.sink = Some(returned.sink);

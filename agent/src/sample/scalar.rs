@@ -80,10 +80,15 @@ impl Sampler for Scalars {
                 Err(error) => fields.skip(error),
             }
         }
+
         if let Some(error) = first_error.filter(|_| self.parsed.is_empty()) {
             return Err(error);
         }
-        self.parsed.iter().for_each(|(slot, cell)| out.set(*slot, *cell));
+
+        for (slot, cell) in &self.parsed {
+            out.set(*slot, *cell);
+        }
+
         for source in &mut self.sources {
             source.fields.finish(|slot| slot.into_iter().for_each(|slot| out.retire(slot)));
         }

@@ -167,6 +167,7 @@ pub(crate) fn start_in(
 ) -> Result<Sampling, StartError> {
     let Directories { root, state } = *directories;
     config.check()?;
+
     let (reloads, current) = tokio::sync::watch::channel(config.clone());
     let containers = ContainerNames::default();
     let changes = ChangeFeed::default();
@@ -191,9 +192,11 @@ fn run(
 ) -> Result<Sampling, StartError> {
     let (commands, commanded) = sync_channel(COMMANDS_MAX);
     let (ended, end) = oneshot::channel::<()>();
-    let (pulse, inbox) = (schedule.pulse.clone(), schedule.collection.applications.inbox.clone());
+    let pulse = schedule.pulse.clone();
+    let inbox = schedule.collection.applications.inbox.clone();
     let quota = schedule.collection.limiter.quota.clone();
     quota.set(DEFAULT_QUOTA);
+
     let thread = move || {
         schedule.run(&commanded);
         stop::flush(schedule, commanded);
@@ -201,6 +204,7 @@ fn run(
     };
     drop(std::thread::Builder::new().name("sample".into()).spawn(thread).map_err(StartError::Thread)?);
     shutdown.spawn("sample", stop::watch(commands.clone(), end, shutdown.clone()));
+
     let (containers, changes) = Default::default();
     Ok(Sampling { commands, pulse, inbox, quota, containers, changes, config })
 }
@@ -225,8 +229,10 @@ impl Schedule {
     fn new(mut collection: Collection, round_ms: u32, clock: Arc<dyn Clock>, outlet: Outlet) -> Schedule {
         let tick_ms = outlet.tap.as_ref().map_or(round_ms, |tap| tap.interval_ms().clamp(1, round_ms));
         collection.quicken(round_ms, tick_ms);
+
         let now = clock.now().boot;
-        let (ticks, rounds) = (Ticker::new(tick_ms, now), Ticker::new(round_ms, now));
+        let ticks = Ticker::new(tick_ms, now);
+        let rounds = Ticker::new(round_ms, now);
         let budget = outlet.budget.map(|config| (BudgetController::new(config), Meter::default()));
         Schedule {
             log: RoundLog::default(),
@@ -256,6 +262,7 @@ impl Schedule {
         if meter.last().is_some_and(|last| now.since(last) < budget::MEASURE) {
             return;
         }
+
         let (cpu, bytes) = budget::own_usage();
         let load = self.collection.applications.load;
         let spent = meter.measure(
@@ -263,12 +270,18 @@ impl Schedule {
             cpu.saturating_sub(load.cpu()),
             bytes.map(|bytes| bytes.saturating_sub(load.bytes())),
         );
-        let (before, has_moved) = (ladder.step(), ladder.update(&spent));
+
+        let before = ladder.step();
+        let has_moved = ladder.update(&spent);
         self.collection.set_budget(ladder.step(), &ResourceSample { cpu, bytes, ..spent });
+
         if !has_moved {
             return;
         }
-        let (from, to, rung) = (before, ladder.step(), ladder.rung());
+
+        let from = before;
+        let to = ladder.step();
+        let rung = ladder.rung();
         let percent = spent.share.map_or(0.0, |share| f64::from(share) / 100.0);
         let bytes = spent.bytes.unwrap_or(0);
         if to > from {
@@ -290,6 +303,7 @@ impl Schedule {
                 "agent within budget, restoring sampling detail"
             );
         }
+
         self.collection.give_up(rung);
     }
 
@@ -313,19 +327,23 @@ impl Schedule {
             // Woke slightly early, because the sleep uses a different clock.
             return Ok(());
         }
+
         let is_round = now >= self.rounds.next;
         self.look(now);
+
         if is_round {
             // Change intervals just before announcing the next round, so that an announced interval is honoured.
             let (tick_ms, round_ms) = self.settle(now);
             self.ticks.set_interval(tick_ms);
             self.rounds.set_interval(round_ms);
         }
+
         self.ticks.advance(now);
         if !is_round {
             self.sample(self.clock.now(), Due::ByTime);
             return Ok(());
         }
+
         self.rounds.advance(now);
         let done = self.round(Due::ByTime);
         self.queue_full += u64::from(done == Err(CommandError::Busy));
@@ -379,12 +397,14 @@ impl Schedule {
         let at = self.clock.now();
         self.collection.set_skipped(self.queue_full, self.rounds.late);
         let next_due = self.ticks.first_from(self.rounds.next).since(at.boot).as_millis();
+
         // Round up, so that a punctual frame never counts as late.
         let next_due_ms = u32::try_from(next_due).unwrap_or(u32::MAX).saturating_add(1);
         let moment = self.collection.sample(at, due);
         if let Some(tap) = &mut self.outlet.tap {
             tap.take(&moment);
         }
+
         let round = self.collection.close(at, next_due_ms, due);
         self.log.write(&self.collection, &round, self.clock.now().boot.since(at.boot));
         place.send(round);

@@ -59,11 +59,13 @@ impl<T> Selector<T> {
         let is_first = self.period.is_none();
         let current = self.period.filter(|(start, _)| now.since(*start) < CHURN_PERIOD);
         let (start, mut admissions) = current.unwrap_or((now, 0));
-        let (waited, mut omitted) = (std::mem::take(&mut self.waiting), 0);
+        let waited = std::mem::take(&mut self.waiting);
+        let mut omitted = 0;
         for name in selected {
             if self.admitted.contains_key(name) {
                 continue;
             }
+
             let since = waited.get(name).copied().unwrap_or(now);
             let is_due = is_first || now.since(since) >= AGE_MIN;
             let is_allowed = admissions < limit || now.since(since) >= AGE_MIN_IN_CHURN;
@@ -90,7 +92,10 @@ impl<T> Selector<T> {
         if selection != self.selection
             && let Ok([include, exclude]) = selection.patterns()
         {
-            (self.include, self.exclude, self.selection, self.period) = (include, exclude, selection, None);
+            self.include = include;
+            self.exclude = exclude;
+            self.selection = selection;
+            self.period = None;
         }
     }
 }

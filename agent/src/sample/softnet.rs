@@ -43,12 +43,15 @@ impl Softnet {
             for (place, def) in cells.iter_mut().zip(COLUMNS).take(3) {
                 *place = cell(line.hexadecimal(def.name)?);
             }
+
             line.skip(6);
             for (place, def) in cells.iter_mut().zip(COLUMNS).skip(3) {
                 *place = line.hexadecimal_if_any(def.name)?.map_or(0, cell);
             }
+
             // The backlog length precedes the CPU number.
             line.skip(1);
+
             // Offline CPUs have no line, so the row number may not be the CPU number.
             let number = line.hexadecimal_if_any("cpu")?.unwrap_or(row);
             let slots = self.cores.entry(&number.to_be_bytes(), || register(number, out))?;
@@ -78,7 +81,9 @@ impl Sampler for Softnet {
 
     fn sample(&mut self, _now: Now, out: &mut Sink) -> Result<(), SampleError> {
         self.parse(out)?;
-        self.parsed.iter().for_each(|(slot, cell)| out.set(*slot, *cell));
+        for (slot, cell) in &self.parsed {
+            out.set(*slot, *cell);
+        }
         self.cores.finish(|slots| slots.into_iter().for_each(|slot| out.retire(slot)));
         Ok(())
     }

@@ -72,7 +72,9 @@ impl Systemd {
                 Err(error) => return Some(Err(BusError::Connect(error))),
             }
         }
+
         let poller = self.poller.as_ref()?;
+
         // While an earlier poll is outstanding, the round is not delayed again.
         let late = if self.is_polling { Some(poller.results.try_recv().ok()?) } else { None };
         poller.requests.try_send(now).ok()?;
@@ -87,17 +89,21 @@ impl Systemd {
         let mut totals = self.series.object(&no_labels, out);
         totals.set(&catalog::SYSTEMD_RUNNING, f64::from(snapshot.is_running));
         totals.set(&catalog::SYSTEMD_UNITS_OMITTED, snapshot.omitted as f64);
+
         for (state, count) in STATES.into_iter().zip(snapshot.counts) {
             totals.set_with(&catalog::SYSTEMD_UNITS, "state", state, count as f64);
         }
+
         for unit in &snapshot.units {
             for (finding, value) in unit.findings() {
                 self.series.finding(finding, unit.name.get("name").unwrap_or_default(), value as f64, out);
             }
+
             let mut series = self.series.object(&unit.name_and_type, out);
             for state in STATES {
                 series.set_with(&catalog::SYSTEMD_UNIT_STATE, "state", state, f64::from(unit.state == state));
             }
+
             let mut series = self.series.object(&unit.name, out);
             if let Some(restarts) = unit.restarts {
                 series.set(&catalog::SYSTEMD_RESTARTS, restarts as f64);
@@ -132,7 +138,8 @@ impl Sampler for Systemd {
             (_, Some((_, is_repeated @ false))) => *is_repeated = true,
             (Some(Err(error)), None) if error.is_unavailable() => {
                 if !std::mem::replace(&mut self.is_unavailable, true) {
-                    let (path, reason) = (self.socket.display(), chain(&error));
+                    let path = self.socket.display();
+                    let reason = chain(&error);
                     tracing::info!(%path, reason, "systemd is not available, skipping");
                 }
             }
@@ -141,6 +148,7 @@ impl Sampler for Systemd {
             }
             (None, _) => return Err(SampleError::Timeout { deadline_ms: self.patience.as_millis() as u32 }),
         }
+
         self.report(out);
         Ok(())
     }

@@ -37,7 +37,8 @@ impl<'a> Lines<'a> {
         out: &mut Sink,
         mut parse: impl FnMut(Line<'a>, &mut Sink) -> Result<(), SampleError>,
     ) -> Result<(), SampleError> {
-        let (mut first, mut has_parsed) = (None, false);
+        let mut first = None;
+        let mut has_parsed = false;
         for line in self {
             match parse(line, out) {
                 Ok(()) => has_parsed = true,
@@ -191,6 +192,7 @@ pub(super) fn label_value(name: &[u8]) -> String {
         text += &chunk.valid().replace('\u{fffd}', "\u{fffd}ef\u{fffd}bf\u{fffd}bd");
         text += &escaped(chunk.invalid());
     }
+
     if text.len() > NAME_BYTES_MAX {
         // FNV-1a, which is the same in every build.
         let hash = name.iter().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {

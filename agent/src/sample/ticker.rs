@@ -47,7 +47,8 @@ impl Ticker {
     /// Uses the tick that is due and moves on to the first one after `now`.
     pub(crate) fn advance(&mut self, now: BootTime) {
         let interval_ns = self.interval_ns();
-        let (due, current) = (self.next.0 / interval_ns, now.0 / interval_ns);
+        let due = self.next.0 / interval_ns;
+        let current = now.0 / interval_ns;
         self.late += current.saturating_sub(due);
         self.next = BootTime((current + 1).saturating_mul(interval_ns));
     }

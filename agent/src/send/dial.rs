@@ -113,10 +113,13 @@ async fn dial_with<R, F: Future<Output = Replies<R>>>(
             }
             Err(error) => (None, Err(DialError::Connect(error))),
         };
+
         if call.is_ok() || !accepts_lower || outdated.is_empty() {
             return DialOutcome { call, address, outdated };
         }
-        (addresses, term_min) = (std::mem::take(&mut outdated), 0);
+
+        addresses = std::mem::take(&mut outdated);
+        term_min = 0;
     }
 }
 
@@ -156,6 +159,7 @@ async fn call<R, F: Future<Output = Replies<R>>>(
     if term_min > 0 {
         request.metadata_mut().insert(TERM_MIN, term_min.into());
     }
+
     let response = tokio::time::timeout(options.connect_timeout, begin(channel, request)).await;
     match response.map_err(|_| DialError::Silent)? {
         // An aggregator of an earlier release accepts every call, and has no term.

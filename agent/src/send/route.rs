@@ -124,7 +124,9 @@ impl Route {
 
     /// Records a failed attempt beside a session: the address that failed the call, and those whose term was too low.
     pub fn missed(&mut self, address: Option<&str>, outdated: Vec<String>) {
-        address.into_iter().for_each(|address| self.demote(address));
+        if let Some(address) = address {
+            self.demote(address);
+        }
         self.outdated.retain(|known| !outdated.contains(known));
         self.outdated.extend(outdated);
     }
@@ -138,12 +140,16 @@ impl Route {
     pub fn welcomed(&mut self, address: &str, term: u64, is_lease_lost: bool) {
         // A lower term with a valid lease belongs to a restored database or to another shard.
         self.highest_term = if is_lease_lost { self.highest_term.max(term) } else { term };
-        (self.session_term, self.failures, self.was_redirected) = (term, 0, false);
+        self.session_term = term;
+        self.failures = 0;
+        self.was_redirected = false;
         self.had_lease = Some(term > 0);
         self.stop_searching();
+
         if !self.redirect.iter().any(|one| one == address) {
             self.redirect.clear();
         }
+
         for addresses in [&mut self.configured, &mut self.redirect] {
             let at = addresses.iter().position(|one| one == address);
             addresses.rotate_left(at.unwrap_or(0));
@@ -161,23 +167,28 @@ impl Route {
         if let Some(address) = address.filter(|_| !was_live || self.searches > 0) {
             self.demote(address);
         }
+
         self.stop_searching();
         self.failures = self.failures.wrapping_add(1);
+
         let redirect = status.and_then(redirect);
         let is_repeated = std::mem::replace(&mut self.was_redirected, redirect.is_some());
         if let Some(addresses) = redirect {
             if addresses.iter().all(|address| !self.redirect.contains(address)) {
                 self.highest_term = 0;
             }
-            (self.redirect, self.failures) = (addresses, 0);
+            self.redirect = addresses;
+            self.failures = 0;
             // Shards that disagree about a cluster must not bounce its agents at full speed.
             if !is_repeated {
                 return Duration::ZERO;
             }
         }
+
         let is_refused = status.is_some_and(is_refusal);
         let again = if was_live && !is_refused { backoff.lost(now, rng) } else { backoff.refused(now, rng) };
         let delay = again.since(now);
+
         // A new leader waits only briefly for its agents, also for those that know it by a single address.
         let awaits_leader = self.had_lease.unwrap_or(self.addresses().len() > 1);
         if awaits_leader && !is_refused && delay > RETRY_MAX { Route::search_delay(rng) } else { delay }

@@ -86,6 +86,7 @@ impl Sender {
         stream.greet(hello).await?;
         let mut check = tokio::time::interval(CHECK_INTERVAL);
         check.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+
         let mut records = Replication::new(&self.answerer.records);
         let mut is_renewed = false;
         loop {
@@ -117,6 +118,7 @@ impl Sender {
                 }
                 () = shutdown.asked() => return Ok(self.stop(&mut session, stream).await),
             }
+
             match effect {
                 Effect::None => {}
                 Effect::Live => self.went_live(stream, before.take(), route, shutdown),
@@ -125,14 +127,17 @@ impl Sender {
                 }
                 Effect::Answer(request) => self.answerer.answer(request, stream.address.clone()),
             }
+
             self.send_due(&mut session, stream).await?;
             if !session.is_live() {
                 continue;
             }
+
             let is_in_doubt = stream.is_lease_lost || session.is_overdue(self.clock.now());
             if !is_in_doubt {
                 route.stop_searching();
             }
+
             route.configure(&self.aggregators.borrow());
             if successor.is_idle() && (is_renewed || session.is_fragmented(&self.spool, self.clock.now())) {
                 self.tls.mark_unchanged();
@@ -159,18 +164,21 @@ impl Sender {
             let newest = self.spool.newest();
             self.spool.revert.offer(newest);
         }
+
         // The initial registration is unpacked in parts. A tick is unpacked whole.
         while let Some(messages) = session.register_part(&self.spool) {
             for message in messages {
                 stream.send(message).await?;
             }
         }
+
         for message in session.due(&self.spool, self.clock.now())? {
             if let AgentMessage::Frame(frame) = &message {
                 self.spool.revert.note_sent(frame.seq, frame.boot_ns);
             }
             stream.send(message).await?;
         }
+
         self.spool.pack();
         Ok(())
     }
@@ -182,16 +190,20 @@ impl Sender {
         successor: &mut Successor,
         route: &mut Route,
     ) -> Option<Stream> {
-        let (address, outdated) = (dialled.address.clone(), std::mem::take(&mut dialled.outdated));
+        let address = dialled.address.clone();
+        let outdated = std::mem::take(&mut dialled.outdated);
         let ended = match Stream::new(dialled) {
             Ok(stream) => return Some(stream),
             Err(ended) => ended,
         };
         route.missed(address.as_deref(), outdated);
+
         if ended.is_certificate_expired() {
             self.expired.notify_one();
         }
-        let (reason, now) = (chain(&ended), self.clock.now().boot);
+
+        let reason = chain(&ended);
+        let now = self.clock.now().boot;
         successor.pause(match purpose {
             Purpose::Replace => {
                 tracing::warn!(
@@ -228,11 +240,13 @@ impl Sender {
             self.spool.revert.offer(self.keeper.as_ref().map_or(0, SpoolWorker::offered));
             self.spool.revert.check(self.me.epoch, welcome, &stream.last_frames, shutdown);
         }
+
         let (durable, above) = match message {
             AggregatorMessage::Welcome(Welcome { durable, above, .. })
             | AggregatorMessage::Ack(Ack { durable, above, .. }) => (*durable, above.clone()),
             AggregatorMessage::Request(_) => return,
         };
+
         if let Some(spool_worker) = &self.keeper {
             spool_worker.acknowledged(
                 Known { epoch: self.me.epoch, durable, above, refused: None },
@@ -242,7 +256,9 @@ impl Sender {
     }
 
     fn went_live(&mut self, stream: &Stream, before: Option<Stream>, route: &mut Route, shutdown: &Shutdown) {
-        let (address, term) = (&stream.address, stream.checkpoint.term);
+        let address = &stream.address;
+        let term = stream.checkpoint.term;
+
         // A former leader must not take the move for the loss of this node.
         if let Some(former) = before.filter(|before| before.checkpoint.term != term) {
             let tls = self.tls.borrow().clone();
@@ -253,6 +269,7 @@ impl Sender {
                 former.close(AgentMessage::Bye(ByeReason::Drain)).await.ok();
             });
         }
+
         route.welcomed(address, term, stream.is_lease_lost);
         self.backoff.accepted();
         self.was_live = true;

@@ -67,6 +67,7 @@ impl Stream {
                 .map(|it| ReceivedFrame { epoch_nonce: it.epoch_nonce, seq: it.seq, boot_us: it.boot_us })
                 .collect();
         }
+
         let message: v1::SessionResponse = current::recode(&message);
         if let Some(
             Down::Welcome(v1::Welcome { replication: Some(lease), .. })
@@ -76,6 +77,7 @@ impl Stream {
             self.checkpoint = Checkpoint { term: lease.term, replicated: lease.replicated };
             self.is_lease_lost = lease.lease_lost;
         }
+
         match message.message {
             Some(Down::Records(batch)) => Ok(Inbound::Records(batch.into())),
             message => Ok(Inbound::Message(v1::SessionResponse { message }.try_into()?)),

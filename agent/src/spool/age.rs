@@ -36,6 +36,7 @@ impl Age {
         };
         let late = self.recent.iter().rev().find(|(_, at)| has_waited(*at, LATE_FOR));
         self.late = late.map_or(self.late, |(seq, _)| *seq);
+
         while let Some((seq, at)) = self.recent.front().copied()
             && has_waited(at, LIVE_FOR)
         {

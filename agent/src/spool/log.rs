@@ -102,6 +102,7 @@ impl Log {
             manifest: None,
             sync_failures: HashSet::new(),
         };
+
         log.look()?;
         Ok(log)
     }
@@ -128,7 +129,8 @@ impl Log {
             let path = self.directory.join(&name);
             match segment::read(&*self.disk, &path) {
                 Ok((read, bytes)) => {
-                    let (last, collected_total) = (read.seen.max(first), read.collected_total);
+                    let last = read.seen.max(first);
+                    let collected_total = read.collected_total;
                     // The writing process may have been killed before it synced.
                     let is_synced = false;
                     let entry = Entry { path, epoch, first, last, collected_total, bytes, is_synced };
@@ -157,8 +159,10 @@ impl Log {
         if tick.seq > self.next_seq {
             self.miss(self.next_seq, tick.seq - 1, 0);
         }
+
         self.next_seq = tick.seq + 1;
         self.age.pass(tick.seq, tick.at.boot);
+
         if tick.at.boot < self.rest_until {
             self.miss(tick.seq, tick.seq, tick.collected_total);
         } else if let Err(error) = self.write(tick) {
@@ -167,6 +171,7 @@ impl Log {
             self.close();
             self.miss(tick.seq, tick.seq, tick.collected_total);
         }
+
         self.base.apply(&tick.changes);
         self.bound();
     }
@@ -186,10 +191,12 @@ impl Log {
     fn miss(&mut self, first: u64, last: u64, collected_total: u64) {
         match self.unwritten.back_mut() {
             Some(before) if before.last + 1 == first => {
-                (before.last, before.collected_total) = (last, collected_total);
+                before.last = last;
+                before.collected_total = collected_total;
             }
             _ => {
-                let (epoch, cause) = (self.run.epoch, LossCause::Unwritten);
+                let epoch = self.run.epoch;
+                let cause = LossCause::Unwritten;
                 self.unwritten.push_back(Loss { epoch, first, last, collected_total, cause });
             }
         }
@@ -224,6 +231,7 @@ impl Log {
                 self.sync_failures.insert(entry.path.clone());
             }
         }
+
         match self.open.as_mut().map(Open::sync) {
             Some(Err(error)) => {
                 tracing::warn!(class = "failure", error = chain(&error), "failed to sync the spool");
@@ -234,6 +242,7 @@ impl Log {
             Some(Ok(())) => self.gone.clear(),
             None => {}
         }
+
         if let Some(manifest) = &mut self.manifest {
             let segments = self.closed.iter().cloned().chain(self.open.as_ref().and_then(Open::entry));
             manifest.record(segments.filter(|entry| {
@@ -290,17 +299,21 @@ impl Log {
         if checkpoint.term != self.hold_back.term() {
             return;
         }
+
         self.hold_back.record(&known);
         let released = checkpoint.released(&known);
+
         if let Some(entry) =
             self.handed.take_if(|entry| entry.epoch == known.epoch && known.refused.is_some())
         {
             self.give_up(&entry, known.refused.as_deref().unwrap_or_default());
         }
+
         let (gone, kept): (Vec<_>, Vec<_>) = std::mem::take(&mut self.closed)
             .into_iter()
             .partition(|entry| entry.epoch == known.epoch && released.covers(entry.first, entry.last));
         self.closed = kept.into();
+
         for entry in gone {
             self.remove(&entry);
             let Entry { epoch, first, last, .. } = entry;
@@ -308,13 +321,17 @@ impl Log {
                 self.gone.push(Held { epoch, first, last });
             }
         }
+
         self.gone = Held::joined(std::mem::take(&mut self.gone));
+
         // A Hello that listed them would make the next leader wait for frames that no checkpoint has.
         if checkpoint.term > 0 && checkpoint.replicated.is_none() && !self.gone.is_empty() {
             self.sync();
         }
+
         self.unwritten.retain(|loss| loss.epoch != known.epoch || !known.covers(loss.first, loss.last));
         check_io("clear reported losses", &self.directory, self.losses.settle(&released));
+
         if known.epoch == self.run.epoch {
             self.known = known;
         }
@@ -343,13 +360,16 @@ impl Log {
         if held.len() <= HELD_MAX {
             return held;
         }
+
         let mut held = Held::joined(self.kept().collect());
+
         // One range per epoch, ignoring holes.
         held.dedup_by(|next, before| {
             let same = next.epoch == before.epoch;
             before.last = if same { next.last } else { before.last };
             same
         });
+
         if let Some(excess) = held.len().checked_sub(HELD_MAX) {
             held.drain(HELD_MAX / 2..HELD_MAX / 2 + excess);
         }

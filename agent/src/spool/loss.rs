@@ -43,13 +43,15 @@ impl Losses {
         if self.list.iter().any(has) {
             return Ok(());
         }
+
         let near = |one: &&mut Loss| {
             one.epoch == loss.epoch && one.cause == loss.cause && one.last.checked_add(1) == Some(loss.first)
         };
         let is_full = self.list.len() >= LOSSES_MAX;
         match self.list.iter_mut().find(near) {
             Some(before) => {
-                (before.last, before.collected_total) = (loss.last, loss.collected_total);
+                before.last = loss.last;
+                before.collected_total = loss.collected_total;
             }
             None if is_full => return Ok(()),
             None => self.list.push(loss),
@@ -77,8 +79,11 @@ pub(super) fn line(loss: &Loss) -> String {
 pub(super) fn parse(line: &str) -> Option<Loss> {
     let mut words = line.split(' ');
     let mut number = || words.next()?.parse::<u64>().ok();
-    let (order, nonce, first) = (number()?, number()?, number()?);
-    let (last, collected_total) = (number()?, number()?);
+    let order = number()?;
+    let nonce = number()?;
+    let first = number()?;
+    let last = number()?;
+    let collected_total = number()?;
     let cause: LossCause = words.next()?.parse().ok()?;
     let epoch = Epoch { order, nonce };
     (first > 0 && first <= last).then_some(Loss { epoch, first, last, collected_total, cause })

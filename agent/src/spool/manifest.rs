@@ -45,7 +45,9 @@ impl Manifest {
                 }
                 first = first.max(held.last.saturating_add(1));
             }
-            missing.extend((first <= range.last).then_some(Loss { first, ..*range }));
+            if first <= range.last {
+                missing.push(Loss { first, ..*range });
+            }
         }
         missing
     }
@@ -66,6 +68,7 @@ impl Manifest {
             let first = before.map_or(first, |before| before.first);
             ranges.push(Loss { epoch, first, last, collected_total, cause: LossCause::Damaged });
         }
+
         let is_current = ranges.len() == self.ranges.len()
             && ranges.iter().zip(&self.ranges).all(|(new, old)| {
                 new.epoch == old.epoch && new.first == old.first && new.last.abs_diff(old.last) < LAG_FRAMES

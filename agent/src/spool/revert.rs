@@ -68,16 +68,19 @@ impl RevertDetector {
         let has_foreign =
             last_frames.iter().any(|frame| frame.epoch_nonce == epoch.nonce && self.is_foreign(frame));
         let known = welcome.above.iter().map(|range| range.last).fold(welcome.durable, u64::max);
+
         // The maximum means that another process has ended the epoch, for which the agent exits.
         if known == u64::MAX || known <= self.offered && !has_foreign {
             return false;
         }
+
         tracing::error!(
             class = "failure",
             known,
             sent = self.offered,
             "the host was restored from a snapshot: samples with reused frame numbers are lost"
         );
+
         if let Some(subject) = self.subject.clone() {
             shutdown.spawn("revert", async move {
                 tokio::task::spawn_blocking(move || damaged::mark(&subject)).await.ok();

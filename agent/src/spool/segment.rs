@@ -106,7 +106,8 @@ impl Open {
         let stem = format!("{:016x}-{:016x}-{first:016x}", epoch.order, epoch.nonce);
         let journal = Journal::begin(disk, directory, &stem, rng);
         let (stretch, writer) = Default::default();
-        let (last, frames_max) = (first - 1, frames_max(base));
+        let last = first - 1;
+        let frames_max = frames_max(base);
         let mut open = Open {
             journal,
             stretch,
@@ -119,6 +120,7 @@ impl Open {
             bytes_max: u64::MAX,
         };
         open.journal.push(BEGIN, &boot_id)?;
+
         let mut unregistered = base.clone();
         while let Some(part) = unregistered.take_part() {
             let mut messages = Vec::new();
@@ -138,7 +140,8 @@ impl Open {
         if tick.seq == self.first {
             self.bytes_max = self.journal.bytes() + BYTES_MAX;
         }
-        (self.last, self.collected_total) = (tick.seq, tick.collected_total);
+        self.last = tick.seq;
+        self.collected_total = tick.collected_total;
         Ok(())
     }
 
@@ -177,8 +180,12 @@ impl Open {
 
     /// The segment's metadata; `None` before its first tick.
     pub(crate) fn entry(&self) -> Option<Entry> {
-        let (path, bytes) = (self.journal.path().to_owned(), self.journal.bytes());
-        let (epoch, first, last, collected_total) = (self.epoch, self.first, self.last, self.collected_total);
+        let path = self.journal.path().to_owned();
+        let bytes = self.journal.bytes();
+        let epoch = self.epoch;
+        let first = self.first;
+        let last = self.last;
+        let collected_total = self.collected_total;
         let entry = Entry { path, epoch, first, last, collected_total, bytes, is_synced: false };
         (self.last >= self.first).then_some(entry)
     }
@@ -214,7 +221,9 @@ impl Read {
 pub(crate) fn named(name: &OsStr) -> Option<(Epoch, u64)> {
     let (stem, _) = parse_name(name)?;
     let mut numbers = stem.split('-').map(|digits| u64::from_str_radix(digits, 16).ok());
-    let (order, nonce, first) = (numbers.next()??, numbers.next()??, numbers.next()??);
+    let order = numbers.next()??;
+    let nonce = numbers.next()??;
+    let first = numbers.next()??;
     (numbers.next().is_none() && first > 0).then_some((Epoch { order, nonce }, first))
 }
 
@@ -240,7 +249,8 @@ fn records(content: &[u8], salt: u64) -> Read {
             journal::Piece::Record { kind: FRAME, payload, .. } => {
                 let Some((seq, rest)) = payload.split_first_chunk::<8>() else { continue };
                 let Some((total, message)) = rest.split_first_chunk::<8>() else { continue };
-                (read.seen, read.collected_total) = (u64::from_le_bytes(*seq), u64::from_le_bytes(*total));
+                read.seen = u64::from_le_bytes(*seq);
+                read.collected_total = u64::from_le_bytes(*total);
                 if is_whole {
                     read.messages.extend_from_slice(message);
                     read.last = Some(read.seen);

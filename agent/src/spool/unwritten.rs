@@ -28,6 +28,7 @@ impl UnwrittenMarker {
                 return UnwrittenMarker::default();
             }
         }
+
         UnwrittenMarker { path: Some(path), is_set: false }
     }
 

@@ -88,6 +88,7 @@ impl SpoolWorker {
             .await
             .ok();
         });
+
         SpoolWorker { inbox, shown, term: Arc::default(), offered }
     }
 
@@ -213,6 +214,7 @@ fn publish(log: &Log, show: &watch::Sender<SpoolSummary>) {
         pieces,
         bytes,
     };
+
     show.send_if_modified(|before| {
         let is_other = *before != shown;
         *before = shown;

@@ -31,6 +31,7 @@ impl LogsConfig {
         for source in settings.files {
             probes.push(Probe::start(source.name.clone(), move |visit| files(&source, visit)));
         }
+
         let mut findings: Vec<Finding> = probes.iter().flat_map(|probe| probe.finish(ANSWER_MAX)).collect();
         if self.reads_journal() {
             let mut problems = access_problems(&self.journal.directory);
@@ -38,6 +39,7 @@ impl LogsConfig {
             problems.extend(run.err().map(|error| Problem::no_journalctl(&error)));
             findings.extend(summarise(JOURNAL, problems, "readable"));
         }
+
         findings.extend(forgotten("logs.journal", &self.journal, self.reads_journal()));
         findings.extend(forgotten("logs.docker", &self.docker, self.docker.enabled));
         findings
@@ -102,18 +104,22 @@ impl Probe {
 }
 
 fn files(settings: &FileSettings, visit: &dyn Fn(&str)) -> Vec<Finding> {
-    let (mut problems, mut count, mut findings) = (Vec::new(), 0, Vec::new());
+    let mut problems = Vec::new();
+    let mut count = 0;
+    let mut findings = Vec::new();
     for glob in &settings.globs {
         visit(glob.as_str());
         let before = problems.len();
         let mut paths = glob.expand(&mut problems);
         paths.retain(|path| !is_excluded(&settings.exclude, path));
+
         if paths.is_empty() && problems.len() == before {
             let text = format!("{}: `{}` matches no file", settings.name, glob.as_str());
             findings.push(
                 Finding::warning(CHECK, text).advise("check the path; files that appear later are collected"),
             );
         }
+
         count += paths.len();
         for path in &paths {
             visit(&path.to_string_lossy());
@@ -123,6 +129,7 @@ fn files(settings: &FileSettings, visit: &dyn Fn(&str)) -> Vec<Finding> {
             problems.extend(File::open(path).err().map(|error| Problem::unreadable(path, &error)));
         }
     }
+
     if count > 0 || !problems.is_empty() {
         let files =
             if count == 1 { "1 file is readable".to_owned() } else { format!("{count} files are readable") };
@@ -135,6 +142,7 @@ fn summarise(source: &str, mut problems: Vec<Problem>, success: &str) -> Vec<Fin
     if problems.is_empty() {
         return vec![Finding::ok(CHECK, format!("{source}: {success}"))];
     }
+
     // This process has the service's user, but not its capabilities.
     let is_installed = |name: &&str| Path::new(DROP_INS).join(name).is_file();
     if let Some(name) = ["read-logs.conf", "ptrace.conf"].into_iter().find(is_installed)
@@ -142,6 +150,7 @@ fn summarise(source: &str, mut problems: Vec<Problem>, success: &str) -> Vec<Fin
     {
         return vec![Finding::ok(CHECK, format!("{source}: readable only by the service, through `{name}`"))];
     }
+
     problems.sort();
     problems.dedup();
     let more = problems.len().saturating_sub(LISTED_MAX);

@@ -61,6 +61,7 @@ impl Collector {
             warned: None,
             series: None,
         };
+
         collector.configure(settings);
         collector
     }
@@ -71,8 +72,9 @@ impl Collector {
         self.journal.configure(settings.journal);
         self.syslog.configure(settings.syslog, &mut self.sink);
         self.otlp_labels = settings.otlp;
-        (self.spool_bytes_max, self.sink.redactor, self.series) =
-            (settings.spool_bytes_max, settings.redactor, None);
+        self.spool_bytes_max = settings.spool_bytes_max;
+        self.sink.redactor = settings.redactor;
+        self.series = None;
     }
 
     /// Does a bounded amount of work, and returns how long to wait before the next step.
@@ -84,17 +86,20 @@ impl Collector {
         if is_due {
             self.checkpoint_at = now.boot + CHECKPOINT;
         }
+
         lock(&self.spool).make_room(self.spool_bytes_max);
         let trimmed = lock(&self.spool).trim(is_due);
         let may_read = skew_ns.is_some() && !self.is_paused(now.boot);
         if !may_read {
             self.journal.pause();
         }
+
         self.sink.is_paused = !may_read;
         let has_more = self.collect(may_read);
         self.sink.seal();
         let mut spool = lock(&self.spool);
         spool.commit(&mut self.sink.sealed);
+
         let failure = spool.failure().or(self.sink.failure.as_ref()).or(trimmed.as_ref().err());
         match (failure, std::mem::replace(&mut self.is_spool_failing, failure.is_some())) {
             (Some(error), false) => tracing::error!(
@@ -106,6 +111,7 @@ impl Collector {
             (None, true) => tracing::info!(class = "success", "the log spool is writable again"),
             _ => {}
         }
+
         if has_more && self.sink.failure.is_none() { Duration::ZERO } else { POLL }
     }
 
@@ -145,6 +151,7 @@ impl Collector {
     fn collect(&mut self, may_read: bool) -> bool {
         let Collector { files, journal, syslog, sink, .. } = self;
         syslog.maintain(sink);
+
         let mut has_more = false;
         for _ in 0..4 * BATCHES_PER_COMMIT {
             has_more = files.read(sink);

@@ -98,6 +98,7 @@ impl FileSource {
             Some(Cursor { id, saved: Some(position.clone()), position, ..Cursor::default() })
         };
         let cursors: Vec<Cursor> = positions.iter().filter_map(restore).collect();
+
         let since =
             positions.get(&key(&settings, "since")).and_then(|value| Deserialize::deserialize(value).ok());
         let shapes =
@@ -119,6 +120,7 @@ impl FileSource {
             problems: Problems::default(),
             counts: Counts::default(),
         };
+
         source.select_cursors();
         source
     }
@@ -147,12 +149,17 @@ impl FileSource {
         };
         (self.cursors, self.dormant) =
             self.cursors.drain(..).chain(self.dormant.drain(..)).partition(is_configured);
-        self.dormant.iter_mut().for_each(|cursor| (cursor.content, cursor.streams) = (None, None));
+
+        for cursor in &mut self.dormant {
+            cursor.content = None;
+            cursor.streams = None;
+        }
+
         // A container that was removed can no longer be described.
-        self.cursors
-            .iter_mut()
-            .filter(|cursor| cursor.path.is_some())
-            .for_each(|cursor| cursor.streams = None);
+        for cursor in self.cursors.iter_mut().filter(|cursor| cursor.path.is_some()) {
+            cursor.streams = None;
+        }
+
         self.scan_at = BootTime(0);
     }
 
@@ -165,7 +172,8 @@ impl FileSource {
         let logs = self.cursors.chunk_by(|one, other| one.position.log == other.position.log);
         let logs: Vec<_> =
             logs.scan(0, |end, log| Some(std::mem::replace(end, *end + log.len())..*end)).collect();
-        let (mut bytes, mut has_more) = (0, false);
+        let mut bytes = 0;
+        let mut has_more = false;
         for _ in 0..logs.len() {
             self.last_log = (self.last_log + 1) % logs.len();
             for index in logs[self.last_log].clone() {
@@ -173,6 +181,7 @@ impl FileSource {
                     let before = self.cursors[index - 1].position.last_time;
                     self.cursors[index].position.last_time.follow(before);
                 }
+
                 match self.turn(index, buffer, sink) {
                     Turn::Idle => continue,
                     Turn::Read(read) => {
@@ -187,11 +196,13 @@ impl FileSource {
                         return true;
                     }
                 }
+
                 // Older generations come first, so that lines without a time keep their order.
                 if !self.cursors[index].position.is_drained || sink.is_full() {
                     break;
                 }
             }
+
             if bytes >= CHUNK_BYTES / 2 || sink.is_full() {
                 return true;
             }
@@ -200,31 +211,37 @@ impl FileSource {
     }
 
     fn turn(&mut self, index: usize, buffer: &mut Vec<u8>, sink: &mut Sink) -> Turn {
-        let (cursor, now) = (&mut self.cursors[index], sink.now);
+        let cursor = &mut self.cursors[index];
+        let now = sink.now;
         if cursor.lost.is_some()
             || cursor.failed.as_ref().is_some_and(|(at, _)| now.boot.since(*at) < INCOMPLETE_WAIT)
         {
             return Turn::Idle;
         }
+
         let was_closed = cursor.content.is_none();
         let verified = cursor.verify(now);
         if matches!(verified, Ok(true)) && cursor.is_current {
             declare_rewrite(&self.settings, cursor, sink);
         }
+
         let turn = verified.and_then(|is_same| match is_same {
             false => Ok(Turn::Truncated),
             true if cursor.is_at_end() => {
-                (cursor.position.caught_up_ns, cursor.position.is_drained) = (now.wall.0, !cursor.is_current);
+                cursor.position.caught_up_ns = now.wall.0;
+                cursor.position.is_drained = !cursor.is_current;
                 Ok(Turn::Idle)
             }
             true => cursor.read(&self.settings, buffer, sink, &mut self.counts),
         });
+
         cursor.failed = None;
         let turn = turn.unwrap_or_else(|error| {
             fail(&self.settings, cursor, error, sink);
             Turn::Idle
         });
         save(&self.settings, cursor, sink);
+
         if was_closed {
             self.limit_open_files(index);
         }
@@ -280,11 +297,15 @@ fn fail(settings: &FileSettings, cursor: &mut Cursor, error: io::Error, sink: &m
     if glob::is_missing(&error) {
         return;
     }
+
     if !is_corrupt || sink.now.boot.since(cursor.changed) < INCOMPLETE_WAIT {
         cursor.failed = Some((sink.now.boot, error));
         return;
     }
-    (cursor.position.is_finished, cursor.is_verified) = (true, true);
+
+    cursor.position.is_finished = true;
+    cursor.is_verified = true;
+
     if !cursor.position.is_drained {
         let path = cursor.path.clone().unwrap_or_default();
         let detail = format!("`{}` is corrupt: {error}; check the disk", path.display());

@@ -65,7 +65,8 @@ impl HostClock {
 
     /// Like `correct`, for a sender that may have a clock of its own.
     pub(crate) fn correct_sender(&self, at_ns: i64) -> i64 {
-        let (corrected_ns, now_ns) = (self.correct(at_ns), self.corrected_now_ns());
+        let corrected_ns = self.correct(at_ns);
+        let now_ns = self.corrected_now_ns();
         if at_ns.abs_diff(now_ns) < corrected_ns.abs_diff(now_ns) { at_ns } else { corrected_ns }
     }
 

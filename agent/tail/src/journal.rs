@@ -77,7 +77,10 @@ impl JournalSource {
             self.window_end = sink.now.boot + WINDOW;
             self.find_namespaces(&settings);
         }
-        let (mut has_more, mut failures) = (false, Vec::new());
+
+        let mut has_more = false;
+        let mut failures = Vec::new();
+
         // They take turns at being first, because a batch may have room for only one.
         self.namespaces.rotate_left(1);
         for namespace in &self.namespaces {
@@ -89,6 +92,7 @@ impl JournalSource {
             // A child that fails for lack of access has nothing to add.
             failures.extend(reader.failure.clone().filter(|_| self.inaccessible.is_empty()));
         }
+
         let problems = self.inaccessible.iter().chain(&self.excess).cloned().chain(failures);
         self.problems.update(problems, &settings.labels, sink);
         self.settings = Some(settings);
@@ -98,15 +102,20 @@ impl JournalSource {
     fn find_namespaces(&mut self, settings: &JournalSettings) {
         self.inaccessible = access_problems(&settings.config.directory);
         self.namespaces = files::namespaces(&settings.config.directory);
+
         self.excess = (self.namespaces.len() > NAMESPACES_MAX).then(|| Problem {
             text: format!(
                 "the {JOURNAL} has more than {NAMESPACES_MAX} namespaces, and the rest is not read"
             ),
             advice: "let units share a `LogNamespace`, and delete the directories of unused ones".to_owned(),
         });
+
         self.namespaces.truncate(NAMESPACES_MAX);
         self.namespaces.push(String::new());
+
         let gone = self.readers.iter_mut().filter(|(namespace, _)| !self.namespaces.contains(namespace));
-        gone.for_each(|(_, reader)| reader.stop());
+        for (_, reader) in gone {
+            reader.stop();
+        }
     }
 }

@@ -172,25 +172,38 @@ impl Framing<'_> {
             self.record_start.inspect(|start| start.count(&record));
             emit(&record)
         };
+
         // Without an envelope there is one output, and offsets from before a reload would skip its lines.
         if self.envelope == Envelope::None {
             *ahead = Ahead::default();
         }
+
         let mut outputs: [Pending<'_>; 3] = Default::default();
-        let (mut at, mut latest_ns, mut has_room, mut is_cut) = (0, None, true, false);
+        let mut at = 0;
+        let mut latest_ns = None;
+        let mut has_room = true;
+        let mut is_cut = false;
         while has_room && let Some((line, length)) = self.line(&chunk[at..], at == 0) {
-            let (start, mut part) = (at, self.unwrap(line));
-            (at, is_cut, latest_ns) = (at + length, line.len() == length, part.at_ns.or(latest_ns));
+            let start = at;
+            let mut part = self.unwrap(line);
+            at += length;
+            is_cut = line.len() == length;
+            latest_ns = part.at_ns.or(latest_ns);
+
             // Neither a hole nor the line break of a line that was already emitted makes an empty line.
             let is_late_break = start == 0 && self.is_mid_line && self.is_blank(line);
             let is_hole = !line.is_empty() && part.output == Output::Plain && part.bytes.is_empty();
             if start < ahead[part.output as usize] || is_late_break || is_hole {
                 continue;
             }
-            let (pending, last_ns) = (&mut outputs[part.output as usize], part.at_ns);
+
+            let pending = &mut outputs[part.output as usize];
+            let last_ns = part.at_ns;
+
             let start = pending.line.take().map_or(start, |mut first| {
                 first.value.bytes.to_mut().extend_from_slice(&part.bytes);
-                (part.bytes, part.at_ns) = (first.value.bytes, first.value.at_ns);
+                part.bytes = first.value.bytes;
+                part.at_ns = first.value.at_ns;
                 first.start
             });
             let line = Waiting { value: part, start, last_ns };
@@ -199,6 +212,7 @@ impl Framing<'_> {
                 false => has_room = self.add(&mut pending.record, line).is_none_or(&mut emit),
             }
         }
+
         // The other output may keep a container's file busy, so the runtime's times count as well.
         let waited = |last_ns: Option<i64>| match latest_ns.zip(last_ns) {
             _ if self.is_full => Duration::ZERO,
@@ -208,9 +222,13 @@ impl Framing<'_> {
             }
             _ => self.quiet,
         };
+
         for pending in outputs.iter_mut().filter(|_| has_room) {
-            self.flush(pending, at == chunk.len(), waited).for_each(|record| _ = emit(record));
+            for record in self.flush(pending, at == chunk.len(), waited) {
+                _ = emit(record);
+            }
         }
+
         let starts = outputs.map(|pending| pending.start().unwrap_or(at));
         let used = starts.into_iter().min().unwrap_or(at);
         if self.envelope != Envelope::None {

@@ -66,7 +66,8 @@ impl Parser {
         regex: Option<Regex>,
         time: TimeParser,
     ) -> Result<Parser, String> {
-        let (time_field, level_field) = (config.time_field.clone(), config.level_field.clone());
+        let time_field = config.time_field.clone();
+        let level_field = config.level_field.clone();
         let (regex_misses, time_format_misses) = Default::default();
         let parser = Parser {
             format: config.format,
@@ -77,6 +78,7 @@ impl Parser {
             time_field,
             level_field,
         };
+
         if let Some(regex) = &parser.regex {
             let groups: Vec<&str> = regex.capture_names().flatten().map(group_name).collect();
             let mut fields = [&parser.time_field, &parser.level_field].into_iter();
@@ -117,9 +119,11 @@ impl Parser {
             }
             (None, _) => self.in_fields(json_log_fields(text), context),
         };
+
         if self.time.has_custom_format() {
             self.time_format_misses.record(at_ns.is_some());
         }
+
         let has_searched_fields = !self.level_field.is_empty()
             || self.regex.is_none()
                 && self.format != if is_json { LineFormat::Logfmt } else { LineFormat::Json };
@@ -190,6 +194,7 @@ impl TimeSearch<'_> {
         let is_wanted = self.certain_ns.is_none() && parser.is_time(name);
         let Some(at_ns) = is_wanted.then(|| parser.time.of_field(value, context)).flatten() else { return };
         let is_named = |known: &str| known.eq_ignore_ascii_case(name);
+
         // A number in `time` may be a duration, and `datetime` may be about something else.
         let may_be_duration =
             !context.is_near(at_ns) && (is_named("time") || is_named("t")) && value.parse::<f64>().is_ok();

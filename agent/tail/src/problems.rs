@@ -57,8 +57,10 @@ fn access_advice(path: &Path) -> String {
     let Some((path, metadata)) = path.ancestors().find_map(|path| Some((path, path.metadata().ok()?))) else {
         return DROP_IN.to_owned();
     };
-    let (path, mode, owner, group) =
-        (path.display(), metadata.mode() & 0o777, metadata.uid(), metadata.gid());
+    let path = path.display();
+    let mode = metadata.mode() & 0o777;
+    let owner = metadata.uid();
+    let group = metadata.gid();
     let grant = match mode & 0o040 != 0 && group != 0 {
         true => format!("add the agent's user to group {group} and restart the agent"),
         false => "give the agent's user read access".to_owned(),
@@ -78,12 +80,14 @@ impl Problems {
         labels: &Labels,
         sink: &mut Sink,
     ) {
-        let (was_failing, source) = (self.is_failing(), labels.get("job"));
+        let was_failing = self.is_failing();
+        let source = labels.get("job");
         let mut before = std::mem::take(&mut self.0);
         for problem in current.into_iter().take(PROBLEMS_MAX) {
             let since = before.remove(&problem).unwrap_or(Some(sink.now.boot));
             self.0.entry(problem).or_insert(since);
         }
+
         for (Problem { text, advice }, since) in &mut self.0 {
             if let Some(since) = since.take_if(|since| sink.now.boot.since(*since) >= GRACE) {
                 tracing::warn!(class = "failure", source, error = text, advice, "log source is unreadable");
@@ -91,6 +95,7 @@ impl Problems {
                 sink.gap("unreadable", format!("{text}; {advice}"), labels, from_ns..=sink.now.wall.0);
             }
         }
+
         if was_failing && self.0.is_empty() {
             tracing::info!(class = "success", source, "log source is readable again");
         }

@@ -56,16 +56,19 @@ impl Redactor {
         if let Some(finder) = &mut self.builtin {
             finder.find(text.as_bytes(), is_json, in_private_key, &mut self.spans);
         }
+
         for pattern in self.patterns.iter().filter(|pattern| pattern.is_match(text)) {
             let whole_match = usize::from(pattern.captures_len() > 1);
             for groups in pattern.captures_iter(text) {
                 self.spans.extend(groups.iter().skip(whole_match).flatten().map(|group| group.range()));
             }
         }
+
         self.spans.retain(|span| !span.is_empty());
         if self.spans.is_empty() {
             return text;
         }
+
         self.spans.sort_unstable_by_key(|span| span.start);
         self.output.clear();
         replace(text, &self.spans, is_json, &mut self.output);
@@ -75,11 +78,14 @@ impl Redactor {
 
 /// Copies the text token by token, with one marker for each run of tokens that overlap a span.
 fn replace(text: &str, mut spans: &[Span], is_json: bool, output: &mut String) {
-    let (mut at, mut in_string, mut is_replacing) = (0, !is_json, false);
+    let mut at = 0;
+    let mut in_string = !is_json;
+    let mut is_replacing = false;
     while let Some(first) = text[at..].chars().next() {
         while spans.first().is_some_and(|span| span.end <= at) {
             spans = &spans[1..];
         }
+
         let Some(span) = spans.first() else { break };
         let is_syntax = |c: char| c.is_whitespace() || "{}[]:,\"".contains(c);
         let (length, is_value) = match first {
@@ -100,7 +106,10 @@ fn replace(text: &str, mut spans: &[Span], is_json: bool, output: &mut String) {
             (true, true) => output.push_str(REDACTED),
             (true, false) => output.extend(["\"", REDACTED, "\""]),
         }
-        (at, is_replacing) = (end, is_secret);
+
+        at = end;
+        is_replacing = is_secret;
     }
+
     output.push_str(&text[at..]);
 }

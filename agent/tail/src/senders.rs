@@ -61,6 +61,7 @@ impl Senders {
                 self.append(name, value, sink);
             }
         }
+
         let at_ns = sink.clock.correct_sender(entry.at_ns);
         let is_stale = entry.at_ns == 0 || at_ns < sink.clock.corrected_now_ns().saturating_sub(AGE_NS_MAX);
         if is_stale
@@ -69,7 +70,11 @@ impl Senders {
         {
             self.append("sender_time", &at.to_string(), sink);
         }
-        entry.metadata.iter().for_each(|(name, value)| self.append(name, value, sink));
+
+        for (name, value) in entry.metadata.iter() {
+            self.append(name, value, sink);
+        }
+
         let level =
             if entry.level == Level::Unknown { quorate_logs::detect_level(entry.line) } else { entry.level };
         let line = Line {
@@ -78,10 +83,14 @@ impl Senders {
             level,
             metadata: Metadata(&self.metadata),
         };
+
         let stream = sink.stream(&labels);
         let mut in_private_key = !self.in_private_key.is_empty() && self.in_private_key.remove(&labels);
         sink.push_corrected(stream, &line, &mut in_private_key, &mut self.counts);
-        self.in_private_key.extend(in_private_key.then_some(labels));
+
+        if in_private_key {
+            self.in_private_key.insert(labels);
+        }
     }
 
     fn admit(&mut self, labels: &Labels, now: BootTime) -> bool {
@@ -89,13 +98,15 @@ impl Senders {
             *last = now;
             return true;
         }
+
         if self.active.len() >= STREAMS_MAX && now >= self.prune_at {
             self.prune_at = now + PRUNE_INTERVAL;
             self.active.retain(|_, last| now.since(*last) < ACTIVE);
             self.in_private_key.retain(|labels| self.active.contains_key(labels));
+
             if self.active.len() >= STREAMS_MAX {
-                let (source, advice) =
-                    (labels.get("job"), "send fewer names, or spread the senders over more agents");
+                let source = labels.get("job");
+                let advice = "send fewer names, or spread the senders over more agents";
                 tracing::warn!(
                     class = "action",
                     source,
@@ -104,10 +115,12 @@ impl Senders {
                 );
             }
         }
+
         if self.active.len() >= STREAMS_MAX {
             self.overflowed = Some(now);
             return false;
         }
+
         self.active.insert(labels.clone(), now).is_none()
     }
 
@@ -118,10 +131,12 @@ impl Senders {
         if !name.starts_with(|c: char| c.is_ascii_alphabetic()) {
             name.insert_str(0, if name.starts_with('_') { "key" } else { "key_" });
         }
+
         let Some(room) = METADATA_BYTES_MAX.checked_sub(self.metadata.len()).filter(|_| !value.is_empty())
         else {
             return;
         };
+
         let value = sink.redactor.redact_field(&name, value);
         match value.split_at(value.floor_char_boundary(room.min(VALUE_BYTES_MAX))) {
             (whole, "") => Metadata::append(&mut self.metadata, &name, whole),

@@ -71,11 +71,20 @@ impl Settings {
         if config.spool_size_max.bytes() < SPOOL_BYTES_MIN {
             return Err(ConfigError("`logs.spool_size_max` must be at least 1MiB".to_owned()));
         }
+
         let mut names = vec![GAP_JOB];
-        names.extend(config.reads_journal().then_some(JOURNAL));
-        names.extend(config.docker.enabled.then_some(DOCKER));
+        if config.reads_journal() {
+            names.push(JOURNAL);
+        }
+        if config.docker.enabled {
+            names.push(DOCKER);
+        }
+
         let LogsConfig { syslog, otlp, .. } = config;
-        names.extend(otlp.enabled.then_some(OTLP));
+        if otlp.enabled {
+            names.push(OTLP);
+        }
+
         let mut files = Vec::new();
         for (index, source) in config.file.iter().enumerate() {
             let name = source.name.as_str();
@@ -86,15 +95,18 @@ impl Settings {
             names.push(name);
             files.push(file(source).map_err(within(format!("[[logs.file]] {name:?}")))?);
         }
+
         if config.docker.enabled {
             files.push(docker(&config.docker).map_err(within("[logs.docker]".to_owned()))?);
         }
+
         let syslog = syslog.enabled.then(|| match syslog.name.as_str() {
             name if name.is_empty() || names.contains(&name) => {
                 Err(format!("needs a `name` that no other source has, not {name:?}"))
             }
             _ => SyslogSettings::new(syslog),
         });
+
         let otlp = otlp.enabled.then(|| otlp_labels(otlp));
         let journal = config.reads_journal().then(|| journal(config)).transpose();
         let patterns = config.redact.patterns.iter().map(|text| regex("patterns", text, search));
@@ -112,7 +124,8 @@ impl Settings {
 
 /// The fixed labels, if the attributes are valid beside them.
 fn otlp_labels(config: &OtlpConfig) -> Result<Labels, String> {
-    let (fixed, mut all) = (labels(OTLP, &config.labels)?, config.labels.clone());
+    let fixed = labels(OTLP, &config.labels)?;
+    let mut all = config.labels.clone();
     for attribute in &config.label_attributes {
         let name = attribute.replace('.', "_");
         let is_valid = name.starts_with(|c: char| c.is_ascii_alphabetic())
@@ -125,11 +138,13 @@ fn otlp_labels(config: &OtlpConfig) -> Result<Labels, String> {
 }
 
 fn journal(logs: &LogsConfig) -> Result<JournalSettings, String> {
-    let (config, mut services) = (&logs.journal, BTreeMap::new());
+    let config = &logs.journal;
+    let mut services = BTreeMap::new();
     for (origin, own) in &logs.services {
         let all = config.labels.clone().into_iter().chain(own.clone()).collect();
         services.insert(origin.clone(), labels(JOURNAL, &all)?);
     }
+
     Ok(JournalSettings {
         services,
         config: config.clone(),

@@ -81,7 +81,8 @@ impl Sink {
     }
 
     pub(crate) fn set_clock(&mut self, now: Now, skew_ns: Option<i64>) {
-        (self.now, self.set_at) = (now, SystemClock.now().boot);
+        self.now = now;
+        self.set_at = SystemClock.now().boot;
         self.clock.advance(now, skew_ns);
     }
 
@@ -123,6 +124,7 @@ impl Sink {
                 sink.push_corrected(stream, &line, &mut false, &mut Counts::default());
             }
         }
+
         Output { batch: sink.batch, ..output }
     }
 
@@ -133,14 +135,17 @@ impl Sink {
         if !self.batch.is_empty() && bytes > BATCH_BYTES + LINE_BYTES_MAX {
             self.seal();
         }
+
         if self.batch.is_empty() {
-            (self.batch, self.label_bytes) = (batch, label_bytes);
+            self.batch = batch;
+            self.label_bytes = label_bytes;
         } else {
             let streams: Vec<usize> = batch.streams().iter().map(|labels| self.stream(labels)).collect();
             for (stream, entry) in batch.entries() {
                 self.batch.push(streams[stream], entry);
             }
         }
+
         self.positions.extend(positions);
         self.seal_if_full();
     }
@@ -186,8 +191,10 @@ impl Sink {
             self.read_ns = now_ns.max(if has_clock_stepped_back { 0 } else { self.read_ns + 1 });
             self.read_ns
         });
+
         counts.lines += 1;
         counts.bytes += line.text.len() as u64;
+
         let mut rest = self.redactor.redact(line.text, in_private_key);
         loop {
             let (part, after) = rest.split_at(rest.floor_char_boundary(LINE_BYTES_MAX));
@@ -241,11 +248,14 @@ impl Sink {
         if self.batch.is_empty() && self.positions.is_empty() {
             return;
         }
+
         let encoded = (!self.batch.is_empty()).then(|| self.batch.encode()).transpose();
         self.failure = encoded
             .map(|batch| {
-                let (times, positions) = (self.batch.times(), std::mem::take(&mut self.positions));
-                (self.batch, self.label_bytes) = (Batch::default(), 0);
+                let times = self.batch.times();
+                let positions = std::mem::take(&mut self.positions);
+                self.batch = Batch::default();
+                self.label_bytes = 0;
                 self.sealed.push(Record { batch, times, positions });
             })
             .err();

@@ -97,12 +97,14 @@ impl Spool {
     pub fn open(disk: Arc<dyn Disk>, directory: &Path, now_ns: i64) -> io::Result<Spool> {
         let checkpoint = State::load(&*disk, directory)?;
         let is_new = checkpoint.is_none();
+
         let state = checkpoint.unwrap_or_else(|| State {
             id: SystemRng.u64(),
             drained_ns: now_ns,
             ..State::default()
         });
-        let (saved, directory) = (state.acknowledged, directory.to_owned());
+        let saved = state.acknowledged;
+        let directory = directory.to_owned();
         let held = Held::after(saved);
         let mut spool =
             Spool { disk, directory, state, segments: Vec::new(), writer: None, saved, memory: None, held };
@@ -113,14 +115,19 @@ impl Spool {
         });
         let mut files: Vec<_> = files.collect();
         files.sort();
+
         for (first, id, name, salt) in files {
             if is_new && spool.segments.is_empty() {
                 let before = first.saturating_sub(1);
-                (spool.state.id, spool.state.sequence, spool.state.acknowledged) = (id, before, before);
+                spool.state.id = id;
+                spool.state.sequence = before;
+                spool.state.acknowledged = before;
             }
             spool.replay(spool.directory.join(name), salt)?;
         }
+
         spool.state.end_ranges_at_sequence();
+
         // Any batch on disk may have been sent: a failing disk could not have recorded that.
         spool.state.sent_max = spool.state.sequence;
         if is_new {
@@ -135,7 +142,8 @@ impl Spool {
     fn replay(&mut self, path: PathBuf, salt: u64) -> io::Result<()> {
         // The previous process may have died between writing and syncing.
         self.disk.sync(&path)?;
-        let (content, mut records) = (self.disk.read(&path, FILE_BYTES_MAX)?, Vec::new());
+        let content = self.disk.read(&path, FILE_BYTES_MAX)?;
+        let mut records = Vec::new();
         for piece in journal::pieces(&content, salt) {
             let Piece::Record { kind: KIND, payload, at } = piece else { continue };
             let Some((sequence, positions, _)) = split(payload) else { continue };
@@ -145,6 +153,7 @@ impl Spool {
                 self.state.apply(&serde_json::from_slice(positions).unwrap_or_default());
             }
         }
+
         self.segments.push(Segment { path, salt, bytes: content.len() as u64, records });
         Ok(())
     }
@@ -198,6 +207,7 @@ impl Spool {
     fn append(&mut self, records: &[Record]) -> io::Result<()> {
         let current = self.writer.take().filter(|writer| writer.bytes() < SEGMENT_BYTES);
         let is_new = current.is_none();
+
         let mut writer = current.unwrap_or_else(|| {
             let stem = format!("{:016x}-{:020}", self.state.id, self.state.sequence + 1);
             Journal::begin(self.disk.clone(), &self.directory, &stem, &mut SystemRng)
@@ -211,12 +221,14 @@ impl Spool {
             index.push((sequence, writer.bytes(), payload.len() + FRAMING_BYTES));
             writer.push(KIND, &payload).map_err(io::Error::other)?;
         }
+
         if let Err(error) = writer.sync() {
             if is_new {
                 self.disk.remove(writer.path()).ok();
             }
             return Err(io::Error::other(error));
         }
+
         if is_new {
             let salt = writer.path().file_name().and_then(journal::parse_name).map_or(0, |(_, salt)| salt);
             self.segments.push(Segment {
@@ -226,12 +238,17 @@ impl Spool {
                 records: Vec::new(),
             });
         }
+
         if let Some(segment) = self.segments.last_mut() {
             segment.bytes = writer.bytes();
             segment.records.append(&mut index);
         }
+
         self.state.sequence += records.len() as u64;
-        records.iter().for_each(|record| self.state.apply(&record.positions));
+        for record in records {
+            self.state.apply(&record.positions);
+        }
+
         self.writer = Some(writer);
         Ok(())
     }
@@ -242,21 +259,26 @@ impl Spool {
         if sequence > self.last_sequence() {
             return Ok(None);
         }
+
         let spool_id = self.state.id_of(sequence);
+
         // The aggregator would miss the batches of another ID under this one.
         let acknowledged = Some(self.state.acknowledged).filter(|last| self.state.id_of(*last) == spool_id);
         let acknowledged = acknowledged.unwrap_or(0);
+
         let batch = match self.read(sequence)? {
             Some(batch) => batch,
             None => {
                 let detail = format!("a batch in `{}` is corrupt: check the disk", self.directory.display());
                 tracing::error!(class = "failure", sequence, "{detail}");
-                let (cause, from_ns) = ("spool_corrupt".to_owned(), self.state.drained_ns.min(now_ns));
+                let cause = "spool_corrupt".to_owned();
+                let from_ns = self.state.drained_ns.min(now_ns);
                 let mut batch = Batch::default();
                 Gap { cause, detail, from_ns, to_ns: now_ns, ..Gap::default() }.push_to(&mut batch, "");
                 batch.encode()?
             }
         };
+
         Ok(Some(Shipment { spool_id, sequence, acknowledged, batch }))
     }
 
@@ -283,10 +305,12 @@ impl Spool {
         {
             return Ok(memory.records.get(index as usize).and_then(|record| record.batch.clone()));
         }
+
         for segment in self.segments.iter().rev() {
             let Ok(found) = segment.records.binary_search_by_key(&sequence, |record| record.0) else {
                 continue;
             };
+
             let (_, at, bytes) = segment.records[found];
             let content = match self.disk.read_part(&segment.path, at, bytes) {
                 Err(error)
@@ -296,6 +320,7 @@ impl Spool {
                 }
                 content => content?,
             };
+
             if let Some((.., batch)) =
                 journal::record_at(&content, segment.salt, at).and_then(|(_, payload)| split(payload))
             {
@@ -319,6 +344,7 @@ impl Spool {
         if is_due {
             self.leave_memory();
         }
+
         let acknowledged = self.state.acknowledged;
         if self.memory.is_some() {
             // If this fails too, a restart sends the lines since the last checkpoint again.
@@ -329,12 +355,14 @@ impl Spool {
             }
             return Ok(());
         }
+
         let frees_one = self.segments.len() > 1 && self.segments[0].is_acknowledged(acknowledged);
         let is_stale =
             acknowledged > self.saved || self.segments.iter().any(|one| one.is_acknowledged(acknowledged));
         if !(frees_one || is_due && is_stale) {
             return Ok(());
         }
+
         self.checkpoint()?;
         self.remove_segments()
     }

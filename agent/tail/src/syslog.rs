@@ -78,7 +78,8 @@ impl SyslogSource {
                 sink.forget(KEY.to_owned());
             }
         }
-        (self.settings, self.check_at) = (settings, BootTime(0));
+        self.settings = settings;
+        self.check_at = BootTime(0);
     }
 
     /// Closes the sockets, and takes all that they received.
@@ -113,24 +114,30 @@ impl SyslogSource {
                 self.listeners.insert(*address, Listener::start(*address, self.queue.clone()));
             }
         }
+
         let problem = |listener: &Result<Listener, Problem>| {
             listener.as_ref().map_or_else(|it| Some(it.clone()), Listener::problem)
         };
         self.problems.update(self.listeners.values().filter_map(problem), &settings.labels, sink);
+
         if !is_due {
             return;
         }
+
         self.check_at = sink.now.boot + CHECK_INTERVAL;
         self.checked_ns.get_or_insert(sink.now.wall.0);
+
         if self.is_listening()
             && let Some(from_ns) = self.stopped_ns.take()
         {
             let detail = "the agent was not listening for syslog: use TCP and a sender with a queue, which sends again";
             sink.declare(Gap { from_ns, ..settings.gap("not_listening", detail) });
         }
+
         if self.is_listening() && sink.now.boot >= self.save_at {
             self.save(sink);
         }
+
         // With a full spool, one gap at the end covers the whole time.
         if !sink.is_paused {
             self.declare_drops(sink);
@@ -180,6 +187,7 @@ impl SyslogSource {
             let from_ns = from_ns.saturating_sub(2_000_000_000);
             sink.declare(Gap { from_ns, lines, ..settings.gap("syslog_overflow", detail) });
         }
+
         if let Some(peer) = self.queue.take_tls_peer().filter(|_| sink.now.boot >= self.report_tls_at) {
             self.report_tls_at = sink.now.boot + TLS_REPORT_INTERVAL;
             let detail = format!(
@@ -192,12 +200,15 @@ impl SyslogSource {
 
     fn push(&mut self, received: &Received, sink: &mut Sink) {
         let Some(settings) = &self.settings else { return };
-        let (text, peer) = (String::from_utf8_lossy(&received.bytes), received.peer.to_string());
+        let text = String::from_utf8_lossy(&received.bytes);
+        let peer = received.peer.to_string();
         let mut message =
             Message::parse(&text, &settings.time, TimeContext { now_ns: received.at_ns, previous_ns: None });
         Metadata::append(&mut message.metadata, "sender_address", &peer);
+
         let host = if message.host.is_empty() { &peer } else { message.host };
         let service = if message.program.is_empty() { &settings.name } else { message.program };
+
         let at_ns = self
             .backlogs
             .time_of(&message, received)
@@ -215,7 +226,8 @@ pub(crate) fn parse_stream<'a>(
     time: &TimeParser,
     context: TimeContext,
 ) -> Vec<String> {
-    let (mut framer, mut messages) = (framing::Framer::default(), Vec::new());
+    let mut framer = framing::Framer::default();
+    let mut messages = Vec::new();
     for piece in pieces.map(Some).chain([None]) {
         framer.buffer().extend(piece.unwrap_or_default());
         while let Some(bytes) = framer.next(piece.is_none()) {

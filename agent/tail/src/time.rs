@@ -67,6 +67,7 @@ impl TimeParser {
                 )
             })?,
         };
+
         let format = match format {
             "auto" => Format::Auto,
             "none" => Format::Ignored,
@@ -82,6 +83,7 @@ impl TimeParser {
                 Format::Strftime(text.to_owned())
             }
         };
+
         Ok(TimeParser { format, zone, ambiguous_zone: OnceLock::new() })
     }
 
@@ -94,6 +96,7 @@ impl TimeParser {
         if !matches!(self.format, Format::Auto) {
             return self.at_start(value, context);
         }
+
         let mut scan = Scan(value.as_bytes());
         match layout::read(&mut scan) {
             // The rest may be a zone or a half of the day in an unknown form.
@@ -193,7 +196,8 @@ fn local(civil: DateTime, zone: &TimeZone, TimeContext { now_ns, previous_ns }: 
     if !matches!(ambiguous.offset(), AmbiguousOffset::Fold { .. }) {
         return nanoseconds(ambiguous.compatible());
     }
-    let (first, second) = (nanoseconds(ambiguous.earlier())?, nanoseconds(ambiguous.later())?);
+    let first = nanoseconds(ambiguous.earlier())?;
+    let second = nanoseconds(ambiguous.later())?;
     let age_ns = now_ns.saturating_sub(second);
     let steps_back = previous_ns.is_some_and(|previous| first < previous.saturating_sub(DISORDER_NS));
     Some(if age_ns >= -SECOND_NS && (steps_back || age_ns <= DISORDER_NS) { second } else { first })
@@ -214,10 +218,12 @@ fn strftime(format: &str, text: &str) -> Option<Written> {
             zone: Zone::Offset(Offset::UTC),
         });
     }
+
     let mut rest = Scan(text.as_bytes().get(length..)?);
     if format.ends_with("%S") || format.ends_with("%T") {
         parsed.set_subsec_nanosecond(Some(rest.fraction())).ok()?;
     }
+
     parsed.hour()?;
     let day = match parsed.to_date() {
         Ok(date) => Day::Known(date),
@@ -226,6 +232,7 @@ fn strftime(format: &str, text: &str) -> Option<Written> {
         }
         Err(_) => return None,
     };
+
     let time = layout::half_of_day(&mut rest, parsed.to_time().ok()?, true);
     let zone = parsed.offset().map(Zone::Offset).or_else(|| Zone::read(&mut rest))?;
     Some(Written { day, time, zone })

@@ -35,11 +35,13 @@ pub struct Timex {
 pub fn read() -> std::io::Result<Timex> {
     // SAFETY: `timex` consists of integers, for which zero is valid.
     let mut timex: libc::timex = unsafe { std::mem::zeroed() };
+
     // SAFETY: the pointer is valid and exclusive during the call. `modes` is 0, so the kernel changes nothing.
     let state = unsafe { libc::adjtimex(&raw mut timex) };
     if state < 0 {
         return Err(std::io::Error::last_os_error());
     }
+
     Ok(Timex {
         is_synchronized: state != libc::TIME_ERROR,
         status: timex.status.into(),

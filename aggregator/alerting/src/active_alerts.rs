@@ -92,7 +92,8 @@ impl ActiveAlerts {
         verdict: Verdict<'_>,
         now: Moment,
     ) {
-        let (late, at_once) = (std::mem::take(&mut self.late), RuleTimings { for_ms: 0, ..terms });
+        let late = std::mem::take(&mut self.late);
+        let at_once = RuleTimings { for_ms: 0, ..terms };
         for labels in self.labels_of(rule) {
             let draft = drafts.remove(&labels);
             let Some(instance) = self.instance(rule, &labels) else { continue };
@@ -104,6 +105,7 @@ impl ActiveAlerts {
             );
             self.happen(Place { rule, labels: &labels, now, start: None }, event, draft.as_ref());
         }
+
         for (labels, draft) in drafts {
             let terms = if late.contains(&labels) { at_once } else { terms };
             let event = verdict(&labels, Some(terms.deciding_value(draft.value)), &Lifecycle::default());
@@ -166,6 +168,7 @@ impl ActiveAlerts {
                 self.forget(place);
             }
         }
+
         // No evaluation revisits a posted alert, and its sender need not repeat it before it ends.
         let posted = self.rules.get(BY_CALL).into_iter().flatten();
         let recurring = posted.filter(|(_, one)| one.life.is_recurrence_due(&RuleTimings::default(), now));
@@ -293,6 +296,7 @@ impl ActiveAlerts {
         if self.instance(rule, &to).is_some_and(|other| other.life.is_active()) {
             return;
         }
+
         let Some(all) = self.rules.get_mut(rule) else { return };
         let Some(instance) = all.remove(from) else { return };
         if let Some((_, labels)) = self.places.get_mut(&instance.alert.id) {
@@ -300,6 +304,7 @@ impl ActiveAlerts {
             let memory = Some(AlertRuntimeState { labels: to.clone(), life: instance.life.clone() });
             self.journal.keep(StoredAlert { alert: instance.alert.clone(), memory });
         }
+
         if let Some(Instance { alert, .. }) = all.insert(to, instance)
             && self.places.remove(&alert.id).is_some()
         {
@@ -332,7 +337,9 @@ impl ActiveAlerts {
         if let Some(draft) = draft {
             change = life.track_severity(instance.alert.severity, draft.severity, change, place.now);
         }
-        let (is_new, is_same) = (life.began != instance.life.began, life == instance.life);
+
+        let is_new = life.began != instance.life.began;
+        let is_same = life == instance.life;
         let before = instance.alert.clone();
         let mut alert = match draft {
             Some(draft) if is_new => place.new_alert(life.began, draft),
@@ -342,16 +349,19 @@ impl ActiveAlerts {
         };
         alert::show(&mut alert, &life, change, place.now.at);
         instance.life = life;
+
         // Silences match labels, also before the first evaluation after a restart.
         let is_relabelled = alert.labels != before.labels;
         if alert != *before {
             instance.alert = Arc::new(alert);
             self.is_changed = true;
         }
+
         if is_new && self.places.remove(&before.id).is_some() {
             // A new alert replaces it; store its final state.
             self.journal.keep(StoredAlert { alert: before, memory: None });
         }
+
         // A changed value alone is not written: the next evaluation replaces it.
         if !is_same || change.is_some() || is_relabelled {
             self.note(place, change);
@@ -362,18 +372,21 @@ impl ActiveAlerts {
     fn note(&mut self, place: Place<'_>, change: Option<Change>) {
         self.is_changed = true;
         let Some(instance) = self.instance(place.rule, place.labels) else { return };
-        let (alert, life) = (instance.alert.clone(), instance.life.clone());
+        let alert = instance.alert.clone();
+        let life = instance.life.clone();
         if life.state.is_none() {
             // It never fired, so delete it from storage. Its flap history stays in memory.
             self.places.remove(&alert.id);
             self.journal.drop(&alert.id);
             return;
         }
+
         self.places.insert(alert.id.clone(), (place.rule.clone(), place.labels.clone()));
         self.journal.keep(StoredAlert {
             alert: alert.clone(),
             memory: Some(AlertRuntimeState { labels: place.labels.clone(), life }),
         });
+
         if let Some(change) = change {
             self.journal.push_transition(Transition { seq: 0, at: place.now.at, change, alert }, place.now);
         }

@@ -95,6 +95,7 @@ impl BackfillEval {
             let there: HashSet<NodeId> = world.members.iter().map(|member| member.id).collect();
             self.0.retain(|node, _| there.contains(node));
         }
+
         for member in &world.members {
             self.0.entry(member.id).or_insert_with(|| {
                 let followed = NodeBackfill::default();
@@ -104,6 +105,7 @@ impl BackfillEval {
                 followed
             });
         }
+
         let done = |member: &Member| {
             let span = self.0.get_mut(&member.id)?.done(own_ms)?;
             Some((member.clone(), span))
@@ -116,7 +118,8 @@ impl NodeBackfill {
     fn done(&mut self, own_ms: u64) -> Option<(WallTime, WallTime)> {
         let mut late = self.observer.0.lock().unwrap_or_else(PoisonError::into_inner);
         if late.frames != self.frames {
-            (self.frames, self.since_ms) = (late.frames, own_ms);
+            self.frames = late.frames;
+            self.since_ms = own_ms;
         }
         let is_quiet = own_ms.saturating_sub(self.since_ms) >= QUIET_MS;
         late.span.take_if(|_| is_quiet)
@@ -130,7 +133,8 @@ impl NodeBackfill {
 pub fn start(
     tools: &WorkerContext,
 ) -> io::Result<(mpsc::Sender<BackfillJob>, mpsc::Receiver<Vec<BackfilledAlert>>)> {
-    let ((stretches, mut queue), (found, pasts)) = (mpsc::channel(1), mpsc::channel(1));
+    let (stretches, mut queue) = mpsc::channel(1);
+    let (found, pasts) = mpsc::channel(1);
     let tools = tools.clone();
     std::thread::Builder::new().name("rules-late".to_owned()).spawn(move || {
         let _stop = StopOnPanic(&tools.shutdown);
@@ -178,11 +182,14 @@ impl BackfillQuery<'_> {
     /// A rule's results at every step. Empty on an error, which live evaluation reports.
     fn series(&self, rule: &Rule, interval_ms: i64) -> Vec<(Grid, Series)> {
         let (first, last) = self.stretch.span;
+
         // Start earlier by the `for` duration, since the condition may already have held.
         let before_ms = i64::try_from(terms(rule).for_ms).unwrap_or(i64::MAX);
-        let (from_ms, to_ms) = (first.as_millis().saturating_sub(before_ms), last.as_millis());
+        let from_ms = first.as_millis().saturating_sub(before_ms);
+        let to_ms = last.as_millis();
         let step_ms = interval_ms.max(to_ms.saturating_sub(from_ms) / STEPS_MAX).max(1);
         let Some(grid) = Grid::range(from_ms, to_ms, step_ms) else { return Vec::new() };
+
         let source = TsdbSource { members: std::slice::from_ref(&self.stretch.member), store: self.store };
         let answer = evaluate(&rule.expr, &source, Options::range(grid), &mut Budget::new(LIMITS, self.stop));
         match answer.map(|answer| answer.data) {
@@ -200,19 +207,24 @@ impl BackfillQuery<'_> {
         series: &Series,
         expander: &mut Expander<'_>,
     ) -> Vec<BackfilledAlert> {
-        let (snapshot, (first, last)) = (&self.stretch.world.snapshot, self.stretch.span);
+        let snapshot = &self.stretch.world.snapshot;
+        let (first, last) = self.stretch.span;
         let key = node_labels::key(&result_key(&series.labels, rule.is_keyed_by_name()), snapshot);
         let firings = lives(&terms(rule), grid, &series.values).into_iter();
+
         let past = |one: PastFiring| {
-            let (store, at_ms) = (self.store, one.fired.as_millis());
+            let store = self.store;
+            let at_ms = one.fired.as_millis();
             let context = EvalContext { world: &self.stretch.world, store, at_ms, made: &[] };
             let ask = |text: &str| {
                 template_query(context, DataSource::History, text, &mut Budget::new(LIMITS, self.stop))
             };
             let draft = expander.alert(condition, (&series.labels, one.value), &ask).ok()?;
-            let (rule, labels) = (rule.id.clone(), key.clone());
+            let rule = rule.id.clone();
+            let labels = key.clone();
             Some(BackfilledAlert { rule, labels, draft, began: one.began, ended: one.ended.unwrap_or(last) })
         };
+
         firings.filter(|one| one.fired >= first).map_while(past).collect()
     }
 }
@@ -228,7 +240,8 @@ struct PastFiring {
 
 /// Runs the alert lifecycle over a result series. The backfill is complete, so no result means recovery.
 fn lives(terms: &RuleTimings, grid: Grid, values: &[f64]) -> Vec<PastFiring> {
-    let (mut life, mut firings) = (Lifecycle::default(), Vec::<PastFiring>::new());
+    let mut life = Lifecycle::default();
+    let mut firings = Vec::<PastFiring>::new();
     for (at_ms, value) in grid.times().zip(values) {
         let at = WallTime(at_ms.saturating_mul(1_000_000));
         let finding = match *value {
@@ -236,14 +249,20 @@ fn lives(terms: &RuleTimings, grid: Grid, values: &[f64]) -> Vec<PastFiring> {
             value if terms.deciding_value(value).is_nan() => Finding::Missing,
             _ => Finding::Holds,
         };
+
         let now = Moment { own_ms: at_ms.cast_unsigned(), at };
         let change;
         (life, change) = step(&life, Event::Seen(finding), terms, now);
+
         match change {
             Some(Change::Fired) => {
                 firings.push(PastFiring { began: life.began, fired: at, ended: None, value: *value });
             }
-            Some(Change::Resolved) => firings.last_mut().into_iter().for_each(|last| last.ended = Some(at)),
+            Some(Change::Resolved) => {
+                if let Some(last) = firings.last_mut() {
+                    last.ended = Some(at);
+                }
+            }
             _ => {}
         }
     }

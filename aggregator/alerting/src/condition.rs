@@ -56,6 +56,7 @@ impl ConditionEvaluator<'_> {
         let name = labels.get("node");
         let node = self.world.snapshot.node(name);
         let trace = self.sight.written.get(labels);
+
         // A remote writer or a log client may use `node` labels of its own.
         let is_forgotten = !name.is_empty() && node.is_none() && value.is_none() && trace.is_none();
         let reads_logs = self.sight.ground == DataSource::Logs;
@@ -67,6 +68,7 @@ impl ConditionEvaluator<'_> {
         if is_forgotten && !reads_logs || self.is_cluster_gone(labels, value) {
             return Event::Gone(Ending::NodeGone);
         }
+
         let is_unknown = match (node, self.sight.ground) {
             (_, DataSource::Logs) => {
                 value.is_none() && (trace == Some(&WriterActivity::Lost) || self.may_lack_lines(node))
@@ -82,6 +84,7 @@ impl ConditionEvaluator<'_> {
             (None, DataSource::History) if !life.is_open() && self.counts_awaited_nodes(labels) => true,
             (_, DataSource::History) => self.is_old(labels, node.is_some()),
         };
+
         let is_recovering = !reads_logs
             && life.is_open()
             && node.is_some_and(|node| node.is_recovering(self.world.snapshot.at));
@@ -112,6 +115,7 @@ impl ConditionEvaluator<'_> {
                 draft.annotations.extend(annotation);
             }
         }
+
         node_labels::follow_moves(
             active,
             rule.0,
@@ -119,6 +123,7 @@ impl ConditionEvaluator<'_> {
             self.sight.recovered.as_ref(),
             &self.world.snapshot,
         );
+
         active.apply_evaluation(rule, drafts, &|labels, value, life| self.of(labels, value, life), now);
     }
 
@@ -137,6 +142,7 @@ impl ConditionEvaluator<'_> {
         let node = snapshot.node(labels.get("node"));
         let cluster = snapshot.cluster(node.map_or(labels.get("cluster"), |node| &*node.member.cluster))?;
         let text = cluster.mass_loss.as_deref()?;
+
         let is_explained = match node {
             Some(node) => node.is_folded,
             None if let Some(quorum) = self.service_quorum(labels) => {
@@ -155,6 +161,7 @@ impl ConditionEvaluator<'_> {
                 failed.all(|node| node.is_folded && is_silent(node))
             }
         };
+
         is_explained.then_some(text)
     }
 

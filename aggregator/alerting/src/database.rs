@@ -157,14 +157,17 @@ impl Database {
         for some in batch.alerts.chunks(ROWS_MAX) {
             write_alerts(&mut change, some).await?;
         }
+
         for some in batch.gone.chunks(ROWS_MAX) {
             let mut sql = db::query("DELETE FROM alerts WHERE id IN ");
             sql.push_list(some.iter().map(|id| Value::from(&**id)));
             sql.execute(&mut change).await?;
         }
+
         for some in batch.transitions.chunks(ROWS_MAX) {
             write_transitions(&mut change, some).await?;
         }
+
         let sql = "INSERT INTO judged (id, at_ms, own_ms, seq) VALUES (1, $1, $2, $3) \
                    ON CONFLICT (id) DO UPDATE SET at_ms = $1, own_ms = $2, seq = $3";
         let Checkpoint { at, own_ms, seq } = batch.mark;
@@ -183,9 +186,11 @@ impl Database {
         let mark = mark.map(|row| {
             let number = |column| row.try_get::<i64>(column);
             let at = WallTime(number("at_ms")?.saturating_mul(1_000_000));
-            let (own_ms, seq) = (number("own_ms")?.cast_unsigned(), number("seq")?.cast_unsigned());
+            let own_ms = number("own_ms")?.cast_unsigned();
+            let seq = number("seq")?.cast_unsigned();
             Ok::<_, sqlx::Error>(Checkpoint { at, own_ms, seq })
         });
+
         let rows = db::query("SELECT body, life FROM alerts WHERE life IS NOT NULL ORDER BY id");
         let rows = rows.fetch_all(&mut change).await?;
         let kept = rows.iter().map(|row| {
@@ -227,6 +232,7 @@ async fn write_alerts(change: &mut Transaction, kept: &[StoredAlert]) -> Result<
         Ok::<_, serde_json::Error>((serde_json::to_string(&*kept.alert)?, memory))
     };
     let texts = kept.iter().map(texts).collect::<Result<Vec<_>, _>>()?;
+
     let mut sql = db::query(
         "INSERT INTO alerts (id, rule, state, severity, since_ms, fired_ms, resolved_ms, body, life) ",
     );
@@ -244,11 +250,13 @@ async fn write_alerts(change: &mut Transaction, kept: &[StoredAlert]) -> Result<
             life.into(),
         ]
     }));
+
     sql.push(
         " ON CONFLICT (id) DO UPDATE SET state = excluded.state, severity = excluded.severity, \
          fired_ms = excluded.fired_ms, resolved_ms = excluded.resolved_ms, body = excluded.body, \
          life = excluded.life",
     );
+
     sql.execute(&mut *change).await?;
     Ok(())
 }
@@ -261,7 +269,8 @@ async fn write_transitions(
     let bodies = bodies.collect::<Result<Vec<_>, _>>()?;
     let mut sql = db::query("INSERT INTO transitions (seq, at_ms, change, alert, body) ");
     sql.push_values(transitions.iter().zip(bodies).map(|(one, body)| {
-        let (seq, at_ms) = (one.seq.cast_signed(), one.at.as_millis());
+        let seq = one.seq.cast_signed();
+        let at_ms = one.at.as_millis();
         [seq.into(), at_ms.into(), one.change.as_str().into(), Value::from(&*one.alert.id), body.into()]
     }));
     // The batch may be a retry.

@@ -145,13 +145,13 @@ impl Engine {
         let (mark, kept) = inputs.database.load().await?;
         let rules = inputs.rules.borrow().clone();
         logs.catch_up().read_past(&inputs.database, &rules, &kept).await;
+
         let (queue, calls) = mpsc::channel(CALLS_MAX);
-        let (shown, news) = (
-            watch::Sender::default(),
-            watch::Sender::new(TransitionUpdate { seq: mark.seq, ..TransitionUpdate::default() }),
-        );
+        let shown = watch::Sender::default();
+        let news = watch::Sender::new(TransitionUpdate { seq: mark.seq, ..TransitionUpdate::default() });
         let mut unread = news.subscribe();
         unread.mark_changed();
+
         let alerts = Alerts {
             calls: queue,
             shown: shown.subscribe(),
@@ -160,6 +160,7 @@ impl Engine {
             clock: inputs.clock.clone(),
             logs: logs.clone(),
         };
+
         let mut engine = Engine {
             own: EvalClock::new(mark.own_ms, inputs.clock.now()),
             started: Moment { own_ms: mark.own_ms, at: inputs.clock.now().wall },
@@ -185,6 +186,7 @@ impl Engine {
             inputs,
             logs,
         };
+
         engine.show();
         Ok((alerts, engine))
     }
@@ -194,14 +196,17 @@ impl Engine {
     /// # Errors
     /// A worker thread cannot be spawned.
     pub async fn run(mut self, shutdown: Shutdown) -> io::Result<()> {
-        let (store, clock) = (self.inputs.store.clone(), self.inputs.clock.clone());
+        let store = self.inputs.store.clone();
+        let clock = self.inputs.clock.clone();
         let tools = WorkerContext { store, clock, shutdown: shutdown.clone() };
         let (mut workers, mut outcomes) = Workers::start_with_logs(&tools, &self.logs)?;
         let (stretches, mut pasts) = backfill_eval::start(&tools)?;
+
         let mut tick = tokio::time::interval(TICK_EVERY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
         self.inputs.snapshots.mark_changed();
         self.inputs.rules.mark_changed();
+
         let mut ticks = 0;
         loop {
             tokio::select! {
@@ -222,10 +227,12 @@ impl Engine {
                     self.look_back(&stretches);
                 }
             }
+
             self.give(&mut workers);
             self.give_deferred(&mut workers);
             self.publish();
         }
+
         self.end().await;
         Ok(())
     }

@@ -138,6 +138,7 @@ pub(crate) fn evaluate_named(
     let data_source = DataSource::of([Some(query), recover].into_iter().flatten());
     let watched =
         InputTrackingSource { context, prefetched, remote, source: data_source, inputs: RefCell::default() };
+
     let named = instant(&watched, query, options, budget)?;
     let names = named.iter().map(|(labels, _)| labels.name().to_owned()).collect();
     let rows = keyed(&named, is_keyed_by_name)?;
@@ -148,12 +149,14 @@ pub(crate) fn evaluate_named(
         }
         None => None,
     };
+
     let is_hidden = match data_source {
         DataSource::History => is_hidden(context, query),
         DataSource::Verdicts => reads_awaited_node(context.world, query),
         DataSource::Logs => false,
     };
-    let (inputs, written) = (Inputs { is_hidden, ..watched.inputs.into_inner() }, HashMap::new());
+    let inputs = Inputs { is_hidden, ..watched.inputs.into_inner() };
+    let written = HashMap::new();
     Ok((EvalResult { ground: data_source, rows, recovered, inputs, written }, names))
 }
 
@@ -265,6 +268,7 @@ impl InputTrackingSource<'_> {
                 read.push((labels, current));
                 continue;
             };
+
             // An extra sample would distort counts over a range, so it is added only if it says something new.
             let is_known = |new: &Sample| {
                 samples
@@ -300,6 +304,7 @@ impl InputTrackingSource<'_> {
         if made.is_empty() {
             return;
         }
+
         let mut places: HashMap<LabelSet, usize> =
             read.iter().map(|(labels, _)| labels.clone()).zip(0..).collect();
         for (labels, value) in made {
@@ -329,9 +334,11 @@ impl Source for InputTrackingSource<'_> {
         if let Some(name) = present.filter(|_| self.source == DataSource::Verdicts) {
             return Ok(self.verdicts(selection, name));
         }
+
         let EvalContext { world, store, .. } = self.context;
         let stored = TsdbSource { members: &world.members, store };
         let is_fleet_wide = self.remote == Some(Extent::Configured) && reads_recent(store);
+
         // Otherwise a forgotten node, or one of another shard, would raise alerts here.
         let is_wanted = |labels: &LabelSet| {
             let node = labels.get("node");
@@ -340,6 +347,7 @@ impl Source for InputTrackingSource<'_> {
                 || !host_job::is_host(labels)
                 || world.snapshot.node(node).is_some()
         };
+
         let mut read = match (self.prefetched.samples(selection, from_ms, to_ms, budget)?, self.remote) {
             (Some(read), _) => read,
             (None, None) => stored.select(selection, from_ms, to_ms, budget)?,
@@ -347,6 +355,7 @@ impl Source for InputTrackingSource<'_> {
                 stored.select_with_remote(selection, (from_ms, to_ms), (extent, &is_wanted), budget)?
             }
         };
+
         if (from_ms..=to_ms).contains(&self.context.at_ms) {
             self.add_made(selection, &mut read);
             // The snapshot says nothing about a time before it was taken.
@@ -355,11 +364,12 @@ impl Source for InputTrackingSource<'_> {
                 self.add_current(selection, name, &mut read);
             }
         }
+
         for (labels, samples) in &read {
             let is_exported = is_fleet_wide && world.snapshot.node(labels.get("node")).is_none();
             let delay_ms = if is_exported { EXPORT_DELAY_MS } else { 0 };
-            let (to_ms, at_ms) =
-                (to_ms.saturating_sub(delay_ms), self.context.at_ms.saturating_sub(delay_ms));
+            let to_ms = to_ms.saturating_sub(delay_ms);
+            let at_ms = self.context.at_ms.saturating_sub(delay_ms);
             self.inputs.borrow_mut().add((labels, samples), to_ms, at_ms);
         }
         Ok(read)

@@ -46,13 +46,16 @@ impl Senders {
         let Some(end) = end else { return LASTS_MS };
         let mut hasher = DefaultHasher::new();
         (labels, start).hash(&mut hasher);
+
         let key = hasher.finish();
         let before = self.known.get(&key).copied();
         let ahead_ns = start.map_or(0, |start| start.0.saturating_sub(now.0).max(0));
         let ahead_ns = before.map_or(ahead_ns, |before| before.ahead_ns.max(ahead_ns));
+
         if self.known.len() >= KNOWN_MAX {
             self.known.clear();
         }
+
         self.known.insert(key, Known { end, ahead_ns });
         let left_ns = end.0.saturating_sub(ahead_ns).saturating_sub(now.0);
         let is_prolonged = left_ns < -FRESH_NS && before.is_some_and(|before| end > before.end);

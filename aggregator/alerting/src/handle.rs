@@ -114,6 +114,7 @@ impl Alerts {
             let is_new = |alert: &Arc<Alert>| shown.get(&alert.id).is_none();
             alerts.extend(past.into_iter().filter(is_new));
         }
+
         alerts.sort_by(|a, b| (b.since.as_millis(), &b.id).cmp(&(a.since.as_millis(), &a.id)));
         let has_more = alerts.len() > limit;
         alerts.truncate(limit);
@@ -208,7 +209,8 @@ impl Alerts {
         new: &NewAck,
         person: &str,
     ) -> Result<Arc<Alert>, AlertError> {
-        let (ack, person) = (new.check(self.clock.now().wall)?, check_person("acknowledged_by", person)?);
+        let ack = new.check(self.clock.now().wall)?;
+        let person = check_person("acknowledged_by", person)?;
         let before = self.get(id).await?;
         let is_reassigned =
             before.state == AlertState::Acknowledged && before.on_behalf_of() != person.as_ref();
@@ -242,13 +244,15 @@ impl Alerts {
         person: &str,
     ) -> Result<Arc<Alert>, AlertError> {
         let new = NewAck { by: by.to_owned(), message: message.to_owned(), ..NewAck::default() };
-        let (ack, person) = (new.check(self.clock.now().wall)?, check_person("acknowledged_by", person)?);
+        let ack = new.check(self.clock.now().wall)?;
+        let person = check_person("acknowledged_by", person)?;
         let before = self.get(id).await?;
         match before.state {
             AlertState::Pending => return Err(AlertError::Pending(before.id.to_string())),
             AlertState::Resolved => return Ok(before),
             AlertState::Firing | AlertState::Acknowledged => {}
         }
+
         let ask = EngineCommand::Change(before.id.clone(), Event::Dismissed, ack);
         let alert = self.ask(ask, person.clone()).await?.unwrap_or(before);
         self.note(by, "resolve_alert", &alert, audit_detail(person.as_deref(), message));
@@ -283,7 +287,8 @@ impl Alerts {
     }
 
     fn note(&self, actor: &str, action: &'static str, alert: &Alert, detail: String) {
-        let (actor, subject) = (actor.to_owned(), alert.id.to_string());
+        let actor = actor.to_owned();
+        let subject = alert.id.to_string();
         let done = AlertAuditEvent { actor, action, subject, detail, at: self.clock.now().wall };
         if let Err(error) = self.audit.try_send(done) {
             tracing::error!(class = "failure", %error, action, alert = &*alert.id, "audit log entry dropped");

@@ -127,6 +127,7 @@ pub fn series(snapshot: &Snapshot, name: &str) -> Vec<(LabelSet, f64)> {
     if name == catalog::BROKEN_LINKS.name {
         return probes::broken_links(snapshot);
     }
+
     let of_node = snapshot.nodes.iter().flat_map(|node| node_series(node, name));
     let is_count = COUNTS.iter().any(|def| def.name == name);
     let clusters = snapshot.clusters.iter().filter(|cluster| !is_count || !is_awaited(snapshot, cluster));
@@ -159,21 +160,26 @@ fn node_series(node: &NodeVerdict, name: &str) -> Vec<(LabelSet, f64)> {
     if name == catalog::NODE_UP.name {
         return vec![(labels(&[]), yes(node.liveness == Liveness::Up))];
     }
+
     if name == UP && node.health != Health::Unknown {
         let target: Vec<_> = host_job::labels().chain([("instance", member.name.as_str())]).collect();
         return vec![(labels(&target), yes(node.liveness == Liveness::Up))];
     }
+
     if name == catalog::NODE_LEFT.name {
         return vec![(labels(&[]), yes(node.liveness == Liveness::Left))];
     }
+
     if name == catalog::NODE_PENDING_SINCE.name {
         let since_ms = if node.never_connected() && !node.is_departed() { node.since.as_millis() } else { 0 };
         return vec![(labels(&[]), (since_ms / 1000) as f64)];
     }
+
     if name == catalog::NODE_HEALTH.name {
         let one = |word: &Health| (labels(&[("health", word.as_str())]), yes(node.health == *word));
         return Health::ALL.iter().map(one).collect();
     }
+
     probes::of_node(node, name, labels)
 }
 
@@ -184,8 +190,10 @@ fn unplanned_outages(snapshot: &Snapshot) -> Vec<(LabelSet, f64)> {
     for node in snapshot.nodes.iter().filter(|node| node.member.role == MemberRole::Voter) {
         voters.entry(&node.member.cluster).or_default().push(node);
     }
+
     let is_short =
         |quorum: &&ServiceQuorum| matches!(quorum.quorum.status, QuorumStatus::Lost | QuorumStatus::AtRisk);
+
     // By cluster and status: whether some service quorum has it unplanned.
     let mut services: HashMap<(&str, &str), bool> = HashMap::new();
     for quorum in snapshot.service_quorums().filter(is_short) {
@@ -193,6 +201,7 @@ fn unplanned_outages(snapshot: &Snapshot) -> Vec<(LabelSet, f64)> {
             *services.entry((cluster, quorum.quorum.status.as_str())).or_default() |= quorum.is_unplanned;
         }
     }
+
     let one = |cluster: &ClusterVerdict| {
         let voters = voters.get(&*cluster.name).map(Vec::as_slice).unwrap_or_default();
         let is_read =
@@ -202,6 +211,7 @@ fn unplanned_outages(snapshot: &Snapshot) -> Vec<(LabelSet, f64)> {
         let is_overdone = failed.len() > 1
             && cluster.quorum.status == QuorumStatus::Lost
             && voters.iter().any(|node| node.member.maintenance.is_none());
+
         let weigh = |node: &NodeVerdict| u64::from(node.member.weight);
         let failed_weight: u64 = failed.iter().map(|node| weigh(node)).sum();
         let has_majority = failed_weight * 2 < voters.iter().map(|node| weigh(node)).sum();
@@ -211,11 +221,13 @@ fn unplanned_outages(snapshot: &Snapshot) -> Vec<(LabelSet, f64)> {
             Some(false) if cluster.quorum.status == QuorumStatus::Lost && has_majority => false,
             _ => is_overdone || failed.iter().any(|node| node.member.maintenance.is_none()),
         };
+
         (
             LabelSet::new([(NAME, catalog::QUORUM_UNPLANNED.name), ("cluster", &*cluster.name)]),
             yes(is_unplanned),
         )
     };
+
     snapshot.clusters.iter().map(one).collect()
 }
 
@@ -227,11 +239,13 @@ fn cluster_series(cluster: &ClusterVerdict, name: &str) -> Vec<(LabelSet, f64)> 
         let one = |word: &Health| (labels(&[("health", word.as_str())]), yes(cluster.health == *word));
         return Health::ALL.iter().map(one).collect();
     }
+
     if name == catalog::QUORUM_STATUS.name {
         let one =
             |word: &QuorumStatus| (labels(&[("status", word.as_str())]), yes(cluster.quorum.status == *word));
         return QuorumStatus::ALL.iter().map(one).collect();
     }
+
     let value = NUMBERS.iter().find(|(def, _)| def.name == name).and_then(|(_, value)| value(cluster));
     value.map(|value| (labels(&[]), value)).into_iter().collect()
 }

@@ -108,9 +108,11 @@ impl PartialData {
                 PartialData { since: started.at, proof: None, is_early: true, is_for_aggregates: false };
             return (uptime_ms < LOGS_STARTING_MS).then_some(partial);
         }
+
         if uptime_ms >= STARTING_MS {
             return None;
         }
+
         let names = metrics(&analysis::reads(rule, now.at.as_millis()));
         let is_reset = |name: &String| RESET_BY_START.iter().any(|prefix| name.starts_with(prefix));
         let proof = (!names.iter().any(is_reset)).then(|| vec![String::new()]);
@@ -169,6 +171,7 @@ impl HistoryGap {
             },
             Strategy::Unknown(reason) => (Err(Error::Source(reason.into())), None),
         };
+
         let is_unrecorded = match &output {
             Ok(_) => partial.as_ref().is_some_and(|partial| partial.since == ALWAYS),
             Err(error) => self.is_remote_thread || Incomplete::of(error).is_some(),
@@ -176,6 +179,7 @@ impl HistoryGap {
         if is_unrecorded {
             self.mark_unrecorded(rule, context.at_ms);
         }
+
         output.map(|mut output| {
             if let RuleOutput::Alerts(_, result) = &mut output {
                 result.inputs.partial = partial;
@@ -200,6 +204,7 @@ impl HistoryGap {
     ) -> Strategy {
         let is_early = takeover_after(context.store, context.at_ms.saturating_sub(lookback_ms())).is_some();
         let partial = |since, proof| PartialData { since, proof, is_early, is_for_aggregates: false };
+
         // Built-in recording rules correct for missing history themselves.
         let is_built_in = is_shipped_name(&rule.name);
         if is_built_in
@@ -208,6 +213,7 @@ impl HistoryGap {
         {
             return Strategy::Local(None);
         }
+
         if let Some(logql) = &rule.logql {
             let from_ms = context.at_ms.saturating_sub(logql.lookback_ms());
             return match coverage.since.filter(|since| from_ms < since.as_millis()) {
@@ -218,11 +224,13 @@ impl HistoryGap {
                 Some(since) => Strategy::Unknown(Incomplete::Takeover(since)),
             };
         }
+
         let mut reads = analysis::reads(rule, context.at_ms);
         let is_fleet_wide = reads_recent(context.store) && !stays_on_its_shard(rule, &reads);
         let is_known =
             |selection: &Selection| is_current(selection) || selection.metric().is_some_and(is_event);
         reads.retain(|read| read.is_past || !is_known(&read.selection));
+
         let stored = TsdbSource { members: &context.world.members, store: context.store };
         let is_missing = |read: &&Read| {
             let span_ms = (read.from_ms, context.at_ms);
@@ -230,11 +238,13 @@ impl HistoryGap {
                 || stored.remote_part(Some(&read.selection), span_ms, (Extent::Missing, None)).is_some()
         };
         let missing: Vec<&Read> = reads.iter().filter(is_missing).collect();
-        let (shape, is_instant) =
-            (Shape::of(rule.expr.expr(), &is_current), reads.iter().all(|read| !read.is_past));
+
+        let shape = Shape::of(rule.expr.expr(), &is_current);
+        let is_instant = reads.iter().all(|read| !read.is_past);
         let is_exact = is_instant && shape <= Shape::PerSeries;
         let is_usable = is_exact || shape <= Shape::Growing && matches!(rule.kind, Kind::Alert(_));
         let local = |since| is_usable.then(|| partial(since, is_exact.then(|| metrics(&reads))));
+
         let or_unknown = |partial: Option<_>, reason| {
             partial.map_or(Strategy::Unknown(reason), |it| Strategy::Local(Some(it)))
         };
@@ -244,11 +254,13 @@ impl HistoryGap {
         if is_fleet_wide {
             return Strategy::Remote(Extent::Configured, is_usable.then(|| partial(ALWAYS, None)));
         }
+
         if missing.is_empty() {
             return Strategy::Local(
                 coverage.since.and_then(|since| unseen_inputs(&reads, known, context, since)),
             );
         }
+
         match (&coverage.remote, coverage.since.unwrap_or(ALWAYS)) {
             (_, since) if is_usable && missing.iter().all(|read| !read.is_past) => {
                 Strategy::Local(local(since))
@@ -317,13 +329,15 @@ fn unseen_inputs(
     let selectors: Vec<Selector> = reads.iter().map(|read| read.selection.clone().into()).collect();
     let mut absent = context.world.absent().filter(|node| !node.never_connected());
     let is_unseen = absent.any(|node| {
-        let (all, mut has_series) = (Search { name: None, exact: &[], scope: None, distinct: None }, false);
+        let all = Search { name: None, exact: &[], scope: None, distinct: None };
+        let mut has_series = false;
         context.store.search(node.member.id, all, &mut |_, _| {
             has_series = true;
             false
         });
         !has_series && selectors.iter().any(|selector| selector.may_match(&node.member))
     });
+
     let is_stored = |selector: &Selector| {
         owners(&context.world.members, context.store).any(|owner| selector.has_any(context.store, owner))
     };

@@ -33,6 +33,7 @@ pub(crate) fn mark(
     if absent.is_empty() {
         return;
     }
+
     let delays = template_query(context, DataSource::History, DELAYS, budget);
     let selectors: Vec<_> = job.logql.queries().flat_map(LogExpr::selectors).collect();
     let at_ns = context.at_ms.saturating_mul(1_000_000);
@@ -55,7 +56,8 @@ pub(crate) fn mark(
 /// Whether no delay affects an alert. `reads` says whether it reads a source of its node.
 fn is_prompt(alert: &LabelSet, delays: &[(LabelSet, f64)], reads: impl Fn(&str) -> bool) -> bool {
     !delays.iter().any(|(delay, _)| {
-        let (node, source) = (delay.get("node"), delay.get("source"));
+        let node = delay.get("node");
+        let source = delay.get("source");
         (node.is_empty() || node == alert.get("node")) && (source.is_empty() || reads(source))
     })
 }

@@ -84,10 +84,13 @@ impl LogCatchUp {
         is_takeover: bool,
     ) {
         let state = &mut *lock(&self.0);
-        (state.resumed_ms, state.tick_ms) = (Some(outage.start), Some(outage.end));
+        state.resumed_ms = Some(outage.start);
+        state.tick_ms = Some(outage.end);
+
         for labels in streams {
             let id = fingerprint(labels.iter());
             let is_known = state.restored.known.as_ref().is_none_or(|known| known.contains(&id));
+
             // After a takeover, agents resend lines that the former leader has evaluated.
             let mut stream = match state.restored.streams.remove(&id) {
                 Some(stream) if !is_takeover => stream,
@@ -96,11 +99,14 @@ impl LogCatchUp {
                 _ => Stream::new(outage.start - 2 * DETECTION_MS, outage.end),
             };
             stream.resume(outage.end);
+
             if stream.is_ending() {
                 state.ending.insert(id, labels);
             }
+
             state.streams.insert(id, stream);
         }
+
         state.note_outage("", outage);
     }
 
@@ -113,12 +119,15 @@ impl LogCatchUp {
 
     /// Stores a checkpoint, once there are rules and lines. Mere progress is stored only `with_progress`. May block.
     pub(crate) fn save(&self, with_progress: bool) {
-        let (mut file, mut state) = (lock(&self.1), lock(&self.0));
+        let mut file = lock(&self.1);
+        let mut state = lock(&self.0);
         let is_ready = state.resumed_ms.is_none() && !state.streams.is_empty();
+
         // Only the periodic save retries after a failure, so that a full disk does not slow appends down.
         let Some(file) = file.as_mut().filter(|it| is_ready && (with_progress || !it.is_failing)) else {
             return;
         };
+
         let is_covered =
             state.rules.values().all(|it| it.pending_ms().is_none_or(|ms| file.covers(it.id, ms)));
         if std::mem::take(&mut state.is_changed) || with_progress || !is_covered {
@@ -149,8 +158,10 @@ impl LogCatchUp {
     /// Follows the active rules and their intervals. A new or edited rule has missed nothing.
     pub(crate) fn load(&self, rules: &[(Arc<Rule>, u32)], active: &ActiveAlerts, now_ms: i64) {
         let mut state = lock(&self.0);
-        let (resumed_ms, mut before) = (state.resumed_ms.take(), std::mem::take(&mut state.rules));
-        let (mut restored, mut past) = (std::mem::take(&mut state.restored), std::mem::take(&mut state.past));
+        let resumed_ms = state.resumed_ms.take();
+        let mut before = std::mem::take(&mut state.rules);
+        let mut restored = std::mem::take(&mut state.restored);
+        let mut past = std::mem::take(&mut state.past);
         for (rule, interval_ms) in rules.iter().filter(|(rule, _)| is_replayed(rule)) {
             let Some(new) = Replay::new(rule, *interval_ms, resumed_ms.unwrap_or(now_ms)) else { continue };
             if let Some(resumed_ms) = resumed_ms {
@@ -182,12 +193,14 @@ impl LogCatchUp {
     pub(crate) fn arrived(&self, batches: &[&Batch], is_readable: bool, now_ms: i64) {
         let mut state = lock(&self.0);
         state.tick(now_ms);
+
         let mut is_late = false;
         for batch in batches {
             let mut times = vec![Vec::new(); batch.streams().len()];
             for (stream, entry) in batch.entries() {
                 times[stream].push(entry.at_ns / 1_000_000);
             }
+
             for (labels, times) in batch.streams().iter().zip(times).filter(|(_, times)| !times.is_empty()) {
                 if !is_readable {
                     state.receive(labels, &times, now_ms);
@@ -200,9 +213,13 @@ impl LogCatchUp {
                 }
             }
         }
+
         if is_readable {
-            state.rules.values().for_each(|replay| *lock(&replay.expected_ms) = None);
+            for replay in state.rules.values() {
+                *lock(&replay.expected_ms) = None;
+            }
         }
+
         if is_late || state.is_changed {
             drop(state);
             self.save(false);
@@ -263,6 +280,7 @@ impl State {
             let median_ms = *times.select_nth_unstable(STREAMS_MAX / 2).1;
             self.streams.retain(|_, stream| stream.received_ms > median_ms);
         }
+
         let outages = ["", labels.get("node").unwrap_or_default()].map(|node| self.outages.get(node));
         let outage_end_ms = outages.iter().flatten().map(|outage| outage.end).max();
         let is_new = !self.streams.contains_key(&id);
@@ -270,7 +288,9 @@ impl State {
             let starts = outages.iter().flatten().map(|outage| outage.start);
             Stream::new(starts.fold(now_ms - DETECTION_MS, i64::min), now_ms)
         });
-        let (had_backlog, phase) = (stream.backlog.is_some(), stream.phase());
+
+        let had_backlog = stream.backlog.is_some();
+        let phase = stream.phase();
         let tail = stream.receive(times, outage_end_ms.unwrap_or(0), now_ms);
         let begins_backlog = !had_backlog && stream.backlog.is_some();
         let is_changed = if is_new {
@@ -280,10 +300,12 @@ impl State {
         } else {
             begins_backlog || tail.is_some() || phase != stream.phase()
         };
+
         if (is_changed || begins_backlog) && self.rules.values().any(|replay| replay.reads(labels)) {
             let is_first = begins_backlog && self.backlog_ms.replace(now_ms).is_none();
             self.is_changed |= is_changed || is_first;
         }
+
         if stream.is_ending() {
             self.ending.entry(id).or_insert_with(|| labels.clone());
         }

@@ -52,12 +52,14 @@ pub fn draft(
 
 fn expand(rule: &Rule, condition: &Condition, data: &TemplateData<'_>, budget: &mut Budget) -> AlertContent {
     let labels = rule.labels_within(data, budget);
+
     // The severity label may be a template, or come from the result.
     let severity = match labels.get("severity") {
         "" => condition.severity,
         word if word == &*condition.severity_label => condition.severity,
         word => meaning(word),
     };
+
     AlertContent {
         annotations: condition.annotations_within(data, budget),
         labels,
@@ -116,6 +118,7 @@ impl<'a> Expander<'a> {
         let labels = self.nodes.map(|nodes| completed(result.0, nodes));
         let data = template_data((labels.as_ref().unwrap_or(result.0), result.1), self.external, ask);
         let mut draft = expand(self.rule, condition, &data, &mut self.budget);
+
         // The rule's own labels may name the node, as those of service alerts do. An empty one removes a label.
         if let Some(nodes) = self.nodes.filter(|_| !self.rule.labels.is_empty()) {
             // What was added for the templates may describe another node than the one that the rule names.
@@ -130,6 +133,7 @@ impl<'a> Expander<'a> {
             draft.labels = completed(&draft.labels, nodes)
                 .only(|name| !draft.labels.get(name).is_empty() || !is_removed(name));
         }
+
         let annotations: usize = draft.annotations.iter().map(|(_, text)| ENTRY_BYTES + text.len()).sum();
         self.count(draft.labels.bytes() + annotations).map(|()| draft)
     }

@@ -89,15 +89,18 @@ impl NewAlert {
         if self.name.is_empty() {
             return invalid("name", "is missing");
         }
+
         let severity = Severity::of(&self.severity).ok_or_else(|| AlertError::Invalid {
             field: "severity",
             problem: format!("is `{:.80}`, expected info, warning, high or critical", self.severity),
         })?;
         pairs("labels", &self.labels, TEXT_BYTES_MAX)?;
         pairs("annotations", &self.annotations, ANNOTATION_BYTES_MAX)?;
+
         if self.until.is_some_and(|until| until.0.saturating_sub(now.0) > AHEAD_NS) {
             return invalid("until", "is more than a year in the future");
         }
+
         let own = [("alertname", &*self.name), ("severity", &*self.severity)];
         let given = self.labels.iter().map(|(name, value)| (&**name, &**value));
         let labels = LabelSet::new(own.into_iter().chain(given));
@@ -113,6 +116,7 @@ impl NewAck {
     pub(super) fn check(&self, now: WallTime) -> Result<Ack, AlertError> {
         bound("by", &self.by, TEXT_BYTES_MAX)?;
         bound("message", &self.message, TEXT_BYTES_MAX)?;
+
         if self.by.is_empty() {
             return invalid("by", "is missing");
         }
@@ -122,7 +126,9 @@ impl NewAck {
         if self.until.is_some_and(|until| until.0.saturating_sub(now.0) > AHEAD_NS) {
             return invalid("until", "is more than a year in the future");
         }
-        let (by, message) = (self.by.as_str().into(), self.message.as_str().into());
+
+        let by = self.by.as_str().into();
+        let message = self.message.as_str().into();
         Ok(Ack { by, message, is_auto: self.is_auto, at: now, until: self.until })
     }
 }
@@ -156,6 +162,7 @@ fn pairs(field: &'static str, pairs: &[(String, String)], bytes_max: usize) -> R
     if pairs.len() > PAIRS_MAX {
         return invalid(field, format!("has {} entries, limit {PAIRS_MAX}", pairs.len()));
     }
+
     for (name, value) in pairs {
         bound(field, name, TEXT_BYTES_MAX)?;
         bound(field, value, bytes_max)?;

@@ -144,6 +144,7 @@ impl RuleManager {
             fleet: None,
             logs: Logs::default(),
         };
+
         manager.publish(&*manager.made.lock().await);
         log_warnings(&manager.in_force.borrow());
         Ok(manager)
@@ -177,7 +178,8 @@ impl RuleManager {
 
     /// Republishes the rules whenever the files are reloaded or another shard changes a rule, until shutdown.
     pub async fn run(mut self, shutdown: Shutdown) {
-        let (mut revisions, mut applied) = (self.registry.revisions(), None);
+        let mut revisions = self.registry.revisions();
+        let mut applied = None;
         loop {
             tokio::select! {
                 changed = self.files.changed() => if changed.is_err() { return },
@@ -191,6 +193,7 @@ impl RuleManager {
                 }
                 () = shutdown.asked() => return,
             }
+
             self.publish(&*self.made.lock().await);
             log_warnings(&self.in_force.borrow());
         }
@@ -254,18 +257,22 @@ impl RuleManager {
             self.publish(&made);
             return Ok(self.find(&found.1.id).unwrap_or(found));
         }
+
         let old = self.owned(id)?;
         let mut definition = made.rules.get(&old).cloned().ok_or_else(|| RuleError::NotFound(old.clone()))?;
         definition.change(changes);
+
         let (new, _reservation) = self.compiler.admit(&definition, Some(&old)).await?;
         let name = new.1.name.to_string();
         if name != old {
             self.check_free(&name, &made)?;
         }
+
         // A pause follows the rule to a new id.
         adjustments.is_enabled.get_or_insert(self.pause_note(&found.1.id).is_none());
         self.store(&self.changed(&new, adjustments, &made, by)?, &mut made, by).await?;
         let placed = self.write(Some(old), name, definition, &mut made, by).await?;
+
         if new.1.id != found.1.id {
             self.forget_pause(&found.1.id, &mut made, by).await?;
         }
@@ -369,6 +376,7 @@ fn search(groups: &[Group], id: &str) -> Result<Placed, RuleError> {
     if let Some(found) = all().find(|(_, rule)| *rule.id == *id) {
         return Ok(placed(found));
     }
+
     let named: Vec<_> = all().filter(|(_, rule)| *rule.name == *id).collect();
     let name = || id.chars().take(80).collect();
     match named.as_slice() {

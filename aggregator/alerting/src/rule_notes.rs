@@ -111,6 +111,7 @@ impl<'a> Checker<'a> {
         let is_shipped = group.origin == Origin::Shipped;
         let is_recent = Duration::from_millis(group.offset_ms.into()) < RECENT;
         let mut unmatched_selectors = Vec::new();
+
         let found: Vec<String> = match &rule.logql {
             Some(logql) => {
                 let exprs = [Some(&logql.condition), logql.recover.as_ref().map(|recover| &recover.operand)];
@@ -123,11 +124,13 @@ impl<'a> Checker<'a> {
                     .collect()
             }
         };
+
         for selector in found {
             if !unmatched_selectors.contains(&selector) {
                 unmatched_selectors.push(selector);
             }
         }
+
         let mut warnings = rule.warnings();
         let queries = [Some(&rule.expr), rule.recovery()].into_iter().flatten();
         for warning in
@@ -137,6 +140,7 @@ impl<'a> Checker<'a> {
                 warnings.push(warning);
             }
         }
+
         Notes { unmatched_selectors, replaces_shipped: !is_shipped && is_shipped_name(&rule.name), warnings }
     }
 
@@ -196,7 +200,8 @@ impl<'a> Checker<'a> {
                 call.args.args.iter().flat_map(|part| self.unmatched(part, context)).collect()
             }
             Expr::Binary(binary) => {
-                let (left, operator) = (self.unmatched(&binary.lhs, context), binary.op.id());
+                let left = self.unmatched(&binary.lhs, context);
+                let operator = binary.op.id();
                 if operator == T_LUNLESS || operator == T_LOR && left.is_empty() {
                     return left;
                 }
@@ -214,12 +219,14 @@ impl<'a> Checker<'a> {
         if ALERT_METRICS.contains(&&*name) || EVENT_METRICS.iter().any(|def| def.name == name) {
             return None;
         }
+
         let mut plain = VectorSelector { offset: None, at: None, ..selector.clone() };
         if context.is_shipped && name.ends_with("_total") {
             // Built-in rules select failures by label, such as status 500, and those series appear with the first one.
             plain = VectorSelector::from(name.as_str());
             selection = Selection::of(&plain);
         }
+
         let key =
             (plain.to_string(), context.is_recent && selector.offset.is_none() && selector.at.is_none());
         if !self.matched.contains_key(&key) {
@@ -227,6 +234,7 @@ impl<'a> Checker<'a> {
             let is_matched = is_derived || self.is_stored(&Selector::from(selection), key.1);
             self.matched.insert(key.clone(), is_matched);
         }
+
         (self.matched.get(&key) == Some(&false)).then_some(key.0)
     }
 
@@ -240,10 +248,12 @@ impl<'a> Checker<'a> {
     }
 
     fn is_stored(&mut self, selector: &Selector, is_recent: bool) -> bool {
-        let (store, members) = (self.store, self.members);
+        let store = self.store;
+        let members = self.members;
         let mut counts = |owner: NodeId, found: &Matching| {
             !found.is_empty() && (!is_recent || self.has_recent(owner, found))
         };
+
         let (first, rest) = members.split_at(members.len().min(FIRST_NODES));
         let mut candidates = first.iter().map(Owner::Node).chain(owners(&[], store));
         let mut is_found = candidates
@@ -257,8 +267,8 @@ impl<'a> Checker<'a> {
     fn has_recent(&mut self, owner: NodeId, found: &Matching) -> bool {
         let span_ns = RECENT.as_secs().cast_signed() * 1_000_000_000;
         // Remote writers' clocks may be slightly ahead.
-        let (from, to) =
-            (WallTime(self.now.0.saturating_sub(span_ns)), WallTime(self.now.0.saturating_add(span_ns)));
+        let from = WallTime(self.now.0.saturating_sub(span_ns));
+        let to = WallTime(self.now.0.saturating_add(span_ns));
         let recent = self.recent.entry(owner).or_insert_with(|| self.store.present(owner, from, to));
         recent.as_ref().is_none_or(|recent| found.iter().any(|(id, _)| recent.contains(id)))
     }

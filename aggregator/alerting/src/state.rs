@@ -209,6 +209,7 @@ impl Lifecycle {
             }
             return None;
         }
+
         self.trust(now);
         match (self.is_active(), self.is_open(), finding) {
             (false, _, Finding::Holds) => self.begin(terms, now),
@@ -217,6 +218,7 @@ impl Lifecycle {
             (true, false, Finding::Holds) => {}
             (true, false, _) => self.give_up(),
         }
+
         let is_ripe = now.own_ms.saturating_sub(self.holds_from) >= terms.for_ms;
         (self.state == Some(AlertState::Pending) && is_ripe).then(|| self.fire(now))
     }
@@ -264,11 +266,14 @@ impl Lifecycle {
         if self.is_held_back(now) {
             return;
         }
+
         if self.over.is_none_or(|over| !is_within(over, terms.cooldown_ms, now)) {
             // The start time must differ, or the new alert would get the same id.
             self.began = now.at.max(WallTime(self.began.0 + 1));
-            (self.over, self.ending) = (None, None);
+            self.over = None;
+            self.ending = None;
         }
+
         self.state = Some(AlertState::Pending);
         self.silent_from = None;
         self.holds_from = now.own_ms;
@@ -284,7 +289,10 @@ impl Lifecycle {
         self.turn(now);
         self.state = Some(AlertState::Firing);
         self.is_lapsed = false;
-        (self.over, self.ending, self.quiet_from, self.clear_from) = (None, None, None, None);
+        self.over = None;
+        self.ending = None;
+        self.quiet_from = None;
+        self.clear_from = None;
         Change::Fired
     }
 
@@ -297,19 +305,24 @@ impl Lifecycle {
         if holds && self.is_lapsed && self.quiet_from.is_some() {
             self.holds_from = now.own_ms;
         }
+
         self.quiet_from = (!holds).then(|| self.quiet_from.unwrap_or(now.own_ms));
         self.clear_from = (finding == Finding::Clear).then(|| self.clear_from.unwrap_or(now.own_ms));
+
         if self.is_flapping {
             self.is_flapping = !self.is_calm(now);
         }
+
         let lasts = |from: Option<u64>, ms| from.is_some_and(|from| now.own_ms.saturating_sub(from) >= ms);
         self.is_lapsed = lasts(self.quiet_from, terms.keep_firing_for_ms)
             || (self.is_lapsed && !(holds && lasts(Some(self.holds_from), terms.for_ms)));
+
         let is_over =
             lasts(self.quiet_from, terms.keep_firing_for_ms) && lasts(self.clear_from, terms.recover_for_ms);
         if !is_over || self.is_damped() {
             return None;
         }
+
         self.turn(now);
         if self.is_damped() { None } else { self.end(Ending::Recovered, now) }
     }
@@ -323,13 +336,17 @@ impl Lifecycle {
         let was_open = self.is_open();
         if was_open {
             self.state = Some(AlertState::Resolved);
-            (self.over, self.ending) = (Some(now.at), Some(ending));
-            (self.ack_until, self.ends, self.silent_from) = (None, None, None);
+            self.over = Some(now.at);
+            self.ending = Some(ending);
+            self.ack_until = None;
+            self.ends = None;
+            self.silent_from = None;
             self.is_dismissed = ending == Ending::ByHand && self.clear_from.is_none();
             self.is_flapping = false;
         } else if self.is_active() {
             self.give_up();
         }
+
         self.doubt_from = None;
         was_open.then_some(Change::Resolved)
     }
@@ -350,10 +367,12 @@ impl Lifecycle {
         if self.ends.is_some_and(|ends| ends <= now.at) {
             return self.end(Ending::Recovered, now);
         }
+
         if self.is_silent(now) {
             // Go through `see`, so that a flapping alert stays open until it is stable.
             return self.see(Finding::Clear, terms, now);
         }
+
         self.state = Some(AlertState::Firing);
         self.ack_until = None;
         Some(Change::Lapsed)

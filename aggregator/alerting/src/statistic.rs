@@ -40,6 +40,7 @@ impl Statistic {
             *statistic.by_state.entry(one.state).or_default() += 1;
             *statistic.by_severity.entry(one.severity).or_default() += 1;
         }
+
         let until = |end: fn(&AlertTimestamps) -> Option<i64>| {
             firings
                 .iter()

@@ -155,10 +155,13 @@ fn run(
     logs: &Logs,
     gap: &HistoryGap,
 ) -> Vec<(Duration, Result<RuleOutput, Error>)> {
-    let (mut made, at_ms) = (Vec::new(), job.at.as_millis() - i64::from(job.offset_ms));
-    let (world, store) = (job.world.clone(), &*tools.store);
+    let mut made = Vec::new();
+    let at_ms = job.at.as_millis() - i64::from(job.offset_ms);
+    let world = job.world.clone();
+    let store = &*tools.store;
     let began = tools.clock.now().boot;
     let is_late = || tools.clock.now().boot.since(began) > DEADLINE;
+
     let context = EvalContext { world: &world, store, at_ms, made: &[] };
     let (mut evaluations, prefetched) = evaluate_fast_path(job, context, &is_late);
     if job.is_prompt {
@@ -166,7 +169,9 @@ fn run(
         job.rules = seen.map(|(rule, _)| rule.clone()).collect();
         evaluations.retain(Option::is_some);
     }
+
     let options = EvalOptions { limit: job.limit, external: &job.external };
+
     // The rules' samples are read together, so they share the duration.
     let count = u32::try_from(job.rules.len()).unwrap_or(u32::MAX);
     let share = tools.clock.now().boot.since(began) / count.max(1);
@@ -201,6 +206,7 @@ fn run(
                 ),
             }
         };
+
         let found = isolate(|| {
             let is_plain = job.group.is_none() || rule.logql.is_some() && logs.takeover().is_some();
             if is_plain { attempt(None) } else { gap.evaluate(rule, known, context, &mut attempt) }
@@ -211,8 +217,10 @@ fn run(
         if let Ok(RuleOutput::Series(series)) = &found {
             made.extend(series.iter().cloned());
         }
+
         (share + tools.clock.now().boot.since(began), found)
     };
+
     job.rules.iter().enumerate().map(one).collect()
 }
 
@@ -230,6 +238,7 @@ fn evaluate_fast_path(
         let prefetched = (!job.is_prompt).then(|| fast_path.prefetch(context, &evaluations, is_late));
         Ok((evaluations, prefetched.unwrap_or_default()))
     };
+
     isolate(read).unwrap_or_else(|error| {
         // Its state cannot be trusted. Evaluating each rule from the store also finds the one at fault.
         tracing::error!(class = "failure", %error, "fast path disabled for a rule group until rules are reloaded");
@@ -272,12 +281,14 @@ fn evaluate_prefetched(
         rule.is_keyed_by_name(),
         &mut budget,
     )?;
+
     if matches!(rule.kind, Kind::Alert(_)) {
         let stored = TsdbSource { members: &context.world.members, store: context.store };
         old_losses::subtract(rule, &stored, context.at_ms, &mut evaluation.rows, &mut budget);
         prefetched.add_inputs(rule, known, &mut evaluation);
         node_labels::use_keys(&mut evaluation, &context.world.snapshot);
     }
+
     evaluation.written = written((context, &rule.expr), (&evaluation, known));
     if remote.is_some() {
         // The writer of a series that only the remote store has is not known here, nor is its `node`.
@@ -285,6 +296,7 @@ fn evaluate_prefetched(
             evaluation.written.entry(labels.clone()).or_insert(WriterActivity::There);
         }
     }
+
     find(rule, NamedResult { evaluation, names: Some(&names) }, context, options, stop)
 }
 
@@ -319,6 +331,7 @@ fn find(
             template_query(context, evaluation.ground, text, &mut Budget::new(LIMITS, stop))
         })
     };
+
     let named = |at: usize, key: &LabelSet| {
         let Some(names) = names else { return with_kept_name(key.clone(), &rule.expr) };
         let mut labels = key.clone();
@@ -326,6 +339,7 @@ fn find(
         labels
     };
     let rows = evaluation.rows.iter().enumerate().map(|(at, (key, value))| (key, named(at, key), *value));
+
     let mut expander = Expander::new(rule, external).with_nodes(&context.world.snapshot);
     Ok(match &rule.kind {
         Kind::Record => {

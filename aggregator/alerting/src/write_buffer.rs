@@ -115,6 +115,7 @@ impl WriteBuffer {
         if self.flight.is_some() || !(has_more || is_due) {
             return None;
         }
+
         let numbered = self.transitions.iter().zip(self.mark.seq + 1..);
         let transitions: Vec<Transition> =
             numbered.map(|(waiting, seq)| Transition { seq, ..waiting.transition.clone() }).collect();
@@ -124,12 +125,14 @@ impl WriteBuffer {
             mark: Checkpoint { at: now.at, own_ms: now.own_ms, seq },
             ..Batch::default()
         };
+
         for (id, kept) in self.alerts.drain() {
             match kept {
                 Some(kept) => batch.alerts.push(kept),
                 None => batch.gone.push(id),
             }
         }
+
         let batch = Arc::new(batch);
         self.flight = Some(Flight {
             transitions: batch.transitions.len(),
@@ -143,16 +146,19 @@ impl WriteBuffer {
     pub fn settle(&mut self, is_written: bool) {
         let Some(flight) = self.flight.take() else { return };
         self.is_failing = !is_written;
+
         if is_written {
             self.mark = flight.batch.mark;
             self.kept = flight.change_count;
             self.transitions.drain(..flight.transitions.min(self.transitions.len()));
             return;
         }
+
         // Changes queued since then are newer and take precedence.
         for kept in &flight.batch.alerts {
             self.alerts.entry(kept.alert.id.clone()).or_insert_with(|| Some(kept.clone()));
         }
+
         for id in &flight.batch.gone {
             self.alerts.entry(id.clone()).or_insert(None);
         }

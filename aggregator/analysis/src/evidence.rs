@@ -77,6 +77,7 @@ pub mod test_util {
             memory_bytes: Some(memory_bytes),
             ..Program::default()
         };
+
         let curve = |(vital, value): &(Vital, f64)| Curve { vital: *vital, values: vec![Some(*value); 10] };
         let mount = Mount { path: "/var".into(), used_percent: Some(97.4), ..Mount::default() };
         let evidence = Evidence {
@@ -89,6 +90,7 @@ pub mod test_util {
             curves: signs.iter().map(curve).collect(),
             ..Evidence::default()
         };
+
         EvidenceSnapshot {
             node: "n1".into(),
             at: WallTime(1_795_201_565_000_000_000),

@@ -80,7 +80,9 @@ pub(crate) fn rehearse_with_logs<'a>(
     span: Span,
     report: &mut dyn FnMut(f64),
 ) -> Result<Vec<Simulation<'a>>, Stop> {
-    let (begin, end) = (span.from.as_millis(), span.to.as_millis());
+    let begin = span.from.as_millis();
+    let end = span.to.as_millis();
+
     let mut sides: Vec<Simulation<'a>> =
         sets.iter().map(|set| Simulation::new(stage, set, begin).with_logs(logs)).collect();
     let worlds: Vec<_> = stage.timeline.worlds(span.from).collect();

@@ -54,21 +54,27 @@ fn run_text(file: &Path, text: &str) -> Result<Outcome, ConfigError> {
     let script = match document::read(file, text) {
         Ok(root) => Script::read(&root, &mut findings),
         Err(broken) => {
-            broken.iter().for_each(|broken| findings.add(broken.place, broken));
+            for broken in &broken {
+                findings.add(broken.place, broken);
+            }
             None
         }
     };
+
     let script = match script {
         Some(script) if findings.problems.is_empty() => script,
         _ => return Err(ConfigError { problems: findings.problems }),
     };
     let mut groups = groups(file, &script)?;
     groups.sort_by_key(|group| script.group_order.iter().position(|name| **name == *group.name));
-    let (mut checks, mut failures) = (0, Findings::of(file));
+
+    let mut checks = 0;
+    let mut failures = Findings::of(file);
     for test in &script.tests {
         checks += test.alerts.len() + test.queries.len();
         run_test(test, &groups, script.interval_ms, &mut failures);
     }
+
     Ok(Outcome { checks, failures: failures.problems })
 }
 
@@ -78,7 +84,8 @@ fn groups(file: &Path, script: &Script) -> Result<Vec<Group>, ConfigError> {
     let dir = file.parent().unwrap_or(Path::new(""));
     let paths =
         |names: &[String]| names.iter().map(|name| dir.join(name).to_string_lossy().into_owned()).collect();
-    let (files, log_files) = (paths(&script.files), paths(&script.log_files));
+    let files = paths(&script.files);
+    let log_files = paths(&script.log_files);
     let config = Config { files, log_files, interval, ..Config::default() };
     if script.files.is_empty() && script.log_files.is_empty() {
         return quorate_rules::shipped(&config);
@@ -93,6 +100,7 @@ fn run_test(test: &Test, groups: &[Group], interval_ms: i64, failures: &mut Find
         failures.add(test.place, format_args!("more than {ROUNDS_MAX} evaluations"));
         return;
     }
+
     let mut runner = Runner::new(test, groups, interval_ms);
     let mut at_ms = 0;
     while at_ms <= last_ms {
@@ -107,19 +115,24 @@ fn run_test(test: &Test, groups: &[Group], interval_ms: i64, failures: &mut Find
         let Some(next_ms) = at_ms.checked_add(interval_ms) else { break };
         at_ms = next_ms;
     }
-    test.queries.iter().for_each(|case| compare_query(case, &runner, test.start_ms, failures));
+
+    for case in &test.queries {
+        compare_query(case, &runner, test.start_ms, failures);
+    }
 }
 
 fn compare_alerts(case: &AlertCase, mut got: Vec<RenderedAlert>, failures: &mut Findings<'_>) {
     let mut expected = case.expected.clone();
     expected.sort();
     got.sort();
+
     if got != expected {
         let at = Period::from_millis(case.at_ms.unsigned_abs());
         let show = |all: &[RenderedAlert]| {
             list(all.iter().map(|(labels, annotations)| format!("{labels} {annotations}")))
         };
-        let (expected, got) = (show(&expected), show(&got));
+        let expected = show(&expected);
+        let got = show(&got);
         failures.add(
             case.place,
             format_args!("alert `{}` after {at}: expected {expected}, got {got}", case.name),
@@ -135,6 +148,7 @@ fn compare_query(case: &QueryCase, runner: &Runner<'_>, start_ms: i64, failures:
     let mut expected = case.expected.clone();
     got.sort_by(|one, other| one.0.cmp(&other.0));
     expected.sort_by(|one, other| one.0.cmp(&other.0));
+
     let is_same = |((labels, value), (other, expected)): (&(LabelSet, f64), &(LabelSet, f64))| {
         labels == other && is_close(*value, *expected)
     };
@@ -142,7 +156,8 @@ fn compare_query(case: &QueryCase, runner: &Runner<'_>, start_ms: i64, failures:
         let at = Period::from_millis(case.at_ms.unsigned_abs());
         let show =
             |all: &[(LabelSet, f64)]| list(all.iter().map(|(labels, value)| format!("{labels} {value}")));
-        let (expected, got) = (show(&expected), show(&got));
+        let expected = show(&expected);
+        let got = show(&got);
         failures.add(case.place, format_args!("`{}` after {at}: expected {expected}, got {got}", case.text));
     }
 }

@@ -119,11 +119,13 @@ impl Updates {
         headers: HeaderMap,
     ) -> Result<Response, Failure> {
         let slot = updates.slot()?;
+
         // The header that a browser sends on reconnect is newer than the query parameter.
         if let Some(last) = headers.get("last-event-id") {
             // An invalid id becomes 0, which yields the full state.
             wish.after = Some(last.to_str().ok().and_then(|last| last.parse().ok()).unwrap_or(0));
         }
+
         let listener = Subscriber::new(&updates.feed, wish)?;
         let (sender, events) = mpsc::channel(1);
         let shutdown = updates.shutdown.clone();
@@ -136,6 +138,7 @@ impl Updates {
             }
             drop(slot);
         });
+
         let events = ReceiverStream::new(events).map(Ok::<Event, Infallible>);
         let alive = KeepAlive::new().interval(HEARTBEAT_EVERY).text("heartbeat");
         Ok(Sse::new(events).keep_alive(alive).into_response())

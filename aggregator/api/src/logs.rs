@@ -89,7 +89,9 @@ impl Logs {
         weight: Weight,
         work: impl FnOnce(&mut Budget<'_>) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Failure> {
-        let (limits, share, refusals) = (self.metrics.limits(), self.metrics.share(), self.refusals.clone());
+        let limits = self.metrics.limits();
+        let share = self.metrics.share();
+        let refusals = self.refusals.clone();
         let job = move |stop: &dyn Fn() -> Option<Stop>| {
             work(&mut Budget::new(limits, stop).sharing(&share)).map_err(|error| {
                 let is_large = matches!(&error, Error::Overrun(cause) if !matches!(cause, Overrun::Stop(_)));
@@ -129,11 +131,13 @@ impl Logs {
     ) -> Result<T, Failure> {
         let [start_ns, end_ns] =
             [options.grid.start_ms, options.grid.end_ms()].map(|ms| ms.saturating_mul(MILLI_NS));
+
         let range = start_ns.saturating_sub(query.lookback_ns())..end_ns.saturating_add(1);
         let weight = Weight::of(range.end.saturating_sub(range.start) / MILLI_NS);
         let query = query.with_helper();
         let evaluator =
             CachingEvaluator { cache: self.metrics.results.clone(), limits: self.metrics.limits() };
+
         let snapshot = self.store.snapshot();
         self.run(weight, move |budget| {
             let (answer, mut stats) = evaluator.evaluate(&query, &snapshot, options, budget)?;

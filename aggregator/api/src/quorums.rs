@@ -96,6 +96,7 @@ impl Quorums {
         let roster = self.registry.auth_cache();
         self.store.get_or_init(|| store.clone());
         self.load().await?;
+
         let quorums = self.clone();
         let stop = shutdown.clone();
         shutdown.spawn("quorum checks", async move {

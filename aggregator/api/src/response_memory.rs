@@ -90,15 +90,18 @@ async fn count_response(State(memory): State<ResponseMemory>, request: Request, 
     let path = request.uri().path();
     let is_vital = path == "/metrics"
         || ["/alerts", "/alerts/groups", "/silences"].iter().any(|end| path.ends_with(end));
+
     let mut response = next.run(request).await;
     let bytes = usize::try_from(response.body().size_hint().lower()).unwrap_or(usize::MAX);
     if bytes < COUNTED_BYTES_MIN {
         return response;
     }
+
     // The wrapped body no longer tells its length.
     if let Some(length) = response.body().size_hint().exact() {
         response.headers_mut().insert(http::header::CONTENT_LENGTH, length.into());
     }
+
     match memory.reserve_with(bytes, if is_vital { HEADROOM_BYTES } else { 0 }) {
         Ok(reservation) => response.map(|body| {
             Body::new(body.map_frame(move |frame| frame.map_data(|data| reservation.attach(data))))

@@ -137,7 +137,8 @@ impl Rest {
         &self,
         work: impl FnOnce(&Rest) -> T + Send + 'static,
     ) -> Result<T, Failure> {
-        let (slot, rest) = (self.slot()?, self.clone());
+        let slot = self.slot()?;
+        let rest = self.clone();
         let work = move || {
             let _slot = slot;
             work(&rest)

@@ -93,8 +93,10 @@ impl Scheduler {
         work: impl FnOnce(&dyn Fn() -> Option<Stop>) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, Failure> {
         let (answer, answered) = oneshot::channel();
-        let (is_left, long) = (Arc::new(AtomicBool::default()), self.long.clone());
+        let is_left = Arc::new(AtomicBool::default());
+        let long = self.long.clone();
         let _watched = CancelOnDrop(is_left.clone());
+
         let job = move || {
             let pace = CpuBudget::begin(weight, turn, &long, &is_left);
             let outcome = work(&|| pace.look());
@@ -102,6 +104,7 @@ impl Scheduler {
             answer.send(outcome).ok();
             pace.is_untouched()
         };
+
         let failed = |error: &dyn std::fmt::Display| {
             Err(Failure::new(FailureKind::Internal, format!("query failed: {error}")))
         };

@@ -127,7 +127,9 @@ impl StoredSettings {
         state
             .subscribers
             .push(Box::new(move |_: &MergedSettings, config: &PageConfig| page.configure(config)));
-        let (own, stop) = (self.clone(), shutdown.clone());
+
+        let own = self.clone();
+        let stop = shutdown.clone();
         shutdown.spawn("stored settings", async move {
             tokio::select! {
                 () = stop.asked() => {}
@@ -137,7 +139,8 @@ impl StoredSettings {
     }
 
     async fn follow(&self) {
-        let (revisions, mut seen) = (self.registry.revisions(), None);
+        let revisions = self.registry.revisions();
+        let mut seen = None;
         loop {
             tokio::time::sleep(POLL_EVERY).await;
             let revision = Some(revisions.borrow().checks);

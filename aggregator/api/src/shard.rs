@@ -92,7 +92,10 @@ impl Shards {
         let others = placement.shards().filter(|shard| shard.name != placement.own());
         let links = others.map(|shard| Arc::new(Link::new(shard.clone(), clock.clone()))).collect();
         notify.replicate_silences();
-        let (registry, notify, checks) = (registry.clone(), notify.clone(), checks.clone());
+
+        let registry = registry.clone();
+        let notify = notify.clone();
+        let checks = checks.clone();
         let shards = Arc::new(Shards {
             placement,
             registry,
@@ -102,8 +105,12 @@ impl Shards {
             links,
             reads_fleet,
         });
+
         for link in &shards.links {
-            let (link, shards, tls, stop) = (link.clone(), shards.clone(), tls.clone(), shutdown.clone());
+            let link = link.clone();
+            let shards = shards.clone();
+            let tls = tls.clone();
+            let stop = shutdown.clone();
             shutdown.spawn("shard link", async move {
                 tokio::select! {
                     () = link.maintain(&shards, &tls) => {}

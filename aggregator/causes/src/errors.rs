@@ -74,6 +74,7 @@ impl Blame {
 
 pub(crate) fn diagnose(record: &str) -> Diagnosis {
     let headline = trace::headline(record);
+
     // Node prints `code` among the frames.
     let is_message = |line: &&str| !trace::is_frame(line) || line.starts_with("  code: ");
     let lines: Vec<&str> = trace::lines(record).filter(is_message).collect();
@@ -89,10 +90,12 @@ pub(crate) fn diagnose(record: &str) -> Diagnosis {
     if class.is_some_and(|class| class.kind == Kind::Unresolved) {
         diagnosis.unknown_name = lookup::unknown_name(&words);
     }
+
     let name = headline.and_then(trace::exception_type).or(words.contains("panicked at ").then_some("panic"));
     if let Some(name) = name.filter(|name| words.contains(&name.to_ascii_lowercase()) || *name == "panic") {
         diagnosis.exception = name.to_owned();
     }
+
     extend_modules(&mut diagnosis.modules, modules_in(record));
     diagnosis
 }
@@ -115,6 +118,7 @@ pub(crate) fn modules_in(text: &str) -> Vec<String> {
             [ (=]([a-z]\w+)\.\w+(?:\(| is not a )"#,
         ))
     });
+
     let text = ends(text);
     let found = MODULE.iter().flat_map(|regex| regex.captures_iter(text.as_bytes()));
     let names = found.filter_map(|groups| groups.iter().flatten().nth(1));

@@ -167,6 +167,7 @@ impl Events {
         for name in [&mut event.node, &mut event.service, &mut event.rule] {
             *name = crate::text::cut(name, NAME_CHARS_MAX);
         }
+
         event.text = crate::text::cut(&event.text, TEXT_CHARS_MAX);
         let mut unstored = lock(&self.0.unstored);
         if unstored.len() < UNSTORED_MAX {
@@ -185,6 +186,7 @@ impl Events {
     pub async fn run(self, stopped: Option<WallTime>, is_leader: bool, shutdown: Shutdown) {
         self.0.stopped.get_or_init(|| if is_leader { [None, Some(self.now())] } else { [stopped, None] });
         shutdown.spawn("quorum events", self.clone().follow_quorums(shutdown.clone()));
+
         let mut is_failing = false;
         loop {
             let sweep = async {
@@ -202,6 +204,7 @@ impl Events {
             };
             tokio::select! { () = sweep => {}, () = shutdown.asked() => break }
         }
+
         drop(tokio::time::timeout(STOP_WAIT, self.flush()).await);
     }
 
@@ -211,7 +214,9 @@ impl Events {
             let snapshot = self.0.snapshots.borrow().clone();
             for event in quorums.poll(snapshot.service_quorums(), snapshot.at) {
                 let admitted = lock(&self.0.limiter).admit(event);
-                admitted.into_iter().for_each(|event| self.record(event));
+                if let Some(event) = admitted {
+                    self.record(event);
+                }
             }
         }
     }
@@ -222,6 +227,7 @@ impl Events {
         let (Some(&[stopped, took_over]), snapshot) = (stopped.get(), snapshots.borrow().clone()) else {
             return;
         };
+
         let nodes = snapshot
             .nodes
             .iter()
@@ -229,12 +235,16 @@ impl Events {
         let nodes = nodes.map(|node| (node.member.id, Some(node)));
         let owners: Vec<_> = nodes.chain(store.writers().into_iter().map(|writer| (writer, None))).collect();
         for &(id, node) in &owners {
-            let (row, now) = (live.get(id), self.now());
+            let row = live.get(id);
+            let now = self.now();
             let source = Source { store: &**store, id, node, row: row.as_deref(), took_over };
             let found = lock(watchers).entry(id).or_insert_with(|| Watcher::new(stopped)).poll(&source, now);
             let admitted: Vec<Event> = found.into_iter().filter_map(|it| lock(limiter).admit(it)).collect();
-            admitted.into_iter().for_each(|event| self.record(event));
+            for event in admitted {
+                self.record(event);
+            }
         }
+
         if only.is_none() {
             let known: HashSet<NodeId> = owners.iter().map(|(id, _)| *id).collect();
             lock(watchers).retain(|id, _| known.contains(id));
@@ -263,6 +273,7 @@ fn validated(mut event: Event, now: WallTime) -> Result<Event, RegistryError> {
             return invalid(field, format!("is longer than {max} characters: shorten it"));
         }
     }
+
     let is_word = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "_-".contains(c);
     if event.text.is_empty() {
         invalid("text", "is empty: say what changed, such as \"deployed 2.4\"".to_owned())

@@ -54,6 +54,7 @@ impl Failures {
                 _ => Phase::Firing,
             };
             let known = self.0.get(&alert.id).copied().unwrap_or(Failure { phase, seen: None, since: None });
+
             // After a restart, the start of a withheld failure is in no history.
             let is_withheld = phase == Phase::Starting && alert.fired.is_some() && known.since.is_none();
             let pending_ns = alert.fired.map_or(0, |fired| fired.0 - alert.since.0);
@@ -72,6 +73,7 @@ impl Failures {
                 }
                 _ => (known.seen, known.since),
             };
+
             (alert.id.clone(), Failure { phase, seen, since })
         };
         self.0 = alerts.iter().map(next).collect();

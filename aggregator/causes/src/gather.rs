@@ -100,12 +100,14 @@ impl Facts {
         };
         self.hosts.sort_unstable();
         self.hosts.dedup();
+
         if self.hosts.len() > HOSTS_MAX {
             let count = self.hosts.len();
             self.warnings
                 .push(format!("the service runs on {count} nodes, of which {HOSTS_MAX} were examined"));
             self.hosts.truncate(HOSTS_MAX);
         }
+
         let (owners, symptoms) = reader.symptoms();
         self.window = crate::rank::window(&self.subject, &symptoms);
         let found = reader.others(&self.hosts, Some(owners.as_slice()), &self.window);
@@ -113,19 +115,24 @@ impl Facts {
         let starts = found.observed.into_iter().chain(checked.map(|point| point.at).reduce(f64::min));
         self.window.observed = starts.fold(0.0, f64::max);
         self.service_states = reader.service_states(&self.window);
+
         if found.observed.is_none() && !self.hosts.is_empty() {
             self.lack(format!("no samples of {} are stored for that time", self.hosts.join(", ")));
         }
+
         self.warnings.extend(found.warning);
-        (self.series, self.shifted) = (symptoms.into_iter().chain(found.known).collect(), found.shifted);
+        self.series = symptoms.into_iter().chain(found.known).collect();
+        self.shifted = found.shifted;
         self.set_scope();
         self.window.recovered = self.last_recovery();
         logs::read_patterns(logs, self);
+
         // An error can name a server that has no edge.
         let related = crate::rank::related_places(self);
         if self.widen_scope(related) {
             logs::read_patterns(logs, self);
         }
+
         self.read_dependencies(store, nodes);
         self.read_loads(store, nodes);
         self.window.lead = crate::rank::lead(self);
@@ -160,8 +167,10 @@ impl Facts {
             dependencies.flat_map(|it| self.map.dependents(it)).filter(|it| it.origin == Origin::Check);
         let checks: BTreeSet<&str> = edges.map(|edge| edge.client.service.as_str()).collect();
         self.latencies = reader.latencies(&checks, &self.window);
+
         let changes = reader.changes(&self.scope_nodes(), &self.window);
         self.changes = changes;
+
         let mut hosts: Vec<String> = Vec::new();
         for place in crate::rank::related_places(self) {
             if self.map.vertex(&place).is_some() {
@@ -171,12 +180,14 @@ impl Facts {
                 hosts.push(place.node);
             }
         }
+
         if hosts.len() > HOSTS_MAX {
             let count = hosts.len();
             self.warnings
                 .push(format!("the series of {HOSTS_MAX} of the dependencies' {count} nodes were examined"));
             hosts.truncate(HOSTS_MAX);
         }
+
         let found = reader.others(&hosts, None, &self.window);
         self.warnings.extend(found.warning);
         self.series.extend(found.known);

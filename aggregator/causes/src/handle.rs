@@ -112,7 +112,8 @@ impl Causes {
         checks: Checks,
         agents: FleetRecords,
     ) -> Causes {
-        let (failures, asked) = (Arc::default(), Arc::new(Semaphore::new(ASKED_MAX)));
+        let failures = Arc::default();
+        let asked = Arc::new(Semaphore::new(ASKED_MAX));
         Causes {
             events,
             alerts,
@@ -140,10 +141,11 @@ impl Causes {
 
     /// Warnings about an event whose node or service is unknown, which may be a typo.
     pub fn unknown_names(&self, Event { node, service, .. }: &Event) -> Vec<String> {
-        let (members, checks) =
-            (self.events.0.registry.auth_cache().borrow().clone(), self.checks.services());
+        let members = self.events.0.registry.auth_cache().borrow().clone();
+        let checks = self.checks.services();
         let is_node =
             node.is_empty() || members.node(node).is_some() || members.foreign_member(node).is_some();
+
         // Another shard may have the check.
         let is_service = service.is_empty()
             || members.placement().is_some()
@@ -163,22 +165,26 @@ impl Causes {
         let arrived = self.events.0.clock.now().boot;
         let answer = async {
             let permit = self.asked.clone().acquire_owned().await.map_err(|_| CauseError::Busy)?;
+
             // Responders who open the same page wait together, and share an answer that is as fresh as their own would be.
             let shared =
                 lock(&self.last).clone().filter(|(asked, began, _)| asked == question && *began >= arrived);
             if let Some((_, _, answer)) = shared {
                 return Ok(answer);
             }
+
             let began = self.events.0.clock.now().boot;
             let mut matching = self.find(question).await?.into_iter();
             let alert = matching.next().ok_or_else(|| not_found(question))?;
             let others = matching.take(OTHER_ALERTS_MAX).map(|alert| alert.id.clone()).collect();
             let ranking = self.of_alert(&alert, question.at, permit).await.ok_or(CauseError::Busy)?;
+
             let has_ended = alert.resolved.is_some_and(|(end, _)| question.at.is_none_or(|at| end < at));
             let answer = Answer { alert, ranking, others, has_ended };
             *lock(&self.last) = Some((question.clone(), began, answer.clone()));
             Ok(answer)
         };
+
         tokio::time::timeout(DEADLINE, answer).await.unwrap_or(Err(CauseError::Busy))
     }
 
@@ -190,10 +196,12 @@ impl Causes {
                 Err(error) => tracing::debug!(%error, "looking for an alert by name"),
             }
         }
+
         let at = question.at.unwrap_or_else(|| self.events.now());
         let narrowing = [("node", &question.node), ("service", &question.service)];
         let narrowing = narrowing.into_iter().filter(|(_, value)| !value.is_empty());
         let mut last = Vec::new();
+
         // The active alerts are in memory, so they are found while the database fails.
         let active = vec![AlertState::Pending, AlertState::Firing, AlertState::Acknowledged];
         for states in [active, Vec::new()].into_iter().skip(question.at.is_some().into()) {
@@ -211,12 +219,15 @@ impl Causes {
                 let (mut open, ended): (Vec<_>, Vec<_>) =
                     found.partition(|it| it.resolved.is_none_or(|(end, _)| end >= at));
                 open.sort_by_key(|alert| Reverse((alert.fired.is_some(), alert.severity)));
+
                 if !open.is_empty() {
                     return Ok(open);
                 }
+
                 last.extend(ended.into_iter().next());
             }
         }
+
         Ok(last.into_iter().max_by_key(|alert| alert.since).into_iter().collect())
     }
 
@@ -232,6 +243,7 @@ impl Causes {
         let subject =
             Subject::of_alert(alert, &self.rules.borrow().clone(), since.as_secs_f64(), now.as_secs_f64());
         let is_current = alert.resolved.is_none() && at.is_none();
+
         let mut ranking =
             self.of_subject(subject, is_current, alert.resolved.map(|(end, _)| end), permit).await?;
         let stored = within(storage::read_causes(&self.events.0.registry, &alert.id)).await.ok().flatten();
@@ -274,19 +286,23 @@ impl Causes {
         resolved: Option<WallTime>,
         permit: OwnedSemaphorePermit,
     ) -> Option<Ranking> {
-        let (events, logs, nodes) =
-            (self.events.clone(), self.alerts.logs().clone(), self.events.0.snapshots.borrow().clone());
+        let events = self.events.clone();
+        let logs = self.alerts.logs().clone();
+        let nodes = self.events.0.snapshots.borrow().clone();
         let mut facts = Facts {
             subject,
             services: self.checks.services(),
             nodes: Some(nodes.clone()),
             ..Facts::default()
         };
+
         if let Some(end) = resolved {
             facts.subject.until =
                 facts.subject.until.min(end.as_secs_f64() + LATE_S).max(facts.subject.since);
         }
-        let ((sender, read), causes) = (oneshot::channel(), self.clone());
+
+        let (sender, read) = oneshot::channel();
+        let causes = self.clone();
         let work = move || {
             // If this fails, the thread already has a lower priority.
             rustix::process::setpriority_process(None, NICE).ok();
@@ -299,13 +315,16 @@ impl Causes {
             *lock(&causes.cpu) += worked();
             sender.send((facts, permit)).ok();
         };
+
         std::thread::Builder::new().name("causes".to_owned()).spawn(work).ok()?;
         let (mut facts, permit) = read.await.ok()?;
         if is_current {
             facts.response_body = response_body(&facts);
         }
+
         self.add_records(&mut facts, resolved).await;
         add_rule_kinds(&mut facts, &self.rules.borrow().clone());
+
         let cpu = self.cpu.clone();
         let ranking = move || {
             let _permit = permit;

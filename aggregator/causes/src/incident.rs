@@ -82,7 +82,8 @@ impl<'a> Member<'a> {
     }
 
     fn is_near(&self, other: &Member<'_>) -> bool {
-        let (apart, span) = (self.alert.since.0.abs_diff(other.alert.since.0), SPAN_NS.unsigned_abs());
+        let apart = self.alert.since.0.abs_diff(other.alert.since.0);
+        let span = SPAN_NS.unsigned_abs();
         apart <= span || apart < 2 * span && (self.shares_cause(other) || other.shares_cause(self))
     }
 
@@ -108,6 +109,7 @@ impl<'a> Member<'a> {
 pub(crate) fn group<'a>(map: &Map, members: &'a [Member<'a>]) -> Vec<Vec<&'a Member<'a>>> {
     let mut sorted: Vec<&Member<'_>> = members.iter().collect();
     sorted.sort_by_key(|it| (it.alert.since, it.alert.id.clone()));
+
     let roots = Roots::new(map, &sorted);
     let mut by_root: BTreeMap<Root, Vec<Vec<&Member<'_>>>> = BTreeMap::new();
     for member in sorted.into_iter().filter(|it| !it.is_pending) {
@@ -122,6 +124,7 @@ pub(crate) fn group<'a>(map: &Map, members: &'a [Member<'a>]) -> Vec<Vec<&'a Mem
             None => groups.push(vec![member]),
         }
     }
+
     for (root, groups) in &mut by_root {
         for group in groups {
             group.sort_by_key(|it| {
@@ -131,6 +134,7 @@ pub(crate) fn group<'a>(map: &Map, members: &'a [Member<'a>]) -> Vec<Vec<&'a Mem
             });
         }
     }
+
     by_root.into_values().flatten().collect()
 }
 
@@ -140,11 +144,13 @@ fn own_root(map: &Map, alert: &Alert) -> Option<Root> {
     if name == PARTITION {
         return Some(Root::Partition(cluster.to_owned()));
     }
+
     let place = map.places_of(&alert.labels).into_iter().next()?;
     if place.node.is_empty() {
         // Not every alert of a cluster is about its quorum.
         return (!service.is_empty() || !quorum.is_empty()).then_some(Root::Service(place));
     }
+
     let is_foreign = !service.is_empty() && map.find(&place.node, service) != Some(&place);
     Some(if place.service.is_empty() {
         Root::Shared(place, alert.id.to_string())

@@ -11,7 +11,8 @@ const MARGIN_S: f64 = 120.0;
 pub(crate) fn page(path: &str, parameters: &[(&str, &str)], range: Range<f64>) -> String {
     let set = parameters.iter().filter(|(_, value)| !value.is_empty());
     let set: String = set.map(|(name, value)| format!("{name}={}&", encode(value))).collect();
-    let (from, to) = (range.start.min(range.end) - MARGIN_S, range.start.max(range.end) + MARGIN_S);
+    let from = range.start.min(range.end) - MARGIN_S;
+    let to = range.start.max(range.end) + MARGIN_S;
     format!("#/{path}?{set}from={:.0}&to={:.0}", from.max(0.0), to)
 }
 

@@ -116,7 +116,9 @@ impl Map {
             let entry = map.entry(&vertex.place);
             *entry = vertex;
         }
-        edges.into_iter().for_each(|edge| map.connect(edge));
+        for edge in edges {
+            map.connect(edge);
+        }
         map
     }
 
@@ -181,10 +183,12 @@ impl Map {
         if edge.client == edge.server {
             return;
         }
+
         self.entry(&edge.client);
         self.entry(&edge.server);
         let own = self.by_client.entry(edge.client.clone()).or_default();
         let inbound = self.by_server.entry(edge.server.clone()).or_default();
+
         // A check can have a server on every node, and a server a client on every node.
         let fewer = if own.len() <= inbound.len() { own.as_slice() } else { inbound.as_slice() };
         let is_same = |known: &Edge| {
@@ -200,6 +204,7 @@ impl Map {
             }
             return;
         }
+
         own.push(self.edges.len());
         inbound.push(self.edges.len());
         self.edges.push(edge);

@@ -67,7 +67,8 @@ pub(crate) fn likeness(one: &str, other: &str) -> Likeness {
 
 /// Whether a text has a name as a whole word, in any case.
 pub(crate) fn mentions(text: &str, name: &str) -> bool {
-    let (text, name) = (text.to_ascii_lowercase(), name.to_ascii_lowercase());
+    let text = text.to_ascii_lowercase();
+    let name = name.to_ascii_lowercase();
     let is_part = |c: char| c.is_alphanumeric() || c == '-';
     let is_word = |(at, _): (usize, &str)| {
         !text[..at].ends_with(is_part) && !text[at + name.len()..].starts_with(is_part)

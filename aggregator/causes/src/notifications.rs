@@ -111,14 +111,19 @@ impl Notifications {
         pending.retain(|it| it.fired.is_none() && alerts.iter().all(|fired| fired.id != it.id));
         let all = [alerts, pending.as_slice()].concat();
         let causes = Vec::from_iter(all.iter().map(|it| state.verdict(it)));
+
         // A borrowed cause must not inhibit an alert.
         let ranked: HashSet<&str> =
             alerts.iter().filter(|it| state.ranking(it).is_some()).map(|it| &*it.id).collect();
         let map = state.map.clone();
         drop(state);
+
         let mut members =
             Vec::from_iter(all.iter().zip(&causes).map(|(it, cause)| Member::new(&map, it, cause.as_ref())));
-        members[alerts.len()..].iter_mut().for_each(|it| it.is_pending = true);
+        for it in &mut members[alerts.len()..] {
+            it.is_pending = true;
+        }
+
         let mut related = HashMap::new();
         for failure in group(&map, &members) {
             let first = failure[0];
@@ -143,6 +148,7 @@ impl Notifications {
         let compared = if count > COMPARED_MAX { Vec::new() } else { serious.cloned().collect() };
         let mut state = lock(&self.state);
         state.serious = compared;
+
         if count > COMPARED_MAX
             && state.warned.is_none_or(|at| !(0..WARNING_INTERVAL_NS).contains(&(now.0 - at.0)))
         {
@@ -184,6 +190,7 @@ impl Notifications {
     pub(crate) fn send_follow_ups(&self, now: WallTime) {
         let mut state = lock(&self.state);
         state.sent.retain(|(_, at)| (0..60 * SECOND).contains(&(now.0 - at.0)));
+
         for waiting in std::mem::take(&mut state.waiting) {
             let age_ns = now.0 - waiting.at.0;
             let found =
@@ -218,10 +225,12 @@ impl State {
         let Some(cause) = self.cause(alert) else {
             return is_withdrawn && age_ns >= WEAK_WAIT_NS;
         };
+
         // A finding can be its own cause.
         if cause.alert_id.as_deref() == Some(&*alert.id) && !is_withdrawn {
             return false;
         }
+
         let is_better = sent.is_none_or(|sent| {
             // A finding has the root and kind of the hanging requests that it explains.
             let is_stronger =
@@ -242,6 +251,7 @@ impl State {
         if service.is_empty() || !finding.is_empty() || alert.severity < Severity::High {
             return None;
         }
+
         let siblings = self.serious.iter().filter(|it| {
             it.since.0.abs_diff(alert.since.0) <= TOGETHER_NS
                 && ["service", "node", "cluster"]
@@ -252,6 +262,7 @@ impl State {
         if causes.is_empty() {
             causes.extend(self.cause_of_check(alert));
         }
+
         let mut causes = causes.into_iter();
         let first = causes.next()?;
         causes.all(|it| it.path.last() == first.path.last()).then_some(first)
@@ -303,16 +314,20 @@ impl PageEditor for Notifications {
         if !matches!(page.kind, Kind::Firing | Kind::Reminder | Kind::Escalation | Kind::Resolved) {
             return;
         }
+
         let mut state = lock(&self.state);
         let options = state.config.receiver.get(&*page.receiver);
         let with_excerpts = options.is_some_and(|it| it.include_excerpts);
+
         // PagerDuty only logs a second trigger, and a template may not show the cause.
         let wants_follow_up = options.is_none_or(|it| {
             it.follow_up.unwrap_or_else(|| it.pagerduty.is_none() && it.template == Default::default())
         });
+
         // Most receivers show only the cause of the leading alert.
         let leading = page.alerts.iter().find(|alert| alert.resolved.is_none());
         let has_cause = leading.and_then(|alert| state.cause(alert)).is_some();
+
         for alert in page.alerts.iter_mut().filter(|alert| alert.resolved.is_none()) {
             let fallback = if state.withdrawn.contains(&alert.id) { WITHDRAWN } else { "" };
             let mut all = vec![(PROBABLE_CAUSE, state.cause(alert).map_or(fallback, |cause| &*cause.text))];
@@ -324,28 +339,35 @@ impl PageEditor for Notifications {
                 }
             }
         }
+
         if page.kind == Kind::Resolved {
             return;
         }
+
         let is_own = |waiting: &Waiting| waiting.receiver == page.receiver;
         let mut alerts = Vec::from_iter(page.alerts.iter().map(|it| (it.clone(), state.cause(it).cloned())));
         alerts.retain(|(_, cause)| cause.is_some() || !has_cause);
+
         // A cause that this page has needs no follow-up.
         for waiting in state.waiting.iter_mut().filter(|waiting| is_own(waiting)) {
             waiting.alerts.retain(|(alert, _)| {
                 alerts.iter().all(|(sent, cause)| cause.is_none() || sent.id != alert.id)
             });
         }
+
         // A retry is edited again.
         state
             .waiting
             .retain(|waiting| !is_own(waiting) || waiting.page != page.key && !waiting.alerts.is_empty());
+
         // Pages without a cause need the room more.
         let most = if has_cause { WAITING_MAX / 2 } else { WAITING_MAX };
         let has_room = state.waiting.iter().filter(|waiting| is_own(waiting)).count() < most;
+
         if page.kind != Kind::Firing || !wants_follow_up {
             return;
         }
+
         let receiver = page.receiver.clone();
         if has_room {
             state.waiting.push(Waiting { page: page.key.clone(), receiver, at: page.at, alerts });

@@ -60,7 +60,8 @@ pub(crate) enum Meaning {
 
 /// `None` for a series that counts only by how far it shifted.
 pub(crate) fn meaning(spec: &SeriesSpec) -> Option<Meaning> {
-    let (name, label) = (&*spec.metric.name, |name| spec.labels.get(name).unwrap_or_default());
+    let name = &*spec.metric.name;
+    let label = |name| spec.labels.get(name).unwrap_or_default();
     match name.strip_prefix(groups::PREFIX) {
         Some("memory_bytes") => (label("memtype") == "resident").then_some(Meaning::Trend),
         Some("states") => (label("state") == "Other").then_some(Meaning::State),
@@ -108,6 +109,7 @@ pub(crate) fn rank(facts: &Facts) -> Ranking {
     all.extend(limits::candidates(&ranker, &groups));
     all.extend(certificates::candidates(facts));
     all.extend(shifts::candidates(facts));
+
     let hidden_writers = limits::hidden_writers(&ranker, &groups);
     all.extend(failures::candidates(&ranker));
     all.extend(overload::candidates(&ranker));
@@ -116,12 +118,14 @@ pub(crate) fn rank(facts: &Facts) -> Ranking {
     ranker.graph.explain_away(facts, &ranker.signs, &mut all);
     all.sort_by(|a, b| b.score().total_cmp(&a.score()).then(a.at.cmp(&b.at)).then(a.text.cmp(&b.text)));
     all.dedup_by(|a, b| a.text == b.text && a.excerpt == b.excerpt);
+
     let mut counts: HashMap<String, usize> = HashMap::new();
     all.retain(|candidate| {
         let count = counts.entry(candidate.kind.clone()).or_default();
         *count += 1;
         *count <= OF_ONE_KIND_MAX && candidate.score() >= SCORE_MIN
     });
+
     all.truncate(CANDIDATES_MAX);
     for found in &mut all {
         ranker.graph.add_chain(facts, found);
@@ -133,6 +137,7 @@ pub(crate) fn rank(facts: &Facts) -> Ranking {
             found.unknown_name.clone_from(&error.pattern.diagnosis.unknown_name);
         }
     }
+
     let mut seen = HashSet::new();
     let warnings =
         facts.warnings.iter().filter(|it| seen.insert(*it)).cloned().chain(hidden_writers).collect();
@@ -164,6 +169,7 @@ impl Ranker<'_> {
         if let Some(route) = self.graph.routes.get(place) {
             return route.relation;
         }
+
         let is_client =
             || facts.map.dependencies(place).iter().any(|it| facts.scope.own.contains(&it.server));
         match facts.subject.likeness(service) {

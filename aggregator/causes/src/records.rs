@@ -25,16 +25,21 @@ pub(crate) const ROWS_MAX: u32 = 500;
 
 impl Causes {
     pub(crate) async fn add_records(&self, facts: &mut Facts, resolved: Option<WallTime>) {
-        let (window, subject) = (facts.window, &facts.subject);
+        let window = facts.window;
+        let subject = &facts.subject;
         let booted = resolved.map_or(window.since, WallTime::as_secs_f64).min(window.since + BOOT_S);
-        let (from, to) = (wall_time(window.earliest - OTHERS_S), wall_time(window.until + 1.0));
+        let from = wall_time(window.earliest - OTHERS_S);
+        let to = wall_time(window.until + 1.0);
         let mut all = EventFilter::default();
-        (all.from, all.to) = (Some(from), Some(wall_time(window.until.max(booted) + 1.0)));
+        all.from = Some(from);
+        all.to = Some(wall_time(window.until.max(booted) + 1.0));
+
         let mut own = all.clone();
         own.from = Some(wall_time(window.earliest - OWN_EVENTS_S));
         own.node = facts.hosts.first().map_or("", |host| host_of(host)).to_owned();
         own.service = subject.names.first().cloned().unwrap_or_default();
         let mut filters = vec![own.clone(), all.clone()];
+
         // A restart long ago may have applied a change there.
         for node in facts.scope_nodes() {
             if node != own.node && facts.changes.iter().any(|it| it.node == node && it.at < from) {
@@ -43,6 +48,7 @@ impl Causes {
                 filters.push(other);
             }
         }
+
         let filter = Filter { from: Some(from), to: Some(to), ..Filter::default() };
         let (events, alerts) = tokio::join!(
             within(self.list_events(filters, wall_time(window.onset + 2.0))),
@@ -54,12 +60,14 @@ impl Causes {
         });
         facts.events.sort_by_cached_key(Event::id);
         facts.events.dedup();
+
         // A list has only the newest alerts of a storm, and the cause is among the first.
         let shown = self.alerts.shown().borrow().clone();
         facts.alerts = shown.alerts.iter().filter(|it| (from..to).contains(&it.since)).cloned().collect();
         facts.alerts.extend(alerts.into_iter().flat_map(|list| list.alerts));
         facts.alerts.sort_by(|a, b| a.id.cmp(&b.id));
         facts.alerts.dedup_by(|a, b| a.id == b.id);
+
         let subject = &facts.subject;
         if !subject.id.is_empty() && facts.hosts == [subject.node()] {
             let store = EvidenceStore::new(self.alerts.transitions().database().clone());
@@ -79,8 +87,10 @@ impl Causes {
         for filter in filters {
             let newest = self.events.list(&filter, ROWS_MAX).await?;
             if newest.len() == ROWS_MAX as usize {
-                let (mut earlier, mut deploys) = (filter.clone(), filter);
-                (earlier.to, deploys.kind) = (Some(onset), "deploy".to_owned());
+                let mut earlier = filter.clone();
+                let mut deploys = filter;
+                earlier.to = Some(onset);
+                deploys.kind = "deploy".to_owned();
                 all.extend(self.events.list(&earlier, ROWS_MAX).await?);
                 all.extend(self.events.list(&deploys, ROWS_MAX).await?);
             }

@@ -125,7 +125,9 @@ impl Schedule {
             let expiry = (it.expires.is_none(), it.expires);
             (it.problem.is_settled, it.is_ranked, it.step > 0, expiry, Reverse(it.problem.urgency), it.due())
         })?;
-        let (is_first, age_ms) = (entry.step == 0, now.since(entry.appeared).as_millis());
+        let is_first = entry.step == 0;
+
+        let age_ms = now.since(entry.appeared).as_millis();
         let passed = STEPS_MS.partition_point(|step| u128::from(*step) <= age_ms);
         entry.is_ranked = true;
         entry.step = if entry.problem.is_settled { STEPS_MS.len() } else { passed };

@@ -29,6 +29,7 @@ impl Facts {
     pub(crate) fn set_scope(&mut self) {
         let mut all = self.map.places_of(&self.subject.labels);
         all.retain(|it| !it.service.is_empty());
+
         let is_named =
             |it: &Place| self.subject.names.iter().any(|name| self.map.find(&it.node, name) == Some(it));
         let has_named = all.iter().any(is_named);
@@ -38,11 +39,13 @@ impl Facts {
             let node = self.hosts.first().map_or("", String::as_str);
             own.extend(self.subject.names.first().map(|name| place(node, name)));
         }
+
         let is_between = |it: &Place| {
             !own.contains(it)
                 && self.is_proxy(it)
                 && self.map.dependencies(it).iter().any(|edge| own.contains(&edge.server))
         };
+
         let upstreams = proxies.iter().flat_map(|it| self.map.dependencies(it));
         let between: Vec<Place> = upstreams.map(|edge| edge.server.clone()).filter(is_between).collect();
         proxies.extend(between);
@@ -62,20 +65,25 @@ impl Facts {
             if self.scope.places.contains(&next) {
                 continue;
             }
+
             if self.scope.places.len() >= PLACES_MAX {
                 self.warnings.push(format!("only {PLACES_MAX} services and dependencies were examined"));
                 break;
             }
+
             if hops > HOPS_MAX {
                 self.warnings.push(format!("dependencies beyond {HOPS_MAX} hops were not examined"));
                 continue;
             }
+
             for edge in self.edges_from(&next) {
                 pending.push((edge.since > 0.0, Reverse(hops + 1), edge.server.clone()));
             }
+
             pending.sort();
             self.scope.places.push(next);
         }
+
         self.scope.places.len() > known
     }
 
@@ -154,6 +162,7 @@ impl Facts {
         if is_unnamed && !class.server.is_empty() && kind == Some(class.server) {
             return None;
         }
+
         let ownerless = || self.map.resolve(&place(&client.node, ""), party, class.server);
         let sole = || {
             let edges = self.edges_from(client);
@@ -161,6 +170,7 @@ impl Facts {
             let is_sole = edges.iter().all(|edge| edge.server == *server && edge.client == *client);
             (is_sole && is_unnamed && class.server.is_empty()).then(|| server.clone())
         };
+
         let checked = || {
             let wanted = format!("{}:{}", party.host, party.port?);
             let mut services = self.services.iter();
@@ -169,6 +179,7 @@ impl Facts {
             let named = names.find(|name| *name == party.host || *name == class.server);
             Some(self.place_of_check(service.map(|it| it.name.as_str()).or(named)?))
         };
+
         let server = self.map.resolve(client, party, class.server).or_else(ownerless).or_else(sole);
         server.or_else(checked).filter(|server| server != client)
     }

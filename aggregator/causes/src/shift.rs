@@ -65,7 +65,9 @@ fn ratio(change: f64, scale: f64) -> f64 {
 /// Thins samples out towards the past of `end`. The points of a counter are its rates.
 pub(crate) fn points(samples: &[Sample], is_counter: bool, end: f64) -> Vec<Point> {
     let mut points = Vec::new();
-    let (mut picked, mut previous, mut grown) = (f64::NEG_INFINITY, None, 0.0);
+    let mut picked = f64::NEG_INFINITY;
+    let mut previous = None;
+    let mut grown = 0.0;
     for sample in samples.iter().filter(|sample| sample.value.is_finite()) {
         let at = sample.at.as_secs_f64();
         grown += previous.replace(sample.value).map_or(0.0, |previous| growth(previous, sample.value));
@@ -77,7 +79,8 @@ pub(crate) fn points(samples: &[Sample], is_counter: bool, end: f64) -> Vec<Poin
         } else if picked.is_finite() {
             points.push(Point { at, value: grown / (at - picked) });
         }
-        (picked, grown) = (at, 0.0);
+        picked = at;
+        grown = 0.0;
     }
     points
 }
@@ -112,6 +115,7 @@ fn find(points: &[Point], focus: &Range<f64>, sign: f64) -> Option<Shift> {
     let peak = (end - focused(points, focus).len()..end).max_by(|a, b| value(*a).total_cmp(&value(*b)))?;
     let low = (0..peak).map(value).reduce(f64::min).filter(|low| *low < value(peak))?;
     let half = (0..peak).rfind(|at| value(*at) <= f64::midpoint(low, value(peak)))?;
+
     // A ramp began about as long before its half as its peak came after.
     let ramp_start = 2.0 * points[half].at - points[peak].at;
     let count =
@@ -119,10 +123,13 @@ fn find(points: &[Point], focus: &Range<f64>, sign: f64) -> Option<Shift> {
     if count > half + 1 {
         return None;
     }
+
     let mut baseline: Vec<f64> = (count.saturating_sub(BASELINE_POINTS.end)..count).map(value).collect();
     baseline.sort_unstable_by(f64::total_cmp);
+
     let before = baseline[baseline.len() / 2];
-    let (noise, change) = (baseline.last()? - before, value(peak) - before);
+    let noise = baseline.last()? - before;
+    let change = value(peak) - before;
     let usual = before + noise.min(0.25 * change).max(0.05 * change);
     let start = (0..=half).rfind(|at| value(*at) <= usual)?;
     let mean = (start + 1..end).map(value).sum::<f64>() / (end - start - 1) as f64;

@@ -27,13 +27,16 @@ pub(crate) async fn list_events(
     let mut sql = db::query("SELECT * FROM events WHERE at_ms >= ");
     sql.push_bind(filter.from.map_or(i64::MIN, WallTime::as_millis));
     sql.push(" AND at_ms <= ").push_bind(filter.to.map_or(i64::MAX, WallTime::as_millis));
+
     if let Some((at, id)) = cursor {
         sql.push(" AND at_ms <= ").push_bind(at.as_millis());
         sql.push(" AND (at_ms < ").push_bind(at.as_millis()).push(" OR id > ").push_bind(id).push(")");
     }
+
     if !filter.kind.is_empty() {
         sql.push(" AND kind = ").push_bind(&filter.kind);
     }
+
     if !filter.node.is_empty() || !filter.service.is_empty() {
         sql.push(" AND (node = '' AND service = '' AND rule = ''");
         for (column, name) in [(" OR node = ", &filter.node), (" OR service = ", &filter.service)] {
@@ -43,6 +46,7 @@ pub(crate) async fn list_events(
         }
         sql.push(")");
     }
+
     sql.push(" ORDER BY at_ms DESC, id LIMIT ").push_bind(limit);
     sql.fetch_all(registry.shared_pool()).await?.iter().map(read).collect()
 }

@@ -65,15 +65,18 @@ impl Subject {
         let reason = reason.map(|(_, code)| code.to_string()).unwrap_or_default();
         let mut subject = Subject::new(alert.labels.clone(), reason, since, now);
         subject.id = alert.id.to_string();
+
         let mut all = rules.groups.iter().flat_map(|group| group.rules.iter().map(move |rule| (group, rule)));
         let Some((group, rule)) = all.find(|(_, rule)| rule.id == alert.rule) else { return subject };
         subject.is_built_in = group.origin == Origin::Shipped;
         subject.interval = (f64::from(group.interval_ms) + f64::from(group.offset_ms)) / 1e3;
         let span_ms = rule.logql.as_ref().map_or(rule.expr.span_ms(), |log| log.lookback_ms());
         subject.lag = subject.interval + (span_ms as f64 / 1e3).clamp(5.0, 600.0);
+
         if !alert.labels.get("finding").is_empty() {
             subject.lag = subject.lag.max(CHECK_LAG_S);
         }
+
         let mut named: Vec<(String, String)> = Vec::new();
         if let Some(log) = &rule.logql {
             subject.log_query = Some(log.condition.clone());
@@ -87,12 +90,15 @@ impl Subject {
             let single = exact.filter(|(_, values)| values.len() == 1);
             named.extend(single.map(|(name, values)| (name.to_owned(), values.concat())));
         }
+
         if subject.metrics().any(|name| name == catalog::SERVICE_PROBLEM.name) {
             return subject.of_check();
         }
+
         let label = |name: &str| named.iter().find(|(own, _)| own == name).map(|(_, value)| &**value);
         let more: Vec<String> = names_in(label).map(str::to_owned).collect();
         subject.names.extend(more);
+
         // The job of a host's series names an exporter, and other labels describe the node.
         if subject.is_about_host() {
             let unit =
@@ -116,6 +122,7 @@ impl Subject {
             ("cluster", service.cluster.as_deref().unwrap_or_default()),
             ("instance", service.results.first().map_or("", |result| &result.endpoint)),
         ]);
+
         let reason = service.results.iter().filter_map(|it| it.result).find(|result| *result == "timeout");
         Subject::new(
             labels,
@@ -128,7 +135,8 @@ impl Subject {
 
     fn new(labels: LabelSet, reason: String, since: f64, now: f64) -> Subject {
         let names = names_in(|name| Some(labels.get(name))).map(str::to_owned).collect();
-        let (lag, until) = (EXTERNAL_LAG_S, now.min(since + AFTER_S).max(since));
+        let lag = EXTERNAL_LAG_S;
+        let until = now.min(since + AFTER_S).max(since);
         Subject { names, labels, reason, since, lag, until, ..Subject::default() }
     }
 
@@ -156,6 +164,7 @@ impl Subject {
         if self.is_check || !is_remote(instance) {
             return self.node();
         }
+
         let host = host_of(instance);
         let ip = host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
         let is_named = |node: &&NodeVerdict| {

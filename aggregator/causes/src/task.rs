@@ -42,19 +42,25 @@ impl Causes {
     }
 
     async fn follow(&self, notifications: &Notifications) {
-        let (mut alerts, mut services, clock) =
-            (self.alerts.shown(), self.checks.subscribe(), &self.events.0.clock);
-        let (mut schedule, permits) = (Schedule::default(), Arc::new(Semaphore::new(1)));
+        let mut alerts = self.alerts.shown();
+        let mut services = self.checks.subscribe();
+        let clock = &self.events.0.clock;
+        let mut schedule = Schedule::default();
+        let permits = Arc::new(Semaphore::new(1));
+
         let mut stored: HashMap<Key, String> = HashMap::new();
         loop {
             alerts.mark_unchanged();
             services.mark_unchanged();
+
             // Listing the problems of a storm is charged too.
             let cpu_before = worked();
-            let (now, problems) = (clock.now(), self.refresh(notifications, &schedule));
+            let now = clock.now();
+            let problems = self.refresh(notifications, &schedule);
             schedule.update(&problems, now.boot);
             stored.retain(|key, _| problems.contains_key(key));
             let listing = worked().saturating_sub(cpu_before);
+
             let Some((key, is_early)) = schedule.take(now.boot) else {
                 let pause = schedule.due().map_or(TICK, |due| due.since(now.boot).min(TICK));
                 tokio::select! {
@@ -64,8 +70,10 @@ impl Causes {
                 }
                 continue;
             };
+
             let Ok(permit) = permits.clone().acquire_owned().await else { return };
             let failure = problems.get(&key).map_or(0, |problem| problem.failure);
+
             // While a read hangs, the rankings of ended problems must still be dropped.
             let refreshing = async {
                 loop {
@@ -89,7 +97,9 @@ impl Causes {
             } else if matches!(key, Key::Service(_)) {
                 schedule.keep(&key, now.boot);
             }
+
             let end = clock.now().boot;
+
             // On a busy host, most of the elapsed time is spent waiting for a core.
             let cpu = std::mem::take(&mut *lock(&self.cpu)) + listing + QUERIES_CPU;
             schedule.charge(cpu.min(end.since(now.boot)), end);
@@ -109,9 +119,12 @@ impl Causes {
     }
 
     fn problems(&self) -> HashMap<Key, Problem> {
-        let (shown, now) = (self.alerts.shown().borrow().clone(), self.events.now());
-        let (mut problems, mut failures) = (HashMap::new(), lock(&self.failures));
+        let shown = self.alerts.shown().borrow().clone();
+        let now = self.events.now();
+        let mut problems = HashMap::new();
+        let mut failures = lock(&self.failures);
         failures.update(&shown.alerts, &shown.damped, now);
+
         for alert in &shown.alerts {
             let Some(current) = failures.get(&alert.id, now) else { continue };
             let began = current.seen.or(alert.fired).unwrap_or(alert.since);
@@ -123,6 +136,7 @@ impl Causes {
             };
             problems.insert(Key::Alert(alert.id.clone()), problem);
         }
+
         for service in self.checks.services().iter() {
             let is_failing = matches!(service.status, Status::Down | Status::Degraded | Status::Partial);
             // By then it has its alert.
@@ -166,6 +180,7 @@ impl Causes {
         if !has_fired || said.is_empty() || stored.get(key) == Some(&said) {
             return;
         }
+
         let body = serde_json::to_string(ranking).unwrap_or_default();
         let write = storage::write_causes(&self.events.0.registry, id, &body, self.events.now());
         match tokio::time::timeout(STORE_WAIT, write).await {

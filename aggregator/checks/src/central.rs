@@ -68,6 +68,7 @@ fn validate_placement(check: &CheckConfig) -> Result<(), CheckError> {
 pub(crate) fn parse(keys: &Map<String, Value>) -> Result<CheckConfig, String> {
     let json = Value::Object(keys.clone());
     let is_redacted = json.to_string().contains(SecretText::redacted().expose());
+
     let check: CheckConfig = serde_path_to_error::deserialize(json).map_err(|error| {
         let message = with_suggestion(&error.inner().to_string());
         match error.path().iter().next() {
@@ -118,6 +119,7 @@ impl Central {
             let is_selected = |member: &&Member| selector.as_ref().is_some_and(|it| it.matches(member));
             members.iter().filter(is_selected).cloned().collect()
         });
+
         let id = |index| match (origin, &nodes) {
             (Origin::Config, None) => Job::local_report_id(&check.name, index),
             _ => CheckAssignment::report_id(&format!("{ASSIGNMENT_PREFIX}{}", check.name), index),
@@ -126,7 +128,8 @@ impl Central {
         let interval = timing.as_ref().map_or(check.interval, Timing::interval);
         let settings = |url| CheckReport { interval, ..CheckReport::pending(check, url) };
         let endpoints = check.all_urls().enumerate().map(|(index, url)| (id(index), settings(url)));
-        let (endpoints, assigned) = (endpoints.collect(), CheckAssignment::new(check.clone()));
+        let endpoints = endpoints.collect();
+        let assigned = CheckAssignment::new(check.clone());
         Central { assigned, origin, endpoints, nodes, timing, since: now }
     }
 

@@ -79,13 +79,16 @@ impl Evaluator {
         hosts: &Hosts<'a>,
         sources: Sources<'a>,
     ) -> (Vec<Service>, BTreeMap<InstanceKey, Instance<'a>>) {
-        let (mut services, mut instances) = (Vec::new(), BTreeMap::new());
+        let mut services = Vec::new();
+        let mut instances = BTreeMap::new();
         let coverage = Coverage { windows: &self.windows, now: sources.now, is_starting: false };
         let known_hosts = Hosts::with_inventory(sources, &self.inventory);
         for (name, groups) in groups {
             let tallies: Vec<(&Group<'_>, Tally)> =
                 groups.iter().map(|group| (group, group.tally())).collect();
-            tallies.iter().for_each(|tallied| add_instances(&mut instances, name, *tallied));
+            for tallied in &tallies {
+                add_instances(&mut instances, name, *tallied);
+            }
             let Some(mut service) = self.service(name, &tallies, sources.now) else { continue };
             if self.has_hosts {
                 locate(&mut service, groups, &known_hosts);
@@ -112,6 +115,7 @@ impl Evaluator {
     fn service(&self, name: &str, tallies: &[(&Group<'_>, Tally)], now: WallTime) -> Option<Service> {
         let (first, _) = tallies.first()?;
         let (worst, Tally { status, .. }) = *tallies.iter().max_by_key(|(_, tally)| tally.status)?;
+
         // Between two failures it would otherwise be UP beside its alert.
         let intermittent = self.problems.intermittent(name).filter(|_| status == Status::Up);
         let status = intermittent.map_or(status, |_| Status::Degraded);
@@ -124,6 +128,7 @@ impl Evaluator {
         let before = self.services.binary_search_by(|service| service.name.as_str().cmp(name)).ok();
         let before =
             before.and_then(|index| self.services.get(index)).filter(|service| service.status == status);
+
         let member =
             locations().next().filter(|_| locations().count() == 1).and_then(|at| Some(&at.node?.member));
         let text = |text: &str| bounded(text, LABEL_BYTES_MAX);

@@ -82,10 +82,12 @@ pub(crate) fn add_instances<'a>(
         instance: bounded(&settings.endpoint, ENDPOINT_BYTES_MAX),
         location: location.to_owned(),
     };
+
     let new = |settings| Instance { origin: group.origin, settings, locations: Vec::new(), tally };
     if group.locations.is_empty() {
         all.insert(key(group.settings, ""), new(group.settings));
     }
+
     for location in &group.locations {
         let node = if location.node.is_some() && location.is_host_local() { location.name() } else { "" };
         let instance = all.entry(key(location.settings, node)).or_insert_with(|| new(location.settings));
@@ -224,6 +226,7 @@ impl<'a> Instance<'a> {
         let readings = self.locations.iter().flat_map(|location| &location.readings);
         let expiries =
             readings.filter_map(|it| Some((it.run.as_ref().ok()?.report.cert_expiry?, it.settings)));
+
         let first = expiries.min_by_key(|(seconds, _)| *seconds);
         let first =
             first.map(|(seconds, settings)| (WallTime(seconds.saturating_mul(1_000_000_000)), settings));

@@ -252,7 +252,8 @@ impl Checks {
             let secret = Secret::random(TOKEN_BYTES).map_err(RegistryError::from)?;
             let digits = secret.expose().iter().map(|byte| format!("{byte:02x}"));
             let token = format!("{TOKEN_PREFIX}{}", digits.collect::<String>());
-            let (hash, now) = (sha256(token.as_bytes()), checks.0.clock.now().wall);
+            let hash = sha256(token.as_bytes());
+            let now = checks.0.clock.now().wall;
             storage::write_heartbeat_token(&checks.0.registry, &actor, &name, &hash, now).await?;
             lock(&checks.0.tokens).insert(name, hash);
             Ok(token)
@@ -286,7 +287,8 @@ impl Checks {
     }
 
     pub(crate) async fn await_evaluation(&self) {
-        let (revision, mut evaluated) = (self.0.defined.borrow().revision, self.0.evaluated.subscribe());
+        let revision = self.0.defined.borrow().revision;
+        let mut evaluated = self.0.evaluated.subscribe();
         drop(tokio::time::timeout(PATIENCE, evaluated.wait_for(|done| *done >= revision)).await);
     }
 

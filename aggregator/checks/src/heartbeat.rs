@@ -98,8 +98,11 @@ impl Heartbeat {
 
     /// Records a heartbeat.
     pub(crate) fn receive(&mut self, run: &JobRun, now: WallTime) {
-        (self.last, self.failure, self.unconfirmed) = (Some(now), run.failure.clone(), None);
-        (self.period_start, self.is_extended) = (now, false);
+        self.last = Some(now);
+        self.failure = run.failure.clone();
+        self.unconfirmed = None;
+        self.period_start = now;
+        self.is_extended = false;
     }
 
     /// Whether the last run reported a failure.
@@ -118,7 +121,8 @@ impl Heartbeat {
     pub(crate) fn follow(&mut self, timing: &Timing, is_down: impl FnOnce() -> bool, now: WallTime) {
         let schedule = timing.schedule.as_ref().map(Schedule::to_string);
         if schedule.is_some() && schedule != self.schedule && !is_down() {
-            (self.period_start, self.is_extended) = (now, false);
+            self.period_start = now;
+            self.is_extended = false;
             self.unconfirmed.take_if(|deadline| *deadline > now);
         }
         self.schedule = schedule;
@@ -136,6 +140,7 @@ impl Heartbeat {
         if downtime.start > deadline || downtime.end < expected_from {
             return false;
         }
+
         let next = timing.schedule.as_ref().and_then(|schedule| schedule.next_after(downtime.end));
         if next.is_some_and(|next| next > after(downtime.end, NEXT_START_WITHIN)) {
             if downtime.end <= after(downtime.start, RETRIED_FOR) {
@@ -144,7 +149,9 @@ impl Heartbeat {
             }
             self.unconfirmed.get_or_insert(deadline.max(after(downtime.end, RETRIED_FOR)));
         }
-        (self.period_start, self.is_extended) = (downtime.end, true);
+
+        self.period_start = downtime.end;
+        self.is_extended = true;
         true
     }
 
@@ -161,7 +168,9 @@ impl Heartbeat {
         if let Some(resumed) = self.resumed.filter(|resumed| *resumed >= start) {
             expected += &format!("; the aggregator was briefly not running before {resumed}");
         }
-        let (late, passed) = (Some((RunResult::Timeout, State::Down)), Some((RunResult::Pass, State::Up)));
+
+        let late = Some((RunResult::Timeout, State::Down));
+        let passed = Some((RunResult::Pass, State::Up));
         let (verdict, message) = match (self.last, &self.failure, self.unconfirmed) {
             (Some(last), ..) if now > deadline => (late, format!("no heartbeat since {last}, {expected}")),
             (None, ..) if now > deadline => (late, format!("no heartbeat yet, {expected}")),
@@ -176,13 +185,15 @@ impl Heartbeat {
             (None, ..) => (None, format!("waiting for the first heartbeat, which is due by {deadline}")),
             (Some(_), ..) => (passed, String::new()),
         };
+
         let (result, state) = verdict.unzip();
         CheckReport { result, state, message, ..CheckReport::default() }
     }
 
     /// From when the next heartbeat is likely, until its deadline.
     fn window(&self, timing: &Timing) -> Range<WallTime> {
-        let (interval, grace) = (timing.interval.duration(), timing.grace.duration());
+        let interval = timing.interval.duration();
+        let grace = timing.grace.duration();
         let Some(schedule) = &timing.schedule else {
             return after(self.period_start, interval / 2)..after(self.period_start, interval + grace);
         };

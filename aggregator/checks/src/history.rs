@@ -57,13 +57,16 @@ pub async fn blocking<T: Send + 'static>(read: impl FnOnce(&Budget<'_>) -> T + S
 
 /// A service's response times in the last `span`.
 pub fn response_times(store: &dyn Select, name: &str, span: Duration, now: WallTime) -> ResponseHistory {
-    let (writer, from) = (Writer::local(SERVICE_WRITER).id(), before(now, span));
+    let writer = Writer::local(SERVICE_WRITER).id();
+    let from = before(now, span);
     let (_, ids) = find(store, catalog::SERVICE_RESPONSE.name, Some(name));
+
     let (step_s, resolution) = match span.as_secs().div_ceil(POINTS_MAX) {
         seconds @ ..60 => (seconds.max(STEP_MIN_S), None),
         seconds @ 60..3_600 => (seconds.next_multiple_of(60), Some(Resolution::Minute)),
         seconds => (seconds.next_multiple_of(3_600), Some(Resolution::Hour)),
     };
+
     let buckets: Vec<Bucket> = match resolution {
         Some(resolution) => store.rolled(writer, &ids, resolution, from, now).concat(),
         None => {
@@ -71,6 +74,7 @@ pub fn response_times(store: &dyn Select, name: &str, span: Duration, now: WallT
             samples.filter(|sample| !sample.value.is_nan()).map(Bucket::of).collect()
         }
     };
+
     let step_ns = step_s.cast_signed() * 1_000_000_000;
     let start = |bucket: &Bucket| WallTime(bucket.at.0 - bucket.at.0.rem_euclid(step_ns));
     let steps = buckets.chunk_by(|one, next| start(one) == start(next));

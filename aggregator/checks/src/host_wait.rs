@@ -78,10 +78,12 @@ impl<'a> Neighbours<'a> {
         let Some((host, port)) = instance.target() else { return false };
         let mut others: Vec<&Neighbour> = self.0.get(&host).into_iter().flatten().collect();
         let has_answered = |other: &&Neighbour| other.answered.is_some_and(|at| at > since);
+
         // The host is alive, but one server, such as a reverse proxy, may be behind many services.
         if others.iter().any(has_answered) {
             others.retain(|other| other.port == port);
         }
+
         let may_join = |other: &&Neighbour| match other.stage {
             Stage::Absent => other.checked <= since && other.due <= deadline,
             Stage::Pending(_) => other.is_silent && now < other.due && other.due <= deadline,

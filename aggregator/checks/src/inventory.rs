@@ -42,19 +42,22 @@ impl Inventory {
     }
 
     pub(crate) fn update(&mut self, sources: Sources<'_>) {
-        let (old, missing_since) = (std::mem::take(&mut self.nodes), std::mem::take(&mut self.missing_since));
+        let old = std::mem::take(&mut self.nodes);
+        let missing_since = std::mem::take(&mut self.missing_since);
         let nodes = &sources.snapshot.nodes;
         let checks: Vec<_> =
             nodes.iter().map(|it| self.checks(it, old.get(&it.member.id), &missing_since, sources)).collect();
         if sources.central.iter().any(|it| it.check().required) || checks.iter().any(|it| !it.is_empty()) {
             for (node, checks) in nodes.iter().zip(checks) {
-                let (id, known) = (node.member.id, old.get(&node.member.id));
+                let id = node.member.id;
+                let known = old.get(&node.member.id);
                 let address = sources.fleet.address(id).or_else(|| known?.address);
                 let hostname = node.facts.as_ref().map(|facts| facts.hostname.clone());
                 let hostname = hostname.or_else(|| known?.hostname.clone());
                 self.nodes.insert(id, NodeEntry { address, hostname, checks });
             }
         }
+
         let ids = old.keys().chain(self.nodes.keys());
         self.changed.extend(ids.filter(|id| old.get(id) != self.nodes.get(id)));
     }
@@ -72,6 +75,7 @@ impl Inventory {
         let mut checks: BTreeMap<_, _> =
             required.map(|(key, it)| (key.clone(), without_result(it))).collect();
         checks.extend(self.announced.get(&id).cloned().unwrap_or_default());
+
         for (key, check) in known.iter().flat_map(|known| &known.checks) {
             if checks.contains_key(key) || sources.reports.get(id, key).is_some() {
                 continue;

@@ -104,9 +104,11 @@ impl Problems {
     }
 
     pub(crate) fn update<'a>(&mut self, context: &ProblemContext<'a, '_>) {
-        let (was_pending, mut due) = (std::mem::take(&mut self.pending), Vec::new());
+        let was_pending = std::mem::take(&mut self.pending);
+        let mut due = Vec::new();
         self.failures.retain(|name, it| it.is_current(context.now) && context.instances.contains_key(name));
         self.follow_edits(context);
+
         for (name, instance) in context.instances {
             for kind in Kind::ALL {
                 let Finding::Holds(reason) = instance.finding(*kind, context.now) else { continue };
@@ -115,8 +117,10 @@ impl Problems {
                     problem.refresh(instance, *kind, reason, context);
                     continue;
                 }
+
                 let since = was_pending.get(&key).copied().unwrap_or(context.now);
                 self.pending.insert(key.clone(), since);
+
                 if after(since, instance.wait(*kind)) <= context.now {
                     due.push((key, instance, since, reason));
                 } else if matches!(kind, Kind::Down | Kind::Degraded) {
@@ -128,10 +132,12 @@ impl Problems {
                 }
             }
         }
+
         let over = self.over(context);
         if due.is_empty() && over.is_empty() {
             return;
         }
+
         let neighbours = Neighbours::new(context.instances, |name| self.stage(name));
         let held = |(key, instance, since, _): &(Key, &Instance<'a>, WallTime, String)| {
             let deadline = after(after(*since, instance.delay(key.1)), WAIT_MAX);
@@ -140,6 +146,7 @@ impl Problems {
             context.now < deadline
                 && (neighbours.delays_alert(instance, *since, deadline, context.now) || is_node_in_doubt())
         };
+
         let is_grouped = |key: &Key, instance: &Instance<'_>| key.1 == Kind::Down && instance.is_silent();
         let due = release(due, |(key, instance, ..)| (is_grouped(key, instance), host(instance)), held);
         let instance = |key: &Key| context.instances.get(&key.0);
@@ -151,6 +158,7 @@ impl Problems {
             context.now < after(*since, WAIT_MAX) && instance(key).is_some_and(is_delayed)
         });
         self.removals.expire(context.now);
+
         for (key, _) in over {
             self.open.remove(&key);
             self.ending.remove(&key);
@@ -163,6 +171,7 @@ impl Problems {
                 self.removals.record(key, is_replaced, context.now);
             }
         }
+
         for (key, instance, _, reason) in due {
             self.pending.remove(&key);
             self.removals.forget(&key);
@@ -200,15 +209,19 @@ impl Problems {
         reason: &str,
         context: &ProblemContext<'a, '_>,
     ) {
-        let (key, before) = ((name.clone(), Kind::Degraded), self.failures.remove(name));
+        let key = (name.clone(), Kind::Degraded);
+        let before = self.failures.remove(name);
+
         if self.open.contains_key(&key) {
             return;
         }
+
         let failures = Failures::record(before, kind, instance.settings.interval.duration(), context.now);
         if !failures.has_lasted(instance.delay(Kind::Degraded)) {
             self.failures.insert(name.clone(), failures);
             return;
         }
+
         let reason = format!("it has failed intermittently since {}: {reason}", failures.first);
         let problem = Problem::new((instance, Kind::Degraded), reason, context);
         self.removals.forget(&key);
@@ -217,28 +230,34 @@ impl Problems {
 
     /// The open problems that are over, and since when.
     fn over(&mut self, context: &ProblemContext<'_, '_>) -> Vec<(Key, WallTime)> {
-        let (was_ending, mut over) = (std::mem::take(&mut self.ending), Vec::new());
+        let was_ending = std::mem::take(&mut self.ending);
+        let mut over = Vec::new();
         for (key, problem) in &self.open {
             let instance = context.instances.get(&key.0);
             if instance.is_some_and(|instance| instance.finding(key.1, context.now) != Finding::Clear) {
                 continue;
             }
+
             // After a restart of either side, an agent's own check is unknown until its next report.
             let reports =
                 |name: &str| instance.is_some_and(|it| it.locations.iter().any(|at| at.name() == name));
+
             let missing = problem.reporters.iter().filter(|name| !reports(name));
             let missing: Vec<&NodeVerdict> = missing
                 .filter_map(|name| context.snapshot.node(name))
                 .filter(|node| !node.is_departed())
                 .collect();
+
             let is_away = |node: &&NodeVerdict| {
                 node.is_awaited() || (instance.is_none() && node.liveness != Liveness::Up)
             };
             if missing.iter().any(is_away) {
                 continue;
             }
+
             let since = was_ending.get(key).copied().unwrap_or(context.now);
             self.ending.insert(key.clone(), since);
+
             let quiet_seconds = if instance.is_some() { problem.quiet_seconds } else { 0 };
             let return_seconds = if missing.is_empty() { 0 } else { problem.return_seconds };
             if after(since, Duration::from_secs(quiet_seconds.max(return_seconds))) <= context.now {
@@ -266,13 +285,15 @@ fn release<'a, T>(
     group: impl Fn(&T) -> (bool, Option<Host<'a>>),
     is_held: impl Fn(&T) -> bool,
 ) -> Vec<T> {
-    let (mut released, mut items_with_host) = (HashSet::new(), Vec::new());
+    let mut released = HashSet::new();
+    let mut items_with_host = Vec::new();
     for item in items {
         let (may_wait, host) = group(&item);
         let is_held = may_wait && !host.is_some_and(|host| released.contains(&host)) && is_held(&item);
         released.extend(host.filter(|_| may_wait && !is_held));
         items_with_host.push((item, host, is_held));
     }
+
     let is_free =
         |host: Option<Host<'a>>, is_held: bool| !is_held || host.is_some_and(|it| released.contains(&it));
     items_with_host
@@ -312,7 +333,8 @@ impl Problem {
         let labels = &instance.settings.labels;
         let is_edited = *labels != self.labels || instance.severity(kind).as_str() != self.severity;
         if INFO_LABELS.iter().any(|name| labels.get(*name) != self.labels.get(*name)) {
-            let (edits, quiet_seconds) = (self.edits.saturating_add(1), self.quiet_seconds);
+            let edits = self.edits.saturating_add(1);
+            let quiet_seconds = self.quiet_seconds;
             let reason = match instance.finding(kind, context.now) {
                 Finding::Holds(reason) if quiet_seconds == 0 => reason,
                 _ => std::mem::take(&mut self.reason),
@@ -337,16 +359,21 @@ impl Problem {
         let words = |text: &str| text.chars().filter(|c| !c.is_ascii_digit()).collect::<String>();
         let is_due = self.quiet_seconds == 0 && after(self.reason_since, REASON_EVERY) <= context.now;
         if is_due && words(&reason) != words(&self.reason) {
-            (self.reason, self.reason_since) = (reason, context.now);
+            self.reason = reason;
+            self.reason_since = context.now;
         }
+
         if kind == Kind::Down {
             instance.reason_code().clone_into(&mut self.reason_code);
         }
+
         // A restarted agent has forgotten its attempts, which still belong to the failure.
         if let Some(restarts) = Some(instance.restarts()).filter(|text| !text.is_empty()) {
             self.restarts = restarts;
         }
+
         let settings = instance.settings;
+
         // Only an address can show that the service has left its node. That of a node that is down is not known after a
         // restart.
         let may_be_host = |node: &&NodeVerdict| node.liveness != Liveness::Up || instance.lacks_address();
@@ -355,18 +382,22 @@ impl Problem {
         let label = |name: &str| settings.labels.get(name).map(String::as_str);
         self.node =
             node.map(|node| node.member.name.as_str()).or(label("node")).unwrap_or_default().to_owned();
+
         let cluster = settings.cluster.as_deref().or(label("cluster"));
         self.cluster = cluster.or(node.map(|node| &*node.member.cluster)).unwrap_or_default().to_owned();
         let is_remote = kind == Kind::Down && instance.is_silent() && instance.own_node().is_none();
+
         // A notification about a dead agent says that the host is alive.
         let explaining = node.filter(|node| is_remote && node.liveness_detail() != Liveness::AgentDead);
         let cause = explaining.map(|node| if node.is_folded { "mass_loss" } else { "unreachable" });
         self.cause = cause.unwrap_or_default().to_owned();
+
         // Its notification may be waiting for the recheck, which a late resolution would miss.
         self.is_grouped &=
             explaining.is_none_or(|it| it.liveness == Liveness::Up && it.member.maintenance.is_none());
         let recheck = instance.period().saturating_add(instance.delay(kind));
         self.recheck_seconds = recheck.as_secs().saturating_add(RECHECK_SLACK_S);
+
         let is_reporter =
             |state| instance.origin == Origin::Agent && (kind != Kind::Down || state == Some(State::Down));
         let reporters = instance.locations.iter().filter(|location| is_reporter(location.state()));

@@ -279,6 +279,7 @@ fn add_own<'a>(
     if groups.last().is_none_or(|group| group.origin != Origin::Agent) {
         groups.push(Group { origin: Origin::Agent, settings, locations: Vec::new() });
     }
+
     let Some(Group { locations, .. }) = groups.last_mut() else { return };
     match locations.binary_search_by(|location| location.name().cmp(node.member.name.as_str())) {
         Ok(at) => locations[at].readings.push(reading),
@@ -308,6 +309,7 @@ impl<'a> Sources<'a> {
                         run: run.ok_or_else(|| gap(GapKind::Pending, &report.message)),
                     };
                 }
+
                 // An agent that cannot decode a check reports once, without an endpoint.
                 let refusal =
                     || reports?.get(&central.endpoints.first()?.0).filter(|(it, _)| it.endpoint.is_empty());
@@ -318,6 +320,7 @@ impl<'a> Sources<'a> {
                     self.run(node, settings, latest).map(|run| self.reports.with_body(node_id, id, run));
                 Reading { settings, run }
             };
+
             Location {
                 node,
                 settings,
@@ -325,6 +328,7 @@ impl<'a> Sources<'a> {
                 restarts: None,
             }
         };
+
         let locations = match &central.nodes {
             None => vec![location(None)],
             Some(members) => {
@@ -351,6 +355,7 @@ impl<'a> Sources<'a> {
                 }
             });
         }
+
         let allowed = settings.interval.duration().saturating_add(settings.timeout.duration());
         let expected_since = node.map_or(since, |node| node.since.max(since));
         let is_overdue = self.now > after(expected_since, allowed.saturating_add(REPORT_SLACK));

@@ -74,9 +74,11 @@ impl Requirement {
             let cluster = location.settings.cluster.as_deref().map(Arc::from);
             parts.entry(cluster.or(node.map(|node| node.member.cluster.clone()))).or_default().push(location);
         }
+
         if parts.is_empty() {
             parts.insert(group.settings.cluster.as_deref().map(Arc::from), Vec::new());
         }
+
         parts.retain(|_, locations| locations.is_empty() || locations.iter().any(|it| it.is_required()));
         let requirement = |(cluster, locations): (Option<Arc<str>>, Vec<&Location<'a>>)| {
             let vantages: Vec<Vantage> = locations.iter().map(|it| Vantage::new(it, hosts)).collect();
@@ -102,8 +104,11 @@ impl Requirement {
             if !vantage.is_complete {
                 vantage.endpoints.push(Endpoint { url: String::new(), host: None, result: None });
             }
-            (vantage.is_idle, vantage.is_complete) = (false, true);
-            vantage.endpoints.iter_mut().for_each(|it| it.result = Some((true, WallTime(i64::MAX))));
+            vantage.is_idle = false;
+            vantage.is_complete = true;
+            for it in &mut vantage.endpoints {
+                it.result = Some((true, WallTime(i64::MAX)));
+            }
         }
         best
     }
@@ -116,6 +121,7 @@ impl Requirement {
         if failures.len() < self.min_failing.unwrap_or(default).max(1).min(outcomes.len()) {
             return None;
         }
+
         let is_away = |node: &Member| valid_after(node.name.as_str()).is_none();
         let otherwise = if self.vantages.iter().flat_map(|vantage| &vantage.node).any(is_away) {
             "no other node that is up and not in maintenance runs it"
@@ -140,6 +146,7 @@ impl Vantage {
                 result: run.map(|run| (run.state != State::Down, run.arrived)),
             }
         };
+
         let endpoints: Vec<Endpoint> = location.readings.iter().map(endpoint).collect();
         let node = location.node.map(|node| &node.member);
         let is_own = node.is_some_and(|node| endpoints.iter().all(|it| it.is_on(node)));
@@ -208,7 +215,8 @@ impl RequiredService {
         sources: Sources<'a>,
     ) -> Vec<RequiredService> {
         let hosts = Hosts::with_inventory(sources, inventory);
-        let lacks_address = |it: &&Member| inventory.nodes.get(&it.id).is_some_and(|it| it.address.is_none());
+        let lacks_address =
+            |it: &&Member| inventory.nodes.get(&it.id).is_some_and(|node| node.address.is_none());
         let nodes = sources.snapshot.nodes.iter().filter(|node| !node.never_connected());
         let without_address: Arc<[Member]> =
             nodes.map(|it| &it.member).filter(lacks_address).cloned().collect();
@@ -265,6 +273,7 @@ impl RequiredService {
 
     fn why_uncertain(&self, stopping: &[&Member]) -> Option<String> {
         let stops = |node: &Member| stopping.iter().any(|it| it.id == node.id);
+
         // The endpoint that takes over from a stopping node can be in any cluster.
         let takes_over =
             self.concerning(stopping).flat_map(|it| &it.vantages).flat_map(Vantage::hosts).any(stops);
@@ -274,7 +283,8 @@ impl RequiredService {
                 || self.concerning(stopping).any(|it| it.clusters.contains(&node.cluster))
         };
         let is_out = |node: &&Member| stops(node) || node.maintenance.is_some() && may_serve(node);
-        let (node, url) = (&self.without_address.iter().find(is_out)?.name, self.unplaced(stopping)?);
+        let node = &self.without_address.iter().find(is_out)?.name;
+        let url = self.unplaced(stopping)?;
         Some(format!("{url} may be on {node}, whose address is unknown until its agent connects"))
     }
 

@@ -27,6 +27,7 @@ pub(crate) fn permit(
 ) -> Option<RestartPermit> {
     let mut permit = RestartPermit::default();
     permit.request = report.request?;
+
     let node = member.name.as_str();
     let own = [
         ("alertname", "ServiceDown"),

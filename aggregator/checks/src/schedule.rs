@@ -66,6 +66,7 @@ impl Schedule {
         let zone = TimeZone::get(zone_name).ok().filter(|zone| zone.iana_name().is_some());
         let zone = zone
             .ok_or_else(|| format!("`time_zone`: `{zone_name:.60}` is not a name such as Europe/Berlin"))?;
+
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
         let lower = text.to_lowercase().replace('?', "*");
         let expanded = MACROS.iter().find(|(name, _)| *name == lower).map_or(&*lower, |(_, fields)| *fields);
@@ -76,12 +77,14 @@ impl Schedule {
                     .to_owned(),
             );
         };
+
         let mut bits = [0; 5];
         for ((field, list), bits) in FIELDS.iter().zip(fields).zip(&mut bits) {
             for item in list.split(',') {
                 *bits |= field.parse(item).ok_or_else(|| field.error(item))?;
             }
         }
+
         // Sunday is both 0 and 7.
         bits[4] |= bits[4] >> 7;
         let [any_minute, any_hour, any_day, _, any_weekday] = fields.map(|field| field.starts_with('*'));
@@ -138,7 +141,8 @@ impl Schedule {
 
     fn has_day(&self, date: Date) -> bool {
         let [_, _, days, months, weekdays] = self.bits;
-        let (day, weekday) = (has(days, date.day()), has(weekdays, date.weekday().to_sunday_zero_offset()));
+        let day = has(days, date.day());
+        let weekday = has(weekdays, date.weekday().to_sunday_zero_offset());
         has(months, date.month()) && if self.is_either_day { day || weekday } else { day && weekday }
     }
 }

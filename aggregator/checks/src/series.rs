@@ -64,7 +64,8 @@ impl StateSeries {
     pub(crate) fn write(&mut self, services: &[Service], now: WallTime) {
         self.services.retain(|name, _| services.binary_search_by(|service| service.name.cmp(name)).is_ok());
         for service in services {
-            let (status, has_response) = (service.status, service.response_seconds.is_some());
+            let status = service.status;
+            let has_response = service.response_seconds.is_some();
             let is_planned = status == Status::Down && service.is_in_maintenance;
             let shape = Some(Shape { status, has_response, is_planned });
             if self
@@ -74,6 +75,7 @@ impl StateSeries {
             {
                 continue;
             }
+
             let written = self.services.entry(service.name.clone()).or_insert_with(|| {
                 let appender = self.destination.appender(STATE_EVERY);
                 Written { appender, list: SeriesList::default(), shape: None, at: now }
@@ -81,6 +83,7 @@ impl StateSeries {
             let marker = is_planned.then_some((&catalog::SERVICE_MAINTENANCE, None, 1.0));
             let samples = service.samples().chain(marker).chain(written.times_until(now));
             let samples: Vec<_> = samples.collect();
+
             // The time in maintenance comes and goes one write after the marker.
             if written.shape != shape || written.list.len() != samples.len() {
                 let spec = |(def, status, _): (&catalog::MetricDef, Option<Status>, f64)| {
@@ -89,7 +92,9 @@ impl StateSeries {
                 };
                 written.list = samples.iter().copied().map(spec).collect();
             }
-            (written.shape, written.at) = (shape, now);
+
+            written.shape = shape;
+            written.at = now;
             let values: Vec<f64> = samples.iter().map(|(.., value)| *value).collect();
             log_once(written.appender.append(&written.list, &values), &mut self.is_refused);
         }
@@ -152,12 +157,14 @@ fn specs(key: &InstanceKey, kind: Kind, problem: &Problem) -> [SeriesSpec; 2] {
         ("instance", &*key.instance),
         ("location", &*key.location),
     ];
+
     let [node, cluster] = [&problem.node, &problem.cluster].map(|name| bounded(name, 256));
     let recheck = problem.recheck_seconds.to_string();
     let details =
         [("reason", &*problem.reason), ("node", &node), ("cluster", &cluster), ("cause", &problem.cause)];
     let restarts = Some(("restarts", &*problem.restarts)).filter(|(_, text)| !text.is_empty());
     let info = identity.into_iter().chain(details).chain([("recheck_seconds", &*recheck)]).chain(restarts);
+
     let code = bounded(&problem.reason_code, 64);
     let info = Labels::new(info.chain(Some(("reason_code", &*code)).filter(|(_, code)| !code.is_empty())));
     let edit = if problem.edits > 0 { problem.edits.to_string() } else { String::new() };
@@ -165,6 +172,7 @@ fn specs(key: &InstanceKey, kind: Kind, problem: &Problem) -> [SeriesSpec; 2] {
     let own = || identity.into_iter().chain([("severity", &*problem.severity)]).chain(edit);
     let custom = problem.node_labels.iter().chain(&problem.labels).map(|(name, value)| (&**name, &**value));
     let custom = custom.filter(|(name, _)| !INFO_LABELS.contains(name));
+
     // Later labels replace earlier ones. Invalid labels from an agent must not cost the alert.
     let labels = Labels::new(custom.chain(own()).collect::<BTreeMap<_, _>>()).or_else(|_| Labels::new(own()));
     [(&catalog::SERVICE_PROBLEM_INFO, info), (&catalog::SERVICE_PROBLEM, labels)]

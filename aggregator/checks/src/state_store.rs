@@ -44,6 +44,7 @@ impl StateStore {
             if batch.is_empty() {
                 return;
             }
+
             let entries: Vec<_> = batch.iter().map(|(name, value)| (&**name, value.as_deref())).collect();
             let written = storage::write_service_state(&store.registry, &entries).await;
             let was_failing = std::mem::replace(&mut *is_failing, written.is_err());
@@ -55,6 +56,7 @@ impl StateStore {
                     "failed to store the state of services"
                 );
             }
+
             let mut unwritten = store.unwritten();
             for (name, value) in batch {
                 unwritten.entry(name).or_insert(value);

@@ -26,8 +26,8 @@ pub(crate) struct Tally {
 impl Location<'_> {
     /// The state of the service as seen from here; `None` if missing results could change it to DOWN or from DOWN.
     pub(crate) fn state(&self) -> Option<State> {
-        let (best, worst) =
-            (self.runs().map(|run| run.state).min()?, self.runs().map(|run| run.state).max()?);
+        let best = self.runs().map(|run| run.state).min()?;
+        let worst = self.runs().map(|run| run.state).max()?;
         let is_complete = self.runs().count() >= self.settings.endpoint_count as usize;
         match self.settings.require {
             Require::All => (is_complete || worst == State::Down).then_some(worst),
@@ -50,9 +50,12 @@ impl Group<'_> {
     /// Pending locations count towards n. Otherwise the first location to report after a start would decide alone.
     pub(crate) fn tally(&self) -> Tally {
         let count = |state| self.locations.iter().filter(|location| location.state() == Some(state)).count();
-        let (up, degraded, failing) = (count(State::Up), count(State::Degraded), count(State::Down));
+        let up = count(State::Up);
+        let degraded = count(State::Degraded);
+        let failing = count(State::Down);
         let pending = self.locations.iter().filter(|location| location.is_pending()).count();
         let voters = up + degraded + failing + pending;
+
         let has_instances =
             self.origin == Origin::Agent || self.locations.iter().all(Location::is_host_local);
         let default = if has_instances { 1 } else { voters / 2 + 1 };
@@ -105,12 +108,14 @@ pub(crate) fn reason(locations: &[&Location<'_>], status: Status) -> String {
     if locations.is_empty() {
         return "`locations` selects no node: compare it with `quorate nodes`".to_owned();
     }
+
     let is_cause = |reading: &&Reading<'_>| match status {
         Status::Up => false,
         Status::Unknown => reading.run.is_err() || reading.status() == Status::Down,
         Status::Degraded => reading.status() > Status::Up,
         Status::Partial | Status::Down => reading.status() == Status::Down,
     };
+
     // Messages with the same reason code differ in details such as a duration, so the first stands for all.
     fn key<'a>(reading: &'a Reading<'_>) -> (&'a str, &'a str) {
         (
@@ -118,7 +123,9 @@ pub(crate) fn reason(locations: &[&Location<'_>], status: Status) -> String {
             reading.run.as_ref().map_or_else(|gap| &*gap.text, |run| &*run.report.reason),
         )
     }
-    let (mut failures, mut unlisted): (Vec<(&Reading<'_>, Vec<&str>)>, usize) = (Vec::new(), 0);
+
+    let mut failures: Vec<(&Reading<'_>, Vec<&str>)> = Vec::new();
+    let mut unlisted: usize = 0;
     for location in locations {
         for reading in location.readings.iter().filter(is_cause) {
             match failures.iter().position(|(known, _)| key(known) == key(reading)) {
@@ -130,11 +137,15 @@ pub(crate) fn reason(locations: &[&Location<'_>], status: Status) -> String {
             }
         }
     }
+
     let mut parts: Vec<String> = failures.iter().map(|(reading, names)| failure(reading, names)).collect();
-    parts.extend((unlisted > 0).then(|| format!("and {unlisted} more")));
+    if unlisted > 0 {
+        parts.push(format!("and {unlisted} more"));
+    }
     if parts.is_empty() && status == Status::Unknown {
         parts.push("waiting for the first run of each endpoint".to_owned());
     }
+
     let mut text = bounded(&parts.join("; "), REASON_BYTES_MAX);
     if locations.len() > 1 && status >= Status::Partial {
         let failing = locations.iter().filter(|location| location.state() == Some(State::Down)).count();

@@ -109,6 +109,7 @@ impl ServiceTask {
         let stored: BTreeMap<_, _> = entries(&state, PROBLEM_PREFIX, |key| serde_json::from_str(key).ok());
         let defined = Defined { configured, api_config, ..Defined::default() };
         let shared = Arc::new(load_shared(registry, clock.clone(), defined, &state).await?);
+
         let destination = |writer: &str, factor: usize| {
             let quota = SeriesQuota::new(factor * SERIES_MAX as usize, "the built-in limit for checks");
             LocalAppendable::new(writer, intake.clone(), Arc::new(quota), clock.clone())
@@ -144,6 +145,7 @@ impl ServiceTask {
             has_stalled: false,
             shared: shared.clone(),
         };
+
         task.series.1.set(&task.stored);
         intake.end_previous_run(&Writer::local(SERVICE_WRITER), task.series.1.list(), task.evaluated_at);
         intake.end_previous_run(&Writer::local(Writer::CHECKS), &[], task.evaluated_at);
@@ -162,6 +164,7 @@ impl ServiceTask {
         }
         let mut tick = tokio::time::interval(EVERY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         loop {
             tokio::select! {
                 biased;
@@ -176,6 +179,7 @@ impl ServiceTask {
                 Ok(()) = self.defined.changed() => self.follow_changes(),
             }
         }
+
         self.series.1.leave_open();
         drop(tokio::time::timeout(LAST_WRITE_WITHIN, self.shared.store.flush()).await);
     }
@@ -269,25 +273,33 @@ impl ServiceTask {
     }
 
     fn evaluate(&mut self) {
-        let (snapshot, now) = (self.snapshots.borrow().clone(), self.shared.clock.now().wall);
+        let snapshot = self.snapshots.borrow().clone();
+        let now = self.shared.clock.now().wall;
         let before = std::mem::replace(&mut self.evaluated_at, now);
         let is_stall = now > after(before, STALL_MIN);
         let is_repeated = std::mem::replace(&mut self.has_stalled, is_stall);
+
         if is_stall {
             self.excuse(&(before..now));
         }
+
         // A starved aggregator still receives reports, and must not stretch every `for`.
         if is_stall && !is_repeated {
             self.evaluator.problems.postpone(between(before, now).saturating_sub(EVERY));
         }
+
         self.read_reports(now);
         self.bodies.read(&mut self.reports);
         self.read_announcements();
         self.answer_restart_requests(now);
+
         let heartbeats = self.heartbeat_reports(self.central.iter(), now);
         self.evaluator.services = self.shared.services.all();
         self.evaluator.windows = self.shared.windows.borrow().clone();
-        let (central, reports, fleet) = (&self.central, &self.reports, &self.records);
+
+        let central = &self.central;
+        let reports = &self.reports;
+        let fleet = &self.records;
         self.evaluator.evaluate(Sources {
             central,
             reports,
@@ -297,6 +309,7 @@ impl ServiceTask {
             fleet,
             now,
         });
+
         self.shared.services.replace(self.evaluator.services.clone());
         self.shared.required.replace(self.evaluator.required.clone());
         publish(&self.shared.subscribers, &self.evaluator.services);
@@ -309,6 +322,7 @@ impl ServiceTask {
         if own.refresh() {
             self.reports.set(None, own.iter().map(|(id, report)| (id, Cow::Borrowed(report))), now);
         }
+
         if fleet.refresh() {
             let is_ours = |(_, run): &(&str, &RunReport)| {
                 run.report.assignment.as_ref().is_none_or(|id| id.starts_with(ASSIGNMENT_PREFIX))
@@ -325,7 +339,8 @@ impl ServiceTask {
     /// Stores the series, and the changes of open problems and of the inventory.
     fn write(&mut self) {
         self.store_inventory();
-        let (open, store) = (&self.evaluator.problems.open, &self.shared.store);
+        let open = &self.evaluator.problems.open;
+        let store = &self.shared.store;
         if *open != self.stored {
             lock(&self.shared.removals).clone_from(&self.evaluator.problems.removals);
             for key in
@@ -337,6 +352,7 @@ impl ServiceTask {
             self.stored.clone_from(open);
             self.series.1.set(open);
         }
+
         store.poll();
         self.series.1.write();
         self.series.0.write(&self.evaluator.services, self.evaluated_at);

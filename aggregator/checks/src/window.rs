@@ -65,7 +65,8 @@ pub struct MaintenanceWindow {
 impl MaintenanceWindow {
     /// The running or next occurrence.
     pub fn next(&self, now: WallTime) -> Option<Range<WallTime>> {
-        let (first, length) = (self.start?, Duration::from_secs(self.duration_seconds.into()));
+        let first = self.start?;
+        let length = Duration::from_secs(self.duration_seconds.into());
         let week = (now.0.saturating_sub(first.0) / WEEK_NS - 1).max(0);
         let weeks = if self.is_weekly { week..week + 4 } else { 0..1 };
         let starts = weeks.filter_map(|week| self.start_after(first, week));
@@ -121,6 +122,7 @@ impl MaintenanceWindow {
                 format!("names {count} nodes and services, expected 1 to {NAMES_MAX}"),
             ));
         }
+
         let days_max = if self.is_weekly { WEEKLY_DAYS_MAX } else { DAYS_MAX };
         if !(1..=days_max * 86_400).contains(&self.duration_seconds) {
             return Err(invalid(
@@ -128,9 +130,11 @@ impl MaintenanceWindow {
                 format!("is {} s, expected 1 s to {days_max} days", self.duration_seconds),
             ));
         }
+
         if self.is_weekly || !self.time_zone.is_empty() {
             zone(&self.time_zone)?;
         }
+
         let texts = [
             ("title", &self.title, TITLE_CHARS_MAX),
             ("text", &self.text, TEXT_CHARS_MAX),
@@ -143,6 +147,7 @@ impl MaintenanceWindow {
                 return Err(invalid(field, format!("has more than {max} characters")));
             }
         }
+
         let is_over = || invalid("window", format!("would be over by now, {now}: choose a later start"));
         self.next(now).map(drop).ok_or_else(is_over)
     }

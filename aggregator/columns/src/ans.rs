@@ -25,16 +25,20 @@ fn table_size(bins: &[Bin]) -> usize {
 fn spread(bins: &[Bin], symbols: &mut Vec<u16>, mut each: impl FnMut(usize, usize, u32)) {
     let size = table_size(bins);
     let step = (size / 2 + size / 8 + 3) | 1;
+
     // After the bin of each state comes the next number of each bin.
     symbols.resize(size, 0);
     symbols.extend(bins.iter().map(|bin| bin.weight as u16));
-    let ((symbols, next), mut state) = (symbols.split_at_mut(size), 0);
+
+    let (symbols, next) = symbols.split_at_mut(size);
+    let mut state = 0;
     for (symbol, bin) in bins.iter().enumerate() {
         for _ in 0..bin.weight {
             symbols[state] = symbol as u16;
             state = (state + step) & (size - 1);
         }
     }
+
     for (state, symbol) in symbols.iter().enumerate() {
         let number = &mut next[usize::from(*symbol)];
         each(state, usize::from(*symbol), (*number).into());
@@ -65,16 +69,20 @@ impl Encoder {
         {
             // A single state takes no bits.
             let mut writer = BitWriter::new(out, residuals.len() * bits as usize);
-            residuals
-                .iter()
-                .for_each(|residual| writer.put(residual.wrapping_sub(lower).cast_unsigned(), bits));
+            for residual in residuals {
+                writer.put(residual.wrapping_sub(lower).cast_unsigned(), bits);
+            }
             return writer.finish();
         }
+
         self.prepare(bins, log);
+
         // The decoder undoes the last step first, so the states are computed backwards.
         let mut lanes = [size as u32; LANES];
         self.emitted.resize(symbols.len(), (0, 0));
-        let (steps, states) = (self.symbols.as_slice(), self.states.as_slice());
+
+        let steps = self.symbols.as_slice();
+        let states = self.states.as_slice();
         let advance = |((symbol, emitted), state): ((&u16, &mut (u16, u8)), &mut u32)| {
             let (begin, most, threshold) = steps[usize::from(*symbol)];
             let count = most - u32::from(*state < threshold);
@@ -82,18 +90,25 @@ impl Encoder {
             *emitted = ((*state - (kept << count)) as u16, count as u8);
             *state = states[begin.wrapping_add(kept) as usize].into();
         };
-        let ((rounds, rest), (outputs, output)) =
-            (symbols.as_chunks::<LANES>(), self.emitted.as_chunks_mut::<LANES>());
+
+        let (rounds, rest) = symbols.as_chunks::<LANES>();
+        let (outputs, output) = self.emitted.as_chunks_mut::<LANES>();
         rest.iter().zip(output).zip(&mut lanes).for_each(advance);
+
         for (round, output) in rounds.iter().zip(outputs).rev() {
             round.iter().zip(output).zip(&mut lanes).for_each(advance);
         }
+
         let widest = bins.iter().map(|bin| bin.bits).max().unwrap_or(0);
         let mut writer = BitWriter::new(out, (symbols.len() + LANES) * (log + widest) as usize);
-        lanes.iter().for_each(|state| writer.put(u64::from(*state) - size as u64, log));
+        for state in &lanes {
+            writer.put(u64::from(*state) - size as u64, log);
+        }
+
         for ((symbol, residual), (state, count)) in symbols.iter().zip(residuals).zip(&self.emitted) {
             let Bin { lower, bits, .. } = bins[usize::from(*symbol)];
-            let (offset, count) = (residual.wrapping_sub(lower).cast_unsigned(), u32::from(*count));
+            let offset = residual.wrapping_sub(lower).cast_unsigned();
+            let count = u32::from(*count);
             if bits <= NARROW_BITS_MAX {
                 writer.put(u64::from(*state) | offset << count, count + bits);
             } else {
@@ -167,6 +182,7 @@ impl Decoder {
                 bits: (state_bits + bits) as u8,
             };
         });
+
         let is_whole = decode(&self.steps, bytes, log, residuals).div_ceil(8) == bytes.len();
         if is_whole { Ok(()) } else { Err(BlockError::Damaged("column length does not match its rows")) }
     }
@@ -176,6 +192,7 @@ impl Decoder {
 fn decode(table: &[Step; STATES_MAX], bytes: &[u8], log: u32, residuals: &mut [i64]) -> usize {
     let mut lanes: [&Step; LANES] =
         std::array::from_fn(|lane| &table[(peek(bytes, lane * log as usize) & mask(log)) as usize]);
+
     let mut position = LANES * log as usize;
     let follow =
         |step: &Step, word: u64| &table[usize::from(step.next | word as u16 & step.state_mask) % STATES_MAX];
@@ -189,16 +206,20 @@ fn decode(table: &[Step; STATES_MAX], bytes: &[u8], log: u32, residuals: &mut [i
             for (residual, step) in round.iter_mut().zip(&mut lanes) {
                 let offset = (word >> step.state_bits) as u16 & step.offset_mask;
                 *residual = step.lower.wrapping_add(offset.into());
-                (word, *step) = (word >> step.bits, follow(step, word));
+                let next = follow(step, word);
+                word >>= step.bits;
+                *step = next;
             }
             continue;
         }
+
         for (residual, step) in round.iter_mut().zip(&mut lanes) {
             let word = peek(bytes, position);
             *residual = take_residual(step, word, bytes, &mut position);
             *step = follow(step, word);
         }
     }
+
     for (residual, step) in rest.iter_mut().zip(lanes) {
         *residual = take_residual(step, peek(bytes, position), bytes, &mut position);
     }

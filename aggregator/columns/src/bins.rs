@@ -76,12 +76,15 @@ impl Binner {
             ..1_024 => self.count::<1>(residuals, centre),
             _ => self.count::<3>(residuals, centre),
         }
+
         self.merge(residuals.len() as f32);
         self.bins.clear();
+
         let mut end = self.used.len();
         while end > 0 {
             let begin = self.costs[end].1;
-            let (least, most) = (self.used[begin].1.least, self.used[end - 1].1.most);
+            let least = self.used[begin].1.least;
+            let most = self.used[end - 1].1.most;
             let mut weight = 0;
             for (index, bucket) in &self.used[begin..end] {
                 weight += bucket.count;
@@ -90,9 +93,13 @@ impl Binner {
             self.bins.push(Bin { lower: least.wrapping_add(centre), bits: width(least, most), weight });
             end = begin;
         }
+
         self.bins.reverse();
         let last = self.bins.len() as u16 - 1;
-        self.symbols.iter_mut().for_each(|symbol| *symbol = last - self.bin_of[usize::from(*symbol)]);
+        for symbol in &mut self.symbols {
+            *symbol = last - self.bin_of[usize::from(*symbol)];
+        }
+
         normalize(&mut self.bins, residuals.len());
     }
 
@@ -100,17 +107,21 @@ impl Binner {
         self.buckets.resize(2 * SIDE, EMPTY);
         self.bin_of.resize(2 * SIDE, 0);
         self.symbols.resize(residuals.len(), 0);
+
         let index_of = |distance| (SIDE as i64 + bucket::<PRECISION>(distance)) as usize % (2 * SIDE);
-        let (buckets, mut widest) = (&mut self.buckets[..2 * SIDE], 0);
+        let buckets = &mut self.buckets[..2 * SIDE];
+        let mut widest = 0;
         for (symbol, residual) in self.symbols.iter_mut().zip(residuals) {
             let distance = residual.wrapping_sub(centre);
             let index = index_of(distance);
             let bucket = &mut buckets[index];
-            let (least, most) = (bucket.least.min(distance), bucket.most.max(distance));
+            let least = bucket.least.min(distance);
+            let most = bucket.most.max(distance);
             *bucket = Bucket { count: bucket.count + 1, least, most };
             widest |= distance ^ distance >> 63;
             *symbol = index as u16;
         }
+
         self.used.clear();
         for index in index_of(!widest)..=index_of(widest) {
             if self.buckets[index].count > 0 {
@@ -152,12 +163,14 @@ impl Starts {
     fn cheapest(&mut self, most: f64, seen: f32, total_log: f32) -> (f32, usize) {
         let starts = self.least.iter().zip(&self.seen).zip(&self.cost);
         self.totals.clear();
+
         self.totals.extend(starts.map(|((least, before), cost)| {
             let bits = ((((most - least) as f32 + 0.5).to_bits().cast_signed() >> 23) - 126) as f32;
             let count = seen - before;
             // Positive floats are ordered like their bits.
             (cost + bits + count * (bits + total_log - log2(count))).to_bits().cast_signed()
         }));
+
         let best = self.totals.iter().fold(i32::MAX, |best, total| best.min(*total));
         (
             f32::from_bits(best.cast_unsigned()),
@@ -179,6 +192,7 @@ fn normalize(bins: &mut [Bin], total: usize) {
     for bin in &mut *bins {
         bin.weight = ((u64::from(bin.weight) * size + total / 2) / total).max(1) as u32;
     }
+
     let mut excess = bins.iter().map(|bin| i64::from(bin.weight)).sum::<i64>() - size.cast_signed();
     while excess != 0
         && let Some(heaviest) = bins.iter_mut().max_by_key(|bin| bin.weight)

@@ -29,7 +29,8 @@ impl Builder {
             difference.extend(numbers.iter().zip(&*previous).map(|(own, base)| own.wrapping_sub(*base)));
         }
         numbers.clone_into(previous);
-        (self.is_float, self.length) = (is_float, if continues { self.length + 1 } else { 1 });
+        self.is_float = is_float;
+        self.length = if continues { self.length + 1 } else { 1 };
         continues.then_some(&self.difference)
     }
 }
@@ -38,7 +39,9 @@ impl Builder {
 fn is_similar(numbers: &[i64], base: &[i64]) -> bool {
     let bend = |it: &[i64]| it[2].wrapping_sub(it[1]).wrapping_sub(it[1].wrapping_sub(it[0]));
     let width = |number: i64| u64::BITS - number.unsigned_abs().leading_zeros();
-    let (mut alone, mut relative, mut probes) = (0, 0, 0);
+    let mut alone = 0;
+    let mut relative = 0;
+    let mut probes = 0;
     for row in (0..numbers.len().saturating_sub(2)).step_by((numbers.len() / PROBES_MAX) | 1) {
         let own = bend(&numbers[row..]);
         alone += width(own);
@@ -68,12 +71,16 @@ impl Cursor {
             self.sums.clear();
             self.sums.resize(numbers.len(), 0);
         }
+
         for at in known.map_or(root, |known| known + 1)..=column {
             if read(at, numbers)? {
                 numbers.fill(numbers[0]);
             }
-            self.sums.iter_mut().zip(&*numbers).for_each(|(sum, number)| *sum = sum.wrapping_add(*number));
+            for (sum, number) in self.sums.iter_mut().zip(&*numbers) {
+                *sum = sum.wrapping_add(*number);
+            }
         }
+
         numbers.copy_from_slice(&self.sums);
         self.column = Some(column);
         Ok(())

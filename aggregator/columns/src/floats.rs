@@ -22,14 +22,19 @@ const MAGIC_BITS: i64 = MAGIC.to_bits().cast_signed();
 
 /// Appends the header of a column of floats, given as their bits. Returns the integers that follow it.
 pub(crate) fn write_header(cells: &[i64], out: &mut Vec<u8>) -> Vec<i64> {
-    let (mut numbers, mut exceptions, mut scale) = (Vec::with_capacity(cells.len()), Vec::new(), 0);
+    let mut numbers = Vec::with_capacity(cells.len());
+    let mut exceptions = Vec::new();
+    let mut scale = 0;
+
     // Most columns show their scale in the first value that needs it, so restarts are short.
     while let Some(cell) = cells.get(numbers.len()) {
         let before = numbers.len();
         numbers.extend(cells[before..].iter().map_while(|cell| decimal(*cell, scale)));
+
         if numbers.len() > before {
             continue;
         }
+
         if let Some(finer) = (scale + 1..RAW).find(|scale| decimal(*cell, *scale).is_some()) {
             scale = finer;
             numbers.clear();
@@ -42,8 +47,10 @@ pub(crate) fn write_header(cells: &[i64], out: &mut Vec<u8>) -> Vec<i64> {
             numbers.push(numbers.last().copied().unwrap_or(0));
         }
     }
+
     out.push(scale as u8);
     varint::put(out, exceptions.len() as u64);
+
     let mut next = 0;
     for row in exceptions {
         varint::put(out, (row - next) as u64);
@@ -67,14 +74,17 @@ pub(crate) fn take_header(
     rows: usize,
 ) -> Result<(CellForm, Vec<(usize, f64)>), BlockError> {
     let scale = take_count(bytes, RAW)?;
-    let (mut exceptions, mut next) = (Vec::new(), 0);
+    let mut exceptions = Vec::new();
+    let mut next = 0;
     for _ in 0..if scale == RAW { 0 } else { take_count(bytes, rows)? } {
         let row = next + take_count(bytes, rows)?;
         let value = bytes.split_first_chunk().filter(|_| row < rows);
         let (value, rest) = value.ok_or(BlockError::Damaged("invalid exception"))?;
         exceptions.push((row, f64::from_le_bytes(*value)));
-        (*bytes, next) = (rest, row + 1);
+        *bytes = rest;
+        next = row + 1;
     }
+
     let form = if scale == RAW { CellForm::Float } else { CellForm::Integer { scale: scale as u8, unit: 1 } };
     Ok((form, exceptions))
 }
@@ -85,7 +95,8 @@ pub(crate) fn append_values(cells: &[i64], form: CellForm, out: &mut Vec<f64>) {
     let float = |cell: &i64| f64::from_bits((cell + MAGIC_BITS).cast_unsigned()) - MAGIC;
     match form {
         CellForm::Integer { scale, unit } if large >> 52 == 0 && usize::from(scale) < RAW => {
-            let (unit, power) = (f64::from(unit), POWERS[usize::from(scale)]);
+            let unit = f64::from(unit);
+            let power = POWERS[usize::from(scale)];
             match scale {
                 0 => out.extend(cells.iter().map(|cell| float(cell) * unit)),
                 _ => out.extend(cells.iter().map(|cell| float(cell) * unit / power)),

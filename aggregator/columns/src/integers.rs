@@ -32,23 +32,28 @@ impl Encoder {
         let Encoder { deltas, residuals, binner, coder } = self;
         let Some((first, rest)) = numbers.split_first() else { return };
         put_signed(out, *first);
+
         if rest.iter().fold(0, |changed, number| changed | (number ^ first)) == 0 {
             return;
         }
+
         deltas.clear();
         deltas.extend(rest.iter().zip(numbers).map(|(next, number)| next.wrapping_sub(*number)));
         varint::put(out, divide(deltas));
         let (code, centre) = predictor::choose(deltas, residuals);
         residuals.clear();
         predictor::ALL[code].residuals(deltas, residuals);
+
         let unusual = residuals.iter().filter(|residual| **residual != centre).count();
         if unusual > 2 + residuals.len() / SPARSE_SHARE {
             out.push(code as u8);
             binner.divide(residuals, centre);
             return coder.write(&binner.bins, &binner.symbols, residuals, out);
         }
+
         out.push((code | SPARSE) as u8);
         put_signed(out, centre);
+
         let mut next = 0;
         for (row, residual) in residuals.iter().enumerate().filter(|(_, residual)| **residual != centre) {
             varint::put(out, (row - next) as u64);
@@ -60,7 +65,8 @@ impl Encoder {
 
 /// Divides deltas, which are not all zero, by their greatest common divisor and returns it.
 fn divide(deltas: &mut [i64]) -> u64 {
-    let (mut stride, mut before) = (0, 0);
+    let mut stride = 0;
+    let mut before = 0;
     for delta in &*deltas {
         let mut rest =
             if *delta == std::mem::replace(&mut before, *delta) { 0 } else { delta.unsigned_abs() };
@@ -71,11 +77,14 @@ fn divide(deltas: &mut [i64]) -> u64 {
             return 1;
         }
     }
+
     // The division is exact, so it is a shift and a multiplication by the odd part's inverse modulo 2^64.
     let shift = stride.trailing_zeros();
     let odd = (stride >> shift).cast_signed();
     let inverse = (0..5).fold(odd, |it, _| it.wrapping_mul(2_i64.wrapping_sub(odd.wrapping_mul(it))));
-    deltas.iter_mut().for_each(|delta| *delta = (*delta >> shift).wrapping_mul(inverse));
+    for delta in deltas.iter_mut() {
+        *delta = (*delta >> shift).wrapping_mul(inverse);
+    }
     stride
 }
 
@@ -95,16 +104,20 @@ pub(crate) fn read(
 ) -> Result<bool, BlockError> {
     let Some((first, residuals)) = numbers.split_first_mut() else { return Ok(false) };
     *first = take_signed(&mut bytes)?;
+
     if bytes.is_empty() {
         return Ok(true);
     }
+
     let stride = varint::take(&mut bytes)?.cast_signed();
     let code = take_count(&mut bytes, 0x7f)?;
     let predictor = predictor::ALL.get(code & !SPARSE).ok_or(BlockError::Damaged("unknown predictor"))?;
+
     if code & SPARSE == 0 {
         decoder.read(bytes, residuals)?;
     } else {
-        let (centre, mut next) = (take_signed(&mut bytes)?, 0);
+        let centre = take_signed(&mut bytes)?;
+        let mut next = 0;
         residuals.fill(centre);
         while !bytes.is_empty() {
             let row = next + take_count(&mut bytes, residuals.len())?;
@@ -113,6 +126,7 @@ pub(crate) fn read(
             next = row + 1;
         }
     }
+
     predictor.restore(residuals, *first, stride);
     Ok(false)
 }

@@ -102,10 +102,15 @@ impl Writer {
         let version = if self.differences == 0 { VERSION } else { CHAINED_VERSION };
         out.extend([version, (self.lengths.len() - 1) as u8]);
         varint::put(&mut out, self.rows as u64);
+
         if version == CHAINED_VERSION {
             varint::put(&mut out, self.differences);
         }
-        self.lengths.iter().for_each(|length| varint::put(&mut out, *length as u64));
+
+        for length in &self.lengths {
+            varint::put(&mut out, *length as u64);
+        }
+
         out.extend_from_slice(&self.parts);
         self.parts.truncate(self.lengths[0]);
         self.lengths.truncate(1);
@@ -137,20 +142,28 @@ impl<B: AsRef<[u8]>> Reader<B> {
         if !is_columnar(all) {
             return Err(BlockError::Version(version));
         }
-        let (columns, rows) = (usize::from(columns), take_count(&mut rest, usize::MAX)?);
+
+        let columns = usize::from(columns);
+        let rows = take_count(&mut rest, usize::MAX)?;
         if columns > COLUMNS_MAX || rows == 0 || rows > ROWS_MAX {
             return Err(BlockError::Shape { columns, rows });
         }
+
         let differences = if version == CHAINED_VERSION { varint::take(&mut rest)? } else { 0 };
         let mut bounds = vec![0; columns + 2];
         for part in 0..=columns {
             bounds[part + 1] = bounds[part] + take_count(&mut rest, all.len())?;
         }
+
         if bounds.last() != Some(&rest.len()) {
             return Err(BlockError::Damaged("part lengths do not add up"));
         }
+
         let header = all.len() - rest.len();
-        bounds.iter_mut().for_each(|bound| *bound += header);
+        for bound in &mut bounds {
+            *bound += header;
+        }
+
         Ok(Reader { bytes, rows, bounds, differences, cursor: Box::default() })
     }
 
@@ -200,12 +213,17 @@ impl<B: AsRef<[u8]>> Reader<B> {
             if cells.len() < self.rows {
                 cells.resize(self.rows, 0);
             }
-            let (cells, begin) = (&mut cells[..self.rows], out.len());
+
+            let cells = &mut cells[..self.rows];
+            let begin = out.len();
             match self.numbers(column + 1, is_float, decoder, cells)? {
                 true => out.resize(begin + self.rows, form.value(cells[0])),
                 false => floats::append_values(cells, form, out),
             }
-            exceptions.into_iter().for_each(|(row, value)| out[begin + row] = value);
+
+            for (row, value) in exceptions {
+                out[begin + row] = value;
+            }
             Ok(())
         })
     }
@@ -235,11 +253,13 @@ impl<B: AsRef<[u8]>> Reader<B> {
             }
             integers::read(bytes, decoder, numbers)
         };
+
         let is_difference =
             |part| (2..=COLUMNS_MAX).contains(&part) && self.differences >> (part - 1) & 1 == 1;
         if !is_difference(part) && !is_difference(part + 1) {
             return read(part, numbers);
         }
+
         let root = (1..=part).rfind(|part| !is_difference(*part)).unwrap_or(1);
         self.cursor.lock().unwrap_or_else(PoisonError::into_inner).restore((root, part), numbers, read)?;
         Ok(false)

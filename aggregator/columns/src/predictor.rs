@@ -22,9 +22,11 @@ const PROBES_MAX: usize = 520;
 const UNSEEN_BITS: f32 = 0.7;
 /// By how much one more residual raises `count * log2(count)` of its bucket, which saves a pass over the buckets.
 const SAVINGS: [f32; PROBES_MAX.next_power_of_two()] = {
-    let (mut savings, mut count) = ([-UNSEEN_BITS; _], 1);
+    let mut savings = [-UNSEEN_BITS; _];
+    let mut count = 1;
     while count < savings.len() {
-        let (before, after) = (count as f32, (count + 1) as f32);
+        let before = count as f32;
+        let after = (count + 1) as f32;
         savings[count] = after * log2(after) - before * log2(before);
         count += 1;
     }
@@ -70,9 +72,15 @@ impl Predictor {
             last
         };
         match self {
-            Predictor::Previous => numbers.iter_mut().for_each(|number| *number = advance(*number)),
+            Predictor::Previous => {
+                for number in numbers.iter_mut() {
+                    *number = advance(*number);
+                }
+            }
             Predictor::None => {
-                numbers.iter_mut().for_each(|number| *number = first.wrapping_add(scale(*number)));
+                for number in numbers.iter_mut() {
+                    *number = first.wrapping_add(scale(*number));
+                }
             }
             Predictor::Trend(shift) => {
                 let Some((head, rest)) = numbers.split_first_mut() else { return };
@@ -112,7 +120,10 @@ pub(crate) fn choose(deltas: &[i64], scratch: &mut Vec<i64>) -> (usize, i64) {
 
 /// Estimates the bits per residual.
 fn entropy<'a>(residuals: impl Iterator<Item = &'a i64>, centre: i64) -> f32 {
-    let (mut counts, mut total, mut offset_bits, mut saved) = ([0_u16; 256], 0_u16, 0, 0.0);
+    let mut counts = [0_u16; 256];
+    let mut total = 0_u16;
+    let mut offset_bits = 0;
+    let mut saved = 0.0;
     for residual in residuals {
         let rank = bucket::<1>(residual.wrapping_sub(centre));
         let count = &mut counts[usize::from(rank as u8)];
@@ -121,6 +132,7 @@ fn entropy<'a>(residuals: impl Iterator<Item = &'a i64>, centre: i64) -> f32 {
         total += 1;
         offset_bits += ((rank ^ rank >> 63) / 2 - 1).max(0);
     }
+
     let total = f32::from(total.max(1));
     ((offset_bits as f32 - UNSEEN_BITS - saved) / total + log2(total)).max(0.0)
 }

@@ -126,6 +126,7 @@ impl Catalog {
         );
         warnings.extend(state.invalid.values().map(|(_, warning)| warning.clone()));
         warnings.extend(state.files.warnings.iter().cloned());
+
         let by_uid: ByUid =
             [&*BUILT_IN, &state.stored, &state.files.dashboards].into_iter().flat_map(Clone::clone).collect();
         let mut all: Vec<_> = by_uid.into_values().collect();
@@ -180,8 +181,10 @@ impl Catalog {
         }
         self.state().check_room(&new)?;
         let mut row = DashboardRow::default();
-        (row.uid, row.version) = (new.uid.clone(), new.version.clone());
-        (row.changed, row.changed_by) = (self.0.clock.now().wall, actor.to_owned());
+        row.uid = new.uid.clone();
+        row.version = new.version.clone();
+        row.changed = self.0.clock.now().wall;
+        row.changed_by = actor.to_owned();
         storage::write_dashboard(&self.0.registry, &row, &new.title, &model, |old| {
             check(old, &new, expected)
         })
@@ -228,7 +231,8 @@ impl Catalog {
         let Some(config) = self.state().unread.take() else { return };
         let read = tokio::task::spawn_blocking(move || {
             let previous = self.state().files.by_path.clone();
-            let (files, _reading) = (config.read(&previous), reading);
+            let files = config.read(&previous);
+            let _reading = reading;
             for warning in &files.warnings {
                 tracing::warn!(class = "health", warning, "failed to read a dashboard file");
             }
@@ -252,6 +256,7 @@ impl Catalog {
         let uids: BTreeSet<&String> = rows.iter().map(|row| &row.uid).collect();
         self.state().stored.retain(|uid, _| uids.contains(uid));
         self.state().invalid.retain(|_, (row, _)| rows.contains(row));
+
         for row in &rows {
             let is_current = |held: &Arc<Dashboard>| {
                 held.version == row.version && held.changed.as_ref().is_some_and(|(at, _)| *at == row.changed)
@@ -270,8 +275,8 @@ impl Catalog {
         if let Some((row, model)) = storage::read_dashboard(&self.0.registry, uid).await? {
             match parse(model.into_bytes(), row.uid.clone()).await {
                 Ok((mut dashboard, _)) => {
-                    (dashboard.version, dashboard.changed) =
-                        (row.version, Some((row.changed, row.changed_by)));
+                    dashboard.version = row.version;
+                    dashboard.changed = Some((row.changed, row.changed_by));
                     let mut state = self.state();
                     state.invalid.remove(uid);
                     state.stored.insert(row.uid, Arc::new(dashboard));
@@ -313,6 +318,7 @@ impl State {
                 format!("dashboard `{}` is {what}, and read-only: save a copy with another `uid`", new.uid);
             return Err(DashboardError::Conflict(text));
         }
+
         let others = || self.stored.values().filter(|other| other.uid != new.uid);
         let bytes = others().map(|other| other.model_bytes).sum::<usize>() + new.model_bytes;
         if others().count() >= STORED_MAX || bytes > STORED_BYTES_MAX {

@@ -50,7 +50,8 @@ impl Dashboard {
         source: Source,
     ) -> Result<(Dashboard, String), ModelError> {
         let model = Model::parse(text, default_uid)?;
-        let (json, text) = (model.json(), model.to_text()?);
+        let json = model.json();
+        let text = model.to_text()?;
         let compressed = zstd::bulk::compress(text.as_bytes(), zstd::DEFAULT_COMPRESSION_LEVEL);
         let tags = list(&json["tags"]).iter().filter_map(|tag| Some(format!("{:.80}", tag.as_str()?)));
         let dashboard = Dashboard {

@@ -51,7 +51,8 @@ impl Config {
 
     /// A file that has become invalid keeps its dashboard in `previous`.
     pub(crate) fn read(&self, previous: &ByPath) -> Files {
-        let (mut files, mut paths) = (Files::default(), BTreeMap::<String, PathBuf>::new());
+        let mut files = Files::default();
+        let mut paths = BTreeMap::<String, PathBuf>::new();
         for path in self.paths(previous, &mut files.warnings) {
             let mut warn =
                 |text: String| files.warnings.push(format!("dashboard file `{}` {text}", path.display()));
@@ -67,6 +68,7 @@ impl Config {
                         continue;
                     }
                 };
+
             let first = paths.entry(dashboard.uid.clone()).or_insert_with(|| path.clone());
             if *first == path {
                 files.dashboards.insert(dashboard.uid.clone(), dashboard.clone());
@@ -85,17 +87,21 @@ impl Config {
             let mut warn = |cause: &dyn std::fmt::Display| {
                 warnings.push(format!("`dashboards.files`: `{pattern}`: {cause}"))
             };
+
             if !pattern.contains(['*', '?', '[']) {
                 paths.push(pattern.into());
                 continue;
             }
+
             if pattern.ends_with("/**") {
                 warn(&"it matches only directories: add `/*.json`");
             }
+
             // Editors keep copies in hidden files.
             let found = Matches::without_hidden(Path::new(""), pattern);
             let found = found.inspect_err(|reason| warn(reason)).unwrap_or_default();
             paths.extend(found.files);
+
             for (path, error) in found.unreadable {
                 warn(&format!("`{}`: {error}", path.display()));
                 paths.extend(previous.keys().filter(|file| file.starts_with(&path)).cloned());
@@ -113,10 +119,12 @@ fn read(path: &Path) -> Result<Dashboard, String> {
     } else if metadata.len() > TEXT_BYTES_MAX as u64 {
         return Err(format!("it has {} bytes, and the limit is {TEXT_BYTES_MAX}", metadata.len()));
     }
+
     let mut text = Vec::new();
     std::fs::File::open(path)
         .and_then(|mut file| file.read_to_end(&mut text))
         .map_err(|error| error.to_string())?;
+
     let uid = uid_from(&path.file_stem().unwrap_or_default().to_string_lossy());
     Dashboard::parse(&text, &uid, Source::File)
         .map(|(dashboard, _)| dashboard)

@@ -43,9 +43,11 @@ impl Model {
     pub(crate) fn parse(text: &[u8], default_uid: &str) -> Result<Model, ModelError> {
         let invalid = |text: &str| Err(ModelError::Invalid(text.to_owned()));
         within(text.len(), "bytes", TEXT_BYTES_MAX)?;
+
         if is_utf16(text) {
             return invalid("the dashboard is UTF-16 text: save it as UTF-8");
         }
+
         let json = serde_json::from_slice(strip_bom(text));
         let mut json = unwrapped(
             json.map_err(|error| ModelError::Invalid(format!("the dashboard is not valid JSON: {error}")))?,
@@ -59,22 +61,26 @@ impl Model {
                 "this is not a Grafana dashboard: expected a JSON object with a list of `panels`",
             );
         }
+
         match json["title"].as_str().map(str::trim) {
             None | Some("") => return invalid("the dashboard has no `title`"),
             Some(title) => within(title.chars().count(), "characters in its `title`", TITLE_CHARS_MAX)?,
         }
+
         if json["uid"].is_null() || json["uid"] == "" {
             let title = json["title"].as_str().unwrap_or_default();
             let of_title =
                 format!("{:.30}-{:.8}", uid_from(&title.to_lowercase()), short_hash(title.as_bytes()));
             json["uid"] = if default_uid.is_empty() { of_title.into() } else { default_uid.into() };
         }
+
         if !json["uid"].as_str().is_some_and(is_uid) {
             return invalid(&format!(
                 "the dashboard's `uid` is {:.60}: use 1 to {UID_BYTES_MAX} letters, digits, `_` and `-`, but not `new`",
                 json["uid"].to_string()
             ));
         }
+
         let model = Model(json);
         within(model.panels().len(), "panels", PANELS_MAX)?;
         Ok(model)

@@ -37,6 +37,7 @@ pub(crate) fn to_classic(spec: &Value) -> Result<Value, ModelError> {
     };
     grid.variables.extend(list(&spec["variables"]));
     grid.add(&spec["layout"], &Value::Null)?;
+
     let time = &spec["timeSettings"];
     let variables = variables(&grid.variables)?;
     let annotations: Vec<Value> = list(&spec["annotations"]).iter().map(annotation).collect();
@@ -74,11 +75,13 @@ impl<'a> Grid<'a> {
                 )));
             }
         };
+
         for section in sections {
             let spec = &section["spec"];
             self.variables.extend(list(&spec["variables"]));
             let mut titles = vec![text(&row["title"]), text(&spec["title"])];
             titles.retain(|title| !title.is_empty());
+
             let title = format!("{:.200}", titles.join(" / "));
             let repeat = spec["repeat"]["value"].as_str().or(row["repeat"].as_str());
             let repeat = repeat.map(|name| format!("{name:.200}"));
@@ -87,6 +90,7 @@ impl<'a> Grid<'a> {
             if row["repeat"].is_string() && spec["repeat"]["value"].is_string() {
                 lost.insert("the repeat of an outer row or tab");
             }
+
             let inner = json!({
                 "type": "row",
                 "title": title,
@@ -104,16 +108,19 @@ impl<'a> Grid<'a> {
         let has_header =
             !self.panels.is_empty() || !text(&row["title"]).is_empty() || row["repeat"].is_string();
         self.bottom += u64::from(has_header);
+
         let top = self.bottom;
         let mut panels = Vec::new();
         for (index, item) in (0_u64..).zip(list(&layout["spec"]["items"])) {
-            let (item, repeat) = (&item["spec"], &item["spec"]["repeat"]);
+            let item = &item["spec"];
+            let repeat = &item["repeat"];
             let name = text(&item["element"]["name"]);
             let element = self.elements.remove(name).ok_or_else(|| {
                 ModelError::Invalid(format!("the layout's element `{name:.80}` is missing or used twice"))
             })?;
             let [x, y, width, height] = position(layout, item, index);
             self.bottom = self.bottom.max(top + y + height);
+
             let lost = losses(item, row);
             let lost = (!lost.is_empty()).then_some(lost);
             let place = json!({
@@ -125,6 +132,7 @@ impl<'a> Grid<'a> {
             });
             panels.push(panel(&element["spec"], &place));
         }
+
         if has_header {
             let mut header = merged(&[row, &header], &["notConverted"]);
             if row["collapsed"] == true {
@@ -132,6 +140,7 @@ impl<'a> Grid<'a> {
             }
             self.panels.push(header);
         }
+
         self.panels.append(&mut panels);
         Ok(())
     }
@@ -152,9 +161,11 @@ fn position(layout: &Value, item: &Value, index: u64) -> [u64; 4] {
     if layout["kind"] == "GridLayout" {
         return ["x", "y", "width", "height"].map(|key| number(&item[key], 0));
     }
+
     let spec = &layout["spec"];
     let columns = number(&spec["maxColumnCount"], 3).min(list(&spec["items"]).len() as u64).clamp(1, COLUMNS);
     let width = COLUMNS / columns;
+
     let height = match text(&spec["rowHeightMode"]) {
         "short" => 5,
         "tall" => 14,
@@ -165,17 +176,20 @@ fn position(layout: &Value, item: &Value, index: u64) -> [u64; 4] {
 }
 
 fn panel(spec: &Value, place: &Value) -> Value {
-    let (data, drawing) = (&spec["data"]["spec"], &spec["vizConfig"]);
+    let data = &spec["data"]["spec"];
+    let drawing = &spec["vizConfig"];
     let targets: Vec<Value> = list(&data["queries"]).iter().map(target).collect();
     let transformations: Vec<Value> = list(&data["transformations"])
         .iter()
         .map(|step| merged(&[&json!({"id": plugin(step)}), &step["spec"]], &[]))
         .collect();
+
     let datasource = match targets.as_slice() {
         [] => Value::Null,
         [only] => only["datasource"].clone(),
         _ => json!({"type": "datasource", "uid": "-- Mixed --"}),
     };
+
     let own = json!({
         "type": plugin(drawing),
         "datasource": datasource,
@@ -193,7 +207,8 @@ fn target(query: &Value) -> Value {
 }
 
 fn annotation(annotation: &Value) -> Value {
-    let (spec, query) = (&annotation["spec"], &annotation["spec"]["query"]);
+    let spec = &annotation["spec"];
+    let query = &spec["query"];
     let own = json!({"datasource": source(spec, query), "target": query["spec"]});
     merged(&[&spec["legacyOptions"], &query["spec"], spec, &own], &["query", "legacyOptions"])
 }
@@ -220,6 +235,7 @@ fn variable(variable: &Value) -> Value {
     let kind = text(&variable["kind"]).trim_end_matches("Variable").to_lowercase();
     let index = |key: &str, words: &[&str]| words.iter().position(|word| spec[key] == *word).unwrap_or(0);
     let common = json!({"type": kind, "hide": index("hide", HIDES), "refresh": index("refresh", REFRESHES)});
+
     let own = match kind.as_str() {
         "query" => {
             let query = &spec["query"]["spec"];
@@ -236,6 +252,7 @@ fn variable(variable: &Value) -> Value {
         }
         _ => Value::Null,
     };
+
     merged(&[spec, &common, &own], &[])
 }
 

@@ -39,12 +39,14 @@ pub(crate) async fn write_dashboard<E: From<RegistryError>>(
     let old = select.fetch_optional(&mut change).await.map_err(RegistryError::from)?;
     let action = if old.is_some() { "update_dashboard" } else { "create_dashboard" };
     check(old.as_ref().map(read).transpose()?)?;
+
     let sql = format!(
         "INSERT INTO dashboards ({COLUMNS}, model) VALUES ($1, $2, $3, $4, $5) \
          ON CONFLICT (uid) DO UPDATE SET version = $2, changed_ms = $3, changed_by = $4, model = $5"
     );
     let insert = db::query(sql).bind(&row.uid).bind(&row.version).bind(row.changed.as_millis());
     insert.bind(&row.changed_by).bind(model).execute(&mut change).await.map_err(RegistryError::from)?;
+
     let line = Audit::new(&row.changed_by, action, &row.uid, title.to_owned());
     Ok(registry.commit(change, line, row.changed).await?)
 }

@@ -23,6 +23,7 @@ pub(crate) fn of(model: &Model) -> Vec<String> {
         let problem = of_variable(variable, model)?;
         Some(format!("variable `{:.80}`: {problem}", text(&variable["name"])))
     });
+
     let unusable = unusable_variables(model);
     let panels = model.panels().into_iter().flat_map(|panel| {
         let title = panel["title"].as_str().filter(|title| !title.is_empty());
@@ -30,6 +31,7 @@ pub(crate) fn of(model: &Model) -> Vec<String> {
             .map_or_else(|| format!("{:.20}", panel["id"].to_string()), |title| format!("`{title:.80}`"));
         of_panel(panel, model, &unusable).into_iter().map(move |part| format!("panel {name}: {part}"))
     });
+
     let lost: BTreeSet<&str> =
         model.panels().into_iter().flat_map(|panel| list(&panel["notConverted"])).map(text).collect();
     let layout = lost.into_iter().map(|part| format!("layout: {part:.80}"));
@@ -55,7 +57,8 @@ fn unusable_variables(model: &Model) -> BTreeSet<&str> {
     let mut dependents: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     let mut pending = Vec::new();
     for variable in list(&model.json()["templating"]["list"]) {
-        let (name, query) = (text(&variable["name"]), &variable["query"]);
+        let name = text(&variable["name"]);
+        let query = &variable["query"];
         for part in [query, &query["query"], &query["stream"], &variable["regex"]] {
             for parent in names_in(text(part)) {
                 dependents.entry(parent).or_default().push(name);
@@ -65,6 +68,7 @@ fn unusable_variables(model: &Model) -> BTreeSet<&str> {
             pending.push(name);
         }
     }
+
     let mut unusable = BTreeSet::new();
     while let Some(name) = pending.pop() {
         unusable.insert(name);
@@ -83,6 +87,7 @@ fn of_panel(panel: &Value, model: &Model, unusable: &BTreeSet<&str>) -> Vec<Stri
     } else if list(&SUPPORT["panelsWithoutQueries"]).contains(&panel["type"]) {
         return Vec::new();
     }
+
     let (origin, steps) = origin_of(panel, model);
     let mut parts = of_options(panel);
     let mut templates = vec![&origin["interval"], &origin["timeFrom"], &origin["timeShift"]];
@@ -96,10 +101,12 @@ fn of_panel(panel: &Value, model: &Model, unusable: &BTreeSet<&str>) -> Vec<Stri
         }
         templates.extend([&target["expr"], &target["legendFormat"], &target["interval"], &target["step"]]);
     }
+
     for step in steps {
         parts.extend(of_transformation(step));
         templates.push(step);
     }
+
     for template in templates {
         let template = template.to_string();
         for name in names_in(&template) {
@@ -108,11 +115,13 @@ fn of_panel(panel: &Value, model: &Model, unusable: &BTreeSet<&str>) -> Vec<Stri
             }
         }
     }
+
     for time in [text(&origin["timeFrom"]), text(&origin["timeShift"])] {
         if !time.contains('$') && !is_relative_time(time.trim()) {
             parts.insert(format!("the relative time `{time:.80}`"));
         }
     }
+
     parts.into_iter().collect()
 }
 
@@ -124,19 +133,23 @@ fn of_options(panel: &Value) -> BTreeSet<String> {
             parts.extend(check("calculation", "calculations", name));
         }
     }
+
     for entry in list(&panel["fieldConfig"]["overrides"]) {
         parts.extend(check("override matcher", "matchers", text(&entry["matcher"]["id"])));
     }
+
     let has_styles = panel["styles"].is_array() && panel["options"]["showHeader"].is_null();
     if panel["type"] == "table-old" || (panel["type"] == "table" && has_styles) {
         parts.extend(check("transformation", "oldTableTransforms", text(&panel["transform"])));
     }
+
     parts.extend(check("x-axis mode", "xAxisModes", text(&panel["xaxis"]["mode"])));
     parts
 }
 
 fn of_transformation(step: &Value) -> Vec<String> {
-    let (id, format) = (text(&step["id"]), text(&step["options"]["format"]));
+    let id = text(&step["id"]);
+    let format = text(&step["options"]["format"]);
     let mut parts: Vec<String> = check("transformation", "transformations", id).into_iter().collect();
     let known = list(&SUPPORT["transformationFormats"][id]);
     if !format.is_empty() && !known.is_empty() && !known.iter().any(|it| it == format) {
@@ -165,6 +178,7 @@ fn origin_of<'a>(mut panel: &'a Value, model: &'a Model) -> (&'a Value, Vec<&'a 
             steps.extend(list(&panel["transformations"]));
         }
     }
+
     steps.retain(|step| step["disabled"] != true && step["topic"] != "annotations");
     (panel, steps)
 }
@@ -222,6 +236,7 @@ fn source_type<'a>(source: &'a Value, model: &'a Model) -> Option<&'a str> {
         (_, kind) => Some(kind),
     };
     let Some(name) = names_in(name).next() else { return stated };
+
     let variables = list(&model.json()["templating"]["list"]);
     let variable = variables.iter().find(|it| it["name"] == name && it["type"] == "datasource");
     let input = list(&model.json()["__inputs"]).iter().find(|it| it["name"] == name);

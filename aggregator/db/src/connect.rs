@@ -91,6 +91,7 @@ impl Connector {
             Err(error) if setup.may_be_read_only && error.has_read_only() => self.try_hosts(setup).await,
             found => found,
         };
+
         // A finished attempt reports its own failures.
         self.recent.send_modify(|recent| recent.refusals.clear());
         let (backend, primary) = found?;
@@ -99,6 +100,7 @@ impl Connector {
         if before.is_some_and(|it| it.started != primary.started && it.endpoint != primary.endpoint) {
             tracing::info!(class = "action", server, "connected to another PostgreSQL primary");
         }
+
         let connection = Box::pin(relay::start(self.clone(), backend, primary)).await;
         connection.map_err(|error| ConnectError::new(server, Failure::Relay(error)))
     }
@@ -191,10 +193,12 @@ impl Connector {
         if read_only == "on" && !setup.may_be_read_only {
             return Err(Failure::ReadOnly);
         }
+
         let pid = pid.parse().map_err(|_| Failure::Protocol)?;
         if std::mem::replace(&mut backend.pid, pid) != pid {
             pooler::check(&self.config, endpoint, &mut backend).await?;
         }
+
         let last = self.primary.borrow().clone();
         let timeline = match &last {
             Some(last) if last.started == started => last.timeline.clone(),
@@ -207,6 +211,7 @@ impl Connector {
         {
             return Err(Failure::Superseded);
         }
+
         // Not as the startup parameter `options`, which poolers refuse or drop.
         let settings: Vec<_> = setup
             .settings

@@ -77,7 +77,8 @@ pub struct Candidate {
 impl Candidate {
     /// A candidate that has not read the lease yet.
     pub fn new(timing: Timing) -> Candidate {
-        let (unchanged_since, succession) = (BootTime::default(), Succession::Unobserved);
+        let unchanged_since = BootTime::default();
+        let succession = Succession::Unobserved;
         Candidate { timing, lease: None, read_at: None, unchanged_since, has_seen_leader: false, succession }
     }
 
@@ -86,20 +87,25 @@ impl Candidate {
         // A slow answer is an outage too: the leader's renewal may be waiting behind it.
         let read_before = self.read_at.replace(now).filter(|at| now.since(*at) <= self.timing.lease * 2 / 5);
         let before = std::mem::replace(&mut self.lease, lease).map(|lease| (lease.term, lease.renewals));
+
         let Some(lease) = &self.lease else {
             return Some(Claim { previous_term: 0, succession: Succession::Unobserved });
         };
+
         let is_renewed = before.is_some_and(|before| before != (lease.term, lease.renewals));
         self.has_seen_leader |= is_renewed;
+
         if is_renewed || read_before.is_none() {
             self.unchanged_since = read_before.unwrap_or(now);
         }
+
         self.succession = match (self.succession, lease) {
             (Succession::Unobserved, Lease { is_expired: true, .. }) => Succession::Unobserved,
             (_, Lease { is_stopping: false, is_released: false, .. }) => Succession::Failover,
             (Succession::Handover { since }, _) => Succession::Handover { since },
             _ => Succession::Handover { since: read_before.unwrap_or(now) },
         };
+
         let is_abandoned = lease.is_expired && now.since(self.unchanged_since) >= self.timing.lease;
         let succession = match self.succession {
             Succession::Handover { .. } if !lease.is_released => Succession::Failover,

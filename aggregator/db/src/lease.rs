@@ -72,6 +72,7 @@ impl LeaseClient {
         duration: Duration,
     ) -> sqlx::Result<Option<u64>> {
         let shard = self.postgres.shard();
+
         // A frozen leader's open transaction would hold up the takeover.
         let sql = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity, leases \
                    WHERE shard = $1 AND term = $2 AND expires <= clock_timestamp() AND application_name = $3 \
@@ -83,6 +84,7 @@ impl LeaseClient {
             .bind(former)
             .execute(&mut self.connection)
             .await?;
+
         let sql = "INSERT INTO leases VALUES ($1, $2 + 1, $3, clock_timestamp() + make_interval(secs => $4), false) \
                    ON CONFLICT (shard) DO UPDATE SET term = excluded.term, holder = excluded.holder, \
                    expires = clock_timestamp() + make_interval(secs => $4), released = false, stopping = false \

@@ -15,6 +15,7 @@ pub async fn last_frames_on_other_shards(
     let Some(own) = pool.postgres().map(|postgres| postgres.schema_name(crate::Schema::Shard)) else {
         return Ok(frames);
     };
+
     let sql = "SELECT quote_ident(schemaname) FROM pg_tables \
                WHERE tablename = 'heard' AND starts_with(schemaname, 'quorate_shard_') AND schemaname::text <> $1";
     let schemas: Vec<String> = query_scalar(sql).bind(own).fetch_all(pool).await?;

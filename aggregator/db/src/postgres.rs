@@ -45,7 +45,8 @@ impl Postgres {
             return Err(SettingsError::Shard(shard.to_owned()));
         }
         let config = Config::parse(url, &Environment::capture()).map_err(SettingsError::Url)?;
-        let (connector, is_silent) = (Connector::new(config, Resolver::system()), watch::Sender::new(false));
+        let connector = Connector::new(config, Resolver::system());
+        let is_silent = watch::Sender::new(false);
         Ok(Postgres { connector, shard: shard.to_owned(), term: None, is_silent })
     }
 
@@ -120,7 +121,8 @@ impl Postgres {
     }
 
     pub(crate) async fn migrate_one(&self, schema: Schema, migrator: &Migrator) -> Result<(), OpenError> {
-        let (name, mut connection) = (self.schema_name(schema), self.connect(schema).await?);
+        let name = self.schema_name(schema);
+        let mut connection = self.connect(schema).await?;
         if self.applied(&mut connection, schema, migrator).await? < migrator.iter().count() {
             let mut change = connection.begin().await?;
             sqlx::query("SELECT pg_advisory_xact_lock($1)")
@@ -133,6 +135,7 @@ impl Postgres {
             sqlx::query("SELECT quorate_ha.fence_tables($1)").bind(name).execute(&mut *change).await?;
             change.commit().await?;
         }
+
         Ok(connection.close().await?)
     }
 

@@ -144,7 +144,8 @@ impl<O: Send + 'static> Query<O> {
 
     /// Returns all rows.
     pub fn fetch_all<'a>(self, on: impl Into<Executor<'a>>) -> Pending<'a, Vec<O>> {
-        let (run, decode) = (self.statement.run(on.into(), true), self.decode);
+        let run = self.statement.run(on.into(), true);
+        let decode = self.decode;
         Box::pin(async move { run.await?.rows.into_iter().map(decode).collect() })
     }
 
@@ -200,12 +201,14 @@ impl Statement {
                 Value::Bytes(bytes) => query.bind(bytes),
             };
         }
+
         if !wants_rows {
             return Ok(Outcome {
                 changed: query.execute(connection).await?.rows_affected(),
                 rows: Vec::new(),
             });
         }
+
         let rows = query.fetch_all(connection).await?.into_iter().map(Row::from_sqlite).collect();
         Ok(Outcome { changed: 0, rows })
     }
@@ -216,6 +219,7 @@ impl Statement {
             // Built statements vary, and each large one would occupy megabytes in the server's cache.
             Cow::Owned(sql) => sqlx::query(AssertSqlSafe(number_parameters(&sql))).persistent(false),
         };
+
         for value in self.values {
             query = match value {
                 Value::Integer(number) => query.bind(number),
@@ -223,6 +227,7 @@ impl Statement {
                 Value::Bytes(bytes) => query.bind(bytes),
             };
         }
+
         let mut connection = session.take()?;
         let mut outcome = Outcome::default();
         if wants_rows {
@@ -230,6 +235,7 @@ impl Statement {
         } else {
             outcome.changed = session.wait(query.execute(&mut connection)).await?.rows_affected();
         }
+
         session.put_back(connection);
         Ok(outcome)
     }

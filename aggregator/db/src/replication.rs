@@ -25,6 +25,7 @@ impl Postgres {
         self.within(DEADLINE, async {
             let mut connection = self.connect(Schema::Leases).await?;
             let is_synchronous: bool = sqlx::query_scalar(IS_SYNCHRONOUS).fetch_one(&mut connection).await?;
+
             // An unprivileged user sees that a standby is connected, but not its state.
             let sql = format!(
                 "SELECT NOT EXISTS (SELECT FROM pg_stat_replication) \
@@ -39,6 +40,7 @@ impl Postgres {
                 }
                 tokio::time::sleep(SAMPLE_EVERY).await;
             }
+
             connection.close().await?;
             Ok(None)
         })

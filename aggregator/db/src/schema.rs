@@ -31,12 +31,14 @@ impl Postgres {
             if !["UTF8", "SQL_ASCII"].contains(&&*encoding) {
                 return Err(OpenError::Encoding(encoding));
             }
+
             let mut roots = Vec::new();
             for (schema, migrator) in MIGRATIONS {
                 if self.applied(&mut connection, schema, migrator).await? > 0 && schema == Schema::Registry {
                     roots = sqlx::query_scalar("SELECT sha256 FROM roots").fetch_all(&mut connection).await?;
                 }
             }
+
             connection.close().await?;
             Ok(roots)
         })
@@ -47,7 +49,8 @@ impl Postgres {
     pub async fn prepare(&self) -> Result<(), OpenError> {
         // Usually nothing is pending. A takeover then costs one connection, and waits for no migration's deadline.
         let pending = self.within(DEADLINE, async {
-            let (mut connection, mut pending) = (self.connect(Schema::Registry).await?, Vec::new());
+            let mut connection = self.connect(Schema::Registry).await?;
+            let mut pending = Vec::new();
             for (schema, migrator) in MIGRATIONS {
                 if self.applied(&mut connection, schema, migrator).await? < migrator.iter().count() {
                     pending.push((schema, migrator));

@@ -52,6 +52,7 @@ impl Sessions {
             // Outlives a caller that gives up, so that a slow server is still connected to.
             tokio::spawn(self.clone().connect(permit)).await.map_err(|_| sqlx::Error::WorkerCrashed)?
         };
+
         let mut is_silent = self.postgres.is_silent.subscribe();
         let silence = async {
             loop {
@@ -62,6 +63,7 @@ impl Sessions {
                 }
             }
         };
+
         tokio::select! {
             biased;
             session = checkout => session,
@@ -79,6 +81,7 @@ impl Sessions {
             self.idle().clear();
             idle = None;
         }
+
         let connection = match idle {
             Some(connection) => connection,
             None => self.open().await?,
@@ -90,6 +93,7 @@ impl Sessions {
     async fn open(&self) -> sqlx::Result<PgConnection> {
         let mut setup = self.postgres.setup(Schema::Shard);
         setup.settings.extend(SETTINGS.map(|(name, value)| (name, value.to_owned())));
+
         // For backups and history. The server refuses the writes.
         setup.may_be_read_only = true;
         let mut connecting = pin!(self.postgres.connector.connect(setup));
@@ -101,6 +105,7 @@ impl Sessions {
                 connecting.await
             }
         };
+
         connected.map_err(|error| {
             self.set_silent(error.is_timeout());
             match error.is_timeout() {
@@ -178,8 +183,11 @@ impl Drop for Session {
         if !self.in_transaction {
             return self.pool.idle().push(connection);
         }
+
         let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
-        let (pool, permit, mut connection) = (self.pool.clone(), self.permit.take(), connection);
+        let pool = self.pool.clone();
+        let permit = self.permit.take();
+        let mut connection = connection;
         runtime.spawn(async move {
             if let Ok(Ok(_)) = timeout(PING_TIMEOUT, connection.execute("ROLLBACK")).await {
                 pool.idle().push(connection);

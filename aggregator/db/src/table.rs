@@ -96,12 +96,14 @@ impl Scan {
             *after = Some(last.try_get("locator")?);
             return Ok(Some(rows));
         }
+
         if after.replace(0).is_none() {
             let sql = format!(
                 "DECLARE scan NO SCROLL CURSOR FOR SELECT {columns}, ctid::text AS locator FROM {table}"
             );
             query(sql).execute(&mut *db).await?;
         }
+
         let rows = query(format!("FETCH {page_rows} FROM scan")).fetch_all(&mut *db).await?;
         if rows.is_empty() {
             return query("CLOSE scan").execute(db).await.map(|_| None);

@@ -33,13 +33,16 @@ pub async fn location(file: &Path) -> Location {
     let Some(server) = Environment::capture().get("QUORATE_TEST_POSTGRES").map(str::to_owned) else {
         return Location::File(file.to_owned());
     };
+
     let mut hasher = DefaultHasher::new();
     file.parent().hash(&mut hasher);
+
     let name = format!("test_{:x}", hasher.finish());
     let mut connection = PgConnection::connect(&format!("{server}/postgres")).await.unwrap();
     if let Err(error) = connection.execute(AssertSqlSafe(format!("CREATE DATABASE {name}"))).await {
         assert!(error.to_string().contains("already exists"), "{error}");
     }
+
     connection.close().await.unwrap();
     let postgres = Postgres::from_url(&format!("{server}/{name}"), "default").unwrap();
     postgres.prepare().await.unwrap();
@@ -113,7 +116,8 @@ impl TestServer {
 
     /// Writes a file in the data directory that only the server can read, such as `pg_hba.conf` or `server.key`.
     pub fn write(&self, name: &str, contents: &[u8]) {
-        let (file, owner) = (self.data().join(name), self.data().metadata().unwrap());
+        let file = self.data().join(name);
+        let owner = self.data().metadata().unwrap();
         std::fs::write(&file, contents).unwrap();
         std::fs::set_permissions(&file, PermissionsExt::from_mode(0o600)).unwrap();
         std::os::unix::fs::chown(&file, Some(owner.uid()), Some(owner.gid())).unwrap();
@@ -231,7 +235,8 @@ fn unprivileged(program: &str, directory: &Path) -> Command {
 /// Starts a server, and waits until it logs one of `ready`.
 fn start_until(command: &mut Command, ready: &[&str]) -> Child {
     let mut server = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-    let (mut lines, mut log) = (BufReader::new(server.stderr.take().unwrap()).lines(), String::new());
+    let mut lines = BufReader::new(server.stderr.take().unwrap()).lines();
+    let mut log = String::new();
     while !ready.iter().any(|text| log.contains(text)) {
         log += &lines.next().unwrap_or_else(|| panic!("{command:?} did not start: {log}")).unwrap();
     }

@@ -93,9 +93,11 @@ pub async fn import(
     if set_roots(&mut change, roots).await? && existing == Existing::Refuse {
         return Err(TransferError::NotEmpty);
     }
+
     let last =
         query_scalar::<i64>("SELECT last FROM sequences WHERE name = 'node'").fetch_one(&mut change).await?;
     let counts = each_table(files, &mut change, Step::Import).await?;
+
     // Standbys and other shards may have history under the IDs that were given out since a backup.
     let sql = "UPDATE sequences SET last = GREATEST(last, $1) WHERE name = 'node'";
     query(sql).bind(last).execute(&mut change).await?;
@@ -166,6 +168,7 @@ async fn each_table(
             Ok(sqlite.commit().await?)
         }
         .await;
+
         pool.close().await;
         done?;
     }
@@ -204,14 +207,20 @@ async fn read(
     from: &mut Transaction,
     mut to: Option<&mut Transaction>,
 ) -> sqlx::Result<Digest> {
-    let (name, columns) = (&table.name, table.column_list());
+    let name = &table.name;
+    let columns = table.column_list();
+
     if let Some(to) = to.as_deref_mut() {
         query(format!("DELETE FROM {name}")).execute(to).await?;
     }
-    let (mut scan, mut digest) = (Scan::new(name, &columns), Digest::default());
+
+    let mut scan = Scan::new(name, &columns);
+    let mut digest = Digest::default();
     while let Some(page) = scan.next(from).await? {
         let rows = page.iter().map(|row| table.values(row)).collect::<sqlx::Result<Vec<_>>>()?;
-        rows.iter().for_each(|row| digest.add(row));
+        for row in &rows {
+            digest.add(row);
+        }
         if let Some(to) = to.as_deref_mut() {
             let mut insert = query(format!("INSERT INTO {name} ({columns})"));
             insert.push_values(rows);
@@ -244,6 +253,7 @@ impl Digest {
                 Value::Bytes(bytes) => field(bytes.as_deref()),
             }
         }
+
         let hash = sha256(&encoded).first_chunk().copied().unwrap_or_default();
         self.sum = self.sum.wrapping_add(u128::from_le_bytes(hash));
         self.rows += 1;

@@ -61,11 +61,13 @@ impl Client {
         headers: &[(&'static str, &'static str)],
     ) -> Result<Client, String> {
         let named = |(key, message)| format!("`{key}`: {message}");
-        let (mut request, settings) =
-            (destination.request().map_err(named)?, destination.settings().map_err(named)?);
+        let mut request = destination.request().map_err(named)?;
+        let settings = destination.settings().map_err(named)?;
+
         for (name, value) in headers {
             request.headers.insert(HeaderName::from_static(name), HeaderValue::from_static(value));
         }
+
         let options = HttpOptions {
             tls: destination.tls_config.clone(),
             keep_alive: true,
@@ -74,10 +76,9 @@ impl Client {
             body_bytes_max: RESPONSE_BYTES_MAX,
             ..HttpOptions::default()
         };
-        let (http, timeout) = (
-            HttpClient::new(Dialer::default(), options).with_settings(settings),
-            destination.remote_timeout.duration(),
-        );
+        let http = HttpClient::new(Dialer::default(), options).with_settings(settings);
+
+        let timeout = destination.remote_timeout.duration();
         Ok(Client {
             http,
             request,
@@ -95,8 +96,10 @@ impl Client {
     /// # Errors
     /// The store did not accept it.
     pub async fn post(&mut self, body: Bytes) -> Result<(), SendError> {
-        let (request, mut trace) = (Request { body, ..self.request.clone() }, Trace::default());
+        let request = Request { body, ..self.request.clone() };
+        let mut trace = Trace::default();
         let was_open = std::mem::take(&mut self.is_open);
+
         let exchange = async {
             let mut response = self.http.send(&request, &mut trace).await?;
             let text = response.bytes().await;
@@ -105,11 +108,14 @@ impl Client {
                 .get(CONNECTION)
                 .is_some_and(|it| it.as_bytes().eq_ignore_ascii_case(b"close"));
             self.is_open = text.is_ok() && !closes && response.version == Version::HTTP_11;
-            (self.response, self.status) = (text.unwrap_or_default(), response.status);
+            self.response = text.unwrap_or_default();
+            self.status = response.status;
             self.is_victoria_metrics = response.headers.contains_key(VICTORIA_METRICS_HEADER);
             Ok(classify(response.status, &response.headers, &self.response))
         };
+
         let outcome: Result<Result<_, FetchError>, _> = tokio::time::timeout(self.timeout, exchange).await;
+
         // The trace has an address only if the request opened a connection.
         self.was_interrupted = was_open && trace.address.is_some();
         outcome.unwrap_or_else(|_| Err(trace.timed_out(self.timeout))).unwrap_or_else(|error| {
@@ -173,9 +179,11 @@ fn classify(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Result<(), 
         500 if is_too_old(body) => (SendErrorKind::Rejected, " (raise `out_of_order_time_window`)"),
         _ => (SendErrorKind::Unavailable, ""),
     };
+
     let text = String::from_utf8_lossy(if is_page { &[] } else { body });
     let separator = if text.trim().is_empty() { "" } else { ": " };
     let message = format!("the remote store answered {status}{advice}{separator}{}", text.trim());
+
     // This shortens the text and escapes its control characters.
     let message = FetchError::new(reason::PROTOCOL, message).message;
     Err(SendError { kind, message, retry_after: retry_after(headers) })

@@ -103,7 +103,8 @@ impl DestinationConfig {
 
     /// A POST request without a body.
     pub(crate) fn request(&self) -> Result<Request, Problem> {
-        let (url, headers) = (self.parse_url()?, self.header_map()?);
+        let url = self.parse_url()?;
+        let headers = self.header_map()?;
         Ok(Request { method: http::Method::POST, headers, ..Request::get(url) })
     }
 
@@ -131,13 +132,16 @@ impl DestinationConfig {
         let url = self.parse_url().err().filter(|_| self.is_enabled());
         let client = self.settings().err().or_else(|| self.replaced_header());
         let all = [url, self.header_map().err(), client, self.check_labels().err()];
+
         let periods = [
             ("remote_timeout", self.remote_timeout, 100, 600_000),
             ("batch_send_deadline", self.batch_send_deadline, 100, 60_000),
             ("flush_delay", self.flush_delay, 0, 600_000),
         ];
+
         let periods = periods.into_iter().filter_map(|(key, value, min, max)| {
-            let (min, max) = (Period::from_millis(min), Period::from_millis(max));
+            let min = Period::from_millis(min);
+            let max = Period::from_millis(max);
             (!(min..=max).contains(&value)).then(|| (key, format!("expected {min} to {max}, got {value}")))
         });
         all.into_iter().flatten().chain(periods).collect()

@@ -95,6 +95,7 @@ impl LogExporter {
             rejections: Backoff::default(),
             is_store_failing: false,
         };
+
         exporter.cursor =
             exporter.with_store(move |store| store.resume((backfill_ns > 0).then_some(started.0))).await;
         Ok(exporter)
@@ -119,24 +120,29 @@ impl LogExporter {
             let since_ns = self.started.0;
             self.cursor = self.with_store(move |store| store.resume(Some(since_ns))).await;
         }
+
         while let Some(cursor) = self.cursor {
             if self.repeats.is_none() {
                 self.repeats = self.with_store(move |store| Repeats::before(store, cursor)).await;
             }
+
             let now = self.clock.now().wall;
             self.stats.dropped(reason::RETENTION, self.follower.take_deleted());
             let Some(pages) = self.with_store(move |store| store.read(cursor)).await else { break };
+
             // A block's pages end with an empty one.
             let is_head = pages.last().is_none_or(|page| !page.batch.is_empty());
             for page in pages {
                 self.export(page, now).await;
             }
+
             if is_head {
                 self.caught_up = now;
                 self.follower.set_exported(now.0);
                 return self.stats.set_waiting_since(None);
             }
         }
+
         self.stats.set_waiting_since(Some(self.caught_up.max(self.started)));
     }
 
@@ -145,18 +151,22 @@ impl LogExporter {
         if let Some((_, first)) = batch.entries().next() {
             self.stats.set_waiting_since(Some(WallTime(first.at_ns).min(now).max(self.caught_up)));
         }
+
         let (numbers, counts) = self.repeats.get_or_insert_default().number(&batch);
         let lines = batch.entries().zip(numbers).map(|((stream, entry), repeat)| ExportedLine {
             stream,
             entry,
             repeat,
         });
-        let (streams, takeover_ns) = (batch.streams(), self.follower.takeover_ns().unwrap_or(i64::MIN));
+
+        let streams = batch.streams();
+        let takeover_ns = self.follower.takeover_ns().unwrap_or(i64::MIN);
         let (resent, new) = lines
             .filter(|line| !is_takeover_gap(streams, line))
             .partition(|line| line.entry.at_ns < takeover_ns && streams[line.stream].get("node").is_some());
         self.send(streams, resent, true).await;
         self.send(streams, new, false).await;
+
         // Only now, because a cancelled page must get the same numbers again.
         self.repeats.get_or_insert_default().record(counts);
         self.stats.dropped(reason::UNREADABLE, unreadable);
@@ -173,18 +183,22 @@ impl LogExporter {
             if lines.is_empty() {
                 continue;
             }
+
             let count = lines.len() as u64;
             let Err(error) = self.post(self.encoder.encode(streams, lines)).await else {
                 self.rejections = Backoff::default();
                 self.stats.sent(count);
                 continue;
             };
+
             let text = self.client.response_text();
+
             // Loki has far newer lines of their stream, so the other leader has probably exported these too.
             let is_expected = is_resent && is_only_behind(&text);
             if !is_expected {
                 self.stats.rejected(&error);
             }
+
             match Rejection::of(&text) {
                 Rejection::Metadata if self.encoder.has_metadata => {
                     tracing::warn!("Loki does not allow structured metadata: exporting lines without it");

@@ -143,6 +143,7 @@ impl HttpTransport {
         let destination = config.destination();
         let base = destination.request().map_err(named)?;
         let settings = destination.settings().map_err(named)?;
+
         let options = HttpOptions {
             tls: config.tls_config.clone(),
             keep_alive: true,
@@ -150,6 +151,7 @@ impl HttpTransport {
             body_bytes_max,
             ..HttpOptions::default()
         };
+
         let shared = Shared {
             section,
             base,
@@ -164,7 +166,8 @@ impl HttpTransport {
 
 impl Transport for HttpTransport {
     fn send(&self, request: ApiRequest, budget: &Budget<'_>) -> Result<Vec<u8>, RemoteError> {
-        let ((reply, outcome), shared) = (sync_channel(1), self.shared.clone());
+        let (reply, outcome) = sync_channel(1);
+        let shared = self.shared.clone();
         let task = self.runtime.spawn(async move { reply.send(shared.send(&request).await).ok() });
         loop {
             match outcome.recv_timeout(POLL_EVERY) {
@@ -184,7 +187,9 @@ impl Transport for HttpTransport {
 
 impl Shared {
     async fn send(&self, request: &ApiRequest) -> Result<Vec<u8>, FetchError> {
-        let (mut client, mut trace, request) = (self.client()?, Trace::default(), self.request(request));
+        let mut client = self.client()?;
+        let mut trace = Trace::default();
+        let request = self.request(request);
         let exchange = async {
             let mut response = client.send(&request, &mut trace).await?;
             let body = response.bytes().await?;
@@ -200,11 +205,14 @@ impl Shared {
         let mut state = self.state();
         let timeout = failure.filter(|error| error.reason == reason::TIMEOUT);
         state.paused = timeout.map(|error| (error.clone(), SystemClock.now().boot, PAUSE));
+
         if state.idle.len() < IDLE_CONNECTIONS_MAX {
             state.idle.push(client);
         }
+
         let was_failing = std::mem::replace(&mut state.is_failing, failure.is_some());
         drop(state);
+
         match (was_failing, failure) {
             (false, Some(error)) => tracing::warn!(class = "failure", %error, "remote read failed"),
             (true, None) => tracing::info!(class = "success", "remote reads succeed again"),
@@ -215,12 +223,17 @@ impl Shared {
 
     /// After a pause, one request at a time tries the store.
     fn client(&self) -> Result<HttpClient, FetchError> {
-        let (mut state, now) = (self.state(), SystemClock.now().boot);
+        let mut state = self.state();
+        let now = SystemClock.now().boot;
         match &mut state.paused {
             Some((error, from, length)) if now.since(*from) < *length => return Err(error.clone()),
-            Some((_, from, length)) => (*from, *length) = (now, self.timeout),
+            Some((_, from, length)) => {
+                *from = now;
+                *length = self.timeout;
+            }
             None => {}
         }
+
         Ok(state.idle.pop().unwrap_or_else(|| {
             HttpClient::new(Dialer::default(), self.options.clone()).with_settings(self.settings.clone())
         }))
@@ -231,11 +244,14 @@ impl Shared {
         if let Ok(mut segments) = request.url.path_segments_mut() {
             segments.pop_if_empty().extend(["api", "v1"]).extend(path);
         }
+
         let mut with_parameters = request.url.clone();
         with_parameters.query_pairs_mut().extend_pairs(parameters);
+
         if !is_post {
             return Request { method: Method::GET, url: with_parameters, ..request };
         }
+
         // The URL's own parameters move to the form as well.
         request.url.set_query(None);
         request.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-www-form-urlencoded"));
@@ -250,7 +266,8 @@ impl Shared {
 /// Quotes only the `error` of the API's own format, and Loki's errors about limits. Other bodies may repeat the request's
 /// credentials.
 fn refusal(status: StatusCode, body: &[u8], section: &str) -> FetchError {
-    let (text, advice) = (String::from_utf8_lossy(body), format!("check `{section}.url`"));
+    let text = String::from_utf8_lossy(body);
+    let advice = format!("check `{section}.url`");
     let limit = text.lines().next().filter(|line| LIMIT_ERRORS.iter().any(|phrase| line.contains(phrase)));
     let envelope: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
     let detail = match (status.as_u16(), envelope.get("error").and_then(|error| error.as_str()).or(limit)) {

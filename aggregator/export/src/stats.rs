@@ -114,7 +114,8 @@ impl Stats {
 
     /// The current value of every series.
     pub fn values(&self, now: WallTime) -> Vec<StatsValue> {
-        let (counts, signal) = (self.counts(), ("signal", self.signal));
+        let counts = self.counts();
+        let signal = ("signal", self.signal);
         let lag_ms = counts.waiting_since.map_or(0, |since| (now.as_millis() - since.as_millis()).max(0));
         let mut values: Vec<StatsValue> = vec![
             (&catalog::EXPORT_LAG, vec![signal], lag_ms as f64 / 1e3),

@@ -58,10 +58,12 @@ impl Cluster {
         let own = Some(&declared).filter(|_| view.services.is_empty() || view.members.iter().any(counts));
         let all = view.services.iter().map(|service| &service.quorum).chain(own);
         let quorum = all.min_by_key(|quorum| rank(quorum)).unwrap_or(&declared).clone();
+
         let mut services = view.services.clone();
         services.sort_by_key(|service| rank(&service.quorum));
         let mut probed: Vec<String> = services.into_iter().flat_map(crate::probes::service_reasons).collect();
         probed.extend(crate::probes::reasons(&view.members));
+
         let health = match health(quorum.status, &view.members) {
             _ if view.services.iter().any(|service| !service.sides.is_empty()) => Health::Unhealthy,
             Health::Healthy if !probed.is_empty() => Health::Degraded,
@@ -69,6 +71,7 @@ impl Cluster {
         };
         let reasons = if health == Health::Healthy { Vec::new() } else { reasons(&view, own, probed) };
         self.turn(view.name, quorum.status, health, now, transitions);
+
         let named = |health| names(&view.members, |evaluated| evaluated.verdict.health == health);
         let responds = |evaluated: &&&EvaluatedNode| {
             matches!(evaluated.verdict.health, Health::Healthy | Health::Degraded)
@@ -102,8 +105,11 @@ impl Cluster {
         if self.is_lost && is_there(found.status) && !lasted {
             found.status = QuorumStatus::Lost;
             found.margin = None;
-            found.zones.iter_mut().for_each(|zone| zone.decides = false);
+            for zone in &mut found.zones {
+                zone.decides = false;
+            }
         }
+
         self.is_lost = found.status == QuorumStatus::Lost;
         found
     }
@@ -148,7 +154,8 @@ fn is_there(status: QuorumStatus) -> bool {
 fn tally(view: &View<'_>, state: impl Fn(&EvaluatedNode) -> Liveness) -> Quorum {
     let mut found = quorum(&votes(view, state), view.need);
     if !is_there(found.status) && view.members.iter().any(|node| node.proves_quorum) {
-        (found.status, found.margin) = (QuorumStatus::AtRisk, Some(0));
+        found.status = QuorumStatus::AtRisk;
+        found.margin = Some(0);
     }
     found
 }
@@ -182,10 +189,14 @@ fn reasons(view: &View<'_>, quorum: Option<&Quorum>, probed: Vec<String>) -> Vec
         view.mass_loss.iter().cloned().chain(quorum.and_then(quorum_reason)).collect();
     let more = probed.len().saturating_sub(NAMED_MAX);
     lines.extend(probed.into_iter().take(NAMED_MAX));
-    lines.extend((more > 0).then(|| format!("and {more} more votes or links that fail")));
+
+    if more > 0 {
+        lines.push(format!("and {more} more votes or links that fail"));
+    }
     if view.members.is_empty() {
         lines.push("none of its ephemeral nodes is connected".to_owned());
     }
+
     if let Some(quorum) = quorum
         && let Some(need) = view.need.filter(|need| *need > quorum.total && quorum.total > 0)
     {
@@ -194,6 +205,7 @@ fn reasons(view: &View<'_>, quorum: Option<&Quorum>, probed: Vec<String>) -> Vec
             quorum.total
         ));
     }
+
     let absent = view.members.iter().filter(|j| j.verdict.liveness != Liveness::Up && !j.verdict.is_folded);
     let mut absent = absent.map(|evaluated| {
         let why = evaluated.verdict.reasons.first().map(String::as_str).unwrap_or_default();
@@ -201,6 +213,7 @@ fn reasons(view: &View<'_>, quorum: Option<&Quorum>, probed: Vec<String>) -> Vec
         format!("{} {liveness}: {why}", evaluated.verdict.member.name)
     });
     lines.extend(absent.by_ref().take(NAMED_MAX));
+
     match absent.count() {
         0 => (),
         more => lines.push(format!("and {more} more nodes that are not up")),

@@ -26,6 +26,7 @@ impl Expiry {
                 && !node.is_recovering(snapshot.at)
                 && (node.liveness == Liveness::Left || is_reachable())
         };
+
         let before = std::mem::take(&mut self.0);
         let mut expired = Vec::new();
         for member in snapshot.nodes.iter().filter(is_absent).map(|node| &node.member) {

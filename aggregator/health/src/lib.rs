@@ -137,6 +137,7 @@ impl HealthEvaluator {
         let grace = Grace { frames_from: started.boot, began: started.boot, allowed: config.start_grace() };
         let mut probes = Probes::default();
         probes.configure(&config);
+
         HealthEvaluator {
             config,
             now: started,
@@ -179,6 +180,7 @@ impl HealthEvaluator {
             self.nodes.drain(..).map(|node| (node.member.id, node)).collect();
         let mut nodes: BTreeMap<NodeId, Node> = BTreeMap::new();
         self.sizes.clear();
+
         for member in members {
             let node = match known.remove(&member.id) {
                 Some(node) => node.declared(member.clone()),
@@ -186,12 +188,15 @@ impl HealthEvaluator {
             };
             nodes.insert(member.id, node);
         }
+
         self.nodes = nodes.into_values().collect();
         self.nodes.sort_by(|a, b| a.member.name.cmp(&b.member.name));
+
         for node in &self.nodes {
             *self.sizes.entry(node.member.cluster.clone()).or_default() +=
                 usize::from(!node.member.is_ephemeral());
         }
+
         self.clusters.retain(|name, _| self.sizes.contains_key(name));
         let declared: BTreeSet<NodeId> = self.nodes.iter().map(|node| node.member.id).collect();
         self.streams.retain(|id, streams| streams.is_open() || declared.contains(id));
@@ -218,12 +223,14 @@ impl HealthEvaluator {
             self.grace.began = pause.until;
             self.takeover = None;
         }
+
         let facts: Vec<Option<NodeFacts>> = self.nodes.iter().map(|node| facts(node.member.id)).collect();
         let findings = self.measure(&facts, now);
         let findings = self.review_losses(findings, now);
         let mut transitions = Vec::new();
         let mut evaluated = self.settle(&facts, &findings, now, &mut transitions);
         self.probes.evaluate(&mut evaluated, &self.config, &self.lateness, now);
+
         let clusters = self.evaluate_clusters(&mut evaluated, now, &mut transitions);
         let nodes = evaluated.into_iter().map(EvaluatedNode::into_verdict).collect();
         self.publish(Snapshot { revision: self.last.revision, at: now.wall, clusters, nodes, transitions })
@@ -247,16 +254,22 @@ impl HealthEvaluator {
 /// The steps of a sweep, in order.
 impl HealthEvaluator {
     fn measure(&mut self, facts: &[Option<NodeFacts>], now: Now) -> Vec<Finding> {
-        let (streams, lateness, grace) = (&self.streams, &self.lateness, self.grace);
+        let streams = &self.streams;
+        let lateness = &self.lateness;
+        let grace = self.grace;
+
         let shortened = self.takeover.as_mut().and_then(|takeover| {
             let expected = self.nodes.iter().filter(|node| node.is_expected());
             takeover.review(expected.map(|node| streams.contains_key(&node.member.id)), lateness, now.boot)
         });
         let shortened = Grace { allowed: grace.allowed.min(shortened.unwrap_or(Duration::MAX)), ..grace };
+
         let nodes = self.nodes.iter_mut().zip(facts);
         nodes
             .map(|(node, facts)| {
-                facts.iter().for_each(|facts| node.observe(facts));
+                for facts in facts {
+                    node.observe(facts);
+                }
                 let streams = streams.get(&node.member.id);
                 // A node that has connected has the whole grace for its first frame.
                 let grace = if streams.is_some_and(Streams::is_open) { grace } else { shortened };
@@ -275,6 +288,7 @@ impl HealthEvaluator {
             nodes_min: self.config.mass_loss_nodes_min as usize,
             silent: self.config.mass_loss_silent(),
         };
+
         // Recovering nodes are still reported as down, so they stay in the mass loss.
         let shown = self.nodes.iter().filter(|node| !matches!(node.liveness, Liveness::Up | Liveness::Left));
         let shown = shown.map(|node| node.member.id).collect();
@@ -282,6 +296,7 @@ impl HealthEvaluator {
             self.nodes.iter().zip(&findings).filter(|(_, finding)| finding.liveness == Liveness::Up);
         let reachable = received.map(|(node, _)| &*node.member.cluster).collect();
         self.mass_losses.review_contact(&present, &reachable, now);
+
         self.mass_losses.review(
             LostNodes { losses: &present, shown: &shown },
             &self.sizes,
@@ -289,6 +304,7 @@ impl HealthEvaluator {
             &self.lateness,
             now,
         );
+
         for (finding, loss) in findings.iter_mut().zip(&losses) {
             if loss.as_ref().is_some_and(|loss| self.mass_losses.doubts(loss)) {
                 finding.liveness = Liveness::Unknown;
@@ -311,15 +327,18 @@ impl HealthEvaluator {
             transitions.extend(transition);
             let streams = self.streams.get_mut(&node.member.id);
             let host = streams.as_ref().and_then(|streams| streams.facts.clone());
+
             if streams.is_some_and(Streams::take_rebooted) {
                 transitions.push(Transition::Rebooted { node: node.member.name.clone() });
             }
+
             let (health, mut reasons) = node::health(node.liveness, &cause, facts.as_ref(), &self.config);
             reasons.extend(node.member.barred.iter().map(|why| why.to_string()));
             let is_unconfirmed =
                 matches!(cause, Cause::Restored { .. }) && finding.liveness == Liveness::Unknown;
             let is_cut_off = self.mass_losses.is_cut_off(&node.member.cluster, node.member.id);
             let is_vote_unknown = is_unconfirmed || (is_cut_off && node.liveness == Liveness::Down);
+
             let verdict = NodeVerdict {
                 member: node.member.clone(),
                 liveness: node.liveness,
@@ -331,6 +350,7 @@ impl HealthEvaluator {
                 facts: host,
                 is_folded: self.mass_losses.folds(&node.member.cluster, node.member.id),
             };
+
             evaluated.push(EvaluatedNode {
                 verdict,
                 found: finding.liveness,
@@ -355,11 +375,13 @@ impl HealthEvaluator {
             let counted = members.entry(evaluated.verdict.member.cluster.clone()).or_default();
             counted.extend(Some(evaluated).filter(|evaluated| !evaluated.verdict.is_departed()));
         }
+
         let mut services = self.probes.services.by_cluster();
         members
             .into_iter()
             .map(|(name, mut counted)| {
-                let (name, need) = (&name, self.config.need_of(&name));
+                let name = &name;
+                let need = self.config.need_of(name);
                 let members: Vec<&EvaluatedNode> = counted.iter().map(|node| &**node).collect();
                 let mass_loss = self.mass_losses.describe(name, members.len());
                 let cluster = self.clusters.entry(name.clone()).or_default();

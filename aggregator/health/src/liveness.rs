@@ -144,9 +144,11 @@ fn is_stale(end: &End, grace: &Grace, lateness: &StallDetector) -> bool {
 
 fn without_frame(signs: &LivenessInputs, grace: &Grace, lateness: &StallDetector, now: BootTime) -> Finding {
     let over = lateness.deadline(grace.began, grace.allowed);
+
     // A node with a long interval may not be due yet after a stall, so its own timeout applies.
     let due_later = |last_frame| overdue(signs, last_frame, lateness, now).liveness == Liveness::Up;
     let reconnecting = signs.end.filter(|end| now < lateness.deadline(end.at, RECONNECT));
+
     // Streams that open after the grace do not extend the wait, or an agent that only reconnects would never be down.
     let connected = signs.open_since.or(reconnecting.map(|end| end.opened)).map(|opened| opened.min(over));
     let is_awaited = connected
@@ -154,7 +156,9 @@ fn without_frame(signs: &LivenessInputs, grace: &Grace, lateness: &StallDetector
     if now < over || is_awaited || (signs.end.is_none() && signs.last_frame.is_some_and(due_later)) {
         return Finding { liveness: Liveness::Unknown, cause: Cause::Awaited, loss: None };
     }
+
     let cause = Cause::NeverCame { age: signs.last_frame.map(|last_frame| now.since(last_frame)) };
+
     // Not marked silent: the grace period has already given it time as `unknown`.
     Finding { liveness: Liveness::Down, cause, loss: Some(Loss { at: over, silent: false, closed: false }) }
 }
@@ -162,6 +166,7 @@ fn without_frame(signs: &LivenessInputs, grace: &Grace, lateness: &StallDetector
 fn overdue(signs: &LivenessInputs, last_frame: BootTime, lateness: &StallDetector, now: BootTime) -> Finding {
     let interval = signs.interval;
     let age = now.since(last_frame);
+
     let liveness = if now >= lateness.deadline(last_frame, down_window(interval)) {
         Liveness::Down
     } else if now >= lateness.deadline(last_frame, interval * 3 / 2 + TRANSIT) {
@@ -169,6 +174,7 @@ fn overdue(signs: &LivenessInputs, last_frame: BootTime, lateness: &StallDetecto
     } else {
         return Finding { liveness: Liveness::Up, cause: Cause::Beating, loss: None };
     };
+
     Finding {
         liveness,
         cause: Cause::Late { age, interval },

@@ -81,6 +81,7 @@ impl MassLosses {
         for loss in losses.iter().filter(|loss| !loss.loss.closed && !reachable.contains(&*loss.cluster)) {
             silent.entry(&loss.cluster).or_default().push(loss);
         }
+
         for (cluster, losses) in silent {
             let new: Vec<&&NodeLoss> = losses.iter().filter(|loss| !loss.was_down).collect();
             // Not before the first node would be down: a shorter hiccup is no outage.
@@ -123,6 +124,7 @@ impl MassLosses {
                     .extend(here);
             }
         }
+
         let lost: BTreeMap<NodeId, Loss> = losses.iter().map(|loss| (loss.node, loss.loss)).collect();
         for incident in self.incidents.values_mut() {
             let before = incident.members.len();
@@ -134,6 +136,7 @@ impl MassLosses {
             incident.silent = incident.members.iter().filter(is_silent).count();
             incident.patient = now.boot < lateness.deadline(incident.began, limits.silent);
         }
+
         let members: usize = self.incidents.values().map(|incident| incident.members.len()).sum();
         let everywhere = is_mass(members, sizes.values().sum(), limits);
         self.incidents.retain(|cluster, incident| {
@@ -173,7 +176,8 @@ impl MassLosses {
 
 impl Incident {
     fn new(now: Now) -> Incident {
-        let (began, began_wall) = (now.boot, now.wall);
+        let began = now.boot;
+        let began_wall = now.wall;
         Incident {
             began,
             began_wall,

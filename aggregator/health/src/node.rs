@@ -115,6 +115,7 @@ impl Node {
         if self.last_frame.is_some() || matches!(finding.cause, Cause::Bye { .. }) {
             return finding;
         }
+
         if self.is_restored {
             let age = now.wall.as_millis().saturating_sub(self.since.as_millis()).max(0).unsigned_abs();
             let cause = Cause::Restored {
@@ -126,6 +127,7 @@ impl Node {
                 if finding.liveness == Liveness::Unknown { Liveness::Unknown } else { self.liveness };
             return Finding { liveness, cause, loss: None };
         }
+
         match self.earlier_frame {
             None => Finding { liveness: Liveness::Unknown, cause: Cause::NeverConnected, loss: None },
             Some(_) => finding,
@@ -240,10 +242,12 @@ fn complaints(facts: &NodeFacts, config: &Config) -> Vec<String> {
         let side = if skew_ms < 0 { "behind" } else { "ahead" };
         lines.push(format!("clock is {} {side}", Age(Duration::from_millis(skew_ms.unsigned_abs()))));
     }
+
     if facts.journal_lag_ms > JOURNAL_LAG_MS_MAX {
         let lag = Age(Duration::from_millis(facts.journal_lag_ms));
         lines.push(format!("spool delivery is {lag} behind"));
     }
+
     let components = facts.components.iter().filter(|c| config.requires(&c.component));
     lines.extend(components.filter(|c| c.status != Health::Healthy).map(crate::component::reason));
     lines

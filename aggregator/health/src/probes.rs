@@ -68,15 +68,22 @@ impl Probes {
     pub(crate) fn restore(&mut self, snapshot: &Snapshot) {
         self.services.restore(snapshot);
         for node in &snapshot.nodes {
-            let (id, findings) = (node.member.id, node.findings());
+            let id = node.member.id;
+            let findings = node.findings();
             self.exchange.addresses.extend(findings.address.map(|address| (id, address)));
-            findings.host.iter().for_each(|host| self.hosts.restore(id, *host));
-            findings.vote.iter().for_each(|vote| self.votes.restore(id, vote));
+
+            for host in &findings.host {
+                self.hosts.restore(id, *host);
+            }
+
+            for vote in &findings.vote {
+                self.votes.restore(id, vote);
+            }
+
             for (peer, state) in &findings.links {
-                snapshot
-                    .node(peer.as_str())
-                    .iter()
-                    .for_each(|peer| self.links.restore((id, peer.member.id), *state));
+                for peer in &snapshot.node(peer.as_str()) {
+                    self.links.restore((id, peer.member.id), *state);
+                }
             }
         }
     }
@@ -100,9 +107,11 @@ impl Probes {
         let mut sweep = Sweep { exchange: &mut self.exchange, config, lateness, now };
         self.hosts.evaluate(nodes, &mut sweep);
         self.services.evaluate(nodes, &mut sweep);
+
         let mut clusters: BTreeMap<Arc<str>, Vec<&mut EvaluatedNode>> = BTreeMap::new();
         for node in nodes {
-            let (member, is_down) = (&node.verdict.member, node.verdict.liveness == Liveness::Down);
+            let member = &node.verdict.member;
+            let is_down = node.verdict.liveness == Liveness::Down;
             let is_voter = member.role == MemberRole::Voter;
             node.findings.address = sweep
                 .exchange
@@ -114,16 +123,21 @@ impl Probes {
                 clusters.entry(member.cluster.clone()).or_default().push(node);
             }
         }
+
         for (cluster, mut voters) in clusters {
             let check = self.definitions.get(&*cluster).filter(|_| !self.services.reads(&cluster));
             let has_matrix = (2..=link::VOTERS_MAX).contains(&voters.len());
             let is_covered = check.is_none() && voters.iter().all(|node| node.is_service_voter());
             if is_covered {
-                voters.iter_mut().for_each(|node| vote::follow_service(node));
+                for node in &mut voters {
+                    vote::follow_service(node);
+                }
             }
+
             if check.is_none() && !has_matrix {
                 continue;
             }
+
             let addresses = Addresses::new(
                 voters.iter().map(|node| &**node),
                 &sweep.exchange.addresses,
@@ -132,6 +146,7 @@ impl Probes {
             if let Some(check) = check {
                 self.votes.evaluate(&mut voters, check, &addresses, &mut sweep);
             }
+
             if has_matrix {
                 self.links.evaluate(&mut voters, &addresses, &mut sweep);
                 let availability =

@@ -52,6 +52,7 @@ pub fn quorum(voters: &[Vote], need: Option<u32>) -> Quorum {
         Some(0) if !voters.iter().all(Vote::is_firm) => QuorumStatus::AtRisk,
         Some(_) => QuorumStatus::Available,
     };
+
     let zones = zones(voters, |zone_alive| there && alive.saturating_sub(zone_alive) < need);
     Quorum { status, total, need, alive, unknown, margin, zones }
 }
@@ -84,6 +85,7 @@ fn zones(voters: &[Vote], decides: impl Fn(u32) -> bool) -> Vec<ZoneRisk> {
         *weight = weight.saturating_add(vote.weight);
         *alive = alive.saturating_add(if vote.is_alive() { vote.weight } else { 0 });
     }
+
     // Nodes without a zone are summed, but are not a failure domain.
     let row = |(zone, (weight, alive)): (&str, (u32, u32))| ZoneRisk {
         zone: zone.to_owned(),

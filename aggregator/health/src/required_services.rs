@@ -60,18 +60,22 @@ impl Overlay {
     fn amend(&self, snapshot: &mut Snapshot) {
         snapshot.revision += self.changes;
         snapshot.transitions.retain(|transition| !matches!(transition, Transition::Cluster { .. }));
+
         for cluster in &mut snapshot.clusters {
             if let Some(reasons) = self.applied.get(&*cluster.name) {
                 cluster.health = Health::Unhealthy;
                 let more = reasons.len().saturating_sub(NAMED_MAX);
                 cluster.reasons.extend(reasons.iter().take(NAMED_MAX).cloned());
-                cluster.reasons.extend((more > 0).then(|| format!("and {more} more required services")));
+                if more > 0 {
+                    cluster.reasons.push(format!("and {more} more required services"));
+                }
             }
             match self.published.get(&cluster.name).copied() {
                 Some((health, since)) if health == cluster.health => cluster.since = since,
                 Some((from, _)) => {
                     cluster.since = snapshot.at;
-                    let (cluster, to) = (cluster.name.clone(), cluster.health);
+                    let to = cluster.health;
+                    let cluster = cluster.name.clone();
                     snapshot.transitions.push(Transition::Cluster { cluster, from, to });
                 }
                 None => {}

@@ -35,6 +35,7 @@ pub fn previous_states(
         };
         states.insert(node.member.id, state);
     }
+
     for (node, at) in last_frames {
         states.entry(node).or_insert(unknown).last_frame = Some(at);
     }

@@ -82,6 +82,7 @@ impl<'a> SafetyCheck<'a> {
     pub fn without(&self, stopping: &[&Member]) -> Safety {
         let mut safety = Safety::default();
         self.check_services(stopping, &mut safety);
+
         for cluster in stopping.iter().map(|member| &*member.cluster).collect::<BTreeSet<_>>() {
             let has_voter = stopping.iter().any(|it| *it.cluster == *cluster && it.role == MemberRole::Voter);
             if let Some(reason) = self.why_unknown(cluster) {
@@ -103,11 +104,13 @@ impl<'a> SafetyCheck<'a> {
         let Some((node, timer)) = found else { return Some(format!("{name} has not been evaluated yet")) };
         let vote = node.findings().vote.as_ref();
         let is_read = vote.is_some_and(|vote| vote.is_from_service());
+
         let check = self
             .config
             .check_of(&node.member.cluster)
             .filter(|_| node.member.role == MemberRole::Voter && !is_read);
         let settle = check.map_or(SETTLE, QuorumCheck::settle_time);
+
         let result = check.and_then(|check| (self.agent_results)(check.agent_check()?, name));
         let why = if node.liveness != Liveness::Up {
             format!("is {}", node.liveness_detail())
@@ -126,6 +129,7 @@ impl<'a> SafetyCheck<'a> {
         } else {
             return None;
         };
+
         Some(format!("{name} {why}"))
     }
 
@@ -166,9 +170,11 @@ impl<'a> SafetyCheck<'a> {
         let Some(quorum) = self.snapshot.cluster(cluster).map(|cluster| &cluster.quorum) else {
             return safety.reasons.push(format!("cluster {cluster}: it has not been evaluated yet"));
         };
+
         let (stopped, others): (Vec<&NodeVerdict>, Vec<_>) =
             self.snapshot.voters(cluster).partition(|node| stopping.iter().any(|it| it.id == node.member.id));
         let (left, missing) = self.certain_voters(&others);
+
         // The cluster's figures may be those of a service.
         let total = u32::try_from(weigh(&stopped) + weigh(&others)).unwrap_or(u32::MAX);
         let need = u64::from(crate::quorum::needed(total, self.config.need_of(cluster)));
@@ -180,12 +186,15 @@ impl<'a> SafetyCheck<'a> {
             let more = missing.len().saturating_sub(NAMED_MAX);
             safety.reasons.push(votes(weigh(&left)));
             safety.reasons.extend(missing.into_iter().take(NAMED_MAX));
-            safety.reasons.extend((more > 0).then(|| format!("and {more} more voters do not count")));
+            if more > 0 {
+                safety.reasons.push(format!("and {more} more voters do not count"));
+            }
         } else if !matches!(quorum.status, QuorumStatus::Available | QuorumStatus::AtRisk) {
             safety.reasons.push(format!("cluster {cluster}: the quorum is {}", quorum.status));
         } else {
-            let leaders =
-                stopped.iter().filter(|it| it.findings().vote.as_ref().is_some_and(|it| it.is_leader));
+            let leaders = stopped
+                .iter()
+                .filter(|node| node.findings().vote.as_ref().is_some_and(|vote| vote.is_leader));
             let failover = |node: &&NodeVerdict| {
                 format!("{} leads cluster {cluster}, so stopping it causes a failover", node.member.name)
             };
@@ -196,7 +205,8 @@ impl<'a> SafetyCheck<'a> {
 
     /// The voters that count, and why each other one does not.
     fn certain_voters<'n>(&self, voters: &[&'n NodeVerdict]) -> (Vec<&'n NodeVerdict>, Vec<String>) {
-        let (mut left, mut missing) = (Vec::new(), Vec::new());
+        let mut left = Vec::new();
+        let mut missing = Vec::new();
         for node in voters {
             let name = node.member.name.as_str();
             let reserved = self.is_in_maintenance(name).then(|| format!("{name} is in maintenance"));
@@ -205,6 +215,7 @@ impl<'a> SafetyCheck<'a> {
                 None => left.push(*node),
             }
         }
+
         // A stopped node may be the only one that reaches both ends of a broken link.
         while let Some(at) = most_cut_off(&left) {
             missing.push(format!("{} has a broken link to another voter", left.remove(at).member.name));

@@ -46,6 +46,7 @@ impl Stability {
         if is_interrupted {
             self.began = now.boot;
         }
+
         let before = std::mem::replace(&mut self.nodes, HashMap::with_capacity(snapshot.nodes.len()));
         for node in &snapshot.nodes {
             let mut timer = before.get(&node.member.id).copied().unwrap_or_else(|| Timer::new(node));
@@ -55,14 +56,17 @@ impl Stability {
             timer.follow(node, now);
             self.nodes.insert(node.member.id, timer);
         }
+
         for transition in &snapshot.transitions {
             if let Transition::Rebooted { node } = transition
                 && let Some(timer) =
                     snapshot.node(node.as_str()).and_then(|it| self.nodes.get_mut(&it.member.id))
             {
-                (timer.good_since, timer.disturbed) = (None, now.wall);
+                timer.good_since = None;
+                timer.disturbed = now.wall;
             }
         }
+
         self.latest = Some((snapshot, now.boot));
     }
 
@@ -106,12 +110,16 @@ impl Timer {
     fn follow(&mut self, node: &NodeVerdict, now: Now) {
         let is_in_maintenance = node.member.maintenance.is_some();
         if std::mem::replace(&mut self.is_in_maintenance, is_in_maintenance) != is_in_maintenance {
-            (self.good_since, self.disturbed, self.stale_heartbeat) = (None, now.wall, node.last_heard);
+            self.good_since = None;
+            self.disturbed = now.wall;
+            self.stale_heartbeat = node.last_heard;
         }
+
         let is_out = matches!(node.liveness, Liveness::Down | Liveness::Left);
         if !std::mem::replace(&mut self.is_out, is_out) && is_out {
             self.disturbed = now.wall;
         }
+
         self.stale_heartbeat = self.stale_heartbeat.filter(|stale| node.last_heard == Some(*stale));
         let is_voting = node.findings().vote.as_ref().is_none_or(|vote| vote.state == VoteState::Voting);
         let is_good = node.liveness == Liveness::Up && is_voting;

@@ -108,12 +108,17 @@ pub async fn run_with(
     let mut needs = inputs.config.borrow().quorum_need.clone();
     let evaluator = HealthEvaluator::new(inputs.config.borrow_and_update().clone(), inputs.clock.now());
     let mut evaluator = evaluator.resume(previous).after_takeover(reconnect);
-    stored.into_iter().for_each(|stored| evaluator.probes.restore(&stored));
+    if let Some(stored) = stored {
+        evaluator.probes.restore(&stored);
+    }
+
     let mut driver = Driver::new(fleet.clone(), inputs.clock.clone());
     let mut doubts = BTreeSet::new();
+
     // The nodes whose address may have changed since the last sweep.
     let mut moved = Vec::new();
     inputs.roster.mark_changed();
+
     let mut sweep = SweepTimer::new();
     loop {
         tokio::select! {
@@ -172,6 +177,7 @@ fn vote_doubts(members: &[Member], needs: &BTreeMap<String, NonZeroU32>) -> BTre
         let total = votes.entry(&member.cluster).or_default();
         *total = total.saturating_add(member.weight);
     }
+
     let doubt = |(cluster, total): (&str, u32)| {
         let what = match needs.get(cluster).map(|need| need.get()) {
             Some(need) if need > total => format!("but quorum_need is {need}"),
@@ -185,6 +191,7 @@ fn vote_doubts(members: &[Member], needs: &BTreeMap<String, NonZeroU32>) -> BTre
         };
         Some(format!("cluster `{cluster}` has {total} votes, {what}"))
     };
+
     votes.into_iter().filter_map(doubt).collect()
 }
 
@@ -204,7 +211,11 @@ fn unused_checks<'a>(members: &'a [Member], config: &'a Config) -> impl Iterator
 fn report_votes(before: &Snapshot, now: &Snapshot) {
     for node in &now.nodes {
         let Some(vote) = &node.findings().vote else { continue };
-        let (node, check, to, detail) = (node.member.name.as_str(), &*vote.check, vote.state, &*vote.detail);
+        let node = node.member.name.as_str();
+        let check = &*vote.check;
+        let to = vote.state;
+        let detail = &*vote.detail;
+
         let Some(old) = before.node(node).and_then(|node| node.findings().vote.as_ref()) else { continue };
         match to {
             VoteState::Unknown if old.detail != detail => {

@@ -225,11 +225,13 @@ impl AuthCache {
         if identity.trust_domain != self.trust_domain {
             return Err(Denied::Identity(PeerError));
         }
+
         // Aggregators have no row: each holds the CA's key, and could certify itself as anyone.
         if identity.role == Role::Aggregator && (self.is_shared || self.placement.is_some()) {
             let principal = Principal { role: identity.role, name: identity.name.clone(), node: None };
             return Ok(Admitted { principal, is_first: false });
         }
+
         let kind = if identity.role == Role::Agent { "node" } else { identity.role.as_str() };
         let subject = || format!("{kind} {}", identity.name);
         let entry = self
@@ -243,6 +245,7 @@ impl AuthCache {
         if let Some(at) = entry.frozen {
             return Err(Denied::Frozen { subject: subject(), at });
         }
+
         let principal = Principal { role: entry.role, name: identity.name.clone(), node: entry.node };
         let number = certificate.generation.map_or(0, |generation| generation.number);
         match entry.held.standing(certificate, seen) {

@@ -86,14 +86,17 @@ pub async fn files_with(
     for path in [&paths.server_chain, &paths.server_key, &paths.hosts] {
         files.extend(whole(path, "", keys)?);
     }
+
     if let Some(postgres) = postgres {
-        let (registry, alerts) = (Scratch::beside(&paths.registry)?, Scratch::beside(&paths.alerts)?);
+        let registry = Scratch::beside(&paths.registry)?;
+        let alerts = Scratch::beside(&paths.alerts)?;
         let exported =
             transfer::export(postgres, transfer::Files { registry: &registry.0, alerts: &alerts.0 }).await;
         exported.map_err(|error| RegistryError::Database(io::Error::other(error).into()))?;
         files.extend([registry.open("registry.db")?, alerts.open("alerts.db")?]);
         return Ok(files);
     }
+
     files.push(database(&paths.registry, "registry.db").await?);
     if paths.alerts.try_exists().map_err(|error| BackupError::File(paths.alerts.clone(), error))? {
         files.push(database(&paths.alerts, "alerts.db").await?);
@@ -115,6 +118,7 @@ fn authority(paths: &StatePaths, keys: Keys) -> Result<Vec<StateFile>, BackupErr
             return Ok(files);
         }
     }
+
     Err(BackupError::Changing)
 }
 

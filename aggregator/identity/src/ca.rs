@@ -171,6 +171,7 @@ impl Authority {
         let roots = load_certificates(&paths.root_certificate)?;
         let credential = Credential::load(&paths.intermediate_certificate, &paths.intermediate_key)?;
         let bad_key = |_| foreign(&paths.intermediate_key);
+
         let key =
             KeyPair::from_der_and_sign_algo(&credential.key, &PKCS_ECDSA_P256_SHA256).map_err(bad_key)?;
         let bad_certificate = |_| foreign(&paths.intermediate_certificate);

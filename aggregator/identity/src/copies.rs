@@ -27,7 +27,8 @@ pub fn outdated(database: &Path) -> PathBuf {
 pub(crate) async fn outdate(change: &mut Transaction, database: &Path) -> sqlx::Result<()> {
     let version = db::query_scalar::<i64>("PRAGMA user_version").fetch_one(&mut *change).await?;
     db::query(format!("PRAGMA user_version = {}", version + 1)).execute(&mut *change).await?;
-    let (from, to) = (current(database), outdated(database));
+    let from = current(database);
+    let to = outdated(database);
     let rename = move || atomic_file::rename(&from, &to).or_else(|_| std::fs::remove_file(&from));
     let renamed = tokio::task::spawn_blocking(rename).await.map_err(io::Error::other)?;
     if let Some(error) = renamed.err().filter(|error| error.kind() != io::ErrorKind::NotFound) {

@@ -80,7 +80,8 @@ pub enum KeyStatus {
 impl Keys {
     /// Classifies a presented certificate.
     pub fn standing(&self, shown: &PresentedKey) -> KeyStatus {
-        let (theirs, ours) = (shown.generation, self.generation);
+        let theirs = shown.generation;
+        let ours = self.generation;
         if theirs.enrolment != ours.enrolment {
             return KeyStatus::Replaced;
         }

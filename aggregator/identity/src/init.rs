@@ -175,6 +175,7 @@ fn check(options: &Options, paths: &StatePaths) -> Result<(), InitError> {
     if options.hosts.is_empty() {
         return Err(InitError::NoHost);
     }
+
     // Validate before writing, so that a typo does not leave a partial CA.
     Authority::check(&options.trust_domain, &options.hosts)?;
     match paths.authority.try_exists() {
@@ -194,21 +195,26 @@ async fn admin(
 ) -> Result<(), InitError> {
     let Issued { chain_pem, key_pem, spki_sha256 } =
         authority.issue_client(&authority.identity(Role::Admin, ADMIN), now)?;
+
     if let Some(postgres) = postgres {
         // Of two hosts that initialise one database at once, the second fails here.
         let claimed = postgres.set_roots(&root_fingerprints(paths)?).await;
         claimed.map_err(|error| RegistryError::Database(sqlx::Error::Configuration(error.into())))?;
     }
+
     let location = Location::new(postgres, &paths.registry);
     let registry = Registry::open_at(&location, authority.trust_domain()).await?;
     registry.put_user(("local", action), (ADMIN, Role::Admin), &spki_sha256, now).await?;
+
     if action == "init" {
         registry.use_core_presets().await?;
     }
+
     registry.close().await;
     if let Some(parent) = paths.admin_key.parent() {
         directory(parent)?;
     }
+
     replace(&paths.admin_roots, authority.root_pem())?;
     replace(&paths.admin_key, &key_pem)?;
     replace(&paths.admin_chain, &chain_pem)

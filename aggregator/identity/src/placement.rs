@@ -43,9 +43,11 @@ impl Placement {
             problems
                 .extend(repeated.map(|text| format!("`[[shard]]` has {what} {text:?} twice: remove one")));
         }
+
         if !shards.iter().any(|shard| shard.name == own) {
             problems.push(format!("`ha.shard` is {own:?}, but no `[[shard]]` has that name"));
         }
+
         let defaults: Vec<&Shard> = shards.iter().filter(|shard| shard.clusters.is_empty()).collect();
         let [default] = defaults[..] else {
             problems.push(format!(
@@ -54,9 +56,11 @@ impl Placement {
             ));
             return Err(problems);
         };
+
         if !problems.is_empty() {
             return Err(problems);
         }
+
         let owners =
             shards.iter().flat_map(|shard| shard.clusters.iter().map(|it| (it.clone(), shard.name.clone())));
         Ok(Placement {
@@ -95,7 +99,8 @@ impl Placement {
 
 impl Shard {
     fn problems(&self) -> Vec<String> {
-        let (name, mut problems) = (&self.name, Vec::new());
+        let name = &self.name;
+        let mut problems = Vec::new();
         let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
         if name.is_empty() || !name.bytes().all(is_plain) {
             problems.push(format!("shard name {name:?} must consist of lower-case letters, digits and `_`"));
@@ -103,8 +108,10 @@ impl Shard {
         if self.addresses.is_empty() {
             problems.push(format!("shard {name:?} has no `addresses`: list its aggregators as host:port"));
         }
+
         let invalid = self.addresses.iter().filter(|address| !is_address(address));
         problems.extend(invalid.map(|address| format!("shard {name:?}: {address:?} is not host:port")));
+
         if self.clusters.iter().any(|cluster| cluster.is_empty() || cluster.contains(['*', ',', ' '])) {
             problems
                 .push(format!("shard {name:?}: each entry of `clusters` must be one name, not a pattern"));

@@ -172,6 +172,7 @@ impl Registry {
                 (Pool::for_postgres(postgres, CONNECTIONS).await, Pool::for_postgres(postgres, 1).await)
             }
         };
+
         let registry = Registry {
             pool,
             changes,
@@ -188,6 +189,7 @@ impl Registry {
             auth_revision: Arc::default(),
             maintenance_cutoff: Arc::new(AtomicI64::new(i64::MIN)),
         };
+
         registry.reload().await?;
         Ok(registry)
     }
@@ -226,7 +228,9 @@ impl Registry {
         if *published >= request {
             return Ok(());
         }
+
         let covered = self.reload_requests.load(Ordering::SeqCst);
+
         // Before the rows, so that a change in between causes another reload.
         let revision = self.read_revisions().await?.roster;
         let (rows, reservations) = self.nodes_and_reservations((&self.pool).into()).await?;
@@ -238,6 +242,7 @@ impl Registry {
         auth_cache.reservations = reservations;
         auth_cache.web_logins = self.web_logins().await?;
         auth_cache.is_shared = self.pool.postgres().is_some();
+
         let mut auth_cache = auth_cache.with_placement(self.placement.clone());
         maintenance::expire(&mut auth_cache, WallTime(self.maintenance_cutoff.load(Ordering::SeqCst)));
         self.auth_cache.send_replace(Arc::new(auth_cache));

@@ -44,14 +44,18 @@ pub async fn pin(file: &Path) -> sqlx::Result<()> {
         }
         attached => attached?,
     };
+
     std::mem::forget(connection);
     Ok(())
 }
 
 /// Refills the reserve if it is running low and the disk has room.
 pub async fn reserve(pool: &SqlitePool) -> sqlx::Result<()> {
-    let (options, mut connection) = (pool.connect_options(), pool.acquire().await?);
-    let (file, release) = (options.get_filename(), "DROP TABLE IF EXISTS reserve");
+    let options = pool.connect_options();
+    let mut connection = pool.acquire().await?;
+    let file = options.get_filename();
+    let release = "DROP TABLE IF EXISTS reserve";
+
     // A crash may have left the table behind.
     sqlx::query(release).execute(&mut *connection).await?;
     let free = "SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size";

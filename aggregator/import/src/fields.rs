@@ -36,6 +36,7 @@ impl<'a> Fields<'a> {
                 &[]
             }
         };
+
         for (key, value) in pairs {
             match &key.value {
                 Value::Scalar(name) if all.find(name).is_none() => {

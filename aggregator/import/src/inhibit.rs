@@ -21,10 +21,14 @@ fn rule(fields: &Fields<'_>) -> Table {
             report_built_in_sources(fields);
         }
         let mut texts = matchers::texts(&own);
-        texts.extend(are_empty(&own).then(|| ANY_ALERT.to_owned()));
+        if are_empty(&own) {
+            texts.push(ANY_ALERT.to_owned());
+        }
         set(&mut table, side, texts);
     }
+
     set(&mut table, "equal", fields.texts("equal"));
+
     // A name has no effect on the rule.
     fields.get("name");
     fields.reject_unread();

@@ -25,6 +25,7 @@ pub(crate) fn convert<'a>(file: &Fields<'a>) -> Intervals<'a> {
         if !all.names.insert(name) {
             fields.report_whole(Level::Error, "is defined twice");
         }
+
         let entries = fields.tables("time_intervals", &what);
         let mut tables: Vec<Table> = entries.iter().filter_map(|one| entry(name, one)).collect();
         if tables.is_empty() {
@@ -34,6 +35,7 @@ pub(crate) fn convert<'a>(file: &Fields<'a>) -> Intervals<'a> {
                 ("years".into(), vec!["1969"].into()),
             ]));
         }
+
         all.tables.extend(tables);
         fields.reject_unread();
     }
@@ -43,13 +45,16 @@ pub(crate) fn convert<'a>(file: &Fields<'a>) -> Intervals<'a> {
 /// `None` if the entry contains no time.
 fn entry(name: &str, fields: &Fields<'_>) -> Option<Table> {
     let times = fields.tables("times", "a time range").into_iter().filter_map(|range| {
-        let (start, end) = (range.required("start_time"), range.required("end_time"));
+        let start = range.required("start_time");
+        let end = range.required("end_time");
         range.reject_unread();
         Some(format!("{}-{}", start?, end?))
     });
+
     let ranges = RANGES.map(|key| (key, fields.texts(key).into_iter().map(str::to_owned).collect()));
     let mut table = Table::new();
     set(&mut table, "name", name);
+
     let mut is_possible = true;
     for (key, items) in [("times", times.collect::<Vec<String>>())].into_iter().chain(ranges) {
         if !items.is_empty() {
@@ -63,13 +68,16 @@ fn entry(name: &str, fields: &Fields<'_>) -> Option<Table> {
             is_possible = false;
         }
     }
+
     if let Some(location) = fields.text("location") {
         set(&mut table, "location", location);
     }
+
     fields.reject_unread();
     let written = table.clone().try_into().map_err(|error: toml::de::Error| error.message().to_owned());
     if let Err(error) = written.and_then(|written| TimeInterval::new(&written)) {
         fields.report_whole(Level::Error, format_args!("is invalid: {error}"));
     }
+
     is_possible.then_some(table)
 }

@@ -86,10 +86,12 @@ pub fn alertmanager(text: &str, directories: Directories<'_>) -> Result<Conversi
     })?;
     let file = Fields::new(&root, "the file", &report);
     let receivers = receivers::convert(&file, directories);
+
     let intervals = intervals::convert(&file);
     let routes = routes::convert(&file, &receivers.names, &intervals.names);
     let inhibits = inhibit::convert(&file);
     file.finish(Level::Action, "is not converted: check its spelling and indentation, or do without it");
+
     Ok(Conversion {
         findings: report.finish()?,
         secrets: receivers.secrets,

@@ -16,6 +16,7 @@ pub(crate) fn convert(fields: &Fields<'_>, prefix: &str) -> Vec<Matcher> {
             }
         }
     }
+
     let key = format!("{prefix}matchers");
     for text in fields.texts(&key).into_iter().filter(|text| !text.trim().is_empty()) {
         match parse_list(text, Dialect::Alertmanager) {

@@ -78,6 +78,7 @@ pub(crate) fn convert<'a>(file: &Fields<'a>, directories: Directories<'a>) -> Re
         reserved: all.iter().filter_map(|fields| fields.text("name")).collect(),
         egress,
     };
+
     let mut names = Names::new();
     for fields in all {
         let Some(name) = fields.required("name") else { continue };
@@ -87,6 +88,7 @@ pub(crate) fn convert<'a>(file: &Fields<'a>, directories: Directories<'a>) -> Re
         }
         fields.reject_unread();
     }
+
     converter.set_fallbacks(&names, file.table("route").text("receiver").unwrap_or_default());
     let Converter { global, resources, tables, .. } = converter;
     if global.period("resolve_timeout").is_some_and(|timeout| timeout != Period::from_secs(300)) {
@@ -94,6 +96,7 @@ pub(crate) fn convert<'a>(file: &Fields<'a>, directories: Directories<'a>) -> Re
             "is not converted: a posted alert without `endsAt` lasts 5m; Prometheus always sends `endsAt`";
         global.report("resolve_timeout", Level::Note, text);
     }
+
     global.finish(Level::Note, "is not used by any converted receiver");
     template_files.extend(resources.template_files);
     Receivers { names, tables, secrets: resources.secrets, allow: resources.allow, template_files }
@@ -124,6 +127,7 @@ impl<'a> Converter<'a> {
             set(&mut self.tables, &own, table);
             own
         };
+
         entries.iter().map(one).collect()
     }
 
@@ -140,13 +144,16 @@ impl<'a> Converter<'a> {
             http: Table::new(),
         };
         integration.convert(kind)?;
+
         let Integration { mut table, http, template, .. } = integration;
         if !http.is_empty() {
             set(&mut table, "http_config", http);
         }
+
         let config: receiver::ReceiverConfig =
             table.clone().try_into().map_err(|error: toml::de::Error| error.message().to_owned())?;
         self.egress.as_ref().map(|egress| config.open(name, egress, None)).transpose()?;
+
         if !template.is_empty() {
             set(&mut table, "template", template);
         }

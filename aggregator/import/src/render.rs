@@ -16,33 +16,41 @@ impl Conversion {
                 self.template_files.iter().map(|it| it.to_string_lossy().into_owned()).collect();
             keys += &format!("template_files = {}\n", Value::from(paths));
         }
+
         let is_header = |line: &str| line.split('#').next().is_some_and(|code| code.trim() == "[notify]");
         let mut text = String::new();
         for line in existing.lines() {
             // TOML allows a header once.
             text.extend([line, "\n", if is_header(line) { &keys } else { "" }]);
         }
+
         text.push_str(if text.is_empty() { "" } else { "\n" });
         text.push_str("# Imported from Alertmanager.\n");
+
         for finding in self.findings.iter().filter(|finding| finding.level() == Level::Action) {
             text.push_str(&format!("# Line {finding}\n"));
         }
+
         if !existing.lines().any(is_header) {
             text.extend(["\n[notify]\n", &keys]);
         }
+
         let mut notify = Table::new();
         if !self.allow.is_empty() {
             let allow: Vec<&str> = self.allow.iter().map(String::as_str).collect();
             set(&mut notify, "egress", Table::from_iter([("allow".to_owned(), Value::from(allow))]));
         }
+
         if !self.receivers.is_empty() {
             set(&mut notify, "receiver", self.receivers.clone());
         }
+
         let lists =
             [("route", &self.routes), ("inhibit", &self.inhibits), ("time_interval", &self.intervals)];
         for (key, tables) in lists.into_iter().filter(|(_, tables)| !tables.is_empty()) {
             set(&mut notify, key, tables.clone());
         }
+
         format!("{text}\n{}", Table::from_iter([("notify".to_owned(), Value::from(notify))]))
     }
 }

@@ -40,11 +40,13 @@ impl<'a> Inherited<'a> {
         if group_by.as_ref().is_some_and(|names| names.len() > 1 && names.contains(&ALL_LABELS)) {
             fields.report("group_by", Level::Error, "has `...` beside other labels");
         }
+
         if group_by.as_ref().is_some_and(Vec::is_empty) && !self.group_by.is_empty() {
             let text =
                 "is empty, so all its alerts form one group; older Alertmanagers inherit the labels instead";
             fields.report("group_by", Level::Note, text);
         }
+
         let interval = |key| {
             let period = fields.period(key);
             if period.is_some_and(|period| period.duration().is_zero()) {
@@ -52,6 +54,7 @@ impl<'a> Inherited<'a> {
             }
             period
         };
+
         Inherited {
             receiver: fields.text("receiver").unwrap_or(self.receiver),
             group_by: group_by.unwrap_or_else(|| self.group_by.clone()),
@@ -80,12 +83,14 @@ pub(crate) fn convert(file: &Fields<'_>, receivers: &Names<'_>, intervals: &BTre
         file.report("route", Level::Error, "is missing: expected an Alertmanager configuration");
         return Vec::new();
     }
+
     let root = file.table("route").named("the root route".to_owned());
     if root.required("receiver").and_then(|name| receivers.get(name)).is_some_and(Vec::is_empty) {
         let text =
             "notifies nobody: check that a child route takes Quorate's built-in alerts, such as NodeDown";
         root.report("receiver", Level::Note, text);
     }
+
     let mut tree = Tree { receivers, intervals, names: BTreeSet::new(), tables: Vec::new() };
     tree.add(&root, None, &Inherited::default());
     tree.tables
@@ -98,7 +103,11 @@ impl Tree<'_> {
         self.names.insert(name.clone());
         let mut table = Table::new();
         set(&mut table, "name", &*name);
-        parent.into_iter().for_each(|parent| set(&mut table, "parent", parent));
+
+        if let Some(parent) = parent {
+            set(&mut table, "parent", parent);
+        }
+
         let matchers = matchers::convert(fields, "");
         if !matchers.is_empty() {
             set(&mut table, "match", matchers::texts(&matchers));
@@ -106,6 +115,7 @@ impl Tree<'_> {
         if fields.flag("continue") == Some(true) {
             set(&mut table, "continue", true);
         }
+
         for key in ["mute_time_intervals", "active_time_intervals"] {
             let names = fields.texts(key);
             for name in names.iter().filter(|name| !self.intervals.contains(**name)) {
@@ -115,9 +125,11 @@ impl Tree<'_> {
                 set(&mut table, key, names);
             }
         }
+
         if parent.is_none() && table.len() > 1 {
             fields.report_whole(Level::Error, "cannot have matchers, time intervals or `continue`");
         }
+
         match self.receivers.get(own.receiver) {
             Some(receivers) => set(&mut table, "receivers", receivers.clone()),
             None if fields.text("receiver").is_none() => {}
@@ -127,11 +139,13 @@ impl Tree<'_> {
                 format_args!("is `{}`, which is not defined", own.receiver),
             ),
         }
+
         set(&mut table, "group_by", own.group_by.clone());
         set(&mut table, "group_wait", own.group_wait.to_string());
         set(&mut table, "group_interval", own.group_interval.to_string());
         set(&mut table, "reminders", vec![own.reminder().to_string()]);
         self.tables.push(table);
+
         for child in fields.tables("routes", "a route") {
             self.add(&child, Some(&name), &own);
         }

@@ -135,7 +135,8 @@ impl Agents {
     pub fn new(store: Arc<dyn Append>, gaps: Gaps) -> (Agents, impl Future<Output = ()> + Send) {
         let (commands, inbox) = mpsc::channel(COMMANDS_MAX);
         let owner = Owner::new(store, commands.downgrade());
-        let (records, turns) = (FleetRecords::default(), Arc::new(Semaphore::new(TURNS_MAX)));
+        let records = FleetRecords::default();
+        let turns = Arc::new(Semaphore::new(TURNS_MAX));
         let departures = watch::Sender::default();
         (Agents { commands, gaps, records, turns, leadership: None, departures }, owner.run(inbox))
     }

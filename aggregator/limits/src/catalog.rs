@@ -130,9 +130,12 @@ impl CallLimits {
 
 impl QueryLimits {
     fn bounds(&self) -> Vec<Bound> {
-        let (turn, size) = (Reason::Queries, Reason::QuerySize);
+        let turn = Reason::Queries;
+        let size = Reason::QuerySize;
+
         // A single query's allowance must fit in memory several times over.
-        let (samples, bytes) = (1_000..=500_000_000, 1 << 20..=u64::from(u32::MAX));
+        let samples = 1_000..=500_000_000;
+        let bytes = 1 << 20..=u64::from(u32::MAX);
         vec![
             bound("limits.query.light_at_once_max", self.light_at_once_max, 1..=1_000, turn),
             bound("limits.query.heavy_at_once_max", self.heavy_at_once_max, 1..=1_000, turn),
@@ -148,8 +151,10 @@ impl QueryLimits {
 
 impl AgentLimits {
     fn bounds(&self) -> Vec<Bound> {
-        let (rate, interval) = (Reason::MessageRate, 100..=*TIME_MS.end());
-        let (message, frame) = (self.message_bytes_max as u64, self.frame_bytes_max as u64);
+        let rate = Reason::MessageRate;
+        let interval = 100..=*TIME_MS.end();
+        let message = self.message_bytes_max as u64;
+        let frame = self.frame_bytes_max as u64;
         vec![
             bound("limits.agent.series_per_node_max", self.series_per_node_max, COUNT, Reason::Series),
             bound("limits.agent.application_series_max", self.application_series_max, COUNT, Reason::Series),
@@ -180,7 +185,9 @@ impl EnrolLimits {
 
 impl RejoinLimits {
     fn bounds(&self) -> Vec<Bound> {
-        let (attempts, challenge) = (Reason::RejoinAttempts, Reason::RejoinChallenge);
+        let attempts = Reason::RejoinAttempts;
+        let challenge = Reason::RejoinChallenge;
+
         // Quorate's chains are short, and longer ones only add verification work.
         let chain = 1..=16;
         vec![

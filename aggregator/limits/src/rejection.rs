@@ -135,6 +135,7 @@ impl Refusals {
             }
             count > 0
         });
+
         (summaries, std::mem::take(&mut log.beyond))
     }
 }

@@ -29,6 +29,7 @@ impl Attempts {
         if self.0.len() >= COUNTERS_MAX {
             self.0.retain(|_, (since, _)| now.since(*since) < WINDOW);
         }
+
         let wait = |(scope, max): (Scope, u32)| match self.0.get(&scope) {
             Some((since, count)) if *count >= max => WINDOW.saturating_sub(now.since(*since)),
             None if self.0.len() >= COUNTERS_MAX => WINDOW,
@@ -37,10 +38,12 @@ impl Attempts {
         if let Some(longest) = scopes(address, name).map(wait).max().filter(|wait| !wait.is_zero()) {
             return Err(longest);
         }
+
         for (scope, _) in scopes(address, name) {
             let (since, count) = self.0.entry(scope).or_insert((now, 0));
             if now.since(*since) >= WINDOW {
-                (*since, *count) = (now, 0);
+                *since = now;
+                *count = 0;
             }
             *count += 1;
         }
@@ -56,7 +59,8 @@ impl Attempts {
 }
 
 fn scopes(address: IpAddr, name: Option<&str>) -> impl Iterator<Item = (Scope, u32)> + use<> {
-    let (address, name) = (Some(address), name.map(|name| sha256(name.as_bytes())));
+    let address = Some(address);
+    let name = name.map(|name| sha256(name.as_bytes()));
     let of_name = [((address, name), OF_ADDRESS_AND_NAME_MAX), ((None, name), OF_NAME_MAX)];
     std::iter::once(((address, None), OF_ADDRESS_MAX))
         .chain(of_name.into_iter().filter(move |_| name.is_some()))

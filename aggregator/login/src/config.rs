@@ -102,6 +102,7 @@ impl OidcConfig {
             let is_unused = *self == OidcConfig::default();
             return Vec::from_iter((!is_unused).then(|| named("issuer", "is missing")));
         }
+
         let is_valid = |url: Url| is_secure(&url) && url.query().is_none() && url.fragment().is_none();
         let has_secrets =
             !self.client_secret.expose().is_empty() && !self.client_secret_file.as_os_str().is_empty();
@@ -123,6 +124,7 @@ impl OidcConfig {
                 "cannot have `*`: name a group",
             ),
         ];
+
         let own =
             problems.into_iter().filter(|(applies, ..)| *applies).map(|(_, key, text)| named(key, text));
         own.chain(self.http().settings().err().map(|(key, text)| named(key, &text))).collect()
@@ -153,7 +155,8 @@ impl OidcConfig {
 
     pub(crate) fn http(&self) -> HttpConfig {
         let mut http = HttpConfig::default();
-        (http.proxy_url, http.tls_config) = (self.proxy_url.clone(), self.tls_config.clone());
+        http.proxy_url = self.proxy_url.clone();
+        http.tls_config = self.tls_config.clone();
         http
     }
 

@@ -154,12 +154,15 @@ impl Provider {
             let text = "the state is not that of the login that this tab began: log in again";
             return Err(OidcError::Refused(text.to_owned()));
         }
+
         if let Some(issuer) = &callback.iss {
             id_token::check_issuer("the response", issuer, &self.config).map_err(OidcError::Refused)?;
         }
+
         let metadata = self.metadata(now.boot).await?;
         let tokens: Tokens =
             self.fetch("token endpoint", self.exchange(&metadata, callback, redirect_uri)?).await?;
+
         // Logins are rare, so fresh keys cost little and follow every rotation.
         let keys = self.fetch("key set", Request::get(endpoint(&metadata.jwks_uri)?)).await?;
         let claims = id_token::verify(&tokens.id_token, &keys).map_err(OidcError::Refused)?;
@@ -184,6 +187,7 @@ impl Provider {
         else {
             return Ok(claims);
         };
+
         let request =
             Request { auth: Auth::bearer(Credential::Text(token.into())), ..Request::get(endpoint(url)?) };
         match self.fetch("userinfo endpoint", request).await {
@@ -203,6 +207,7 @@ impl Provider {
         let secret = self.config.secret().map(|secret| secret.read()).transpose().map_err(unreadable)?;
         let mut request =
             Request { method: http::Method::POST, ..Request::get(endpoint(&metadata.token_endpoint)?) };
+
         let mut form = form_urlencoded::Serializer::new(String::new());
         form.extend_pairs([
             ("grant_type", "authorization_code"),
@@ -210,6 +215,7 @@ impl Provider {
             ("redirect_uri", redirect_uri),
             ("code_verifier", &derive(&callback.flow, "verifier")),
         ]);
+
         let methods = &metadata.token_endpoint_auth_methods_supported;
         match secret {
             Some(secret) if methods.is_empty() || methods.iter().any(|it| it == "client_secret_basic") => {
@@ -225,6 +231,7 @@ impl Provider {
                 form.extend_pairs(secret.as_ref().map(|secret| ("client_secret", secret.expose())));
             }
         }
+
         request.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-www-form-urlencoded"));
         Ok(Request { body: form.finish().into(), ..request })
     }
@@ -253,6 +260,7 @@ impl Provider {
             OidcError::Provider(format!("the provider's {what} failed: {cause}"))
         };
         let settings = self.config.http().settings().map_err(|(_, problem)| failed(&problem))?;
+
         let options = HttpOptions {
             tls: self.config.tls_config.clone(),
             // A redirect could leave HTTPS.
@@ -263,6 +271,7 @@ impl Provider {
         let mut client = HttpClient::new(Dialer::default(), options).with_settings(Arc::new(settings));
         let mut trace = Trace::default();
         request.headers.insert(ACCEPT, HeaderValue::from_static("application/json"));
+
         let exchange = async {
             let mut response = client.send(&request, &mut trace).await?;
             Ok((response.status, response.bytes().await?))
@@ -274,6 +283,7 @@ impl Provider {
             return serde_json::from_slice(&body)
                 .map_err(|error| failed(&format!("unexpected JSON: {error}")));
         }
+
         let body: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
         let parts = ["error", "error_description"].iter().filter_map(|key| body[key].as_str());
         let cause = parts.fold(format!("HTTP {status}"), |text, part| format!("{text}: {part:.200}"));

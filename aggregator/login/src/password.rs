@@ -21,7 +21,8 @@ pub fn problem(password: &str) -> Option<String> {
 
 /// Returns `pbkdf2-sha256$ITERATIONS$SALT$HASH`.
 pub fn hash(password: &str) -> Result<String, NoRandomness> {
-    let (salt, mut hash) = (Secret::random(16)?, [0; 32]);
+    let salt = Secret::random(16)?;
+    let mut hash = [0; 32];
     pbkdf2::derive(PBKDF2_HMAC_SHA256, ITERATIONS, salt.expose(), password.as_bytes(), &mut hash);
     let [salt, hash] = [salt.expose(), &hash].map(|bytes| STANDARD_NO_PAD.encode(bytes));
     Ok(format!("{SCHEME}${ITERATIONS}${salt}${hash}"))

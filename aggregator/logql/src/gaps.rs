@@ -49,11 +49,13 @@ pub fn gap_warning_details(
     let result = source.scan_with_remote(&[job], &scan, &mut collector);
     let mut groups: Vec<Group> = collector.groups.into_values().collect();
     groups.sort_by_key(|group| (group.gap.lines.is_none(), Reverse(group.gap.to_ns)));
+
     let mut warnings: Vec<Warning> = groups.iter().take(WARNINGS_MAX).map(describe).collect();
     if groups.len() > WARNINGS_MAX || collector.gaps > GAPS_MAX {
         let text = format!("more log lines may have been lost; {{job=\"{GAP_JOB}\"}} lists every gap");
         warnings.push(Warning { loss: Some(text.clone()), text });
     }
+
     warnings.extend(result.err().map(|error| format!("failed to check for lost log lines: {error}").into()));
     warnings
 }
@@ -97,6 +99,7 @@ impl Visitor for Collector<'_> {
     fn entry(&mut self, labels: &Labels, _: u64, entry: Entry<'_>) {
         let Some(mut gap) = Gap::parse(entry.line).filter(|gap| gap.from_ns < self.end_ns) else { return };
         gap.stream.extend(labels.get("node").map(|node| ("node".to_owned(), node.to_owned())));
+
         // A gap names only the labels that its streams share, so any other label may match. An empty value means
         // that none of them has the label.
         let may_match = |selector: &&Selector| {
@@ -106,8 +109,10 @@ impl Visitor for Collector<'_> {
         if !self.selectors.iter().any(may_match) {
             return;
         }
+
         self.gaps += 1;
         gap.stream.retain(|_, value| !value.is_empty());
+
         let cause = match &*gap.cause {
             // Each unreadable path needs its own fix, which only the detail names.
             "unreadable" => gap.detail.clone(),
@@ -115,6 +120,7 @@ impl Visitor for Collector<'_> {
             TAKEOVER_CAUSE => format!("{TAKEOVER_CAUSE} {}", gap.from_ns),
             cause => cause.to_owned(),
         };
+
         self.groups
             .entry((gap.stream.clone(), cause))
             .and_modify(|Group { gap: merged, count }| {
@@ -137,9 +143,12 @@ fn describe(Group { gap, count }: &Group) -> Warning {
         None if gap.cause == TAKEOVER_CAUSE => format!("log lines{streams} may be missing"),
         None => format!("log lines{streams} may have been lost"),
     };
-    let (from, to) = (WallTime(gap.from_ns), WallTime(gap.to_ns));
+
+    let from = WallTime(gap.from_ns);
+    let to = WallTime(gap.to_ns);
     let times = if *count > 1 { format!(", {count} gaps") } else { String::new() };
     let summary = format!("{loss} between {from} and {to} ({}{times})", gap.cause);
+
     // After a takeover, the former leader may still have the lines.
     let is_loss = gap.lines.is_some() || gap.cause != TAKEOVER_CAUSE;
     Warning {

@@ -24,6 +24,7 @@ pub fn line_fields(line: &str, buffer: &mut String, mut found: impl FnMut(Parser
     if memchr::memchr(b'=', line.as_bytes()).is_none() {
         return;
     }
+
     for (key, value) in logfmt::pairs(line) {
         let name = if is_sanitized(key) {
             key

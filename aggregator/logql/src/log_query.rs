@@ -88,10 +88,13 @@ impl LogQuery {
                 page.range.start..page.range.end.min(at_ns.saturating_add(1))
             }
         };
+
         if page.limit == 0 {
             return Ok(Lines::default());
         }
-        let (accepted, mut helped) = (&AcceptedTimes::new(page.limit), Ok(BTreeMap::new()));
+
+        let accepted = &AcceptedTimes::new(page.limit);
+        let mut helped = Ok(BTreeMap::new());
         let mut top = Top::new(&self.pipeline, page, accepted, budget);
         let mut helper = |scan: &mut dyn FnMut(&mut dyn Visitor)| {
             let budget = &mut helper_budget();
@@ -101,10 +104,12 @@ impl LogQuery {
             helped = top.failure.map_or(Ok(top.best), Err);
         };
         let stats = self.pipeline.scan(source, range, page.direction, &mut top, Some(&mut helper))?;
+
         for (own, candidate) in helped? {
             let (at_ns, order) = rank(page.direction, own);
             top.entry(&candidate.labels, order, candidate.entry(at_ns));
         }
+
         Ok(Lines { lines: top.finish()?, stats })
     }
 
@@ -112,7 +117,10 @@ impl LogQuery {
     pub fn filter(&self, batch: &Batch) -> Vec<Line> {
         let is_selected: Vec<bool> =
             batch.streams().iter().map(|labels| self.selector().matches(labels)).collect();
-        let (mut scratch, mut lines, mut bytes) = (Scratch::new(&self.pipeline), Vec::new(), 0);
+
+        let mut scratch = Scratch::new(&self.pipeline);
+        let mut lines = Vec::new();
+        let mut bytes = 0;
         for (order, (stream, entry)) in (0..).zip(batch.entries()) {
             let Some(labels) = batch.streams().get(stream).filter(|_| is_selected[stream]) else { continue };
             if bytes > result_bytes_max() {
@@ -222,10 +230,12 @@ impl<'a, 'b> Top<'a, 'b> {
         if !self.can_improve(own) || self.page.after.is_some_and(|after| own <= rank(direction, after)) {
             return Ok(());
         }
+
         self.scratch.prepare(self.budget)?;
         if self.pipeline.run(labels, entry, &mut self.scratch).is_none() {
             return Ok(());
         }
+
         let mut text = String::new();
         if self.best.len() >= self.page.limit
             && let Some((_, worst)) = self.best.pop_last()
@@ -234,9 +244,11 @@ impl<'a, 'b> Top<'a, 'b> {
             text = worst.text;
             text.clear();
         }
+
         text.extend([entry.line, entry.metadata.0]);
         text.shrink_to(2 * text.len() + 256);
         self.hold(size_of::<Candidate>() + text.len())?;
+
         let candidate =
             Candidate { labels: labels.clone(), level: entry.level, text, line_bytes: entry.line.len() };
         self.best.insert(own, candidate);
@@ -264,6 +276,7 @@ impl<'a, 'b> Top<'a, 'b> {
         self.failure.take().map_or(Ok(()), Err)?;
         let mut lines = Vec::with_capacity(self.best.len());
         self.scratch = self.scratch.extracting(None);
+
         for (own, candidate) in std::mem::take(&mut self.best) {
             self.scratch.prepare(self.budget)?;
             let (at_ns, order) = rank(self.page.direction, own);

@@ -50,7 +50,9 @@ impl MetricQuery {
 
     /// Treats a label with an empty value as absent, as the labels of an alert must.
     pub fn without_empty_labels(mut self) -> MetricQuery {
-        self.aggregations.iter_mut().for_each(|aggregation| aggregation.keeps_empty_labels = false);
+        for aggregation in &mut self.aggregations {
+            aggregation.keeps_empty_labels = false;
+        }
         self
     }
 
@@ -59,7 +61,9 @@ impl MetricQuery {
         // The last digits of a variance depend on the order in which its parts are merged.
         let is_stable =
             |one: &&mut RangeAggregation| !matches!(one.operation, Operation::Stddev | Operation::Stdvar);
-        self.aggregations.iter_mut().filter(is_stable).for_each(|aggregation| aggregation.has_helper = true);
+        for aggregation in self.aggregations.iter_mut().filter(is_stable) {
+            aggregation.has_helper = true;
+        }
         self
     }
 
@@ -143,10 +147,12 @@ impl Source for Aggregations<'_> {
         let Some(aggregation) = index.and_then(|index| self.query.aggregations.get(index)) else {
             return Ok(Vec::new());
         };
+
         let (series, stats) = aggregation.evaluate(self.logs, self.grid.bounded()?, budget)?;
         let mut found = Vec::new();
         for (labels, values) in series {
-            let (mut samples, mut was_present) = (Vec::new(), false);
+            let mut samples = Vec::new();
+            let mut was_present = false;
             for (at_ms, value) in self.grid.times().zip(values) {
                 // A staleness marker keeps the evaluator's lookback from filling an empty step.
                 let sample = value.or(was_present.then_some(STALE)).map(|value| Sample { at_ms, value });
@@ -156,6 +162,7 @@ impl Source for Aggregations<'_> {
             budget.take(size_of_val(samples.as_slice()))?;
             found.push((labels, samples));
         }
+
         self.stats.borrow_mut().add(stats);
         Ok(found)
     }

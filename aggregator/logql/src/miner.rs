@@ -62,6 +62,7 @@ impl<T: PatternStats> PatternMiner<T> {
     pub fn add(&mut self, group: u32, line: &str) -> Option<&mut T> {
         let hash = key::build(group, line, &mut self.key);
         self.cache.resize(CACHE_SLOTS, None);
+
         let slot = hash as usize % CACHE_SLOTS;
         let entry = match self.cache[slot] {
             Some(entry) if entry.hash == hash && entry.version == self.shapes[entry.shape].version() => entry,
@@ -78,6 +79,7 @@ impl<T: PatternStats> PatternMiner<T> {
                 })
             }
         };
+
         self.shapes[entry.shape].stats(entry.template)
     }
 
@@ -107,9 +109,11 @@ impl<T: PatternStats> PatternMiner<T> {
         {
             return Some((index, template));
         }
+
         if !self.has_room(group, known.map_or(0, |index| self.shapes[index].patterns())) {
             return None;
         }
+
         let index = known.unwrap_or_else(|| {
             self.shape_indexes.insert((group, self.words.shape), self.shapes.len());
             self.shapes.push(Shape::new(group));
@@ -118,6 +122,7 @@ impl<T: PatternStats> PatternMiner<T> {
         let shape = &mut self.shapes[index];
         let before = shape.patterns();
         let template = shape.insert(&self.key, &self.words);
+
         for count in [&mut self.patterns, self.group_patterns.entry(group).or_default()] {
             *count = *count + shape.patterns() - before;
         }

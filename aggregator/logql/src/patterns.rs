@@ -124,12 +124,15 @@ impl LogQuery {
         let found = collector.finish()?;
         let mut warnings = stats.warnings;
         warnings.extend(found.complete_from_ns.map(|from_ns| incomplete(scan, from_ns)));
+
         if found.overflow > 0 {
             let lines = found.overflow;
             warnings
                 .push(format!("{lines} lines are left out because of too many patterns: narrow the query"));
         }
-        let (mut starts, mut patterns) = (Starts::new(self.selector(), source, scan, &found), Vec::new());
+
+        let mut starts = Starts::new(self.selector(), source, scan, &found);
+        let mut patterns = Vec::new();
         for ((level, pattern), (tally, services)) in found.patterns.iter().filter(|(_, (it, _))| it.count > 0)
         {
             let mut trend = None;
@@ -137,6 +140,7 @@ impl LogQuery {
                 let observed = starts.of(*level, services, budget)?..now_ns.min(scan.range.end);
                 trend = History { level: *level, tally, observed, scan }.trend();
             }
+
             patterns.push(LogPattern {
                 pattern: pattern.clone(),
                 level: *level,
@@ -153,6 +157,7 @@ impl LogQuery {
                     .collect(),
             });
         }
+
         patterns.sort_by_key(|one| {
             let has_changed = matches!(one.trend, Some(Trend::New | Trend::Surging));
             Reverse((has_changed.then_some(one.level), one.count))

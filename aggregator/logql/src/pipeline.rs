@@ -91,9 +91,12 @@ impl Pipeline {
         if range.is_empty() {
             return Ok(ScanStats::default());
         }
-        let (needles, levels) = (hints::needles(&self.stages), hints::levels(&self.stages));
+
+        let needles = hints::needles(&self.stages);
+        let levels = hints::levels(&self.stages);
         let streams = |labels: &Labels| self.selector.matches(labels);
         let scan = Scan { streams: &streams, range, direction, needles: &needles, levels };
+
         // A helper stops only between chunks, so it gets no pipeline that can take long for one.
         let is_quick =
             self.stages.len() <= HELPER_STAGES_MAX && !self.stages.iter().any(Stage::has_templates);
@@ -194,6 +197,7 @@ fn format_labels(assignments: &[(String, LabelSource)], record: &mut Record<'_>)
             }
             continue;
         }
+
         let values = rendered.get_or_insert_with(|| {
             let templates = assignments.iter().skip(at).filter_map(|(_, source)| match source {
                 LabelSource::Template(format) => Some(template::render(format, record)),
@@ -201,6 +205,7 @@ fn format_labels(assignments: &[(String, LabelSource)], record: &mut Record<'_>)
             });
             templates.collect::<Vec<_>>().into_iter()
         });
+
         match values.next() {
             Some(Ok(value)) => record.labels.set(name, &value),
             Some(Err(details)) => record.labels.fail(template::ERROR_KIND, &details),

@@ -41,7 +41,9 @@ impl fmt::Display for Selector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("{")?;
         for (at, matcher) in self.matchers.iter().enumerate() {
-            let (name, operator, value) = (&matcher.name, matcher.operator(), &matcher.value);
+            let name = &matcher.name;
+            let operator = matcher.operator();
+            let value = &matcher.value;
             write!(f, "{}{name}{operator}{}", if at == 0 { "" } else { ", " }, syntax::quote(value))?;
         }
         f.write_str("}")

@@ -40,6 +40,7 @@ pub(crate) fn query(text: &str, is_valid_regex: fn(&str) -> bool) -> Result<Quer
         if !is_logs {
             return parser.metric_query().map(Query::Metric);
         }
+
         let pipeline = parser.log_query()?;
         match parser.peek().text {
             "[" => {
@@ -67,6 +68,7 @@ fn parse<'a, T>(text: &'a str, rule: impl FnOnce(&mut Parser<'a>) -> Parsed<T>) 
             text.len()
         )));
     }
+
     let parsed = lexer::tokens(text).and_then(|tokens| {
         let check_length = |list_bytes: usize| match text.len() - list_bytes {
             ..=UNLISTED_BYTES_MAX => Ok(()),
@@ -76,9 +78,11 @@ fn parse<'a, T>(text: &'a str, rule: impl FnOnce(&mut Parser<'a>) -> Parsed<T>) 
                 Err(SyntaxError { at: 0, message })
             }
         };
+
         // Which patterns are lists is known only after parsing.
         let patterns = tokens.windows(2).filter(|pair| matches!(pair[0].text, "=~" | "!~"));
         check_length(patterns.map(|pair| pair[1].text.len()).sum())?;
+
         let (regex_bytes, list_bytes, aggregations) = Default::default();
         let mut parser = Parser {
             tokens,
@@ -91,12 +95,14 @@ fn parse<'a, T>(text: &'a str, rule: impl FnOnce(&mut Parser<'a>) -> Parsed<T>) 
         };
         let result = rule(&mut parser)?;
         check_length(parser.list_bytes)?;
+
         if parser.peek().kind == Kind::End {
             Ok(result)
         } else {
             Err(parser.unexpected("the end of the query"))
         }
     });
+
     parsed.map_err(|SyntaxError { at, message }| {
         let before = text.get(..at).unwrap_or(text);
         let line = before.matches('\n').count() + 1;
@@ -179,7 +185,8 @@ impl<'a> Parser<'a> {
 
     /// Compiles the next string as a Go regex.
     fn regex(&mut self, usage: Usage) -> Parsed<(String, Regex)> {
-        let (mut total_bytes, quoted_bytes) = (self.regex_bytes, self.peek().text.len());
+        let mut total_bytes = self.regex_bytes;
+        let quoted_bytes = self.peek().text.len();
         let (source, (regex, unlisted_bytes)) =
             self.string_as(|source| Ok((source.to_owned(), compile(source, usage, &mut total_bytes)?)))?;
         self.regex_bytes = total_bytes;
@@ -231,7 +238,8 @@ impl<'a> Parser<'a> {
 
     /// The query on one line, with standard spacing and without comments.
     fn formatted(&self) -> String {
-        let (mut out, mut previous) = (String::new(), "(");
+        let mut out = String::new();
+        let mut previous = "(";
         for token in &self.tokens {
             let is_attached = token.is_attached || matches!(token.text, ")" | "}" | "[" | "]" | "," | "");
             if !is_attached && !matches!(previous, "(" | "{" | "[") {
@@ -255,6 +263,7 @@ fn compile(source: &str, usage: Usage, total_bytes: &mut usize) -> Result<(Regex
             format!("the limits are {REGEX_SOURCE_BYTES_MAX} bytes and {REGEX_CLASSES_MAX} Unicode classes");
         return Err(invalid(&limits));
     }
+
     for bytes_max in REGEX_BYTES {
         if bytes_max > REGEX_UNLISTED_BYTES_MAX && !pattern.is_fast_within(REGEX_UNLISTED_BYTES_MAX) {
             break;
@@ -269,5 +278,6 @@ fn compile(source: &str, usage: Usage, total_bytes: &mut usize) -> Result<(Regex
             Err(error) => return Err(invalid(&quorate_regexp::cause(&error))),
         }
     }
+
     Err(invalid("it is too large; use fewer or smaller repetitions"))
 }

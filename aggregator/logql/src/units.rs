@@ -84,20 +84,24 @@ fn duration_ns(text: &str, unit_ns: fn(&str) -> Option<i64>) -> Option<i64> {
     if rest == "0" {
         return Some(0);
     }
+
     let mut total = 0_i64;
     loop {
         let (number, after) = rest.split_at(rest.find(|c| !is_numeric(c))?);
         let (unit, after) = after.split_at(after.find(is_numeric).unwrap_or(after.len()));
         let (whole, fraction) = number.split_at(number.find('.').unwrap_or(number.len()));
         let unit_ns = unit_ns(unit)?;
+
         let fraction: f64 = match (whole, fraction) {
             ("", "" | ".") => return None,
             (_, "" | ".") => 0.0,
             _ => fraction.parse().ok()?,
         };
+
         let whole: i64 = if whole.is_empty() { 0 } else { whole.parse().ok()? };
         let part = whole.checked_mul(unit_ns)?.checked_add((fraction * unit_ns as f64).round() as i64)?;
         total = total.checked_add(part)?;
+
         if after.is_empty() {
             return Some(if text.starts_with('-') { -total } else { total });
         }

@@ -71,8 +71,10 @@ pub(crate) fn admit(batch: &Batch, sender: &Sender, limits: &Limits, active: &mu
     let labels = relabelled.iter().zip(batch.streams());
     let labels: Vec<Labels> =
         labels.map(|(new, old)| active.intern(sender, new.as_ref().unwrap_or(old))).collect();
+
     let mut verdicts = vec![None; labels.len()];
-    let (mut admitted, mut parts) = (Admitted::default(), Vec::new());
+    let mut admitted = Admitted::default();
+    let mut parts = Vec::new();
     let newest_ns = limits.latest_now_ns.saturating_add(FUTURE_MINUTES * 60_000_000_000);
     copy_entries(&mut parts, batch, &labels, |stream, entry| {
         let cause = match &relabelled[stream] {
@@ -88,6 +90,7 @@ pub(crate) fn admit(batch: &Batch, sender: &Sender, limits: &Limits, active: &mu
         };
         cause.inspect(|cause| admitted.reject(*cause, sender, &labels[stream], entry, limits)).is_none()
     });
+
     Admitted { parts, ..admitted }
 }
 
@@ -101,6 +104,7 @@ impl Admitted {
         limits: &Limits,
     ) {
         let reason = cause.reason();
+
         // A gap at a time that cannot be stored would never be seen.
         let at_ns = match cause {
             Cause::Old | Cause::New => limits.now_ns,
@@ -113,6 +117,7 @@ impl Admitted {
             });
             return;
         }
+
         let message = cause.message(labels, entry, &limits.config);
         let absent = SOURCE_LABELS.into_iter().filter(|name| labels.get(name).is_none());
         let pairs = labels.iter().chain(absent.map(|name| (name, "")));
@@ -145,6 +150,7 @@ impl Cause<'_> {
         if let Some((end, _)) = stream.char_indices().nth(SHOWN_CHARS_MAX) {
             stream.replace_range(end.., "…");
         }
+
         let at = WallTime(entry.at_ns);
         match self {
             Cause::Streams(key, max) => format!(

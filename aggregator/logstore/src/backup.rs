@@ -44,6 +44,7 @@ pub(crate) fn files(shared: &Shared) -> io::Result<Vec<BackupFile>> {
         }
         (state.blocks.clone(), state.wal.clone(), state.resets.clone())
     };
+
     let open = |path: &Path, bytes: Option<u64>| {
         let file = shared.disk.open(path)?;
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
@@ -53,6 +54,7 @@ pub(crate) fn files(shared: &Shared) -> io::Result<Vec<BackupFile>> {
     let checkpoint = Some(checkpoint)
         .filter(|opened| !matches!(opened, Err(error) if error.kind() == io::ErrorKind::NotFound));
     let wal = wal.values().filter(|file| file.bytes > 0).map(|file| open(&file.path, Some(file.bytes)));
+
     let blocks = blocks.iter().map(|block| {
         let name = block.name.file_name();
         let source = Source::Block {
@@ -62,6 +64,7 @@ pub(crate) fn files(shared: &Shared) -> io::Result<Vec<BackupFile>> {
         };
         Ok(BackupFile { name, bytes: block.bytes, source })
     });
+
     // A deleted one must not cost the backup its lines.
     let resets = resets
         .iter()

@@ -64,8 +64,10 @@ impl Deliveries {
                         self.nodes.iter().min_by_key(|(_, marks)| marks.last().map(|mark| mark.at_ns));
                     oldest.map(|(node, _)| node.clone()).map(|node| self.nodes.remove(&node));
                 }
+
                 let marks = self.nodes.entry(node.clone()).or_default();
                 marks.retain(|mark| mark.spool_id != *spool_id);
+
                 marks.push(Watermark {
                     spool_id: *spool_id,
                     sequence: *sequence,
@@ -73,6 +75,7 @@ impl Deliveries {
                     arrived: None,
                     digest: 0,
                 });
+
                 marks.drain(..marks.len().saturating_sub(SPOOLS_MAX));
             }
             BatchId::Push { digest } => {
@@ -114,10 +117,16 @@ impl Deliveries {
                 put_signed(out, mark.at_ns);
             }
         }
+
         put(out, self.pushes.len() as u64);
-        self.pushes.iter().for_each(|digest| put(out, *digest));
+        for digest in &self.pushes {
+            put(out, *digest);
+        }
+
         // Last, because release 0.1.1 neither writes nor reads them.
-        self.nodes.values().flatten().for_each(|mark| put(out, mark.digest));
+        for mark in self.nodes.values().flatten() {
+            put(out, mark.digest);
+        }
     }
 
     pub(crate) fn decode(rest: &mut &[u8]) -> Option<Deliveries> {
@@ -133,7 +142,9 @@ impl Deliveries {
         let nodes = take_list(rest, |rest| Some((take_text(rest)?.into(), take_list(rest, mark)?)))?;
         let mut all =
             Deliveries { nodes: nodes.into_iter().collect(), pushes: take_list(rest, take)?.into() };
-        all.nodes.values_mut().flatten().for_each(|mark| mark.digest = take(rest).unwrap_or(0));
+        for mark in all.nodes.values_mut().flatten() {
+            mark.digest = take(rest).unwrap_or(0);
+        }
         Some(all)
     }
 }

@@ -58,6 +58,7 @@ pub(crate) fn take_wide(rest: &mut &[u8]) -> Option<u64> {
         *rest = copy;
         return value;
     }
+
     *rest = &rest[last_bytes.trailing_zeros() as usize / 8 + 1..];
     let bits = word & (last_bytes ^ (last_bytes - 1));
     let bits = bits & 0x007f_007f_007f_007f | (bits & 0x7f00_7f00_7f00_7f00) >> 1;

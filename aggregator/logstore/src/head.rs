@@ -33,7 +33,9 @@ impl Part {
 
     fn extend(&mut self, batch: &Batch) {
         let numbers: Vec<usize> = batch.streams().iter().map(|labels| self.stream(labels)).collect();
-        batch.entries().for_each(|(stream, entry)| self.batch.push(numbers[stream], entry));
+        for (stream, entry) in batch.entries() {
+            self.batch.push(numbers[stream], entry);
+        }
     }
 }
 
@@ -44,7 +46,8 @@ pub(crate) fn copy_entries(
     labels: &[Labels],
     mut keep: impl FnMut(usize, &Entry<'_>) -> bool,
 ) {
-    let (mut part, mut numbers) = (Part::default(), vec![None; labels.len()]);
+    let mut part = Part::default();
+    let mut numbers = vec![None; labels.len()];
     for (stream, entry) in batch.entries().filter(|(stream, entry)| keep(*stream, entry)) {
         let number = *numbers[stream].get_or_insert_with(|| part.stream(&labels[stream]));
         part.batch.push(number, entry);
@@ -53,7 +56,10 @@ pub(crate) fn copy_entries(
             numbers.fill(None);
         }
     }
-    parts.extend((!part.batch.is_empty()).then_some(part));
+
+    if !part.batch.is_empty() {
+        parts.push(part);
+    }
 }
 
 /// Consecutive entries in arrival order.
@@ -115,6 +121,7 @@ impl Head {
         let mut segment = Segment::new(part, self.next_order);
         let added = segment.batch.clone();
         self.next_order += added.len() as u64;
+
         // Merging only segments of similar size copies each line a logarithmic number of times.
         while let Some(last) = self.segments.pop_if(|last| {
             last.bytes() <= 2 * segment.bytes() && last.bytes() + segment.bytes() <= PART_BYTES
@@ -123,6 +130,7 @@ impl Head {
             merged.extend(&segment.batch);
             segment = Segment::new(merged, last.first_order);
         }
+
         self.segments.push(Arc::new(segment));
         added
     }

@@ -37,7 +37,8 @@ pub(crate) struct BlockName {
 
 impl BlockName {
     pub(crate) fn file_name(self) -> String {
-        let (min, max) = (self.min_ns.cast_unsigned(), self.max_ns.cast_unsigned());
+        let min = self.min_ns.cast_unsigned();
+        let max = self.max_ns.cast_unsigned();
         format!("block-{:010}-{min}-{max}.qlb1", self.number)
     }
 

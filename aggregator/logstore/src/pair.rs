@@ -74,10 +74,13 @@ struct State {
 
 impl Pair {
     pub(crate) fn begin(shared: &Shared, mut term: Term) -> Pair {
-        let (now, newest_ns) = (shared.clock.now(), shared.state().newest_ns());
+        let now = shared.clock.now();
+        let newest_ns = shared.state().newest_ns();
         let mut record = Record::load(shared, term.remote.is_some());
+
         // Lines without a record are from a backup or an earlier release, and their gaps have the cause `restored`.
         term.is_takeover &= record.led_until_ns.is_some() || newest_ns.is_none() || term.remote.is_some();
+
         // A time from before a reset of the clock would make the absence empty.
         record.led_until_ns.take_if(|until_ns| *until_ns > now.wall.0.saturating_add(AHEAD_NS_MAX));
         if term.is_takeover {
@@ -89,6 +92,7 @@ impl Pair {
                 None => record.missing_pushes.insert(from_ns..now.wall.0),
             };
         }
+
         let awaited_until = now.boot + if term.is_takeover { term.reconnect_time } else { Duration::ZERO };
         let state = State {
             record,
@@ -98,6 +102,7 @@ impl Pair {
             senders: HashSet::new(),
             resending: HashSet::new(),
         };
+
         let run = LeaderRun::new(SystemRng.u64().max(1), &term.shard);
         let pair = Pair { run, term, began: now.boot, state: Mutex::new(state), file: Mutex::default() };
         pair.record_leading(shared, now.wall.0);
@@ -105,7 +110,8 @@ impl Pair {
     }
 
     pub(crate) fn hold_back(&self, shared: &Shared) -> HoldBack {
-        let (now_ns, state) = (shared.clock.now().wall.0, self.state());
+        let now_ns = shared.clock.now().wall.0;
+        let state = self.state();
         let unread_ns = now_ns.saturating_sub(state.rule_range_ns);
         let released_ns = if self.term.exports { unread_ns.min(state.exported_ns) } else { unread_ns };
         HoldBack::new(now_ns, released_ns.saturating_sub(MARGIN_NS), state.exported_ns)
@@ -125,7 +131,8 @@ impl Pair {
     }
 
     pub(crate) fn note_batch(&self, shared: &Shared, node: &Arc<str>, is_backlog: bool) {
-        let (now, mut state) = (shared.clock.now().boot, self.state());
+        let now = shared.clock.now().boot;
+        let mut state = self.state();
         state.senders.insert(node.clone());
         if is_backlog && now < state.awaited_until {
             state.awaited_until = state.awaited_until.max(now + BACKLOG_WAIT).min(self.began + WAIT_MAX);
@@ -161,7 +168,8 @@ impl Pair {
     /// A warning for each part of a range whose gap of pushed lines is not declared yet.
     pub(crate) fn push_warnings(&self, range: &Range<i64>) -> Vec<String> {
         let warning = |Range { start, end }| {
-            let (from, to) = (WallTime(start), WallTime(end));
+            let from = WallTime(start);
+            let to = WallTime(end);
             format!(
                 "any log lines that were pushed from {from} to {to} are on another leader's disk (takeover): {ADVICE}"
             )
@@ -177,8 +185,10 @@ impl Pair {
         mark: Option<Watermark>,
         deleted: &[DeletedBatches],
     ) -> Option<Vec<Gap>> {
-        let (stored, absence) = (mark.map_or(0, |mark| mark.sequence), self.state().record.absence.clone()?);
+        let stored = mark.map_or(0, |mark| mark.sequence);
+        let absence = self.state().record.absence.clone()?;
         let missing: Vec<_> = deleted.iter().filter(|batches| batches.last > stored).collect();
+
         // An agent of an earlier release does not describe its batches, nor did it before its upgrade.
         let undescribed =
             missing.first().is_none_or(|first| first.first > stored.saturating_add(1)).then(|| {
@@ -186,6 +196,7 @@ impl Pair {
                 let next_ns = missing.first().map(|first| first.from_ns).filter(|at_ns| *at_ns > from_ns);
                 (from_ns, next_ns.unwrap_or(i64::MAX).min(absence.end))
             });
+
         let is_own = |batches: &DeletedBatches| batches.shard.is_empty() || batches.shard == self.run.shard;
         let times = |is_wanted: &dyn Fn(&DeletedBatches) -> bool, more: Option<(i64, i64)>| {
             let all = missing.iter().filter(|it| is_wanted(it)).map(|it| (it.from_ns, it.to_ns)).chain(more);
@@ -193,7 +204,8 @@ impl Pair {
             // One line with a wrong date must not extend the range far into the future.
             Some((from_ns, to_ns.min(shared.clock.now().wall.0.saturating_add(AHEAD_NS_MAX))))
         };
-        let (own, mut gaps) = (times(&is_own, undescribed), Vec::new());
+        let own = times(&is_own, undescribed);
+        let mut gaps = Vec::new();
         let mut declare = |cause: &str, detail: &str, times: Option<(i64, i64)>| {
             let gap = times.and_then(|(from_ns, to_ns)| gap(shared, detail.to_owned(), from_ns, to_ns));
             gaps.extend(gap.map(|gap| Gap { cause: cause.to_owned(), ..gap }));
@@ -203,15 +215,18 @@ impl Pair {
             "the node came from another shard, which has them",
             times(&|it| !is_own(it), None),
         );
+
         if self.term.remote.is_none() {
             let detail =
                 format!("this aggregator took over from another leader, whose disk has them: {ADVICE}");
             declare(TAKEOVER_CAUSE, &detail, own);
             return Some(gaps);
         }
+
         if own.is_some_and(|(from_ns, to_ns)| self.state().record.remote.insert(from_ns..to_ns + 1)) {
             self.save(shared);
         }
+
         let detail = "this aggregator took over from another leader, which may not have exported them: the agent was of \
                       an earlier release, its spool or disk was full, or the export was not enabled yet";
         declare(TAKEOVER_CAUSE, detail, times(&|it| is_own(it) && !it.is_exported, undescribed));
@@ -220,7 +235,8 @@ impl Pair {
 
     /// The gaps of nodes that cannot report what they sent during this aggregator's absence.
     pub(crate) fn unreachable(&self, shared: &Shared, nodes: &[(String, i64)]) -> Batch {
-        let (mut batch, absence) = (Batch::default(), self.state().record.absence.clone());
+        let mut batch = Batch::default();
+        let absence = self.state().record.absence.clone();
         let Some(absence) = absence.filter(|_| self.term.remote.is_none()) else { return batch };
         let detail =
             format!("this aggregator took over from another leader while the node was unreachable: {ADVICE}");
@@ -234,8 +250,8 @@ impl Pair {
 
     /// The undeclared gaps of pushed lines. They wait for a push, so that installations without any get no warnings.
     pub(crate) fn missing_pushes(&self, shared: &Shared) -> Option<Batch> {
-        let (ranges, mut batch) =
-            (self.state().record.missing_pushes.within(&(i64::MIN..i64::MAX)), Batch::default());
+        let ranges = self.state().record.missing_pushes.within(&(i64::MIN..i64::MAX));
+        let mut batch = Batch::default();
         for range in ranges {
             let detail = format!(
                 "this aggregator took over from another leader, whose disk has the pushed lines: {ADVICE}"

@@ -11,10 +11,12 @@ impl Writer {
     /// Returns the batch as it was read back.
     pub(crate) fn probe(&mut self, batch: &Batch) -> Result<Batch, AppendError> {
         let rejected = admit(batch, &None, &self.shared.limits(), &mut ActiveStreams::default()).rejected;
+
         // The stream limits are for senders.
         if let Some(rejection) = rejected.into_iter().find(|rejection| rejection.reason != TOO_MANY_STREAMS) {
             return Err(AppendError::Storage(rejection.message));
         }
+
         self.make_room()?;
         self.round_trip(batch).map_err(|error| match error.kind() {
             // The free space reflects neither quotas nor inodes.

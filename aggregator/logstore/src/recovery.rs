@@ -30,7 +30,9 @@ const EVICTED_AHEAD_NS_MAX: i64 = 3_600_000_000_000;
 
 /// Returns the writer and the sealer, or a message that names the file that cannot be used.
 pub(crate) fn recover(shared: &Arc<Shared>) -> Result<(Writer, Sealer), String> {
-    let (mut blocks, mut journals, mut checkpoint) = (Vec::new(), BTreeMap::new(), Checkpoint::default());
+    let mut blocks = Vec::new();
+    let mut journals = BTreeMap::new();
+    let mut checkpoint = Checkpoint::default();
     let mut resets = Vec::<ClockReset>::new();
     for name in list(shared).map_err(|error| failed("open", &shared.directory, &error))? {
         let path = shared.directory.join(&name);
@@ -48,18 +50,21 @@ pub(crate) fn recover(shared: &Arc<Shared>) -> Result<(Writer, Sealer), String> 
             FileKind::Unrelated => resets.extend(ClockReset::parse(&name)),
         }
     }
+
     let sealed = blocks.iter().map(|block| block.name.number).max().unwrap_or_default();
     let reset = resets.iter().map(|reset| reset.number).max().unwrap_or_default();
     resets.sort_by_key(|reset| reset.number);
     let last_before =
         |reset: u64| journals.keys().copied().rfind(|number| (sealed + 1..reset).contains(number));
     let cuts: Vec<_> = resets.iter().map(|reset| (last_before(reset.number), reset.number)).collect();
+
     // A failed attempt may have left some.
     shared.state().frozen.clear();
     let oldest = blocks.iter().map(|block| block.name.number).chain(journals.keys().copied()).min();
     for unused in resets.extract_if(.., |reset| oldest.is_none_or(|oldest| oldest > reset.number)) {
         shared.disk.remove(&shared.directory.join(unused.file_name())).ok();
     }
+
     let writer = Writer {
         shared: shared.clone(),
         wal: Wal::after(journals.keys().copied().fold(sealed.max(reset), u64::max)),
@@ -70,10 +75,12 @@ pub(crate) fn recover(shared: &Arc<Shared>) -> Result<(Writer, Sealer), String> 
         streams_expired_ns: i64::MIN,
         opened: shared.clock.now().boot,
     };
+
     let limits = shared.limits();
     if checkpoint.evicted_ns > limits.now_ns.saturating_add(EVICTED_AHEAD_NS_MAX) {
         checkpoint.evicted_ns = limits.now_ns;
     }
+
     let mut replay =
         Replay { writer, seen: HashSet::new(), now_ns: limits.now_ns, last_ns: limits.cutoff_ns };
     let mut wal = BTreeMap::new();
@@ -85,7 +92,9 @@ pub(crate) fn recover(shared: &Arc<Shared>) -> Result<(Writer, Sealer), String> 
             replay.writer.freeze_as(reset);
         }
     }
+
     let writer = replay.finish();
+
     // If it cannot be read, the export reports that.
     let cursor = Cursor::load(shared).ok().flatten();
     shared.update(|state| {
@@ -97,6 +106,7 @@ pub(crate) fn recover(shared: &Arc<Shared>) -> Result<(Writer, Sealer), String> 
         state.evicted_ns = Some(checkpoint.evicted_ns).filter(|at_ns| *at_ns > i64::MIN);
         state.open_failure = None;
     });
+
     Ok((writer, Sealer::new(shared.clone(), checkpoint, sealed)))
 }
 
@@ -144,8 +154,10 @@ impl Replay {
     fn file(&mut self, path: &Path, salt: u64) -> Result<u64, String> {
         let disk = &self.writer.shared.disk;
         let content = disk.read(path, FILE_BYTES_MAX).map_err(|error| failed("read", path, &error))?;
+
         // Records that a killed process never synced are about to be acknowledged as duplicates.
         disk.sync(path).map_err(|error| failed("sync", path, &error))?;
+
         // Damage at the end of a file is a write that was never acknowledged.
         let mut damaged_bytes = 0;
         for piece in journal::pieces(&content, salt) {
@@ -165,6 +177,7 @@ impl Replay {
                 }
             }
         }
+
         self.writer.wal.unsealed_bytes += content.len();
         Ok(content.len() as u64)
     }
@@ -173,17 +186,21 @@ impl Replay {
         if !self.seen.insert(id.clone()) {
             return;
         }
+
         let sender = match &id {
             BatchId::Agent { node, .. } => Some(node.clone()),
             BatchId::Push { .. } => None,
         };
-        let (arrival_ns, config) = (arrival_ns.min(self.now_ns), self.writer.shared.state().config);
+
+        let arrival_ns = arrival_ns.min(self.now_ns);
+        let config = self.writer.shared.state().config;
         let mut parts = Vec::new();
         for encoded in batches {
             let Ok(batch) = Batch::decode(&encoded) else {
                 self.declare_damage(encoded.len(), arrival_ns);
                 continue;
             };
+
             let mut streams = batch.streams().to_vec();
             for labels in &mut streams {
                 if let Some(Ok(relabelled)) = sender.as_ref().map(|node| with_node(labels, node)) {
@@ -195,8 +212,10 @@ impl Replay {
                     self.writer.streams.admit(&sender, labels, &config, arrival_ns).ok();
                 }
             }
+
             copy_entries(&mut parts, &batch, &streams, |_, _| true);
         }
+
         self.last_ns = oldest_ns(&parts, arrival_ns);
         self.writer.deliveries.insert(&id, self.last_ns);
         self.writer.deliveries.note_digest(&id, digest);
@@ -215,9 +234,12 @@ impl Replay {
 
     /// Declares losses, and the held ones that are due.
     fn declare(&mut self, losses: Vec<Loss>, at_ns: i64) {
-        let (mut declared, mut parts) = (Batch::default(), Vec::new());
+        let mut declared = Batch::default();
+        let mut parts = Vec::new();
         self.writer.gaps.flush(at_ns, &mut declared);
-        losses.into_iter().for_each(|loss| self.writer.gaps.add(loss, at_ns, &mut declared));
+        for loss in losses {
+            self.writer.gaps.add(loss, at_ns, &mut declared);
+        }
         copy_entries(&mut parts, &declared, declared.streams(), |_, _| true);
         self.writer.head.add(parts);
     }

@@ -37,12 +37,15 @@ impl Sealer {
         self.delete_sealed_wal();
         drop(files);
         self.apply_retention();
+
         let failure = sealed.and(self.write_checkpoint()).err();
         self.delete_retired();
+
         let was_failing = self.shared.state().seal_failure.is_some();
         if let Some(error) = failure.as_ref().filter(|_| !was_failing) {
             tracing::error!(class = "failure", error, "failed to seal logs");
         }
+
         let succeeded = failure.is_none();
         self.shared.update(|state| state.seal_failure = failure);
         self.verifier.step(&shared);
@@ -59,6 +62,7 @@ impl Sealer {
         self.checkpoint.deliveries.clone_from(&frozen.deliveries);
         self.is_stale = true;
         self.write_checkpoint()?;
+
         let mut sealed = None;
         if !frozen.segments.is_empty() {
             let (name, content) =
@@ -67,6 +71,7 @@ impl Sealer {
             self.write(&name.file_name(), &content)?;
             sealed = Some(Arc::new(Block::new(name, content.len() as u64)));
         }
+
         self.sealed = frozen.number;
         self.shared.update(|state| {
             Arc::make_mut(&mut state.blocks).extend(sealed);
@@ -111,7 +116,9 @@ impl Sealer {
         let free = self.shared.disk.free(&self.shared.directory).unwrap_or(u64::MAX);
         let limit = limits.config.size_limit(used, free.saturating_add(bytes(&self.retired)));
         blocks.sort_by_key(|block| block.name.max_ns);
-        let (mut count, mut evicted) = (0, None);
+
+        let mut count = 0;
+        let mut evicted = None;
         for block in &blocks {
             if block.name.max_ns >= limits.cutoff_ns {
                 if used <= limit {
@@ -122,9 +129,11 @@ impl Sealer {
             used -= block.bytes;
             count += 1;
         }
+
         if count == 0 {
             return;
         }
+
         if let Some(until_ns) = evicted {
             let key =
                 if limit < limits.config.size_max.bytes() { "logs.disk_free_min" } else { "logs.size_max" };
@@ -133,6 +142,7 @@ impl Sealer {
             self.checkpoint.evicted_ns = self.checkpoint.evicted_ns.max(until_ns);
             self.is_stale = true;
         }
+
         let unread = self.unexported(&blocks, count);
         self.retired.extend(blocks.drain(..count));
         let mut state = self.shared.state();
@@ -156,8 +166,10 @@ impl Sealer {
             let is_current = current == Some(block.name.number);
             Some(all.saturating_sub(if is_current { cursor.place() } else { 0 }))
         };
+
         let retired = || blocks.iter().take(count).filter(is_later);
         let unread = retired().filter_map(lines).sum();
+
         if let Some(gone) = current.filter(|number| retired().any(|block| block.name.number == *number)) {
             // Its exported lines must not be subtracted from the next block too.
             self.shared.state().cursor = Some(Cursor::after_block(gone));

@@ -85,6 +85,7 @@ impl Snapshot {
             failure: state.open_failure.clone(),
             remote_failure: OnceLock::new(),
         };
+
         (snapshot, meanwhile(&state))
     }
 
@@ -167,7 +168,9 @@ fn is_selected(matchers: &[LabelMatcher], labels: &Labels) -> bool {
 
 /// Describes a part of a block that cannot be read, and logs the block's first one.
 fn report_damage(block: &Block, (min_ns, max_ns): (i64, i64), error: &io::Error) -> String {
-    let (file, from, to) = (block.name.file_name(), WallTime(min_ns), WallTime(max_ns));
+    let file = block.name.file_name();
+    let from = WallTime(min_ns);
+    let to = WallTime(max_ns);
     if !block.is_damage_logged.swap(true, Ordering::Relaxed) {
         tracing::error!(class = "failure", file, %error, "failed to read a log block");
     }
@@ -223,11 +226,13 @@ impl LogSource for Snapshot {
         if range.is_empty() {
             return Ok(Vec::new());
         }
+
         let mut found: HashMap<Labels, [u64; 3]> = HashMap::new();
         let mut add = |labels: &Labels, (lines, bytes): (u64, u64)| {
             let sums = found.entry(labels.clone()).or_default();
             *sums = [sums[0] + 1, sums[1].saturating_add(lines), sums[2].saturating_add(bytes)];
         };
+
         let mut selection = Selection::new(streams);
         for block in self.blocks_in(&range) {
             let read = self.open(block).and_then(|file| {
@@ -236,7 +241,9 @@ impl LogSource for Snapshot {
                 for run in
                     index.chunks.iter().flat_map(|chunk| &chunk.runs).filter(|run| run.overlaps(&range))
                 {
-                    selected[run.stream].iter().for_each(|labels| add(labels, share(run, &range)));
+                    for labels in &selected[run.stream] {
+                        add(labels, share(run, &range));
+                    }
                 }
                 Ok(())
             });
@@ -244,6 +251,7 @@ impl LogSource for Snapshot {
                 report_damage(block, (block.name.min_ns, block.name.max_ns), &error);
             }
         }
+
         for Segment { batch, .. } in self.segments_in(&range) {
             let mut sizes = vec![(0, 0); batch.streams().len()];
             for (stream, entry) in batch.entries().filter(|(_, entry)| range.contains(&entry.at_ns)) {
@@ -251,8 +259,11 @@ impl LogSource for Snapshot {
             }
             let present =
                 batch.streams().iter().zip(sizes).filter(|(labels, size)| size.0 > 0 && streams(labels));
-            present.for_each(|(labels, size)| add(labels, size));
+            for (labels, size) in present {
+                add(labels, size);
+            }
         }
+
         let volume = |(labels, [chunks, lines, bytes]): (Labels, [u64; 3])| StreamVolume {
             labels,
             chunks,

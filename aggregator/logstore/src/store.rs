@@ -75,7 +75,8 @@ impl LogStore {
     pub(crate) fn start(shared: Shared) -> io::Result<LogStore> {
         let shared = Arc::new(shared);
         let (queue, requests) = sync_channel(QUEUE_SLOTS as usize + 1);
-        let (running, for_thread) = (try_open(&shared), shared.clone());
+        let running = try_open(&shared);
+        let for_thread = shared.clone();
         let writer = thread::Builder::new().name("log writer".into());
         let writer = writer.spawn(move || {
             quorate_common::telemetry::exit_on_panic();
@@ -286,7 +287,8 @@ impl Drop for LogStore {
 /// Recovers the directory and starts the sealer, or records why that failed.
 fn try_open(shared: &Arc<Shared>) -> Option<(Writer, JoinHandle<()>)> {
     let opened = recover(shared).and_then(|(writer, sealer)| {
-        let (shared, thread) = (shared.clone(), thread::Builder::new().name("log sealer".into()));
+        let shared = shared.clone();
+        let thread = thread::Builder::new().name("log sealer".into());
         let thread = thread.spawn(move || {
             quorate_common::telemetry::exit_on_panic();
             run_sealer(&shared, sealer);
@@ -316,10 +318,12 @@ fn run_writer(
             Err(RecvTimeoutError::Disconnected) => break,
             received => received.ok().flatten(),
         };
+
         if running.is_none() && shared.clock.now().boot.since(tried) >= TICK {
             running = try_open(shared);
             tried = shared.clock.now().boot;
         }
+
         if let Some((writer, _)) = &mut running {
             commit_group(writer, first.into_iter().chain(requests.try_iter().flatten()));
             writer.tick();
@@ -331,11 +335,13 @@ fn run_writer(
             };
         }
     }
+
     running.map(|(_, sealer)| sealer.join());
 }
 
 fn commit_group(writer: &mut Writer, queued: impl Iterator<Item = Work>) {
-    let (mut group, mut waiting) = (Group::default(), Vec::new());
+    let mut group = Group::default();
+    let mut waiting = Vec::new();
     let mut probes = Vec::new();
     for work in queued {
         match work {
@@ -353,11 +359,13 @@ fn commit_group(writer: &mut Writer, queued: impl Iterator<Item = Work>) {
             break;
         }
     }
+
     let committed = writer.commit(group);
     for (outcome, reply, _slots) in waiting {
         // The caller may have given up.
         reply.send(committed.clone().and(outcome)).ok();
     }
+
     for Probe { batch, reply, .. } in probes {
         reply.send(writer.probe(&batch)).ok();
     }

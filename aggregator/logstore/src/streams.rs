@@ -32,6 +32,7 @@ impl ActiveStreams {
             *last_ns = now_ns;
             return Ok(());
         }
+
         let own = match sender {
             Some(_) => ("logs.streams_per_node_max", config.streams_per_node_max),
             None => ("logs.push_streams_max", config.push_streams_max),
@@ -41,6 +42,7 @@ impl ActiveStreams {
                 return Err(limit);
             }
         }
+
         streams.insert(labels.clone(), now_ns);
         self.total += 1;
         Ok(())

@@ -50,6 +50,7 @@ impl Unstored {
         if self.has_seen(&id) {
             return;
         }
+
         self.drop_superseded(&id);
         self.seen.insert(&id, now_ns);
         let segments: Vec<_> = parts.into_iter().map(|part| self.segment(part)).collect();
@@ -62,6 +63,7 @@ impl Unstored {
         queue.batches.push_back(HeldBatch { id, segments, bytes });
         queue.bytes += bytes;
         self.bytes += bytes;
+
         while self.bytes > bytes_max
             && let Some(largest) = self.queues.values_mut().max_by_key(|queue| queue.bytes)
             && let Some(evicted) = largest.batches.pop_front()
@@ -83,6 +85,7 @@ impl Unstored {
         if self.queues.is_empty() || self.seen.watermark(node, *spool_id).is_some() {
             return;
         }
+
         let is_superseded = |batch: &mut HeldBatch| matches!(batch.id, BatchId::Agent { sequence: held, .. } if held >= *sequence);
         let own =
             self.queues.iter_mut().filter(|(source, _)| source.as_ref().is_some_and(|it| it.0 == *node));

@@ -29,16 +29,21 @@ impl Verifier {
         if now < self.due {
             return;
         }
+
         let blocks = shared.state().blocks.clone();
         let unread = blocks.iter().map(|block| block.name).filter(|name| Some(name.number) > self.last);
         let Some(name) = unread.min_by_key(|name| name.number) else {
-            (self.due, self.last) = (now + PASS_PAUSE, None);
+            self.due = now + PASS_PAUSE;
+            self.last = None;
             return;
         };
+
         self.due = now + BLOCK_PAUSE;
         let path = shared.directory.join(name.file_name());
         if let Err(error) = BlockFile::open(&*shared.disk, &path).and_then(|file| file.verify()) {
-            let (file, from, to) = (path.display(), WallTime(name.min_ns), WallTime(name.max_ns));
+            let file = path.display();
+            let from = WallTime(name.min_ns);
+            let to = WallTime(name.max_ns);
             tracing::error!(class = "failure", %file, %from, %to, %error, "failed to verify a log block");
             let is_damaged = error.kind() == io::ErrorKind::InvalidData || error.raw_os_error() == Some(EIO);
             if is_damaged && shared.disk.write_atomic(&damaged::kept_path(&path), &[]).is_err() {
@@ -46,6 +51,7 @@ impl Verifier {
                 return;
             }
         }
+
         self.last = Some(name.number);
     }
 }

@@ -41,6 +41,7 @@ impl Record {
     pub(crate) fn encode(&self) -> io::Result<(u8, Vec<u8>)> {
         let mut out = Vec::new();
         put_signed(&mut out, self.arrival_ns);
+
         let kind = match &self.id {
             BatchId::Agent { node, spool_id, sequence } => {
                 put_bytes(&mut out, node.as_bytes());
@@ -53,11 +54,19 @@ impl Record {
                 PUSH_RECORD
             }
         };
+
         let mut losses = Batch::default();
-        self.losses.iter().for_each(|loss| loss.gap.push_to(&mut losses, &loss.node));
+        for loss in &self.losses {
+            loss.gap.push_to(&mut losses, &loss.node);
+        }
+
         put_bytes(&mut out, &if losses.is_empty() { Vec::new() } else { losses.encode()? });
         put(&mut out, self.batches.len() as u64);
-        self.batches.iter().for_each(|batch| put_bytes(&mut out, batch));
+
+        for batch in &self.batches {
+            put_bytes(&mut out, batch);
+        }
+
         if self.digest != 0 {
             put(&mut out, self.digest);
         }
@@ -67,6 +76,7 @@ impl Record {
     pub(crate) fn decode(kind: u8, mut payload: &[u8]) -> Option<Record> {
         let rest = &mut payload;
         let arrival_ns = take_signed(rest)?;
+
         let id = match kind {
             AGENT_RECORD => {
                 BatchId::Agent { node: take_text(rest)?.into(), spool_id: take(rest)?, sequence: take(rest)? }
@@ -74,6 +84,7 @@ impl Record {
             PUSH_RECORD => BatchId::Push { digest: take(rest)? },
             _ => return None,
         };
+
         let gaps = match take_bytes(rest)? {
             [] => Batch::default(),
             encoded => Batch::decode(encoded).ok()?,
@@ -118,6 +129,7 @@ impl Wal {
     /// so that an idle store stays empty.
     pub(crate) fn round_trip(&mut self, shared: &Shared, content: &[u8]) -> io::Result<Vec<u8>> {
         let arrival_ns = shared.clock.now().wall.0;
+
         // Decoding ignores what follows a digest.
         let record = Record { id: CANARY, arrival_ns, losses: Vec::new(), batches: Vec::new(), digest: 1 };
         let (kind, header) = record.encode()?;
@@ -134,7 +146,9 @@ impl Wal {
                 let content = record.and_then(|(_, payload)| payload.strip_prefix(header.as_slice()));
                 content.map(<[u8]>::to_vec).ok_or_else(|| io::Error::other("the record is corrupt"))
             });
+
         let is_removed = at == 0 && shared.disk.remove(journal.path()).is_ok();
+
         // Lines must not follow a record that cannot be read.
         if !is_removed && read.is_ok() {
             self.keep(shared, journal, &records);
@@ -156,11 +170,14 @@ impl Wal {
             self.number += 1;
             Journal::begin(shared.disk.clone(), &shared.directory, &wal_stem(self.number), &mut SystemRng)
         });
-        let (path, durable) = (journal.path().to_owned(), journal.bytes());
+
+        let path = journal.path().to_owned();
+        let durable = journal.bytes();
         let pushed = records.iter().try_for_each(|(kind, payload)| journal.push(*kind, payload));
         let Err(error) = pushed.and_then(|()| journal.sync()) else {
             return Ok(journal);
         };
+
         // If this fails too, replay finds the records and ignores their retries.
         let undone =
             if durable == 0 { shared.disk.remove(&path) } else { shared.disk.shorten(&path, durable) };

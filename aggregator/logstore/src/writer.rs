@@ -56,10 +56,11 @@ impl Writer {
     /// Adds a request to a group. The outcome holds only once the group is committed.
     pub(crate) fn stage(&mut self, request: Request, group: &mut Group) -> Result<Appended, AppendError> {
         let digest = rollback::digest(&request);
-        let (Request { payload, origin, deleted, detects_rollback }, limits) =
-            (request, self.shared.limits());
+        let Request { payload, origin, deleted, detects_rollback } = request;
+        let limits = self.shared.limits();
         let is_known =
             |id: &BatchId| self.deliveries.contains(id) || group.ids.iter().any(|(other, _)| other == id);
+
         let agent_id = origin.as_ref().map(|Origin { node, spool_id, sequence, .. }| BatchId::Agent {
             node: node.clone(),
             spool_id: *spool_id,
@@ -71,6 +72,7 @@ impl Writer {
             }
             return Ok(Appended::default());
         }
+
         let sender = origin.as_ref().map(|origin| origin.node.clone());
         let (decoded, encoded) = match payload {
             Payload::Decoded(batch) => (Ok(batch), None),
@@ -84,6 +86,7 @@ impl Writer {
             Err(error) => self.corrupt(origin.as_ref(), &error, &limits),
         };
         losses.extend(origin.iter().flat_map(|origin| self.missing_batches(origin, &deleted, &limits)));
+
         let failed =
             |error: std::io::Error| AppendError::Storage(format!("failed to encode a log batch: {error}"));
         let mut batches = match encoded.filter(|_| rejected.is_empty()) {
@@ -96,9 +99,11 @@ impl Writer {
                 return Ok(Appended::default());
             }
             // Only the losses are new.
-            (parts, batches) = (Vec::new(), Vec::new());
+            parts = Vec::new();
+            batches = Vec::new();
             id = push_id(&(limits.now_ns, group.ids.len(), rejected.first().map(|first| &first.message)));
         }
+
         let record = Record { id, arrival_ns: limits.now_ns, losses, batches, digest };
         let (kind, payload) = record.encode().map_err(failed)?;
         if payload.len() > PAYLOAD_BYTES_MAX {
@@ -106,6 +111,7 @@ impl Writer {
                 format!("the batch exceeds {PAYLOAD_BYTES_MAX} bytes after compression: send smaller ones");
             return Err(AppendError::Storage(text));
         }
+
         let stored = parts.iter().map(|part| part.batch.len() as u64).sum();
         group.bytes += payload.len() + parts.iter().map(|part| part.batch.bytes()).sum::<usize>();
         group.records.push((kind, payload));
@@ -133,7 +139,8 @@ impl Writer {
 
     /// Resending would not repair a corrupt batch, so it is declared lost and acknowledged.
     fn corrupt(&self, origin: Option<&Origin>, error: &CodecError, limits: &Limits) -> Admitted {
-        let (reason, message) = ("corrupt_batch", format!("a batch was dropped: {}", chain(error)));
+        let reason = "corrupt_batch";
+        let message = format!("a batch was dropped: {}", chain(error));
         let loss = self.loss_since_watermark(origin, reason, message.clone(), limits);
         Admitted {
             parts: Vec::new(),
@@ -149,11 +156,13 @@ impl Writer {
         if missing == 0 {
             return Vec::new();
         }
+
         if let Some(gaps) =
             self.shared.pair.get().and_then(|pair| pair.missing_batches(&self.shared, mark, deleted))
         {
             return gaps.into_iter().map(|gap| Loss { node: origin.node.clone(), gap }).collect();
         }
+
         let detail = format!(
             "this aggregator lacks {missing} acknowledged {}: it took over from another leader or shard, it was \
              restored from a backup, or its log directory was deleted or damaged",
@@ -167,39 +176,54 @@ impl Writer {
         if group.records.is_empty() {
             return Ok(());
         }
+
         self.call_observers(group.parts.iter().flatten().map(|part| &part.batch), false);
         let written = self.make_room().and_then(|()| self.wal.write(&self.shared, &group.records));
         self.report(written.as_ref().err());
+
         if written.is_err() {
             self.hold_pushes(group);
             return written;
         }
-        let (now_ns, mut declared) = (self.shared.clock.now().wall.0, Batch::default());
+
+        let now_ns = self.shared.clock.now().wall.0;
+        let mut declared = Batch::default();
         self.head.since_ns.get_or_insert(now_ns);
+
         let arrived = self.shared.clock.now().boot;
         for (id, at_ns) in &group.ids {
             self.deliveries.insert(id, *at_ns);
             self.deliveries.note_arrival(id, arrived);
         }
-        group.digests.iter().for_each(|(id, digest)| self.deliveries.note_digest(id, *digest));
-        group.losses.into_iter().for_each(|loss| self.gaps.add(loss, now_ns, &mut declared));
+
+        for (id, digest) in &group.digests {
+            self.deliveries.note_digest(id, *digest);
+        }
+
+        for loss in group.losses {
+            self.gaps.add(loss, now_ns, &mut declared);
+        }
+
         {
             let mut state = self.shared.state();
-            group.ids.iter().for_each(|(id, _)| state.unstored.drop_superseded(id));
+            for (id, _) in &group.ids {
+                state.unstored.drop_superseded(id);
+            }
             let stats = &mut state.stats;
             stats.lines += group.parts.iter().flatten().map(|part| part.batch.len() as u64).sum::<u64>();
-            group
-                .rejected
-                .iter()
-                .for_each(|(reason, lines)| *stats.rejected.entry(reason).or_default() += lines);
+            for (reason, lines) in &group.rejected {
+                *stats.rejected.entry(reason).or_default() += lines;
+            }
         }
+
         self.publish(group.parts.into_iter().flatten().collect(), &declared);
         Ok(())
     }
 
     /// Shows the pushes of a failed group until their clients retry them. An agent's stream holds its own batches.
     fn hold_pushes(&self, group: Group) {
-        let (now_ns, mut state) = (self.shared.clock.now().wall.0, self.shared.state());
+        let now_ns = self.shared.clock.now().wall.0;
+        let mut state = self.shared.state();
         for ((id, _), parts) in group.ids.into_iter().zip(group.parts) {
             if matches!(id, BatchId::Push { .. }) {
                 state.unstored.hold(id, parts, now_ns, self.shared.sizes.head_bytes);
@@ -225,6 +249,7 @@ impl Writer {
             drop(state);
             self.freeze();
         }
+
         let min = self.shared.state().config.disk_free_min;
         match self.shared.disk.free(&self.shared.directory) {
             Ok(free) if free < min.bytes() => Err(AppendError::DiskFull { free, min }),
@@ -249,18 +274,24 @@ impl Writer {
             let state = if gap.cause == quorate_logs::TAKEOVER_CAUSE { "are missing" } else { "were lost" };
             tracing::warn!(cause = gap.cause, lines = gap.lines, detail = gap.detail, "log lines {state}");
         }
+
         copy_entries(&mut parts, declared, declared.streams(), |_, _| true);
         let added = self.head.add(parts);
         let causes: Vec<String> = added.iter().flat_map(|batch| gap_causes(batch)).collect();
         let mut state = self.shared.state();
-        causes.into_iter().for_each(|cause| count_gap(&mut state.stats, cause));
+        for cause in causes {
+            count_gap(&mut state.stats, cause);
+        }
+
         state.stats.streams = self.streams.count() as u64;
         state.head.clone_from(&self.head.segments);
         state.unstored.release(&self.deliveries);
+
         for batch in &added {
             // This fails if there are no subscribers.
             self.shared.subscribers.send(batch.clone()).ok();
         }
+
         drop(state);
         self.call_observers(added.iter().map(|batch| &**batch), true);
     }
@@ -268,7 +299,9 @@ impl Writer {
     fn call_observers<'a>(&self, batches: impl Iterator<Item = &'a Batch>, is_readable: bool) {
         let batches: Vec<&Batch> = batches.collect();
         if !batches.is_empty() {
-            self.shared.observers().iter().for_each(|observer| observer(&batches, is_readable));
+            for observer in self.shared.observers().iter() {
+                observer(&batches, is_readable);
+            }
         }
     }
 
@@ -283,6 +316,7 @@ impl Writer {
                 state.unstored.expire(now_ns);
             }
         }
+
         self.flush_gaps(now_ns);
         let retention_ns = i64::try_from(config.retention.duration().as_nanos()).unwrap_or(i64::MAX);
         let age_max_ns = (retention_ns / QUIET_BLOCKS).max(HEAD_AGE_MIN_NS);

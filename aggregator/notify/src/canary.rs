@@ -35,18 +35,23 @@ impl Canaries {
         let minute = now.as_millis().div_euclid(60_000);
         if minute != self.minute {
             self.minutes = self.minutes.saturating_add(u32::from(self.minute != 0));
-            (self.minute, self.is_sung) = (minute, false);
+            self.minute = minute;
+            self.is_sung = false;
         }
+
         if is_blind {
             // Receivers are not at fault for canaries that were not sent.
             self.taken.clear();
             return false;
         }
+
         self.sighted = self.minutes;
         self.taken.retain(|receiver, _| receivers.contains(receiver));
+
         for receiver in receivers {
             self.taken.entry(receiver.clone()).or_insert(self.minutes);
         }
+
         !std::mem::replace(&mut self.is_sung, true)
     }
 

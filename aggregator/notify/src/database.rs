@@ -46,6 +46,7 @@ impl PageStore {
         let text = |row: &Row| Ok::<Arc<str>, DatabaseError>(row.try_get::<&str>("key")?.into());
         let incidents = self.rows("SELECT key, body FROM page_incidents").await?;
         let cases = self.rows("SELECT key, body FROM page_cases").await?;
+
         let pages = self.rows("SELECT key, body FROM page_letters").await?;
         let number = |row: &Row| Ok::<u64, DatabaseError>(row.try_get::<i64>("key")?.cast_unsigned());
         Ok(StoredNotifyState {
@@ -80,9 +81,11 @@ impl PageStore {
         put(&mut change, "page_letters", &batch.letters, |key| key.cast_signed().into()).await?;
         let mut statements = state_history::statements(&batch.trail.entries()?);
         statements.extend(escalation::statements(&batch.escalations)?);
+
         for statement in statements {
             statement.execute(&mut change).await?;
         }
+
         let sql = "INSERT INTO page_mark (id, body) VALUES (1, $1) ON CONFLICT (id) DO UPDATE SET body = $1";
         db::query(sql)
             .bind(serde_json::to_string(&DispatchCheckpoint { seq: batch.seq })?)
@@ -117,8 +120,8 @@ impl PageStore {
         let mut change = self.0.write_pool().begin().await?;
         let sql = "INSERT INTO silences (id, until_ms, body) VALUES ($1, $2, $3) \
                    ON CONFLICT (id) DO UPDATE SET until_ms = $2, body = $3";
-        let (until, text) =
-            (silence.until.as_millis(), serde_json::to_string(&StoredSilence::from(silence))?);
+        let until = silence.until.as_millis();
+        let text = serde_json::to_string(&StoredSilence::from(silence))?;
         db::query(sql).bind(&*silence.id).bind(until).bind(text).execute(&mut change).await?;
         if let Some(old) = purge_before {
             let purge = db::query("DELETE FROM silences WHERE until_ms < $1").bind(old.as_millis());
@@ -145,18 +148,21 @@ async fn put<K, V: Serialize>(
     bind: fn(&K) -> Value,
 ) -> Result<(), DatabaseError> {
     for some in rows.chunks(ROWS_MAX) {
-        let (mut there, mut gone) = (Vec::new(), Vec::new());
+        let mut there = Vec::new();
+        let mut gone = Vec::new();
         for (key, row) in some {
             match row {
                 Some(row) => there.push([bind(key), serde_json::to_string(row)?.into()]),
                 None => gone.push(bind(key)),
             }
         }
+
         if !gone.is_empty() {
             let mut sql = db::query(format!("DELETE FROM {table} WHERE key IN "));
             sql.push_list(gone);
             sql.execute(&mut *change).await?;
         }
+
         if !there.is_empty() {
             let mut sql = db::query(format!("INSERT INTO {table} (key, body)"));
             sql.push_values(there).push(" ON CONFLICT (key) DO UPDATE SET body = excluded.body");

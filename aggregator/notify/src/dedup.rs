@@ -156,8 +156,11 @@ pub(super) fn mute_duplicates(
     let mut by_name: HashMap<&str, Vec<(&Arc<str>, &RoutedAlert)>> = HashMap::new();
     for (key, case) in cases.all().iter().filter(|(_, case)| !case.is_over()) {
         by_name.entry(case.alert.labels.get("alertname")).or_default().push((key, case));
-        findings::markers(case).for_each(|name| by_name.entry(name).or_default().push((key, case)));
+        for name in findings::markers(case) {
+            by_name.entry(name).or_default().push((key, case));
+        }
     }
+
     let named = |name: &str| by_name.get(name).into_iter().flatten().copied();
     let receivers = |case: &RoutedAlert| {
         let route = incidents.get(&case.incident).and_then(|incident| terms.route(&incident.route));
@@ -171,6 +174,7 @@ pub(super) fn mute_duplicates(
         for (key, case) in named(overlap.source).filter(|(_, case)| !context.lapsed.contains(&case.alert.id))
         {
             let is_next = !case.is_called && !case.is_acked() && !muted.contains_key(key);
+
             // Earlier notifications do not report a new failure, and none follows while it is muted.
             let is_withheld = case.has_risen() && muted.contains_key(key);
             if !is_withheld && (!case.told.is_empty() || queued.contains(key) || is_next) {
@@ -184,12 +188,14 @@ pub(super) fn mute_duplicates(
                 sources.entry(shared(case)).or_default().push((case, reached.collect()));
             }
         }
+
         for (key, target) in overlap.targets.iter().flat_map(|name| named(name)) {
             let sources = sources.get(&shared(target)).into_iter().flatten();
             let mut sources = sources.filter(|(source, _)| (overlap.applies)(source, target));
             let is_routed =
                 |receiver| sources.clone().any(|(source, _)| receivers(source).contains(receiver));
             let is_reached = |receiver| sources.clone().any(|(_, reached)| reached.contains(&receiver));
+
             // Redis or a file accepts a notification that no person reads, even if the pager has rejected it.
             let has_people = receivers(target).iter().any(|name| !terms.is_unattended(name));
             let mut attended =
@@ -229,8 +235,10 @@ pub(super) fn await_recheck(incidents: &mut Incidents, now: WallTime) {
             }
             _ => None,
         };
+
         let Some(seconds) = seconds else { continue };
         let recheck = Duration::from_secs(seconds.min(RECHECK_SECONDS_MAX));
+
         // The slack keeps the case from being written on every flush.
         if case.due < later(now, recheck)
             && let Some(case) = cases.change(key)
@@ -242,7 +250,8 @@ pub(super) fn await_recheck(incidents: &mut Incidents, now: WallTime) {
 
 /// Whether the service of one alert runs in the unit of the other.
 fn runs_in(service: &RoutedAlert, unit: &RoutedAlert) -> bool {
-    let (own, labels) = (annotation(&service.alert, UNIT_ANNOTATION), &unit.alert.labels);
+    let own = annotation(&service.alert, UNIT_ANNOTATION);
+    let labels = &unit.alert.labels;
     let name = labels.get("name");
     !own.is_empty()
         && !labels.get("node").is_empty()

@@ -143,9 +143,13 @@ impl DeliveryLog {
     pub fn again(&mut self, other: &DeliveryLog) {
         self.lost += other.lost;
         let newer = std::mem::replace(&mut self.steps, other.steps.clone());
-        newer.into_iter().for_each(|(kind, subject, step)| self.add((kind, subject), step));
+        for (kind, subject, step) in newer {
+            self.add((kind, subject), step);
+        }
         let newer = std::mem::replace(&mut self.holds, other.holds.clone());
-        newer.into_iter().for_each(|(subject, hold)| self.hold(subject, hold));
+        for (subject, hold) in newer {
+            self.hold(subject, hold);
+        }
     }
 
     /// Converts to state history entries.
@@ -222,16 +226,20 @@ impl DeliveryLog {
         if *muted == self.muted {
             return;
         }
+
         let before = std::mem::replace(&mut self.muted, muted.clone());
         for (key, why) in muted.iter().filter(|(key, why)| before.get(*key) != Some(*why)) {
-            let (route, muted) = (route_of(key), Some(why.clone()));
+            let route = route_of(key);
+            let muted = Some(why.clone());
             self.add(
                 alert_of(key),
                 DeliveryLogEntry { route, muted, ..DeliveryLogEntry::new(at, DeliveryEvent::Muted) },
             );
         }
+
         for (key, why) in before.iter().filter(|(key, _)| !muted.contains_key(*key)) {
-            let (route, muted) = (route_of(key), Some(why.clone()));
+            let route = route_of(key);
+            let muted = Some(why.clone());
             self.add(
                 alert_of(key),
                 DeliveryLogEntry { route, muted, ..DeliveryLogEntry::new(at, DeliveryEvent::UNMUTED) },

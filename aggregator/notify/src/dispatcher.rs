@@ -101,7 +101,8 @@ pub struct Dispatcher {
 impl Dispatcher {
     /// Resumes from stored state.
     pub fn new(kept: StoredNotifyState, terms: Arc<RoutingConfig>, now: WallTime) -> Dispatcher {
-        let (incidents, cases) = (DirtyMap::read(kept.incidents), DirtyMap::read(kept.cases));
+        let incidents = DirtyMap::read(kept.incidents);
+        let cases = DirtyMap::read(kept.cases);
         let state = Incidents { incidents, cases, ..Incidents::default() };
         let outbox = Outbox::read(kept.letters);
         let failed_before = self_alerts::failing_receivers(&state);
@@ -136,7 +137,8 @@ impl Dispatcher {
             if transition.seq <= self.seq {
                 continue;
             }
-            (self.seq, self.is_marked) = (transition.seq, true);
+            self.seq = transition.seq;
+            self.is_marked = true;
             if !self.ahead.settle(transition) {
                 self.follow(transition);
             }
@@ -175,21 +177,25 @@ impl Dispatcher {
             let transition = self.with_self_check_reasons(transition);
             self.state.apply(&transition, &self.terms);
         }
+
         self.pass_on(now);
         self.clear(now);
         let terms = self.terms.clone();
         let waiting = self.outbox.cases();
         self.context.queued = self.outbox.receivers_by_case();
+
         let mut holds = Holds::default();
         let policy = Policy { terms: &terms, quiet, removals: &mut self.removals };
         let mut drafts = self.state.plan_with(policy, &waiting, &self.context, &mut holds, now);
         drafts.extend(self.state.follow_up(&self.context, now));
         self.trail.mute(&self.state.muted, now);
         self.escalations.note(&drafts, (&self.state, &terms), now);
+
         for draft in self.readdress(drafts) {
             let queued = self.write(draft, now);
             self.add(queued);
         }
+
         self.queue_missing(now);
         self.drop_unwanted_resolved(now);
         self.state.forget(&waiting);
@@ -218,8 +224,10 @@ impl Dispatcher {
                 Kind::Firing | Kind::Resolved | Kind::Test => false,
             }
         };
+
         let unseen =
             self.outbox.waiting().filter(|(_, queued)| queued.attempts == 0 && !queued.may_have_arrived);
+
         let flying: BTreeSet<u64> = self.outbox.in_flight().collect();
         let useless = unseen.filter(|(number, queued)| !flying.contains(number) && is_over(queued));
         let useless: Vec<u64> = useless.map(|(number, _)| *number).collect();
@@ -235,10 +243,14 @@ impl Dispatcher {
             let mut cases = queued.cases.iter().filter_map(|key| self.state.cases.get(key));
             queued.page.kind == Kind::Escalation && cases.all(RoutedAlert::is_acked)
         };
+
         // Uncommitted transitions have already waited for the disk.
         let is_failing = self.is_failing || !self.ahead.is_empty();
         let next = self.outbox.next(&self.terms.receivers, (is_failing, &is_held), now);
-        next.iter().for_each(|number| self.outbox.leave(*number, now));
+        for number in &next {
+            self.outbox.leave(*number, now);
+        }
+
         next.into_iter()
             .filter_map(|number| Some((number, self.page(self.outbox.letters.get(&number)?))))
             .collect()
@@ -266,7 +278,8 @@ impl Dispatcher {
     fn arrived(&mut self, queued: &QueuedPage, thread: Option<Arc<str>>) {
         let Page { key, receiver, incident, instead_of, .. } = &queued.page;
         if queued.reports_firing() {
-            let (page, incident) = (key.clone(), incident.clone());
+            let page = key.clone();
+            let incident = incident.clone();
             let delivery = DeliveryState {
                 page,
                 incident,
@@ -279,6 +292,7 @@ impl Dispatcher {
         } else if queued.page.kind == Kind::Resolved {
             self.state.ended(&queued.cases, instead_of.as_ref().unwrap_or(receiver));
         }
+
         self.record_receiver_state(queued, thread.as_ref());
     }
 
@@ -298,16 +312,19 @@ impl Dispatcher {
     }
 
     fn refused(&mut self, number: u64, refused: &DeliveryError, now: WallTime) {
-        let (fallback, queued) = (self.fallback(number), self.outbox.letters.get(&number).cloned());
+        let fallback = self.fallback(number);
+        let queued = self.outbox.letters.get(&number).cloned();
         let fate = self.outbox.refused(number, refused, fallback.as_ref(), now);
         if let Some((queued, fate)) = queued.zip(fate.as_ref()) {
             self.trail.page(&queued, (fate.event(), refused.text.as_str()), now);
         }
+
         if let Some(FailureOutcome::Dead(queued)) = &fate
             && queued.page.kind == Kind::Firing
         {
             self.state.record_last_page(&queued.cases, &queued.page.receiver, &queued.page.key);
         }
+
         match fate {
             Some(FailureOutcome::Dead(queued)) if queued.page.kind == Kind::Resolved => {
                 self.arrived(&queued, None)
@@ -346,9 +363,14 @@ impl Dispatcher {
         if is_kept || self.flight.is_some() || !self.ahead.is_empty() {
             return None;
         }
+
         self.is_marked = false;
-        let (incidents, cases, pages) = (incidents.take(), cases.take(), pages.take());
-        let (seq, trail, escalations) = (self.seq, self.trail.take(), self.escalations.take());
+        let incidents = incidents.take();
+        let cases = cases.take();
+        let pages = pages.take();
+        let seq = self.seq;
+        let trail = self.trail.take();
+        let escalations = self.escalations.take();
         let batch = Arc::new(Batch { seq, incidents, cases, letters: pages, trail, escalations });
         self.flight = Some(batch.clone());
         Some(batch)

@@ -173,6 +173,7 @@ impl Egress {
         let mut roots = trust::system_roots();
         let system_roots = roots.len();
         roots.extend(trust::file_roots(&config.ca_file)?);
+
         let tls = Arc::new(trust::client_config(&roots)?);
         Ok(Egress {
             allow: config.allow.clone(),
@@ -241,6 +242,7 @@ impl Egress {
                 Err(error) => denied = error,
             }
         }
+
         if allowed.is_empty() { Err(denied) } else { Ok(allowed) }
     }
 
@@ -287,6 +289,7 @@ impl Egress {
         if *self.tls_options == TlsOptions::default() && self.ca_file.as_os_str().is_empty() {
             return Ok(self.tls.clone());
         }
+
         let Egress { tls_options, roots, system_roots, ca_file, .. } = self.clone();
         let build = move || match trust::file_roots(&ca_file) {
             Ok(own) => tls_options.client_config(&[&roots[..system_roots], &own].concat()),

@@ -42,6 +42,7 @@ impl Escalations {
                 one.to.insert(draft.receiver.clone());
             }
         }
+
         self.newest.extend(found.values().cloned());
         self.newest.drain(..self.newest.len().saturating_sub(SHOWN_MAX));
         self.waiting.extend(found.into_values());

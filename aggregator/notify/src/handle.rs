@@ -124,7 +124,9 @@ impl Notify {
         for silence in silences {
             index.insert(Entry::new(silence, now));
         }
-        let (settings, silences) = (watch::Sender::new(settings), Arc::new(index.into()));
+
+        let settings = watch::Sender::new(settings);
+        let silences = Arc::new(index.into());
         Notify {
             pages,
             settings,
@@ -232,6 +234,7 @@ impl Notify {
             }
             silence.id = format!("{:016x}", SystemRng.u64()).into();
         }
+
         self.keep(silence.clone(), now).await?;
         if let Some(old) = replaced {
             self.keep(ended(old, now), now).await?;

@@ -131,6 +131,7 @@ impl Holds {
                 None if matches!(reason, MuteReason::Window(_)) => None,
                 _ => unmuted_at(route, now),
             };
+
             let key = (case.alert.id.clone(), HoldCause::Schedule, route.name.clone());
             let known = before.0.get(&key).copied().filter(|until| until.is_none_or(|until| until > now));
             let until = known.unwrap_or_else(|| *ends.entry((&route.name, name)).or_insert_with(search));

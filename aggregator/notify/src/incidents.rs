@@ -149,7 +149,9 @@ impl Incidents {
         let alert = &transition.alert;
         let open: Vec<Arc<str>> = self.of(&alert.id).filter(|(_, case)| !case.is_over()).map(key).collect();
         if transition.change != Change::Fired {
-            open.iter().for_each(|key| self.set(key, alert));
+            for key in &open {
+                self.set(key, alert);
+            }
         } else if !open.is_empty() {
             self.rise(&open, transition, terms);
         } else if !self_alerts::duplicates_self_alert(alert) {
@@ -175,7 +177,8 @@ impl Incidents {
         // A fall in severity is ignored too, because the return to the peak brings no transition.
         if before.severity > alert.severity || (case.is_called && before.labels != alert.labels) {
             let kept = Arc::make_mut(&mut case.alert);
-            (kept.labels, kept.severity) = (before.labels.clone(), before.severity.max(alert.severity));
+            kept.labels = before.labels.clone();
+            kept.severity = before.severity.max(alert.severity);
         }
     }
 
@@ -193,7 +196,8 @@ impl Incidents {
             }
             let key: Arc<str> = format!("{}/{}/{}", alert.id, at.as_millis(), route.name).into();
             let incident = self.incident(&route.name, route.group(alert), &key, &BTreeSet::new());
-            let (alert, due) = (alert.clone(), later(*at, route.wait(alert)));
+            let due = later(*at, route.wait(alert));
+            let alert = alert.clone();
             let case = RoutedAlert { incident, alert, due, is_called: false, told: BTreeMap::new() };
             self.cases.put(key, case);
         }
@@ -250,12 +254,15 @@ impl Incidents {
         dedup::mute_duplicates(self, terms, waiting, context);
         dedup::await_recheck(self, now);
         removals.prolong_mutes(self, now);
+
         let unmuted = self.unmuted(&context.lapsed);
         self.join(terms, &unmuted, context, now);
         drafts.extend(self.acknowledged(&unmuted));
+
         for (key, cases) in by_incident(&self.cases, &unmuted) {
             drafts.extend(Turn { incidents: self, terms, waiting, context, now }.take(&key, &cases, holds));
         }
+
         context.relations.grouping.set_notified(self.notified_keys(terms));
         self.without_repeats(drafts, terms, context)
     }
@@ -265,6 +272,7 @@ impl Incidents {
         let open = self.cases.all().iter().filter(|(_, case)| !case.is_over());
         let open = open.map(|(key, case)| (key, case, &**context.relabelled.get(key).unwrap_or(&case.alert)));
         let by_all = Mutes::new(terms, quiet, open.clone().map(|(.., alert)| alert), now);
+
         // A flapping source that has recovered must not hide a new alert. The others stay inhibited, or each flap would
         // send a reminder for them.
         let failing = open.clone().filter(|(_, case, _)| !context.has_recovered(case));
@@ -313,6 +321,7 @@ impl Incidents {
                 case.told.values().any(|delivery| delivery.acked != Some(at)).then_some(at)
             });
             let Some((at, case)) = ack.and_then(|at| Some((at, self.cases.change(key)?))) else { continue };
+
             let mut pages = Grouped::default();
             for (receiver, delivery) in
                 case.told.iter_mut().filter(|(_, delivery)| delivery.acked != Some(at))
@@ -320,6 +329,7 @@ impl Incidents {
                 delivery.acked = Some(at);
                 pages.add(receiver, &delivery.incident, key);
             }
+
             drafts.extend(pages.drafts(Kind::Acknowledged, at.as_millis()));
         }
         drafts
@@ -332,11 +342,15 @@ impl Incidents {
         };
         let done = self.cases.all().iter().filter(|(key, case)| is_done(key, case));
         let done: Vec<Arc<str>> = done.map(key).collect();
-        done.iter().for_each(|key| drop(self.cases.remove(key)));
+        for key in &done {
+            drop(self.cases.remove(key));
+        }
+
         let used: BTreeSet<&Arc<str>> =
             self.cases.all().values().filter(|case| !case.is_over()).map(|case| &case.incident).collect();
         let unused = self.incidents.all().keys().filter(|key| !used.contains(key));
         let unused: Vec<Arc<str>> = unused.cloned().collect();
+
         // Receivers may know a case by an incident that it has left. Their notifications still need its group labels.
         let delivery =
             self.cases.all().values().filter(|case| !case.is_over()).flat_map(|case| case.told.values());
@@ -345,7 +359,9 @@ impl Incidents {
             if !named.contains(key) {
                 self.incidents.remove(key);
             } else if self.incidents.get(key).is_some_and(|incident| !incident.clock.is_reset()) {
-                self.incidents.change(key).into_iter().for_each(|incident| incident.clock.reset());
+                if let Some(incident) = self.incidents.change(key) {
+                    incident.clock.reset();
+                }
             }
         }
     }
@@ -365,9 +381,9 @@ impl Incidents {
     pub fn ended(&mut self, cases: &[Arc<str>], receiver: &Arc<str>) {
         for key in cases {
             let case = self.cases.change(key);
-            case.and_then(|case| case.told.get_mut(receiver))
-                .into_iter()
-                .for_each(|delivery| delivery.is_past = true);
+            if let Some(delivery) = case.and_then(|case| case.told.get_mut(receiver)) {
+                delivery.is_past = true;
+            }
         }
     }
 }

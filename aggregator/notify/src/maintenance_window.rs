@@ -96,7 +96,8 @@ impl Schedule {
         let time = |field, text: &str| {
             clock(text).ok_or_else(|| ScheduleError { field, value: text.into(), expected: "00:00 to 23:59" })
         };
-        let (from, to) = (time("from", written.from)?, time("to", written.to)?);
+        let from = time("from", written.from)?;
+        let to = time("to", written.to)?;
         let wrong = |field, value: String, expected| ScheduleError { field, value, expected };
         if let Some(date) = written.dates.iter().find(|date| !(1..=31).contains(*date)) {
             return Err(wrong("dates", date.to_string(), "days of a month, 1 to 31"));
@@ -147,7 +148,8 @@ impl Schedule {
     fn on(&self, date: Date) -> Option<WindowOccurrence> {
         let last = if self.to <= self.from { date.tomorrow().ok()? } else { date };
         let local = (date.to_datetime(self.from), last.to_datetime(self.to));
-        let (from, until) = (self.moment(local.0, false)?, self.moment(local.1, true)?);
+        let from = self.moment(local.0, false)?;
+        let until = self.moment(local.1, true)?;
         (from < until).then_some(WindowOccurrence { from, until, local })
     }
 
@@ -171,7 +173,8 @@ impl fmt::Display for WindowOccurrence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let local = |at: DateTime| at.strftime("%a %Y-%m-%d %H:%M").to_string();
         let utc = |at: WallTime| at.to_string().chars().take(16).collect::<String>();
-        let (from, until) = (local(self.local.0), local(self.local.1));
+        let from = local(self.local.0);
+        let until = local(self.local.1);
         write!(f, "{from} to {until} ({}Z to {}Z)", utc(self.from), utc(self.until))
     }
 }

@@ -174,7 +174,8 @@ impl QueuedPage {
         let receiver = std::mem::replace(&mut self.page.receiver, fallback.clone());
         self.page.instead_of.get_or_insert(receiver);
         // `may_have_arrived` is not reset: the page may have reached the fallback before a crash.
-        (self.attempts, self.not_before) = (0, now);
+        self.attempts = 0;
+        self.not_before = now;
         // The stored row names the previous receiver, so a crash would lose the record of this delivery.
         self.is_kept = false;
         before
@@ -200,6 +201,7 @@ impl Outbox {
                 queued.not_before = now;
             }
         }
+
         for queue in self.queues.values_mut() {
             queue.tried.retain(|(at, _)| *at <= later(now, MINUTE));
             if queue.not_before > later(now, ASKED_MAX) {
@@ -236,7 +238,9 @@ impl Outbox {
         for (_, QueuedPage { cases, page, .. }) in
             self.waiting().filter(|(_, queued)| queued.reports_firing())
         {
-            cases.iter().for_each(|key| all.entry(key.clone()).or_default().extend([page.receiver.clone()]));
+            for key in cases {
+                all.entry(key.clone()).or_default().extend([page.receiver.clone()]);
+            }
         }
         all
     }
@@ -254,7 +258,9 @@ impl Outbox {
     /// Marks these pages as stored, unless they changed since.
     pub fn kept<'a>(&mut self, numbers: impl Iterator<Item = &'a u64>) {
         for number in numbers {
-            self.letters.kept(number).into_iter().for_each(|queued| queued.is_kept = true);
+            if let Some(queued) = self.letters.kept(number) {
+                queued.is_kept = true;
+            }
         }
     }
 
@@ -274,8 +280,8 @@ impl Outbox {
     /// Marks a page as in flight.
     pub fn leave(&mut self, number: u64, now: WallTime) {
         let Some(queued) = self.letters.get(&number) else { return };
-        let (receiver, clusters) =
-            (queued.page.receiver.clone(), queued.urgent_clusters().map(str::to_owned).collect());
+        let receiver = queued.page.receiver.clone();
+        let clusters = queued.urgent_clusters().map(str::to_owned).collect();
         let queue = self.queue(&receiver);
         queue.in_flight = Some(number);
         queue.tried.push_back((now, clusters));
@@ -288,7 +294,9 @@ impl Outbox {
     pub fn taken(&mut self, number: u64) -> Option<QueuedPage> {
         let queued = self.letters.remove(&number)?;
         let queue = self.queue(&queued.page.receiver);
-        (queue.in_flight, queue.refusals, queue.has_taken) = (None, 0, true);
+        queue.in_flight = None;
+        queue.refusals = 0;
+        queue.has_taken = true;
         queue.taken += 1;
         Some(queued)
     }
@@ -306,21 +314,25 @@ impl Outbox {
         queue.in_flight = None;
         *queue.refused.entry(refused.text.code).or_default() += 1;
         queue.error = refused.text.as_str().into();
+
         let asked = match refused.class {
             Class::Retry { after } => after.map(|after| after.min(ASKED_MAX)),
             Class::Permanent => None,
         };
         queue.refusals = queue.refusals.saturating_add(1);
+
         // A permanent error or a long backoff marks the receiver as failing at once.
         if refused.class == Class::Permanent || asked.is_some_and(|asked| asked > PATIENCE) {
             queue.refusals = queue.refusals.max(REFUSALS_MAX);
         }
+
         queue.not_before = later(now, asked.unwrap_or_else(|| doubled(queue.refusals, RECEIVER_WAIT_MAX)));
         let is_failing = queue.refusals >= REFUSALS_MAX;
         let queued = self.letters.change(&number)?;
         queued.attempts = queued.attempts.saturating_add(1);
         queued.may_have_arrived |= refused.may_have_arrived;
         queued.not_before = later(now, doubled(queued.attempts, PAGE_WAIT_MAX));
+
         let is_hopeless = refused.class == Class::Permanent || later(queued.page.at, LIFE) <= now;
         if let Some(fallback) = fallback.filter(|_| is_hopeless || is_failing) {
             return Some(FailureOutcome::Moved(queued.pass_on(fallback, now)));
@@ -328,12 +340,14 @@ impl Outbox {
         if !is_hopeless {
             return Some(FailureOutcome::Waits);
         }
+
         let before = queued.clone();
         if queued.page.kind == Kind::Test {
             // Another test page follows within a minute, so this one is not kept as a dead letter.
             self.letters.remove(&number);
             return Some(FailureOutcome::Dead(before));
         }
+
         queued.dead = Some(refused.text.as_str().into());
         self.queue(&receiver).dead += 1;
         self.bury();
@@ -359,7 +373,9 @@ impl Outbox {
         let dead = self.letters.all().iter().filter(|(_, queued)| queued.dead.is_some());
         let dead: Vec<u64> = dead.map(|(number, _)| *number).collect();
         let extra = dead.len().saturating_sub(DEAD_MAX);
-        dead.iter().take(extra).for_each(|number| drop(self.letters.remove(number)));
+        for number in dead.iter().take(extra) {
+            drop(self.letters.remove(number));
+        }
     }
 }
 

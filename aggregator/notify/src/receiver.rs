@@ -324,6 +324,7 @@ impl ReceiverConfig {
         let egress = &Arc::new(options::apply(self, egress)?);
         let keys = &self.redis_keys.clone().unwrap_or_default();
         escape::check_link(&self.link)?;
+
         let links = &Links { custom: self.link.clone(), dashboard: dashboard.cloned() };
         let kinds = [
             ("slack", self.slack.as_ref().map(|it| slack::open_with_links(it, links, egress))),
@@ -345,6 +346,7 @@ impl ReceiverConfig {
             ("log", self.log.as_ref().map(|it| log::open_with_links(it, links))),
             ("heartbeat", self.heartbeat.as_ref().map(|it| heartbeat::open(it, egress))),
         ];
+
         let mut found = kinds.into_iter().filter_map(|(kind, opened)| Some((kind, opened?)));
         match (found.next(), found.next()) {
             (Some((kind, opened)), None) => {

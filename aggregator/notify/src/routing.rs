@@ -190,10 +190,14 @@ impl RoutingConfig {
     pub(crate) fn add_stored(&mut self, all: RoutingConfig, has_routes: bool) {
         let receivers: Vec<Arc<str>> =
             all.people().filter(|name| !self.receivers.contains_key(*name)).cloned().collect();
-        (self.receivers, self.kinds, self.canaries) = (all.receivers, all.kinds, all.canaries);
+        self.receivers = all.receivers;
+        self.kinds = all.kinds;
+        self.canaries = all.canaries;
+
         if !has_routes {
             return;
         }
+
         let catch_all = all.catch_all.filter(|_| !receivers.is_empty());
         self.stored_catch_all =
             catch_all.map(|route| Route { name: "api:*everybody".into(), receivers, ..route });
@@ -201,6 +205,7 @@ impl RoutingConfig {
         self.stored =
             all.routes.iter().chain(&self.stored_catch_all).map(|route| route.name.clone()).collect();
         self.automatic.extend(all.automatic);
+
         // First and with `continue`, which is how amtool must see them.
         self.routes = [all.routes, std::mem::take(&mut self.routes)].concat();
     }
@@ -229,6 +234,7 @@ impl RoutingConfig {
             by_level.labels.set("severity", alert.severity.as_str());
             taken = self.below(None, &by_level, is_stored);
         }
+
         if taken.is_empty() {
             // A self-alert must be notified even if no route matches it.
             let catch_all = if is_stored { &self.stored_catch_all } else { &self.catch_all };

@@ -125,6 +125,7 @@ fn due_for_receivers(
             transitions.push(end(&removed, Ending::RuleGone, now));
             continue;
         }
+
         let is_over = match queues.get(receiver).and_then(|queue| queue.is_failing(now)) {
             Some(is_failing) => !is_failing,
             // Without recent attempts the receiver's health is unknown.

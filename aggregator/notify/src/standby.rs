@@ -99,8 +99,8 @@ struct PageSender {
 impl StandbyNotifier {
     /// Loads the pages in the state directory. Call it before this process leads.
     pub async fn open(dir: &Path, postgres: Postgres, ask_leader: LeaderLookup) -> StandbyNotifier {
-        let ((file, stored), (mut prepared_file, prepared)) =
-            (StateFile::open(dir.join(QUEUE_FILE)), StateFile::open(dir.join(PREPARED_FILE)));
+        let (file, stored) = StateFile::open(dir.join(QUEUE_FILE));
+        let (mut prepared_file, prepared) = StateFile::open(dir.join(PREPARED_FILE));
         let mut sender = PageSender::new(StandbyQueue::new(stored, prepared), file);
         if sender.save().await {
             prepared_file.set(None::<()>).await;
@@ -142,9 +142,11 @@ impl StandbyNotifier {
                     return;
                 }
             }
+
             if source.borrow().has_changed() {
                 opened = None;
             }
+
             let settings = opened.get_or_insert_with(|| source.borrow_and_update()());
             let status = leader.borrow().clone();
             if status == LeaderStatus::Present && self.sender.queue.has_prepared() {
@@ -157,6 +159,7 @@ impl StandbyNotifier {
                     self.sender.queue.withdraw(open, &settings.terms, SystemClock.now().wall)
                 });
             }
+
             self.sender.turn(&status, settings).await;
         }
     }
@@ -173,6 +176,7 @@ impl PageSender {
         self.routing = settings.terms.clone();
         self.queue.advance(leader, &settings.terms, now);
         self.save().await;
+
         for (number, mut page) in self.queue.send(&settings.terms, now) {
             let protocol = settings.terms.protocol(&page.receiver);
             let rest = take_rest(&mut page, protocol);
@@ -181,7 +185,8 @@ impl PageSender {
                 let Some(receiver) = receiver else { return (number, Err(undefined(&page.receiver))) };
                 let notification = Notification { rest: &rest, ..Notification::new(&page, SEND_WAIT) };
                 let delivery = deliver(&*receiver, notification).await;
-                let (receiver, kind) = (&*page.receiver, page.kind.as_str());
+                let receiver = &*page.receiver;
+                let kind = page.kind.as_str();
                 match &delivery {
                     Ok(delivery) => {
                         for (recipient, error) in &delivery.rejected {
@@ -191,9 +196,11 @@ impl PageSender {
                     }
                     Err(error) => tracing::warn!(class = "failure", receiver, %error, "delivery failed"),
                 }
+
                 (number, delivery.map(|delivery| delivery.receipt))
             });
         }
+
         tokio::select! {
             Some(Ok((number, answer))) = self.attempts.join_next() => {
                 self.queue.answer(number, answer, &settings.terms, SystemClock.now().wall);
@@ -227,12 +234,15 @@ async fn stored_alerts(postgres: &Postgres) -> Option<LeaderAlerts> {
         let rows = sqlx::query_as::<_, (String, String)>("SELECT key, body FROM page_cases");
         rows.fetch_all(&mut connection).await.ok()
     };
-    let (mut open, mut cases) = (OpenAlerts::new(), BTreeSet::new());
+
+    let mut open = OpenAlerts::new();
+    let mut cases = BTreeSet::new();
     for (key, body) in timeout(LOOKUP_TIMEOUT, lookup).await.ok()?? {
         if let Some(case) = serde_json::from_str::<RoutedAlert>(&body).ok().filter(|case| !case.is_over()) {
             open.insert(case.alert.id.clone(), case.alert.labels.clone());
             cases.insert(key.into());
         }
     }
+
     Some(LeaderAlerts { open, cases: Some(cases) })
 }

@@ -102,6 +102,7 @@ impl Definitions {
                 merged.problems.insert((RECEIVER, name.to_owned()), problem.to_owned());
                 continue;
             }
+
             let parsed = receiver::parse(self.get(RECEIVER, name).unwrap_or_default());
             let config = parsed.as_ref().map(|parsed| parsed.config.clone()).unwrap_or_default();
             let opened = parsed.and_then(|parsed| parsed.open((*egress).clone()?, dashboard));
@@ -110,6 +111,7 @@ impl Definitions {
                 unusable.insert(name.into(), problem.as_str().into());
                 receiver::unusable(problem)
             });
+
             merged.config.receiver.insert(name.to_owned(), config);
             merged.settings.receivers.insert(name.into(), opened);
         }

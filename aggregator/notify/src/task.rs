@@ -117,6 +117,7 @@ pub async fn open(settings: Settings, inputs: Inputs) -> Result<(Notify, Owner),
     let notify =
         Notify::new(pages.clone(), settings, pages.silences().await?, shown).with_clock(inputs.clock.clone());
     pager.set_windows(notify.windows().clone());
+
     let owner = Owner {
         pager,
         partial: Partial::default(),
@@ -175,6 +176,7 @@ impl Owner {
         let mut second = tokio::time::interval(EVERY);
         second.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         self.recall();
+
         while !shutdown.is_asked() {
             tokio::select! {
                 () = shutdown.asked() => break,
@@ -212,9 +214,11 @@ impl Owner {
         if self.is_reading {
             return;
         }
+
         let seq = self.pager.seq();
         if seq < self.news.seq {
-            let (transitions, is_again) = (self.inputs.transitions.clone(), self.unread.is_some());
+            let transitions = self.inputs.transitions.clone();
+            let is_again = self.unread.is_some();
             self.unread.get_or_insert(self.inputs.clock.now().wall);
             self.is_reading = true;
             self.awaited.spawn(async move {
@@ -223,6 +227,7 @@ impl Owner {
             });
             return;
         }
+
         // If the read got ahead of `news`, some of these may have been committed already.
         if seq == self.news.seq {
             self.pager.process_uncommitted(&self.news.unkept);
@@ -272,6 +277,7 @@ impl Owner {
                 tracing::warn!(class = "failure", page = number, error = %refused, "delivery failed")
             }
         }
+
         self.notify.record_attempt(&page.receiver, answer.as_ref().err());
         self.pager.answer(number, answer.map(|delivery| delivery.receipt), now);
     }
@@ -294,11 +300,12 @@ impl Owner {
     /// Creates due pages, starts writing them, and sends those that are ready.
     fn turn(&mut self) {
         let now = self.inputs.clock.now().wall;
-        let (silences, nodes) =
-            (self.notify.silences().borrow().clone(), self.inputs.nodes.borrow_and_update().clone());
+        let silences = self.notify.silences().borrow().clone();
+        let nodes = self.inputs.nodes.borrow_and_update().clone();
         let (rules, shown) = &self.inputs.judged;
         let is_unread = self.unread.is_some_and(|since| later(since, UNREAD_MAX) <= now);
         self.pager.is_blind = is_unread || !is_on_time(&rules.borrow(), &shown.borrow(), now);
+
         let is_evaluating = !is_unread && is_progressing(&rules.borrow(), &shown.borrow(), now);
         self.pager.follow_self_check(self.notify.self_check(), is_evaluating);
         self.pager.follow_engine(&shown.borrow(), now);
@@ -307,19 +314,23 @@ impl Owner {
         self.notify.inhibited.send_replace(Arc::new(dedup::inhibited(self.pager.parts().0)));
         self.notify.muted_by.send_replace(muted_by::find(&self.pager, now));
         self.write();
+
         for (number, page) in self.pager.send(now) {
             let page = Arc::new(page);
             let attempt = self.attempt(page.clone(), None);
             self.awaited.spawn(async move { IoCompletion::Answered(number, page, attempt.await) });
         }
+
         for (id, page, recipient) in self.partial.due(now) {
             let attempt = self.attempt(page, Some(recipient));
             self.awaited.spawn(async move { IoCompletion::Retried(id, attempt.await) });
         }
+
         if let Some(prepared) = &self.prepared {
             let pages = self.pager.unstored_resolutions();
             prepared.send_if_modified(|old| std::mem::replace(old, pages) != *old);
         }
+
         let status = Arc::new(self.partial.add_to(status(&self.pager, now)));
         self.status.send_if_modified(|shown| {
             let differs = *shown != status;
@@ -330,7 +341,8 @@ impl Owner {
 
     fn write(&mut self) {
         if let Some(batch) = self.pager.take() {
-            let (pages, is_again) = (self.pages.clone(), self.is_refused);
+            let pages = self.pages.clone();
+            let is_again = self.is_refused;
             self.awaited.spawn(async move {
                 pause(is_again).await;
                 IoCompletion::Written(pages.write(&batch).await)
@@ -350,6 +362,7 @@ impl Owner {
         if tokio::time::timeout(STOP_WAIT, finish).await.is_err() {
             tracing::warn!(class = "action", "notifications in flight at shutdown will be resent");
         }
+
         for (page, to) in self.partial.waiting() {
             tracing::warn!(
                 class = "failure",

@@ -51,6 +51,7 @@ impl TimeInterval {
         let month = |text: &str| {
             range(text, |one| position(MONTHS, one).or(one.parse().ok().filter(|n| (1..=12).contains(n))))
         };
+
         let year = |text: &str| range(text, |one| one.parse().ok()).filter(|(first, last)| first <= last);
         Ok(TimeInterval {
             name: name.as_str().into(),
@@ -71,6 +72,7 @@ impl TimeInterval {
     pub fn contains(&self, now: WallTime) -> bool {
         let Ok(now) = Timestamp::from_nanosecond(now.0.into()) else { return false };
         let local = self.zone.to_datetime(now);
+
         // A range such as `saturday:monday` wraps around.
         let has = |ranges: &[Range], value: i16| {
             let is_inside = |&(first, last): &Range| match first <= last {
@@ -79,6 +81,7 @@ impl TimeInterval {
             };
             ranges.is_empty() || ranges.iter().any(is_inside)
         };
+
         let absolute = |day: i16| if day < 0 { i16::from(local.days_in_month()) + day + 1 } else { day };
         let has_day =
             |&(first, last): &Range| (absolute(first)..=absolute(last)).contains(&local.day().into());
@@ -119,11 +122,13 @@ fn position(names: &[&str], text: &str) -> Option<i16> {
 fn minutes(text: &str) -> Option<Range> {
     let minute = |text: &str| {
         let (hour, minute) = text.trim().split_once(':').filter(|(_, minute)| minute.len() == 2)?;
-        let (hour, minute) = (hour.parse::<u8>().ok()?, minute.parse::<u8>().ok().filter(|it| *it < 60)?);
+        let hour = hour.parse::<u8>().ok()?;
+        let minute = minute.parse::<u8>().ok().filter(|it| *it < 60)?;
         Some(i16::from(hour) * 60 + i16::from(minute)).filter(|it| *it <= DAY_MINUTES)
     };
     let (start, end) = text.split_once('-')?;
-    let (start, end) = (minute(start)?, minute(end)?);
+    let start = minute(start)?;
+    let end = minute(end)?;
     (start < end).then_some((start, end - 1))
 }
 

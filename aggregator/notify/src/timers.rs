@@ -105,7 +105,8 @@ impl Clock {
 
     /// Stops, and starts the escalation chain over. Reminders stay numbered, so that their keys stay unique.
     pub(super) fn reset(&mut self) {
-        (self.is_resting, self.steps) = (true, 0);
+        self.is_resting = true;
+        self.steps = 0;
     }
 
     /// Whether [`Clock::reset`] would change nothing.
@@ -123,7 +124,8 @@ impl Clock {
         } else {
             return;
         };
-        (self.reminder_due, self.postponed_rung) = (Some(until), Some(rung));
+        self.reminder_due = Some(until);
+        self.postponed_rung = Some(rung);
     }
 
     /// Advances the timers of a notified, unacknowledged incident and returns what is due.
@@ -139,6 +141,7 @@ impl Clock {
             let wait = route.reminders.get(self.rung).or(route.reminders.last());
             self.reminder_due = wait.map(|wait| later(now, *wait));
         }
+
         if is_due(self.step_due) {
             self.steps += 1;
             due.push(Due::Escalation(self.steps));
@@ -148,7 +151,8 @@ impl Clock {
     }
 
     fn run(&mut self, route: &Route, now: WallTime) {
-        (self.is_resting, self.postponed_rung) = (false, None);
+        self.is_resting = false;
+        self.postponed_rung = None;
         self.rung = 0;
         self.reminder_due = route.reminders.first().map(|wait| later(now, *wait));
         self.step_due = self.next_step(route, now);

@@ -53,7 +53,9 @@ impl Uncommitted {
     pub fn settle(&mut self, numbered: &Transition) -> bool {
         let key = numbered.key();
         let place = self.0.iter().position(|one| *one == key);
-        place.into_iter().for_each(|at| drop(self.0.drain(..=at)));
+        if let Some(at) = place {
+            drop(self.0.drain(..=at));
+        }
         place.is_some()
     }
 }

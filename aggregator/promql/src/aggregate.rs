@@ -50,9 +50,11 @@ impl Evaluator<'_, '_> {
         if let Some(matrix) = self.folded(&aggregate.expr, Some(aggregate), grid)? {
             return Ok(matrix);
         }
+
         let matrix = self.input_of(aggregate, grid)?;
         let groups = group(&matrix, aggregate.modifier.as_ref());
         self.budget.make(groups.len(), grid.count)?;
+
         let op = aggregate.op.id();
         let parameter = |own: &mut Self| match aggregate.param.as_deref() {
             Some(param) => own.eval_scalar(param, grid),
@@ -121,6 +123,7 @@ impl Evaluator<'_, '_> {
         if !matches!(expr, Expr::Aggregate(it) if is_sorted(&it.expr)) {
             groups.sort_by(|left, right| left.labels.cmp(&right.labels));
         }
+
         let mut result = Vec::with_capacity(groups.len());
         for group in groups {
             self.budget.check()?;
@@ -129,10 +132,9 @@ impl Evaluator<'_, '_> {
             if mix != Mix::Counted && members.iter().any(|series| has_histograms(series)) {
                 self.doubt_mix(expr, &members, mix, name, &mut values);
             }
-            values
-                .iter_mut()
-                .filter(|value| is_float(**value))
-                .for_each(|value| *value = crate::cell::number(*value));
+            for value in values.iter_mut().filter(|value| is_float(**value)) {
+                *value = crate::cell::number(*value);
+            }
             result.push(Series { labels: group.labels, drops_name: group.drops_name, values });
             self.pay()?;
         }
@@ -192,7 +194,8 @@ fn fold<F: Fold>(members: &[&Series], steps: usize) -> Vec<f64> {
 }
 
 fn quantiles(members: &[&Series], parameter: &[f64], grid: Grid) -> Vec<f64> {
-    let (mut floats, mut values) = (Vec::with_capacity(members.len()), vec![ABSENT; grid.count]);
+    let mut floats = Vec::with_capacity(members.len());
+    let mut values = vec![ABSENT; grid.count];
     each_step(members, grid.count, |step, present| {
         floats.clear();
         floats.extend(present.iter().map(|(_, value)| *value).filter(|value| is_float(*value)));
@@ -215,7 +218,9 @@ fn each_step(members: &[&Series], steps: usize, mut visit: impl FnMut(usize, &mu
                 }
             }
         }
-        (first..steps).zip(&mut columns).for_each(|(step, column)| visit(step, column));
+        for (step, column) in (first..steps).zip(&mut columns) {
+            visit(step, column);
+        }
     }
 }
 
@@ -232,15 +237,19 @@ pub(crate) fn is_kept(name: &str, modifier: Option<&LabelModifier>) -> bool {
 fn group(matrix: &Matrix, modifier: Option<&LabelModifier>) -> Vec<Group> {
     let mut places: HashMap<Vec<(&str, &str)>, usize> = HashMap::new();
     let mut groups: Vec<Group> = Vec::new();
-    let (mut own, mut before, mut place) = (Vec::new(), Vec::new(), 0);
+    let mut own = Vec::new();
+    let mut before = Vec::new();
+    let mut place = 0;
     for (at, series) in matrix.iter().enumerate() {
         std::mem::swap(&mut own, &mut before);
         own.clear();
         own.extend(series.labels.iter().filter(|(name, _)| is_kept(name, modifier)));
+
         // Series are sorted by labels, so most belong to the same group as their predecessor.
         if at == 0 || own != before {
             place = places.get(&own).copied().unwrap_or(groups.len());
         }
+
         if place == groups.len() {
             places.insert(own.clone(), place);
             groups.push(Group {
@@ -249,6 +258,7 @@ fn group(matrix: &Matrix, modifier: Option<&LabelModifier>) -> Vec<Group> {
                 members: Vec::new(),
             });
         }
+
         if let Some(group) = groups.get_mut(place) {
             group.members.push(at);
             group.drops_name |= series.drops_name && own.iter().any(|(name, _)| *name == NAME);

@@ -18,7 +18,8 @@ use promql_parser::parser::{BinaryExpr, Expr};
 impl Evaluator<'_, '_> {
     /// Evaluates a binary expression. Left-associative chains (`a or b or c …`) use a loop, to save stack.
     pub(super) fn binary(&mut self, binary: &BinaryExpr, grid: Grid) -> Result<Value, Error> {
-        let (mut row, mut first) = (vec![binary], &*binary.lhs);
+        let mut row = vec![binary];
+        let mut first = &*binary.lhs;
         while let Expr::Binary(inner) = first {
             row.push(inner);
             first = &inner.lhs;
@@ -47,9 +48,11 @@ impl Evaluator<'_, '_> {
                 _ => Error::data("set operators require instant vectors"),
             };
         }
+
         let Some(operator) = Operator::of(binary.op.id(), binary.return_bool()) else {
             return Err(Error::Unsupported(format!("operator {}", binary.op)));
         };
+
         let operator = if self.query.has_logql_division { operator.in_logql() } else { operator };
         match (left, right) {
             (Value::Scalar(left), Value::Scalar(right)) => {
@@ -80,6 +83,7 @@ impl Evaluator<'_, '_> {
             }
             Value::Text(_) => return Error::data("cannot negate a string"),
         };
+
         for series in &mut matrix {
             series.drops_name = true;
             for value in &mut series.values {
@@ -91,6 +95,7 @@ impl Evaluator<'_, '_> {
             }
             self.pay()?;
         }
+
         Ok(Value::Vector(matrix))
     }
 
@@ -102,11 +107,13 @@ impl Evaluator<'_, '_> {
         scalar: &[f64],
         is_swapped: bool,
     ) -> Result<Matrix, Error> {
-        let (mut has_misfit, mut natives) = (None, Natives::new(&mut self.pool));
+        let mut has_misfit = None;
+        let mut natives = Natives::new(&mut self.pool);
         for series in &mut vector {
             series.drops_name |= operator.drops_name();
             for (step, value) in series.values.iter_mut().enumerate() {
-                let (own, other) = (*value, on_step(scalar, step));
+                let own = *value;
+                let other = on_step(scalar, step);
                 let outcome = match is_swapped {
                     true => operator.apply(other, own, &mut natives),
                     false => operator.apply(own, other, &mut natives),
@@ -116,8 +123,10 @@ impl Evaluator<'_, '_> {
                 }
                 *value = outcome.value(own);
             }
+
             self.budget.take(natives.pool.take_bytes())?;
         }
+
         if let Some((own, is_swapped)) = has_misfit {
             let (left, right) = if is_swapped { ("float", own) } else { (own, "float") };
             self.misfit(binary, left, right);

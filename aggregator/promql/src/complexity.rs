@@ -100,11 +100,14 @@ impl Parts<'_> {
 }
 
 fn split(text: &str) -> Parts<'_> {
-    let (mut parts, mut is_inside, mut is_word) = (Parts::default(), false, false);
+    let mut parts = Parts::default();
+    let mut is_inside = false;
+    let mut is_word = false;
     let mut bytes = text.bytes().enumerate();
     while let Some((at, byte)) = bytes.next() {
         let was_word = is_word;
         is_word = byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b':' | b'.');
+
         match byte {
             b'{' => is_inside = true,
             b'}' => is_inside = false,

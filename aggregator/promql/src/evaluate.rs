@@ -120,10 +120,13 @@ impl Evaluator<'_, '_> {
     }
 
     fn answer(&mut self) -> Result<Data, Error> {
-        let (query, grid) = (self.query, self.options.grid);
+        let query = self.query;
+        let grid = self.options.grid;
+
         if query.expr().value_type() == ValueType::Matrix {
             return self.answer_ranges();
         }
+
         Ok(match self.eval_sliced(query.expr(), grid)? {
             Value::Scalar(values) => Data::Scalar(values),
             Value::Text(text) if self.is_instant() => Data::Text(text),
@@ -142,9 +145,12 @@ impl Evaluator<'_, '_> {
         if !self.is_instant() {
             return unfit("range vector");
         }
-        let (query, grid) = (self.query, self.options.grid);
+
+        let query = self.query;
+        let grid = self.options.grid;
         let ranges = self.eval_ranges(query.expr(), grid, "")?;
-        let (mut found, mut samples) = (Vec::with_capacity(ranges.series.len()), Samples::default());
+        let mut found = Vec::with_capacity(ranges.series.len());
+        let mut samples = Samples::default();
         for series in &ranges.series {
             let labels = if series.drops_name { series.labels.ignore(&[]) } else { series.labels.clone() };
             ranges.sweep(samples.load(&series.run), grid, |window| {
@@ -169,6 +175,7 @@ impl Evaluator<'_, '_> {
         if let Some(matrix) = self.precomputed(expr)? {
             return Ok(Value::Vector(matrix));
         }
+
         match expr {
             Expr::Paren(paren) => self.eval(&paren.expr, grid),
             Expr::NumberLiteral(literal) => Ok(Value::Scalar(vec![literal.val; grid.count])),

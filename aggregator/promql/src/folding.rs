@@ -95,7 +95,10 @@ impl Folding<'_> {
     /// can affect the last digits of the result.
     pub fn merge(&self, all: &mut Groups, part: Groups, budget: &mut Budget<'_>) -> Result<(), Error> {
         all.metrics.resize(self.stages.len(), BTreeSet::new());
-        all.metrics.iter_mut().zip(part.metrics).for_each(|(all, part)| all.extend(part));
+        for (all, part) in all.metrics.iter_mut().zip(part.metrics) {
+            all.extend(part);
+        }
+
         let mut bytes = 0;
         for (labels, other) in part.groups {
             let place = *all.places.entry(labels.clone()).or_insert(all.groups.len());
@@ -127,22 +130,26 @@ impl Folder<'_> {
         if values.iter().all(|value| is_absent(*value)) {
             return Ok(computed);
         }
+
         let Folder { folding, places, key, groups: Groups { groups, .. }, .. } = self;
         let is_kept = folding.is_kept;
         let kept = || labels().filter(move |(name, _)| is_kept(name.as_ref()));
         key.clear();
-        kept().for_each(|(name, value)| {
+
+        for (name, value) in kept() {
             for text in [name.as_ref(), value] {
                 key.extend_from_slice(text.as_bytes());
                 // UTF-8 has no such byte.
                 key.push(0xff);
             }
-        });
+        }
+
         let place = places.get(key.as_slice()).copied().unwrap_or(groups.len());
         if place == groups.len() {
             places.insert(key.clone(), place);
             groups.push((LabelSet::new(kept()), (folding.accumulator)()));
         }
+
         groups[place].1.add(first, &values);
         Ok(computed)
     }
@@ -160,7 +167,10 @@ impl Folder<'_> {
         values: &[f64],
         budget: &Budget<'_>,
     ) -> Result<(usize, Vec<f64>, usize), Error> {
-        let (mut first, mut live, mut inner, mut computed) = (0, Vec::new(), None::<Grid>, 0);
+        let mut first = 0;
+        let mut live = Vec::new();
+        let mut inner = None::<Grid>;
+        let mut computed = 0;
         let stages = self.folding.stages.iter().zip(&mut self.groups.metrics);
         for ((stage, metrics), (skipped, reducer)) in stages.zip(&mut self.reducers) {
             (first, live) = match inner {
@@ -171,14 +181,21 @@ impl Folder<'_> {
                     reducer.reduce_live(&times, &values, budget)?
                 }
             };
+
             first += *skipped;
             computed += live.len();
+
             if !metrics.contains(metric) && live.iter().any(|value| !is_absent(*value)) {
                 metrics.insert(metric.to_owned());
             }
-            stage.maps.iter().for_each(|map| map(first, &mut live));
+
+            for map in &stage.maps {
+                map(first, &mut live);
+            }
+
             inner = Some(stage.grid.slice(first..first + live.len()));
         }
+
         Ok((first, live, computed))
     }
 }
@@ -195,23 +212,29 @@ impl Evaluator<'_, '_> {
         let Some(accumulator) = constructor(aggregate.map_or(T_MAX, |it| it.op.id())) else {
             return Ok(None);
         };
+
         let before = self.budget.bytes();
         let Some(Pipeline { selector, stages, drops_name }) = self.pipeline(expr, grid)? else {
             return Ok(None);
         };
+
         let modifier = aggregate.map(|it| it.modifier.as_ref());
         let is_kept = &|name: &str| modifier.is_none_or(|modifier| is_kept(name, modifier));
-        let (folding, need) =
-            (Folding { stages: &stages, is_kept, accumulator, grid }, stages[0].reduction().need());
+        let folding = Folding { stages: &stages, is_kept, accumulator, grid };
+        let need = stages[0].reduction().need();
         let found = self.source.folded(&self.query.selection(selector), &need, &folding, self.budget)?;
         self.budget.release_to(before);
+
         let Some(Groups { mut groups, metrics, .. }) = found else { return Ok(None) };
         for (at, (stage, own)) in stages.iter().zip(&metrics).enumerate() {
             let Operation::Function(call, name, parameters) = &stage.operation else { continue };
             self.check_parameters(call, name, parameters, !metrics[at.saturating_sub(1)].is_empty())?;
             let place = self.query.spans().argument(call, range_position(name)).to_owned();
-            own.iter().for_each(|metric| self.doubt_counter(name, metric, &place));
+            for metric in own {
+                self.doubt_counter(name, metric, &place);
+            }
         }
+
         self.budget.make(groups.len(), grid.count)?;
         groups.sort_by(|left, right| left.0.cmp(&right.0));
         let series = groups.into_iter().map(|(labels, accumulator)| {

@@ -22,6 +22,7 @@ impl Evaluator<'_, '_> {
         if let Some(function) = with_scalars(call.func.name) {
             return self.map_with_scalars(function, &args, grid).map(Value::Vector);
         }
+
         let vector = match (call.func.name, args.as_slice()) {
             ("scalar", [arg]) => return self.scalar(arg, grid).map(Value::Scalar),
             ("max_of" | "min_of", _) => return self.extreme_of(call.func.name, &args, grid),
@@ -45,6 +46,7 @@ impl Evaluator<'_, '_> {
             }
             (name, _) => self.range_function(expr, name, &args, grid)?,
         };
+
         Ok(Value::Vector(vector))
     }
 
@@ -91,7 +93,9 @@ impl Evaluator<'_, '_> {
                 *own = if is_absent(*own) { *value } else { NO_SCALAR };
             }
         }
-        values.iter_mut().filter(|value| is_absent(**value)).for_each(|value| *value = NO_SCALAR);
+        for value in values.iter_mut().filter(|value| is_absent(**value)) {
+            *value = NO_SCALAR;
+        }
         Ok(values)
     }
 
@@ -101,6 +105,7 @@ impl Evaluator<'_, '_> {
             let matrix = self.vector(selector, grid, time_of)?;
             return Ok(number::map(matrix, |_, value| value));
         }
+
         let mut matrix = self.eval_vector(arg, grid)?;
         for series in &mut matrix {
             series.drops_name = true;

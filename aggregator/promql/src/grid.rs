@@ -84,7 +84,8 @@ impl Grid {
 
     /// All steps in order.
     pub fn times(&self) -> impl Iterator<Item = i64> + use<> {
-        let (start_ms, step_ms) = (self.start_ms, self.step_ms);
+        let start_ms = self.start_ms;
+        let step_ms = self.step_ms;
         (0..self.count).map(move |at| start_ms + at as i64 * step_ms)
     }
 }

@@ -54,7 +54,8 @@ impl Evaluator<'_, '_> {
                 self.ask(expr, 1, &matrix, &Question::Quantile(&quantile), grid)
             }
             ("histogram_fraction", [lower, upper, arg]) => {
-                let (lower, upper) = (self.eval_scalar(lower, grid)?, self.eval_scalar(upper, grid)?);
+                let lower = self.eval_scalar(lower, grid)?;
+                let upper = self.eval_scalar(upper, grid)?;
                 let matrix = self.eval_vector(arg, grid)?;
                 self.ask(expr, 2, &matrix, &Question::Fraction(&lower, &upper), grid)
             }
@@ -95,6 +96,7 @@ impl Evaluator<'_, '_> {
         let Expr::StringLiteral(label) = bare(label) else {
             return Error::data("expected a label name");
         };
+
         let matrix = self.eval_vector(arg, grid)?;
         let mut result = Matrix::new();
         for (at, quantile) in quantiles.iter().enumerate() {
@@ -104,10 +106,13 @@ impl Evaluator<'_, '_> {
                 let text = format!("quantile value should be between 0 and 1, got {}", text_of(*value));
                 self.notes.warn(text, &place);
             }
+
             // The label has the quantile of each step.
             let mut steps = BTreeMap::<String, Vec<usize>>::new();
-            (0..grid.count)
-                .for_each(|step| steps.entry(label_of(on_step(&quantile, step))).or_default().push(step));
+            for step in 0..grid.count {
+                steps.entry(label_of(on_step(&quantile, step))).or_default().push(step);
+            }
+
             for series in self.ask(expr, 0, &matrix, &Question::Quantile(&quantile), grid)? {
                 for (text, steps) in
                     steps.iter().filter(|(_, steps)| steps.iter().any(|step| is_float(series.at(*step))))
@@ -115,7 +120,9 @@ impl Evaluator<'_, '_> {
                     self.budget.grow(result.len(), grid.count, series.labels.bytes())?;
                     let mut own = Series::empty(series.labels.clone(), true, grid.count);
                     own.labels.set(&label.val, text);
-                    steps.iter().for_each(|step| own.values[*step] = series.at(*step));
+                    for step in steps {
+                        own.values[*step] = series.at(*step);
+                    }
                     result.push(own);
                 }
             }
@@ -135,7 +142,9 @@ impl Evaluator<'_, '_> {
         let place = self.query.spans().argument(expr, argument).to_owned();
         let histograms = self.histograms(matrix, &place);
         self.budget.make(histograms.len(), grid.count)?;
-        let (mut result, mut buckets) = (Vec::with_capacity(histograms.len()), Vec::new());
+
+        let mut result = Vec::with_capacity(histograms.len());
+        let mut buckets = Vec::new();
         for histogram in histograms {
             self.budget.check()?;
             let answers = histogram.ask(question, grid, &self.pool, &mut buckets);
@@ -149,13 +158,15 @@ impl Evaluator<'_, '_> {
             }
             result.push(Series { labels: histogram.labels, drops_name: true, values: answers.values });
         }
+
         result.retain(Series::has_values);
         Ok(result)
     }
 
     /// Groups a vector into histograms. Float series without a valid `le` are skipped with a warning.
     fn histograms<'m>(&mut self, matrix: &'m Matrix, place: &str) -> Vec<Histogram<'m>> {
-        let (mut places, mut found) = (HashMap::<LabelSet, usize>::new(), Vec::<Histogram<'m>>::new());
+        let mut places = HashMap::<LabelSet, usize>::new();
+        let mut found = Vec::<Histogram<'m>>::new();
         for series in matrix {
             let has_floats = series.values.iter().any(|value| is_float(*value));
             let has_native = series.values.iter().any(|value| is_histogram(*value));
@@ -167,6 +178,7 @@ impl Evaluator<'_, '_> {
                 );
                 self.notes.warn(of_metric(&text, series.labels.get(NAME)), place);
             }
+
             let labels = if has_native { series.labels.clone() } else { series.labels.without(BOUND) };
             let at = *places.entry(labels).or_insert_with_key(|labels| {
                 found.push(Histogram { labels: labels.clone(), buckets: Vec::new(), native: None });
@@ -177,6 +189,7 @@ impl Evaluator<'_, '_> {
                 histogram.buckets.extend(bound.filter(|_| has_floats).map(|bound| (bound, series)));
             }
         }
+
         for histogram in &mut found {
             histogram.buckets.sort_by(|left, right| left.0.total_cmp(&right.0));
         }
@@ -208,6 +221,7 @@ impl Histogram<'_> {
             let counts = self.buckets.iter().map(|(bound, series)| (*bound, series.at(step)));
             let floats = counts.filter(|(_, count)| is_float(*count));
             buckets.extend(floats.map(|(bound, count)| Bucket { bound, count }));
+
             let native = self.native.map(|native| native.at(step)).filter(|native| is_histogram(*native));
             match native {
                 None if buckets.is_empty() => continue,
@@ -221,6 +235,7 @@ impl Histogram<'_> {
                     continue;
                 }
             }
+
             let (answer, is_forced) = answer(question, step, buckets);
             *value = answer;
             answers.is_forced |= is_forced;

@@ -109,7 +109,8 @@ fn put(packed: &mut String, text: &str) {
 /// Reads a string written by [`put`].
 #[inline]
 fn take<'a>(packed: &mut &'a str) -> Option<&'a str> {
-    let (mut length, mut head) = (0, 0);
+    let mut length = 0;
+    let mut head = 0;
     loop {
         let byte = *packed.as_bytes().get(head)?;
         length |= usize::from(byte % MORE) << (6 * head);
@@ -137,7 +138,8 @@ impl serde::Serialize for LabelSet {
 /// Pair by pair, by name and then by value.
 impl Ord for LabelSet {
     fn cmp(&self, other: &LabelSet) -> Ordering {
-        let (mut own, mut others) = (&*self.0, &*other.0);
+        let mut own = &*self.0;
+        let mut others = &*other.0;
         loop {
             match (take(&mut own), take(&mut others)) {
                 (Some(left), Some(right)) if left == right => {}

@@ -66,7 +66,8 @@ impl Query {
     }
 
     fn leaves_with(&self, lookback_ms: i64) -> Vec<Leaf> {
-        let (mut leaves, mut open) = (Vec::new(), vec![(self.expr(), Steps::default())]);
+        let mut leaves = Vec::new();
+        let mut open = vec![(self.expr(), Steps::default())];
         while let Some((expr, steps)) = open.pop() {
             let leaf = |selector: &VectorSelector, range_ms: i64, reduction: Option<SeriesReduction>| {
                 let own_ms = offset_ms(selector.offset.as_ref());
@@ -93,7 +94,9 @@ impl Query {
                 (.., Expr::MatrixSelector(range)) => leaves.extend(leaf(&range.vs, ms_of(range.range), None)),
                 (.., Expr::Subquery(subquery)) => {
                     let inner = steps.shifted(ms_of(subquery.range), offset_ms(subquery.offset.as_ref()));
-                    open.extend(subquery.at.is_none().then_some((&*subquery.expr, inner)));
+                    if subquery.at.is_none() {
+                        open.push((&*subquery.expr, inner));
+                    }
                 }
                 _ => open.extend(children(expr).into_iter().map(|child| (child, steps))),
             }

@@ -56,6 +56,7 @@ pub(crate) fn merge(matrix: Matrix) -> Result<Matrix, Error> {
     if matrix.is_sorted_by(|left, right| left.labels < right.labels) {
         return Ok(matrix);
     }
+
     let mut places: HashMap<LabelSet, usize> = HashMap::with_capacity(matrix.len());
     let mut merged: Matrix = Vec::with_capacity(matrix.len());
     for series in matrix {

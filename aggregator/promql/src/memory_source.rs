@@ -53,6 +53,7 @@ impl Source for MemorySource {
         if from_ms > to_ms {
             return Ok(Vec::new());
         }
+
         let mut found = Vec::new();
         for (labels, series) in self.0.iter().filter(|(labels, _)| selection.matches(labels)) {
             let samples = series.range(from_ms..=to_ms);
@@ -61,6 +62,7 @@ impl Source for MemorySource {
             budget.read(samples.len())?;
             found.push((labels.clone(), samples));
         }
+
         budget.make(found.len(), 0)?;
         Ok(found)
     }

@@ -34,6 +34,7 @@ impl Query {
         if text.trim().is_empty() {
             return Err(refuse("no expression found in input"));
         }
+
         let mut budget = PatternBudget::default();
         let expr = parse_expr(text, &mut budget).map(Arc::new).map_err(|error| match &error {
             SyntaxError::String(at, _) => located(text, *at, &error),
@@ -49,6 +50,7 @@ impl Query {
         if height > HEIGHT_MAX {
             return Err(refuse(&format!("expression has more than {HEIGHT_MAX} operators in a row")));
         }
+
         let spans = Arc::new(span::locate(text, &expr));
         let asked = selectors(&expr).into_iter().map(|(one, _)| (place_of(one), Selection::of(one)));
         let asked = asked.collect();
@@ -67,7 +69,8 @@ impl Query {
 
     /// The number of selectors.
     pub fn selectors(&self) -> usize {
-        let (mut count, mut open) = (0, vec![self.expr()]);
+        let mut count = 0;
+        let mut open = vec![self.expr()];
         while let Some(expr) = open.pop() {
             count += usize::from(matches!(expr, Expr::VectorSelector(_) | Expr::MatrixSelector(_)));
             open.extend(children(expr));
@@ -77,7 +80,8 @@ impl Query {
 
     /// The longest range that it reads before a step, in milliseconds.
     pub fn span_ms(&self) -> i64 {
-        let (mut longest, mut open) = (0, vec![(&*self.expr, 0_i64)]);
+        let mut longest = 0;
+        let mut open = vec![(&*self.expr, 0_i64)];
         while let Some((expr, outer_ms)) = open.pop() {
             let own_ms = match expr {
                 Expr::MatrixSelector(selector) => ms_of(selector.range),
@@ -122,7 +126,8 @@ impl Query {
 
 /// All selectors, each with whether it needs more than the latest values.
 fn selectors(expr: &Expr) -> Vec<(&VectorSelector, bool)> {
-    let (mut found, mut open) = (Vec::new(), vec![(expr, false)]);
+    let mut found = Vec::new();
+    let mut open = vec![(expr, false)];
     while let Some((expr, is_inner)) = open.pop() {
         match expr {
             Expr::VectorSelector(one) => {
@@ -179,9 +184,12 @@ pub(crate) fn children(expr: &Expr) -> Vec<&Expr> {
 
 /// The nesting depth, in which an operator chain counts as one level, and the tree height. Not recursive.
 fn measure(expr: &Expr) -> (usize, usize) {
-    let (mut deepest, mut highest, mut open) = (0, 0, vec![(expr, 1, 1)]);
+    let mut deepest = 0;
+    let mut highest = 0;
+    let mut open = vec![(expr, 1, 1)];
     while let Some((expr, depth, height)) = open.pop() {
-        (deepest, highest) = (deepest.max(depth), highest.max(height));
+        deepest = deepest.max(depth);
+        highest = highest.max(height);
         open.extend(children(expr).into_iter().enumerate().map(|(at, child)| {
             // The left operand is the first child.
             let is_row = at == 0 && matches!((expr, child), (Expr::Binary(_), Expr::Binary(_)));

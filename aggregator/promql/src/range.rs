@@ -86,6 +86,7 @@ fn kernel(name: &str) -> Option<Kernel> {
         "ts_of_max_over_time" => (Ignored, over_time::time_of_max),
         _ => return None,
     };
+
     let keeps_name = matches!(name, "last_over_time" | "first_over_time");
     Some(Kernel { mix, keeps_name, function, native: native_function(name) })
 }
@@ -142,6 +143,7 @@ impl Evaluator<'_, '_> {
         {
             return Ok(matrix);
         }
+
         let others = args.iter().enumerate().filter(|(at, _)| *at != range_at);
         let parameters = others.map(|(_, arg)| self.eval_scalar(arg, grid)).collect::<Result<Vec<_>, _>>()?;
         let place = self.query.spans().argument(expr, range_at).to_owned();
@@ -152,29 +154,39 @@ impl Evaluator<'_, '_> {
                 self.reduced(vs, &Reduction { kind, view, grid, back_ms: ms_of(*range) })?
             {
                 self.check_parameters(expr, name, &parameters, !matrix.is_empty())?;
-                matrix.iter_mut().for_each(|series| series.drops_name = !kernel.keeps_name);
-                matrix.iter().for_each(|series| self.doubt_counter(name, series.labels.name(), &place));
+                for series in &mut matrix {
+                    series.drops_name = !kernel.keeps_name;
+                }
+                for series in &matrix {
+                    self.doubt_counter(name, series.labels.name(), &place);
+                }
                 return Ok(matrix);
             }
         }
+
         let mut ranges = self.eval_ranges(range, grid, name)?;
         self.check_parameters(expr, name, &parameters, !ranges.series.is_empty())?;
         self.budget.make(ranges.series.len(), grid.count)?;
+
         let mut matrix = Vec::with_capacity(ranges.series.len());
         let mut room = RangeScratch::of(name, ranges.range_ms);
         let mut samples = Samples::default();
         for Range { labels, drops_name, run } in std::mem::take(&mut ranges.series) {
             self.budget.check()?;
-            let (metric, samples) = (labels.name(), samples.load(&run));
+            let metric = labels.name();
+            let samples = samples.load(&run);
             let mut context =
                 HistogramContext { pool: &mut self.pool, notes: &mut self.notes, metric, place: &place };
+
             let of =
                 Place { ranges: &ranges, samples: samples.into(), parameters: &parameters, grid, skipped: 0 };
             let (values, mixed) = kernel.apply(of, &mut room, Some(&mut context), self.budget)?;
             self.pay()?;
+
             if mixed {
                 kernel.annotate(&mut self.notes, metric, &place);
             }
+
             if values.iter().any(|value| !is_absent(*value)) {
                 if !samples.has_histograms {
                     self.doubt_counter(name, metric, &place);
@@ -259,7 +271,8 @@ struct RangeScratch {
 
 impl RangeScratch {
     fn of(name: &str, range_ms: i64) -> RangeScratch {
-        let (growth, slide) = (Growth::of(name, range_ms), Slide::of(name));
+        let growth = Growth::of(name, range_ms);
+        let slide = Slide::of(name);
         RangeScratch { floats: Floats::default(), growth, slide, on_this: Vec::new() }
     }
 }
@@ -314,24 +327,30 @@ impl Kernel {
         if let Some(values) = growth.as_mut().and_then(|growth| growth.values(ranges, samples, grid)) {
             return Ok((values, false));
         }
+
         let mut values = vec![ABSENT; grid.count];
         slide.iter_mut().for_each(Slide::clear);
         let mut slide = slide.as_mut().filter(|_| !samples.has_histograms);
-        let (mut unchecked, mut is_mixed) = (0, false);
+        let mut unchecked = 0;
+        let mut is_mixed = false;
         on_this.resize(parameters.len(), ABSENT);
+
         ranges.sweep(samples, grid, |window| {
             for (own, values) in on_this.iter_mut().zip(parameters) {
                 *own = on_step(values, skipped + window.step);
             }
+
             let (value, mixed) = match (&mut slide, &mut context) {
                 (Some(slide), _) => (slide.value(&window, on_this), false),
                 (None, Some(context)) => self.of_window(window, on_this, floats, context),
                 (None, None) => ((self.function)(&window, on_this), false),
             };
             is_mixed |= mixed;
+
             if let Some(own) = values.get_mut(window.step) {
                 *own = if is_float(value) { number(value) } else { value };
             }
+
             unchecked += window.values.len();
             match unchecked > UNCHECKED_SAMPLES_MAX {
                 true => budget.check().map(|()| unchecked = 0),
@@ -357,6 +376,7 @@ impl Kernel {
             }
             _ => (window.histograms, all),
         };
+
         match (self.mix, self.native) {
             _ if histograms == 0 => ((self.function)(&window, parameters), false),
             (Mix::Counted, None) => ((self.function)(&window, parameters), false),

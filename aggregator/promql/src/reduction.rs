@@ -89,9 +89,11 @@ impl Reducer<'_> {
             let end = last.checked_add(back_ms).map_or(ends.count, |at_ms| ends.steps_before(at_ms));
             ends.steps_before(*first)..end
         };
+
         let Some(function) = &mut self.function else {
             let live = lifetime(times);
-            let (first, grid) = (live.start, grid.slice(live));
+            let first = live.start;
+            let grid = grid.slice(live);
             let mut latest = vec![ABSENT; grid.count];
             if let Kind::Latest(take) = kind {
                 let plain = |value: f64| if is_stale(value) { value } else { number(value) };
@@ -101,6 +103,7 @@ impl Reducer<'_> {
             }
             return Ok((first, latest));
         };
+
         // The marker of an ended series needs no copy to remove.
         let (times, values) = match (times, values) {
             ([times @ .., _], [values @ .., last]) if is_stale(*last) => (times, values),
@@ -110,11 +113,14 @@ impl Reducer<'_> {
         if may_have_nan(values) {
             self.cleaned.clear();
             let kept = times.iter().zip(values).filter(|(_, value)| !is_stale(**value));
-            kept.for_each(|(at_ms, value)| self.cleaned.push(*at_ms, number(*value)));
+            for (at_ms, value) in kept {
+                self.cleaned.push(*at_ms, number(*value));
+            }
             columns = (&self.cleaned).into();
         }
-        let (ranges, live) =
-            (Ranges { series: Vec::new(), view, range_ms: back_ms }, lifetime(columns.times));
+
+        let ranges = Ranges { series: Vec::new(), view, range_ms: back_ms };
+        let live = lifetime(columns.times);
         Ok((live.start, function.apply(&ranges, columns, grid, live, budget)?))
     }
 }

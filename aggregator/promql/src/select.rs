@@ -79,9 +79,11 @@ impl Evaluator<'_, '_> {
         {
             return Ok(matrix);
         }
+
         let need = Need { ends: view.ends(grid), back_ms: self.lookback_ms(), function: None };
         let found = self.read(selector, need)?;
         self.budget.make(found.len(), grid.count)?;
+
         let mut matrix = Vec::with_capacity(found.len());
         for (labels, samples) in found {
             self.budget.check()?;

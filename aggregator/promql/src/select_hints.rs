@@ -67,7 +67,9 @@ impl Need<'_> {
 
     /// The inclusive ranges to read: one per window if they are at least `apart_ms` apart, otherwise one in total.
     pub fn stretches(&self, apart_ms: i64) -> impl Iterator<Item = (i64, i64)> + use<> {
-        let (ends, back_ms, whole) = (self.ends, self.back_ms, (self.from_ms(), self.to_ms()));
+        let ends = self.ends;
+        let back_ms = self.back_ms;
+        let whole = (self.from_ms(), self.to_ms());
         let count = if self.is_sparse(apart_ms) { ends.count } else { 0 };
         let begin = move |end_ms: i64| end_ms.saturating_sub(back_ms).saturating_add(1);
         let each = ends.times().take(count).map(move |end_ms| (begin(end_ms), end_ms));

@@ -42,11 +42,15 @@ impl Evaluator<'_, '_> {
 
     fn concatenate(&mut self, expr: &Expr, grid: Grid, mut length: usize) -> Result<Value, Error> {
         self.budget.make(1, grid.count)?;
-        let (mut all, mut scalars, mut first) = (BTreeMap::new(), Vec::new(), 0);
+        let mut all = BTreeMap::new();
+        let mut scalars = Vec::new();
+        let mut first = 0;
         while first < grid.count {
-            let (before, slice) = (self.budget.clone(), grid.slice(first..grid.count.min(first + length)));
+            let before = self.budget.clone();
+            let slice = grid.slice(first..grid.count.min(first + length));
             let value = self.eval(expr, slice);
             self.budget.release_to(before.bytes());
+
             match value {
                 Ok(Value::Vector(matrix)) => {
                     for series in matrix.into_iter().filter(Series::has_values) {
@@ -63,6 +67,7 @@ impl Evaluator<'_, '_> {
             }
             first += slice.count;
         }
+
         Ok(if scalars.is_empty() {
             Value::Vector(all.into_values().collect())
         } else {

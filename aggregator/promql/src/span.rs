@@ -33,8 +33,11 @@ fn key(expr: &Expr) -> usize {
 
 /// Finds all calls and aggregations.
 pub(crate) fn locate(text: &str, expr: &Expr) -> Spans {
-    let (words, lines) = (words(text), Lines::of(text));
-    let (mut spans, mut next, mut open) = (Spans::default(), HashMap::new(), vec![expr]);
+    let words = words(text);
+    let lines = Lines::of(text);
+    let mut spans = Spans::default();
+    let mut next = HashMap::new();
+    let mut open = vec![expr];
     while let Some(expr) = open.pop() {
         open.extend(children(expr).into_iter().rev());
         let name = match expr {
@@ -42,6 +45,7 @@ pub(crate) fn locate(text: &str, expr: &Expr) -> Spans {
             Expr::Aggregate(aggregate) => aggregate.op.to_string(),
             _ => continue,
         };
+
         // A query may have thousands of calls, so resume after the previous call of the same name.
         let from = next.get(&name).copied().unwrap_or(0);
         let mut behind = words.iter().enumerate().skip(from);
@@ -92,7 +96,8 @@ enum Open {
 
 /// All calls, with their argument offsets. `sum by (a) (x)` calls `sum`.
 fn words(text: &str) -> Vec<Word<'_>> {
-    let (mut scan, mut at) = (Scan::default(), 0);
+    let mut scan = Scan::default();
+    let mut at = 0;
     while let Some(byte) = text.as_bytes().get(at).copied() {
         let end = token_end(text, at, byte);
         if !byte.is_ascii_whitespace() && byte != b'#' {
@@ -136,7 +141,8 @@ impl<'a> Scan<'a> {
         match token.to_ascii_lowercase().as_str() {
             "by" | "without" => self.is_grouping = true,
             "on" | "ignoring" | "group_left" | "group_right" => {
-                (self.pending, self.is_grouping) = (None, true)
+                self.pending = None;
+                self.is_grouping = true;
             }
             _ => self.pending = Some((at, token)),
         }

@@ -66,6 +66,7 @@ impl Mean {
             let before = self.count - 1.0;
             self.sum = Sum { value: self.sum.value / before, rest: self.sum.rest / before };
         }
+
         let weight = (self.count - 1.0) / self.count;
         let scaled = Sum { value: self.sum.value * weight, rest: self.sum.rest * weight };
         self.sum = scaled.plus(number / self.count);
@@ -73,7 +74,8 @@ impl Mean {
 
     /// Adds the numbers of another mean. Neither is empty.
     pub(crate) fn merge(&mut self, other: &Mean) {
-        let (mut sum, count) = (self.sum.merge(other.sum), self.count + other.count);
+        let mut sum = self.sum.merge(other.sum);
+        let count = self.count + other.count;
         let is_incremental = self.is_incremental || other.is_incremental || sum.value.is_infinite();
         if is_incremental {
             sum = Sum::of(self.value() * (self.count / count)).plus(other.value() * (other.count / count));

@@ -7,12 +7,14 @@ pub(crate) fn unquote(token: &str) -> Result<Vec<u8>, String> {
     if quote == '`' {
         return rest.strip_suffix('`').map(Vec::from).ok_or_else(unterminated);
     }
+
     let mut value = Vec::new();
     loop {
         let end = rest.find([quote, '\\', '\n']).ok_or_else(unterminated)?;
         value.extend(rest[..end].bytes());
         let (mark, after) = rest[end..].split_at(1);
         rest = after;
+
         match mark {
             "\n" => return Err(unterminated()),
             "\\" => unescape(&mut rest, quote, &mut value).ok_or_else(|| {
@@ -42,12 +44,14 @@ pub fn unescape(rest: &mut &str, quote: char, value: &mut Vec<u8>) -> Option<()>
             return Some(());
         }
     };
+
     let code =
         u32::from_str_radix(rest.get(digits.clone()).filter(|text| !text.starts_with('+'))?, radix).ok()?;
     match first {
         b'u' | b'U' => value.extend(char::from_u32(code)?.to_string().bytes()),
         _ => value.push(u8::try_from(code).ok()?),
     }
+
     *rest = &rest[digits.end..];
     Some(())
 }

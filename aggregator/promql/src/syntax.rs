@@ -53,11 +53,14 @@ pub fn parse_expr(text: &str, budget: &mut PatternBudget) -> Result<Expr, Syntax
     if text.len() > QUERY_BYTES_MAX {
         return Err(SyntaxError::Invalid(format!("query of {} bytes, limit {QUERY_BYTES_MAX}", text.len())));
     }
+
     let mut patterns = Vec::new();
     let rewritten = rewrite(text, &mut patterns, budget)?;
+
     // The complexity check needs valid tokens.
     lexer(&rewritten).map_err(SyntaxError::Invalid)?;
     complexity::check(&rewritten)?;
+
     let mut expr = parse(&rewritten).map_err(|mut reason| {
         for (number, pattern) in patterns.iter().enumerate() {
             reason = reason.replace(&pattern.placeholder(number), &excerpt(&pattern.source));
@@ -74,24 +77,29 @@ fn rewrite(
     patterns: &mut Vec<Compiled>,
     budget: &mut PatternBudget,
 ) -> Result<String, SyntaxError> {
-    let (mut out, mut previous, mut unlisted_bytes) = (String::new(), "", 0);
+    let mut out = String::new();
+    let mut previous = "";
+    let mut unlisted_bytes = 0;
     let mut count = |bytes: usize| {
         unlisted_bytes += bytes;
         let message = || format!("query too long: limit {UNLISTED_BYTES_MAX} bytes outside lists of values");
         if unlisted_bytes > UNLISTED_BYTES_MAX { Err(SyntaxError::Invalid(message())) } else { Ok(()) }
     };
+
     for (at, token) in span::tokens(text) {
         if token.starts_with(|c: char| c.is_ascii_whitespace() || c == '#') {
             count(token.len())?;
             out.push_str(if token.starts_with('#') { " " } else { token });
             continue;
         }
+
         let is_pattern = matches!(std::mem::replace(&mut previous, token), "=~" | "!~");
         if !token.starts_with(['"', '\'', '`']) {
             count(token.len())?;
             out.push_str(token);
             continue;
         }
+
         let bytes = string::unquote(token).map_err(|reason| SyntaxError::String(at, reason))?;
         let value = String::from_utf8(bytes).map_err(|_| SyntaxError::NotUtf8(at, excerpt(token)))?;
         if !is_pattern {
@@ -99,6 +107,7 @@ fn rewrite(
             out.extend(["\"", &escape_string(&value), "\""]);
             continue;
         }
+
         let number = patterns.iter().position(|known| known.source == value).unwrap_or(patterns.len());
         if let Some(known) = patterns.get(number) {
             count(value.len() - known.list_bytes + 2)?;
@@ -111,6 +120,7 @@ fn rewrite(
             let regex = budget.compile(&value, &pattern)?;
             patterns.push(Compiled { source: value, regex, list_bytes: pattern.list_bytes() });
         }
+
         out.extend(patterns.get(number).map(|pattern| format!("\"{}\"", pattern.placeholder(number))));
     }
     Ok(out)
@@ -162,7 +172,8 @@ fn restore_matchers(matchers: &mut Matchers, patterns: &[Compiled]) -> Result<()
             let number = matcher.value.trim_matches([MARK, ';', '|']).parse::<usize>().ok();
             let pattern = number.and_then(|number| patterns.get(number));
             let pattern = pattern.ok_or_else(|| SyntaxError::Invalid("invalid label matcher".to_owned()))?;
-            (*regex, matcher.value) = (pattern.regex.clone(), pattern.source.clone());
+            *regex = pattern.regex.clone();
+            matcher.value = pattern.source.clone();
         }
     }
     Ok(())

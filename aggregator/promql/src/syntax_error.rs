@@ -167,22 +167,28 @@ impl<'a> Walk<'a> {
         if token == "{" {
             return self.matchers().map(|()| true);
         }
+
         if self.take(&["("]) {
             self.open.push(Open::Group);
             return Ok(false);
         }
+
         if !(is_number(token) || is_text(token) || is_name(token)) || self.is_word(&JOINING_WORDS) {
             return self.stumble("an expression").map(|()| true);
         }
+
         let is_fold = self.take(&FOLDS);
         self.next += usize::from(!is_fold);
+
         if is_fold && self.take(&["by", "without"]) {
             self.labels()?;
         }
+
         if is_name(token) && self.take(&["("]) {
             self.open.push(Open::Arguments { is_fold });
             return Ok(self.peek() == ")");
         }
+
         match self.peek() {
             "{" if is_name(token) => self.matchers().map(|()| true),
             _ => Ok(true),
@@ -194,16 +200,19 @@ impl<'a> Walk<'a> {
         if self.take(&["["]) {
             return self.range().map(|()| false);
         }
+
         if self.take(&["offset"]) {
             self.take(&["-", "+"]);
             return self.expect(is_number, "a duration").map(|()| false);
         }
+
         if self.take(&["@"]) {
             return self.moment().map(|()| false);
         }
         if self.take(&SIGNS) || self.take(&JOINING_WORDS) {
             return self.matching().map(|()| true);
         }
+
         match (self.peek(), self.open.last().copied()) {
             (")", Some(open)) => {
                 self.next += 1;

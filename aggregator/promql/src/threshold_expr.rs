@@ -83,7 +83,8 @@ struct Step {
 impl Plain {
     /// Recognizes a threshold expression. It must contain a filtering comparison.
     pub fn of(query: &Query) -> Option<Plain> {
-        let (mut expr, mut steps) = (bare(query.expr()), Vec::new());
+        let mut expr = bare(query.expr());
+        let mut steps = Vec::new();
         while let Expr::Binary(binary) = expr {
             let operator = Operator::of(binary.op.id(), binary.return_bool())?;
             let (constant, is_swapped) = match (constant(&binary.lhs), constant(&binary.rhs)) {
@@ -94,11 +95,13 @@ impl Plain {
             steps.push(Step { operator, constant, is_swapped });
             expr = bare(if is_swapped { &binary.rhs } else { &binary.lhs });
         }
+
         steps.reverse();
         let (selector, look) = SeriesReduction::of(expr)?;
         if matches!(look, SeriesReduction::Whole { function, .. } if !THRESHOLD_WHOLE.contains(&function)) {
             return None;
         }
+
         let is_plain = selector.name.is_some() && selector.offset.is_none() && selector.at.is_none();
         let is_condition = steps.iter().any(|step| matches!(step.operator, Operator::Filter(_)));
         (is_plain && is_condition).then(|| Plain { selection: Selection::of(selector), look, steps })
@@ -158,6 +161,7 @@ impl SeriesReduction {
             SeriesReduction::Growth { range_ms, .. } => (range_ms, "rate"),
             SeriesReduction::Whole { range_ms, function } => (range_ms, function),
         };
+
         let there = samples.iter().filter(|sample| !is_stale(sample.value));
         let mut columns = (Vec::with_capacity(samples.len()), Vec::with_capacity(samples.len()));
         columns.extend(there.map(|sample| (sample.at_ms, value_of(*sample))));

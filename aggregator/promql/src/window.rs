@@ -128,7 +128,8 @@ pub struct Window<'a> {
 impl<'a> Window<'a> {
     /// A window over all the given samples, with a range from `start_ms` to `end_ms`.
     pub fn whole(times: &'a [i64], values: &'a [f64], (start_ms, end_ms): (i64, i64)) -> Window<'a> {
-        let (before, from) = (&[][..], 0);
+        let before = &[][..];
+        let from = 0;
         Window { times, values, before, from, start_ms, end_ms, step: 0, step_at_ms: end_ms, histograms: 0 }
     }
 }
@@ -141,7 +142,9 @@ impl Ranges {
         grid: Grid,
         mut each: impl FnMut(Window<'_>) -> Result<(), E>,
     ) -> Result<(), E> {
-        let (series, mut first, mut last) = (series.into(), Cursor::default(), Cursor::default());
+        let series = series.into();
+        let mut first = Cursor::default();
+        let mut last = Cursor::default();
         for (step, step_at_ms) in grid.times().enumerate() {
             let end_ms = self.view.from(step_at_ms);
             let start_ms = end_ms.saturating_sub(self.range_ms);
@@ -153,6 +156,7 @@ impl Ranges {
             else {
                 continue;
             };
+
             if !times.is_empty() {
                 let histograms = match series.has_histograms {
                     true => values.iter().filter(|value| is_histogram(**value)).count(),

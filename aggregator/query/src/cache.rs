@@ -105,25 +105,31 @@ impl Source for CachingSource<'_> {
     ) -> Result<Vec<SharedSeries>, Error> {
         let key = format!("{selection:?}");
         let before = self.held.get(&key);
+
         // Finding the series' owners costs as much as reading them, so defer it to the second request.
         if before.is_none() && budget.is_in_memory() {
             return self.note(key, None, selection, (from_ms, to_ms), budget);
         }
+
         let selector = Selector::from(selection.clone());
         self.stored.may_search(&selector, budget)?;
+
         let editions = self.editions(&selector);
         let solid = |read: Arc<Read>| Some((self.solid_ms(&read, editions.as_deref())?, read));
         let Some((solid_ms, before)) = before.and_then(solid) else {
             return self.note(key, editions, selection, (from_ms, to_ms), budget);
         };
+
         if to_ms > solid_ms && to_ms.saturating_sub(from_ms) < LONG_MS {
             return self.stored.share(selection, from_ms, to_ms, budget);
         }
         if let Some(found) = self.recall(solid_ms, &before, selection, (from_ms, to_ms), budget) {
             return found;
         }
+
         let (first_ms, last_ms) = before.widened(from_ms, to_ms);
         let unread = self.stored.store.unread();
+
         let series = match self.stored.share(selection, first_ms, last_ms, &mut budget.beside()) {
             // Widening must not fail a query that is within its limits. In-memory queries are retried on the slow path.
             Err(Error::Overrun(Overrun::Samples(_) | Overrun::Series(..) | Overrun::Bytes(_)))
@@ -134,8 +140,10 @@ impl Source for CachingSource<'_> {
             series => series?,
         };
         let found = cut(&series, from_ms, to_ms, budget)?;
-        let (members, samples) = (self.members.clone(), count(&series));
+        let members = self.members.clone();
+        let samples = count(&series);
         let width = series.len();
+
         // Do not cache after a read error: the next read may succeed.
         let series = (self.stored.store.unread() == unread).then_some(series);
         self.held
@@ -174,7 +182,9 @@ impl CachingSource<'_> {
     pub(crate) fn note_streamed(&self, selection: &Selection, need: &Need<'_>, width: usize, samples: usize) {
         let key = format!("{selection:?}");
         if self.held.get(&key).is_none_or(|read| read.series.is_none()) {
-            let (members, from_ms, to_ms) = (self.members.clone(), need.from_ms(), need.to_ms());
+            let members = self.members.clone();
+            let from_ms = need.from_ms();
+            let to_ms = need.to_ms();
             self.held
                 .put(key, Read { members, editions: None, from_ms, to_ms, samples, width, series: None });
         }
@@ -190,7 +200,8 @@ impl CachingSource<'_> {
         budget: &mut Budget<'_>,
     ) -> Result<Vec<SharedSeries>, Error> {
         let series = self.stored.share(selection, from_ms, to_ms, budget)?;
-        let (members, samples) = (self.members.clone(), count(&series));
+        let members = self.members.clone();
+        let samples = count(&series);
         self.held
             .put(key, Read { members, editions, from_ms, to_ms, samples, width: series.len(), series: None });
         Ok(series)
@@ -289,10 +300,12 @@ impl Held {
         if kept.is_disabled || bytes > bytes_max() / 2 {
             return;
         }
+
         // A key with a long list of values can be larger than its samples.
         let key_bytes = key.len();
         kept.bytes += key_bytes + bytes;
         kept.bytes -= kept.reads.insert(key, Arc::new(read)).map_or(0, |before| key_bytes + before.bytes());
+
         while (kept.bytes > bytes_max() || kept.reads.len() > SELECTIONS_MAX)
             && let Some((key, oldest)) = kept.reads.pop_front()
         {
@@ -317,13 +330,15 @@ fn cut(
     to_ms: i64,
     budget: &mut Budget<'_>,
 ) -> Result<Vec<SharedSeries>, Error> {
-    let (mut found, mut near) = (Vec::with_capacity(series.len()), (0, 0));
+    let mut found = Vec::with_capacity(series.len());
+    let mut near = (0, 0);
     for (labels, samples) in series {
         let own: Run = samples.between((from_ms, to_ms), &mut near);
         if !own.is_empty() {
             found.push((labels.clone(), own));
         }
     }
+
     let samples = count(&found);
     budget.read(samples)?;
     budget.take(samples.saturating_mul(size_of::<Sample>()))?;
@@ -345,6 +360,7 @@ fn join(past: Vec<SharedSeries>, fresh: Vec<SharedSeries>) -> Vec<SharedSeries> 
         };
         joined.push((labels, samples));
     }
+
     joined.extend(fresh);
     joined
 }

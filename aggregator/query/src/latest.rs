@@ -24,7 +24,9 @@ pub(crate) fn current(
     (from_ms, to_ms): (i64, i64),
     budget: &mut Budget<'_>,
 ) -> Option<Result<Vec<SourceSeries>, Error>> {
-    let (mut all, mut rest, mut newer) = (Vec::new(), Vec::new(), 0);
+    let mut all = Vec::new();
+    let mut rest = Vec::new();
+    let mut newer = 0;
     let since = WallTime(from_ms.saturating_mul(1_000_000));
     let scoped = match stored.scoped(selector, (from_ms, to_ms), budget) {
         Ok(scoped) => scoped,
@@ -34,9 +36,11 @@ pub(crate) fn current(
         if newer > NEWER_MAX {
             return;
         }
+
         let row = live.get(member.id);
         let newest = row.map(|row| row.newest_of(since, found.iter().map(|(id, _)| *id))).unwrap_or_default();
-        let (mut missing, mut is_newer) = (Vec::new(), false);
+        let mut missing = Vec::new();
+        let mut is_newer = false;
         for (one, newest) in found.iter().zip(newest.into_iter().chain(std::iter::repeat(None))) {
             let sample = newest.map(|own| Sample { at_ms: own.at.as_millis(), value: plain(own.value) });
             is_newer |= sample.is_some_and(|sample| sample.at_ms > to_ms);
@@ -45,13 +49,16 @@ pub(crate) fn current(
                 None => missing.push(one.clone()),
             }
         }
+
         newer = if is_newer { newer + 1 } else { 0 };
         rest.push((Owner::Node(member), missing));
     });
+
     // Without a current sample, history has the whole answer, and it may be cached.
     if all.is_empty() || newer > NEWER_MAX {
         return None;
     }
+
     Some(complete(stored, selector, Partial { all, rest }, (from_ms, to_ms), budget))
 }
 

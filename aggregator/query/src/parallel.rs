@@ -126,10 +126,13 @@ pub(crate) fn run<S: Default, T: Send>(
     bytes_of: impl Fn(&T) -> usize,
     mut collect: impl FnMut(usize, T, &mut Budget<'_>) -> Result<(), Error>,
 ) -> Result<(), Error> {
-    let (taken, is_over) = (AtomicUsize::new(0), AtomicBool::new(false));
+    let taken = AtomicUsize::new(0);
+    let is_over = AtomicBool::new(false);
     let helpers = if is_shared { tasks.saturating_sub(1).min(HELPERS_PER_QUERY_MAX) } else { 0 };
     let permits: Vec<Permit> = std::iter::from_fn(Permit::take).take(helpers).collect();
-    let (allowed, throttle) = (AtomicUsize::new(2 * permits.len() + 1), &Throttle::new());
+    let allowed = AtomicUsize::new(2 * permits.len() + 1);
+
+    let throttle = &Throttle::new();
     let next = || {
         let end = tasks.min(allowed.load(Ordering::Relaxed));
         taken.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |task| (task < end).then_some(task + 1)).ok()
@@ -139,9 +142,14 @@ pub(crate) fn run<S: Default, T: Send>(
         let (sender, results) = sync_channel(AHEAD_MAX);
         let mut threads = Vec::new();
         for permit in permits {
-            let (sender, work, is_over, next, taken) = (sender.clone(), &work, &is_over, &next, &taken);
+            let sender = sender.clone();
+            let work = &work;
+            let is_over = &is_over;
+            let next = &next;
+            let taken = &taken;
             let help = move || {
-                let (_permit, mut state) = (permit, S::default());
+                let _permit = permit;
+                let mut state = S::default();
                 let stop = || is_over.load(Ordering::Relaxed).then_some(Stop::Cancelled);
                 let budget = Budget::new(Limits::default(), &stop);
                 while stop().is_none() && taken.load(Ordering::Relaxed) < tasks {
@@ -153,11 +161,16 @@ pub(crate) fn run<S: Default, T: Send>(
                     }
                 }
             };
+
             // Without the helper, this thread does its share.
             threads.extend(thread::Builder::new().name("query-helper".to_owned()).spawn_scoped(scope, help));
         }
+
         drop(sender);
-        let (mut state, mut due, mut waiting, mut largest) = (S::default(), 0, BTreeMap::new(), 0_usize);
+        let mut state = S::default();
+        let mut due = 0;
+        let mut waiting = BTreeMap::new();
+        let mut largest = 0_usize;
         let mut lead = || {
             while due < tasks {
                 let ready = results.try_recv().ok();
@@ -176,20 +189,30 @@ pub(crate) fn run<S: Default, T: Send>(
                         // A helper panicked, and the scope passes that on.
                         Err(RecvTimeoutError::Disconnected) => break,
                     };
+
                 largest = largest.max(result.as_ref().map_or(0, &bytes_of));
-                waiting.extend((task >= due).then_some((task, result?)));
+                let result = result?;
+                if task >= due {
+                    waiting.insert(task, result);
+                }
+
                 while let Some(result) = waiting.remove(&due) {
                     collect(due, result, budget)?;
                     due += 1;
                 }
+
                 let ahead =
                     if threads.is_empty() { 1 } else { reserve_ahead(largest, threads.len() + 1, budget)? };
                 allowed.store(due + ahead, Ordering::Relaxed);
                 throttle.follow_query();
-                threads.iter().for_each(|helper| helper.thread().unpark());
+
+                for helper in &threads {
+                    helper.thread().unpark();
+                }
             }
             Ok(())
         };
+
         let _end = SetOnDrop(&is_over);
         lead()
     })

@@ -122,11 +122,13 @@ impl<'a> TsdbSource<'a> {
         if extent == Extent::Configured && remote.reads_recent() {
             return Some(RemotePart { remote, stored: *self, span_ms: (from_ms, to_ms), extent });
         }
+
         let is_retained = |resolution| from_ms >= self.store.thinned(resolution).as_millis();
         let is_after_takeover = from_ms >= coverage.since_ms();
         if is_after_takeover && (is_retained(None) || rollups.is_some() && is_retained(rollups)) {
             return None;
         }
+
         let class = selection.filter(|_| !is_retained(None)).and_then(|selection| self.class_of(selection));
         let retained = class.map_or_else(|| self.store.thinned(None), |class| self.store.retained(class));
         let local_ms = retained.as_millis().max(coverage.since_ms());

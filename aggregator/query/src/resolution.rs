@@ -161,6 +161,7 @@ impl<'a> ResolutionSource<'a> {
             self.fall_back(fallback);
             Ok(None)
         };
+
         // A selector that could not be folded cannot be reduced either.
         if budget.is_in_memory() || wants_rollups || self.is_offered.get() {
             return Ok(None);
@@ -168,10 +169,12 @@ impl<'a> ResolutionSource<'a> {
         if self.remote_part(selection, need).is_some() {
             return decline(Fallback::LoadingRemote);
         }
+
         // Cached samples count in full, in every slice.
         if !self.is_sliced.get() && self.samples.is_preferred(selection, need) {
             return Ok(None);
         }
+
         let max =
             if has_rollups { self.each_max } else { self.samples_max }.saturating_mul(STREAMED_PER_SAMPLE);
         let Some(stream) = self.stored().stream(selection, need, max, budget)? else { return Ok(None) };
@@ -180,9 +183,11 @@ impl<'a> ResolutionSource<'a> {
             let refusal = Err(Overrun::Samples(self.samples_max).into());
             return if has_rollups { decline(Fallback::LoadingSampleLimit) } else { refusal };
         }
+
         if has_rollups && stream.is_retained() == Some(false) {
             return decline(Fallback::LoadingRetention);
         }
+
         let mut trial = budget.clone();
         let (result, samples) = match evaluate(&stream, &mut trial) {
             // The estimate was too low.
@@ -191,12 +196,14 @@ impl<'a> ResolutionSource<'a> {
             }
             result => result.inspect_err(|_| self.is_oversized.set(trial.is_read_out()))?,
         };
+
         if has_rollups && stream.is_retained() == Some(false) {
             return decline(Fallback::LoadingRetention);
         }
         if !has_rollups && !is_raw && stream.is_retained() != Some(true) {
             self.annotate_cut(need);
         }
+
         *budget = trial;
         if stream.suits_cache(need) {
             self.samples.note_streamed(selection, need, stream.width(), samples);
@@ -302,20 +309,24 @@ impl Source for ResolutionSource<'_> {
         if let Some(found) = self.with_remote(selection, need, budget)? {
             return Ok(found);
         }
+
         let taken = RollupStatistic::of(need.function).filter(|_| self.asked != RequestedResolution::Samples);
         if let (Some(taken), RequestedResolution::Buckets(resolution)) = (taken, self.asked) {
             self.annotate(selection, resolution, "requested resolution");
             return self.buckets(selection, need, (taken, resolution), budget);
         }
+
         if taken.is_none() {
             self.refuse_oversized(selection, need, budget)?;
         }
+
         let count = self.weigh(selection, need, budget)?;
         let Some(taken) = taken else {
             return self
                 .read(selection, need, count, budget)
                 .inspect(|found| self.annotate_if_cut(need, found));
         };
+
         if count <= self.each_max {
             let mut trial = budget.clone();
             match self.read(selection, need, count, &mut trial) {
@@ -334,9 +345,11 @@ impl Source for ResolutionSource<'_> {
                 }
             }
         }
+
         let resolution = self.fitting(selection, need, budget)?;
         self.annotate(selection, resolution, "too many raw samples");
         self.fall_back(Fallback::RollupsSampleLimit);
+
         let found = self.buckets(selection, need, (taken, resolution), budget)?;
         self.with_older(
             found,
@@ -362,6 +375,7 @@ impl Source for ResolutionSource<'_> {
         if let Some(found) = self.with_remote(selection, &need, budget)? {
             return Ok(found);
         }
+
         let found = self.samples.last(selection, from_ms, to_ms, budget)?;
         self.with_older(
             found,

@@ -46,21 +46,26 @@ struct Used {
 /// Busy CPUs out of all CPUs.
 fn cpu(source: Source<'_>) -> Option<Used> {
     let mut series = rates(source, catalog::CPU_SECONDS.name);
+
     // A CPU whose idle time was reset would look busy.
     let idle = series.iter().filter(|(found, _)| found.label("mode") == "idle");
     let processors: HashSet<String> = idle.map(|(found, _)| found.label("cpu").to_owned()).collect();
     series.retain(|(found, _)| processors.contains(found.label("cpu")));
     let total: f64 = series.iter().map(|(_, rate)| rate).sum();
+
     let idle: f64 = series
         .iter()
         .filter(|(found, _)| matches!(found.label("mode"), "idle" | "iowait"))
         .map(|(_, rate)| rate)
         .sum();
+
     let processors = processors.len();
     let at = newest(&series)?;
+
     if total <= 0.0 {
         return None;
     }
+
     let used = ((total - idle) / total).clamp(0.0, 1.0) * processors as f64;
     Some(Used { resource_type: ResourceType::Cpu, used, total: Some(processors as f64), at })
 }
@@ -68,8 +73,8 @@ fn cpu(source: Source<'_>) -> Option<Used> {
 /// The bytes of memory in use and in total, and when they were sampled.
 pub fn memory_bytes(source: Source<'_>) -> Option<(f64, f64, WallTime)> {
     let value = |metric: &str| current(source, metric).first()?.samples.last().copied();
-    let (total, available) =
-        (value(catalog::MEMORY_MEM_TOTAL.name)?, value(catalog::MEMORY_MEM_AVAILABLE.name)?);
+    let total = value(catalog::MEMORY_MEM_TOTAL.name)?;
+    let available = value(catalog::MEMORY_MEM_AVAILABLE.name)?;
     let arc = value(ARC_METRICS[0]).and_then(|size| Some((size.value, value(ARC_METRICS[1])?.value)));
     Some((total.value - available_memory(total.value, available.value, arc), total.value, total.at))
 }
@@ -82,7 +87,8 @@ fn memory(source: Source<'_>) -> Option<Used> {
 fn disk(source: Source<'_>) -> Option<Used> {
     let all = [&catalog::FILESYSTEM_SIZE, &catalog::FILESYSTEM_FREE, &catalog::FILESYSTEM_AVAIL];
     let all = all.map(|def| current(source, def.name));
-    let (mut space, mut at) = (DiskSpace::default(), None);
+    let mut space = DiskSpace::default();
+    let mut at = None;
     for (column, series) in all.iter().enumerate() {
         for (found, sample) in series.iter().filter_map(|found| Some((found, found.samples.last()?))) {
             space.set(|name| found.label(name), column, sample.value);
@@ -139,9 +145,12 @@ impl<'a> DiskSpace<'a> {
         });
         let (local, others): (Vec<_>, Vec<_>) = complete.partition(|(mount, _)| is_local(*mount));
         let mut mounts = if local.is_empty() { others } else { local };
+
         // A directory with a project quota reports less than its whole filesystem.
         mounts.sort_by(|(_, a), (_, b)| b[0].total_cmp(&a[0]));
-        let (mut seen, mut used, mut available_by_pool) = (HashSet::new(), 0.0, HashMap::new());
+        let mut seen = HashSet::new();
+        let mut used = 0.0;
+        let mut available_by_pool = HashMap::new();
         for &([device, mountpoint, fstype], [size, free, available]) in &mounts {
             let filesystem = if fstype == "zfs" { device } else { filesystem_key(device, mountpoint) };
             if seen.insert(filesystem) {
@@ -153,6 +162,7 @@ impl<'a> DiskSpace<'a> {
                 *most = available.min(size).max(*most);
             }
         }
+
         (!mounts.is_empty()).then(|| (used, used + available_by_pool.values().sum::<f64>()))
     }
 }
@@ -182,10 +192,12 @@ pub(super) fn rates<'a>(source: Source<'a>, metric: &str) -> Vec<(Found<'a>, f64
         series = recent(source, &selector, SLOW_RATE_SPAN, SERIES_MAX).series;
         series.retain_mut(|found| keep_last_two(found, source.now));
     }
+
     series
         .into_iter()
         .filter_map(|found| {
-            let (first, last) = (found.samples.first()?, found.samples.last()?);
+            let first = found.samples.first()?;
+            let last = found.samples.last()?;
             let seconds = (last.at.0 - first.at.0) as f64 / 1e9;
             let growth = last.value - first.value;
             (seconds > 0.0 && growth >= 0.0).then(|| (found, growth / seconds))

@@ -88,11 +88,13 @@ impl TsdbSource<'_> {
         let oldest_ms = self.oldest_ms(&groups);
         for (from_ms, to_ms) in need.stretches(APART_MS) {
             // Avoid `i64::MAX`, at which the loop could not advance.
-            let (mut next_ms, to_ms) = (from_ms.max(oldest_ms), to_ms.min(i64::MAX - 1));
+            let mut next_ms = from_ms.max(oldest_ms);
+            let to_ms = to_ms.min(i64::MAX - 1);
             while next_ms <= to_ms {
                 let end_ms = (next_ms - next_ms.rem_euclid(SLICE_MS)).saturating_add(SLICE_MS - 1).min(to_ms);
                 for group in &mut groups {
-                    let (from, to) = (begin_of(next_ms), end_of(end_ms));
+                    let from = begin_of(next_ms);
+                    let to = end_of(end_ms);
                     let read = self.store.samples(group.owner.id(), &group.ids, from, to);
                     budget.read(read.iter().map(Vec::len).sum())?;
                     let add = |(list, read): (&mut Vec<Sample>, &Vec<quorate_tsdb::Sample>)| {
@@ -103,6 +105,7 @@ impl TsdbSource<'_> {
                 next_ms = end_ms.saturating_add(1);
             }
         }
+
         series_of(groups, budget)
     }
 

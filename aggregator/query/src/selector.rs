@@ -97,6 +97,7 @@ impl Selector {
         if text.len() > QUERY_BYTES_MAX {
             return Err(SelectorError::Long(text.len()));
         }
+
         let expr = parse_expr(text, budget).map_err(|error| match error {
             SyntaxError::Excess(excess) => SelectorError::Excess(excess),
             other => SelectorError::Parse(other.to_string()),
@@ -179,7 +180,9 @@ impl Selector {
         let mut found = Vec::new();
         self.visit(store, (owner, None), None, &mut |id, spec| {
             let goes_on = may_go_on();
-            found.extend((goes_on && self.matches_series(owner, spec)).then(|| (id, spec.clone())));
+            if goes_on && self.matches_series(owner, spec) {
+                found.push((id, spec.clone()));
+            }
             goes_on
         });
         found.sort_unstable_by_key(|(id, _)| *id);
@@ -305,6 +308,7 @@ impl Selector {
         let others =
             members.iter().zip(&is_host).filter(|(member, is_host)| !**is_host && self.may_match(*member));
         let others: Vec<NodeId> = others.map(|(member, _)| member.id).collect();
+
         let is_wanted = |spec: &SeriesSpec| {
             let fits = |matcher: &Matcher| {
                 let is_own = matches!(matcher.name.as_str(), "job" | "instance");
@@ -312,6 +316,7 @@ impl Selector {
             };
             is_target(spec) && self.0.all(fits)
         };
+
         let mut scraping = HashSet::new();
         match self.0.metric() {
             Some(name) => store.named_of_each(&others, (name, &is_wanted), &mut |place, _| {
@@ -319,6 +324,7 @@ impl Selector {
             }),
             None => scraping.extend(others.iter().copied()),
         }
+
         let all = members.iter().zip(is_host);
         all.filter(|(member, is_host)| *is_host || scraping.contains(&member.id))
             .map(|(member, _)| member)
@@ -356,16 +362,21 @@ impl Selector {
             && !self.reads_labels_of(&members)
             && members.iter().all(|member| self.matches_node(*member));
         let Some(name) = self.0.metric().filter(|_| is_uniform) else {
-            members.into_iter().for_each(|member| show(member, &self.select(store, member)));
+            for member in members {
+                show(member, &self.select(store, member));
+            }
             return;
         };
+
         // Node labels were checked above, and the remaining matchers give the same result on all nodes.
         let matches = |spec: &SeriesSpec| {
             self.0.all(|matcher| own_value(spec, &matcher.name).is_none_or(|value| matcher.is_match(value)))
         };
         let nodes: Vec<NodeId> = members.iter().map(|member| member.id).collect();
         store.named_of_each(&nodes, (name, &matches), &mut |place, found| {
-            members.get(place).into_iter().for_each(|member| show(member, found));
+            if let Some(member) = members.get(place) {
+                show(member, found);
+            }
         });
     }
 

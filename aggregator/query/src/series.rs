@@ -123,14 +123,17 @@ fn recent_of<'a>(
     for owner in owners.filter(|owner| selector.may_match(*owner)) {
         let mut series = selector.select_within(source.store, owner, Scope::all(from, WallTime(i64::MAX)));
         let room = limit.saturating_sub(answer.series.len());
+
         // Ended series stay registered for years and sort first, so they must not use up the limit.
         if series.len() > room
             && let Some(present) = source.store.present(owner.id(), from, WallTime(i64::MAX))
         {
             series.retain(|(id, _)| present.contains(id));
         }
+
         answer.left_out += series.len().saturating_sub(room) as u64;
         series.truncate(room);
+
         let ids: Vec<SeriesId> = series.iter().map(|(id, _)| *id).collect();
         let samples = source.store.samples(owner.id(), &ids, from, WallTime(i64::MAX));
         for ((_, spec), mut samples) in series.into_iter().zip(samples) {

@@ -42,7 +42,8 @@ pub(crate) struct Stream<'a> {
 impl TsdbSource<'_> {
     /// Whether some writer other than a node may have a matching series in the windows.
     pub(crate) fn has_written(&self, selection: &Selection, need: &Need<'_>) -> bool {
-        let (selector, writers) = (Selector::from(selection.clone()), self.store.writers());
+        let selector = Selector::from(selection.clone());
+        let writers = self.store.writers();
         writers.into_iter().any(|id| selector.has_any_within(self.store, Owner::Writer(id), scope(need)))
     }
 
@@ -56,9 +57,12 @@ impl TsdbSource<'_> {
         budget: &Budget<'_>,
     ) -> Result<Option<Stream<'_>>, Error> {
         budget.fetch()?;
-        let (span_ms, mut has_nodes) = ((need.from_ms(), need.to_ms()), false);
+        let span_ms = (need.from_ms(), need.to_ms());
+        let mut has_nodes = false;
         let selector = &Selector::from(selection.clone()).within(scope_of(span_ms));
-        let (mut found, mut wanted) = (Vec::new(), Vec::<(NodeId, Vec<SeriesId>)>::new());
+        let mut found = Vec::new();
+
+        let mut wanted = Vec::<(NodeId, Vec<SeriesId>)>::new();
         let mut add = |owner, series: Vec<Found>| {
             wanted.push((Owner::id(owner), series.iter().map(|(id, _)| *id).collect()));
             found.extend(series.into_iter().map(|one| (owner, one)));
@@ -67,8 +71,12 @@ impl TsdbSource<'_> {
             has_nodes |= !own.is_empty();
             add(Owner::Node(member), own.to_vec())
         });
+
         let selector = if is_latest(need) { &self.at_end(selector, span_ms, has_nodes) } else { selector };
-        self.of_writers(selector, budget)?.into_iter().for_each(|(writer, own)| add(writer, own));
+        for (writer, own) in self.of_writers(selector, budget)? {
+            add(writer, own);
+        }
+
         wanted.retain(|(_, ids)| !ids.is_empty());
         let ranges: Vec<_> = need.stretches(APART_MS).map(range_of).collect();
         let plan = self.store.plan(&wanted, &ranges, samples_max as u64);
@@ -105,23 +113,30 @@ impl Stream<'_> {
         reduction: &Reduction<'_>,
         budget: &mut Budget<'_>,
     ) -> Result<(Vec<ReducedSeries>, usize), Error> {
-        let (steps, slices) = (need.ends.count, slices(need));
+        let steps = need.ends.count;
+        let slices = slices(need);
         budget.clone().make(self.plan.series(), steps)?;
-        let (mut values, mut series, mut samples) = (vec![Vec::new(); self.found.len()], 0, 0);
+        let mut values = vec![Vec::new(); self.found.len()];
+        let mut series = 0;
+        let mut samples = 0;
+
         let work = |task: Task<'_>, buffers: &mut ReadBuffers, budget: &Budget<'_>| {
-            let (mut reducer, mut reduced) = (reduction.reducer(task.steps.clone()), Vec::new());
+            let mut reducer = reduction.reducer(task.steps.clone());
+            let mut reduced = Vec::new();
             let count = task.read(need, buffers, budget, |number, times, values| {
                 reduced.push((number, reducer.reduce(times, values, budget)?));
                 Ok(())
             })?;
             Ok((task.steps, reduced, count))
         };
+
         let bytes_of = |(slice, reduced, _): &(Range<usize>, Vec<_>, usize)| {
             slice.len() * reduced.len() * size_of::<f64>()
         };
         self.run(&slices, budget, work, bytes_of, |(slice, reduced, count), budget| {
             samples += count;
             budget.read(count.div_ceil(STREAMED_PER_SAMPLE))?;
+
             for (number, part) in reduced {
                 let own: &mut Vec<f64> = &mut values[number];
                 if own.is_empty() {
@@ -137,6 +152,7 @@ impl Stream<'_> {
             }
             Ok(())
         })?;
+
         Ok((self.labelled(values, need, reduction, budget)?, samples))
     }
 
@@ -149,7 +165,8 @@ impl Stream<'_> {
         bytes_of: impl Fn(&T) -> usize,
         mut collect: impl FnMut(T, &mut Budget<'_>) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let (plan, batches) = (&self.plan, self.plan.batches());
+        let plan = &self.plan;
+        let batches = self.plan.batches();
         // The buffers of two threads, with a time and a value per sample.
         budget.take(self.samples() / plan.series().max(1) / slices.len().max(1) * 32)?;
         let work = |at: usize, buffers: &mut ReadBuffers, budget: &Budget<'_>| {
@@ -170,7 +187,8 @@ impl Stream<'_> {
         need: &Need<'_>,
         budget: &mut Budget<'_>,
     ) -> Result<(Vec<i64>, Vec<f64>), Error> {
-        let (mut parts, mut temporary) = (Vec::new(), budget.clone());
+        let mut parts = Vec::new();
+        let mut temporary = budget.clone();
         for (owner, found) in numbers.map(|number| &self.found[number]) {
             let range = (need.from_ms(), need.to_ms());
             self.source.add((*owner, std::slice::from_ref(found)), range, &mut parts, &mut temporary)?;
@@ -195,6 +213,7 @@ impl Stream<'_> {
         let read = values.into_iter().enumerate().filter(|(_, values)| !values.is_empty());
         let mut all: Vec<_> = read.map(|(number, values)| (self.labels(number), values, number)).collect();
         all.sort_by(|left, right| left.0.cmp(&right.0));
+
         let mut series = Vec::with_capacity(all.len());
         for alike in all.chunk_by_mut(|one, next| one.0 == next.0) {
             if let [(labels, values, _)] = alike {
@@ -227,7 +246,8 @@ impl Task<'_> {
     ) -> Result<usize, Error> {
         let start_ms = need.ends.start_ms + self.steps.start as i64 * need.ends.step_ms;
         let need = Need { ends: Grid { start_ms, count: self.steps.len(), ..need.ends }, ..*need };
-        let (mut samples, mut done) = (0, Ok(()));
+        let mut samples = 0;
+        let mut done = Ok(());
         self.plan.read(
             self.batch,
             range_of((need.from_ms(), need.to_ms())),

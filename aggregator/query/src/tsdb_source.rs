@@ -82,11 +82,13 @@ impl<'a> TsdbSource<'a> {
             if of_node.is_empty() && !selectors.is_empty() {
                 continue;
             }
+
             budget.check()?;
             let is_wanted = |spec: &SeriesSpec| {
                 selectors.is_empty() || of_node.iter().any(|one| one.matches_series(owner, spec))
             };
-            let (mut done, mut count) = (Ok(()), 0_usize);
+            let mut done = Ok(());
+            let mut count = 0_usize;
             let mut visit = |_, spec: &SeriesSpec| {
                 count += 1;
                 if is_wanted(spec) {
@@ -97,7 +99,9 @@ impl<'a> TsdbSource<'a> {
                 }
                 done.is_ok()
             };
+
             let scope = span_ms.map(scope_of);
+
             // The search itself tests the metric of a single selector.
             let needs_metric = of_node.len() > 1 || host_job::is_relabelled(owner.id());
             let labels =
@@ -130,11 +134,14 @@ impl<'a> TsdbSource<'a> {
     ) -> Result<Vec<SourceSeries>, Error> {
         let ids: Vec<SeriesId> = found.iter().map(|(id, _)| *id).collect();
         let mut lists: Vec<Vec<Sample>> = vec![Vec::new(); found.len()];
+
         // Avoid `i64::MAX`, at which the loop could not advance.
-        let (mut next_ms, to_ms) = (from_ms, to_ms.min(i64::MAX - 1));
+        let mut next_ms = from_ms;
+        let to_ms = to_ms.min(i64::MAX - 1);
         while next_ms <= to_ms {
             let end_ms = next_ms.saturating_add(SLICE_MS - 1).min(to_ms);
-            let (from, to) = (begin_of(next_ms), end_of(end_ms));
+            let from = begin_of(next_ms);
+            let to = end_of(end_ms);
             let slice = match budget.is_in_memory() {
                 true => self.store.cached(owner.id(), &ids, from, to).ok_or(Overrun::Absent)?,
                 false => self.store.samples(owner.id(), &ids, from, to),
@@ -142,9 +149,14 @@ impl<'a> TsdbSource<'a> {
             let count = slice.iter().map(Vec::len).sum::<usize>();
             budget.read(count)?;
             budget.take(count.saturating_mul(size_of::<Sample>()))?;
-            lists.iter_mut().zip(slice).for_each(|(list, read)| append(list, &read));
+
+            for (list, read) in lists.iter_mut().zip(slice) {
+                append(list, &read);
+            }
+
             next_ms = end_ms.saturating_add(1);
         }
+
         let read = found.iter().zip(lists).filter(|(_, list)| !list.is_empty());
         Ok(read.map(|((_, spec), list)| (LabelSet::new(seen(owner, spec)), list)).collect())
     }
@@ -197,7 +209,9 @@ impl TsdbSource<'_> {
         if selector.node().is_none() {
             budget.fetch()?;
         }
-        let (mut all, mut done) = (Vec::new(), Ok(()));
+
+        let mut all = Vec::new();
+        let mut done = Ok(());
         self.scoped(selector, span_ms, budget)?.each(
             self.store,
             self.members_for(selector),
@@ -217,7 +231,8 @@ impl TsdbSource<'_> {
         budget: &Budget<'_>,
     ) -> Result<Vec<(Owner<'_>, Vec<Found>)>, Overrun> {
         self.may_search(selector, budget)?;
-        let (seen, overrun) = (Cell::new(0_usize), OnceCell::new());
+        let seen = Cell::new(0_usize);
+        let overrun = OnceCell::new();
         let may_go_on = || {
             seen.set(seen.get() + 1);
             if seen.get().is_multiple_of(UNCHECKED_MAX)
@@ -227,6 +242,7 @@ impl TsdbSource<'_> {
             }
             overrun.get().is_none()
         };
+
         let writers = self.store.writers().into_iter().map(Owner::Writer);
         let found =
             writers.map(|writer| (writer, selector.select_while(self.store, writer, &may_go_on))).collect();
@@ -247,6 +263,7 @@ impl TsdbSource<'_> {
         if found.len() > CACHED_MAX {
             budget.fetch()?;
         }
+
         // A query may cover all of time, so skip the empty slices before the oldest sample.
         let from_ms = from_ms.max(self.store.oldest(owner.id()).as_millis());
         for some in batches(found) {

@@ -152,32 +152,42 @@ fn adjust(rule: &mut Rule, thresholds: &[&LabelThreshold]) -> Result<(), String>
     };
     let condition = condition
         .ok_or("the rule has no single threshold; copy it with `quorate rules export` and edit the copy")?;
+
     if thresholds.iter().map(|it| it.labels.len()).sum::<usize>() > LABELS_MAX {
         return Err(format!(
             "all of them may have at most {LABELS_MAX} labels: give nodes a label, and match that"
         ));
     }
+
     if let Some([twice, _]) = thresholds.array_windows().find(|[one, next]| one.labels == next.labels) {
         return Err(format!("{} is set twice", twice.selector()));
     }
+
     thresholds.iter().try_for_each(|threshold| validate(rule, &condition, threshold))?;
     if rule.logql.is_some() {
         return adjust_logql(rule, condition, thresholds)
             .map_err(|error| format!("too many labels: {error}"));
     }
+
     let rewrite = |comparison: &Comparison, value: &dyn Fn(f64) -> f64| {
         let values: Vec<(&Labels, f64)> = thresholds.iter().map(|it| (&it.labels, value(it.value))).collect();
         let text = comparison.rewrite(&values);
         parser::query(&text).map(|query| (query, text)).map_err(|error| format!("too many labels: {error}"))
     };
     let (expr, text) = rewrite(&condition, &|value| value)?;
+
     let recover = rule.recovery().and_then(|query| Comparison::find(query, true));
     let recover =
         recover.map(|it| rewrite(&it, &|value| recovery(rule, value).unwrap_or(value))).transpose()?;
     if let (Kind::Alert(condition), Some((query, _))) = (&mut rule.kind, recover) {
-        condition.recover.iter_mut().zip([query]).for_each(|(recover, query)| recover.expr = Some(query));
+        for (recover, query) in condition.recover.iter_mut().zip([query]) {
+            recover.expr = Some(query);
+        }
     }
-    (rule.expr, rule.text) = (expr, text.into());
+
+    rule.expr = expr;
+    rule.text = text.into();
+
     if let (Kind::Alert(condition), Some(_)) = (&mut rule.kind, &rule.simple) {
         // The annotations of a simple rule state its default threshold, as in `… (> 85)`.
         condition.annotations.retain(|(name, _)| &**name != "threshold");
@@ -186,6 +196,7 @@ fn adjust(rule: &mut Rule, thresholds: &[&LabelThreshold]) -> Result<(), String>
             *template = shorter.unwrap_or_else(|| template.clone());
         }
     }
+
     let written = rule.simple.iter_mut().flat_map(|simple| &mut simple.condition);
     for (_, value) in written.filter(|(key, _)| &**key == "threshold") {
         thresholds
@@ -206,7 +217,9 @@ fn adjust_logql(
     let values: Vec<(&Labels, f64)> = thresholds.iter().map(|it| (&it.labels, it.value)).collect();
     let text = comparison.rewrite(&values);
     logql.condition = LogExpr::parse(&text)?;
-    (rule.expr, rule.text) = (logql.condition.outline()?, text.into());
+    rule.expr = logql.condition.outline()?;
+    rule.text = text.into();
+
     let repeated = logql.recover.as_ref().and_then(|recover| comparison.repeated_in(&recover.text));
     if let (Some(repeated), Some(recover)) = (repeated, &mut condition.recover) {
         let text = repeated.rewrite(&values);
@@ -229,6 +242,7 @@ fn validate(rule: &Rule, condition: &Comparison, threshold: &LabelThreshold) -> 
     } else if !threshold.value.is_finite() || threshold.value < 0.0 {
         return Err(format!("{} is not a number from 0 up", threshold.value));
     }
+
     for (name, value) in &threshold.labels {
         let is_word = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
         let name = name.escape_debug().to_string();
@@ -237,6 +251,7 @@ fn validate(rule: &Rule, condition: &Comparison, threshold: &LabelThreshold) -> 
                 "`{name}` is not a label name: only exact matches such as node=db-2 are supported"
             ));
         }
+
         if value.is_empty() {
             return Err(format!("the label `{name}` needs a value"));
         }

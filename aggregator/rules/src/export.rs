@@ -15,6 +15,7 @@ pub fn to_toml(group: &Group, rule: &Rule) -> String {
         ("language", rule.logql.as_ref().map(|_| "logql".to_owned())),
         ("expr", Some(rule.text.to_string())),
     ];
+
     let mut annotations = &[][..];
     if let Kind::Alert(condition) = &rule.kind {
         let recover = match &rule.logql {
@@ -33,9 +34,12 @@ pub fn to_toml(group: &Group, rule: &Rule) -> String {
             ),
             ("severity", Some(condition.severity_label.to_string()).filter(|label| !label.is_empty())),
         ]);
+
         annotations = &condition.annotations;
     }
+
     let lines = keys.into_iter().filter_map(|(key, value)| Some(line(key, &value?)));
+
     // The parser turns the key `severity` into this label.
     let is_own = |name: &str| name != "severity" || matches!(rule.kind, Kind::Record);
     let labels: Vec<_> = rule.labels.iter().filter(|(name, _)| is_own(name)).cloned().collect();

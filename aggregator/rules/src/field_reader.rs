@@ -79,6 +79,7 @@ impl<'n> Table<'n> {
             findings.add(node.place, format_args!("{what}: expected a table, got {}", node.value.kind()));
             return None;
         };
+
         let mut entries: Vec<(&str, &Node)> = Vec::with_capacity(pairs.len());
         for (key, value) in pairs.iter() {
             let Value::Scalar(name) = &key.value else {
@@ -94,6 +95,7 @@ impl<'n> Table<'n> {
                 entries.push((name, value));
             }
         }
+
         Some(Table { what: what.to_owned(), place: node.place, entries })
     }
 
@@ -197,6 +199,7 @@ impl<'n> Table<'n> {
             );
             return Vec::new();
         };
+
         let mut templates: Vec<(Arc<str>, Template)> = Vec::with_capacity(pairs.len());
         for (name, value) in pairs.iter() {
             match self.template(key, is_name, parse, name, value) {
@@ -225,12 +228,14 @@ impl<'n> Table<'n> {
                 format!("`{key}` of {what}: expected a name, got {}", name.value.kind()),
             ));
         };
+
         if !is_name(own) {
             return Err((
                 name.place,
                 format!("`{}` is not a valid name in `{key}` of {what}", own.escape_debug()),
             ));
         }
+
         let text = match &value.value {
             Value::Scalar(text) => &**text,
             Value::Nothing => "",

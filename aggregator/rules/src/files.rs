@@ -44,6 +44,7 @@ pub(crate) fn find(pattern: &str) -> Result<Vec<PathBuf>, Problem> {
     if !pattern.contains(WILDCARDS) || path.is_file() {
         return Ok(vec![path.to_owned()]);
     }
+
     let mut found = vec![PathBuf::new()];
     for part in path.iter().map(|part| part.to_string_lossy()) {
         let mut next = Vec::new();
@@ -62,9 +63,11 @@ pub(crate) fn find(pattern: &str) -> Result<Vec<PathBuf>, Problem> {
         }
         found = next;
     }
+
     let has_extension = |file: &Path| {
         file.extension().is_some_and(|own| EXTENSIONS.iter().any(|known| own.eq_ignore_ascii_case(known)))
     };
+
     // A file that cannot be examined stays, so that reading it reports why.
     let is_missing = |file: &Path| file.symlink_metadata().is_err_and(|error| is_absent(&error));
     found.retain(|file| {
@@ -91,7 +94,9 @@ fn list(dir: &Path, is_match: &dyn Fn(&str) -> bool) -> io::Result<Vec<PathBuf>>
 
 /// Translates one part of a pattern: `*`, `?`, `[a-z]`, `[^a-z]`, and `\` before a literal character.
 fn translate(pattern: &str) -> Option<Regex> {
-    let (mut regex, mut chars, mut is_in_class) = (String::from("(?s)^"), pattern.chars().peekable(), false);
+    let mut regex = String::from("(?s)^");
+    let mut chars = pattern.chars().peekable();
+    let mut is_in_class = false;
     while let Some(c) = chars.next() {
         match (c, is_in_class) {
             ('*', false) => regex.push_str(".*"),
@@ -107,6 +112,7 @@ fn translate(pattern: &str) -> Option<Regex> {
             }
         }
     }
+
     Regex::new(&(regex + "$")).ok()
 }
 

@@ -77,9 +77,11 @@ fn combine(config: &Config, loaded: Loaded) -> Result<RuleSet, ConfigError> {
     let Loaded { groups: mut own, mut problems, .. } = loaded;
     problems.extend(unknown(&config.off, &groups, &own));
     problems.extend(preset::problems(config, &names(&groups).collect::<Vec<_>>()));
+
     if !problems.is_empty() {
         return Err(ConfigError { problems });
     }
+
     let replaced: HashSet<&str> = names(&own).collect();
     keep(&mut groups, |name| !replaced.contains(name));
     drop(replaced);
@@ -116,6 +118,7 @@ fn find(patterns: &[String], loaded: &mut Loaded) -> Vec<PathBuf> {
             Err(problem) => loaded.problems.push(problem),
         }
     }
+
     let mut seen = HashSet::new();
     all.retain(|file| seen.insert(std::fs::canonicalize(file).unwrap_or_else(|_| file.clone())));
     all
@@ -123,9 +126,11 @@ fn find(patterns: &[String], loaded: &mut Loaded) -> Vec<PathBuf> {
 
 fn read_files(config: &Config, revised: &[(String, String)], mode: Mode) -> Loaded {
     let mut loaded = Loaded::default();
-    let (mut there, log_files) = (find(&config.files, &mut loaded), find(&config.log_files, &mut loaded));
+    let mut there = find(&config.files, &mut loaded);
+    let log_files = find(&config.log_files, &mut loaded);
     there.retain(|file| !log_files.contains(file));
     there.extend(log_files.iter().cloned());
+
     let is_there = |name: &str| there.iter().any(|file| file.file_name() == Path::new(name).file_name());
     let new = revised.iter().filter(|(name, _)| !is_there(name)).map(|(name, _)| PathBuf::from(name));
     for file in there.iter().cloned().chain(new).collect::<Vec<_>>() {
@@ -214,7 +219,8 @@ pub fn is_shipped_name(name: &str) -> bool {
 
 /// `language` applies to rules that declare none.
 fn parse_as(file: &Path, text: &str, origin: &Origin, config: &Config, language: Option<Language>) -> Loaded {
-    let (documents, mut findings) = (document::read_all(file, text), Findings::of(file));
+    let documents = document::read_all(file, text);
+    let mut findings = Findings::of(file);
     let context = Context { origin, interval_ms: config.interval_ms(), language, is_manifest: false };
     let groups = if manifest::is_manifest(&documents) {
         manifest::groups(&documents, context, &mut findings)
@@ -234,7 +240,9 @@ fn groups(
     let root = match documents.first() {
         Ok(root) => root,
         Err(errors) => {
-            errors.iter().for_each(|error| findings.add(error.place, error));
+            for error in &errors {
+                findings.add(error.place, error);
+            }
             return Vec::new();
         }
     };
@@ -243,6 +251,7 @@ fn groups(
     {
         findings.warn(place, "ignored: only the first YAML document is read; move the rest to another file");
     }
+
     let nodes = match &root.value {
         _ if document::is_toml(file) => {
             let nodes =
@@ -253,6 +262,7 @@ fn groups(
         _ if simple::is_simple(&root) => std::slice::from_ref(&root),
         _ => return prometheus::groups(&root, context, findings),
     };
+
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
     native_format::groups(
         nodes,
@@ -267,7 +277,9 @@ fn names(groups: &[Group]) -> impl Iterator<Item = &str> {
 }
 
 fn keep(groups: &mut Vec<Group>, is_kept: impl Fn(&str) -> bool) {
-    groups.iter_mut().for_each(|group| group.rules.retain(|rule| is_kept(&rule.name)));
+    for group in groups.iter_mut() {
+        group.rules.retain(|rule| is_kept(&rule.name));
+    }
     groups.retain(|group| !group.rules.is_empty());
 }
 

@@ -16,7 +16,10 @@ pub(crate) fn is_manifest(documents: &Documents) -> bool {
 
 /// Parses the groups of every `PrometheusRule`, also of those in a list, as `kubectl get -o yaml` prints it.
 pub(crate) fn groups(documents: &Documents, context: Context<'_>, findings: &mut Findings<'_>) -> Vec<Group> {
-    documents.errors.iter().for_each(|error| findings.add(error.place, error));
+    for error in &documents.errors {
+        findings.add(error.place, error);
+    }
+
     let mut objects = Vec::new();
     for root in documents.roots.iter().filter(|root| root.value != Value::Nothing) {
         match Table::again(root).get("items") {
@@ -24,6 +27,7 @@ pub(crate) fn groups(documents: &Documents, context: Context<'_>, findings: &mut
             None => objects.push(root),
         }
     }
+
     let (rules, others): (Vec<&Node>, Vec<&Node>) =
         objects.into_iter().partition(|node| text(node, "kind") == KIND);
     for other in others {
@@ -35,7 +39,9 @@ pub(crate) fn groups(documents: &Documents, context: Context<'_>, findings: &mut
             findings.warn(other.place, format_args!("ignored an object of the kind `{kind}`"));
         }
     }
-    let (mut groups, mut names) = (Vec::new(), HashSet::new());
+
+    let mut groups = Vec::new();
+    let mut names = HashSet::new();
     for object in rules.into_iter().map(Table::again) {
         let Some(spec) = object.get("spec") else { continue };
         let [namespace, name] =

@@ -34,6 +34,7 @@ pub(crate) fn groups(
         if groups.iter().flat_map(|group| &group.rules).any(|known| known.name == rule.name) {
             findings.add(node.place, format_args!("duplicate rule `{}`", rule.name));
         }
+
         let (name, interval_ms) = where_to(node, group, interval_ms, findings);
         let rule = Arc::new(rule);
         match groups.iter_mut().find(|group| *group.name == *name && group.interval_ms == interval_ms) {

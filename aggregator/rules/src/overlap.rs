@@ -39,6 +39,7 @@ impl RuleSet {
     /// A warning for each rule in a file that overlaps enabled built-in rules. `host_job` is the job of agents' series.
     pub fn overlaps(&self, host_job: &str) -> Vec<Problem> {
         let mut groups = self.groups.clone();
+
         // Every installation has these. Which others `default` enables is stored in the registry.
         preset::select(&mut groups, &self.config, DefaultPresets::Core);
         let built_in = groups.iter().filter(|group| group.origin == Origin::Shipped).flat_map(|it| &it.rules);
@@ -53,10 +54,12 @@ impl RuleSet {
                 names.retain(|name| enabled.contains(name));
                 names.sort_unstable();
                 names.dedup();
-                found.extend((!names.is_empty()).then(|| Problem {
-                    place: format!("{}:{}", file.display(), rule.line),
-                    message: message(rule, &names),
-                }));
+                if !names.is_empty() {
+                    found.push(Problem {
+                        place: format!("{}:{}", file.display(), rule.line),
+                        message: message(rule, &names),
+                    });
+                }
             }
         }
         found
@@ -64,8 +67,10 @@ impl RuleSet {
 }
 
 fn message(rule: &Rule, built_in: &[&str]) -> String {
-    let (plural, names) = (if built_in.len() > 1 { "s" } else { "" }, built_in.join("` and `"));
-    let (name, quoted) = (&rule.name, built_in.join("\", \""));
+    let plural = if built_in.len() > 1 { "s" } else { "" };
+    let names = built_in.join("` and `");
+    let name = &rule.name;
+    let quoted = built_in.join("\", \"");
     let advice = match scope(&rule.expr) {
         Some(label) => format!(
             "it selects by `{label}`, so keep the built-in rule{plural} for the rest, \
@@ -91,7 +96,8 @@ fn scope(query: &Query) -> Option<&'static str> {
 
 /// The built-in rules that report what this one does, enabled or not.
 fn overlapped(rule: &Rule, host_job: &str) -> Vec<&'static str> {
-    let (mut found, mut open) = (Vec::new(), vec![rule.expr.expr()]);
+    let mut found = Vec::new();
+    let mut open = vec![rule.expr.expr()];
     while let Some(expr) = open.pop() {
         match expr {
             Expr::Paren(inner) => open.push(&inner.expr),
@@ -110,11 +116,13 @@ fn outages(query: &Query, expr: &Expr, host_job: &str) -> Vec<&'static str> {
     let (Expr::VectorSelector(selector), Expr::NumberLiteral(number)) = (&*binary.lhs, &*binary.rhs) else {
         return Vec::new();
     };
+
     let is_outage = match binary.op.id() {
         T_EQLC | T_LTE => number.val == 0.0,
         T_LSS | T_NEQ => number.val == 1.0,
         _ => false,
     };
+
     let selection = query.selection(selector);
     let selects = |job| may_have(&selection, "job", job);
     let selects_other =
@@ -149,6 +157,7 @@ fn measures(expr: &Expr) -> Vec<&'static str> {
             rule => Some(rule),
         }
     };
+
     selections.iter().filter_map(of_selection).collect()
 }
 

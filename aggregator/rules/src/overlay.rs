@@ -36,18 +36,21 @@ pub fn beside(files: &RuleSet, called: Vec<Group>) -> RuleSet {
         let kept = groups.iter().filter(|group| is_kept(&group.origin));
         kept.flat_map(|group| &group.rules).map(|rule| rule.name.clone()).collect()
     };
+
     let in_files = of(&files.groups, |origin| matches!(origin, Origin::File(_)));
     let replaced = of(&called, |_| true);
     let keep = |group: &Group, is_kept: &dyn Fn(&Arc<Rule>) -> bool| {
         let rules: Vec<_> = group.rules.iter().filter(|rule| is_kept(rule)).cloned().collect();
         (!rules.is_empty()).then(|| Group { rules, ..group.clone() })
     };
+
     let is_file = |group: &Group| matches!(group.origin, Origin::File(_));
     let mut groups: Vec<Group> = files
         .groups
         .iter()
         .filter_map(|group| keep(group, &|rule| is_file(group) || !replaced.contains(&rule.name)))
         .collect();
+
     for group in called.iter().filter_map(|group| keep(group, &|rule| !in_files.contains(&rule.name))) {
         let is_its = |known: &&mut Group| {
             (&known.name, &known.origin, known.interval_ms) == (&group.name, &group.origin, group.interval_ms)
@@ -57,6 +60,7 @@ pub fn beside(files: &RuleSet, called: Vec<Group>) -> RuleSet {
             None => groups.push(group),
         }
     }
+
     RuleSet { groups, config: files.config.clone() }
 }
 

@@ -86,17 +86,21 @@ pub(crate) fn rule(
         findings.add(table.place, format_args!("a rule has `{name_key}` or `record`, not both"));
         return None;
     }
+
     let (name, place) = table.required(if is_record { "record" } else { name_key }, findings)?;
     table.what = format!("rule `{name}`");
+
     // Braces show that an expression ended up in the wrong key.
     if is_record && (!is_name(name) || name.contains(['{', '}'])) {
         findings.add(place, format_args!("`{}` is not a valid metric name", name.escape_debug()));
     }
+
     let language = self::language(&table, findings).or(language);
     let (expr, mut logql) = match expression(&table, format, language, findings) {
         Some((text, expr, logql)) => (Some((text, expr)), logql),
         None => (None, None),
     };
+
     let mut labels =
         table.templates_with("labels", is_label_name, format.template_parser(is_record), findings);
     for (name, template) in group_labels {
@@ -107,14 +111,19 @@ pub(crate) fn rule(
             ));
         }
     }
+
     let kind = if is_record {
         refuse_alert_keys(&table, findings);
         Some(Kind::Record)
     } else {
         condition(&table, format, &mut labels, logql.as_mut(), findings).map(Kind::Alert)
     };
+
     let (text, expr) = expr?;
-    let (id, name, kind, line) = (name.into(), name.into(), kind?, table.place.line);
+    let id = name.into();
+    let name = name.into();
+    let kind = kind?;
+    let line = table.place.line;
     Some(Rule { id, name, text, expr, logql, labels, kind, simple: None, line })
 }
 
@@ -185,6 +194,7 @@ fn condition(
     let recover = recover(table, logql, findings);
     let no_data =
         table.parsed(("on_no_data", "unknown, ok, alert or nan_fires"), |text| text.parse().ok(), findings);
+
     let (severity, severity_label) = severity(table, labels, findings)?;
     let annotations = table.templates_with("annotations", is_name, format.template_parser(false), findings);
     let default = if matches!(format, Format::Native) { NoData::default() } else { NoData::NanFires };

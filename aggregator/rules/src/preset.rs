@@ -75,6 +75,7 @@ pub fn select(groups: &mut Vec<Group>, config: &Config, default: DefaultPresets)
             name => name == preset,
         })
     };
+
     let has_default = config.presets.iter().any(|name| name == DEFAULT);
     for group in groups.iter_mut() {
         let mut rules = std::mem::take(&mut group.rules);
@@ -86,6 +87,7 @@ pub fn select(groups: &mut Vec<Group>, config: &Config, default: DefaultPresets)
         });
         group.rules = rules;
     }
+
     groups.retain(|group| !group.rules.is_empty());
 }
 

@@ -32,12 +32,15 @@ pub(crate) fn groups(root: &Node, context: Context<'_>, findings: &mut Findings<
     if root.value == Value::Nothing {
         return Vec::new();
     }
+
     // Files for `lokitool` name a namespace, which means nothing here.
     let keys: &[&str] =
         if context.language == Some(Language::Logql) { &["groups", "namespace"] } else { &["groups"] };
+
     let what = if context.is_manifest { "`spec`" } else { "the file" };
     let Some(file) = Table::read(root, (what, keys), findings) else { return Vec::new() };
-    let (mut groups, mut names) = (Vec::new(), HashSet::new());
+    let mut groups = Vec::new();
+    let mut names = HashSet::new();
     for node in items(&file, "groups", findings) {
         let Some(group) = group(node, context, findings) else { continue };
         if !names.insert(group.name.clone()) {
@@ -59,11 +62,13 @@ fn group(node: &Node, context: Context<'_>, findings: &mut Findings<'_>) -> Opti
     let mut table = Table::read(node, ("a group", &keys), findings)?;
     let (name, _) = table.required("name", findings)?;
     table.what = format!("group `{name}`");
+
     let short = |ms: u64| u32::try_from(ms).unwrap_or(u32::MAX);
     let own_ms = table.period_ms("interval", findings).map(short).filter(|ms| *ms > 0);
     let offset_ms = table.period_ms("query_offset", findings).map_or(0, short);
     let limit = table.parsed(("limit", "a number of results"), limit, findings).unwrap_or(0);
     let labels = labels(&table, findings)?;
+
     let nodes = items(&table, "rules", findings);
     let language = parser::language(&table, findings).or(context.language);
     let read = |node| parser::rule(node, Format::Prometheus(&labels), language, findings).map(Arc::new);
@@ -88,6 +93,7 @@ fn labels(table: &Table<'_>, findings: &mut Findings<'_>) -> Option<Templates> {
         );
         return None;
     }
+
     for (name, template) in &mut labels {
         match Template::parse_lenient(template.text()) {
             Ok(parsed) => *template = parsed,

@@ -63,11 +63,13 @@ impl Rule {
         if let Some(written) = &self.simple {
             return simple::recovery_warning(written);
         }
+
         if matches!(bare(self.expr.expr()), Expr::Binary(binary) if binary.return_bool()) {
             return Some(
                 "cannot resolve: a comparison with `bool` always has a result; remove `bool`".to_owned(),
             );
         }
+
         let (value, condition) = Comparison::of(self.expr.expr())?;
         let (recovered, recover) = Comparison::of(self.recovery()?.expr())?;
         let is_stuck = !condition.can_recover(recover, f64::MIN..=f64::MAX)
@@ -75,6 +77,7 @@ impl Rule {
                 .logql
                 .as_ref()
                 .map_or_else(|| value.to_string() == recovered.to_string(), LogRule::recovers_on_own_value);
+
         is_stuck.then(|| {
             format!(
                 "cannot resolve: no value is `{} {}` without also being `{} {}`; change `recover`",

@@ -32,6 +32,7 @@ impl Rule {
             self.labels.iter().map(|(_, template)| template.render_within(data, budget)).collect();
         let mut labels: BTreeMap<&str, &str> = data.labels.iter().filter(|(name, _)| *name != NAME).collect();
         labels.extend(self.labels.iter().zip(&rendered).map(|((name, _), value)| (&**name, value.as_str())));
+
         match &self.kind {
             Kind::Record => labels.extend([(NAME, &*self.name)]),
             Kind::Alert(condition) => {

@@ -53,23 +53,28 @@ pub(crate) fn rule(node: &Node, findings: &mut Findings<'_>) -> Option<Rule> {
     let mut table = Table::read(node, ("a rule", RULE), findings)?;
     let (name, _) = table.required("name", findings)?;
     table.what = format!("rule `{name}`");
+
     let kinds = RuleType::ALL.iter().map(|kind| kind.as_str()).collect::<Vec<_>>().join(", ");
     let kind = table.parsed(("rule_type", &format!("one of {kinds}")), |text| text.parse().ok(), findings);
     let severity = table.parsed(("severity", "medium, high or critical"), Severity::of, findings);
     let severity_label = table.text("severity", findings).map_or("warning", |(text, _)| text);
     let cooldown = table.parsed(("cooldown_minutes", "a number of minutes"), minutes, findings).unwrap_or(0);
+
     let Some(condition) = table.get("condition") else {
         findings.add(table.place, format_args!("{} has no `condition`", table.what));
         return None;
     };
+
     let kind: RuleType = kind?;
     let simple = Some(Simple { rule_type: kind.as_str(), condition: written(condition) });
+
     let plan = match kind {
         RuleType::SystemMetric => system(condition, &table.what, findings),
         RuleType::ServiceHealth => service(condition, &table.what, findings),
         RuleType::ProcessMetric => process(condition, &table.what, findings),
     }?;
     let [expr, recover] = plan.queries().map_err(|message| findings.add(condition.place, message)).ok()?;
+
     let text = |text: &str| Template::parse(text).ok();
     let description = table.parsed(("description", "a template"), text, findings);
     let condition = Condition {
@@ -86,7 +91,9 @@ pub(crate) fn rule(node: &Node, findings: &mut Findings<'_>) -> Option<Rule> {
             .map(|(name, template)| (name.into(), template))
             .collect(),
     };
-    let (kind, line) = (Kind::Alert(condition), table.place.line);
+
+    let kind = Kind::Alert(condition);
+    let line = table.place.line;
     Some(Rule {
         id: name.into(),
         name: name.into(),

@@ -62,6 +62,7 @@ pub(crate) fn apply(shipped: &str, config: &Config) -> String {
         ("HighMemoryUsage", Percent::MEMORY, config.memory_threshold, "recover =", 5),
         ("DiskUsageHigh", Percent::DISK, config.disk_threshold, "<=", 2),
     ];
+
     let edit = |text: &str| {
         let rule = rules.iter().find(|(name, ..)| text.starts_with(&format!("\nname = \"{name}\"\n")));
         let Some(&(_, old, new, recover, margin)) = rule else { return text.to_owned() };

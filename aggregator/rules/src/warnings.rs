@@ -16,6 +16,7 @@ impl Rule {
                 Some(format!("`{section}.{name}` cannot be expanded: {}", template.invalid_call()?))
             })
         });
+
         let wrong_type = parser::wrong_type(&self.expr).map(|why| format!("cannot be evaluated: {why}"));
         [wrong_type, self.recovery_warning(), self.language_warning()]
             .into_iter()

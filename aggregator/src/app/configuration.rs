@@ -52,6 +52,7 @@ impl From<&Common> for ConfigSource {
 pub(crate) fn locate(cli: &mut Cli) {
     let is_daemon = matches!(cli.command, None | Some(Command::Run(_)));
     let is_check = matches!(cli.command, Some(Command::CheckConfig { .. } | Command::Doctor { .. }));
+
     let common = match &mut cli.command {
         None => &mut cli.run.common,
         Some(Command::Run(run)) => &mut run.common,
@@ -70,6 +71,7 @@ pub(crate) fn locate(cli: &mut Cli) {
             | Command::Doctor { common, .. },
         ) => common,
     };
+
     common.config = match common.config.take() {
         None if is_check => Service::AGGREGATOR.default_config(),
         given => Service::AGGREGATOR.config(given.as_deref(), common.dir.as_deref()),
@@ -84,10 +86,12 @@ pub(crate) fn configure(loading: &ConfigSource) -> Result<Loaded<AggregatorConfi
     let Some(mut loaded) = loaded.filter(|_| problems.is_empty()) else {
         return Err(Failure::configuration(&ConfigError { problems }));
     };
+
     let config = &mut loaded.value;
     if let Some(dir) = &common.dir {
         config.state_dir.clone_from(dir);
     }
+
     config.log.level = common.log_level.unwrap_or(config.log.level);
     config.log.format = common.log_format.unwrap_or(config.log.format);
     let [grpc, enrol, http] = *listen;
@@ -105,21 +109,25 @@ fn read(common: &Common) -> (Option<Loaded<AggregatorConfig>>, Vec<Problem>) {
     if let Some(loaded) = &mut loaded {
         problems.extend(redis_url::apply(loaded, &environment).err());
         problems.extend(checks::complete(loaded, &environment));
+
         match loaded.value.scrape.resolved(loaded) {
             Ok(scrape) => loaded.value.scrape = scrape,
             Err(error) => problems.extend(error.problems),
         }
+
         problems.extend(super::ha::shards::problems(loaded));
         if !loaded.value.rules.threshold.is_empty() {
             let wrong = quorate_rules::BuiltInRules::new(&loaded.value.rules.for_rule_set())
                 .validate(&loaded.value.rules.threshold);
             problems.extend(wrong.iter().map(|text| loaded.problem("aggregator", "rules.threshold", text)));
         }
+
         let wrong = loaded.value.wrong();
         problems.extend(wrong.map(|error| loaded.problem("aggregator", error.field, &error.to_string())));
         problems.extend(
             loaded.value.host_job_problem().map(|text| loaded.problem("aggregator", "host_job", &text)),
         );
+
         let sections = loaded.value.evaluate.problems().chain(loaded.value.export.problems());
         let sections = sections.chain(quorate_api::quorums::expression_problems(&loaded.value.evaluate));
         let sections = sections.chain(loaded.value.remote_read.problems());
@@ -187,31 +195,40 @@ fn check_files(common: &Common) -> Result<(), Failure> {
     if let (Some(loaded), Some(dir)) = (&mut loaded, &common.dir) {
         loaded.value.state_dir.clone_from(dir);
     }
+
     let loaded = loaded.as_ref();
     let dir = common.dir.as_ref().or(loaded.map(|loaded| &loaded.value.state_dir));
     problems.extend(dir.and_then(|dir| hosts_problem(dir)));
     problems.extend(loaded.into_iter().flat_map(file_problems));
+
     match loaded.map(|loaded| (loaded, made(loaded, None))) {
         Some((loaded, Ok((rules, settings)))) if problems.is_empty() => {
-            describe(loaded, &rules).iter().for_each(|line| print(line));
+            for line in &describe(loaded, &rules) {
+                print(line);
+            }
+
             loaded.value.scrape.jobs().print_check();
             pages::show_warnings(loaded, &settings);
             show_rule_warnings(&rules);
+
             if let Some(warning) = http_certificate::problem(&loaded.value, SystemClock.now().wall) {
                 writeln!(io::stderr(), "warning: {warning}").ok();
             }
             if let Some(warning) = quorate_rules::preset::warning(&rules.config) {
                 writeln!(io::stderr(), "warning: {warning}").ok();
             }
+
             let dashboards = loaded.value.dashboards.warnings();
             for warning in rule_warnings(&loaded.value, &rules).into_iter().chain(dashboards) {
                 writeln!(io::stderr(), "warning: {warning}").ok();
             }
+
             return pages::show_windows(&settings, SystemClock.now().wall);
         }
         Some((_, Err(error))) => problems.extend(error.problems),
         _ => {}
     }
+
     Err(Failure::configuration(&ConfigError { problems }))
 }
 

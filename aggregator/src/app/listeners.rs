@@ -203,11 +203,13 @@ impl Listeners {
             Some(Listeners { grpc, enrol, http, .. }) => (grpc, enrol, http),
             None => (bind(listen.grpc).await?, bind(listen.enrol).await?, bind(listen.http).await?),
         };
+
         let hosts = std::fs::read_to_string(&paths.hosts)
             .map_err(|error| ListenError::Hosts(paths.hosts.clone(), error))?;
         let hosts: Vec<String> = hosts.split_whitespace().map(str::to_owned).collect();
         let names: Vec<String> = config.http.hosts.iter().chain(&hosts).cloned().collect();
         let public_url = PublicUrl::new(&config.http, http.1, &names, certificate.http().is_some());
+
         let advertised = Advertised::new(hosts, (grpc.1.port(), enrol.1.port()));
         advertised.set(&config.advertise);
         let page = public_url.base(&config.http);
@@ -240,7 +242,9 @@ impl Listeners {
         let limits = services.limits.borrow().door;
         let grpc = under(Listener::new("grpc", self.grpc.0, self.certificate.grpc(), limits));
         let enrol = under(Listener::new("enrol", self.enrol.0, self.certificate.enrol(), limits));
-        let (registry, clock) = (services.registry.clone(), services.clock.clone());
+        let registry = services.registry.clone();
+        let clock = services.clock.clone();
+
         let sightings = key_usage::start(registry.clone(), shutdown);
         let refused = denial_audit::Refusals::start(registry.clone(), clock.clone(), shutdown);
         let gate = Gate {
@@ -249,10 +253,12 @@ impl Listeners {
             clock: clock.clone(),
             refusals: refused.clone(),
         };
+
         shutdown.spawn("refusals", services.refusals.clone().log_suppressed(shutdown.clone()));
         shutdown.spawn("enforce", enforce(grpc.connections(), gate.clone(), shutdown.clone()));
         let validities = self.certificate.validities();
         shutdown.spawn("certificates", certificate::warn(validities, clock.clone(), shutdown.clone()));
+
         let web = http_listener::HttpServerStats::new(services.refusals.clone());
         let served = ListenerInfo {
             name: "http",
@@ -260,6 +266,7 @@ impl Listeners {
             counters: web.counters.clone(),
             connections: web.connections.clone(),
         };
+
         let diagnostics = Diagnostics {
             name: self.certificate.name.clone(),
             started: services.clock.now().wall,
@@ -279,6 +286,7 @@ impl Listeners {
             // The aggregator's own clock, whose offset the status reports.
             clock: services.clusters.clock.clone(),
         };
+
         let port =
             http_listener::Port { tcp: self.http.0, address: self.http.1, tls: self.certificate.http() };
         let updates = live::updates(&services, shutdown);
@@ -289,19 +297,23 @@ impl Listeners {
         let router = shards.as_ref().map_or(router, |(shards, local)| shards.http(local.clone()));
         let router = memory.clone().count_responses(router);
         http_listener::serve(port, router, http_gate(self.public_url.hosts, &services), &web, shutdown);
+
         let issuer = Issuer {
             authority: self.certificate.authority(),
             aggregators: self.advertised.grpc(),
             enrolment: self.advertised.enrol(),
         };
+
         if services.lease.is_some() {
             self.advertised.assign(&services, self.grpc.1, shutdown);
         }
+
         let enrolment = enrolment(&services, issuer.clone(), refused)?;
         let renewal = Arc::new(Renewal { registry, issuer, clock });
         let own = OwnServices { renewal, diagnostics, updates, logs };
         let stop = || shutdown.clone();
         shutdown.spawn("enrol", serve(enrol.start(shutdown), enrolment, stop()));
+
         let api = api(services, gate, UnsentReplies::new(memory), own, shards)?;
         shutdown.spawn("grpc", serve(grpc.start(shutdown), api, stop()));
         Ok((self.certificate, self.advertised))

@@ -85,10 +85,13 @@ impl Parts {
         shutdown: &Shutdown,
     ) -> (Services, HealthTask) {
         let Parts { paths, registry, agents, store, own, wall, verdicts: publish, alerts, rules, .. } = self;
-        let (live, sessions) = (Arc::<Live>::default(), sessions(settings, &registry, &wall, shutdown));
+        let live = Arc::<Live>::default();
+        let sessions = sessions(settings, &registry, &wall, shutdown);
         let (observations, inbox) = mpsc::channel(task::OBSERVATIONS_MAX);
         let inputs = health_inputs(settings, inbox, &registry, &live, &own);
-        let (limits, refusals) = (settings.limits.subscribe(), Refusals::new(own.clone()));
+
+        let limits = settings.limits.subscribe();
+        let refusals = Refusals::new(own.clone());
         let ingest = Ingest {
             name: listeners.name(),
             limits: limits.clone(),
@@ -100,6 +103,7 @@ impl Parts {
             clock: own.clone(),
             shutdown: shutdown.clone(),
         };
+
         let clusters = Clusters {
             snapshots: publish.subscribe(),
             registry: registry.clone(),
@@ -109,6 +113,7 @@ impl Parts {
             clock: own.clone(),
             readers: readers(&limits, &refusals, shutdown),
         };
+
         let board = board(&alerts, &rules, &publish.subscribe(), &registry, &own);
         let alerting = Alerting { alerts: &alerts, rules: &rules, notify: &self.notify };
         let (archive, planner) = past(alerting, &store, &own, settings, shutdown);
@@ -153,6 +158,7 @@ impl Parts {
             registry,
             clock: wall,
         };
+
         (services, (inputs, publish))
     }
 }
@@ -211,7 +217,9 @@ fn queries(clusters: &Clusters, ranges: Ranges) -> Queries {
 }
 
 fn readers(limits: &Current, refusals: &Refusals, shutdown: &Shutdown) -> WatchHub {
-    let (limits, refusals, shutdown) = (limits.clone(), refusals.clone(), shutdown.clone());
+    let limits = limits.clone();
+    let refusals = refusals.clone();
+    let shutdown = shutdown.clone();
     WatchHub { limits, slots: Slots::default(), refusals, shutdown }
 }
 
@@ -223,8 +231,11 @@ fn health_inputs(
     live: &Arc<Live>,
     clock: &Arc<dyn Clock>,
 ) -> task::Inputs {
-    let (config, auth_cache) = (settings.evaluate.subscribe(), registry.auth_cache());
-    let (live, clock, pulse) = (live.clone(), clock.clone(), Pulse::default());
+    let config = settings.evaluate.subscribe();
+    let auth_cache = registry.auth_cache();
+    let live = live.clone();
+    let clock = clock.clone();
+    let pulse = Pulse::default();
     task::Inputs { config, observations, roster: auth_cache, live, clock, pulse }
 }
 
@@ -235,7 +246,9 @@ fn board(
     registry: &Registry,
     clock: &Arc<dyn Clock>,
 ) -> AlertView {
-    let (alerts, rules, snapshots) = (alerts.clone(), rules.in_force(), snapshots.clone());
+    let alerts = alerts.clone();
+    let rules = rules.in_force();
+    let snapshots = snapshots.clone();
     AlertView { alerts, rules, snapshots, registry: registry.clone(), clock: clock.clone() }
 }
 
@@ -246,7 +259,9 @@ fn backups(
     limits: &Current,
     shutdown: &Shutdown,
 ) -> Backups {
-    let (name, limits, shutdown) = (listeners.name(), limits.clone(), shutdown.clone());
+    let name = listeners.name();
+    let limits = limits.clone();
+    let shutdown = shutdown.clone();
     Backups { paths, name, store, limits, slots: Slots::default(), shutdown }
 }
 
@@ -273,6 +288,7 @@ fn past(
         store: store.clone(),
         clock: clock.clone(),
     };
+
     let planner = Planner {
         book: rules.clone(),
         config: settings.rule_files.subscribe(),

@@ -9,6 +9,7 @@ pub(crate) fn line(snapshot: &Snapshot, alerts: usize) -> String {
     if snapshot.nodes.is_empty() {
         return "no nodes are declared".to_owned();
     }
+
     let up = snapshot.nodes.iter().filter(|node| node.liveness == Liveness::Up).count();
     let quorum = match &snapshot.clusters[..] {
         [one] => one.quorum.status.to_string(),
@@ -19,6 +20,7 @@ pub(crate) fn line(snapshot: &Snapshot, alerts: usize) -> String {
             describe.map(|(status, count)| format!("{status} in {count}")).collect::<Vec<_>>().join(", ")
         }
     };
+
     let alerts = match alerts {
         0 => String::new(),
         1 => ", 1 alert".to_owned(),

@@ -59,6 +59,7 @@ impl Stop<'_> {
     async fn close_and_reset(self, reset: &Reset, shutdown: &Shutdown) -> Result<(), Failure> {
         let finished = shutdown.finished(RESET_DEADLINE).await;
         export::drain(self.export.as_ref()).await;
+
         let late =
             |step: &str, limit: Duration| Failure::Failed(format!("{step} took over {} s", limit.as_secs()));
         let is_stopped = finished && timeout(RESET_DEADLINE, self.history.close()).await.is_ok();
@@ -68,6 +69,7 @@ impl Stop<'_> {
         } else {
             Err(late("stopping", RESET_DEADLINE))
         };
+
         // A reset that failed may have committed, so only a host that hangs hands over.
         let lease = async {
             match self.leader {

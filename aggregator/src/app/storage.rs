@@ -50,10 +50,13 @@ impl History {
         clock: OwnClock,
         last: Option<WallTime>,
     ) -> Result<History, Failure> {
-        let (directory, of_store, history) = (directory.to_owned(), clock.clone(), config.history);
+        let directory = directory.to_owned();
+        let of_store = clock.clone();
+        let history = config.history;
         let state_dir = config.state_dir.clone();
         let manifest = Arc::new(blocking(move || manifest::Manifest::load(&state_dir)).await?);
         manifest.watch();
+
         let disk = manifest.clone();
         let open = move || {
             let dice: [Box<dyn Rng>; 2] = [Box::new(SystemRng), Box::new(SystemRng)];
@@ -66,15 +69,19 @@ impl History {
         };
         let (store, report) = blocking(open).await??;
         log_recovery(&report);
+
         if !report.damaged.is_empty() || !report.quarantined.is_empty() || store.has_lost_series() {
             quorate_common::damaged::mark(&config.state_dir.join("history"));
         }
+
         let store = Arc::new(store);
         let running = Running::begin(store.clone()).map_err(|error| Failure::failed(&error))?;
+
         // Anything later is the end of a window that was sealed early, before a clock reset.
         if last.is_none_or(|last| report.newest.0 <= last.0.saturating_add(UNRECORDED_NS)) {
             clock.reach(report.newest);
         }
+
         let logs = super::storage::logs::open(manifest, config, clock).await?;
         Ok(History { store, logs, running })
     }
@@ -117,9 +124,11 @@ pub(crate) async fn blocking<T: Send + 'static>(
 fn log_recovery(report: &Report) {
     let Report { files, frames, torn_bytes, damaged, lost, quarantined, newest: _ } = report;
     tracing::info!(files, frames, torn_bytes, "history opened");
+
     for (file, bytes) in damaged {
         tracing::error!(class = "failure", file, bytes, "WAL file is corrupt");
     }
+
     for (node, frames) in lost {
         tracing::error!(
             class = "failure",
@@ -128,6 +137,7 @@ fn log_recovery(report: &Report) {
             "frames after the corruption are unreadable"
         );
     }
+
     for file in quarantined {
         tracing::error!(class = "failure", file, "moved an unreadable history file to `quarantine`");
     }

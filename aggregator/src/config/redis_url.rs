@@ -17,6 +17,7 @@ pub(crate) fn apply(loaded: &mut Loaded<AggregatorConfig>, environment: &Environ
     let notify = &mut loaded.value.notify;
     let mut all = notify.receiver.iter();
     let same = all.find(|(_, receiver)| receiver.redis.as_ref().is_some_and(|it| url.is_server_of(it)));
+
     let free =
         [NAME, OTHER_NAME].into_iter().find(|name| notify.receiver.get(*name).is_none_or(has_no_destination));
     let name = same.map(|(name, _)| name.as_str()).or(free).map(str::to_owned).ok_or_else(|| {
@@ -25,11 +26,14 @@ pub(crate) fn apply(loaded: &mut Loaded<AggregatorConfig>, environment: &Environ
     if !notify.receiver.contains_key(&name) {
         add_to_routes(notify, &name);
     }
+
     let receiver = notify.receiver.entry(name.clone()).or_default();
     url.apply(receiver.redis.get_or_insert_default());
+
     if let Some(database) = url.database() {
         receiver.redis_keys.get_or_insert_default().database = database;
     }
+
     loaded.variables.push((RedisUrl::VARIABLE.to_owned(), format!("notify.receiver.{name}.redis.host")));
     Ok(())
 }

@@ -36,6 +36,7 @@ impl Announcement {
         };
         let services: Vec<String> =
             config.service.iter().filter(is_affected).map(|it| it.title().to_owned()).collect();
+
         // A repetition is news from the week before it, however old the window is.
         let repeated = WallTime(next.start.0.saturating_sub(7 * DAY_NS));
         let updated =

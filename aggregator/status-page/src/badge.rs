@@ -24,7 +24,9 @@ pub(crate) fn icon(state: State) -> String {
 }
 
 fn badge(label: &str, value: &str, state: State) -> String {
-    let (left, right) = (width(label) + 12, width(value) + 12);
+    let left = width(label) + 12;
+    let right = width(value) + 12;
+
     // The browser's font is not known, so the text is fitted to the estimate.
     let text = |text: &str, x: usize| {
         let length = width(text);
@@ -34,6 +36,7 @@ fn badge(label: &str, value: &str, state: State) -> String {
             escape(text)
         )
     };
+
     format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{total}\" height=\"20\" role=\"img\"><title>{title}</title>\
          <rect width=\"{total}\" height=\"20\" rx=\"3\" fill=\"{colour}\"/>\

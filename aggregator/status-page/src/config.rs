@@ -45,12 +45,15 @@ impl Default for Config {
 impl Config {
     /// Each invalid key with a message that names it.
     pub fn problems(&self) -> Vec<(String, String)> {
-        let (mut problems, mut ids) = (Vec::new(), BTreeSet::new());
+        let mut problems = Vec::new();
+        let mut ids = BTreeSet::new();
+
         if self.enabled && self.service.is_empty() {
             problems.push("is empty: add a `[[status_page.service]]` with the `name` of a check".to_owned());
         } else if self.service.len() > SERVICES_MAX {
             problems.push(format!("has {} services, and the limit is {SERVICES_MAX}", self.service.len()));
         }
+
         for service in &self.service {
             let name = &service.name;
             if service.title.trim().is_empty() && name.contains([':', '/']) {
@@ -61,6 +64,7 @@ impl Config {
                 ));
             }
         }
+
         let key = "status_page.service";
         let origins = self.embed_origins.iter().filter(|origin| !is_origin(origin)).map(|origin| {
             (

@@ -19,6 +19,7 @@ pub(crate) fn atom(summary: &Summary) -> String {
     entries.sort_by_key(|entry| std::cmp::Reverse(entry.updated));
     let updated = entries.first().map_or(&*summary.updated, |entry| entry.updated);
     let entries: String = entries.iter().take(ENTRIES_MAX).map(xml).collect();
+
     // The page does not know its public address.
     let id: String = summary.title.bytes().map(|byte| format!("{byte:02x}")).collect();
     let title = escape(&summary.title);
@@ -37,9 +38,11 @@ fn of_notice(notice: &Notice) -> Vec<Entry<'_>> {
             steps.push((time.as_str(), ""));
         }
     }
+
     let entries = steps.into_iter().map(|(updated, text)| {
         let prefix = if notice.resolved.as_deref() == Some(updated) { "Resolved: " } else { "" };
-        let (id, title) = (format!("notice:{}:{updated}", notice.id), format!("{prefix}{}", notice.title));
+        let id = format!("notice:{}:{updated}", notice.id);
+        let title = format!("{prefix}{}", notice.title);
         Entry { id, updated, title, text: text.to_owned() }
     });
     entries.collect()

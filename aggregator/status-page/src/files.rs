@@ -34,6 +34,7 @@ pub(crate) fn of(summary: &Summary) -> Files {
         ("icon.svg", SVG, badge::icon(summary.status)),
         ("badge.svg", SVG, badge::status("status", summary.status)),
     ];
+
     let badges = summary.services.iter().flat_map(|service| {
         [("status", badge::status(&service.name, service.status)), ("uptime", badge::uptime(service))]
             .map(|(kind, svg)| (format!("badges/{}/{kind}.svg", service.id), file(SVG, svg)))

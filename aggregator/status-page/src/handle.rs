@@ -77,7 +77,9 @@ impl StatusPage {
             reading: ().into(),
             files: watch::Sender::default(),
         }));
-        let (own, stop) = (page.0.clone(), shutdown.clone());
+
+        let own = page.0.clone();
+        let stop = shutdown.clone();
         shutdown.spawn("status page", async move {
             tokio::select! {
                 () = stop.asked() => {}
@@ -171,8 +173,9 @@ impl Shared {
     }
 
     async fn draw(&self) {
-        let (mut history, mut notices, mut drawn) =
-            (self.history.subscribe(), self.notices.subscribe(), None);
+        let mut history = self.history.subscribe();
+        let mut notices = self.notices.subscribe();
+        let mut drawn = None;
         loop {
             if drawn.is_none() || !self.config.borrow().enabled {
                 drawn = None;
@@ -180,14 +183,18 @@ impl Shared {
                 self.enabled().await;
                 timeout(NOTICES_WAIT, self.read_notices()).await.ok();
             }
-            let (config, now, services) =
-                (self.config.borrow().clone(), self.clock.now().wall, self.checks.services());
+
+            let config = self.config.borrow().clone();
+            let now = self.clock.now().wall;
+            let services = self.checks.services();
             let state =
                 |name: &str| services.iter().find(|it| it.name == name).map_or(State::Unknown, State::of);
             let states: Vec<State> = config.service.iter().map(|service| state(&service.name)).collect();
             replace(&self.states, states.clone());
+
             let has_news =
                 [history.has_changed(), notices.has_changed()].into_iter().any(|it| it.unwrap_or(false));
+
             let mut maintenance: Vec<_> = self
                 .checks
                 .windows()
@@ -195,10 +202,11 @@ impl Shared {
                 .filter_map(|it| Announcement::of(it, &config, &services, now))
                 .collect();
             maintenance.sort_by(|one, other| one.start.cmp(&other.start));
+
             let inputs = (config, states, maintenance, now.as_millis() / 60_000);
             if has_news || drawn.as_ref() != Some(&inputs) {
-                let (days, notices) =
-                    (history.borrow_and_update().clone(), notices.borrow_and_update().clone());
+                let days = history.borrow_and_update().clone();
+                let notices = notices.borrow_and_update().clone();
                 let (config, states, maintenance, _) = drawn.insert(inputs).clone();
                 let draw = move || {
                     files::of(&Summary {
@@ -216,6 +224,7 @@ impl Shared {
 
     async fn follow_history(&self) {
         let mut states = self.states.subscribe();
+
         // When each service's days are all read next, and why the last such read failed.
         let mut all_days_due = HashMap::<String, (BootTime, Option<String>)>::new();
         loop {
@@ -224,6 +233,7 @@ impl Shared {
             all_days_due.retain(|name, _| names.contains(name));
             self.history
                 .send_if_modified(|history| history.extract_if(|name, _| !names.contains(name)).count() > 0);
+
             for name in names {
                 let now = self.clock.now();
                 if all_days_due.get(&name).is_some_and(|(due, _)| now.boot < *due) {
@@ -236,6 +246,7 @@ impl Shared {
                 let wait = if failure.is_some() { ALL_DAYS_RETRY } else { ALL_DAYS_EVERY };
                 all_days_due.insert(name, (now.boot + wait, failure));
             }
+
             self.history_failure.send_replace(all_days_due.values().find_map(|(_, failure)| failure.clone()));
             if timeout(HISTORY_EVERY, states.changed()).await.is_ok() {
                 sleep(HISTORY_DELAY).await;
@@ -245,7 +256,8 @@ impl Shared {
 
     /// Publishes a service's days since `from`, and returns why the remote store was not read.
     async fn read_days(&self, name: &str, from: WallTime, now: WallTime) -> Option<String> {
-        let (store, own) = (self.store.clone(), name.to_owned());
+        let store = self.store.clone();
+        let own = name.to_owned();
         let (uptimes, failure) =
             history::blocking(move |budget| history::daily_uptime(&*store, &own, (from, now), budget))
                 .await?;
@@ -263,6 +275,7 @@ impl Shared {
                     );
                 }
             }
+
             days.retain(|day, _| *day >= first_day(now));
             *days != before
         });

@@ -16,12 +16,16 @@ pub(crate) fn page(summary: &Summary) -> String {
         State::PartialOutage => "Partial outage",
         State::Outage => "Outage",
     };
+
     let (resolved, open): (Vec<_>, Vec<_>) = summary.notices.iter().partition(|it| it.resolved.is_some());
     let heading = if resolved.is_empty() { "" } else { "<h2>Past notices</h2>" };
     let [open, resolved] = [open, resolved].map(|all| all.into_iter().map(notice).collect::<String>());
     let windows: String = summary.maintenance.iter().map(window).collect();
     let services: String = summary.services.iter().map(service).collect();
-    let (title, class, updated) = (escape(&summary.title), class(summary.status), time(&summary.updated));
+
+    let title = escape(&summary.title);
+    let class = class(summary.status);
+    let updated = time(&summary.updated);
     format!(
         "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\
@@ -72,8 +76,11 @@ fn linked(mut text: &str) -> String {
 fn window(window: &Announcement) -> String {
     let state = if window.running { "In progress" } else { "Upcoming" };
     let weekly = if window.weekly { ", and every week" } else { "" };
-    let (title, services) = (escape(&window.title), escape(&window.services.join(", ")));
-    let (start, end, text) = (time(&window.start), time(&window.end), linked(&window.text));
+    let title = escape(&window.title);
+    let services = escape(&window.services.join(", "));
+    let start = time(&window.start);
+    let end = time(&window.end);
+    let text = linked(&window.text);
     format!(
         "<article class=\"notice maintenance\"><h2>{title}</h2><p><b>{state}:</b> {start} to {end}{weekly}</p>\
          <p>{text}</p><small>Maintenance of {services}</small></article>\n"
@@ -89,9 +96,11 @@ fn notice(notice: &Notice) -> String {
         }
         None => (kind, String::new()),
     };
+
     let update = |it: &Update| format!("<p><small>{}</small>{}</p>", time(&it.time), linked(&it.text));
     let updates: String = notice.updates.iter().map(update).collect();
-    let (title, created) = (escape(&notice.title), time(&notice.created));
+    let title = escape(&notice.title);
+    let created = time(&notice.created);
     format!(
         "<article class=\"notice {class}\"><h2>{title}</h2>{updates}\
          <small><span>{kind}</span>: posted {created}{later}</small></article>\n"
@@ -103,8 +112,11 @@ fn service(service: &Service) -> String {
         Some(first @ 1..) => format!("since {}", service.days[first].date),
         _ => format!("in {DAYS} days"),
     };
+
     let uptime = service.uptime_percent.map_or("No data".to_owned(), |it| format!("{it:.2}% uptime {since}"));
-    let (name, class, label) = (escape(&service.name), class(service.status), service.status.label());
+    let name = escape(&service.name);
+    let class = class(service.status);
+    let label = service.status.label();
     let days: String = service.days.iter().map(day).collect();
     format!(
         "<article id=\"{}\"><header><h2>{name}</h2><span class=\"{class}\">{label}</span></header>\

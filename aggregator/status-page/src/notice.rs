@@ -26,19 +26,24 @@ impl NoticeEdit {
     pub(crate) fn apply(self, notice: &mut NoticeRow, now: WallTime) -> Result<(), RegistryError> {
         let invalid = |field, problem: String| Err(RegistryError::Invalid { field, problem });
         let clean = |text: String| text.replace("\r\n", "\n").trim().to_owned();
+
         if let Some(kind) = self.kind.or_else(|| notice.kind.is_empty().then(|| INCIDENT.to_owned())) {
             notice.kind = kind.to_ascii_lowercase();
         }
+
         notice.title = self.title.map_or_else(|| notice.title.clone(), clean);
         notice.text = self.text.map_or_else(|| notice.text.clone(), clean);
+
         if let Some(is_resolved) = self.resolved {
             notice.resolved = is_resolved.then(|| notice.resolved.unwrap_or(now));
         }
+
         if !KINDS.contains(&&*notice.kind) {
             return invalid("kind", format!("is `{:.40}`, expected {}", notice.kind, KINDS.join(", ")));
         } else if notice.title.is_empty() {
             return invalid("title", "is missing".to_owned());
         }
+
         for (field, text, max) in
             [("title", &notice.title, TITLE_CHARS_MAX), ("text", &notice.text, TEXT_CHARS_MAX)]
         {

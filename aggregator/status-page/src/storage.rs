@@ -40,7 +40,8 @@ pub(crate) async fn write_notice(
     edit: impl FnOnce(&mut NoticeRow) -> Result<(), RegistryError>,
     now: WallTime,
 ) -> Result<NoticeRow, RegistryError> {
-    let (mut change, now) = (registry.begin_change().await?, from_millis(now.as_millis()));
+    let mut change = registry.begin_change().await?;
+    let now = from_millis(now.as_millis());
     let mut notice = match id {
         Some(id) => {
             let updates = db::query("SELECT * FROM notice_updates WHERE notice = $1 ORDER BY seq").bind(id);
@@ -56,29 +57,36 @@ pub(crate) async fn write_notice(
             notice
         }
     };
+
     edit(&mut notice)?;
-    (notice.changed, notice.changed_by) = (now, actor.to_owned());
+    notice.changed = now;
+    notice.changed_by = actor.to_owned();
     add_current_text(&mut notice);
     db::query(DELETE_UPDATES).bind(&notice.id).execute(&mut change).await?;
+
     for (seq, (at, text)) in (0_i64..).zip(&notice.updates) {
         let insert =
             db::query("INSERT INTO notice_updates (notice, seq, at_ms, content) VALUES ($1, $2, $3, $4)");
         insert.bind(&notice.id).bind(seq).bind(at.as_millis()).bind(text).execute(&mut change).await?;
     }
+
     let sql = "INSERT INTO notices (id, kind, title, body, created_ms, changed_ms, changed_by, resolved_ms) \
                VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT (id) DO UPDATE SET kind = $2, title = $3, \
                body = $4, changed_ms = $6, changed_by = $7, resolved_ms = $8";
     let insert = db::query(sql).bind(&notice.id).bind(&notice.kind).bind(&notice.title).bind(&notice.text);
     let insert = insert.bind(notice.created.as_millis()).bind(now.as_millis()).bind(actor);
     insert.bind(notice.resolved.map(WallTime::as_millis)).execute(&mut change).await?;
+
     let open = db::query_scalar::<i64>("SELECT COUNT(*) FROM notices WHERE resolved_ms IS NULL");
     if open.fetch_one(&mut change).await? > OPEN_MAX {
         let problem = format!("are at the limit of {OPEN_MAX} open ones: resolve some");
         return Err(RegistryError::Invalid { field: "notices", problem });
     }
+
     let sql = "DELETE FROM notices WHERE resolved_ms < (SELECT resolved_ms FROM notices \
                WHERE resolved_ms IS NOT NULL ORDER BY resolved_ms DESC LIMIT 1 OFFSET $1)";
     db::query(sql).bind(RESOLVED_MAX - 1).execute(&mut change).await?;
+
     let action = if id.is_some() { "update_notice" } else { "create_notice" };
     let state = if notice.resolved.is_some() { "resolved" } else { "open" };
     let detail = format!("{}, {state}: {}: {}", notice.kind, notice.title, notice.text);

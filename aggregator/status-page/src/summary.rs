@@ -123,17 +123,22 @@ impl Summary {
             let all: Vec<_> = (0..DAYS).map(observed).collect();
             let total =
                 all.iter().fold((0.0, 0.0), |sum, (_, (observed, down, _))| (sum.0 + observed, sum.1 + down));
+
             let day = |(day, seconds): &(WallTime, (f64, f64, f64))| Day {
                 date: format!("{:.10}", day.to_string()),
                 uptime_percent: percent((seconds.0, seconds.1)),
                 down_seconds: seconds.1.ceil() as u64,
                 maintenance_seconds: seconds.2.ceil() as u64,
             };
-            let (name, days) = (service.title().to_owned(), all.iter().map(day).collect());
+
+            let name = service.title().to_owned();
+            let days = all.iter().map(day).collect();
             Service { id: service.id(), name, status: *status, uptime_percent: percent(total), days }
         });
+
         let mut open: Vec<_> = notices.iter().filter(|notice| notice.resolved.is_none()).collect();
         open.sort_by_key(|notice| notice.kind != INCIDENT);
+
         let resolved = notices.iter().filter(|notice| notice.resolved.is_some_and(|at| at >= first_day(now)));
         Summary {
             title: config.title.clone(),

@@ -42,13 +42,16 @@ impl Default for Budget {
 impl Budget {
     /// An unused budget that allows strings of this length.
     pub fn new(text_bytes_max: usize) -> Budget {
-        let (text_bytes_max, patterns) = (text_bytes_max.max(OUTPUT_BYTES_MIN), Patterns::default());
+        let text_bytes_max = text_bytes_max.max(OUTPUT_BYTES_MIN);
+        let patterns = Patterns::default();
         Budget { text_bytes_max, work: 0, output_bytes: 0, result_output_bytes: 0, work_left: 0, patterns }
     }
 
     /// Forgets what was used, but keeps the compiled patterns.
     pub fn renew(&mut self) {
-        (self.work, self.output_bytes, self.result_output_bytes) = (0, 0, 0);
+        self.work = 0;
+        self.output_bytes = 0;
+        self.result_output_bytes = 0;
     }
 
     /// The longest string value.

@@ -152,7 +152,8 @@ fn printed(value: &Value) -> String {
 
 /// Concatenates values, with a space between two non-strings.
 fn print(values: &[Value], show: fn(&Value) -> String) -> String {
-    let (mut out, mut was_text) = (String::new(), true);
+    let mut out = String::new();
+    let mut was_text = true;
     for value in values {
         let is_text = matches!(value, Value::Text(_));
         out.push_str(if is_text || was_text { "" } else { " " });
@@ -196,6 +197,7 @@ fn slice(values: &[Value], budget: &mut Budget) -> Result<Value, String> {
         Some(Value::Int(bound @ 0..)) => Ok(usize::try_from(*bound).unwrap_or(usize::MAX)),
         Some(other) => Err(format!("{other} is not an index")),
     };
+
     let part = match one(values) {
         Value::Text(text) => {
             let bytes = text.as_bytes().get(bound(1, 0)?..bound(2, text.len())?);
@@ -208,6 +210,7 @@ fn slice(values: &[Value], budget: &mut Budget) -> Result<Value, String> {
         }
         other => return Err(format!("cannot slice {other}")),
     };
+
     part.ok_or_else(|| "an index is out of range".to_owned())
 }
 

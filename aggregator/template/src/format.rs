@@ -35,6 +35,7 @@ fn general(scientific: &str, digits: Option<usize>) -> String {
     if exponent < -4 || exponent >= large {
         return exponential(mantissa, exponent);
     }
+
     let (sign, digits) = match mantissa.strip_prefix('-') {
         Some(rest) => ("-", rest.replace('.', "")),
         None => ("", mantissa.replace('.', "")),
@@ -43,6 +44,7 @@ fn general(scientific: &str, digits: Option<usize>) -> String {
         let zeros = usize::try_from(-exponent - 1).unwrap_or(0);
         return format!("{sign}0.{}{digits}", "0".repeat(zeros));
     };
+
     match digits.split_at_checked(whole + 1) {
         Some((whole, "")) => format!("{sign}{whole}"),
         Some((whole, fraction)) => format!("{sign}{whole}.{fraction}"),
@@ -58,12 +60,16 @@ pub(crate) fn exponential(mantissa: &str, exponent: i32) -> String {
 
 /// A duration as `1h2m0.5s` or `1.5ms`.
 pub(crate) fn duration(ns: i64) -> String {
-    let (sign, ns) = (if ns < 0 { "-" } else { "" }, ns.unsigned_abs());
+    let sign = if ns < 0 { "-" } else { "" };
+    let ns = ns.unsigned_abs();
+
     let decimal = |ns: u64, digits: u32| {
         let text = format!("{}.{:02$}", ns / 10_u64.pow(digits), ns % 10_u64.pow(digits), digits as usize);
         text.trim_end_matches('0').trim_end_matches('.').to_owned()
     };
-    let (minutes, seconds) = (ns / 60_000_000_000, decimal(ns % 60_000_000_000, 9));
+    let minutes = ns / 60_000_000_000;
+
+    let seconds = decimal(ns % 60_000_000_000, 9);
     match (ns, minutes) {
         (1..1_000, _) => format!("{sign}{ns}ns"),
         (1_000..1_000_000, _) => format!("{sign}{}µs", decimal(ns, 3)),
@@ -79,13 +85,17 @@ pub fn human_duration(seconds: f64) -> String {
     if !seconds.is_finite() {
         return significant(seconds, 4);
     }
-    let (sign, whole) = (if seconds < 0.0 { "-" } else { "" }, seconds.abs() as u64);
+
+    let sign = if seconds < 0.0 { "-" } else { "" };
+    let whole = seconds.abs() as u64;
     match (whole / 86_400, whole / 3600 % 24, whole / 60 % 60, whole % 60) {
         (0, 0, 0, _) => {
-            let (mut value, mut prefix) = (seconds, "");
+            let mut value = seconds;
+            let mut prefix = "";
             for smaller in ["m", "u", "n", "p", "f", "a", "z", "y"] {
                 if value != 0.0 && value.abs() < 1.0 {
-                    (value, prefix) = (value * 1000.0, smaller);
+                    value *= 1000.0;
+                    prefix = smaller;
                 }
             }
             format!("{}{prefix}s", significant(value + 0.0, 4))

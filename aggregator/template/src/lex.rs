@@ -42,7 +42,8 @@ pub(crate) struct Token {
 
 /// Tokenizes a template.
 pub(crate) fn tokens(text: &str) -> Result<Vec<Token>, RawParseError> {
-    let (mut tokens, mut at) = (Vec::new(), 0);
+    let mut tokens = Vec::new();
+    let mut at = 0;
     let mut trims = false;
     while let Some(length) = text[at..].find("{{") {
         let open = at + length;
@@ -52,6 +53,7 @@ pub(crate) fn tokens(text: &str) -> Result<Vec<Token>, RawParseError> {
         let trims_before = has_trim(&text[inner..end], true);
         push_text(&mut tokens, at, &text[at..open], trims, trims_before);
         trims = has_trim(&text[inner..end], false);
+
         let body = inner + usize::from(trims_before)..end - usize::from(trims);
         let code = text.get(body.clone()).unwrap_or_default();
         if !code.trim().starts_with("/*") {
@@ -61,6 +63,7 @@ pub(crate) fn tokens(text: &str) -> Result<Vec<Token>, RawParseError> {
         }
         at = after;
     }
+
     push_text(&mut tokens, at, &text[at..], trims, false);
     Ok(tokens)
 }
@@ -91,6 +94,7 @@ fn action_end(text: &str, from: usize) -> Option<(usize, usize)> {
         let end = comment + text[comment..].find("}}")?;
         return Some((end, end + 2));
     }
+
     let mut rest = from;
     loop {
         match text[rest..].chars().next()? {
@@ -120,7 +124,8 @@ fn code_tokens(
     body: std::ops::Range<usize>,
     tokens: &mut Vec<Token>,
 ) -> Result<(), RawParseError> {
-    let (mut at, mut is_joined) = (body.start, false);
+    let mut at = body.start;
+    let mut is_joined = false;
     while let Some(next) = text.get(at..body.end).and_then(|rest| rest.chars().next()) {
         if next.is_whitespace() {
             at += next.len_utf8();

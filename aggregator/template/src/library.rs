@@ -39,7 +39,8 @@ impl Library {
 
     /// The names that a template calls, directly or not, besides those that it defines itself.
     pub fn calls<'a>(&'a self, template: &'a Template) -> BTreeSet<&'a str> {
-        let (own, mut names) = (&template.tree.defined, BTreeSet::new());
+        let own = &template.tree.defined;
+        let mut names = BTreeSet::new();
         let mut pending: Vec<&Node> = template.tree.nodes.iter().collect();
         while let Some(node) = pending.pop() {
             match node {
@@ -50,6 +51,7 @@ impl Library {
                 _ => {}
             }
         }
+
         names.retain(|name| !own.contains_key(*name));
         names
     }

@@ -21,7 +21,8 @@ pub(crate) fn number(text: &str) -> Option<Value> {
 
 /// The text between double or single quotes.
 pub(crate) fn unescape(text: &str) -> Result<String, String> {
-    let (mut bytes, mut chars) = (Vec::with_capacity(text.len()), text.chars());
+    let mut bytes = Vec::with_capacity(text.len());
+    let mut chars = text.chars();
     while let Some(c) = chars.next() {
         let c = match (c, chars.clone().next()) {
             ('\\', Some('0'..='3')) => {
@@ -38,6 +39,7 @@ pub(crate) fn unescape(text: &str) -> Result<String, String> {
         };
         bytes.extend(c.encode_utf8(&mut [0; 4]).bytes());
     }
+
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 

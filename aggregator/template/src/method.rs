@@ -36,6 +36,7 @@ pub(crate) fn call(receiver: &Value, name: &str, arguments: &[Value]) -> Result<
     if let Some(result) = zoned::call(receiver, name, arguments) {
         return result;
     }
+
     let arguments: Vec<Value> =
         arguments.iter().map(|it| zoned::to_utc(it).unwrap_or_else(|| it.clone())).collect();
     let arguments = arguments.as_slice();
@@ -51,6 +52,7 @@ pub(crate) fn call(receiver: &Value, name: &str, arguments: &[Value]) -> Result<
         (Value::Duration(ns), ..) => of_duration(*ns, name, arguments),
         _ => None,
     };
+
     result.ok_or_else(|| format!("cannot call `.{name}` on `{receiver}` with these arguments"))
 }
 

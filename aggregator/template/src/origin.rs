@@ -87,6 +87,7 @@ impl Origins {
             Some(Source::Whole(origin)) => return vec![(value.to_string(), *origin)],
             Some(Source::Mixed(shadow)) => shadow,
         };
+
         let mut parts: Vec<(String, Origin)> = Vec::new();
         for c in shadow.chars() {
             let origin = if reveal(c) == c { Origin::Data } else { Origin::Template };

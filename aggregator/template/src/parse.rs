@@ -69,12 +69,14 @@ impl Parser<'_> {
 
     /// Parses what follows `{{`. A `define` yields no node.
     fn action(&mut self) -> Result<Option<Node>, RawParseError> {
-        let (tokens, at) = (self.tokens, self.next);
+        let tokens = self.tokens;
+        let at = self.next;
         let word = match tokens.get(at).map(|token| &token.kind) {
             Some(Kind::Word(word)) => word.as_str(),
             _ => "",
         };
         self.next += 1;
+
         let node = match word {
             "if" => return self.block(BlockKind::If).map(Node::Block).map(Some),
             "with" => return self.block(BlockKind::With).map(Node::Block).map(Some),
@@ -84,7 +86,8 @@ impl Parser<'_> {
                 return self.define(name).map(|()| None);
             }
             "block" => {
-                let (name, data) = (self.template_name()?, self.pipe()?);
+                let name = self.template_name()?;
+                let data = self.pipe()?;
                 return self.define(name.clone()).map(|()| Some(Node::Invoke(name, Some(data))));
             }
             "template" => {
@@ -100,6 +103,7 @@ impl Parser<'_> {
                 Node::Put(self.pipe()?)
             }
         };
+
         self.expect(&Kind::Close, "`}}`").map(|()| Some(node))
     }
 
@@ -118,9 +122,11 @@ impl Parser<'_> {
         self.expect(&Kind::Close, "`}}`")?;
         let outer =
             (std::mem::replace(&mut self.names, vec![String::new()]), std::mem::take(&mut self.is_in_loop));
-        let (begin, body) = (self.next, self.nodes_to_end("the template")?);
+        let begin = self.next;
+        let body = self.nodes_to_end("the template")?;
         (self.names, self.is_in_loop) = outer;
         self.depth -= 1;
+
         if self.defined.get(&name).is_none_or(|known| Node::are_blank(known)) {
             self.defined.insert(name, body);
         } else if !Node::are_blank(&body) {
@@ -131,13 +137,16 @@ impl Parser<'_> {
 
     fn block(&mut self, kind: BlockKind) -> Result<Block, RawParseError> {
         self.deeper()?;
-        let (seen, begin) = (self.names.len(), self.next);
+        let seen = self.names.len();
+        let begin = self.next;
         let on = self.pipe()?;
         self.expect(&Kind::Close, "`}}`")?;
+
         let was_in_loop = self.is_in_loop;
         self.is_in_loop |= kind == BlockKind::Range;
         let body = self.nodes()?;
         self.is_in_loop = was_in_loop;
+
         let otherwise = match self.word() {
             Some("else") => {
                 self.next += 2;
@@ -153,6 +162,7 @@ impl Parser<'_> {
                 return Err(RawParseError::new(at, "block is missing `{{ end }}`"));
             }
         };
+
         self.names.truncate(seen);
         self.depth -= 1;
         Ok(Block { kind, on, body, otherwise })
@@ -187,21 +197,25 @@ impl Parser<'_> {
         self.deeper()?;
         let (names, is_assignment) = self.names_before()?;
         let mut commands = vec![self.command(false)?];
+
         // Go allows a trailing `|`.
         while self.take(&Kind::Mark('|')) && !self.is_at_end() {
             commands.push(self.command(true)?);
         }
+
         // A variable is not in scope within its own declaration.
         if !is_assignment {
             self.names.extend(names.iter().cloned());
         }
+
         self.depth -= 1;
         Ok(Pipe { names, is_assignment, commands })
     }
 
     /// `$x :=`, `$i, $x :=` or `$x =`.
     fn names_before(&mut self) -> Result<(Vec<String>, bool), RawParseError> {
-        let (tokens, next) = (self.tokens, self.next);
+        let tokens = self.tokens;
+        let next = self.next;
         let kind = |ahead: usize| tokens.get(next + ahead).map(|token| &token.kind);
         let (names, length) = match (kind(0), kind(1), kind(2), kind(3)) {
             (Some(Kind::Variable(name)), Some(Kind::Mark(':' | '=')), ..) => (vec![name.clone()], 1),
@@ -217,25 +231,31 @@ impl Parser<'_> {
         if let Some(name) = names.iter().find(|name| is_assignment && !self.names.contains(name)) {
             return Err(self.wrong(format!("undefined variable `${name}`")));
         }
+
         self.next += length + 1;
         Ok((names, is_assignment))
     }
 
     fn command(&mut self, is_fed: bool) -> Result<Command, RawParseError> {
-        let (tokens, at) = (self.tokens, self.next);
+        let tokens = self.tokens;
+        let at = self.next;
+
         // In `__timestamp__.Unix`, the function is the base of an operand.
         let has_field =
             matches!(tokens.get(at + 1), Some(Token { kind: Kind::Field(_), is_joined: true, .. }));
         let Some(Kind::Word(name)) = tokens.get(at).map(|token| &token.kind).filter(|_| !has_field) else {
             return self.value_or_method(is_fed);
         };
+
         let function = self.function(name)?;
         self.next += 1;
+
         let arguments = self.operands()?;
         let given = arguments.len() + usize::from(is_fed);
         if !function.takes(given) {
             return Ok(self.invalid(at, format!("`{name}` takes {}, not {given}", function.arity())));
         }
+
         Ok(Command::Call(function, arguments))
     }
 
@@ -246,6 +266,7 @@ impl Parser<'_> {
         if !is_fed && arguments.is_empty() {
             return Ok(Command::Value(value));
         }
+
         match value.fields.pop() {
             Some(name) if method::WITH_ARGUMENTS.contains(&&*name) => {
                 Ok(Command::Method(value, name, arguments))
@@ -305,11 +326,13 @@ impl Parser<'_> {
             }
             _ => return Ok(None),
         };
+
         self.next += 1;
         while let Some(Token { kind: Kind::Field(name), is_joined: true, .. }) = self.tokens.get(self.next) {
             fields.push(name.clone());
             self.next += 1;
         }
+
         Ok(Some(Operand { root, fields }))
     }
 

@@ -40,7 +40,8 @@ pub fn is_match(source: &str, text: &str, budget: &mut Budget) -> Result<bool, S
 
 /// The number of matches of `source` in `text`.
 pub fn count(source: &str, text: &str, budget: &mut Budget) -> Result<usize, String> {
-    let (pattern, mut count) = (compile(source, budget)?, 0);
+    let pattern = compile(source, budget)?;
+    let mut count = 0;
     budget.spend(pattern.cost(text.len()))?;
     for found in pattern.regex.find_iter(text) {
         budget.spend(pattern.cost(text.len() - found.end()))?;
@@ -53,7 +54,9 @@ pub fn count(source: &str, text: &str, budget: &mut Budget) -> Result<usize, Str
 pub fn replace_all(source: &str, (with, text): (&str, &str), budget: &mut Budget) -> Result<String, String> {
     let pattern = compile(source, budget)?;
     let references = with.matches('$').count();
-    let (mut out, mut done, mut matches) = (String::new(), 0, pattern.regex.captures_iter(text));
+    let mut out = String::new();
+    let mut done = 0;
+    let mut matches = pattern.regex.captures_iter(text);
     loop {
         // Each search may scan all of the remaining text.
         budget.spend(pattern.cost(text.len() - done))?;
@@ -67,6 +70,7 @@ pub fn replace_all(source: &str, (with, text): (&str, &str), budget: &mut Budget
         check_length(out.len(), budget.text_bytes_max())?;
         done = whole.end();
     }
+
     out.push_str(text.get(done..).unwrap_or_default());
     Ok(out)
 }
@@ -75,6 +79,7 @@ fn compile(source: &str, budget: &mut Budget) -> Result<Arc<Pattern>, String> {
     if let Some(cached) = budget.patterns.0.iter().find(|pattern| pattern.source == source) {
         return Ok(cached.clone());
     }
+
     check_length(source.len(), SOURCE_BYTES_MAX).map_err(|error| format!("the pattern is {error}"))?;
     let invalid = |cause: &str| format!("{:?} is an invalid or too large regex: {cause}", excerpt(source));
     for (bytes_max, search_cost) in CLASSES {
@@ -91,5 +96,6 @@ fn compile(source: &str, budget: &mut Budget) -> Result<Arc<Pattern>, String> {
             Err(error) => return Err(invalid(&cause(&error))),
         }
     }
+
     Err(invalid("use fewer or smaller repetitions"))
 }

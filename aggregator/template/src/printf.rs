@@ -28,11 +28,12 @@ struct Cursor<'a> {
 
 /// Formats `values` according to `format`.
 pub(crate) fn printf(format: &str, values: &[Value], bytes_max: usize) -> Result<String, String> {
-    let (mut out, mut cursor) =
-        (String::new(), Cursor { rest: format, values, next: 0, is_reordered: false });
+    let mut out = String::new();
+    let mut cursor = Cursor { rest: format, values, next: 0, is_reordered: false };
     while let Some((before, after)) = cursor.rest.split_once('%') {
         out.push_str(before);
         cursor.rest = after;
+
         let (spec, has_index) = cursor.spec(bytes_max);
         let mut chars = cursor.rest.chars();
         match (chars.next(), values.get(cursor.next)) {
@@ -45,9 +46,11 @@ pub(crate) fn printf(format: &str, values: &[Value], bytes_max: usize) -> Result
                 out.push_str(&spec.value(verb, value)?);
             }
         }
+
         check_length(out.len(), bytes_max)?;
         cursor.rest = chars.as_str();
     }
+
     out.push_str(cursor.rest);
     if let Some(extra @ [_, ..]) = values.get(cursor.next..).filter(|_| !cursor.is_reordered) {
         let describe = |value: &Value| match value {
@@ -85,7 +88,9 @@ impl<'a> Cursor<'a> {
         let after = inner.trim_start_matches(|c: char| c.is_ascii_digit());
         let number = inner[..inner.len() - after.len()].parse::<usize>().ok();
         let Some((number, rest)) = number.zip(after.strip_prefix(']')) else { return false };
-        (self.rest, self.next, self.is_reordered) = (rest, number.wrapping_sub(1), true);
+        self.rest = rest;
+        self.next = number.wrapping_sub(1);
+        self.is_reordered = true;
         true
     }
 
@@ -94,7 +99,8 @@ impl<'a> Cursor<'a> {
         if let (Some(rest), Some(Value::Int(number))) =
             (self.rest.strip_prefix('*'), self.values.get(self.next))
         {
-            (self.rest, self.next) = (rest, self.next + 1);
+            self.rest = rest;
+            self.next += 1;
             return Some(number.unsigned_abs().min(WIDTH_MAX as u64) as usize);
         }
         let digits = self.take(|c| c.is_ascii_digit());
@@ -175,7 +181,9 @@ impl Spec<'_> {
             'U' => return Some(self.pad(&format!("U+{size:04X}"))),
             _ => return None,
         };
-        let (sign, prefix) = (if number < 0 { "-" } else { "" }, if self.has('#') { prefix } else { "" });
+
+        let sign = if number < 0 { "-" } else { "" };
+        let prefix = if self.has('#') { prefix } else { "" };
         let text = format!("{sign}{prefix}{digits:0>0$}", self.precision.unwrap_or(0));
         Some(self.signed(verb, &text, self.precision.is_none()))
     }
@@ -194,6 +202,7 @@ impl Spec<'_> {
             }
             _ => return None,
         };
+
         let text = if verb.is_ascii_uppercase() { text.to_ascii_uppercase() } else { text };
         Some(self.signed(verb, &special(number).unwrap_or(text), number.is_finite()))
     }

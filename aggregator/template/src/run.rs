@@ -33,6 +33,7 @@ pub(crate) fn run(
         parts: Vec::new(),
         calls: 0,
     };
+
     run.nodes(&tree.nodes, &Value::Root)?;
     Ok((run.out, run.parts))
 }
@@ -67,6 +68,7 @@ impl<'a> Run<'a> {
         if self.depth == DEPTH_MAX {
             return Err(format!("templates nest deeper than {DEPTH_MAX}"));
         }
+
         self.depth += 1;
         let mut flow = Flow::Done;
         for node in nodes {
@@ -83,6 +85,7 @@ impl<'a> Run<'a> {
                 break;
             }
         }
+
         self.depth -= 1;
         Ok(flow)
     }
@@ -148,6 +151,7 @@ impl<'a> Run<'a> {
             Value::Labels(labels) => labels.iter().count() * STEP_COST + labels.bytes(),
             _ => 0,
         })?;
+
         let elements: Vec<(Value, Value)> = match on {
             Value::Int(count) => (0..*count).map(|at| (Value::Int(at), Value::Int(at))).collect(),
             Value::List(list) => (0..).map(Value::Int).zip(list.iter().cloned()).collect(),
@@ -159,6 +163,7 @@ impl<'a> Run<'a> {
             }
             other => return Err(format!("cannot range over {other}")),
         };
+
         for (key, element) in elements {
             let seen = self.names.len();
             let values =
@@ -191,6 +196,7 @@ impl<'a> Run<'a> {
                 Command::Invalid(message) => return Err(message.clone()),
             });
         }
+
         let value = fed.unwrap_or(Value::Nil);
         self.bind(pipe, std::iter::repeat_with(|| value.clone()))?;
         Ok(value)
@@ -248,12 +254,15 @@ impl<'a> Run<'a> {
         let root = match &operand.root {
             Root::Dot => dot.clone(),
             Root::Literal(value) => {
-                self.origins.iter_mut().for_each(|origins| origins.set(value, Origin::Template));
+                for origins in &mut self.origins {
+                    origins.set(value, Origin::Template);
+                }
                 value.clone()
             }
             Root::Pipe(pipe) => self.pipe(pipe, dot)?,
             Root::Variable(name) => self.variable(name)?.map_or(Value::Nil, |value| value.clone()),
         };
+
         match operand.fields.iter().try_fold(root, |value, field| self.field(&value, field))? {
             Value::Root => self.charged(self.context.root()),
             value => Ok(value),
@@ -275,6 +284,7 @@ impl<'a> Run<'a> {
             let count = if let Value::List(list) = value { list.len() } else { 0 };
             return self.budget.spend(count * STEP_COST).and(result);
         }
+
         Ok(match (value, field) {
             (Value::Labels(labels), _) => Value::text(labels.get(field)),
             (Value::Sample(labels, _), "Labels") => Value::Labels(labels.clone()),

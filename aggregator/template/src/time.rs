@@ -96,7 +96,8 @@ pub fn from_unix(text: &str) -> Result<i64, String> {
 
 /// Translates a layout for printing a time with these `nanoseconds` and this offset from UTC, or for parsing `input`.
 fn translate(layout: &str, input: Option<&str>, nanoseconds: i64, offset_s: i32) -> String {
-    let (mut out, mut rest) = (String::new(), layout);
+    let mut out = String::new();
+    let mut rest = layout;
     while let Some(next) = rest.chars().next() {
         let mut length = next.len_utf8();
         if let Some((digit, digits)) = fraction(rest) {
@@ -134,7 +135,8 @@ fn translate(layout: &str, input: Option<&str>, nanoseconds: i64, offset_s: i32)
 /// An offset other than zero, in the form of an element such as `Z07:00`.
 fn offset(element: &str, offset_s: i32) -> Option<String> {
     let rest = element.strip_prefix(['-', 'Z'])?.strip_prefix("07").filter(|_| offset_s != 0)?;
-    let (sign, size) = (if offset_s < 0 { '-' } else { '+' }, offset_s.unsigned_abs());
+    let sign = if offset_s < 0 { '-' } else { '+' };
+    let size = offset_s.unsigned_abs();
     let rest = rest.replacen("00", "mm", 1).replace("00", &format!("{:02}", size % 60));
     Some(format!("{sign}{:02}{}", size / 3600, rest.replace("mm", &format!("{:02}", size / 60 % 60))))
 }

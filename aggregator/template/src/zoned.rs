@@ -38,7 +38,8 @@ pub(crate) fn to_string(value: &Value) -> Option<String> {
 
 /// Calls a method of a time with a zone; `None` for other values.
 pub(crate) fn call(receiver: &Value, name: &str, arguments: &[Value]) -> Option<Result<Value, String>> {
-    let ((at, zone), utc) = (unpack(receiver)?, to_utc(receiver)?);
+    let (at, zone) = unpack(receiver)?;
+    let utc = to_utc(receiver)?;
     let is_zero = at.timestamp().as_second() == ZERO_S;
     Some(match (name, arguments) {
         ("Format", [Value::Text(layout)]) => time::format_zoned(layout, &at).map(Value::text),
@@ -63,7 +64,8 @@ pub(crate) fn call(receiver: &Value, name: &str, arguments: &[Value]) -> Option<
 }
 
 fn pack(at: Timestamp, zone: &str) -> Value {
-    let (seconds, nanoseconds) = (Value::Int(at.as_second()), Value::Int(at.subsec_nanosecond().into()));
+    let seconds = Value::Int(at.as_second());
+    let nanoseconds = Value::Int(at.subsec_nanosecond().into());
     Value::Struct([("sec", seconds), ("nsec", nanoseconds), ("loc", Value::text(zone))].into())
 }
 

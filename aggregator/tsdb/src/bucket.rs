@@ -76,7 +76,8 @@ impl Bucket {
     /// No value moves by more than the bound on its error.
     fn round_decimals(&mut self) {
         let ends = [self.first, self.last, self.min, self.max];
-        let (largest, error) = (self.min.abs().max(self.max.abs()), self.count as f64 * f64::EPSILON);
+        let largest = self.min.abs().max(self.max.abs());
+        let error = self.count as f64 * f64::EPSILON;
         let is_exact = |form: &CellForm| ends.iter().all(|value| form.value(form.cell(*value)) == *value);
         let round = |value: f64| {
             let rounded = decimal_forms().filter(is_exact).map(|form| form.value(form.cell(value)));
@@ -84,7 +85,8 @@ impl Bucket {
                 rounded.filter(|rounded| (rounded - value).abs() <= error * largest.max(value.abs()));
             near.next().filter(|rounded| *rounded != value && value.is_finite()).unwrap_or(value)
         };
-        (self.sum, self.increase) = (round(self.sum), round(self.increase));
+        self.sum = round(self.sum);
+        self.increase = round(self.increase);
     }
 
     /// Merges the next bucket in time into this one.

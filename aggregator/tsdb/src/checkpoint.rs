@@ -35,8 +35,12 @@ impl NodeCheckpoint {
         for (&epoch, ledger) in &self.ledgers {
             frame(&mut out, &Record::Ledger { node, epoch, pieces: ledger.pieces().to_vec() });
         }
-        self.boots.iter().for_each(|&boot| frame(&mut out, &Record::Boot { node, boot }));
-        self.unreplicated.values().for_each(|&lost| frame(&mut out, &Record::Closed { node, lost }));
+        for &boot in &self.boots {
+            frame(&mut out, &Record::Boot { node, boot });
+        }
+        for &lost in self.unreplicated.values() {
+            frame(&mut out, &Record::Closed { node, lost });
+        }
         out
     }
 
@@ -86,6 +90,7 @@ impl Db {
 fn union(shared: &Ledger, local: &Ledger) -> Ledger {
     let mut all = [shared.pieces(), local.pieces()].concat();
     all.sort_by_key(|piece| piece.range.first);
+
     all.dedup_by(|next, before| {
         let overlaps = next.range.first <= before.range.last;
         if overlaps && next.range.last > before.range.last {
@@ -93,6 +98,7 @@ fn union(shared: &Ledger, local: &Ledger) -> Ledger {
         }
         overlaps
     });
+
     let mut ledger = Ledger::new();
     for piece in all {
         // A piece that does not fit is resent, or declared lost.
@@ -107,21 +113,25 @@ fn extend(piece: &mut Piece, next: &Piece) {
     piece.range.last = next.range.last;
     let (Some(mine), Some(theirs)) = (&mut piece.totals, next.totals) else {
         if piece.totals.is_none() {
-            (piece.totals, piece.tally) = (next.totals, next.tally);
+            piece.totals = next.totals;
+            piece.tally = next.tally;
         }
         piece.above = next.above;
         return;
     };
+
     let shared = if piece.range.first == next.range.first { piece.tally } else { Tally::default() };
     let counted =
         |cause: Cause| shared.dropped().find(|(of, _)| *of == cause).map_or(0, |(_, samples)| samples);
     let mut added = theirs.after.saturating_sub(mine.after);
     mine.after += added;
+
     for (cause, samples) in next.tally.dropped() {
         let samples = samples.saturating_sub(counted(cause)).min(added);
         piece.tally.drop(cause, samples);
         added -= samples;
     }
+
     piece.tally.stored += added;
     piece.above = next.above;
 }

@@ -146,6 +146,7 @@ impl Db {
         let mut damaged = self.corrupt_at_start.clone();
         damaged.retain(|(name, _)| usage.damaged.contains(&engine.blocks.directory.join(name)));
         damaged.extend(engine.blocks.corrupt_files());
+
         Some(DiskStatus {
             files: blocks.len() as u64,
             bytes: blocks.iter().fold(beside, |bytes, block| bytes + block.size()),
@@ -342,7 +343,9 @@ impl Append for Db {
         // Read pending updates first, so that a concurrent commit is applied twice rather than missed.
         let pending = self.log().map(|log| log.pending(node)).unwrap_or_default();
         let mut known = self.ledgers().only(node);
-        pending.into_iter().for_each(|learned| known.learn(learned));
+        for learned in pending {
+            known.learn(learned);
+        }
         known.of(node).map(|(epoch, ledger)| (epoch, ledger.clone())).collect()
     }
 
@@ -355,7 +358,9 @@ impl Append for Db {
     }
 
     fn commit_now(&self) {
-        self.engine.iter().for_each(|engine| engine.commit_now(&self.nodes));
+        for engine in &self.engine {
+            engine.commit_now(&self.nodes);
+        }
     }
 
     fn commits(&self) -> watch::Receiver<Commits> {
@@ -381,11 +386,16 @@ impl Append for Db {
             self.ledgers().learn(LedgerUpdate::Forgotten(node));
             return;
         };
+
         let _forgetting = engine.log.feed.get().map(|feed| feed.count_forgotten(self, node));
         let next = self.with(node, Head::forget);
         let record = Record::Forgotten { node, next };
         engine.log.name(&record);
-        self.known(node).into_iter().for_each(|(epoch, _)| self.end(node, epoch));
+
+        for (epoch, _) in self.known(node) {
+            self.end(node, epoch);
+        }
+
         self.note(&record, LedgerUpdate::Forgotten(node));
     }
 }

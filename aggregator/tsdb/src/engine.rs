@@ -109,7 +109,9 @@ impl Engine {
         let upkeep = Mutex::new(Upkeep::new(rng));
         let commits = watch::Sender::new(Commits::default());
         let deletions = Mutex::default();
-        let (writer, verify) = (Mutex::new(writer), Mutex::default());
+        let writer = Mutex::new(writer);
+        let verify = Mutex::default();
+
         let unread_scratch = Arc::<AtomicU64>::default();
         let scratch =
             Mutex::new(Scratch::new(blocks.disk.clone(), &blocks.directory, unread_scratch.clone()));
@@ -139,7 +141,8 @@ impl Engine {
         let room = free.map_or(u64::MAX, |free| free.saturating_add(self.bytes()));
         let config = self.config.within(room);
         if config.size_max < self.config.size_max {
-            let (allowed, size_max) = (self.config.size_max.bytes(), config.size_max.bytes());
+            let allowed = self.config.size_max.bytes();
+            let size_max = config.size_max.bytes();
             tracing::warn!(allowed, size_max, "history.size_max exceeds the disk; using a lower limit");
         }
         // The first status request may already find the locks held.
@@ -176,11 +179,13 @@ impl Engine {
     ) -> Result<(), CommitError> {
         let Some(batch) = self.log.take() else { return Ok(()) };
         let ticket = batch.ticket;
+
         // Counting this batch would acknowledge the one that a panic lost.
         assert!(self.commits.borrow().has(CommitId(ticket.0 - 1)), "an earlier commit panicked");
         if let Some(feed) = self.log.feed.get().filter(|_| may_write) {
             feed.sync();
         }
+
         let done = if may_write { writer.commit(batch) } else { Err(writer.refuse(batch)) };
         match &done {
             Ok(()) => self.log.land(),
@@ -193,6 +198,7 @@ impl Engine {
                 }
             }
         }
+
         self.log_commit(&done);
         self.commits.send_modify(|commits| {
             commits.is_failing = done.is_err();
@@ -246,6 +252,7 @@ impl Engine {
     /// Writes a window's blocks, then drops its WAL files and head data.
     pub(super) fn seal(&self, nodes: &Nodes, span: Span, rng: &mut dyn Rng) -> Result<(), SealError> {
         let below = self.log.close(span);
+
         // Commit first: buffered records are also in the head, and must not reach these files after sealing.
         let covered = {
             let mut writer = self.writer();
@@ -253,19 +260,23 @@ impl Engine {
             writer.covered(span, below)?
         };
         let names: Vec<String> = covered.iter().map(|(_, name)| name.clone()).collect();
+
         let mut writings = Vec::new();
         let sealed = self.write(nodes, span, below, &mut writings, rng);
         if let Err(SealError::Disk(JournalError::Disk { what: READ_SCRATCH, .. })) = sealed {
             self.reload(nodes, span, &covered);
         }
+
         let sealed = sealed.inspect_err(|_| self.blocks.discard(&writings))?;
         self.blocks.finish(writings, names, rng)?;
+
         // Readers check the head before the block store, so they may see a frame twice but never miss it.
         for (history, segments) in sealed {
             let mut history = history.lock().unwrap_or_else(PoisonError::into_inner);
             history.release(&segments);
             history.piles.release(span, below);
         }
+
         self.scratch().release(span);
         let numbers: Vec<FileNumber> = covered.into_iter().map(|(number, _)| number).collect();
         Ok(self.writer().release(&numbers)?)
@@ -279,7 +290,8 @@ impl Engine {
         writings: &mut Vec<Writing>,
         rng: &mut dyn Rng,
     ) -> Result<Vec<Sealed>, SealError> {
-        let (order, mut sealed) = (self.blocks.next_order(), Vec::new());
+        let order = self.blocks.next_order();
+        let mut sealed = Vec::new();
         for history in all(nodes) {
             let (node, segments, piles) = {
                 let mut history = history.lock().unwrap_or_else(PoisonError::into_inner);
@@ -290,9 +302,11 @@ impl Engine {
                 }
                 (history.node(), segments, piles)
             };
-            let (ids, loose) = (series_ids(&segments), piles.iter().flat_map(|pile| pile.series()));
+            let ids = series_ids(&segments);
+            let loose = piles.iter().flat_map(|pile| pile.series());
             files::seen(&history, &loose.chain(ids.iter().copied()).collect::<Vec<_>>(), span.end());
             let view = history.lock().unwrap_or_else(PoisonError::into_inner).dictionary.view();
+
             // Decoding many ended series under the lock would delay the node's heartbeats.
             let specs = view.into_sort_keys(ids);
             let loaded =
@@ -303,6 +317,7 @@ impl Engine {
             for pile in &piles {
                 chunks.extend(pile.chunks(node)?);
             }
+
             for (class, chunk) in chunks {
                 let contents = Contents::Raw(span, class);
                 let at =
@@ -312,7 +327,9 @@ impl Engine {
                     });
                 writings.get_mut(at).map_or(Ok(()), |writing| writing.push(&chunk))?;
             }
+
             sealed.push((history, segments));
+
             // A large seal takes seconds, in which the next window's frames would pile up.
             if sealed.len() % PACK_EVERY_NODES == 0 {
                 self.pack(nodes, Some(span), rng);

@@ -95,15 +95,19 @@ impl Db {
         let mut cursor = file.load().unwrap_or(Cursor { horizon: start, ranges: OwnerRanges::default() });
         let owners: Vec<NodeId> =
             self.nodes.read().unwrap_or_else(PoisonError::into_inner).keys().copied().collect();
+
         let mut state = State { horizon: WallTime(i64::MIN), version: 1, ..State::default() };
         for owner in owners {
-            let (mut ranges, oldest) = (cursor.ranges.remove(owner), self.oldest(owner));
+            let mut ranges = cursor.ranges.remove(owner);
+            let oldest = self.oldest(owner);
             if oldest < END {
                 ranges.add((cursor.horizon.max(oldest), END));
                 state.changes.insert(owner, Change { ranges, samples: None });
             }
         }
-        let (state, file) = (Mutex::new(state), Mutex::new(file));
+
+        let state = Mutex::new(state);
+        let file = Mutex::new(file);
         let feed =
             Arc::new(Feed { state, file, filling: Notify::new(), forgetting: Mutex::default(), samples_max });
         feed.save(engine.clock.now().wall);
@@ -168,7 +172,9 @@ impl Feed {
         let guard = self.forgetting.lock().unwrap_or_else(PoisonError::into_inner);
         let mut state = self.state();
         let mut unsent = state.unsent.remove(node);
-        state.changes.get(&node).into_iter().for_each(|change| unsent.merge(&change.ranges));
+        if let Some(change) = state.changes.get(&node) {
+            unsent.merge(&change.ranges);
+        }
         drop(state);
         if unsent.start().is_some() {
             let count = store.count_samples(node, &unsent);
@@ -210,7 +216,8 @@ impl Feed {
         samples: Vec<UnframedSample>,
     ) {
         // The store truncates timestamps.
-        let (first, samples) = (WallTime(first.as_millis().saturating_mul(MS)), samples.into_boxed_slice());
+        let first = WallTime(first.as_millis().saturating_mul(MS));
+        let samples = samples.into_boxed_slice();
         let mut guard = self.state();
         let state = &mut *guard;
         if first < state.floors.get(&owner).copied().unwrap_or(state.horizon) {
@@ -218,9 +225,11 @@ impl Feed {
             state.floors.insert(owner, WallTime(first.0.saturating_sub(slack)));
             state.version += 1;
         }
+
         let new = || Change { ranges: TimeRanges::default(), samples: Some(Vec::new()) };
         let change = state.changes.entry(owner).or_insert_with(new);
         change.ranges.add((first, last));
+
         let Some(writes) = change.samples.as_mut().filter(|_| !samples.is_empty()) else { return };
         let before = state.buffered;
         if before + samples.len() > self.samples_max {
@@ -228,8 +237,10 @@ impl Feed {
             change.samples = None;
             return;
         }
+
         state.buffered += samples.len();
         writes.push(samples);
+
         if (before..state.buffered).contains(&(self.samples_max / 2)) {
             self.filling.notify_one();
         }
@@ -270,11 +281,13 @@ impl Feed {
 
     /// Counts the unreleased samples in a block that retention is about to delete.
     pub(crate) fn count_expired(&self, blocks: &BlockStore, block: &BlockMeta) {
-        let (pending, contents) = (self.state().pending(), block.contents);
+        let pending = self.state().pending();
+        let contents = block.contents;
         let is_pending = |ranges: &TimeRanges| ranges.iter().any(|(from, to)| contents.touches(from, to));
         if !contents.is_raw() || !pending.iter().any(|(_, ranges)| is_pending(ranges)) {
             return;
         }
+
         let Ok(index) = blocks.entries(block) else { return };
         let mut count = 0;
         for (owner, ranges) in pending.iter() {
@@ -283,12 +296,13 @@ impl Feed {
                 count += rows * entry.series.len() as u64;
             }
         }
+
         self.state().expired += count;
     }
 
     fn write(&self, file: &mut CursorFile, state: MutexGuard<'_, State>) {
-        let (mut cursor, version) =
-            (Cursor { horizon: state.horizon, ranges: state.pending() }, state.version);
+        let mut cursor = Cursor { horizon: state.horizon, ranges: state.pending() };
+        let version = state.version;
         for (owner, floor) in &state.floors {
             cursor.ranges.add(*owner, &TimeRanges::of((*floor, END)));
         }
@@ -311,7 +325,9 @@ impl State {
     /// Everything that is not released.
     fn pending(&self) -> OwnerRanges {
         let mut pending = self.taken.clone();
-        self.changes.iter().for_each(|(owner, change)| pending.add(*owner, &change.ranges));
+        for (owner, change) in &self.changes {
+            pending.add(*owner, &change.ranges);
+        }
         pending
     }
 }

@@ -173,15 +173,19 @@ impl Head {
         let at = whole_ms(at);
         self.record_write(at, at);
         self.mark_retired(lane, at, decoder, log);
+
         if let Some(feed) = log.and_then(|log| log.feed.get()).filter(|_| !again) {
             feed.push_frame(self.node, at, groups, &self.stream(lane).layout, decoder);
         }
+
         let frame = Frame { node: self.node, lane, at, head, origin, again, groups, cells };
-        let (span, window) = (Span::of(head.window, at), head.window);
+        let span = Span::of(head.window, at);
+        let window = head.window;
         let is_over = |open: &Segment| open.span != span || open.is_full(frame.node) || !open.is_next(head);
         if self.stream(lane).open[place(window)].as_ref().is_some_and(is_over) {
             self.close(lane, window);
         }
+
         if let Some(open) = &mut self.stream(lane).open[place(window)] {
             let place = open.place();
             let taken = match log.filter(|_| open.number > 0) {
@@ -194,6 +198,7 @@ impl Head {
             }
             self.close(lane, window);
         }
+
         self.settle(lane);
         let stream = self.stream(lane);
         let begun = begin(span, frame, &stream.layout, decoder, log);
@@ -298,8 +303,10 @@ impl Head {
                 self.close(lane, window);
             }
         }
+
         self.piles.fail(files, batch);
         self.revise();
+
         let mut left = Vec::new();
         for segment in self.closed.iter_mut().filter(|segment| files.contains(&segment.number)) {
             if let Some(before) = segment.before(batch) {
@@ -308,6 +315,7 @@ impl Head {
                 left.push(Arc::new(whole));
             }
         }
+
         self.closed.extend(left);
     }
 

@@ -162,8 +162,10 @@ impl NodeRow {
             columns.frames_to_settle = if has_frames { SETTLE_FRAMES } else { 1 };
             columns.cells.resize(first + new.columns.len(), 0);
             columns.retired.resize(first + new.columns.len(), false);
+
             let groups = columns.sampled.len().max(new.group as usize + 1);
             columns.sampled.resize(groups, None);
+
             for at in 0..new.columns.len() {
                 if let Some(name) = collector(at) {
                     let index = (first + at) as Index;
@@ -285,11 +287,13 @@ impl Columns {
                 *sampled = Some((at, self.cells.len() as Index));
             }
         }
+
         for &(index, cell) in changed {
             if let Some(old) = self.cells.get_mut(index as usize) {
                 *old = cell;
             }
         }
+
         for collector in &mut self.collectors {
             if groups.contains(&collector.group) {
                 let failed = self.cells.get(collector.index as usize) == Some(&0);
@@ -360,7 +364,8 @@ impl RowLayout {
     }
 
     fn extend(&mut self, columns: &[Column]) {
-        let (first, last_place) = (self.columns.len() as Index, self.places.len().saturating_sub(1));
+        let first = self.columns.len() as Index;
+        let last_place = self.places.len().saturating_sub(1);
         self.columns.extend_from_slice(columns);
         self.places.extend((first..).zip(columns).filter_map(|(index, column)| Some((column.id?, index))));
         // IDs increase with indices, unless a series returns.

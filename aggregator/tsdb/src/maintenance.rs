@@ -103,7 +103,8 @@ impl Waiting {
     /// Updates the count. Returns whether it has been stable for `quiet` or has waited too long.
     fn is_over(&mut self, count: usize, now: BootTime, quiet: Duration) -> bool {
         if self.count != count {
-            (self.count, self.since) = (count, now);
+            self.count = count;
+            self.since = now;
         }
         now.since(self.since) >= quiet || now.since(self.first) >= LATE_MAX
     }
@@ -133,12 +134,15 @@ impl Engine {
             self.retain(now);
             upkeep.retained_at = Some(now.boot);
         }
+
         for history in all(nodes) {
             Head::tidy_series(&history, now.wall, is_periodic);
         }
+
         if is_periodic {
             self.spill_ended(nodes, self.spill.resident_bytes_max);
         }
+
         if upkeep.named_at.is_none_or(|(at, wait)| now.boot.since(at) >= wait) {
             match self.rewrite_names(nodes) {
                 Ok(true) => upkeep.named_at = Some((now.boot, NAMES_EVERY)),
@@ -149,6 +153,7 @@ impl Engine {
                 Err(error) => errors.push(error),
             }
         }
+
         if errors.iter().any(|error| is_full(error)) {
             self.reserve.give_back();
         } else {
@@ -160,21 +165,29 @@ impl Engine {
     /// The windows that are to be sealed now, oldest first.
     fn due(&self, upkeep: &mut Upkeep, nodes: &Nodes, now: Now) -> Vec<Span> {
         let mut frames: BTreeMap<Span, usize> = BTreeMap::new();
-        let (mut backfilled, mut refused) = (HashSet::new(), BTreeMap::<Span, usize>::new());
+        let mut backfilled = HashSet::new();
+        let mut refused = BTreeMap::<Span, usize>::new();
         for history in all(nodes) {
             let history = history.lock().unwrap_or_else(PoisonError::into_inner);
             backfilled.extend(history.piles.backfilled());
-            history.refused().for_each(|(span, count)| *refused.entry(span).or_default() += count);
-            history.spans().for_each(|(span, count)| *frames.entry(span).or_default() += count);
+            for (span, count) in history.refused() {
+                *refused.entry(span).or_default() += count;
+            }
+            for (span, count) in history.spans() {
+                *frames.entry(span).or_default() += count;
+            }
         }
+
         let over = |span: Span| span.end().0.saturating_add(GRACE.as_nanos() as i64) <= now.wall.0;
         frames.retain(|span, _| over(*span));
         upkeep.waiting.retain(|span, _| frames.contains_key(span));
         let sealed = self.blocks.all();
         let logged = self.writer().spans();
+
         // WAL files with only heartbeats, or whose deletion failed, have no head data and are just deleted.
         let empty = logged.keys().copied().filter(|span| over(*span) && !frames.contains_key(span));
-        let (mut due, mut late): (Vec<Span>, Vec<(u64, Span)>) = (empty.collect(), Vec::new());
+        let mut due: Vec<Span> = empty.collect();
+        let mut late: Vec<(u64, Span)> = Vec::new();
         for (span, frames) in frames {
             let new = Waiting { count: frames, since: now.boot, first: now.boot };
             let quiet = upkeep.waiting.entry(span).or_insert(new).is_over(frames, now.boot, GRACE);
@@ -188,11 +201,13 @@ impl Engine {
                 late.push((logged.get(&span).copied().unwrap_or_default(), span));
             }
         }
+
         if late.iter().map(|(bytes, _)| bytes).sum::<u64>() > late_bytes_max() {
             // Windows that have stopped growing are probably complete, so they go first.
             let is_idle = |span: &Span| upkeep.waiting.get(span).is_some_and(|it| it.since < now.boot);
             due.extend(late.extract_if(.., |(_, span)| is_idle(span)).map(|(_, span)| span));
         }
+
         due.extend(crowded(late));
         let refused_max = memory::share(8, REFUSED_BYTES_MAX) / REFUSED_COLUMN_BYTES;
         refused.retain(|span, count| {
@@ -205,7 +220,9 @@ impl Engine {
     /// Drops old data that is not in the WAL. It is held briefly for queries only; agents still have it.
     /// Uptime needs the series of services, so those are written again once commits succeed.
     fn let_go(&self, nodes: &Nodes, now: Now) {
-        let (services, is_failing) = (Writer::local(Writer::SERVICES).id(), self.commits.borrow().is_failing);
+        let services = Writer::local(Writer::SERVICES).id();
+        let is_failing = self.commits.borrow().is_failing;
+
         let (mut kept, next) = {
             // Holding the writer lock ensures that no file is between the buffer and the writer.
             let writer = self.writer();
@@ -213,6 +230,7 @@ impl Engine {
             (writer.numbers().chain(open).collect::<HashSet<_>>(), next)
         };
         kept.remove(&0);
+
         let is_unlogged = |number: FileNumber| number < next && !kept.contains(&number);
         for history in all(nodes) {
             let mut history = history.lock().unwrap_or_else(PoisonError::into_inner);
@@ -243,6 +261,7 @@ impl Engine {
                 Err(error)
             }
         };
+
         done.inspect_err(|error| {
             if is_full(error) {
                 self.reserve.give_back()
@@ -272,6 +291,7 @@ impl Engine {
     fn period(&self, upkeep: &mut Upkeep, sealed: &BlockSet, now: Now) -> Option<Period> {
         let pending = sealed.pending(&self.config.across_jumps(&*self.clock), now.wall);
         upkeep.unrolled.retain(|period, _| pending.contains_key(period));
+
         let mut over = Vec::new();
         for period in pending.into_keys() {
             // Compaction changes the number of blocks, but only new data raises their highest order.
@@ -282,6 +302,7 @@ impl Engine {
                 over.push(period);
             }
         }
+
         // Hour rollups wait for the minute rollups that they are built from.
         let is_ready = |period: &Period| {
             let inside = |other: &Period| rolled_into(Contents::Rolled(*other)) == Some(*period);
@@ -296,36 +317,48 @@ impl Engine {
         let sealed = BlockSet::new(self.blocks.all());
         let config = self.config.across_jumps(&*self.clock);
         for (volume, reason) in retention::doomed(&config, &sealed, beside, now.wall) {
-            let (file, from) = (volume.path.display(), volume.contents.start());
+            let file = volume.path.display();
+            let from = volume.contents.start();
             if reason == Reason::Size {
                 tracing::warn!(%file, %from, "history.size_max exceeded; deleting the oldest block");
             }
-            self.log.feed.get().into_iter().for_each(|feed| feed.count_expired(&self.blocks, &volume));
+
+            if let Some(feed) = self.log.feed.get() {
+                feed.count_expired(&self.blocks, &volume);
+            }
+
             self.blocks.advance_boundary(volume.contents);
             match self.blocks.delete(&volume) {
                 Ok(()) => self.deletions().add(&volume, reason),
                 Err(error) => tracing::warn!(%file, %error, "failed to delete old history"),
             }
+
             // The boundary affects how every earlier range is read.
             self.blocks.changes.record(WallTime(i64::MIN), volume.contents.end());
         }
+
         self.blocks.save_boundaries();
     }
 
     /// Rewrites the dictionary without series that no stored data references. Returns false if some were unreadable.
     fn rewrite_names(&self, nodes: &Nodes) -> Result<bool, SealError> {
         let oldest = self.blocks.all().iter().map(|volume| volume.contents.start()).min();
+
         // Last-seen times are persisted daily, so they may be up to a day behind.
-        let (slack, now) = (NAMES_EVERY.as_nanos() as i64, self.clock.now().wall);
+        let slack = NAMES_EVERY.as_nanos() as i64;
+        let now = self.clock.now().wall;
         let before = WallTime(oldest.unwrap_or(now).min(now).0.saturating_sub(slack));
         for history in all(nodes) {
             let named = history.lock().unwrap_or_else(PoisonError::into_inner).named();
             files::seen(&history, &Vec::from_iter(named), now);
             files::expire(&history, before);
         }
+
         let mut writer = self.writer();
         self.commit_with(nodes, &mut writer, true)?;
-        let (expected, read) = (Cell::new(0_usize), Cell::new(0_usize));
+        let expected = Cell::new(0_usize);
+        let read = Cell::new(0_usize);
+
         let batches = all(nodes).into_iter().flat_map(|history| {
             let mut history = history.lock().unwrap_or_else(PoisonError::into_inner);
             let kept = history.named();
@@ -333,6 +366,7 @@ impl Engine {
             expected.set(expected.get() + history.dictionary.record_count());
             history.dictionary.records(history.node())
         });
+
         let parts = batches.map(|records| {
             read.set(read.get() + records.len());
             framed(records.into_iter())

@@ -53,6 +53,7 @@ impl Snapshot {
             let (bytes, source) = opened.unwrap_or_else(|error| (0, Source::Closed(error.kind())));
             SnapshotFile { name: name(path), bytes, source }
         };
+
         let boundaries =
             Some(blocks.directory.join(boundaries::NAME)).filter(|path| disk.length(path).is_ok());
         let mut files: Vec<SnapshotFile> = written.iter().chain(&boundaries).map(open).collect();

@@ -83,9 +83,11 @@ pub(crate) fn parse(command: &Command, line: &[OsString]) -> Result<ArgMatches, 
     };
     let Some((noun_at, noun)) = next_word(command, line, 1) else { return Err(error) };
     let (verb_at, verb) = next_word(command, line, noun_at + 1).unwrap_or((noun_at, ""));
+
     // `node` takes a name instead of subcommands, and borrows those of `nodes`.
     let subcommand = command.find_subcommand(if noun == "node" && !verb.is_empty() { "nodes" } else { noun });
     let noun = subcommand.map_or(noun, Command::get_name);
+
     let verbs: Vec<&str> =
         subcommand.iter().flat_map(|it| it.get_subcommands()).map(Command::get_name).collect();
     let form = FORMS.iter().find(|(nouns, verbs, _)| nouns.contains(&noun) && verbs.contains(&verb));
@@ -97,10 +99,12 @@ pub(crate) fn parse(command: &Command, line: &[OsString]) -> Result<ArgMatches, 
         (_, "get" | "describe") if is_unknown && verbs.contains(&"show") => format!("{noun} show"),
         _ => return Err(if is_unknown { with_tip(error, noun, verb, &verbs) } else { error }),
     };
+
     // Global options before the verb move to the front, where every command accepts them.
     let options = (0..verb_at).filter(|at| *at != noun_at).map(|at| line[at].clone());
     let rest = line[verb_at + 1..].iter().cloned();
     let line = options.chain(words.split(' ').map(OsString::from)).chain(rest);
+
     // A `list` that the user did not write is no better guess than the line itself.
     let is_guess = verb.is_empty() && form.is_none();
     command.clone().try_get_matches_from(line).map_err(|second| if is_guess { error } else { second })
@@ -139,9 +143,11 @@ fn with_tip(mut error: Error, noun: &str, verb: &str, verbs: &[&str]) -> Error {
         }
         None => return error,
     };
+
     if right.is_some() {
         error.remove(ContextKind::SuggestedSubcommand);
     }
+
     error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     error
 }

@@ -16,15 +16,18 @@ const GROUPS: [(&str, &[&str]); 6] = [
 
 /// Replaces the flat list of commands.
 pub(crate) fn grouped(command: Command) -> Command {
-    let (header, literal) = (command.get_styles().get_header(), command.get_styles().get_literal());
+    let header = command.get_styles().get_header();
+    let literal = command.get_styles().get_literal();
     let mut text = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
     for (title, names) in GROUPS {
         text += &format!("\n{header}{title}:{header:#}\n");
         for subcommand in names.iter().filter_map(|name| command.find_subcommand(name)) {
-            let (name, about) = (subcommand.get_name(), subcommand.get_about().unwrap_or_default());
+            let name = subcommand.get_name();
+            let about = subcommand.get_about().unwrap_or_default();
             text += &format!("  {literal}{name:<12}{literal:#}  {about}\n");
         }
     }
+
     text += &format!("\n{header}Global options:{header:#}\n{{options}}{{after-help}}");
     command.help_template(text)
 }

@@ -118,6 +118,7 @@ pub(crate) async fn run(
     if let Some(question) = change.question() {
         consent.confirm(&question, output)?;
     }
+
     let done = match change {
         Change::Revoke { name, reason, .. } => {
             conn.revoke_node(name, reason).await?;
@@ -132,6 +133,7 @@ pub(crate) async fn run(
             return each(names, forget, output).await;
         }
     };
+
     output.message(&done);
     Ok(0)
 }
@@ -142,7 +144,8 @@ async fn each(
     change: impl AsyncFn(&str) -> Result<String, CallError>,
     output: &mut Output,
 ) -> anyhow::Result<u8> {
-    let (mut code, mut seen) = (0, std::collections::HashSet::new());
+    let mut code = 0;
+    let mut seen = std::collections::HashSet::new();
     for name in names.iter().filter(|name| seen.insert(*name)) {
         match change(name).await {
             Ok(done) => output.message(&done),

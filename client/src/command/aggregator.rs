@@ -38,15 +38,18 @@ fn draw(status: &Aggregator, all: bool, marks: Marks) -> Vec<Text> {
     let mut lines = vec![heading(status)];
     lines.extend(status.lease.iter().flat_map(|one| lease(one, marks)));
     lines.extend(status.shards.iter().flat_map(|one| shard(one, marks)));
+
     if let Some(configuration) = &status.configuration {
         lines.extend(settings(configuration, marks));
     }
+
     lines.extend(status.certificates.iter().map(|one| certificate(one, status.timestamp, marks)));
     lines.extend(status.listeners.iter().map(|one| listener_line(one, marks)));
     let refused = status.refused.iter().map(|(reason, times)| {
         field("refused").with(Style::Plain, format!("{times}: {}", reason.replace('_', " ")))
     });
     lines.extend(refused);
+
     if status.newer_agents > 0 {
         let text = format!(
             "{} on a newer version: upgrade the aggregator",
@@ -54,6 +57,7 @@ fn draw(status: &Aggregator, all: bool, marks: Marks) -> Vec<Text> {
         );
         lines.push(field("agents").with(Style::Warn, format!("{} {text}", marks.of(Style::Warn))));
     }
+
     lines.extend(clock(status.clock_ahead_ms, marks));
     lines.extend(status.history.iter().flat_map(|history| kept(history, marks)));
     lines.extend(limits(&status.limits, all, marks));
@@ -62,9 +66,12 @@ fn draw(status: &Aggregator, all: bool, marks: Marks) -> Vec<Text> {
 
 fn lease(Lease { leader, term, is_held, standbys }: &Lease, marks: Marks) -> Vec<Text> {
     let mut lines = vec![field("leader").with(Style::Plain, format!("{leader}, term {term}"))];
-    lines
-        .extend((!is_held).then(|| marked(Style::Bad, "cannot renew its lease: is PostgreSQL down?", marks)));
-    lines.extend(standbys.is_empty().then(|| field("standby").with(Style::Plain, "none")));
+    if !is_held {
+        lines.push(marked(Style::Bad, "cannot renew its lease: is PostgreSQL down?", marks));
+    }
+    if standbys.is_empty() {
+        lines.push(field("standby").with(Style::Plain, "none"));
+    }
     lines.extend(standbys.iter().map(|Standby { name, is_ready }| match is_ready {
         true => field("standby").with(Style::Plain, format!("{name}, ready")),
         false => field("standby").with(Style::Warn, format!("{} {name}, not ready", marks.of(Style::Warn))),
@@ -82,9 +89,10 @@ fn shard(shard: &ShardStatus, marks: Marks) -> Vec<Text> {
     lines.extend(
         unreachable.iter().map(|reason| marked(Style::Bad, &format!("unreachable: {reason}"), marks)),
     );
-    lines.extend(
-        config_differs.then(|| marked(Style::Warn, "its [[shard]] or [[check]] sections differ", marks)),
-    );
+
+    if *config_differs {
+        lines.push(marked(Style::Warn, "its [[shard]] or [[check]] sections differ", marks));
+    }
     lines
 }
 
@@ -179,6 +187,7 @@ fn limits(limits: &[Limit], all: bool, marks: Marks) -> Vec<Text> {
         }
         lines.extend(table.lines(marks));
     }
+
     if hidden > 0 {
         let text = format!("  {hidden} limits not reached; --limits shows all");
         lines.push(Text::new().with(Style::Dim, text));

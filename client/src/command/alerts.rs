@@ -92,6 +92,7 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
         output.show(&detail, |detail, marks| draw_one(detail, cause, now, marks))?;
         return Ok(0);
     }
+
     let args = args.list();
     let labels = [("node", &args.node), ("alertname", &args.name)].into_iter();
     let question = AlertFilter {
@@ -109,13 +110,16 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
             alert.muted_by = None;
         }
     }
+
     // The alerts matter more than their marks.
     let silences =
         conn.silences(false).await.map(|list| ActiveSilences::new(&list.silences)).unwrap_or_default();
     output.show(&list, |list, marks| draw(list, &silences, now, marks))?;
+
     if list.more {
         output.message("older alerts omitted: raise -n or add filters");
     }
+
     Ok(if args.exit_code { exit_code(&list) } else { 0 })
 }
 
@@ -144,6 +148,7 @@ fn draw(list: &AlertList, silences: &ActiveSilences, now: Option<Stamp>, marks: 
     if list.alerts.is_empty() {
         return vec![Text::plain("No alerts.")];
     }
+
     let mut table = Table::new(&[
         left("ALERT"),
         left("STATE"),
@@ -153,8 +158,10 @@ fn draw(list: &AlertList, silences: &ActiveSilences, now: Option<Stamp>, marks: 
         left("ID"),
         left("SUMMARY"),
     ]);
+
     let mut alerts: Vec<&Alert> = list.alerts.iter().collect();
     alerts.sort_by_key(|alert| alert.triage_key());
+
     for alert in alerts {
         table.row([
             Text::new().with(Style::Bold, &alert.name),
@@ -177,6 +184,7 @@ fn mute_note(alert: &Alert, silences: &ActiveSilences) -> &'static str {
     if alert.muted_by_window {
         return " (maintenance)";
     }
+
     match alert.muted_by.as_deref() {
         None => "",
         Some("silence") => " (silenced)",
@@ -229,10 +237,12 @@ fn draw_one(detail: &AlertDetail, cause: Option<Text>, now: Option<Stamp>, marks
     if let Some(cause) = cause {
         lines.insert(1, cause);
     }
+
     let notes = notes(alert);
     if !notes.is_empty() {
         lines.push(field("notes").with(Style::Plain, notes));
     }
+
     if let Some(seconds) = detail.estimated_recovery_time {
         let lasted = span(Duration::try_from_secs_f64(seconds).unwrap_or_default());
         lines.push(
@@ -240,10 +250,12 @@ fn draw_one(detail: &AlertDetail, cause: Option<Text>, now: Option<Stamp>, marks
                 .with(Style::Plain, format!("past outages of this node typically lasted {lasted}")),
         );
     }
+
     let labels = alert.labels.iter().filter(|(name, _)| !matches!(name.as_str(), "alertname" | "severity"));
     lines.extend(labels.map(|(name, value)| field("label").with(Style::Plain, format!("{name}={value}"))));
     lines.push(Text::new());
     lines.extend(detail.history.iter().map(change));
+
     if let Some(last) = detail.evidence.last() {
         lines.push(Text::new());
         lines.extend(evidence(last));

@@ -49,6 +49,7 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
     };
     let list = conn.audit(&question, args.limit).await?;
     output.show(&list, draw)?;
+
     if list.more {
         output.message("older entries omitted: raise -n or add filters");
     }
@@ -59,6 +60,7 @@ fn draw(list: &AuditList, marks: Marks) -> Vec<Text> {
     if list.lines.is_empty() {
         return vec![Text::plain("No audit entries.")];
     }
+
     let mut table =
         Table::new(&[left("TIME"), left("ACTOR"), left("ACTION"), left("SUBJECT"), left("DETAIL").extra()]);
     for line in &list.lines {

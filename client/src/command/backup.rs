@@ -47,6 +47,7 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
             );
         }
     }
+
     let taken = take(args, conn.backup(args.without_keys).await?, output);
     let file = tokio::select! {
         taken = taken => taken?,
@@ -71,6 +72,7 @@ async fn take(args: &Args, mut backup: Backup, output: &mut Output) -> anyhow::R
     let BackupPart::Begin(begin) = backup.next().await? else {
         anyhow::bail!("the backup stream has no header")
     };
+
     let path = if args.to.is_dir() { args.to.join(name(&begin)) } else { args.to.clone() };
     refuse(&path)?;
     let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -79,6 +81,7 @@ async fn take(args: &Args, mut backup: Backup, output: &mut Output) -> anyhow::R
     let (writer, place) = writing(file, &begin)?;
     let received = receive(backup, writer, Progress::new(&begin), output).await;
     output.progress("");
+
     let (file, summary, unread) = received?;
     keep(file, place, &path).with_context(|| format!("failed to write `{}`", path.display()))?;
     Ok(BackupFile { unread, ..described(path, summary) })
@@ -171,6 +174,7 @@ fn draw(file: &BackupFile, marks: Marks) -> Vec<Text> {
     let what = format!("{}, {}, of {aggregator} {version} at {created}", count(*files, "file"), bytes(*size));
     let line =
         Text::new().with(Style::Bold, file.display().to_string()).with(Style::Plain, format!("  {what}"));
+
     let (style, keys) = if *has_keys {
         (Style::Warn, "contains the CA keys, which allow impersonating any node: store it securely")
     } else {
@@ -178,7 +182,8 @@ fn draw(file: &BackupFile, marks: Marks) -> Vec<Text> {
     };
     let mark = if *has_keys { format!("{} ", marks.of(style)) } else { String::new() };
     let lacks = || {
-        let (mark, files) = (marks.of(Style::Warn), unread.join(", "));
+        let mark = marks.of(Style::Warn);
+        let files = unread.join(", ");
         Text::new().with(Style::Warn, format!("  {mark} the aggregator could not read all of {files}"))
     };
     let lacking = (!unread.is_empty()).then(lacks);
@@ -196,7 +201,8 @@ struct Progress {
 
 impl Progress {
     fn new(begin: &BackupBegin) -> Progress {
-        let (files_all, bytes_all) = (begin.files, begin.bytes);
+        let files_all = begin.files;
+        let bytes_all = begin.bytes;
         Progress { files: 0, bytes: 0, files_all, bytes_all, begun: SystemClock.now().boot }
     }
 

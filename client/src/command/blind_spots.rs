@@ -52,7 +52,8 @@ async fn read(conn: &Connection, matcher: &str, expected: &[&str]) -> Vec<Findin
 
 /// The series, and whether they are complete.
 async fn query(conn: &Connection, matcher: &str) -> Result<(Vec<LatestSeries>, bool), CallError> {
-    let (mut all, mut is_complete) = (Vec::new(), true);
+    let mut all = Vec::new();
+    let mut is_complete = true;
     let described = format!(",finding=~{:?}", TEXTS.keys().cloned().collect::<Vec<_>>().join("|"));
     for (name, filter) in [
         (FINDING.name, r#",kind="coverage""#),
@@ -88,8 +89,10 @@ fn findings(all: &[LatestSeries], expected: &[&str]) -> Vec<Finding> {
     for series in all.iter().filter(|it| label(it, "kind") == "coverage") {
         *listed.entry(label(series, "node")).or_default() += f64::from(label(series, "finding") != "total");
     }
+
     let mut spots: Vec<Finding> = all.iter().filter_map(|series| spot(series, &listed)).collect();
     spots.sort_by(|a, b| (&a.check, b.level, &a.text).cmp(&(&b.check, a.level, &b.text)));
+
     let silent: Vec<&str> = expected.iter().copied().filter(|node| !listed.contains_key(node)).collect();
     let who = match silent[..] {
         [] => return spots,

@@ -165,6 +165,7 @@ pub(crate) async fn run(args: &Args, timeout: Option<Duration>, output: &mut Out
         }
     };
     checks.retain(|check| !check.is_push());
+
     let is_continuous = !args.once && (args.continuous || args.interval.is_some());
     let mut problem = checks.iter_mut().find_map(|check| args.apply(check, timeout).err());
     if checks.is_empty() {
@@ -172,12 +173,15 @@ pub(crate) async fn run(args: &Args, timeout: Option<Duration>, output: &mut Out
     } else if is_continuous && matches!(output.format(), Format::Csv | Format::Yaml) {
         problem = Some("--continuous supports only table and json output".to_owned());
     }
+
     if let Some(problem) = problem {
         output.message(&problem);
         return Ok(USAGE);
     }
+
     let mut due = tokio::time::interval(checks[0].interval.duration());
     due.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+
     loop {
         due.tick().await;
         let results = round(&checks, args.urls.is_empty()).await?;
@@ -186,6 +190,7 @@ pub(crate) async fn run(args: &Args, timeout: Option<Duration>, output: &mut Out
             let is_up = results.checks.iter().all(|row| matches!(row.style, Style::Good | Style::Warn));
             return Ok(if is_up { SUCCESS } else { 1 });
         }
+
         for row in &results.checks {
             match output.format() {
                 Format::Json => output.json_line(row)?,
@@ -219,6 +224,7 @@ impl Args {
         check.dns.answers.clone_from(&self.answer);
         self.tls.apply(check);
         self.http.apply(check)?;
+
         let valid = check.validate().and_then(|()| check.verify_files());
         valid.map_err(|error| if self.urls.is_empty() { error.to_string() } else { error.message })
     }
@@ -231,6 +237,7 @@ impl HttpArgs {
             let (name, value) = header.split_once(':').ok_or("--header expects `Name: value`")?;
             http.headers.insert(name.to_owned(), value.trim().into());
         }
+
         http.method.clone_from(&self.method);
         http.body = self.body.as_deref().map(Into::into);
         http.status.clone_from(&self.status);
@@ -287,6 +294,7 @@ impl Row {
             }
             _ => Text::new(),
         };
+
         [
             Text::new().with(self.style, format!("{} {}", marks.of(self.style), self.state)),
             Text::plain(format!("{:.1} ms", self.duration_seconds * 1e3)),
@@ -298,7 +306,8 @@ impl Row {
     fn line(&self, marks: Marks) -> Text {
         let [state, time, target, detail] = self.cells(marks);
         let pad = |text: &Text, width: usize| " ".repeat(width.saturating_sub(text.width()));
-        let (after_state, before_time) = (pad(&state, 10), pad(&time, 10));
+        let after_state = pad(&state, 10);
+        let before_time = pad(&time, 10);
         let gap = if detail.width() == 0 { "" } else { "  " };
         let start = Text::new().with(Style::Dim, format!("{}Z  ", self.time.time_of_day())).then(state);
         let middle = Text::plain(after_state + &before_time).then(time).with(Style::Plain, "  ").then(target);
@@ -308,7 +317,9 @@ impl Row {
 
 fn draw(results: &Results, marks: Marks) -> Vec<Text> {
     let mut table = Table::new(&[left("STATE"), right("TIME"), left("ENDPOINT"), left("REASON")]);
-    results.checks.iter().for_each(|row| table.row(row.cells(marks)));
+    for row in &results.checks {
+        table.row(row.cells(marks));
+    }
     table.lines(marks)
 }
 

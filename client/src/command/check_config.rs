@@ -40,6 +40,7 @@ fn check(file: &Path) -> Vec<String> {
         }
         Err(error) => return vec![quorate_common::error::chain(&error)],
     };
+
     let mut faults = Vec::new();
     let mut note = |error: &dyn std::error::Error| {
         faults.push(format!("{}: {}", file.display(), quorate_common::error::chain(error)));
@@ -47,6 +48,7 @@ fn check(file: &Path) -> Vec<String> {
     if let Some(Err(error)) = partial.ca.as_deref().map(load_certificates) {
         note(&error);
     }
+
     if let (Some(cert), Some(key)) = (&partial.cert, &partial.key)
         && let Err(error) = Credential::load(cert, key)
     {

@@ -96,10 +96,12 @@ async fn import(
             Err(error) => output.message(&format!("{}: {error:#}", file.display())),
         }
     }
+
     if !imported.is_empty() {
         output
             .show(&serde_json::json!({"dashboards": imported}), |_, marks| draw_details(&imported, marks))?;
     }
+
     Ok(u8::from(imported.len() < files.len()))
 }
 
@@ -109,13 +111,16 @@ fn read(file: &Path) -> anyhow::Result<String> {
     } else {
         Box::new(std::fs::File::open(file)?)
     };
+
     let mut bytes = Vec::new();
     source.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+
     ensure!(
         bytes.len() as u64 <= FILE_BYTES_MAX,
         "the file is larger than {} MiB: split the dashboard",
         FILE_BYTES_MAX >> 20
     );
+
     ensure!(!is_utf16(&bytes), utf16_error());
     String::from_utf8(bytes).context("the file is not UTF-8 text: save it as UTF-8")
 }
@@ -128,6 +133,7 @@ fn draw<'a>(dashboards: impl IntoIterator<Item = &'a Dashboard>, marks: Marks) -
         left("CHANGED").extra(),
         left("BY").extra(),
     ]);
+
     for dashboard in dashboards {
         table.row([
             Text::new().with(Style::Bold, &dashboard.uid),

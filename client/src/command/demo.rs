@@ -64,6 +64,7 @@ pub(crate) async fn run(args: &Args, output: &mut Output) -> anyhow::Result<u8> 
     let shutdown = Shutdown::new();
     shutdown.ask_on_signal()?;
     ask_on_hangup(&shutdown)?;
+
     let directory = Directory::create(args.dir.as_deref())?;
     let mut programs = Programs::default();
     let service = service::Service::start(directory.path()).await?;
@@ -76,6 +77,7 @@ pub(crate) async fn run(args: &Args, output: &mut Output) -> anyhow::Result<u8> 
         service,
         logs: log_files::LogFiles::start(directory.path(), args.agents as usize)?,
     };
+
     let started = tokio::select! {
         started = launch::start(&plan, &mut programs) => started,
         () = shutdown.asked() => Err(anyhow!("stopped before the cluster was up")),
@@ -85,6 +87,7 @@ pub(crate) async fn run(args: &Args, output: &mut Output) -> anyhow::Result<u8> 
         Err(error) => Err(error),
     };
     let stopped = programs.stop().await;
+
     // The log writers must not create files while the directory is being removed.
     drop(plan);
     let removed = directory.remove();
@@ -106,21 +109,25 @@ async fn stay(
     let tour = ready.tour_file();
     std::fs::write(&tour, ready.tour()).with_context(|| format!("failed to write {}", tour.display()))?;
     let json = is_json(args, output);
+
     // A script expects two lines, and a service that works until the script breaks it.
     let has_deploy = !json && args.span.is_none_or(|span| span >= bad_deploy::DEMO_SPAN_MIN);
     report::show(&ready, json, output, |ready, marks| ready.draw(marks, has_deploy))?;
+
     let deploy = async {
         if has_deploy {
             bad_deploy::run(&running.conn, &running.service_handle, bad_deploy::TIMING, output).await;
         }
         std::future::pending::<()>().await;
     };
+
     let over = async {
         match args.span {
             Some(span) => tokio::time::sleep(span).await,
             None => std::future::pending().await,
         }
     };
+
     let life = tokio::select! {
         () = shutdown.asked() => Ok(()),
         () = over => Ok(()),

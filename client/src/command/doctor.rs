@@ -54,8 +54,10 @@ async fn examine(targets: &Targets, format: Format, findings: &mut Vec<Finding>)
         "configuration",
         format!("aggregator at {targets}, certificate {}", target.cert.display()),
     ));
+
     let now = SystemClock.now().wall;
     findings.extend(credential(target, now));
+
     let roots = load_certificates(&target.ca);
     let own = Credential::load(&target.cert, &target.key);
     let tls = match roots.and_then(|roots| client_config(&roots, Some(own?))) {
@@ -64,6 +66,7 @@ async fn examine(targets: &Targets, format: Format, findings: &mut Vec<Finding>)
             return findings.push(Finding::failed("aggregator", format!("not tried: {}", chain(&error))));
         }
     };
+
     let mut failed = Vec::new();
     for address in targets.addresses() {
         let steps = diagnose(&address, tls.clone(), &SystemClock).await.findings();
@@ -75,9 +78,11 @@ async fn examine(targets: &Targets, format: Format, findings: &mut Vec<Finding>)
         }
         failed.extend(steps);
     }
+
     if !failed.is_empty() {
         return findings.extend(failed);
     }
+
     match Connection::open_any(targets).await {
         Ok(conn) => findings.extend(ask(&conn, format).await),
         Err(error) => findings.push(Finding::failed("aggregator", chain(&error))),
@@ -102,6 +107,7 @@ fn credential(target: &Target, now: WallTime) -> Vec<Finding> {
             }
         }
     }
+
     match load_certificates(&target.ca) {
         Err(error) => findings.push(Finding::failed("root", chain(&error)).advise(ENROL)),
         Ok(roots) => {
@@ -114,44 +120,54 @@ fn credential(target: &Target, now: WallTime) -> Vec<Finding> {
 
 /// Checks API permissions, then the health of clusters and nodes.
 async fn ask(conn: &Connection, format: Format) -> Vec<Finding> {
-    let (health, nodes, tokens) = (conn.health("").await, conn.nodes("").await, conn.tokens().await);
+    let health = conn.health("").await;
+    let nodes = conn.nodes("").await;
+    let tokens = conn.tokens().await;
     let mut findings = vec![
         allowed("read health", health.as_ref().err(), Level::Failed),
         allowed("list nodes", nodes.as_ref().err(), Level::Failed),
         administer(tokens.as_ref().err()),
     ];
+
     // Scripts read the text in the other formats.
     let firing = if format == Format::Table { Firing::read(conn).await } else { Firing::default() };
     findings.extend(health.iter().flat_map(|report| &report.clusters).map(|one| cluster(one, &firing)));
     findings
         .extend(health.iter().flat_map(HealthReport::quorums).filter_map(|quorum| unknown_quorum(&quorum)));
+
     match conn.unchecked_services().await {
         Ok(services) => findings.extend(services.iter().map(unchecked)),
         // An older aggregator cannot tell, and a general failure has its own finding.
         Err(error) if error.is_unimplemented() || health.is_err() => {}
         Err(error) => findings.push(Finding::warning("services without a quorum check", error.to_string())),
     }
+
     let nodes = nodes.map(|list| list.nodes).unwrap_or_default();
     for (number, one) in nodes.iter().enumerate() {
         let detail = if number < ASKED_MAX { conn.node(&one.name).await.ok() } else { None };
         findings.push(node(one, detail.as_ref(), &firing));
     }
+
     findings.extend(sandbox(&nodes));
+
     // Any other node has a finding already.
     let running: Vec<&str> =
         nodes.iter().filter(|one| one.liveness == Liveness::Up).map(|one| one.name.as_str()).collect();
     findings.extend(super::blind_spots::of_fleet(conn, &running).await);
     findings.extend(broken_settings(conn).await);
+
     let (rules, skipped) = conn.rules_with_skips(false).await.unwrap_or_default();
     findings.extend(rules.iter().filter_map(|rule| {
         Some(unevaluated(&rule.name, rule.origin, rule.last_error.as_ref()?, skipped.get(&rule.id).copied()))
     }));
+
     if conn.aggregator().await.is_ok_and(|it| it.history.is_some_and(|history| history.is_failing)) {
         findings.push(
             Finding::failed("history", "samples are not written to disk")
                 .advise("check the aggregator's disk"),
         );
     }
+
     findings.extend(rules.into_iter().filter(super::rules::is_paused).map(|rule| {
         let note = rule.warnings.into_iter().next().unwrap_or_default();
         Finding::warning(format!("rule {}", rule.name), note).advise("resume it with `quorate rules resume`")
@@ -190,7 +206,8 @@ fn administer(error: Option<&CallError>) -> Finding {
 }
 
 fn unevaluated(rule: &str, origin: &str, error: &str, is_skipped: Option<bool>) -> Finding {
-    let (check, text) = (format!("rule {rule}"), format!("not evaluated: {error}"));
+    let check = format!("rule {rule}");
+    let text = format!("not evaluated: {error}");
     // Aggregators up to 0.1.1 send only the text.
     let is_skipped = is_skipped.unwrap_or_else(|| error.contains("keep their state"));
     // Built-in forecasts wait for history after every takeover.
@@ -243,6 +260,7 @@ fn node(node: &Node, detail: Option<&NodeDetail>, firing: &Firing) -> Finding {
     if !failing.is_empty() {
         level = level.max(Level::Warning);
     }
+
     let head = format!("{}, {}", node.liveness_detail, node.health) + alert_note(firing.node(node));
     let all = std::iter::once(head).chain(node.reasons.iter().cloned()).chain(failing);
     let text = all.collect::<Vec<_>>().join("; ");

@@ -86,10 +86,12 @@ async fn enrol(
             token.name
         );
     }
+
     let paths = IdentityPaths::below(dir, "client", file_name);
     if !force {
         refuse_overwriting(&paths)?;
     }
+
     let issued = exchange(token, &paths, now).await?;
     let address = preferred(&issued, token).await.context("enrolment server sent no aggregator address")?;
     let others = issued.aggregators.iter().filter(|other| *other != address);

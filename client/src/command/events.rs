@@ -113,7 +113,8 @@ pub(crate) async fn run(args: Args, conn: &Connection, output: &mut Output) -> a
 }
 
 async fn list(args: ListArgs, conn: &Connection, output: &mut Output) -> anyhow::Result<()> {
-    let (start, end) = (absolute_time(args.since, conn).await?, absolute_time(args.until, conn).await?);
+    let start = absolute_time(args.since, conn).await?;
+    let end = absolute_time(args.until, conn).await?;
     let is_filtered = args.node.is_some() || args.service.is_some() || args.kind.is_some();
     let [node, service, kind] = [args.node, args.service, args.kind].map(Option::unwrap_or_default);
     let list = conn.events(EventFilter { start, end, node, service, kind, limit: args.limit }).await?;
@@ -122,6 +123,7 @@ async fn list(args: ListArgs, conn: &Connection, output: &mut Output) -> anyhow:
         Format::Table if list.events.is_empty() => output.lines(&draw_empty(is_filtered, start, end))?,
         _ => output.show(&list, |list, marks| draw(&list.events, marks))?,
     }
+
     if list.limit_reached && list.events.len() < args.limit as usize {
         // Release 0.1.1 sends only one page.
         output.message("older events omitted: add filters, or upgrade the aggregator");
@@ -147,7 +149,8 @@ async fn find(id: &str, conn: &Connection) -> anyhow::Result<ChangeEvent> {
 }
 
 async fn add(args: AddArgs, conn: &Connection, output: &mut Output) -> anyhow::Result<()> {
-    let (text, time) = (args.text.join(" "), absolute_time(args.at, conn).await?);
+    let text = args.text.join(" ");
+    let time = absolute_time(args.at, conn).await?;
     let [node, service, kind] = [args.node, args.service, args.kind].map(Option::unwrap_or_default);
     let (event, warnings) = conn.add_event(NewEvent { text, node, service, kind, time }).await?;
     output.show_row(&event, draw)?;
@@ -165,6 +168,7 @@ fn draw(events: &[ChangeEvent], marks: Marks) -> Vec<Text> {
         left("ID"),
         left("TEXT"),
     ]);
+
     let or_dash = |text: &str| Text::plain(if text.is_empty() { "-" } else { text });
     for event in events {
         table.row([

@@ -25,19 +25,23 @@ pub(super) fn warn(path: &Path, error: Option<&anyhow::Error>, output: &mut Outp
 }
 
 fn warning(path: &Path, chain: &[Validity], is_rejected: bool, now: WallTime) -> Option<String> {
-    let (leaf, end) = (chain.first()?, chain.iter().take(2).map(|dates| dates.not_after).min()?);
+    let leaf = chain.first()?;
+    let end = chain.iter().take(2).map(|dates| dates.not_after).min()?;
     let life_ms = leaf.not_after.as_millis() - leaf.not_before.as_millis();
     let certificate = format!("the certificate `{}`", path.display());
     if end.as_millis() - now.as_millis() >= WARN_BEFORE_MS.min(life_ms / 3) {
-        let (start, fix) = (leaf.not_before, "compare the clocks of this host and the aggregator");
+        let start = leaf.not_before;
+        let fix = "compare the clocks of this host and the aggregator";
         return is_rejected.then(|| format!("{certificate} is valid from {start} until {end}: {fix}"));
     }
+
     let fix = if path.ends_with("admin/admin.crt") {
         "start the aggregator, which renews it, or run `quorate-aggregator doctor`".to_owned()
     } else {
         let name = leaf.subject.rsplit('/').next()?;
         format!("ask an admin for a token for {name}, then run `quorate enroll --force`")
     };
+
     let verb = if end <= now { "expired" } else { "expires" };
     Some(format!("{certificate} {verb} at {end}: {fix}"))
 }

@@ -66,6 +66,7 @@ fn draw(explanation: &Explanation, marks: Marks) -> Vec<Text> {
                 .with(Style::Dim, when)
                 .with(Style::Plain, &reason.text),
         );
+
         // Suggest changes only for steps that block or delay the alert; more would be noise.
         let change = reason.change.as_deref().filter(|_| matches!(&*reason.mark, "stop" | "wait"));
         lines.extend(change.map(|change| {

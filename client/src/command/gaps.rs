@@ -32,6 +32,7 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
     if super::node::is_verb_list(&node, conn).await? {
         node.clear();
     }
+
     let question = GapFilter {
         node,
         start: now.map(|now| args.start.stamp(now)),
@@ -40,6 +41,7 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
     };
     let list = conn.gaps(&question).await?;
     output.show(&list, |list, marks| draw(list, now, marks))?;
+
     if list.left_out > 0 {
         output.message(&format!("{} older gaps omitted: raise -n or add filters", list.left_out));
     }
@@ -50,6 +52,7 @@ fn draw(list: &GapList, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
     if list.gaps.is_empty() {
         return vec![Text::plain("No gaps.")];
     }
+
     let mut table = Table::new(&[
         left("NODE"),
         left("FROM"),
@@ -58,6 +61,7 @@ fn draw(list: &GapList, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
         left("CAUSE"),
         left("COLLECTOR"),
     ]);
+
     for gap in &list.gaps {
         let shown = |at: Option<Stamp>, none: &str| at.map_or_else(|| none.to_owned(), |at| at.to_string());
         let style = if gap.filled.is_some() { Style::Plain } else { Style::Warn };

@@ -52,6 +52,7 @@ pub(crate) async fn run(
     } else {
         search(args, query, &conn, output).await
     };
+
     result.map(|()| 0).map_err(|error| explain(args, error))
 }
 
@@ -70,6 +71,7 @@ async fn search(args: &Args, query: LogQuery, conn: &Connection, output: &mut Ou
             printer.print(&page, output)?;
         }
     }
+
     printer.report_errors(output);
     if printer.is_empty() {
         report_empty("lines", args, &query, conn, output).await;
@@ -84,8 +86,11 @@ async fn metric(args: &Args, query: LogQuery, conn: &Connection, output: &mut Ou
     let page = conn.logs(LogQuery { step, ..query }).await?;
     let mut series = page.series.unwrap_or_default();
     if step.is_none() {
-        series.iter_mut().for_each(|series| series.sample = series.samples.pop());
+        for series in &mut series {
+            series.sample = series.samples.pop();
+        }
     }
+
     let result = PromqlResult {
         result_type: if step.is_some() { "matrix" } else { "vector" },
         range: step.map(|step| PromqlRange { start, end, step_ms: step.as_millis() as u64 }),
@@ -95,6 +100,7 @@ async fn metric(args: &Args, query: LogQuery, conn: &Connection, output: &mut Ou
         infos: Vec::new(),
     };
     promql::show(&result, output)?;
+
     if result.series.is_empty() {
         let stored = stored_streams(conn, lists::ITEMS_MAX).await;
         if let Some(problem) = stored.and_then(|stored| empty::selector_problem(&args.search(), &stored)) {
@@ -106,7 +112,8 @@ async fn metric(args: &Args, query: LogQuery, conn: &Connection, output: &mut Ou
 
 /// Says what was searched and the likely reason for finding nothing, or how to collect logs if there are none at all.
 async fn report_empty(what: &str, args: &Args, query: &LogQuery, conn: &Connection, output: &mut Output) {
-    let (search, stored) = (args.search(), stored_streams(conn, lists::ITEMS_MAX).await);
+    let search = args.search();
+    let stored = stored_streams(conn, lists::ITEMS_MAX).await;
     if !report_no_logs(stored.as_ref(), output) {
         let advice = stored
             .and_then(|stored| empty::selector_problem(&search, &stored))

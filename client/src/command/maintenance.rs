@@ -115,6 +115,7 @@ pub(crate) async fn run(args: Args, conn: &Connection, output: &mut Output) -> a
         Action::Edit { id, length, fields } => save(find(&id, conn).await?, length, *fields, conn).await?,
         Action::End { id } => conn.end_window(&id).await?,
     };
+
     output.show(&window, |window, marks| {
         let texts = [("Title", &window.title), ("Text", &window.text), ("Comment", &window.comment)];
         let lines = texts
@@ -142,14 +143,17 @@ async fn save(
             *old = new.into_iter().filter(|name| !name.is_empty()).collect();
         }
     }
+
     window.weekly |= fields.weekly;
     window.time_zone = fields.time_zone.unwrap_or(window.time_zone);
     window.title = fields.title.unwrap_or(window.title);
     window.text = fields.text.unwrap_or(window.text);
     window.comment = fields.comment.unwrap_or(window.comment);
+
     if let Some(length) = length {
         window.duration_seconds = u32::try_from(length.as_secs()).unwrap_or(u32::MAX);
     }
+
     if let Some(text) = fields.from {
         let start = if window.time_zone.is_empty() {
             parse_start(&text)
@@ -158,6 +162,7 @@ async fn save(
         };
         window.start = Some(start.map_err(anyhow::Error::msg)?.stamp(aggregator_time(conn).await?));
     }
+
     Ok(conn.put_window(window).await?)
 }
 
@@ -165,6 +170,7 @@ fn draw(windows: &[MaintenanceWindow], marks: Marks) -> Vec<Text> {
     if windows.is_empty() {
         return vec![Text::plain("No maintenance windows.")];
     }
+
     let mut table =
         Table::new(&["ID", "STATE", "START", "FOR", "REPEATS", "PUBLIC", "NODES", "SERVICES"].map(left));
     for window in windows {

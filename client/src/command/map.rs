@@ -45,12 +45,15 @@ pub(super) fn draw(map: &DependencyMap, marks: Marks) -> Vec<Text> {
     if map.vertices.is_empty() {
         return vec![Text::plain("The map is empty.")];
     }
+
     let titles: HashMap<&String, String> =
         map.vertices.iter().map(|vertex| (&vertex.id, title(vertex))).collect();
+
     let mut by_client: HashMap<&String, Vec<&MapEdge>> = HashMap::new();
     for edge in &map.edges {
         by_client.entry(&edge.client).or_default().push(edge);
     }
+
     let mut table = Table::new(&[
         left("SERVICE"),
         left("HEALTH"),
@@ -58,12 +61,14 @@ pub(super) fn draw(map: &DependencyMap, marks: Marks) -> Vec<Text> {
         left("STATE"),
         left("ADDRESS").extra(),
     ]);
+
     for vertex in &map.vertices {
         let name = || Text::new().with(Style::Bold, title(vertex));
         let edges = by_client.remove(&vertex.id).unwrap_or_default();
         if edges.is_empty() {
             table.row([name(), state(&vertex.health, marks), Text::plain("-"), Text::new(), Text::new()]);
         }
+
         for edge in edges {
             let server = Text::plain(titles.get(&edge.server).unwrap_or(&edge.server));
             table.row([

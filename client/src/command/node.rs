@@ -93,11 +93,14 @@ async fn picture(
         output.json_line(&node)?;
         return Ok(0);
     }
+
     let health = conn.health(&node.node.cluster).await?;
     let condition = Firing::read(conn).await.node(&node.node);
+
     if spots.is_none() && output.format() != Format::Csv {
         *spots = Some(super::blind_spots::of_node(conn, &node.node.name).await);
     }
+
     output.show(&NodeReport { node: &node, blind_spots: spots.as_deref() }, |report, marks| {
         let mut lines = draw(report.node, condition, health.timestamp, marks);
         lines.extend(blind_spots(report.blind_spots.unwrap_or_default()));
@@ -124,18 +127,22 @@ fn draw(detail: &NodeDetail, condition: Condition, now: Option<Stamp>, marks: Ma
     if let Some(facts) = &detail.node.facts {
         lines.extend(host(facts));
     }
+
     lines.extend(detail.identity.iter().flat_map(identity));
     if let Some(delivery) = &detail.delivery {
         lines.extend(samples(delivery));
     }
+
     if let Some(gaps) = detail.gaps_of_day.filter(|gaps| *gaps > 0) {
         let text = format!("{gaps} in the last 24 h, see `quorate gaps`");
         lines.push(field("gaps").with(Style::Plain, text));
     }
+
     if !detail.resources.is_empty() {
         lines.push(Text::new());
         lines.extend(resources(&detail.resources, marks));
     }
+
     if !detail.components.is_empty() {
         lines.push(Text::new());
         lines.extend(components(detail, marks));
@@ -159,12 +166,14 @@ fn head(detail: &NodeDetail, condition: Condition, now: Option<Stamp>, marks: Ma
     if let Some(after) = node.expire_after_seconds.and_then(|after| Duration::try_from_secs_f64(after).ok()) {
         lines.push(field("expires").with(Style::Plain, format!("after an absence of {}", span(after))));
     }
+
     let muted = format!("maintenance, notifications are muted{}", until_and_why(node));
     for (set, what) in [(node.maintenance, &*muted), (node.flapping, "flapping")] {
         if set {
             lines.push(field("note").with(Style::Warn, what));
         }
     }
+
     if let Condition::Alerting(severity) = condition {
         lines.push(
             field("why").with(
@@ -173,6 +182,7 @@ fn head(detail: &NodeDetail, condition: Condition, now: Option<Stamp>, marks: Ma
             ),
         );
     }
+
     lines.extend(node.reasons.iter().map(|reason| field("why").with(Style::Plain, reason)));
     lines
 }

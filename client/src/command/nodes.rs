@@ -86,6 +86,7 @@ pub(crate) async fn run(
 /// Lists nodes.
 pub(crate) async fn list(filter: &Filter, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
     let cluster = filter.cluster.as_deref().unwrap_or_default();
+
     // Ages use the aggregator's clock, which produced the timestamps.
     let (health, mut list) = tokio::try_join!(conn.health(cluster), conn.nodes(cluster))?;
     let firing = Firing::read(conn).await;
@@ -93,6 +94,7 @@ pub(crate) async fn list(filter: &Filter, conn: &Connection, output: &mut Output
     list.nodes.retain(|node| {
         filter.labels.iter().all(|(name, value)| node.labels.get(name).map_or("", String::as_str) == value)
     });
+
     output.show(&list, |list, marks| match list.nodes.is_empty() {
         true if has_nodes => vec![Text::plain("No node has these labels.")],
         true => vec![Text::plain("No nodes. Enrol one: quorate token create --join")],
@@ -134,6 +136,7 @@ fn draw(list: &NodeList, firing: &Firing, now: Option<Stamp>, marks: Marks) -> V
         left("LABELS"),
         left("NOTES"),
     ]);
+
     for node in &list.nodes {
         let facts = node.facts.as_ref();
         table.row([

@@ -110,6 +110,7 @@ pub(crate) async fn run(args: Args, conn: &Connection, output: &mut Output) -> a
                 .await?
         }
     };
+
     output.show(&notice, |notice, marks| {
         let text = notice.text.lines().map(|line| Text::plain(format!("  {line}")));
         draw(std::slice::from_ref(notice), marks).into_iter().chain(text).collect()
@@ -122,6 +123,7 @@ fn draw(notices: &[Notice], marks: Marks) -> Vec<Text> {
     if notices.is_empty() {
         return vec![Text::plain("No notices.")];
     }
+
     let mut table = Table::new(&[
         left("ID"),
         left("KIND"),
@@ -130,6 +132,7 @@ fn draw(notices: &[Notice], marks: Marks) -> Vec<Text> {
         left("BY").extra(),
         left("TITLE"),
     ]);
+
     for notice in notices {
         table.row([
             Text::new().with(Style::Bold, &notice.id),

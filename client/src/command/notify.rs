@@ -81,6 +81,7 @@ fn draw(list: &ReceiverList, marks: Marks) -> Vec<Text> {
             Text::new().with(Style::Dim, hint),
         ];
     }
+
     let mut table = Table::new(&[
         left("RECEIVER"),
         left("STATE"),
@@ -90,6 +91,7 @@ fn draw(list: &ReceiverList, marks: Marks) -> Vec<Text> {
         right("DEAD"),
         left("LAST ERROR"),
     ]);
+
     for receiver in &list.receivers {
         table.row([
             Text::new().with(Style::Bold, &receiver.name),
@@ -101,6 +103,7 @@ fn draw(list: &ReceiverList, marks: Marks) -> Vec<Text> {
             Text::new().with(Style::Bad, receiver.last_error.as_deref().unwrap_or_default()),
         ]);
     }
+
     let mut lines = table.lines(marks);
     lines.extend(dead(&list.dead_pages, marks));
     lines
@@ -122,6 +125,7 @@ fn dead(pages: &[DeadPage], marks: Marks) -> Vec<Text> {
     if pages.is_empty() {
         return Vec::new();
     }
+
     let mut table = Table::new(&[left("UNDELIVERED"), left("RECEIVER"), left("PAGE"), left("REASON")]);
     for page in pages.iter().rev().take(DEAD_SHOWN_MAX) {
         table.row([
@@ -131,8 +135,10 @@ fn dead(pages: &[DeadPage], marks: Marks) -> Vec<Text> {
             Text::plain(&page.reason),
         ]);
     }
+
     let mut lines = vec![Text::new()];
     lines.extend(table.lines(marks));
+
     let older = pages.len().saturating_sub(DEAD_SHOWN_MAX);
     if older > 0 {
         lines.push(Text::new().with(Style::Dim, format!("and {older} older, see -o json")));

@@ -86,6 +86,7 @@ fn draw(plan: &Plan, marks: Marks) -> Vec<Text> {
 fn totals(plan: &Plan, marks: Marks) -> Vec<Text> {
     let mut table =
         Table::new(&[left("RULE OR RECEIVER"), right("ALERTS"), right("PAGES"), right("PAGES A DAY")]);
+
     let pair = |before: String, after: String| {
         if before == after {
             Text::plain(after)
@@ -93,6 +94,7 @@ fn totals(plan: &Plan, marks: Marks) -> Vec<Text> {
             Text::plain(format!("{before} {} {after}", marks.arrow()))
         }
     };
+
     let mut row = |name: Text, before: &PlanTotals, after: &PlanTotals| {
         table.row([
             name,
@@ -102,9 +104,11 @@ fn totals(plan: &Plan, marks: Marks) -> Vec<Text> {
         ]);
     };
     row(Text::new().with(Style::Bold, "all"), &plan.before, &plan.after);
+
     for PlanRow { name, before, after } in plan.rules.iter().take(DRAWN_MAX) {
         row(Text::plain(name), before, after);
     }
+
     for PlanRow { name, before, after } in &plan.receivers {
         row(Text::plain(format!("{} {name}", marks.arrow())), before, after);
     }
@@ -115,6 +119,7 @@ fn changes(plan: &Plan, marks: Marks) -> Vec<Text> {
     if plan.alerts.is_empty() {
         return Vec::new();
     }
+
     let mut table = Table::new(&[left("CHANGE"), left("ALERT"), left("FIRED"), left("ENDED")]);
     for alert in plan.alerts.iter().take(DRAWN_MAX) {
         let style = match &*alert.change {
@@ -122,6 +127,7 @@ fn changes(plan: &Plan, marks: Marks) -> Vec<Text> {
             "gone" => Style::Good,
             _ => Style::Plain,
         };
+
         let span = alert.after.or(alert.before);
         let shown = |at: Option<Stamp>| at.map_or_else(|| "-".to_owned(), |at| at.to_string());
         table.row([
@@ -131,12 +137,14 @@ fn changes(plan: &Plan, marks: Marks) -> Vec<Text> {
             Text::plain(shown(span.and_then(|span| span.end))),
         ]);
     }
+
     let mut lines = vec![Text::new()];
     lines.extend(table.lines(marks));
+
     let more = plan.alerts.len().saturating_sub(DRAWN_MAX);
-    lines.extend(
-        (more > 0).then(|| Text::plain(format!("and {}, see -o json", count(more as u64, "more alert")))),
-    );
+    if more > 0 {
+        lines.push(Text::plain(format!("and {}, see -o json", count(more as u64, "more alert"))));
+    }
     lines
 }
 

@@ -40,6 +40,7 @@ impl PresetList {
         if self.presets.is_empty() {
             return vec![Text::plain("This aggregator has no presets: upgrade it.")];
         }
+
         let mut table = Table::new(&[left("PRESET"), left("STATE"), left("RULE")]);
         for preset in &self.presets {
             let enabled = preset.enabled_rules.iter().map(|rule| (Style::Good, "enabled", rule));
@@ -49,6 +50,7 @@ impl PresetList {
                 table.row([name, Text::new().with(style, state), Text::plain(rule)]);
             }
         }
+
         let hint = "To enable more, set `presets` or `enabled` under [rules] in aggregator.toml and reload.";
         [table.lines(marks), vec![Text::new(), Text::new().with(Style::Dim, hint)]].concat()
     }

@@ -43,6 +43,7 @@ fn draw(list: &ProcessList, marks: Marks) -> Vec<Text> {
         left("GROUP").extra(),
         left("NAME"),
     ]);
+
     let known = |count: Option<u64>| count.map_or_else(|| "-".to_owned(), bytes);
     for process in &list.processes {
         table.row([

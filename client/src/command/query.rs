@@ -90,9 +90,11 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
             (0, if list.series.is_empty() { vec![nothing] } else { Vec::new() })
         }
     };
+
     for warning in warnings {
         output.message(&format!("warning: {warning}"));
     }
+
     if left_out > 0 {
         output.message(&format!("{left_out} more series match: narrow the selector or raise --limit"));
     }

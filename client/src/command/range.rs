@@ -60,10 +60,15 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
         // CSV has one row per value, so gaps are omitted.
         answer.gaps.clear();
     }
+
     output.show(&answer, draw)?;
     if output.format() != Format::Table {
-        answer.warnings.iter().for_each(|warning| output.message(&format!("warning: {warning}")));
-        answer.infos.iter().for_each(|info| output.message(&format!("info: {info}")));
+        for warning in &answer.warnings {
+            output.message(&format!("warning: {warning}"));
+        }
+        for info in &answer.infos {
+            output.message(&format!("info: {info}"));
+        }
     }
     Ok(0)
 }
@@ -91,6 +96,7 @@ pub(super) fn draw(answer: &RangeResult, marks: Marks) -> Vec<Text> {
     if answer.series.is_empty() {
         lines.push(Text::plain("No values."));
     }
+
     let drawn = answer.series.get(..DRAWN_MAX).unwrap_or(&answer.series);
     let height = if drawn.len() == 1 { HEIGHTS.0 } else { HEIGHTS.1 };
     let frame = Frame {
@@ -101,18 +107,22 @@ pub(super) fn draw(answer: &RangeResult, marks: Marks) -> Vec<Text> {
         height,
         unicode: marks.unicode,
     };
+
     for series in drawn {
         lines.extend(panel(series, &answer.gaps, frame));
         lines.push(Text::new());
     }
+
     let rest = answer.series.get(DRAWN_MAX..).unwrap_or_default();
     if !rest.is_empty() {
         lines.push(Text::plain(format!("{} more, not drawn:", rest.len())));
         lines.extend(rest.iter().map(|series| Text::plain(format!("  {}", series_name(&series.labels)))));
         lines.push(Text::new());
     }
+
     lines.extend(answer.warnings.iter().map(|warning| note(Style::Warn, warning, marks)));
     lines.extend(answer.infos.iter().map(|info| note(Style::Dim, info, marks)));
+
     while lines.last().is_some_and(|line| line.width() == 0) {
         lines.pop();
     }
@@ -128,16 +138,20 @@ fn panel(series: &RangeSeries, gaps: &[Gap], frame: Frame) -> Vec<Text> {
     let node = series.labels.get("node").map_or("", String::as_str);
     let gaps: Vec<&Gap> = gaps.iter().filter(|gap| gap.node == node).collect();
     let there = series.samples.iter().filter_map(|sample| Some((sample.timestamp?, sample.value.0)));
+
     // A step looks back several minutes for its value, so values inside a gap are stale.
     let points: Vec<(Stamp, f64)> =
         there.filter(|(at, _)| !gaps.iter().any(|gap| gap.is_blank(*at))).collect();
     let values = || points.iter().map(|(_, value)| *value);
     let name = Text::new().with(Style::Bold, series_name(&series.labels));
+
     let sum = values().next_back().map(|last| {
-        let (low, high) = (values().fold(last, f64::min), values().fold(last, f64::max));
+        let low = values().fold(last, f64::min);
+        let high = values().fold(last, f64::max);
         let figure = |value: f64| if value.is_finite() { figure(value) } else { Number(value).to_string() };
         format!("min {}   max {}   last {}", figure(low), figure(high), figure(last))
     });
+
     let mut lines = vec![name];
     lines.extend(chart(&points, frame));
     lines.extend(sum.map(|sum| Text::new().with(Style::Dim, sum)));

@@ -168,6 +168,7 @@ fn read(file: &Path) -> anyhow::Result<Vec<Map<String, Value>>> {
         let opened = std::fs::File::open(file).with_context(failed)?;
         opened.take(FILE_BYTES_MAX).read_to_string(&mut text).with_context(failed)?;
     }
+
     let all = match serde_json::from_slice(strip_bom(text.as_bytes())).with_context(failed)? {
         Value::Array(all) => all,
         one => vec![one],
@@ -183,6 +184,7 @@ fn draw(list: &RuleList, marks: Marks) -> Vec<Text> {
     if list.rules.is_empty() {
         return vec![Text::plain("No rules.")];
     }
+
     let mut table = Table::new(&[
         left("RULE"),
         left("STATE"),
@@ -193,6 +195,7 @@ fn draw(list: &RuleList, marks: Marks) -> Vec<Text> {
         left("FROM"),
         left("NOTES"),
     ]);
+
     for rule in &list.rules {
         let error = rule.last_error.iter().map(|error| (Style::Bad, error.clone()));
         let notes = error.chain(notes(rule)).enumerate().fold(Text::new(), |text, (at, (style, note))| {
@@ -268,6 +271,7 @@ fn place(rule: &Rule) -> String {
 fn draw_one(detail: &RuleDetail, marks: Marks) -> Vec<Text> {
     let rule = &detail.rule;
     let seconds = |s: Option<f64>| s.and_then(|s| Duration::try_from_secs_f64(s).ok()).map(span);
+
     let mut lines = vec![
         Text::new().with(Style::Bold, &rule.name).with(Style::Plain, "  ").then(word(rule, marks)),
         field("from").with(Style::Plain, place(rule)),
@@ -275,15 +279,19 @@ fn draw_one(detail: &RuleDetail, marks: Marks) -> Vec<Text> {
     ];
     lines.extend(rule.language.as_ref().map(|language| field("language").with(Style::Plain, language)));
     lines.extend(rule.preset.as_ref().map(|preset| field("preset").with(Style::Plain, preset)));
+
     let times = [("every", rule.interval_seconds), ("for", rule.for_seconds.filter(|s| *s > 0.0))];
     for (name, text) in times.into_iter().filter_map(|(name, s)| Some((name, seconds(s)?))) {
         lines.push(field(name).with(Style::Plain, text));
     }
+
     if let Some(error) = &rule.last_error {
         lines.push(field("error").with(Style::Bad, error));
     }
+
     lines.extend(notes(rule).into_iter().map(|(style, note)| field("note").with(style, note)));
     lines.push(field("alerts").with(Style::Plain, count(detail.active.len() as u64, "alert")));
+
     for alert in &detail.active {
         let about = format!("  {}  {}", alert.subject(), alert.id);
         lines.push(field("").then(state(alert, marks)).with(Style::Plain, about));

@@ -127,6 +127,7 @@ async fn show(name: &str, last: Duration, conn: &Connection, output: &mut Output
         output.warn(&detail.warnings);
         return Ok(output.show(&fields, |_, _| Vec::new())?);
     }
+
     let period = detail.timestamp.map(|now| (now.before(last), now.after(Duration::from_secs(60))));
     let outages = match period {
         Some((start, end)) => conn.outages(name, start, end).await.map(Some),
@@ -141,6 +142,7 @@ async fn show(name: &str, last: Duration, conn: &Connection, output: &mut Output
         }
         lines
     })?;
+
     let mut warnings = [detail.warnings, outages.map(|list| list.warnings).unwrap_or_default()].concat();
     warnings.dedup();
     output.warn(&warnings);

@@ -109,6 +109,7 @@ pub(crate) async fn add_receiver(
         let text = std::fs::read_to_string(file).with_context(|| format!("failed to read `{file}`"))?;
         pairs.push(format!("{key}={}", text.trim_start_matches('\u{feff}').trim()));
     }
+
     for pair in &pairs {
         let (key, text) = pair.split_once('=').context("expected KEY=VALUE after the type")?;
         // An aggregator of 0.1.2 does not convert text to these types.
@@ -121,6 +122,7 @@ pub(crate) async fn add_receiver(
         };
         anyhow::ensure!(definition.insert(key.to_owned(), value).is_none(), "`{key}` is given twice");
     }
+
     let name = &new.name;
     output.warn(&conn.put_setting("receiver", name, &definition, new.replace).await?);
     output.message(&format!("receiver {name} saved: try it with `quorate receivers test {name}`"));
@@ -164,15 +166,18 @@ pub(crate) async fn status_page(
         Some(PageAction::On { services, title }) => (true, services, title),
         Some(PageAction::Off) => (false, Vec::new(), None),
     };
+
     let stored = conn.stored_settings(STATUS_PAGE).await?.pop();
     let mut definition = stored.map(|setting| setting.definition).unwrap_or_default();
     definition.insert("enabled".to_owned(), json!(is_on));
     definition.extend(title.map(|title| ("title".to_owned(), json!(title))));
+
     if !services.is_empty() {
         let pairs = services.iter().map(|text| text.split_once('=').unwrap_or((text.as_str(), "")));
         let services = pairs.map(|(name, title)| json!({"name": name, "title": title}));
         definition.insert("service".to_owned(), services.collect());
     }
+
     output.warn(&conn.put_setting(STATUS_PAGE, "", &definition, true).await?);
     output.message(if is_on {
         "the status page is at /public/"
@@ -192,12 +197,17 @@ fn draw(settings: &[Setting], _: Marks) -> Vec<Text> {
     if settings.is_empty() {
         return vec![Text::plain("Nothing is stored. The configuration file's settings are not listed.")];
     }
+
     let mut lines = Vec::new();
     for Setting { name, definition, secrets, problem } in settings {
-        lines.extend((!name.is_empty()).then(|| Text::new().with(Style::Bold, name)));
+        if !name.is_empty() {
+            lines.push(Text::new().with(Style::Bold, name));
+        }
         lines.extend(definition.iter().map(|(key, value)| Text::plain(format!("  {key} = {value}"))));
         lines.extend(secrets.iter().map(|key| Text::plain(format!("  {key} = <secret>"))));
-        lines.extend((!problem.is_empty()).then(|| Text::new().with(Style::Bad, format!("  {problem}"))));
+        if !problem.is_empty() {
+            lines.push(Text::new().with(Style::Bad, format!("  {problem}")));
+        }
     }
     lines
 }

@@ -123,6 +123,7 @@ fn draw(list: &SilenceList, marks: Marks) -> Vec<Text> {
     if list.silences.is_empty() {
         return vec![Text::plain("No silences.")];
     }
+
     let mut table = Table::new(&[
         left("ID"),
         left("STATE"),
@@ -132,6 +133,7 @@ fn draw(list: &SilenceList, marks: Marks) -> Vec<Text> {
         left("BY"),
         left("COMMENT"),
     ]);
+
     for silence in &list.silences {
         table.row([
             Text::plain(&silence.id),

@@ -49,17 +49,21 @@ fn draw(snapshot: &Snapshot, marks: Marks) -> Vec<Text> {
         let text = format!("{} from history: {reason}{last}", marks.of(Style::Warn));
         lines.push(field("").with(Style::Warn, text));
     }
+
     lines.extend(snapshot.performance_analysis.iter().flat_map(|analysis| analysis_lines(analysis, marks)));
     lines.extend(host(snapshot, marks));
+
     if !snapshot.programs.is_empty() {
         lines.push(Text::new());
         lines.extend(programs(snapshot, marks));
     }
+
     let curves = curves(snapshot, marks);
     if !curves.is_empty() {
         lines.push(Text::new());
         lines.extend(curves);
     }
+
     if !snapshot.error_lines.is_empty() {
         lines.push(Text::new());
         lines.extend(error_lines(&snapshot.error_lines, ""));
@@ -88,6 +92,7 @@ fn analysis_lines(analysis: &PerformanceAnalysis, marks: Marks) -> Vec<Text> {
 
 fn bottleneck(one: &Bottleneck, marks: Marks) -> Text {
     let Bottleneck { resource, kind, measure, value, threshold, points } = one;
+
     // The table below has the last value, which may differ.
     let window = match measure.parse() {
         Ok(Vital::Killed | Vital::Dropped | Vital::Broken) | Err(_) => "",
@@ -114,6 +119,7 @@ fn host(snapshot: &Snapshot, marks: Marks) -> Vec<Text> {
     let reported = [("memory", memory), ("processes", processes), ("sockets", Some(sockets))];
     let describe =
         reported.into_iter().filter_map(|(name, text)| Some((name, text.filter(|text| !text.is_empty())?)));
+
     let mounts = snapshot.mounts.iter().map(|mount| {
         let style = if mount.is_read_only || mount.is_failing { Style::Bad } else { Style::Warn };
         field("mount").with(style, format!("{} {}", marks.of(style), state(mount)))
@@ -137,6 +143,7 @@ fn programs(snapshot: &Snapshot, marks: Marks) -> Vec<Text> {
         left("NAME"),
         left("COMMAND").extra(),
     ]);
+
     let known = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     for one in &snapshot.programs {
         table.row([
@@ -159,9 +166,11 @@ fn curves(snapshot: &Snapshot, marks: Marks) -> Vec<Text> {
     for vital in Vital::ALL {
         let Some(values) = snapshot.curves.get(vital.as_str()) else { continue };
         let there = || values.iter().filter_map(|value| *value);
-        let (least, most) = (there().fold(f64::INFINITY, f64::min), there().fold(0.0, f64::max));
+        let least = there().fold(f64::INFINITY, f64::min);
+        let most = there().fold(0.0, f64::max);
         let Some(last) = there().next_back().filter(|_| most > 0.0) else { continue };
         is_any = true;
+
         let full = if vital.as_str().ends_with("_percent") { 100.0 } else { most };
         table.row([
             Text::plain(vital.as_str().replace('_', " ")),
@@ -171,6 +180,7 @@ fn curves(snapshot: &Snapshot, marks: Marks) -> Vec<Text> {
             figure(last).into(),
         ]);
     }
+
     if is_any { table.lines(marks) } else { Vec::new() }
 }
 

@@ -30,12 +30,14 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
         // The cluster is unknown if its own shard is unreachable, and the other shards do not matter.
         report.unreachable_shards.clear();
     }
+
     // An older aggregator has no services, and the state of the clusters is worth showing without them.
     let services = match output.format() {
         Format::Table => conn.services(false).await.unwrap_or_default(),
         // The other formats have no services, so they must not warn that those of other shards are missing.
         _ => ServiceList::default(),
     };
+
     let firing = Firing::read(conn).await;
     match output.format() {
         Format::Csv => output.show(&without_quorums(&report), |_, _| Vec::new())?,
@@ -43,6 +45,7 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
             [draw(report, &firing, marks), super::services::summary(&services, marks)].concat()
         })?,
     }
+
     Ok(if args.exit_code { exit_code(&report) } else { 0 })
 }
 
@@ -80,6 +83,7 @@ pub(crate) fn draw(report: &HealthReport, firing: &Firing, marks: Marks) -> Vec<
     if report.clusters.is_empty() {
         return vec![Text::plain("No node has enrolled yet. To add nodes: quorate token create --join")];
     }
+
     let mut lines = Vec::new();
     for cluster in &report.clusters {
         if !lines.is_empty() {
@@ -92,6 +96,7 @@ pub(crate) fn draw(report: &HealthReport, firing: &Firing, marks: Marks) -> Vec<
             marks,
         ));
     }
+
     for shard in &report.unreachable_shards {
         let line = format!("{} shard {shard} is unreachable", marks.of(Style::Bad));
         lines.extend([Text::new(), Text::new().with(Style::Bad, line)]);
@@ -102,19 +107,23 @@ pub(crate) fn draw(report: &HealthReport, firing: &Firing, marks: Marks) -> Vec<
 fn paragraph(cluster: &ClusterHealth, condition: Condition, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
     let mut lines = vec![heading(cluster, condition, now, marks)];
     lines.extend(cluster.quorums.iter().flat_map(|service| summary(service, marks)));
+
     if cluster.has_own_count() {
         lines.push(quorum(cluster, marks));
     } else if let Some(basis) = &cluster.basis {
         lines.push(field("voters").with(Style::Plain, format!("also counted, by {}", basis_words(basis))));
     }
+
     let zones = cluster.quorum.iter().flat_map(|quorum| &quorum.zones).filter(|zone| zone.decides);
     for zone in zones {
         let name = if zone.zone.is_empty() { "without a zone" } else { &zone.zone };
         lines.push(more(marks).with(Style::Warn, format!("losing zone {name} would break quorum")));
     }
+
     lines.extend(super::status_votes::draw(cluster, marks));
     let respond = format!("{} of {} responding", cluster.healthy_nodes, cluster.total_nodes);
     lines.push(field("nodes").with(Style::Plain, respond));
+
     for (names, health) in [
         (&cluster.unhealthy_nodes, Health::Unhealthy),
         (&cluster.degraded_nodes, Health::Degraded),
@@ -125,9 +134,11 @@ fn paragraph(cluster: &ClusterHealth, condition: Condition, now: Option<Stamp>, 
             lines.push(field("").then(marks.word(health)).with(Style::Plain, names));
         }
     }
+
     if let Some(incident) = &cluster.mass_loss {
         lines.push(field("incident").with(Style::Bad, incident));
     }
+
     for (index, reason) in cluster.reasons.iter().enumerate() {
         let label = if index == 0 { field("why") } else { field("") };
         lines.push(label.with(Style::Plain, format!("{} {reason}", marks.bullet())));
@@ -155,6 +166,7 @@ fn quorum(cluster: &ClusterHealth, marks: Marks) -> Text {
             .with(Style::Plain, "no voters")
             .with(Style::Dim, "  add one: quorate nodes edit NODE --role voter");
     }
+
     let line = field("quorum").then(marks.word(cluster.quorum_status));
     let line = match &cluster.quorum {
         Some(quorum) => line.with(Style::Plain, format!("  {}", votes(quorum))),

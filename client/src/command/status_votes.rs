@@ -11,11 +11,13 @@ use std::collections::BTreeSet;
 /// Renders whichever of the three a cluster has.
 pub(crate) fn draw(cluster: &ClusterHealth, marks: Marks) -> Vec<Text> {
     let sides = cluster.sides.iter().map(|one| side(one, marks)).collect();
+
     // The members of a service are listed with its quorum.
     let is_checked = cluster.quorums.is_empty() || cluster.basis.as_deref() == Some(basis::CHECK);
     let checked = if is_checked { &cluster.votes[..] } else { &[] };
     let blocks =
         [("votes", votes(checked, marks)), ("sides", sides), ("links", links(&cluster.links, marks))];
+
     let label = |(name, lines): (&'static str, Vec<Text>)| {
         lines
             .into_iter()
@@ -29,6 +31,7 @@ pub(crate) fn draw(cluster: &ClusterHealth, marks: Marks) -> Vec<Text> {
 fn votes(votes: &[Vote], marks: Marks) -> Vec<Text> {
     let Some(first) = votes.first() else { return Vec::new() };
     let states: BTreeSet<&str> = votes.iter().map(|vote| vote.state.as_str()).collect();
+
     let members = |state: &str| {
         let style = state_style(state);
         let name = |vote: &Vote| format!("{}{}", vote.node, if vote.leader { " (leader)" } else { "" });
@@ -55,6 +58,7 @@ fn links(links: &[Link], marks: Marks) -> Vec<Text> {
     if !links.is_empty() && links.iter().all(|link| link.state == "reachable") {
         return vec![Text::plain(format!("{0} of {0} probes between voters succeed", links.len()))];
     }
+
     let nodes: BTreeSet<&str> = links.iter().map(|link| link.node.as_str()).collect();
     let row = |node: &str| {
         links.iter().filter(|link| link.node == node).fold(Text::plain(format!("{node} to")), |row, link| {

@@ -56,6 +56,7 @@ pub(crate) async fn run(args: Args, conn: &Connection, output: &mut Output) -> a
         }
         list => list?,
     };
+
     match name {
         Some(name) if list.targets.is_empty() => bail!("target `{name}` not found: see `quorate targets`"),
         Some(_) => output.show(&list, |list, marks| {
@@ -64,6 +65,7 @@ pub(crate) async fn run(args: Args, conn: &Connection, output: &mut Output) -> a
         None if list.targets.is_empty() && output.format() == Format::Csv => output.raw(CSV_HEADER)?,
         None => output.show(&list, draw)?,
     }
+
     if list.left_out > 0 {
         output.message(&format!("{} more targets omitted: add --job, --node or --state", list.left_out));
     }
@@ -74,6 +76,7 @@ fn draw(list: &TargetList, marks: Marks) -> Vec<Text> {
     if list.targets.is_empty() {
         return vec![Text::plain("No targets.")];
     }
+
     let mut table = Table::new(&[left("JOB"), left("NODE"), left("URL"), left("STATE"), left("LAST ERROR")]);
     for target in &list.targets {
         let shard = target.shard.as_ref().map(|shard| format!("(shard {shard})"));
@@ -103,6 +106,7 @@ fn draw_one(target: &Target, marks: Marks) -> Vec<Text> {
         ("labels", Some(label_list(&target.labels))),
         ("original", Some(label_list(&target.discovered_labels))),
     ];
+
     let heading = Text::new().with(Style::Bold, format!("{}  ", target.url)).then(state(target, marks));
     let fields = fields.into_iter().filter_map(|(name, text)| Some(field(name).with(Style::Plain, text?)));
     std::iter::once(heading).chain(fields).collect()

@@ -104,6 +104,7 @@ fn draw(list: &ThresholdList, marks: Marks) -> Vec<Text> {
     if list.thresholds.is_empty() {
         return vec![Text::plain("No thresholds by node or label.")];
     }
+
     let columns =
         [left("RULE"), left("MATCH"), right("FIRES"), right("RESOLVES"), left("FROM"), left("NOTES")];
     let mut table = Table::new(&columns);

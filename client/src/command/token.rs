@@ -144,13 +144,16 @@ pub(crate) async fn run(request: Request, conn: &Connection, output: &mut Output
                 Subject::Join { max_uses: Some(uses @ 2..), .. } => format!("can be used by {uses} nodes"),
                 _ => "can be used once,".to_owned(),
             };
+
             let token = conn.create_token(new).await?;
             let line =
                 |token: &CreatedToken| if is_http { token.token.clone() } else { token.command.clone() };
             output.show(&token, |token, _| vec![Text::plain(line(token))])?;
+
             if let Some(expires) = token.expires {
                 output.message(&format!("token {} {uses} until {expires}", token.token_id));
             }
+
             warn(&token.warnings, output);
         }
         Request::List => output.show(&conn.tokens().await?, |list, marks| draw(&list.tokens, marks))?,
@@ -247,6 +250,7 @@ pub(super) fn draw(tokens: &[Token], marks: Marks) -> Vec<Text> {
         left("USES"),
         left("SETTINGS").extra(),
     ]);
+
     for token in tokens {
         let time =
             |stamp: Option<crate::view::Stamp>| stamp.map_or_else(|| "-".to_owned(), |at| at.to_string());

@@ -77,6 +77,7 @@ pub(crate) async fn run(args: Args, global: &Global, output: &mut Output) -> any
             Settings::load_from(beside_config.or_else(config::directory).as_deref())?
         }
     };
+
     terminal::require()?;
     let target = super::target(&global)?;
     let options = Options {
@@ -88,6 +89,7 @@ pub(crate) async fn run(args: Args, global: &Global, output: &mut Output) -> any
         node: args.node,
         view: args.view,
     };
+
     let theme =
         draw::Theme { color: output.has_color(), marks: output.marks(), zone: jiff::tz::TimeZone::system() };
     event_loop::run(State::new(options, SystemClock.now()), &target, &theme).await?;

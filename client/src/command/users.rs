@@ -92,10 +92,9 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
         Some(Action::Invite { name, role, lifetime }) => {
             let invitation = conn.invite_user(name, role, *lifetime).await?;
             output.show(&invitation, |invitation, _| vec![Text::plain(&invitation.url)])?;
-            invitation
-                .expires
-                .iter()
-                .for_each(|at| output.message(&format!("the link can be used once, until {at}")));
+            for at in &invitation.expires {
+                output.message(&format!("the link can be used once, until {at}"));
+            }
             output.warn(&invitation.warnings);
         }
         Some(Action::Password { name }) => password::change(name, conn, output).await?,
@@ -126,12 +125,14 @@ async fn revoke(
         let question = format!("revoke user {name} (access ends at once, and returns only with {way_back})");
         consent.confirm(&question, output)?;
     }
+
     let revocation = conn.revoke_user(request).await?;
     output.message(&summary(name, &revocation, *dry_run));
     output.show(&revocation, |revocation, marks| match revocation.tokens.as_slice() {
         [] => Vec::new(),
         tokens => token::draw(tokens, marks),
     })?;
+
     if !revocation.enrolled_users.is_empty() {
         let users = revocation.enrolled_users.join(", ");
         output.message(&format!("users enrolled by {name} keep their access: {users}"));
@@ -169,6 +170,7 @@ fn draw(users: &[User], marks: Marks) -> Vec<Text> {
         left("REVOKED").extra(),
         left("REASON"),
     ]);
+
     let time = |at: Option<Stamp>| Text::plain(at.map_or_else(|| "-".to_owned(), |at| at.to_string()));
     for user in users {
         table.row([

@@ -45,10 +45,12 @@ pub(crate) async fn run(
         // An endless stream fits neither fixed columns nor a single document.
         Format::Csv | Format::Yaml => anyhow::bail!("watch supports only table and json output"),
     };
+
     let cluster = args.cluster.as_deref().unwrap_or_default();
     let mut known = WatchState::default();
     let mut watch;
     (watch, known.firing) = open(connect, cluster).await?;
+
     loop {
         let end = follow(&mut watch, &mut known, json, output).await?;
         output.message(&format!("disconnected from the aggregator: {end}"));
@@ -160,6 +162,7 @@ impl WatchState {
                 Text::new().with(Style::Warn, format!("fell behind: {} updates were skipped", full.missed)),
             );
         }
+
         lines.push(Text::new());
         lines.push(Text::new().with(Style::Dim, "watching for changes (times in UTC); Ctrl-C to stop"));
         lines
@@ -178,6 +181,7 @@ impl WatchState {
                 lines.push(change(node, &time, &reported, before.map(|(health, ..)| health), marks));
             }
         }
+
         for name in &new.removed_nodes {
             self.nodes.remove(name);
             lines.push(start(&time, "node", name).with(Style::Plain, "removed"));

@@ -66,6 +66,7 @@ async fn open(program: &str, url: &str) -> anyhow::Result<()> {
     if !url.starts_with("https://") && !url.starts_with("http://") {
         bail!("the aggregator's link is not an HTTP(S) URL");
     }
+
     let mut command = Command::new(program);
     let quiet = command.arg(url).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     let mut child = quiet

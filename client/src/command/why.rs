@@ -50,12 +50,14 @@ pub(crate) async fn run(args: Args, conn: &Connection, output: &mut Output) -> a
     if query.alert.is_empty() {
         query = CauseQuery { time, ..CauseQuery::of(&most_severe_id(&query, conn).await?) };
     }
+
     let ranking = conn.rank_causes(query).await?;
     match output.format() {
         Format::Csv if ranking.candidates.is_empty() => output.raw(CSV_HEADER)?,
         Format::Csv => output.show(&ranking.candidates, |_, _| Vec::new())?,
         _ => output.show(&ranking, |ranking, _| draw::ranking(ranking))?,
     }
+
     output.warn(&ranking.warnings);
     Ok(0)
 }
@@ -66,6 +68,7 @@ async fn most_severe_id(query: &CauseQuery, conn: &Connection) -> anyhow::Result
     let labels = labels.filter(|(_, value)| !value.is_empty());
     let labels: Vec<(String, String)> =
         labels.map(|(name, value)| (name.to_owned(), value.clone())).collect();
+
     let scope: String = labels.iter().map(|(name, value)| format!(" for {name} `{value}`")).collect();
     let states = if query.time.is_some() { AlertState::ALL.to_vec() } else { STATES.to_vec() };
     let filter = AlertFilter { states, labels, end: query.time, limit: ALERTS_MAX, ..AlertFilter::default() };
@@ -76,6 +79,7 @@ async fn most_severe_id(query: &CauseQuery, conn: &Connection) -> anyhow::Result
     } else if let Ok(list) = conn.without_warnings().silences(false).await {
         silences = ActiveSilences::new(&list.silences);
     }
+
     let id = most_severe(&alerts, |alert| silences.contains(alert)).map(|alert| alert.id.clone());
     id.with_context(|| {
         let when = query.time.map_or_else(|| "is firing".to_owned(), |time| format!("was firing at {time}"));

@@ -61,7 +61,8 @@ fn admin(given: Partial, state: &Path) -> anyhow::Result<Target> {
         Ok(_) => {
             // Only the address: the service user can write this file, and must not choose what root reads.
             let stored = if config.is_file() { Partial::load(&config)?.address } else { None };
-            let (address, timeout) = (given.address.or(stored), given.timeout);
+            let address = given.address.or(stored);
+            let timeout = given.timeout;
             let local = Partial { address, ca: Some(ca), cert: Some(cert), key: Some(key), timeout };
             return Ok(Target::resolve(local, None, None)?);
         }
@@ -79,6 +80,7 @@ fn admin(given: Partial, state: &Path) -> anyhow::Result<Target> {
             "no credential: run this command as root on the aggregator's host, pass --ca, --cert and --key, or {ENROLL}"
         ),
     };
+
     Err(NoCredential(advice).into())
 }
 

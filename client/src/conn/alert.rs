@@ -50,7 +50,8 @@ impl Connection {
     /// Lists matching alerts, most recently started first.
     pub(crate) async fn alerts(&self, question: &AlertFilter) -> Result<view::AlertList, CallError> {
         let action = "list alerts";
-        let (mut alerts, mut page_token) = (Vec::new(), String::new());
+        let mut alerts = Vec::new();
+        let mut page_token = String::new();
         for _ in 0..PAGES_MAX {
             let left = question.limit.saturating_sub(u32::try_from(alerts.len()).unwrap_or(u32::MAX));
             let request = self.request(question.page(left.min(PAGE), page_token));
@@ -62,6 +63,7 @@ impl Connection {
                 return Ok(view::AlertList { alerts, more: !page_token.is_empty() });
             }
         }
+
         Err(CallError::Answer { action, problem: "has too many pages" })
     }
 
@@ -72,6 +74,7 @@ impl Connection {
         let found = self.call(action, self.alert().get_alert(request)).await?;
         let request = self.request(v1::GetAlertHistoryRequest { alert_id: id.to_owned() });
         let history = self.call(action, self.alert().get_alert_history(request)).await?;
+
         let context = found.system_alert.and_then(|system| system.context);
         let recovery = context.and_then(|context| context.estimated_recovery_time);
         Ok(view::AlertDetail {
@@ -91,7 +94,8 @@ impl Connection {
         lasts: Option<Duration>,
     ) -> Result<view::Alert, CallError> {
         let mut request = current::AcknowledgeAlertRequest::default();
-        (request.alert_id, request.message) = (id.to_owned(), message.to_owned());
+        request.alert_id = id.to_owned();
+        request.message = message.to_owned();
         request.lasts = lasts.and_then(|lasts| lasts.try_into().ok());
         let action = "acknowledge the alert";
         whole(action, self.call(action, self.alert().acknowledge_alert(self.request(request))).await?.alert)
@@ -100,7 +104,8 @@ impl Connection {
     /// Resolves an alert manually.
     pub(crate) async fn resolve(&self, id: &str, message: &str) -> Result<view::Alert, CallError> {
         let mut request = current::ResolveAlertRequest::default();
-        (request.alert_id, request.message) = (id.to_owned(), message.to_owned());
+        request.alert_id = id.to_owned();
+        request.message = message.to_owned();
         let action = "resolve the alert";
         whole(action, self.call(action, self.alert().resolve_alert(self.request(request))).await?.alert)
     }

@@ -27,8 +27,10 @@ impl Connection {
     /// Ranks what happened before an alert.
     pub(crate) async fn rank_causes(&self, query: CauseQuery) -> Result<CauseRanking, CallError> {
         let mut request = v1::RankCausesRequest::default();
-        (request.alert, request.time) = (query.alert, query.time.map(|at| timestamp(at.0)));
-        (request.node, request.service) = (query.node, query.service);
+        request.alert = query.alert;
+        request.time = query.time.map(|at| timestamp(at.0));
+        request.node = query.node;
+        request.service = query.service;
         let mut client =
             CauseServiceClient::new(self.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let answer = self.call("find the cause", client.rank_causes(self.request(request))).await;

@@ -32,7 +32,8 @@ impl Connection {
         overwrite: bool,
     ) -> Result<DashboardDetail, CallError> {
         let mut request = v1::PutDashboardRequest::default();
-        (request.model, request.overwrite) = (model, overwrite);
+        request.model = model;
+        request.overwrite = overwrite;
         let answer = self
             .call("import the dashboard", self.dashboard_service().put_dashboard(self.request(request)))
             .await?;

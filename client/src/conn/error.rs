@@ -109,6 +109,7 @@ fn message(status: &Status) -> String {
         None if status.message().is_empty() => parts.push("no reason given".to_owned()),
         None => parts.push(status.message().to_owned()),
     }
+
     for (field, problem) in quorate_proto::status::fields(status) {
         // Most servers put the only violation into the message as well.
         // The CLI builds a `definition` from its flags, so that name would tell the user nothing.

@@ -38,8 +38,10 @@ impl Connection {
     pub(crate) async fn events(&self, filter: EventFilter) -> Result<EventList, CallError> {
         let mut request = current::ListEventsRequest::default();
         [request.start, request.end] = [filter.start, filter.end].map(|at| at.map(|at| timestamp(at.0)));
-        (request.node, request.service) = (filter.node, filter.service);
+        request.node = filter.node;
+        request.service = filter.service;
         request.kind = filter.kind;
+
         let action = "list events";
         let mut events = Vec::new();
         let mut remaining = filter.limit;
@@ -55,6 +57,7 @@ impl Connection {
             }
             request.page_token = page.next_page_token;
         }
+
         Err(CallError::Answer { action, problem: "has too many pages" })
     }
 
@@ -69,9 +72,13 @@ impl Connection {
 
     /// Records an event. Also returns warnings.
     pub(crate) async fn add_event(&self, new: NewEvent) -> Result<(ChangeEvent, Vec<String>), CallError> {
-        let (action, mut request) = ("add the event", v1::AddEventRequest::default());
-        (request.text, request.node, request.service) = (new.text, new.node, new.service);
-        (request.kind, request.time) = (new.kind, new.time.map(|at| timestamp(at.0)));
+        let action = "add the event";
+        let mut request = v1::AddEventRequest::default();
+        request.text = new.text;
+        request.node = new.node;
+        request.service = new.service;
+        request.kind = new.kind;
+        request.time = new.time.map(|at| timestamp(at.0));
         let answer = self.call(action, self.event_service().add_event(self.request(request))).await;
         let answer = answer.map_err(|error| error.advise_upgrade(FEATURE))?;
         let event = answer.event.ok_or(CallError::Answer { action, problem: "has no event" })?;

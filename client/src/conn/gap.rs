@@ -20,7 +20,8 @@ pub struct GapFilter {
 impl From<&GapFilter> for v1::ListGapsRequest {
     fn from(question: &GapFilter) -> Self {
         let moment = |stamp: Option<Stamp>| stamp.map(|stamp| timestamp(stamp.0));
-        let (start, end) = (moment(question.start), moment(question.end));
+        let start = moment(question.start);
+        let end = moment(question.end);
         v1::ListGapsRequest { node: question.node.clone(), start, end, limit: question.limit }
     }
 }

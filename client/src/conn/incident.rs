@@ -31,7 +31,8 @@ impl Connection {
         lasts: Option<Duration>,
     ) -> Result<Incident, CallError> {
         let mut request = current::AcknowledgeIncidentRequest::default();
-        (request.alert_id, request.message) = (id.to_owned(), message.to_owned());
+        request.alert_id = id.to_owned();
+        request.message = message.to_owned();
         request.lasts = lasts.and_then(|lasts| lasts.try_into().ok());
         let action = "acknowledge the incident";
         let answer =

@@ -73,7 +73,8 @@ impl Connection {
 
     /// The whole result of a query with a limit. The lines are oldest first.
     pub(crate) async fn logs(&self, query: LogQuery) -> Result<LogPage, CallError> {
-        let (mut pages, mut whole) = (self.log_pages(query).await?, LogPage::default());
+        let mut pages = self.log_pages(query).await?;
+        let mut whole = LogPage::default();
         while let Some(page) = pages.next().await? {
             whole.extend(page);
         }
@@ -117,7 +118,8 @@ impl Connection {
     ) -> Result<view::LogPatternList, CallError> {
         let mut request = v1::ListLogPatternsRequest::default();
         [request.start, request.end] = [range.start, range.end].map(|at| Some(timestamp(at.0)));
-        (request.query, request.limit) = (query.to_owned(), limit);
+        request.query = query.to_owned();
+        request.limit = limit;
         let mut client =
             LogPatternServiceClient::new(self.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
         Ok(self.call("list log patterns", client.list_log_patterns(self.request(request))).await?.into())
@@ -137,6 +139,7 @@ impl From<current::QueryLogsResponse> for LogPage {
             sample: None,
             samples: it.samples.into_iter().map(sample).collect(),
         };
+
         let is_metric = message.is_metric || !message.series.is_empty();
         LogPage {
             lines: all(message.lines),

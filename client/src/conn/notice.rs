@@ -28,8 +28,11 @@ impl Connection {
         edit: NoticeEdit,
     ) -> Result<(Notice, Vec<String>), CallError> {
         let mut request = v1::PutNoticeRequest::default();
-        (request.id, request.kind, request.title) = (id.unwrap_or_default(), edit.kind, edit.title);
-        (request.text, request.resolved) = (edit.text, edit.resolved);
+        request.id = id.unwrap_or_default();
+        request.kind = edit.kind;
+        request.title = edit.title;
+        request.text = edit.text;
+        request.resolved = edit.resolved;
         let answer =
             self.call("save the notice", self.notice_service().put_notice(self.request(request))).await?;
         Ok((answer.notice.unwrap_or_default().into(), answer.warnings))

@@ -48,6 +48,7 @@ pub(crate) async fn open(targets: &Targets) -> Result<Channel, OpenError> {
                     "no leader at any of these addresses ({address}: {cause}); a takeover takes a few seconds, so try again, and then check PostgreSQL"
                 ),
             };
+
             Err(match quorate_proto::renew::is_expired(&source) {
                 true => OpenError::Expired(targets.to_string(), cause),
                 false => OpenError::Connect(targets.to_string(), cause),

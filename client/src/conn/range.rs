@@ -80,6 +80,7 @@ impl From<RangeQuery> for v1::QueryRangeRequest {
             Some(Aggregate::Max) => v1::Aggregate::Max,
             Some(Aggregate::Last) => v1::Aggregate::Last,
         };
+
         v1::QueryRangeRequest {
             selector: question.selector,
             start: Some(timestamp(question.start.0)),
@@ -96,7 +97,8 @@ impl From<RangeQuery> for v1::QueryRangeRequest {
 pub(super) async fn whole(
     mut parts: Streaming<v1::QueryRangeResponse>,
 ) -> Result<Option<view::RangeResult>, Status> {
-    let (mut answer, mut values) = (None, 0);
+    let mut answer = None;
+    let mut values = 0;
     while let Some(message) = parts.message().await? {
         match (message.part, &mut answer) {
             (Some(Part::Head(head)), None) => answer = begin(&head),

@@ -28,7 +28,8 @@ impl AuditFilter {
     pub(super) fn page(&self, page_size: u32, page_token: String) -> v1::ListAuditRequest {
         let AuditFilter { since, until, actor, subject, action } = self.clone();
         let moment = |stamp: Option<Stamp>| stamp.map(|stamp| timestamp(stamp.0));
-        let (since, until) = (moment(since), moment(until));
+        let since = moment(since);
+        let until = moment(until);
         v1::ListAuditRequest { since, until, actor, subject, action, page_size, page_token }
     }
 }

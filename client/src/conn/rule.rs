@@ -65,8 +65,8 @@ impl Connection {
 
     /// A built-in rule as a rule file.
     pub(crate) async fn export_rule(&self, id: &str) -> Result<String, CallError> {
-        let (mut request, mut client) =
-            (v1::ExportRuleRequest::default(), BuiltInRuleServiceClient::new(self.channel.clone()));
+        let mut request = v1::ExportRuleRequest::default();
+        let mut client = BuiltInRuleServiceClient::new(self.channel.clone());
         request.rule_id = id.to_owned();
         Ok(self.call("export the rule", client.export_rule(self.request(request))).await?.text)
     }

@@ -17,13 +17,17 @@ impl Connection {
         let uptimes = if with_uptime { self.uptimes("").await? } else { None };
         let request =
             self.request(v1::ListServicesRequest { without_uptime: !with_uptime || uptimes.is_some() });
+
         let answer = self.call("list services", self.check_service().list_services(request)).await?;
-        let (mut services, uptimes): (Vec<view::Service>, _) =
-            (all(answer.services), uptimes.unwrap_or_default());
+        let mut services: Vec<view::Service> = all(answer.services);
+        let uptimes = uptimes.unwrap_or_default();
         let by_name: BTreeMap<&str, _> = uptimes.services.iter().map(|it| (&*it.name, it)).collect();
         for service in &mut services {
-            by_name.get(&*service.name).into_iter().for_each(|uptime| set_uptime(service, uptime));
+            if let Some(uptime) = by_name.get(&*service.name) {
+                set_uptime(service, uptime);
+            }
         }
+
         Ok(view::ServiceList { services, timestamp: stamp(answer.timestamp), warnings: uptimes.warnings })
     }
 
@@ -35,8 +39,10 @@ impl Connection {
         end: view::Stamp,
     ) -> Result<view::OutageList, CallError> {
         let mut request = v1::ListOutagesRequest::default();
-        (request.start, request.end) = (Some(timestamp(start.0)), Some(timestamp(end.0)));
+        request.start = Some(timestamp(start.0));
+        request.end = Some(timestamp(end.0));
         request.name = name.to_owned();
+
         let mut client = current::check_service_client::CheckServiceClient::new(self.channel.clone())
             .max_decoding_message_size(super::MESSAGE_BYTES_MAX);
         let action = "list outages";
@@ -48,6 +54,7 @@ impl Connection {
                 ),
                 answer => answer?,
             };
+
         let outage = |it: v1::Outage| {
             Some(view::Outage { start: stamp(it.start)?, end: stamp(it.end), down_seconds: it.down_seconds })
         };
@@ -87,10 +94,14 @@ impl Connection {
         let point = |point: v1::ResponseTime| {
             Some(view::ResponseTime { timestamp: stamp(point.timestamp)?, seconds: point.seconds })
         };
-        let (results, mut service) =
-            (all(std::mem::take(&mut service.results)), view::Service::from(service));
+
+        let results = all(std::mem::take(&mut service.results));
+        let mut service = view::Service::from(service);
         let uptimes = self.uptimes(name).await?.unwrap_or_default();
-        uptimes.services.iter().for_each(|uptime| set_uptime(&mut service, uptime));
+        for uptime in &uptimes.services {
+            set_uptime(&mut service, uptime);
+        }
+
         Ok(view::ServiceDetail {
             results,
             service,

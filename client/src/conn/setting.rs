@@ -38,8 +38,10 @@ impl Connection {
         replace: bool,
     ) -> Result<Vec<String>, CallError> {
         let mut request = current::PutSettingRequest::default();
-        (request.kind, request.name) = (kind.to_owned(), name.to_owned());
-        (request.definition, request.replace) = (Some(json::structure(definition)), replace);
+        request.kind = kind.to_owned();
+        request.name = name.to_owned();
+        request.definition = Some(json::structure(definition));
+        request.replace = replace;
         let request = self.request(request);
         Ok(self.call("save the setting", self.setting_service().put_setting(request)).await?.warnings)
     }
@@ -47,7 +49,8 @@ impl Connection {
     /// Removes a setting.
     pub(crate) async fn delete_setting(&self, kind: &str, name: &str) -> Result<(), CallError> {
         let mut request = current::DeleteSettingRequest::default();
-        (request.kind, request.name) = (kind.to_owned(), name.to_owned());
+        request.kind = kind.to_owned();
+        request.name = name.to_owned();
         let request = self.request(request);
         self.call("remove the setting", self.setting_service().delete_setting(request)).await.map(drop)
     }

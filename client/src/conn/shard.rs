@@ -53,6 +53,7 @@ impl Connection {
             };
             format!("shard {name} is unreachable, so {effect}: {reason}")
         };
+
         let omissions = self.omissions.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let unreachable = self.unreachable.lock().unwrap_or_else(PoisonError::into_inner);
         unreachable.iter().map(warning).chain(omissions).collect()

@@ -26,7 +26,8 @@ impl Connection {
     /// Lists silences, latest start first. `with_ended` includes recently ended ones.
     pub(crate) async fn silences(&self, with_ended: bool) -> Result<view::SilenceList, CallError> {
         let action = "list silences";
-        let (mut silences, mut page_token) = (Vec::new(), String::new());
+        let mut silences = Vec::new();
+        let mut page_token = String::new();
         for _ in 0..PAGES_MAX {
             let request = v1::ListSilencesRequest { with_ended, page_size: 0, page_token };
             let page = self.call(action, self.silence().list_silences(self.request(request))).await?;
@@ -37,6 +38,7 @@ impl Connection {
                 return Ok(view::SilenceList { silences });
             }
         }
+
         Err(CallError::Answer { action, problem: "has too many pages" })
     }
 

@@ -28,17 +28,18 @@ impl Connection {
         role: &str,
         lifetime: Option<std::time::Duration>,
     ) -> Result<crate::view::Invitation, CallError> {
-        let (mut request, mut service) =
-            (v1::InviteUserRequest::default(), LoginServiceClient::new(self.channel.clone()));
-        (request.name, request.role) = (name.to_owned(), role.to_owned());
+        let mut request = v1::InviteUserRequest::default();
+        let mut service = LoginServiceClient::new(self.channel.clone());
+        request.name = name.to_owned();
+        request.role = role.to_owned();
         request.lifetime = lifetime.and_then(|lifetime| lifetime.try_into().ok());
         Ok(self.call("invite the user", service.invite_user(self.request(request))).await?.into())
     }
 
     /// Lets a revoked user of the OpenID provider log in again.
     pub(crate) async fn restore_user(&self, name: &str) -> Result<(), CallError> {
-        let (mut request, mut service) =
-            (v1::RestoreUserRequest::default(), LoginServiceClient::new(self.channel.clone()));
+        let mut request = v1::RestoreUserRequest::default();
+        let mut service = LoginServiceClient::new(self.channel.clone());
         request.name = name.to_owned();
         self.call("restore the user", service.restore_user(self.request(request))).await.map(drop)
     }
@@ -50,9 +51,11 @@ impl Connection {
         old: String,
         new: String,
     ) -> Result<(), CallError> {
-        let (mut request, mut service) =
-            (ChangePasswordRequest::default(), PasswordServiceClient::new(self.channel.clone()));
-        (request.name, request.password, request.new_password) = (name.to_owned(), old, new);
+        let mut request = ChangePasswordRequest::default();
+        let mut service = PasswordServiceClient::new(self.channel.clone());
+        request.name = name.to_owned();
+        request.password = old;
+        request.new_password = new;
         self.call("change the password", service.change_password(self.request(request))).await.map(drop)
     }
 

@@ -27,6 +27,7 @@ impl Watch {
                     message = self.alerts.message() => message.map(of_alerts),
                 },
             };
+
             self.received += 1;
             match message.map_err(|status: Status| CallError::refused("watch", &status))? {
                 None => return Ok(None),

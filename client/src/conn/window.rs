@@ -19,14 +19,20 @@ impl Connection {
 
     /// Replaces a window or, if it has no ID, creates it.
     pub(crate) async fn put_window(&self, window: MaintenanceWindow) -> Result<MaintenanceWindow, CallError> {
-        let (mut request, mut message) =
-            (current::PutWindowRequest::default(), current::MaintenanceWindow::default());
-        (message.id, message.nodes, message.services) = (window.id, window.nodes, window.services);
+        let mut request = current::PutWindowRequest::default();
+        let mut message = current::MaintenanceWindow::default();
+        message.id = window.id;
+        message.nodes = window.nodes;
+        message.services = window.services;
         message.start = window.start.map(|start| timestamp(start.0));
         message.duration_seconds = window.duration_seconds;
-        (message.weekly, message.time_zone) = (window.weekly, window.time_zone);
-        (message.title, message.text, message.comment) = (window.title, window.text, window.comment);
+        message.weekly = window.weekly;
+        message.time_zone = window.time_zone;
+        message.title = window.title;
+        message.text = window.text;
+        message.comment = window.comment;
         request.window = Some(message);
+
         let answer =
             self.call("save the window", self.window_service().put_window(self.request(request))).await;
         Ok(answer.map_err(advise)?.window.unwrap_or_default().into())

@@ -14,7 +14,8 @@ static TOKEN: LazyLock<Option<Regex>> =
 /// Any other name counts too if a selector and a range follow it, because it is then a misspelt function.
 static METRIC: LazyLock<Option<Regex>> = LazyLock::new(|| {
     let functions = r"sum|avg|min|max|count|stddev|stdvar|(?:approx_)?topk|bottomk|sort(?:_desc)?|vector|label_replace|(?:bytes_)?rate|rate_counter|\w+_over_time";
-    let (start, open) = (r"^(?:[(\s]|[\d.]+\s*[-+*/])*", r"\s*(?:by|without)?\s*\(");
+    let start = r"^(?:[(\s]|[\d.]+\s*[-+*/])*";
+    let open = r"\s*(?:by|without)?\s*\(";
     Regex::new(&format!(r"(?s){start}(?:(?:{functions}){open}|\w+{open}.*\{{.*\}}.*\[\d+[a-z]\w*\])")).ok()
 });
 
@@ -76,8 +77,10 @@ impl LogSearch {
             _ if self.input.trim_start().starts_with('|') => (format!("{{}} {}", self.input), None),
             _ => (self.input.clone(), None),
         };
+
         let matchers: Vec<String> =
             self.labels.iter().filter_map(|(name, values)| matcher(name, values)).collect();
+
         let texts = text.into_iter().chain(&self.texts).filter(|text| !text.is_empty());
         let stages: String = texts.map(|text| line_filter(text)).chain(level_filter(self.level)).collect();
         let mut result = String::new();
@@ -96,7 +99,8 @@ impl LogSearch {
 
 /// Matches what the positive line filters of a query match; `None` if it has none.
 pub(crate) fn highlighter(query: &str) -> Option<Regex> {
-    let (mut patterns, mut operator) = (Vec::new(), None);
+    let mut patterns = Vec::new();
+    let mut operator = None;
     for (token, _) in tokens(query).filter(|(token, _)| !token.trim().is_empty() && *token != "or") {
         match (operator, unquote(token)) {
             (Some("|="), Some(text)) => patterns.push(regex::escape(&text)),
@@ -106,6 +110,7 @@ pub(crate) fn highlighter(query: &str) -> Option<Regex> {
             _ => operator = Some(token),
         }
     }
+
     patterns.retain(|pattern| !pattern.is_empty());
     Regex::new(&patterns.join("|")).ok().filter(|_| !patterns.is_empty())
 }

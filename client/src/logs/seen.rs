@@ -39,7 +39,10 @@ impl Seen {
 
     /// Begins a new query and tail. Returns the earliest time from which repeated lines are recognised.
     pub(crate) fn resume(&mut self) -> Stamp {
-        self.lines.values_mut().for_each(|counts| (counts.queried, counts.overlap) = (0, 0));
+        for counts in self.lines.values_mut() {
+            counts.queried = 0;
+            counts.overlap = 0;
+        }
         self.start
     }
 

@@ -21,15 +21,18 @@ pub(crate) fn text(value: &Value) -> String {
         Some(things) => things.iter().flat_map(rows).collect(),
         None => rows(value),
     };
+
     let mut columns: Vec<&str> = Vec::new();
     for (column, _) in rows.iter().flatten() {
         if !columns.contains(&column.as_str()) {
             columns.push(column);
         }
     }
+
     if rows.iter().flatten().all(|(_, cell)| cell.is_empty()) {
         return String::new();
     }
+
     let mut text = line(columns.iter().copied());
     for row in &rows {
         let cell = |column: &&str| row.iter().find(|(name, _)| name == column).map_or("", |(_, cell)| cell);

@@ -111,13 +111,16 @@ impl Alert {
         self.fired.take_if(|fired| *fired > at);
         self.resolved.take_if(|resolved| *resolved > at);
         self.ack.take_if(|ack| ack.timestamp > Some(at) || ack.until.is_some_and(|until| until <= at));
+
         self.state = Some(match (self.resolved, &self.ack, self.fired) {
             (Some(_), ..) => AlertState::Resolved,
             (_, Some(_), _) => AlertState::Acknowledged,
             (.., Some(_)) => AlertState::Firing,
             _ => AlertState::Pending,
         });
-        (self.stale, self.flapping) = (false, false);
+
+        self.stale = false;
+        self.flapping = false;
         Some(self)
     }
 

@@ -89,7 +89,8 @@ impl LogLine {
         self.labels.get("job").filter(|job| *job == GAP_JOB)?;
         let Gap { cause, detail, mut stream, from_ns, to_ns, lines } = Gap::parse(&self.line)?;
         stream.retain(|_, value| !value.is_empty());
-        let (start, end) = (Stamp(WallTime(from_ns)), Stamp(WallTime(to_ns)));
+        let start = Stamp(WallTime(from_ns));
+        let end = Stamp(WallTime(to_ns));
         Some(LogGap { node: self.node().to_owned(), start, end, cause, lines, stream, detail })
     }
 }

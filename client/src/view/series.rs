@@ -66,14 +66,17 @@ impl Serialize for Number {
 /// Formats a series as a selector: `node_load1{node="n1"}`, or `{"cart.items","service.name"="cart"}`.
 pub(crate) fn series_name(labels: &BTreeMap<String, String>) -> String {
     let quoted = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
-    let (mut name, mut parts) = (labels.get("__name__").map_or("", String::as_str), Vec::new());
+    let mut name = labels.get("__name__").map_or("", String::as_str);
+    let mut parts = Vec::new();
     if !name.is_empty() && !is_legacy_metric_name(name) {
         parts.push(quoted(std::mem::take(&mut name)));
     }
+
     for (label, value) in labels.iter().filter(|(label, _)| *label != "__name__") {
         let label = if is_legacy_name(label) { label.clone() } else { quoted(label) };
         parts.push(format!("{label}={}", quoted(value)));
     }
+
     if parts.is_empty() && !name.is_empty() {
         name.to_owned()
     } else {

@@ -113,6 +113,7 @@ pub fn components_of(
 ) -> Vec<ComponentHealth> {
     let all = records.iter().take(COMPONENTS_MAX);
     let valid = all.filter(|(name, _)| wanted(name) && check_component_name(name).is_ok());
+
     let health = |(name, record): (&str, &ComponentRecord)| {
         let details = record.details.iter().take(DETAILS_MAX + 1);
         ComponentHealth {

@@ -145,6 +145,7 @@ pub fn parse_any_reports(
             Err(error) => return Err(syntax(error)),
         }
     };
+
     match items.len() {
         0 => Err(ReportError::Empty),
         1..=REPORTS_MAX => Ok(items.into_iter().map(|item| report(item?.get(), at)).collect()),
@@ -155,7 +156,9 @@ pub fn parse_any_reports(
 /// Replaces `NaN` and `Infinity` with `null`. Python writes them although they are not JSON, and a syntax error would
 /// cost the whole array.
 fn without_non_finite(mut rest: &[u8]) -> Vec<u8> {
-    let (mut json, mut in_string, mut is_escaped) = (Vec::with_capacity(rest.len()), false, false);
+    let mut json = Vec::with_capacity(rest.len());
+    let mut in_string = false;
+    let mut is_escaped = false;
     while let Some((&byte, after)) = rest.split_first() {
         let mut words = ["NaN", "Infinity", "-Infinity"].into_iter().filter(|_| !in_string);
         if let Some(after) = words.find_map(|word| rest.strip_prefix(word.as_bytes())) {
@@ -175,8 +178,10 @@ fn report(text: &str, at: WallTime) -> Result<AnyReport, ReportError> {
     if text.len() > REPORT_BYTES_MAX {
         return Err(ReportError::Long(text.len()));
     }
+
     let mut fields: serde_json::Map<String, Value> =
         serde_json::from_str(text).map_err(|_| ReportError::Kind)?;
+
     // The agent sets these itself. They are accepted so that a complete record can be posted as it is.
     fields.retain(|name, value| !value.is_null() && !["node", "timestamp", "last_check"].contains(&&**name));
     let mut fields = Fields(fields);
@@ -190,6 +195,7 @@ fn report(text: &str, at: WallTime) -> Result<AnyReport, ReportError> {
     } else {
         return Err(ReportError::Kind);
     };
+
     fields.take::<IgnoredAny>("type")?;
     match fields.0.keys().next() {
         Some(name) => Err(ReportError::Fields(format!(
@@ -203,6 +209,7 @@ fn report(text: &str, at: WallTime) -> Result<AnyReport, ReportError> {
 fn health(fields: &mut Fields) -> Result<HealthReport, ReportError> {
     let component: String = fields.require("component")?;
     check_component_name(&component)?;
+
     let word: String = fields.require("status")?;
     let status = word.to_ascii_lowercase().parse().ok().filter(|status| *status != Health::Unknown);
     let status = status.ok_or_else(|| ReportError::Status(one_line(&word)))?;
@@ -210,6 +217,7 @@ fn health(fields: &mut Fields) -> Result<HealthReport, ReportError> {
     if given.len() > DETAILS_MAX {
         return Err(ReportError::Details(given.len()));
     }
+
     let text = |value: &Value| value.as_str().map_or_else(|| one_line(&value.to_string()), one_line);
     let given = given.iter().filter(|(_, value)| !value.is_null());
     let mut details: BTreeMap<_, _> = given.map(|(name, value)| (one_line(name), text(value))).collect();
@@ -229,17 +237,20 @@ fn ttl(value: &Value) -> Option<Duration> {
 }
 
 fn operation(fields: &mut Fields, at: WallTime) -> Result<OperationRecord, ReportError> {
-    let (component, operation): (Option<String>, String) =
-        (fields.take("component")?, fields.require("operation")?);
+    let component: Option<String> = fields.take("component")?;
+    let operation: String = fields.require("operation")?;
     component.as_deref().map(check_component_name).transpose()?;
+
     if !is_name(&operation) {
         return Err(ReportError::Name("operation"));
     }
+
     let measurement = if let Some(latency_ms) = fields.amount("latency_ms")? {
         let percentile = fields.take::<Percentile>("percentile")?.unwrap_or_default();
         Measurement::Latency { latency_ms, percentile, sample_count: fields.count("sample_count")? }
     } else {
-        let (count, duration_ms) = (fields.count("count")?, fields.amount("duration_ms")?);
+        let count = fields.count("count")?;
+        let duration_ms = fields.amount("duration_ms")?;
         let derived = count.zip(duration_ms).map(|(count, ms)| count as f64 * 1000.0 / ms);
         let rate_per_sec = fields.amount("rate_per_sec")?.or(derived).filter(|rate| rate.is_finite());
         Measurement::Throughput { count, duration_ms, rate_per_sec }

@@ -59,6 +59,7 @@ impl ComponentTable {
         let before = self.components.len();
         self.components.retain(|name, component| component.state.has_reported || names.contains(name));
         self.is_unsaved |= self.components.len() < before;
+
         for name in names {
             if !self.components.contains_key(name) {
                 let details =
@@ -68,6 +69,7 @@ impl ComponentTable {
                 self.is_unsaved = true;
             }
         }
+
         self.expected = names.to_vec();
     }
 
@@ -86,12 +88,14 @@ impl ComponentTable {
         if old.is_none() && self.components.len() >= COMPONENTS_MAX {
             return Err(ReportError::Components);
         }
+
         let ttl = ttl.unwrap_or(ttl_default);
         let mut new = Component::new(ComponentRecord { status, details, last_check: now.wall }, ttl, now);
         let same = old.filter(|old| old.record.status == status && !old.is_expired);
         if let Some(reason) = same.and_then(|old| old.first_reason.clone()) {
             new.state.first_reason = Some(reason);
         }
+
         // With a short TTL, a restart does not depend on the time of the last report, so routine reports write nothing.
         self.is_unsaved |= same.is_none_or(|old| old.ttl != new.state.ttl) || ttl > RESTART_GRACE_MAX;
         self.components.insert(name, new);
@@ -124,8 +128,11 @@ impl ComponentTable {
             };
             state.record.status = Health::Unhealthy;
             state.record.details = BTreeMap::from([(REASON.to_owned(), reason.clone())]);
-            (state.first_reason, state.is_expired, has_changed) = (Some(reason), true, true);
+            state.first_reason = Some(reason);
+            state.is_expired = true;
+            has_changed = true;
         }
+
         self.is_unsaved |= has_changed;
         has_changed
     }

@@ -21,6 +21,7 @@ pub(crate) fn read(text: &str) -> Result<Node, Vec<DocumentError>> {
     if braces > BRACES_MAX {
         return Err(vec![DocumentError { place: start, message: format!("more than {BRACES_MAX} braces") }]);
     }
+
     let run = || parse(text, &lines);
     let thread = std::thread::Builder::new().stack_size(STACK_BYTES + braces * BRACE_BYTES);
     let parsed = std::thread::scope(|scope| thread.spawn_scoped(scope, run).map(|thread| thread.join()));
@@ -40,11 +41,13 @@ fn parse(text: &str, lines: &Lines<'_>) -> Result<Node, Vec<DocumentError>> {
     if errors.is_empty() {
         return table(document.get_ref(), lines.place(0), lines, 0).map_err(|broken| vec![broken]);
     }
+
     let broken = |error: &toml::de::Error| DocumentError {
         place: lines.place(error.span().map_or(0, |span| span.start)),
         message: error.message().lines().next().unwrap_or_default().to_owned(),
     };
     let mut all: Vec<DocumentError> = errors.iter().map(broken).collect();
+
     // Nested unclosed brackets each report the same error at the same position.
     all.dedup();
     all.truncate(BROKEN_MAX);
@@ -81,6 +84,7 @@ fn node(spanned: &Spanned<DeValue<'_>>, lines: &Lines<'_>, depth: usize) -> Resu
             return Ok(Node { place, value: Value::List(items.into()) });
         }
     };
+
     Ok(Node { place, value: Value::Scalar(text.into()) })
 }
 

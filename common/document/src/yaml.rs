@@ -14,9 +14,11 @@ const REPARSED_BYTES_MAX: usize = 16 << 20;
 
 /// Parses the documents of a text, up to the first error.
 pub(crate) fn read(text: &str, nodes_max: usize) -> Documents {
-    let (mut text, mut reparsed_bytes) = (Cow::Borrowed(text), 0);
+    let mut text = Cow::Borrowed(text);
+    let mut reparsed_bytes = 0;
     loop {
-        let (mut builder, mut repaired) = (Builder { nodes_max, ..Builder::default() }, None);
+        let mut builder = Builder { nodes_max, ..Builder::default() };
+        let mut repaired = None;
         let options = granit_parser::options! { block_scalar_eof_without_line_feed: true };
         let parsed = Parser::new_from_str_with_options(&text, options).try_for_each(|event| {
             let (event, span) = event.map_err(|error| {
@@ -26,6 +28,7 @@ pub(crate) fn read(text: &str, nodes_max: usize) -> Documents {
             let place = place(&span.start);
             builder.take(event, place).map_err(|message| DocumentError { place, message })
         });
+
         reparsed_bytes += text.len();
         match repaired.filter(|_| reparsed_bytes <= REPARSED_BYTES_MAX) {
             Some(repaired) => text = repaired.into(),
@@ -54,7 +57,8 @@ fn repair(text: &str, error: &ScanError) -> Option<String> {
     match error.kind() {
         ErrorKind::CommentNotSeparated if rest.starts_with('#') => Some(format!("{before} {rest}")),
         ErrorKind::UnknownQuotedScalarEscape => {
-            let (mut scalar, mut chars) = (String::from('"'), rest.strip_prefix('"')?.chars());
+            let mut scalar = String::from('"');
+            let mut chars = rest.strip_prefix('"')?.chars();
             while let Some(c) = chars.next().filter(|c| *c != '"') {
                 match if c == '\\' { chars.next() } else { None } {
                     Some('\'') => scalar.push('\''),
@@ -199,6 +203,7 @@ fn merged(pairs: Vec<(Node, Node)>) -> Result<Vec<(Node, Node)>, String> {
     if merges.is_empty() {
         return Ok(own);
     }
+
     let mut known: HashSet<_> = own.iter().map(|(key, _)| name(key)).collect();
     for (_, from) in &merges {
         for table in

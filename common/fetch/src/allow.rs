@@ -81,11 +81,13 @@ impl Hosts {
         if let Some(network) = text.parse().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from)) {
             return Some(Hosts::Network(network));
         }
+
         let text = normalise(text);
         let name = text.strip_prefix("*.").unwrap_or(&text);
         let is_label = |label: &str| {
             !label.is_empty() && label.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b))
         };
+
         // A numeric last label is a mistyped address.
         let is_numeric = name.rsplit('.').next()?.bytes().all(|b| b.is_ascii_digit());
         (name.split('.').all(is_label) && !is_numeric).then(|| match text.strip_prefix('*') {

@@ -169,9 +169,11 @@ impl HttpClient {
     ) -> Result<Response<'a>, FetchError> {
         let mut hop = Hop { url: Cow::Borrowed(&request.url), is_get: false, cookies: CookieJar::default() };
         self.cookie_values.clear();
+
         if self.options.keep_alive {
             self.close_if_renewed();
         }
+
         loop {
             let exchanged = self.exchange(request, &hop, trace).await;
             let (connection, response) = exchanged.map_err(|error| match trace.redirects {
@@ -181,16 +183,19 @@ impl HttpClient {
                     FetchError::new(error.reason, format!("redirected to {origin}: {error}"))
                 }
             })?;
+
             let Some(url) = self.redirect(&hop.url, &response, trace)? else {
                 trace.enter(Phase::Transfer);
                 let idle = self.options.keep_alive.then(|| (&mut self.idle, hop.url.into_owned()));
                 return Ok(Response::new(response, connection, idle, &self.options, trace));
             };
+
             if self.has_cookies {
                 let site = hop.site(request);
                 hop.cookies.store(&site, response.headers());
                 self.cookie_values = hop.cookies.values();
             }
+
             let keeps_method = [StatusCode::TEMPORARY_REDIRECT, StatusCode::PERMANENT_REDIRECT];
             hop.is_get |= !keeps_method.contains(&response.status()) && request.method != Method::HEAD;
             hop.url = Cow::Owned(url);
@@ -213,7 +218,8 @@ impl HttpClient {
         self.stamps_checked = Some(now);
         let stamps = self.options.tls.stamps();
         if stamps != self.stamps && (self.idle.is_none() || self.options.tls.verify_files().is_ok()) {
-            (self.idle, self.stamps) = (None, stamps);
+            self.idle = None;
+            self.stamps = stamps;
         }
     }
 
@@ -224,7 +230,8 @@ impl HttpClient {
         trace: &mut Trace,
     ) -> Result<(Connection, http::Response<Incoming>), FetchError> {
         let idle = self.idle.take_if(|(url, _)| is_same_origin(url, &hop.url));
-        let (target, settings) = (Target::from(&*hop.url), self.settings.clone());
+        let target = Target::from(&*hop.url);
+        let settings = self.settings.clone();
         let route =
             settings.as_ref().map_or(Ok(Route::direct(&target)), |settings| settings.route(&target))?;
         if let Some((_, mut connection)) = idle {
@@ -237,13 +244,18 @@ impl HttpClient {
                 return Ok((connection, response));
             }
         }
+
         let message = self.message(request, hop, &route)?;
         let mut tls = Cow::Borrowed(&self.options.tls);
         if !is_same_origin(&request.url, &hop.url) {
             let tls = tls.to_mut();
-            (tls.cert, tls.cert_file, tls.key, tls.key_file) = (None, None, None, None);
+            tls.cert = None;
+            tls.cert_file = None;
+            tls.key = None;
+            tls.key_file = None;
             tls.server_name.take_if(|_| request.url.host() != hop.url.host());
         }
+
         let mut connector = TracedConnector { dialer: &self.dialer, tls, trace, direct: None };
         let mut connection = match &self.socket {
             Some(path) => {
@@ -268,6 +280,7 @@ impl HttpClient {
         if !self.options.keep_alive {
             headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
+
         let mut own = request.headers.clone();
         if let Some(value) = request.auth.header(&request.url)? {
             own.insert(header::AUTHORIZATION, value);
@@ -275,6 +288,7 @@ impl HttpClient {
         if let Some(settings) = &self.settings {
             own.extend(settings.headers()?);
         }
+
         if is_same_origin(&request.url, &hop.url) {
             headers.extend(own);
         } else {
@@ -282,9 +296,11 @@ impl HttpClient {
                 headers.insert(name.clone(), value.clone());
             }
         }
+
         if self.has_cookies {
             hop.cookies.apply(&hop.site(request), &mut headers);
         }
+
         let (method, body) = if hop.is_get {
             (Method::GET, Bytes::new())
         } else {
@@ -307,9 +323,11 @@ impl HttpClient {
         let Some(location) = response.headers().get(header::LOCATION).filter(|_| follows) else {
             return Ok(None);
         };
+
         if trace.redirects >= REDIRECTS_MAX {
             return Err(FetchError::new(reason::REDIRECT, format!("more than {REDIRECTS_MAX} redirects")));
         }
+
         let url = from.join(&String::from_utf8_lossy(location.as_bytes())).ok();
         let url = url.filter(|url| matches!(url.scheme(), "http" | "https"));
         url.map(Some).ok_or_else(|| {
@@ -360,8 +378,10 @@ impl Connector for TracedConnector<'_> {
             let cause = self.tls.diagnose(address, host, |stream| std::future::ready(Ok(stream))).await;
             return Err(cause.unwrap_or(error));
         }
+
         // The trace describes the target's certificate only.
-        let (tls, mut trace) = (TlsOptions { server_name: None, ..(*self.tls).clone() }, Trace::default());
+        let tls = TlsOptions { server_name: None, ..(*self.tls).clone() };
+        let mut trace = Trace::default();
         Ok(Box::new(tls.handshake_over(stream, host, Some("http/1.1"), &mut trace).await.map_err(of_proxy)?))
     }
 

@@ -115,11 +115,15 @@ impl HttpConfig {
         secrets.extend(config.authorization.iter_mut().flat_map(|header| &mut header.credentials));
         secrets.extend(config.bearer_token.iter_mut().chain(&mut config.tls_config.key));
         secrets.extend(Some(&mut config.proxy_url).filter(|url| url.expose().contains('@')));
+
         for header in config.http_headers.values_mut() {
             header.values.fill(SecretText::redacted().expose().to_owned());
             secrets.extend(&mut header.secrets);
         }
-        secrets.into_iter().for_each(|secret| *secret = SecretText::redacted());
+
+        for secret in secrets {
+            *secret = SecretText::redacted();
+        }
         config
     }
 

@@ -43,17 +43,20 @@ impl CookieJar {
     /// Adds the cookies for `url` to a request. They replace its own cookies of the same name.
     pub(crate) fn apply(&self, url: &Url, request: &mut HeaderMap) {
         let mut cookies = self.0.matches(url);
+
         // The library takes loopback for secure.
         cookies.retain(|cookie| cookie.secure() != Some(true) || url.scheme() == "https");
         if cookies.is_empty() {
             return;
         }
+
         cookies.sort_by_key(|cookie| {
             (Reverse(cookie.path.len()), cookie.name().to_owned(), String::from(&cookie.domain))
         });
         let lines: Vec<String> = request.get_all(COOKIE).into_iter().map(to_text).collect();
         let is_replaced =
             |pair: &str| cookies.iter().any(|cookie| pair.split('=').next() == Some(cookie.name()));
+
         let own =
             lines.iter().flat_map(|line| line.split(';')).map(str::trim).filter(|pair| !is_replaced(pair));
         let stored = cookies.iter().map(|cookie| cookie.stripped().to_string());
@@ -68,6 +71,7 @@ impl CookieJar {
 fn parse(line: &HeaderValue, url: &Url) -> Option<RawCookie<'static>> {
     let line = to_text(line);
     let (pair, attributes) = line.split_once(';').unwrap_or((&line, ""));
+
     // The library ignores an expiry whose zone is not spelt GMT.
     let attributes = attributes.replace(" UTC", " GMT").replace(" -0000", " GMT").replace(" +0000", " GMT");
     let mut cookie = RawCookie::parse(format!("{pair};{attributes}")).ok()?;
@@ -76,6 +80,7 @@ fn parse(line: &HeaderValue, url: &Url) -> Option<RawCookie<'static>> {
     let is_refused = cookie.name().chars().chain(cookie.value().chars()).count() >= COOKIE_BYTES_MAX
         || if cookie.secure() == Some(true) { url.scheme() != "https" } else { needs_secure }
         || is_host_bound && (cookie.domain().is_some() || cookie.path() != Some("/"));
+
     let domain = cookie.domain().map(|domain| domain.trim_start_matches(['.', ' ', '\t']).to_lowercase());
     if let Some(domain) = domain.filter(|domain| is_public(domain)) {
         if url.host_str() != Some(&domain) {
@@ -83,6 +88,7 @@ fn parse(line: &HeaderValue, url: &Url) -> Option<RawCookie<'static>> {
         }
         cookie.unset_domain();
     }
+
     (!is_refused).then_some(cookie)
 }
 

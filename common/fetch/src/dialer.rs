@@ -75,10 +75,15 @@ impl Dialer {
         if self.0.as_ref().is_some_and(|allow| !allow.may_allow(host, port)) {
             return Err(not_allowed(host, port, None));
         }
+
         let mut addresses = look_up(host).await?;
-        addresses.iter_mut().for_each(|address| address.set_port(port));
+        for address in &mut addresses {
+            address.set_port(port);
+        }
+
         let first = addresses.first().map(SocketAddr::ip);
         addresses.retain(|address| self.0.as_ref().is_none_or(|allow| allow.allows(host, *address)));
+
         let address = addresses.first().ok_or_else(|| not_allowed(host, port, first))?;
         if trace.redirects == 0 {
             trace.address = Some(*address);
@@ -91,10 +96,12 @@ impl Dialer {
         let Some(allow) = self.0.as_ref().filter(|allow| !allow.trusts_name(host, port)) else {
             return Ok(());
         };
+
         trace.enter(Phase::Resolve);
         if !allow.may_allow(host, port) {
             return Err(not_allowed(host, port, None));
         }
+
         let addresses = match look_up(host).await {
             // A network that needs a proxy often has no public DNS.
             Err(_) if allow.allows_name(host, port) => return Ok(()),
@@ -112,16 +119,19 @@ impl Dialer {
         let addresses = self.resolve(host, port, trace).await?;
         trace.enter(Phase::Connect);
         let mut eviction = Eviction(Some(host));
+
         let stream = dial::connect(&addresses, None, ATTEMPT_TIMEOUT).await.map_err(|error| match error {
             DialError::Failed { address, source } => {
                 FetchError::io(&format!("connect to {address}"), &source)
             }
             DialError::NoAddress => FetchError::new(reason::UNREACHABLE, error.to_string()),
         })?;
+
         eviction.0 = None;
         if addresses.len() > 1 && trace.redirects == 0 {
             trace.address = stream.peer_addr().ok().or(trace.address);
         }
+
         trace.enter(Phase::Processing);
         Ok(stream)
     }
@@ -142,21 +152,25 @@ async fn look_up(host: &str) -> Result<Vec<SocketAddr>, FetchError> {
     if let Ok(ip) = host.parse::<IpAddr>() {
         return Ok(vec![(ip, 0).into()]);
     }
+
     let now = SystemClock.now().boot;
     let cached = cache().get(host).filter(|(at, _)| now.since(*at) < CACHE_TIME).cloned();
     if let Some((_, addresses)) = cached {
         return Ok(addresses);
     }
+
     let _permit = LOOKUPS.acquire().await;
     let addresses = RESOLVER.resolve(host, 0).await.map_err(|error| {
         let text = error.to_string();
         let cause = text.trim_start_matches("failed to lookup address information: ");
         FetchError::new(reason::DNS, format!("failed to resolve `{host}`: {cause}"))
     })?;
+
     let mut cache = cache();
     if cache.len() >= CACHE_NAMES_MAX {
         cache.clear();
     }
+
     cache.insert(host.to_owned(), (now, addresses.clone()));
     Ok(addresses)
 }

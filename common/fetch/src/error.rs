@@ -70,6 +70,7 @@ impl FetchError {
         if let Some(tls) = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
             return crate::verify::explain(tls);
         }
+
         let is_local = error.raw_os_error().is_some_and(|code| OUT_OF_DESCRIPTORS.contains(&code));
         let reason = match error.kind() {
             _ if is_local => reason::LOCAL_RESOURCES,
@@ -86,6 +87,7 @@ impl FetchError {
             }
             _ => reason::UNREACHABLE,
         };
+
         let text = error.to_string();
         let cause = text.split(" (os error").next().unwrap_or_default().to_lowercase();
         FetchError::new(reason, format!("failed to {action}: {cause}"))

@@ -7,7 +7,8 @@ use url::Url;
 
 /// The `Cookie` header for `to`, after a `Set-Cookie` header from `from`.
 pub fn cookie(from: &Url, line: &[u8], to: &Url) -> Option<HeaderValue> {
-    let (mut jar, mut request) = (CookieJar::default(), HeaderMap::new());
+    let mut jar = CookieJar::default();
+    let mut request = HeaderMap::new();
     jar.store(from, &HeaderMap::from_iter([(SET_COOKIE, HeaderValue::from_bytes(line).ok()?)]));
     jar.apply(to, &mut request);
     request.remove(COOKIE)

@@ -139,6 +139,7 @@ impl JsonApi {
     ) -> Result<(), FetchError> {
         let mut trace = Trace::default();
         self.last = None;
+
         let read = async {
             let mut response = self.client.send(&request, &mut trace).await?;
             self.last = Some((response.status.as_u16(), response.headers.clone()));
@@ -152,6 +153,7 @@ impl JsonApi {
             }
             Ok(())
         };
+
         let outcome = tokio::time::timeout(timeout, read).await;
         outcome.unwrap_or_else(|_| Err(trace.timed_out(timeout)))
     }
@@ -165,12 +167,13 @@ async fn refusal(response: &mut Response<'_>) -> FetchError {
     {
         body.extend_from_slice(&chunk);
     }
-    let (json, text) =
-        (parse::<serde_json::Value>(&body).unwrap_or_default(), String::from_utf8_lossy(&body));
+
+    let json = parse::<serde_json::Value>(&body).unwrap_or_default();
+    let text = String::from_utf8_lossy(&body);
     let explanation = Some(json["message"].as_str().unwrap_or(text.trim()));
     let explanation = explanation.filter(|text| !text.is_empty() && !text.starts_with('<'));
-    let (status, explanation) =
-        (response.status, explanation.map(|text| format!(": {text}")).unwrap_or_default());
+    let status = response.status;
+    let explanation = explanation.map(|text| format!(": {text}")).unwrap_or_default();
     let reason = if matches!(status.as_u16(), 404 | 410) { JsonApi::GONE } else { reason::PROTOCOL };
     FetchError::new(reason, format!("server returned HTTP status {status}{explanation}"))
 }

@@ -37,15 +37,18 @@ impl Proxy {
     ) -> Result<Proxy, &'static str> {
         const FORM: &str = "is invalid, expected a form such as http://user:password@proxy:3128, with special \
                             characters of the password percent-encoded";
+
         let scheme = if text.contains("://") { "" } else { "http://" };
         let parsed = url::Url::parse(&format!("{scheme}{}", text.trim())).map_err(|_| FORM)?;
         if !["http", "https"].contains(&parsed.scheme()) {
             return Err("must use http or https: SOCKS is not supported");
         }
+
         // An unencoded `/`, `?` or `#` in the password would turn the user name into the host.
         if parsed.path() != "/" || parsed.query().is_some() || parsed.fragment().is_some() {
             return Err(FORM);
         }
+
         let username = percent_decode_str(parsed.username()).decode_utf8_lossy().into_owned();
         let auth = match (parsed.password(), password_file.as_os_str().is_empty()) {
             (None, true) if username.is_empty() => Auth::None,
@@ -102,6 +105,7 @@ fn matches(entry: &str, host: &str, port: u16) -> bool {
     if let Ok(network) = entry.parse::<IpNet>() {
         return address.is_some_and(|address| network.contains(&address));
     }
+
     let name = match entry.rsplit_once(':') {
         Some(_) if entry.parse::<IpAddr>().is_ok() => entry,
         Some((name, only)) if only.parse() == Ok(port) => name.trim_matches(['[', ']']),
@@ -111,6 +115,7 @@ fn matches(entry: &str, host: &str, port: u16) -> bool {
     if address.is_some() {
         return name.parse().ok() == address;
     }
+
     // A leading dot restricts the entry to subdomains.
     match name.strip_prefix("*.").or_else(|| name.strip_prefix('.')) {
         Some(domain) => host.ends_with(&format!(".{domain}")),

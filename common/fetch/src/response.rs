@@ -61,6 +61,7 @@ impl<'a> Response<'a> {
         let encodings: Vec<_> = head.headers.get_all(CONTENT_ENCODING).iter().collect();
         let is_gzip = matches!(encodings[..], [only] if only.as_bytes().eq_ignore_ascii_case(b"gzip"));
         trace.body_bytes = 0;
+
         Response {
             is_gzip,
             status: head.status,
@@ -84,8 +85,8 @@ impl<'a> Response<'a> {
         let chunk = if self.is_gzip { self.decompress().await? } else { self.read().await? };
         self.trace.body_bytes += chunk.as_ref().map_or(0, |chunk| chunk.len() as u64);
         if self.trace.body_bytes > self.options.body_bytes_max {
-            let (limit, setting) =
-                (Size::from_bytes(self.options.body_bytes_max), self.options.body_limit_setting);
+            let limit = Size::from_bytes(self.options.body_bytes_max);
+            let setting = self.options.body_limit_setting;
             let message = format!("the response is larger than {limit}: raise {setting} if that is expected");
             return Err(FetchError::new(reason::BODY_TOO_LARGE, message));
         }
@@ -156,11 +157,13 @@ impl<'a> Response<'a> {
                 self.compressed = data;
                 continue;
             }
+
             let decoder = self.decoder.get_or_insert_with(|| Box::new(MultiGzDecoder::new(Vec::new())));
             match decoder.write(&self.compressed).map_err(corrupt)? {
                 0 => return Err(corrupt(io::Error::other("data after the end"))),
                 taken => self.compressed.advance(taken),
             }
+
             if !decoder.get_ref().is_empty() {
                 let output = std::mem::take(decoder.get_mut());
                 tokio::task::coop::consume_budget().await;

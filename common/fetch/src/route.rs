@@ -97,9 +97,11 @@ impl<'a> Route<'a> {
                 connector.tunnel(&proxy.host, address, opening).await?;
             }
         }
+
         if self.target.is_tls {
             stream = connector.secure(stream, &self.target.host, false).await?;
         }
+
         Connection::new(stream).await.map_err(|error| C::http_error(&self.target.host, error))
     }
 
@@ -122,6 +124,7 @@ impl<'a> Route<'a> {
             .header(USER_AGENT, concat!("Quorate/", env!("CARGO_PKG_VERSION")))
             .body(Full::new(body))?;
         request.headers_mut().extend(headers);
+
         if is_forwarded {
             request.headers_mut().extend(self.proxy_headers.clone());
         }
@@ -136,15 +139,18 @@ async fn open_tunnel(stream: &mut Box<dyn Stream>, target: &Target, headers: &He
     for (name, value) in headers {
         request.extend([name.as_str().as_bytes(), b": ", value.as_bytes(), b"\r\n"].concat());
     }
+
     request.extend(b"\r\n");
     stream.write_all(&request).await?;
     stream.flush().await?;
     let failed = |what: &str| io::Error::other(format!("the proxy answered CONNECT {authority} {what}"));
+
     // Byte by byte, because what follows the head belongs to TLS.
     let mut head = Vec::new();
     while !head.ends_with(b"\n\r\n") && !head.ends_with(b"\n\n") && head.len() < HEAD_BYTES_MAX {
         head.push(stream.read_u8().await.map_err(|_| failed("by closing the connection"))?);
     }
+
     let text = String::from_utf8_lossy(&head);
     let status = text.strip_prefix("HTTP/1.").and_then(|rest| rest.split_whitespace().nth(1)?.parse().ok());
     match status.filter(|_| head.len() < HEAD_BYTES_MAX) {

@@ -36,14 +36,17 @@ fn of_header(name: &HeaderName, value: &HeaderValue) -> Vec<String> {
     {
         return Vec::new();
     }
+
     if *name == COOKIE {
         let own = |pair: &str| pair.split_once('=').map_or(pair, |(_, value)| value).trim().to_owned();
         return value.split(';').map(own).collect();
     }
+
     let is_authorization = *name == AUTHORIZATION || *name == PROXY_AUTHORIZATION;
     let Some((scheme, credentials)) = value.split_once(' ').filter(|_| is_authorization) else {
         return vec![value.to_string()];
     };
+
     let mut secrets = vec![credentials.to_owned()];
     if let Some(pair) = STANDARD.decode(credentials).ok().filter(|_| scheme.eq_ignore_ascii_case("basic")) {
         let pair = String::from_utf8_lossy(&pair);

@@ -47,7 +47,9 @@ impl HttpConfig {
     /// # Errors
     /// The first invalid option.
     pub fn settings(&self) -> Result<HttpSettings, InvalidOption> {
-        let (auth, headers, proxies) = (self.auth()?, self.headers()?, self.proxies()?);
+        let auth = self.auth()?;
+        let headers = self.headers()?;
+        let proxies = self.proxies()?;
         self.tls_config.validate().map_err(|problem| ("tls_config", format!("is invalid: {problem}")))?;
         let username_file = self.basic_auth.as_ref().and_then(|basic| file(&basic.username_file));
         Ok(HttpSettings { auth, username_file, headers, proxies })
@@ -59,8 +61,8 @@ impl HttpConfig {
     /// # Errors
     /// The first invalid option.
     pub fn strict_settings(&self) -> Result<HttpSettings, InvalidOption> {
-        let (basic, scheme) =
-            (self.basic_auth.as_ref(), self.authorization.as_ref().map(|it| it.r#type.trim()));
+        let basic = self.basic_auth.as_ref();
+        let scheme = self.authorization.as_ref().map(|it| it.r#type.trim());
         let is_blank =
             |text: &Option<SecretText>| text.as_ref().is_some_and(|it| it.expose().trim().is_empty());
         let mistakes = [
@@ -102,6 +104,7 @@ impl HttpConfig {
                 "cannot set `keep-alive` or `upgrade`",
             ),
         ];
+
         match mistakes.into_iter().find(|(applies, ..)| *applies) {
             Some((_, key, problem)) => Err((key, problem.to_owned())),
             None => self.settings(),
@@ -136,7 +139,8 @@ impl HttpConfig {
                 Ok(Auth::Basic { username: username.clone(), password: password.unwrap_or(Credential::Text("".into())) })
             }
             (None, Some(Authorization { r#type, credentials, credentials_file }), false) => {
-                let (key, scheme) = ("authorization.credentials", Some(r#type.trim()).filter(|it| !it.is_empty()));
+                let key = "authorization.credentials";
+let scheme = Some(r#type.trim()).filter(|it| !it.is_empty());
                 let missing = || (key, "is missing: set it or `credentials_file`".to_owned());
                 let credentials = credential(key, credentials.as_ref(), credentials_file)?.ok_or_else(missing)?;
                 Ok(Auth::Token { scheme: scheme.unwrap_or("Bearer").to_owned(), credentials })
@@ -149,13 +153,15 @@ impl HttpConfig {
     }
 
     fn headers(&self) -> Result<Vec<HeaderSource>, InvalidOption> {
-        let (mut sources, invalid) = (Vec::new(), |problem| ("http_headers", problem));
+        let mut sources = Vec::new();
+        let invalid = |problem| ("http_headers", problem);
         for (name, header) in &self.http_headers {
             let name = header_name(name).map_err(invalid)?;
             if name == AUTHORIZATION {
                 let fix = "credentials cannot be set as a header, use `basic_auth` or `authorization`";
                 return Err(invalid(format!("cannot set `{name}`: {fix}")));
             }
+
             let plain = header.values.iter().map(|text| (text.as_str(), false));
             for (text, is_secret) in plain.chain(header.secrets.iter().map(|text| (text.expose(), true))) {
                 header_value(&name, text, is_secret).map_err(invalid)?;
@@ -165,6 +171,7 @@ impl HttpConfig {
                     is_secret,
                 });
             }
+
             let files = header.files.iter().cloned().map(Credential::File);
             sources.extend(files.map(|value| HeaderSource { name: name.clone(), value, is_secret: true }));
         }
@@ -180,7 +187,9 @@ impl HttpConfig {
                 connect_headers.append(&name, header_value(&name, text.expose(), true).map_err(invalid)?);
             }
         }
-        let (url, password_file) = (self.proxy_url.expose(), &self.proxy_password_file);
+
+        let url = self.proxy_url.expose();
+        let password_file = &self.proxy_password_file;
         if url.is_empty() {
             let dependent = [
                 ("no_proxy", !self.no_proxy.is_empty()),
@@ -193,12 +202,15 @@ impl HttpConfig {
             if !self.proxy_from_environment {
                 return Ok(Proxies::default());
             }
+
             return Proxies::from_environment(&Environment::capture(), &connect_headers)
                 .map_err(|problem| ("proxy_from_environment", problem));
         }
+
         if self.proxy_from_environment {
             return Err(("proxy_url", "cannot be combined with `proxy_from_environment`".to_owned()));
         }
+
         let proxy = Proxy::parse(url, password_file, &connect_headers);
         Ok(Proxies::fixed(proxy.map_err(|problem| ("proxy_url", problem.to_owned()))?, &self.no_proxy))
     }

@@ -49,15 +49,19 @@ impl FromStr for Target {
             Some(_) => return Err(InvalidUrl::Scheme),
             None => return Err(InvalidUrl::Form),
         };
+
         let authority = uri.authority().ok_or(InvalidUrl::Form)?;
         if authority.as_str().contains('@') {
             return Err(InvalidUrl::User);
         }
+
         let host = authority.host().trim_start_matches('[').trim_end_matches(']').to_owned();
+
         // The `http` crate accepts a non-numeric port and reports it as absent.
         let is_whole =
             !host.is_empty() && (authority.port_u16().is_some() || authority.as_str() == authority.host());
         let port = authority.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
+
         // Built from the parts because `path` alone turns an empty path into `/`.
         let path =
             uri.query().map_or_else(|| uri.path().to_owned(), |query| format!("{}?{query}", uri.path()));

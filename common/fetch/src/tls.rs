@@ -103,6 +103,7 @@ impl TlsOptions {
         if let Some((name, ..)) = pairs.iter().find(|(_, text, file)| *text && *file) {
             return Err(format!("set only one of `{name}` and `{name}_file`"));
         }
+
         let [_, has_cert, has_key] = pairs.map(|(_, text, file)| text || file);
         if has_cert != has_key {
             return Err("a client certificate needs both `cert_file` and `key_file`".to_owned());
@@ -113,6 +114,7 @@ impl TlsOptions {
         if let Some(name) = self.server_name.as_deref().filter(|name| !name.is_empty()) {
             server_name(name).map_err(|error| format!("`server_name`: {error}"))?;
         }
+
         let inline = self.ca.iter().map(|pem| ("ca", pem)).chain(self.cert.iter().map(|pem| ("cert", pem)));
         for (name, pem) in inline {
             certificates(name, pem.as_bytes()).map_err(|error| error.message)?;
@@ -205,7 +207,8 @@ impl TlsOptions {
         host: &str,
         prepare: impl Fn(TcpStream) -> F,
     ) -> Option<FetchError> {
-        let (address, name) = (address?, self.name(host).ok()?);
+        let address = address?;
+        let name = self.name(host).ok()?;
         let asking = async move {
             let stream = prepare(TcpStream::connect(address).await.ok()?).await.ok()?;
             let problem = hello::ask(stream, &name, true).await?.problem()?;
@@ -227,10 +230,13 @@ impl TlsOptions {
     ) -> Result<TlsStream<S>, FetchError> {
         trace.enter(Phase::Tls);
         let name = self.name(host)?;
+
         if !self.insecure_skip_verify && self.ca.is_none() && self.ca_file.is_none() {
             Verifier::load_system().await;
         }
+
         let (config, verifier) = self.config(alpn)?;
+
         // Boxed, so that plain connections do not carry the large TLS state in their futures.
         let stream = Box::pin(TlsConnector::from(config).connect(name, stream)).await.map_err(|error| {
             trace.add_certificates(None, expired_at(&error));
@@ -241,6 +247,7 @@ impl TlsOptions {
         let session = stream.get_ref().1;
         let sent = session.peer_certificates().unwrap_or_default();
         trace.add_certificates(Chain::new(sent, host, &verifier), sent.iter().filter_map(expiry).min());
+
         let is_latest = session.protocol_version() == Some(ProtocolVersion::TLSv1_3);
         trace.tls_version = Some(if is_latest { "TLS 1.3" } else { "TLS 1.2" });
         trace.enter(Phase::Processing);
@@ -267,11 +274,14 @@ impl TlsOptions {
         if let Some((_, config)) = configs.get(&key).filter(|(known, _)| *known == stamps) {
             return Ok(config.clone());
         }
+
         let verifier = self.verifier(alpn, Verifier::system)?;
         let config = (Arc::new(self.build(alpn, verifier.clone())?), verifier);
+
         if configs.len() >= CONFIGS_MAX {
             configs.clear();
         }
+
         configs.insert(key, (stamps, config.clone()));
         Ok(config)
     }
@@ -297,6 +307,7 @@ impl TlsOptions {
             .map_err(invalid)?
             .dangerous()
             .with_custom_certificate_verifier(verifier);
+
         let cert = pem(self.cert.as_deref(), self.cert_file.as_deref())?;
         let key = pem(self.key.as_ref().map(SecretText::expose), self.key_file.as_deref())?;
         let mut config = match cert.zip(key) {
@@ -306,6 +317,7 @@ impl TlsOptions {
                 let key = PrivateKeyDer::from_pem_slice(&key).map_err(no_key)?;
                 let key = builder.crypto_provider().key_provider.load_private_key(key).map_err(invalid)?;
                 let own = CertifiedKey::new(certificates("cert", &cert)?, key);
+
                 // Other errors are the server's to find: rustls cannot parse the X.509 v1 certificates that
                 // `openssl x509 -req` makes, but servers accept them.
                 if own.keys_match() == Err(InconsistentKeys::KeyMismatch.into()) {
@@ -314,10 +326,12 @@ impl TlsOptions {
                         "the key does not match the client certificate",
                     ));
                 }
+
                 builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own)))
             }
             None => builder.with_no_client_auth(),
         };
+
         config.resumption = rustls::client::Resumption::disabled();
         config.alpn_protocols = alpn.iter().map(|name| name.as_bytes().to_vec()).collect();
         Ok(config)

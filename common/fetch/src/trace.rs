@@ -101,6 +101,7 @@ impl Trace {
             }
             (Some(Phase::Processing) | None, _) => format!("no response within {timeout}"),
         };
+
         FetchError::new(reason::TIMEOUT, message)
     }
 

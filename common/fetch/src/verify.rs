@@ -93,7 +93,8 @@ impl Verifier {
 
     fn new(listed: Vec<CertificateDer<'static>>) -> Verifier {
         let algorithms = quorate_common::tls::provider().signature_verification_algorithms;
-        let (verification, roots) = (Some(Verification::Name), Arc::new(store(listed.clone())));
+        let verification = Some(Verification::Name);
+        let roots = Arc::new(store(listed.clone()));
         Verifier { verification, roots, listed, is_private: false, algorithms }
     }
 }
@@ -110,7 +111,9 @@ impl ServerCertVerifier for Verifier {
         if self.verification.is_none_or(|verification| verification == Verification::Key) {
             return Ok(ServerCertVerified::assertion());
         }
-        let (parsed, algorithms) = (ParsedCertificate::try_from(leaf), self.algorithms.all);
+
+        let parsed = ParsedCertificate::try_from(leaf);
+        let algorithms = self.algorithms.all;
         let private = self.is_private.then(|| legacy::parse(leaf)).flatten();
         let issuers = legacy::Issuers { roots: &self.listed, intermediates, algorithms, now };
         let is_listed = self.listed.iter().any(|listed| listed.as_ref() == leaf.as_ref());
@@ -128,6 +131,7 @@ impl ServerCertVerifier for Verifier {
                 )?;
             }
         }
+
         if self.verification == Some(Verification::Name)
             && let Err(error) = parsed.and_then(|parsed| verify_server_name(&parsed, name))
         {
@@ -138,6 +142,7 @@ impl ServerCertVerifier for Verifier {
                 issuers.verify(&certificate)?;
             }
         }
+
         Ok(ServerCertVerified::assertion())
     }
 
@@ -277,7 +282,8 @@ fn validity(certificate: &CertificateDer<'_>) -> Option<(i64, i64)> {
 fn verify_validity(certificate: &CertificateDer<'_>, time: UnixTime) -> Result<(), CertificateError> {
     let unix = |seconds: i64| UnixTime::since_unix_epoch(Duration::from_secs(seconds.max(0).cast_unsigned()));
     let (start, end) = validity(certificate).ok_or(CertificateError::BadEncoding)?;
-    let (not_before, not_after) = (unix(start), unix(end));
+    let not_before = unix(start);
+    let not_after = unix(end);
     if time < not_before {
         Err(CertificateError::NotValidYetContext { time, not_before })
     } else if time > not_after {

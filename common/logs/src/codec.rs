@@ -49,6 +49,7 @@ impl Batch {
     pub fn encode(&self) -> io::Result<Vec<u8>> {
         let mut plain = Vec::with_capacity(self.bytes());
         varint::put(&mut plain, self.streams.len() as u64);
+
         for labels in &self.streams {
             varint::put(&mut plain, labels.iter().len() as u64);
             for text in labels.iter().flat_map(|(name, value)| [name, value]) {
@@ -56,6 +57,7 @@ impl Batch {
                 plain.extend_from_slice(text.as_bytes());
             }
         }
+
         varint::put(&mut plain, self.rows.len() as u64);
         let mut previous = 0;
         for row in &self.rows {
@@ -66,6 +68,7 @@ impl Batch {
             varint::put(&mut plain, row.metadata_bytes as u64);
             previous = row.at_ns;
         }
+
         plain.extend_from_slice(self.text.as_bytes());
         Ok([&[VERSION], zstd::bulk::compress(&plain, ZSTD_LEVEL)?.as_slice()].concat())
     }
@@ -77,7 +80,9 @@ impl Batch {
             Some((&version, _)) => return Err(CodecError::Version(version)),
             None => return Err(CodecError::Malformed),
         };
-        let (mut batch, rest) = (Batch::default(), &mut plain.as_slice());
+
+        let mut batch = Batch::default();
+        let rest = &mut plain.as_slice();
         for number in 0..count(rest)? {
             let pairs = (0..count(rest)?).map(|_| Ok((text(rest)?, text(rest)?)));
             let labels = Labels::legacy(pairs.collect::<Result<Vec<_>, CodecError>>()?)?;
@@ -85,10 +90,14 @@ impl Batch {
                 return Err(CodecError::Malformed);
             }
         }
-        let (rows, mut at_ns) = (count(rest)?, 0_i64);
+
+        let rows = count(rest)?;
+        let mut at_ns = 0_i64;
+
         if rows > BATCH_BYTES_MAX / size_of::<Row>() {
             return Err(CodecError::Malformed);
         }
+
         batch.rows.reserve(rows);
         for _ in 0..rows {
             let stream = usize::try_from(varint::take(rest)?).ok().filter(|at| *at < batch.streams.len());
@@ -103,6 +112,7 @@ impl Batch {
                 level,
             });
         }
+
         str::from_utf8(rest).map_err(|_| CodecError::Malformed)?.clone_into(&mut batch.text);
         let sizes = batch.entries().map(|(_, entry)| entry.line.len() + entry.metadata.0.len());
         let totals = sizes.fold((0, 0), |(entries, bytes), size| (entries + 1, bytes + size));

@@ -98,6 +98,7 @@ fn in_fields<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>, accepts_other
             other = value.parse().ok().and_then(level_of_severity_number).or(other);
         }
     }
+
     other.filter(|_| accepts_others)
 }
 

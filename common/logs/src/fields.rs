@@ -43,15 +43,23 @@ pub(crate) fn json_value(text: &str) -> Option<(&str, &str)> {
     match text.as_bytes().first()? {
         b'"' => quoted(text),
         b'{' | b'[' => {
-            let (mut depth, mut rest) = (0_usize, text);
+            let mut depth = 0_usize;
+            let mut rest = text;
             loop {
                 let at = rest.bytes().position(|byte| matches!(byte, b'"' | b'{' | b'[' | b'}' | b']'))?;
                 rest = rest.get(at..)?;
+
                 match rest.as_bytes().first()? {
                     b'"' => rest = quoted(rest)?.1,
-                    b'{' | b'[' => (depth, rest) = (depth + 1, rest.get(1..)?),
+                    b'{' | b'[' => {
+                        depth += 1;
+                        rest = rest.get(1..)?;
+                    }
                     _ if depth == 1 => return Some(("", rest.get(1..)?)),
-                    _ => (depth, rest) = (depth - 1, rest.get(1..)?),
+                    _ => {
+                        depth -= 1;
+                        rest = rest.get(1..)?;
+                    }
                 }
             }
         }

@@ -65,15 +65,19 @@ impl FieldColumn {
         let (range, decimals) = self.text_of(row)?;
         let text = &self.buffer[range.clone()];
         let Some(decimals) = decimals.map(usize::from) else { return Some(text) };
-        let (mut rest, mut place) = (*self.digits.get(row)?, 0);
+        let mut rest = *self.digits.get(row)?;
+        let mut place = 0;
         buffer.clear();
+
         while rest > 0 || place <= decimals {
             buffer.push(b'0' + (rest % 10) as u8);
-            (rest, place) = (rest / 10, place + 1);
+            rest /= 10;
+            place += 1;
             if place == decimals {
                 buffer.push(b'.');
             }
         }
+
         buffer.reverse();
         buffer.extend_from_slice(text.as_bytes());
         str::from_utf8(buffer).ok()

@@ -75,9 +75,11 @@ pub fn pattern_and_example(record: &str) -> (Cow<'_, str>, &str) {
     let Some(headline) = has_lines.then(|| headline(record)).flatten() else {
         return (Cow::Borrowed(record), record);
     };
+
     // A digit in the package, as in `psycopg2`, would mask the type.
     let first = headline.split(' ').next().unwrap_or_default().trim_end_matches(':');
     let text = if is_type(first) { &headline[first.len() - unqualified(first).len()..] } else { headline };
+
     // The miner turns a line break into a final capture. `|>` needs one if its match could start too early.
     let mined = match (record.strip_suffix(text), text.split_once(' '), text.rfind(' ')) {
         (None, ..) => Cow::Owned(format!("{text}\n")),
@@ -102,6 +104,7 @@ pub fn is_frame(line: &str) -> bool {
         _ if FRAME_STARTS.iter().any(|start| text.starts_with(start)) => return true,
         _ => {}
     }
+
     let first = text.split(' ').next().unwrap_or_default();
     if !["  ", "\t", "\\t"].iter().any(|indent| line.starts_with(indent)) {
         let is_go_call = first.split_once('(').is_some_and(|(name, _)| name.contains('.'));
@@ -110,6 +113,7 @@ pub fn is_frame(line: &str) -> bool {
             && !text.contains(['"', '\''])
             && !text.contains(": ");
     }
+
     let word = first.trim_end_matches(':');
     let is_prose = is_capitalised(word) && word.bytes().all(|byte| byte.is_ascii_alphabetic());
     !(is_prose || is_type(word) || Level::from_word(word).is_some() || cause_in(text).is_some())
@@ -169,6 +173,7 @@ fn exception_in(line: &str) -> Option<&str> {
                 [] => name.contains('.'),
                 _ => false,
             };
+
         // PHP's `Fatal error: ` has a capital, and precedes the exception. node-postgres names its type `error`.
         let is_untyped = PANICS.iter().any(|mark| rest.starts_with(mark)) || start == 0 && part == "error: ";
         if is_exception || is_untyped {

@@ -18,12 +18,14 @@ pub fn doctor_lines(report: &Report, marks: Marks) -> Vec<Text> {
     if spots.is_empty() {
         return lines;
     }
+
     let summary = lines.pop().unwrap_or_default();
     for Finding { check, text, advice, .. } in &spots {
         let name = Text::new().with(Style::Unsure, format!("{} {check}", marks.of(Style::Unsure)));
         lines.push(name.with(Style::Plain, format!(": {text}")));
         lines.extend(advice.iter().map(|fix| Text::plain(format!("  {} {fix}", marks.arrow()))));
     }
+
     let plural = if spots.len() == 1 { "" } else { "s" };
     lines.push(summary.with(Style::Bold, format!(", {} {BLIND_SPOT}{plural}", spots.len())));
     lines

@@ -33,6 +33,7 @@ pub(crate) fn verify(check: &CheckConfig, trace: &Trace) -> Result<(), Failure> 
     if served.iter().any(|name| covers(name, wanted)) {
         return Ok(());
     }
+
     let shown: String = served.join(",").escape_debug().take(200).collect();
     fail(&format!("the certificate is for {shown}"))
 }

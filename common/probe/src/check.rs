@@ -293,11 +293,15 @@ impl CheckConfig {
             proxy_connect_header,
             ..self.clone()
         };
-        check.url.iter_mut().chain(&mut check.urls).for_each(|url| *url = display(url));
+        for url in check.url.iter_mut().chain(&mut check.urls) {
+            *url = display(url);
+        }
         let CheckConfig { password, bearer_token, tls, http, tcp, .. } = &mut check;
         let single = [password, bearer_token, &mut tls.key, &mut http.body, &mut tcp.send];
         let secrets = single.into_iter().flatten().chain(http.headers.values_mut());
-        secrets.for_each(|secret| *secret = SecretText::redacted());
+        for secret in secrets {
+            *secret = SecretText::redacted();
+        }
 
         // One PEM file may hold both a certificate and its key.
         for pem in [&mut check.tls.ca, &mut check.tls.cert].into_iter().flatten() {

@@ -140,7 +140,8 @@ impl Bus {
     /// # Errors
     /// systemd is not on the bus, or the connection failed.
     pub async fn list_units(&mut self) -> Result<Vec<Unit>, BusError> {
-        let (path, interface) = (MANAGER_PATH, MANAGER);
+        let path = MANAGER_PATH;
+        let interface = MANAGER;
         let call = Call { destination: SYSTEMD, path, interface, member: "ListUnits", arguments: &[] };
         self.call(&call, |reply| reply.units()).await
     }
@@ -150,7 +151,9 @@ impl Bus {
     /// # Errors
     /// systemd refuses it, or the connection failed.
     pub async fn restart_unit(&mut self, unit: &str) -> Result<(), BusError> {
-        let (path, interface, arguments) = (MANAGER_PATH, MANAGER, &[unit, "fail"]);
+        let path = MANAGER_PATH;
+        let interface = MANAGER;
+        let arguments = &[unit, "fail"];
         let call = Call { destination: SYSTEMD, path, interface, member: "RestartUnit", arguments };
         self.call(&call, |reply| reply.body().map(drop)).await
     }
@@ -166,7 +169,8 @@ impl Bus {
     ) -> Result<Vec<Option<Property>>, BusError> {
         let mut values = Vec::with_capacity(wanted.len());
         for batch in wanted.chunks(PENDING_MAX) {
-            let (first, mut calls) = (self.serial + 1, Vec::new());
+            let first = self.serial + 1;
+            let mut calls = Vec::new();
             for (path, interface, name) in batch {
                 let owner = format!("{SYSTEMD}.{interface}");
                 let arguments = &[&*owner, *name];
@@ -177,6 +181,7 @@ impl Bus {
                         .encode(self.serial)?,
                 );
             }
+
             self.stream.write_all(&calls).await?;
             values.extend(self.replies(first, optional_property).await?);
         }
@@ -231,6 +236,7 @@ impl Bus {
                 return Err(BusError::Rejected);
             }
         }
+
         self.stream.write_all(b"BEGIN\r\n").await?;
         let hello =
             Call { destination: BUS, path: BUS_PATH, interface: BUS, member: "Hello", arguments: &[] };

@@ -68,16 +68,19 @@ impl Endpoint {
         let url = Url::parse(text)
             .map_err(|error| format!("{error} (percent-encode a password's `/`, `?` and `#`)"))?;
         let host = host_of(&url).to_owned();
+
         // The parser would take the path of `http:///health` for the host.
         let rest = text.split_once(':').and_then(|(_, rest)| rest.strip_prefix("//"));
         if host.is_empty() || rest.is_none_or(|rest| rest.starts_with(['/', '\\'])) {
             return Err(format!("the host is missing, as in {}://db.example.com:1234", url.scheme()));
         }
+
         // `user:12/34@host` parses, with the password's start as the port and the rest of it in the path.
         let tail = &url[url::Position::BeforePath..];
         if tail.contains('@') && !matches!(url.scheme(), "http" | "https") {
             return Err("an `@` follows the host: percent-encode a password's `/`, `?` and `#`".to_owned());
         }
+
         let port = url.port_or_known_default().or(default_port).filter(|port| *port != 0);
         let port =
             port.ok_or_else(|| format!("the port is missing, as in {}://db.example.com:1234", url.scheme()))?;

@@ -24,7 +24,8 @@ impl CheckConfig {
             };
             let down_after = parse_response_time(text).map_err(invalid)?;
             for check in &mut checks {
-                (check.degraded_after, check.down_after) = (check.degraded_after.min(down_after), down_after);
+                check.degraded_after = check.degraded_after.min(down_after);
+                check.down_after = down_after;
                 check.validate().map_err(|error| invalid(error.to_string()))?;
             }
         }
@@ -51,15 +52,20 @@ pub(crate) fn parse_endpoints(
     let problem = |place: &str, message: String| Problem { place: place.to_owned(), message };
     let only = |place: &str, message: String| ConfigError { problems: vec![problem(place, message)] };
     let interval = interval.map(parse_interval).transpose().map_err(|message| only(INTERVAL, message))?;
+
     // The parser's message could quote a URL with its password.
     let entries: Map<String, Value> = serde_json::from_str(endpoints).map_err(|error| {
-        let (line, column) = (error.line(), error.column());
+        let line = error.line();
+        let column = error.column();
         only(ENDPOINTS, format!("expected a JSON object such as {EXAMPLE} (line {line}, column {column})"))
     })?;
-    let (mut checks, mut problems) = (Vec::new(), Vec::new());
+
+    let mut checks = Vec::new();
+    let mut problems = Vec::new();
     for (name, value) in entries {
         let mut check = CheckConfig { name, ..CheckConfig::default() };
         check.interval = interval.unwrap_or(check.interval);
+
         let parsed = match value {
             Value::String(url) => Ok((Some(url), Vec::new())),
             other => serde_json::from_value(other).map(|urls| (None, urls)),
@@ -73,6 +79,7 @@ pub(crate) fn parse_endpoints(
             Err(error) => problems.push(problem(ENDPOINTS, error.to_string())),
         }
     }
+
     if problems.is_empty() { Ok(checks) } else { Err(ConfigError { problems }) }
 }
 

@@ -59,6 +59,7 @@ impl CheckConfig {
                 (index, RunReport { report: probe.report, failure: probe.failure })
             });
         }
+
         let mut reports = runs.join_all().await;
         reports.sort_by_key(|(index, _)| *index);
         Ok(reports.into_iter().map(|(_, report)| report).collect())
@@ -110,6 +111,7 @@ impl Probe {
         if let (Ok(Protocol::Process(probe)), Some(directory)) = (&mut protocol, &job.process_counts) {
             probe.save_in(directory, &job.check.name, url);
         }
+
         Probe {
             protocol: protocol.map_err(|message| Failure::new(reason::UNSUPPORTED, message)),
             report: CheckReport {
@@ -139,7 +141,8 @@ impl Probe {
 
     async fn run_traced(&mut self, paths: &HostPaths, clock: &dyn Clock) -> Trace {
         self.gauges.clear();
-        let (dialer, gauges) = (&self.job.dialer, &mut self.gauges);
+        let dialer = &self.job.dialer;
+        let gauges = &mut self.gauges;
         let mut run = Run {
             dialer,
             paths,
@@ -149,7 +152,10 @@ impl Probe {
             error_page: None,
             view: None,
         };
-        let (timeout, start) = (self.report.timeout.duration(), SystemClock.now().boot);
+
+        let timeout = self.report.timeout.duration();
+        let start = SystemClock.now().boot;
+
         let outcome = match &mut self.protocol {
             Ok(protocol) => {
                 let ended = tokio::time::timeout(timeout, protocol.run(&mut run)).await;
@@ -166,7 +172,9 @@ impl Probe {
                 Err(refusal.clone())
             }
         };
-        let (duration, time_ms) = (SystemClock.now().boot.since(start), clock.now().wall.as_millis());
+
+        let duration = SystemClock.now().boot.since(start);
+        let time_ms = clock.now().wall.as_millis();
         let Run { trace, failure, error_page, view, .. } = run;
         self.failure = outcome.is_err().then_some(failure);
         self.view = view;
@@ -174,6 +182,7 @@ impl Probe {
             Some(page) => Box::pin(page.read()).await,
             None => None,
         };
+
         let outcome = outcome.and_then(|()| verify_validity(&self.job.check, &trace, time_ms));
         let outcome = outcome.and_then(|()| crate::cert_name::verify(&self.job.check, &trace));
         let outcome = outcome.and_then(|()| self.verify_findings());
@@ -182,10 +191,13 @@ impl Probe {
         (report.result, report.state) = verdict.unzip();
         (report.reason, report.message) =
             failure.map(|failure| (failure.reason.to_owned(), failure.message)).unwrap_or_default();
-        (report.address, report.cert_expiry) = (trace.address, trace.cert_expiry);
+        report.address = trace.address;
+        report.cert_expiry = trace.cert_expiry;
+
         // Whole microseconds keep the JSON short.
         report.duration_seconds = duration.as_micros() as f64 / 1e6;
-        (report.runs, report.time_ms) = (report.runs + 1, time_ms);
+        report.runs += 1;
+        report.time_ms = time_ms;
         self.set_gauges(&trace);
         trace
     }
@@ -203,6 +215,7 @@ impl Probe {
         let Some(state) = report.state else { return gauges.clear() };
         gauges.set("probe_success", f64::from(state != State::Down));
         gauges.set("probe_duration_seconds", report.duration_seconds);
+
         if !report.host.is_empty() {
             gauges.set("probe_dns_lookup_time_seconds", trace.spent(Phase::Resolve).as_secs_f64());
             gauges.set(
@@ -210,17 +223,20 @@ impl Probe {
                 trace.address.map_or(0.0, |to| if to.is_ipv4() { 4.0 } else { 6.0 }),
             );
         }
+
         if let Some(expiry) = trace.sent_cert_expiry {
             gauges.set("probe_ssl_earliest_cert_expiry", expiry as f64);
         }
         if let Some(chain) = &trace.chain {
             gauges.set_info("probe_ssl_last_chain_info", chain.labels());
         }
+
         if let Some(expiry) =
             trace.cert_expiry.filter(|_| trace.chain.as_ref().is_some_and(Chain::is_verified))
         {
             gauges.set("probe_ssl_last_chain_expiry_timestamp_seconds", expiry as f64);
         }
+
         if let Some(version) = trace.tls_version {
             gauges.set_labelled("probe_tls_version_info", ("version", version), 1.0);
         }
@@ -258,18 +274,22 @@ fn verify_validity(check: &CheckConfig, trace: &Trace, now_ms: i64) -> Result<()
     let Some((min, expiry)) = check.cert_validity_min.zip(trace.cert_expiry) else { return Ok(()) };
     let host =
         trace.chain.as_ref().filter(|_| trace.redirects > 0).map(|chain| format!(" of {}", chain.host()));
+
     let start = trace.chain.as_ref().filter(|chain| !chain.is_verified()).map(Chain::not_before);
     if let Some(start) = start.filter(|start| *start > now_ms / 1000) {
         let start = WallTime(start.saturating_mul(1_000_000_000));
         let message = format!("a certificate in the server's chain is not valid before {start}");
         return Err(Failure::new(reason::TLS_EXPIRED, message));
     }
+
     let Ok(left) = u64::try_from(expiry - now_ms / 1000) else {
         return Err(Failure::new(reason::TLS_EXPIRED, "a certificate in the server's chain has expired"));
     };
+
     if left >= min.duration().as_secs() {
         return Ok(());
     }
+
     let left = Period::from_secs(left - left % if left < 3600 { 1 } else { 3600 });
     Err(Failure::new(
         reason::TLS_EXPIRING,

@@ -80,7 +80,8 @@ impl Record for RestartPermit {
 
 impl Default for RestartOptions {
     fn default() -> Self {
-        let (delay, window) = (Period::from_secs(30), Period::from_secs(3_600));
+        let delay = Period::from_secs(30);
+        let window = Period::from_secs(3_600);
         RestartOptions { unit: String::new(), attempts: 3, delay, window }
     }
 }

@@ -107,7 +107,9 @@ impl Runner {
         jobs: impl IntoIterator<Item = Job>,
         old: &mut Tasks,
     ) -> (BTreeSet<String>, Vec<(String, RequiredEndpoint)>) {
-        let (mut report_ids, mut stored, mut started) = (BTreeSet::new(), BTreeSet::new(), 0);
+        let mut report_ids = BTreeSet::new();
+        let mut stored = BTreeSet::new();
+        let mut started = 0;
         let mut required = Vec::new();
         for job in jobs.into_iter().filter(|job| !job.check.is_push()).map(Arc::new) {
             for (index, endpoint) in job.check.endpoints().into_iter().enumerate() {
@@ -115,6 +117,7 @@ impl Runner {
                 if self.tasks.contains_key(&key) || !report_ids.insert(job.report_id(index)) {
                     continue;
                 }
+
                 if job.check.required && job.assignment.is_none() {
                     let url = job.check.all_urls().nth(index).unwrap_or_default();
                     required.push((
@@ -122,6 +125,7 @@ impl Runner {
                         RequiredEndpoint(CheckReport::pending(&job.check, url)),
                     ));
                 }
+
                 // A local and an assigned check may be the same, but a series can have only one source.
                 let store_series = job.store_series
                     && stored.insert((key.1.clone(), key.2.clone(), job.check.labels.clone()));
@@ -132,6 +136,7 @@ impl Runner {
                     store_series,
                     first_delay: Duration::from_millis(delay_ms),
                 };
+
                 let task = old.remove(&key).unwrap_or_else(|| self.spawn());
                 started += u64::from(task.send_if_modified(|current| replace(current, plan)));
                 self.tasks.insert(key, task);
@@ -188,7 +193,11 @@ impl Task {
             let current = plans.clone();
             let url = plan.job.check.all_urls().nth(plan.index).unwrap_or_default();
             let mut probe = Box::new(Probe::new(plan.job.clone(), url));
-            earlier.take().into_iter().for_each(|earlier: Box<Probe>| probe.resume(*earlier));
+            let taken: Option<Box<Probe>> = earlier.take();
+            if let Some(earlier) = taken {
+                probe.resume(*earlier);
+            }
+
             tokio::select! {
                 biased;
                 changed = plans.changed() => is_open = changed.is_ok(),
@@ -200,13 +209,15 @@ impl Task {
 
     async fn repeat(&mut self, probe: &mut Probe, plan: &Plan, current: &watch::Receiver<Option<Plan>>) {
         let id = plan.job.report_id(plan.index);
-        let (interval, seed) = (plan.job.check.interval, RandomState::new().hash_one(&id));
+        let interval = plan.job.check.interval;
+        let seed = RandomState::new().hash_one(&id);
         let mut delay = plan.first_delay;
         loop {
             tokio::time::sleep(delay).await;
             let was_down = probe.report.state == Some(State::Down);
             self.run(probe).await;
             self.store(probe, plan);
+
             {
                 // The borrow keeps the runner from replacing the plan until the report is written.
                 let latest = current.borrow();
@@ -214,6 +225,7 @@ impl Task {
                     self.publish(&id, probe);
                 }
             }
+
             delay = until_next_run(SystemClock.now().boot.0 / 1_000_000, interval, seed);
             if !was_down && probe.report.state == Some(State::Down) {
                 delay = delay.min(confirmation_delay(interval.duration(), probe.report.timeout.duration()));
@@ -243,9 +255,12 @@ impl Task {
         if let Some(view) = &probe.view {
             reports.set(id, &**view);
         }
+
         let run = RunReport { report: std::mem::take(&mut probe.report), failure: probe.failure.take() };
         reports.set(id, &run);
-        (probe.report, probe.failure) = (run.report, run.failure);
+        probe.report = run.report;
+        probe.failure = run.failure;
+
         if probe.view.is_none() {
             reports.remove::<View>(id);
         }
@@ -259,6 +274,7 @@ impl Task {
             self.appender = None;
             return;
         }
+
         let interval = plan.job.check.interval.duration();
         let appender = self.appender.get_or_insert_with(|| self.shared.samples.appender(interval));
         let (series, values) = probe.gauges.samples(&probe.report);
@@ -267,6 +283,7 @@ impl Task {
             let service = probe.report.service.as_str();
             tracing::warn!(class = "failure", service, %error, "failed to store the series of a check");
         }
+
         self.is_refused = refusal.is_some();
     }
 }

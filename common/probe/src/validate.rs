@@ -67,6 +67,7 @@ impl CheckConfig {
                  host that runs the check: write the values in the check",
             ));
         }
+
         // Whether patterns match would reveal a password on a command line, one character at a time.
         if self.process.pid_file.is_some() || self.process.cmdline.is_some() {
             return Err(self.error(
@@ -74,11 +75,13 @@ impl CheckConfig {
                  runs the check: match by name and `process.user`, or use a systemd check",
             ));
         }
+
         let is_process = |url: &str| url.to_ascii_lowercase().starts_with("process:");
         if self.all_urls().any(|url| is_process(url) && url.contains("&command=")) {
             return Err(self
                 .error("`&command=` is only allowed in the configuration of the host that runs the check"));
         }
+
         if self.reads_files() {
             return Err(self.error(
                 "`*_file` options are only allowed in the configuration of the host that runs the check: use \
@@ -157,6 +160,7 @@ fn urls(check: &CheckConfig) -> Result<(), String> {
     ensure(count > 0, "`url` is missing")?;
     ensure(count <= URLS_MAX, format!("more than {URLS_MAX} URLs: split the service"))?;
     ensure(count == 1 || !check.is_push(), "a push check has no other URLs")?;
+
     let mut seen = BTreeSet::new();
     for (index, (url, shown)) in check.all_urls().zip(check.endpoints()).enumerate() {
         let key =
@@ -169,6 +173,7 @@ fn urls(check: &CheckConfig) -> Result<(), String> {
             !url.contains(steers) && url.trim() == url,
             format!("{key} has a control character or outer space"),
         )?;
+
         let scheme = Scheme::of(url).ok_or_else(|| format!("{key} must start with a scheme: {SCHEMES}"))?;
         if scheme != Scheme::Push {
             let problem = |problem: String| {
@@ -176,6 +181,7 @@ fn urls(check: &CheckConfig) -> Result<(), String> {
             };
             Protocol::new(url, check, &HttpConfig::default(), &Dialer::default()).map_err(problem)?;
         }
+
         ensure(seen.insert(shown), format!("{key} repeats an earlier one, apart from its credentials"))?;
     }
     Ok(())
@@ -194,6 +200,7 @@ fn applicable(check: &CheckConfig) -> Result<(), String> {
     let secure = ["https", "tls", "grpcs", "rediss", "postgres", "postgresql", "mysql+tls"];
     let mail = ["smtp", "smtps", "imap", "imaps", "pop3", "pop3s"];
     let with_tls = [&secure[..], &mail].concat();
+
     // An `http` endpoint may redirect to `https`.
     let maybe_secure = [&secure[..], &mail, &["http"]].concat();
     let web = ["http", "https", "grpc", "grpcs"];
@@ -212,6 +219,7 @@ fn applicable(check: &CheckConfig) -> Result<(), String> {
         ("password", check.password.is_some() || check.password_file.is_some(), &login),
         ("bearer_token", check.bearer_token.is_some() || check.bearer_token_file.is_some(), &web),
     ];
+
     let used: Vec<String> =
         check.all_urls().filter_map(|url| Some(url.split_once(':')?.0.to_ascii_lowercase())).collect();
     for (key, is_set, schemes) in options {
@@ -223,6 +231,7 @@ fn applicable(check: &CheckConfig) -> Result<(), String> {
             format!("`{key}` applies only to these URL schemes: {}", schemes.join(", ")),
         )?;
     }
+
     crate::cert_name::validate(check)
 }
 
@@ -252,6 +261,7 @@ fn http_client(check: &CheckConfig) -> Result<(), String> {
     if let Some(key) = client.keys().keys().next().filter(|_| !is_http) {
         return Err(format!("`{key}` applies only to these URL schemes: http, https"));
     }
+
     let has_login = check.username.is_some() || check.password.is_some() || check.password_file.is_some();
     let has_token = check.bearer_token.is_some() || check.bearer_token_file.is_some();
     ensure(

@@ -66,13 +66,15 @@ impl Class {
         if high < low {
             return Err(format!("invalid character class range {}", shown(consumed(start, rest))));
         }
+
         // Shrink the range to exclude surrogates.
-        let (low, high) =
-            (char::from_u32(low).unwrap_or('\u{e000}'), char::from_u32(high).unwrap_or('\u{d7ff}'));
+        let low = char::from_u32(low).unwrap_or('\u{e000}');
+        let high = char::from_u32(high).unwrap_or('\u{d7ff}');
         if high < low {
             self.text.push_str(NOTHING);
             return Ok(());
         }
+
         push_literal(&mut self.text, low);
         if low < high {
             self.text.push('-');
@@ -99,15 +101,18 @@ impl Class {
         if !rest.starts_with('\\') {
             return Ok(false);
         }
+
         if let Some((_, text)) = PERL.iter().find(|(escape, _)| take_prefix(rest, escape)) {
             self.text.push_str(text);
             return Ok(true);
         }
+
         let start = *rest;
         let is_negated = take_prefix(rest, r"\P");
         if !is_negated && !take_prefix(rest, r"\p") {
             return Ok(false);
         }
+
         let after_escape = *rest;
         let mut name = match rest.strip_prefix('{').and_then(|inside| inside.split_once('}')) {
             Some((name, after)) => {
@@ -117,10 +122,12 @@ impl Class {
             None => take_char(rest).map_or("", |_| consumed(after_escape, rest)),
         };
         let sign = if is_negated != take_prefix(&mut name, "^") { "^" } else { "" };
+
         let table =
             unicode(name).ok_or_else(|| format!("unknown Unicode class {}", shown(consumed(start, rest))))?;
         self.text.extend(["[", sign, &table, "]"]);
         self.tables += 1;
+
         if self.tables > UNICODE_MAX {
             Err(format!("more than {UNICODE_MAX} Unicode classes"))
         } else {

@@ -8,6 +8,7 @@ pub(crate) fn code_point(rest: &mut &str) -> Result<u32, String> {
     if !take_prefix(rest, "\\") {
         return take_char(rest).map(u32::from).ok_or_else(|| "unclosed character class".to_owned());
     }
+
     let code = match take_char(rest).ok_or("the pattern ends with a backslash")? {
         'a' => Some(0x07),
         'f' => Some(0x0c),
@@ -25,6 +26,7 @@ pub(crate) fn code_point(rest: &mut &str) -> Result<u32, String> {
         }
         other => (other.is_ascii() && !other.is_ascii_alphanumeric()).then_some(u32::from(other)),
     };
+
     code.ok_or_else(|| format!("invalid escape sequence {}", shown(consumed(start, rest))))
 }
 

@@ -29,11 +29,13 @@ fn branch(out: &mut String, mut values: Vec<&str>, any: &str, depth: usize) {
     let mut middles: Vec<&str> = tails().map(|tail| &tail[..tail.len() - suffix.len()]).collect();
     middles.sort_unstable();
     push(out, prefix, any);
+
     let is_same_branch = |a: &&str, b: &&str| depth < DEPTH_MAX && a.chars().next() == b.chars().next();
     for (at, group) in middles.chunk_by(is_same_branch).enumerate() {
         out.push_str(if at == 0 { "(?:" } else { "|" });
         branch(out, group.to_vec(), any, depth + 1);
     }
+
     out.push(')');
     push(out, suffix, any);
 }
@@ -44,5 +46,7 @@ fn shared(pairs: impl Iterator<Item = (char, char)>) -> usize {
 }
 
 fn push(out: &mut String, text: &str, any: &str) {
-    text.chars().for_each(|next| if next == ANY { out.push_str(any) } else { push_literal(out, next) });
+    for next in text.chars() {
+        if next == ANY { out.push_str(any) } else { push_literal(out, next) }
+    }
 }

@@ -84,6 +84,7 @@ impl<'a> Translator<'a> {
             values: (usage == Usage::Match).then(|| vec![String::new()]),
             ..Group::default()
         };
+
         let (out, outer, atom, names, unicode_tables, rewraps) = Default::default();
         Translator {
             rest: source,
@@ -115,9 +116,11 @@ impl<'a> Translator<'a> {
             let repeated = self.repeat(counts.0, counts.1, is_lazy);
             repeated.map_err(|cause| format!("{} {cause}", shown(consumed(start, self.rest))))?;
         }
+
         if !self.outer.is_empty() {
             return Err("unclosed group".to_owned());
         }
+
         self.end_group(true);
         if self.usage != Usage::Search {
             self.out.text = format!("^(?:{})$", self.out.text);
@@ -134,7 +137,9 @@ impl<'a> Translator<'a> {
         } else if take_prefix(&mut self.rest, r"\Q") {
             let literal;
             (literal, self.rest) = self.rest.split_once(r"\E").unwrap_or((self.rest, ""));
-            literal.chars().for_each(|next| self.push_literal(next));
+            for next in literal.chars() {
+                self.push_literal(next);
+            }
         } else if self.rest.starts_with('\\') {
             match ASSERTIONS.iter().find(|(escape, _)| take_prefix(&mut self.rest, escape)) {
                 Some((_, text)) => self.push_atom(text, None),
@@ -151,7 +156,9 @@ impl<'a> Translator<'a> {
                 '|' => {
                     self.end_atom();
                     self.out.text.push('|');
-                    self.group.values.iter_mut().for_each(|values| values.push(String::new()));
+                    for values in &mut self.group.values {
+                        values.push(String::new());
+                    }
                 }
                 '^' => self.push_atom(if flags.is_multiline { "(?m:^)" } else { "^" }, None),
                 '$' => self.push_atom(if flags.is_multiline { "(?m:$)" } else { "$" }, None),
@@ -192,11 +199,14 @@ impl<'a> Translator<'a> {
         if max.is_some_and(|max| max < min) {
             return Err("has a minimum above its maximum".to_owned());
         }
+
         atom.copies = if max == Some(0) { 1 } else { atom.copies.saturating_mul(max.unwrap_or(min).max(1)) };
         if atom.copies > REPEAT_MAX {
             return Err(format!("repeats more than {REPEAT_MAX} times, including nested repetitions"));
         }
+
         let text = &mut self.out.text;
+
         // Only flags or an empty `\Q\E` can separate two operators.
         if std::mem::replace(&mut atom.is_repeated, true) {
             self.rewraps += 1;
@@ -206,6 +216,7 @@ impl<'a> Translator<'a> {
             text.insert_str(atom.start, "(?:");
             text.push(')');
         }
+
         text.push_str(&match (min, max) {
             (0, None) => "*".to_owned(),
             (1, None) => "+".to_owned(),
@@ -213,7 +224,11 @@ impl<'a> Translator<'a> {
             (min, None) => format!("{{{min},}}"),
             (min, Some(max)) => format!("{{{min},{max}}}"),
         });
-        text.extend((is_lazy != self.group.flags.is_ungreedy).then_some('?'));
+
+        if is_lazy != self.group.flags.is_ungreedy {
+            text.push('?');
+        }
+
         self.group.values = None;
         Ok(())
     }
@@ -233,16 +248,20 @@ impl<'a> Translator<'a> {
             let end = flags.read(&mut self.rest);
             let unknown = || format!("unknown flag or group syntax {}", shown(consumed(start, self.rest)));
             if end.ok_or_else(unknown)? == ')' {
-                (self.group.flags, self.group.values) = (flags, None);
+                self.group.flags = flags;
+                self.group.values = None;
                 return Ok(());
             }
             opening.push_str("?:");
         }
+
         if self.outer.len() == DEPTH_MAX {
             return Err(format!("groups nest deeper than {DEPTH_MAX}"));
         }
+
         let is_match = self.usage == Usage::Match;
         self.push_atom(if is_match { "(?:" } else { &opening }, None);
+
         let output_ignores_case = self.group.output_ignores_case;
         let group = Group {
             start: self.atom.take().map_or(0, |atom| atom.start),
@@ -289,6 +308,7 @@ impl<'a> Translator<'a> {
                 false => list::write(&mut self.out.text, &values, self.group.flags.dot()),
             }
         }
+
         if is_whole_pattern && !values.iter().any(|value| value.contains(ANY)) {
             self.out.values = Some(values);
         }
@@ -335,6 +355,7 @@ fn repetition(rest: &mut &str) -> Option<(u32, Option<u32>)> {
         }
         _ => return None,
     };
+
     *rest = after;
     Some(counts)
 }

@@ -42,7 +42,9 @@ impl ChurnBudget {
     pub(crate) fn charge(&mut self, series: &[impl Hash], limit: usize, now: BootTime) -> Vec<usize> {
         let hours = now.since(std::mem::replace(&mut self.updated_at, now)).as_secs_f64() / 3_600.0;
         self.spent = (self.spent.min(limit as f64) - hours * limit as f64).max(0.0);
-        let (mut live, mut new) = (Vec::with_capacity(series.len()), Vec::new());
+
+        let mut live = Vec::with_capacity(series.len());
+        let mut new = Vec::new();
         for (slot, spec) in series.iter().enumerate() {
             let hash = self.hasher.hash_one(spec);
             if self.live.binary_search(&hash).is_ok() || self.departed.iter().any(|set| set.contains(&hash)) {
@@ -51,15 +53,18 @@ impl ChurnBudget {
                 new.push((self.refused.get(&hash).copied().unwrap_or(now), slot, hash));
             }
         }
+
         new.sort_unstable();
         let growth = series.len().saturating_sub(self.series_peak);
         self.series_peak += growth;
+
         let room = growth.saturating_add((limit as f64 - self.spent) as usize);
         let (admitted, refused) = new.split_at(room.min(new.len()));
         self.spent += admitted.len().saturating_sub(growth) as f64;
         live.extend(admitted.iter().map(|(_, _, hash)| *hash));
         self.set_live(live, limit);
         self.refused = refused.iter().map(|(since, _, hash)| (*hash, *since)).collect();
+
         let mut slots: Vec<usize> = refused.iter().map(|(_, slot, _)| *slot).collect();
         slots.sort_unstable();
         slots

@@ -14,7 +14,8 @@ const JSON_BYTES_MAX: u64 = 4 << 20;
 const TIMEOUT_HEADER: &str = "x-prometheus-scrape-timeout-seconds";
 
 pub(crate) fn client(target: &Target) -> HttpClient {
-    let (job, host) = (&target.job, host_of(&target.url));
+    let job = &target.job;
+    let host = host_of(&target.url);
     let is_loopback = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
     let default_bytes = if job.json.is_empty() { BODY_BYTES_MAX } else { JSON_BYTES_MAX };
     let options = HttpOptions {
@@ -29,7 +30,8 @@ pub(crate) fn client(target: &Target) -> HttpClient {
 }
 
 pub(crate) fn request(target: &Target) -> Result<Request, ScrapeError> {
-    let (job, mut request) = (&target.job, Request::get(target.url.clone()));
+    let job = &target.job;
+    let mut request = Request::get(target.url.clone());
     let value =
         |text: &str| HeaderValue::from_str(text).map_err(|error| ScrapeError::Request(error.to_string()));
     let accept = if job.json.is_empty() { job.settings.accept() } else { "application/json".to_owned() };

@@ -122,11 +122,14 @@ impl Collector {
             out = self.query(target).await;
             self.backoff.record(out.failure.as_ref());
         }
+
         if let Some(reason) = out.failure.as_ref().map(|failure| failure.reason) {
-            (out.text, out.warning) = (String::new(), None);
+            out.text = String::new();
+            out.warning = None;
             out.add(self.up, &[], 0.0);
             out.add(COLLECTOR_FAILURE.name, &[("reason", reason)], 1.0);
         }
+
         self.report_findings(target, &mut out);
         if target.job.findings_only {
             out.text = out.text.split_inclusive('\n').filter(|line| supports_findings(line)).collect();
@@ -141,7 +144,8 @@ impl Collector {
             && !self.memory.findings.iter().any(|finding| finding.refuses_clients)
             && let Some(new) = Collector::of(target)
         {
-            (self.client, self.runs) = (new.client, 0);
+            self.client = new.client;
+            self.runs = 0;
         }
         self.runs = self.runs.saturating_add(1);
     }
@@ -152,22 +156,28 @@ impl Collector {
             replicas.counts_tools = matches!(self.client, Ok(Client::Mysql(_)));
             out.findings.extend(replicas.assess(count, is_primary, target.interval.as_secs_f64()));
         }
+
         findings.update(std::mem::take(&mut out.findings), out.failure.is_none(), target.interval);
         let kind = target.job.collector.as_ref().map_or("", Config::name);
         if let Some((count, true)) = out.replicas {
             // Rules look up whether this many replicas were connected before the agent restarted.
             out.add(&format!("{kind}_next_replica"), &[("subject", (count + 1).to_string().as_str())], 1.0);
         }
+
         for Finding { name, subject, value, .. } in findings.iter() {
             out.add(FINDING.name, &[("kind", kind), ("finding", name), ("subject", subject)], *value);
         }
+
         let service = target.labels.iter().find(|(name, _)| name == "service").map_or("", |(_, value)| value);
         *refusal = findings.refusal().map(|name| ServerRefusal::new(service, target.url.as_str(), name));
     }
 
     async fn query(&mut self, target: &Target) -> Collected {
-        let (mut out, mut trace, timeout) = (Collected::default(), Trace::default(), target.timeout);
+        let mut out = Collected::default();
+        let mut trace = Trace::default();
+        let timeout = target.timeout;
         out.add(self.up, &[], 1.0);
+
         let query = async {
             match &mut self.client {
                 Ok(Client::Postgres(client)) => {
@@ -187,6 +197,7 @@ impl Collector {
                 Err(message) => Err(FetchError::new(reason::CONFIG, message)),
             }
         };
+
         let outcome = tokio::time::timeout(timeout, Box::pin(query)).await;
         Collected { failure: outcome.unwrap_or_else(|_| Err(trace.timed_out(timeout))).err(), ..out }
     }

@@ -81,14 +81,17 @@ impl Config {
             let file = place.and_then(file_of).map(Path::new).or(loaded.files.first().map(PathBuf::as_path));
             file.and_then(Path::parent).unwrap_or(Path::new("")).to_owned()
         };
-        let (mut jobs, mut defaults) = (Jobs::default(), Defaults::default());
+        let mut jobs = Jobs::default();
+        let mut defaults = Defaults::default();
         if !self.config_file.as_os_str().is_empty() {
             let dir = dir_of(loaded.place("scrape.config_file").as_deref());
             let read = jobs.read_main_file(&dir.join(&self.config_file));
             defaults = read.map_err(|problem| ConfigError { problems: vec![problem] })?;
         }
+
         for JobTable(node) in &self.scrape_configs {
-            let (name, first) = (name_of(node), jobs.invalid.len());
+            let name = name_of(node);
+            let first = jobs.invalid.len();
             let place = loaded.place(&format!("scrape.scrape_configs.{name}"));
             let place = place
                 .or_else(|| loaded.place("scrape.scrape_configs"))
@@ -98,6 +101,7 @@ impl Config {
                 problem.place = toml_place(&place, name).unwrap_or(place);
             }
         }
+
         jobs.missing_files.extend(jobs.valid.iter().flat_map(|job| missing_files(job)));
         Ok(Config { jobs: Arc::new(jobs), ..self.clone() })
     }
@@ -114,7 +118,8 @@ impl Jobs {
     /// # Errors
     /// It is invalid outside its jobs.
     pub fn parse(text: &str) -> Result<Jobs, Problem> {
-        let (mut jobs, path) = (Jobs::default(), Path::new("prometheus.yml"));
+        let mut jobs = Jobs::default();
+        let path = Path::new("prometheus.yml");
         jobs.add_main(text, path).map_err(|error| problem(path, error))?;
         Ok(jobs)
     }
@@ -155,6 +160,7 @@ impl Jobs {
         for (name, problem) in &self.invalid {
             results.push((name.clone(), Err(format!("{problem}; correct the job"))));
         }
+
         for job in &self.valid {
             let file = self.files.get(&job.name).map(|it| format!(" in {it}")).unwrap_or_default();
             for target in listed(job).active.into_values() {
@@ -182,13 +188,18 @@ impl Jobs {
         if !names.is_empty() {
             print(&format!("scrape jobs: {}", names.join(", ").escape_debug()));
         }
+
         // A lost file is named after its place, and is no job.
         let jobs = self.invalid.iter().filter(|(name, problem)| *name != problem.place);
         let skipped: Vec<String> = jobs.map(|(name, _)| format!("`{}`", name.escape_debug())).collect();
         if !skipped.is_empty() {
             print(&format!("invalid scrape jobs, which are skipped: {}", skipped.join(", ")));
         }
-        self.notes().for_each(|note| print(&format!("note: {note}")));
+
+        for note in self.notes() {
+            print(&format!("note: {note}"));
+        }
+
         let of_files = self.valid.iter().flat_map(|job| crate::discovery::file_warnings(&job.files));
         let of_files = of_files.chain(self.missing_files.iter().cloned());
         for warning in self.warnings().chain(self.valid.iter().flat_map(static_errors)).chain(of_files) {
@@ -206,9 +217,11 @@ impl Jobs {
             for (unreadable, error) in &found.unreadable {
                 self.add_lost(unreadable, &format!("{error}; repair it, and reload"));
             }
+
             if found.files.is_empty() && found.unreadable.is_empty() {
                 if pattern.contains(['*', '?', '[']) {
-                    let (path, pattern) = (path.display(), pattern.escape_debug());
+                    let path = path.display();
+                    let pattern = pattern.escape_debug();
                     self.missing_files
                         .push(format!("{path}: no file matches `{pattern}` of `scrape_config_files`"));
                 } else {
@@ -218,6 +231,7 @@ impl Jobs {
                     );
                 }
             }
+
             for file in found.files {
                 self.read_job_file(&file, &defaults).map_err(|error| problem(&file, error))?;
             }
@@ -241,7 +255,8 @@ impl Jobs {
     /// Returns the global settings and the patterns of further files.
     fn add_main(&mut self, text: &str, path: &Path) -> Result<(Defaults, Vec<String>), Invalid> {
         let root = node::from_yaml(text)?;
-        let (mut fields, mut defaults) = (Fields::of(&root, "the file")?, Defaults::default());
+        let mut fields = Fields::of(&root, "the file")?;
+        let mut defaults = Defaults::default();
         if let Some(mut global) = fields.table("global")? {
             defaults = defaults.overridden(&mut global)?;
             self.ignore(&mut global, &OTHER_GLOBALS, path);
@@ -308,7 +323,8 @@ fn listed(job: &Arc<Job>) -> TargetSet {
 /// The job stays valid, because its files are read for each scrape and may appear later.
 fn missing_files(job: &Job) -> impl Iterator<Item = String> {
     job.client.files.iter().filter_map(|path| {
-        let (error, name) = (path.metadata().err()?, job.name.escape_debug());
+        let error = path.metadata().err()?;
+        let name = job.name.escape_debug();
         Some(format!("{}: job `{name}` needs this file: {error}", path.display()))
     })
 }

@@ -80,7 +80,8 @@ pub(crate) struct Body {
 /// # Errors
 /// The body is invalid.
 pub fn parse(body: &[u8], format: Format) -> Result<Vec<(String, f64)>, String> {
-    let (mut cache, labeller) = (SeriesCache::default(), Labeller::default());
+    let mut cache = SeriesCache::default();
+    let labeller = Labeller::default();
     let mut parser = Parser::new(&cache, labeller, format, SampleLimit(usize::MAX, "")).with_metadata(true);
     let parsed = parser.feed(body).and_then(|()| parser.finish());
     let applied = parsed.and_then(|mut body| body.apply(&mut cache, &labeller));
@@ -164,6 +165,7 @@ impl<'a> Parser<'a> {
             }
             start = end + 1;
         }
+
         self.partial.extend_from_slice(&chunk[start..]);
         if self.partial.len() > LINE_BYTES_MAX {
             return Err(ScrapeError::syntax(self.line_number + 1, "longer than 1 MiB", &self.partial));
@@ -191,14 +193,17 @@ impl<'a> Parser<'a> {
     fn complete(&mut self, end: &[u8]) -> Result<(), ScrapeError> {
         let start = memchr::memrchr(b'\n', &self.partial).map(|at| at + 1);
         self.partial.extend_from_slice(end);
+
         if start.is_some_and(|start| line::closing_quote(&self.partial[start..]).is_none()) {
             self.partial.push(b'\n');
             return Ok(());
         }
+
         let whole = std::mem::take(&mut self.partial);
         if let Err(error) = self.line(&whole) {
             return self.reopen(whole, error);
         }
+
         self.line_number += memchr::memchr_iter(b'\n', &whole).count();
         self.open_values = 0;
         Ok(())
@@ -212,8 +217,9 @@ impl<'a> Parser<'a> {
             return Err(error);
         }
         text.push(b'\n');
-        (self.partial, self.open_values, self.line_number) =
-            (text, self.open_values + 1, self.line_number - 1);
+        self.partial = text;
+        self.open_values += 1;
+        self.line_number -= 1;
         Ok(())
     }
 
@@ -241,14 +247,17 @@ impl<'a> Parser<'a> {
                 }
             },
         };
+
         let (value, at_ms) = line::value(&line[length..], self.format).map_err(syntax)?;
         if let Some(at_ms) = at_ms {
             self.body.times.push((self.body.values.len(), at_ms));
         }
+
         self.body.values.push(value);
         if let Some(lines) = &mut self.body.lines {
             lines.push(str::from_utf8(&line[..length]).map_err(|_| syntax("invalid UTF-8"))?, slot);
         }
+
         self.body.kept += usize::from(slot != DROPPED);
         match self.limit {
             SampleLimit(limit, setting) if self.body.kept > limit => {
@@ -265,11 +274,14 @@ impl<'a> Parser<'a> {
             Some((reader, slots)) => (&reader.text[..], *slots.get(self.cursor)?),
             None => self.cache.lines().get(self.cursor).map(|(text, slot)| (text.as_bytes(), slot))?,
         };
-        let (length, rest) = (text.len(), line.strip_prefix(text)?);
+        let length = text.len();
+        let rest = line.strip_prefix(text)?;
+
         // `name {labels}` starts like `name`.
         if !line::is_blank(*rest.first()?) || rest.trim_ascii_start().starts_with(b"{") {
             return None;
         }
+
         self.cursor += 1;
         if let Some((reader, _)) = &mut self.reader {
             reader.advance();

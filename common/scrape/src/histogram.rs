@@ -102,13 +102,15 @@ impl ExponentialHistogram {
         mut rest: &[(i64, f64)],
         steps: impl Iterator<Item = i32>,
     ) -> impl Iterator<Item = (f64, f64)> {
-        let (indexes_per_step, mut total) = (2_f64.powi(self.scale - 1), 0.0);
+        let indexes_per_step = 2_f64.powi(self.scale - 1);
+        let mut total = 0.0;
         steps.map(move |step| {
             let position = f64::from(step) * indexes_per_step;
             while let [(index, count), after @ ..] = rest
                 && *index as f64 <= position
             {
-                (total, rest) = (total + count, after);
+                total += count;
+                rest = after;
             }
             let part = |(index, count): &(i64, f64)| count * (position + 1.0 - *index as f64).max(0.0);
             (bound(step), total + rest.first().map_or(0.0, part))
@@ -131,11 +133,13 @@ pub fn expand_spans(spans: &[BucketSpan], deltas: &[i64], counts: &[f64]) -> Res
     if length != (deltas.len() + counts.len()) as u64 || spans.iter().skip(1).any(|span| span.offset < 0) {
         return Err(HistogramError::Spans);
     }
+
     let indexes = spans.iter().scan(0, |end, span| {
         let start = *end + i64::from(span.offset);
         *end = start + i64::from(span.length);
         Some(start..*end)
     });
+
     let integers = deltas.iter().scan(0_i64, |count, delta| {
         *count = count.saturating_add(*delta);
         Some(*count as f64)

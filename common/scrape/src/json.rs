@@ -72,6 +72,7 @@ pub(crate) fn render(
         if elements.is_empty() {
             warning.get_or_insert_with(|| format!("`path` of {} matches nothing", metric.name));
         }
+
         for element in elements.iter() {
             let key = match element.location().last() {
                 Some(PathElement::Name(name)) => Value::from(*name),
@@ -97,6 +98,7 @@ impl JsonMetric {
         let mut fields = Fields::of(node, "an entry of `json_metrics`")?;
         let name = fields.required("name")?.to_owned();
         check_metric_name(&name).map_err(|error| node.invalid(error.to_string()))?;
+
         let help = fields.text("help")?.unwrap_or_default().replace('\\', "\\\\").replace('\n', "\\n");
         let written = if is_legacy_metric_name(&name) { name.clone() } else { quoted(&name) };
         let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
@@ -104,6 +106,7 @@ impl JsonMetric {
             Labels::new([(name.as_str(), "-")]).map_err(|error| node.invalid(error.to_string()))?;
             Ok((name.clone(), Source::read(text(node, name)?, node)?))
         };
+
         let mapping = |(word, node): &(String, Node)| {
             let number = text(node, word)?.parse().map_err(|_| node.invalid("`value_map` needs numbers"))?;
             Ok((word.clone(), number))
@@ -120,6 +123,7 @@ impl JsonMetric {
         if matches!(&metric.value, Source::Constant(constant) if metric.number(constant).is_none()) {
             return Err(node.invalid("`value` must be a number, or a path that starts with `@` or `$`"));
         }
+
         fields.finish().map(|()| metric)
     }
 
@@ -139,6 +143,7 @@ impl JsonMetric {
             let name = if is_legacy_name(name) { name.clone() } else { quoted(name) };
             write!(line, "{name}={},", quoted(&text)).ok()?;
         }
+
         writeln!(line, "}} {value}").ok()?;
         Some(line)
     }

@@ -113,13 +113,16 @@ impl PackedAppender for Box<dyn Appender> {
 
 impl Packed {
     fn new<'a>(series: impl IntoIterator<Item = &'a SeriesSpec>) -> Packed {
-        let (mut packed, mut numbers) = (Packed::default(), HashMap::<&str, u64>::new());
+        let mut packed = Packed::default();
+        let mut numbers = HashMap::<&str, u64>::new();
+
         // Neighbours share most strings, and comparing is much cheaper than hashing.
         let mut previous: Vec<(&str, u64)> = Vec::new();
         for SeriesSpec { metric, labels } in series {
             let kind = packed.type_number((metric.kind, metric.form));
             varint::put(&mut packed.codes, kind as u64);
             varint::put(&mut packed.codes, labels.iter().len() as u64);
+
             let texts = labels.iter().flat_map(|(name, value)| [name, value]);
             for (at, text) in [&*metric.name].into_iter().chain(texts).enumerate() {
                 if previous.get(at).is_none_or(|(known, _)| *known != text) {
@@ -136,6 +139,7 @@ impl Packed {
             }
             packed.len += 1;
         }
+
         packed.text.shrink_to_fit();
         packed.lengths.shrink_to_fit();
         packed.codes.shrink_to_fit();
@@ -150,12 +154,15 @@ impl Packed {
     }
 
     fn unpack(&self) -> SeriesList {
-        let (mut strings, mut lengths, mut rest) = (Vec::<Arc<str>>::new(), &self.lengths[..], &*self.text);
+        let mut strings = Vec::<Arc<str>>::new();
+        let mut lengths = &self.lengths[..];
+        let mut rest = &*self.text;
         while !lengths.is_empty() {
             let text;
             (text, rest) = rest.split_at(take_number(&mut lengths));
             strings.push(text.into());
         }
+
         let mut codes = &self.codes[..];
         let next_series = |_| {
             let (kind, form) = self.types[take_number(&mut codes)];

@@ -59,7 +59,8 @@ impl Pool {
         sinks: Sinks,
         errors: watch::Sender<Errors>,
     ) -> Pool {
-        let (prefix, reported) = (format!("{id}/"), destination.reported.clone());
+        let prefix = format!("{id}/");
+        let reported = destination.reported.clone();
         let metadata =
             Arc::new(PoolMetadata { prefix: prefix.clone(), reported, families: Mutex::default() });
         let (targets, loops, files, discoverer, cache, logged) = Default::default();
@@ -95,10 +96,12 @@ impl Pool {
                 () = propagate_panic(&mut self.loops) => {}
             }
         }
+
         self.targets.clear();
         self.discoverer.set(&[]);
         self.errors.send_modify(|errors| drop(errors.remove(&Some(self.id))));
         self.loops.join_all().await;
+
         let reported = &self.destination.reported;
         reported.replace::<TargetReport>(&self.prefix, []);
         reported.replace::<DroppedTargets>(&self.prefix, []);
@@ -111,7 +114,9 @@ impl Pool {
         let mut set = TargetSet::new(job, groups, &mut self.cache);
         set.problems.extend(self.files.1.iter().map(|error| TargetReport::invalid(&job.name, error.clone())));
         self.targets.retain(|key, _| set.active.contains_key(key));
-        let (count, mut position) = (set.active.len() as u32, 0);
+
+        let count = set.active.len() as u32;
+        let mut position = 0;
         for (key, target) in std::mem::take(&mut set.active) {
             if let Some(running) = self.targets.get(&key) {
                 // New discovered labels must not interrupt or postpone a scrape.
@@ -122,13 +127,14 @@ impl Pool {
                 position += 1;
             }
         }
+
         self.publish(&job.name, set);
     }
 
     fn start(&mut self, key: TargetKey, target: Arc<Target>, offset: Duration) {
         self.started += 1;
-        let (id, (sender, updates)) =
-            (format!("{}{}", self.prefix, self.started), watch::channel(target.clone()));
+        let id = format!("{}{}", self.prefix, self.started);
+        let (sender, updates) = watch::channel(target.clone());
         let scrapes =
             ScrapeLoop::new(id, target, self.destination.clone(), self.sinks.clone(), self.metadata.clone());
         self.loops.spawn(scrapes.run(updates, offset));
@@ -141,6 +147,7 @@ impl Pool {
             self.discoverer.errors().into_iter().map(|it| TargetReport::invalid(job, it)).collect();
         let mut names = problems::jobs_of(&SCRAPE_JOB_ERRORS, set.problems.iter());
         names.extend(problems::jobs_of(&DISCOVERY_FAILURES, failures.iter()));
+
         let logged = std::mem::take(&mut self.logged);
         for TargetReport { pool, error, discovered_labels, .. } in &set.problems {
             if self.logged.insert(error.clone()) && !logged.contains(error) {
@@ -148,11 +155,13 @@ impl Pool {
                 tracing::error!(class = "failure", job = pool, address, error, "invalid scrape target");
             }
         }
+
         for TargetReport { error, .. } in &failures {
             if self.logged.insert(error.clone()) && !logged.contains(error) {
                 tracing::warn!(job, error, "discovery failed");
             }
         }
+
         set.problems.extend(failures);
         self.errors.send_modify(|errors| drop(errors.insert(Some(self.id), names)));
         let ids: Vec<String> = (0..set.problems.len()).map(|at| at.to_string()).collect();
@@ -174,6 +183,7 @@ impl PoolMetadata {
                 is_changed = true;
             }
         }
+
         if is_changed {
             let mut rest = families.clone().into_iter().peekable();
             let mut part =
@@ -203,12 +213,14 @@ async fn poll_files(
                 is_changed
             }
         };
+
         if is_changed {
             found.send_replace((
                 files.groups().cloned().map(Arc::new).collect(),
                 files.errors().map(String::from).collect(),
             ));
         }
+
         if let Ok(Err(_)) = tokio::time::timeout(wait.unwrap_or(Duration::MAX), jobs.changed()).await {
             return;
         }

@@ -27,18 +27,21 @@ pub(crate) async fn export(
     destination: Destination,
     mut errors: tokio::sync::watch::Receiver<Errors>,
 ) -> Infallible {
-    let (mut appender, mut was_empty) = (destination.appender(EVERY), true);
+    let mut appender = destination.appender(EVERY);
+    let mut was_empty = true;
     loop {
         let mut counts: BTreeMap<Error, f64> = BTreeMap::new();
         for (metric, job) in errors.borrow_and_update().values().flatten() {
             *counts.entry((metric, job.chars().take(256).collect())).or_default() += 1.0;
         }
+
         if !(was_empty && counts.is_empty()) {
             let labels = |job: &String| Labels::new([("scrape_job", job.as_str())]).unwrap_or_default();
             let list: SeriesList =
                 counts.keys().map(|(metric, job)| series((*metric).into(), labels(job))).collect();
             appender.append(&list, &counts.values().copied().collect::<Vec<_>>()).ok();
         }
+
         was_empty = counts.is_empty();
         tokio::select! {
             Ok(()) = errors.changed(), if was_empty => {}

@@ -31,7 +31,8 @@ pub(crate) struct Converter {
 /// # Errors
 /// The body is invalid.
 pub fn protobuf_to_text(body: &[u8]) -> Result<String, String> {
-    let (mut converter, mut text) = (Converter::default(), String::new());
+    let mut converter = Converter::default();
+    let mut text = String::new();
     let fed = converter.feed(body, &mut |line| {
         text.push_str(line);
         Ok(())
@@ -63,6 +64,7 @@ impl Converter {
         let kind = TYPES.get(family.kind as usize).ok_or_else(|| invalid("unknown metric type"))?;
         let name = escape(&family.name);
         emit(&format!("# HELP \"{name}\" {}\n# TYPE \"{name}\" {kind}\n", escape(&family.help)))?;
+
         while !rest.is_empty() {
             let (field, wire_type) = decode_key(&mut rest).map_err(invalid)?;
             if (field, wire_type) != (METRIC_FIELD, WireType::LengthDelimited) {
@@ -86,6 +88,7 @@ impl Converter {
                 own.map(|(label, bound)| format!(",{label}=\"{}\"", bound_text(bound))).unwrap_or_default();
             emit(&format!("{{\"{name}{suffix}\"{labels}{own}}} {value:?}{time}\n"))
         };
+
         if let Some(number) = metric.gauge.or(metric.counter).or(metric.untyped) {
             line("", None, number.value)?;
         } else if let Some(summary) = &metric.summary {
@@ -120,6 +123,7 @@ fn buckets(name: &str, histogram: &Histogram, count: f64) -> Result<Vec<(f64, f6
     if !classic.is_empty() || !(has_spans || histogram.zero_threshold > 0.0 || zero_count > 0.0) {
         return Ok(classic);
     }
+
     let negative =
         expand_spans(&histogram.negative_spans, &histogram.negative_deltas, &histogram.negative_counts)?;
     let positive =

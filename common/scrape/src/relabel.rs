@@ -74,9 +74,11 @@ impl Rule {
         let action = fields.parsed("action", &expected, |text| {
             ACTIONS.iter().find(|(name, _)| name.eq_ignore_ascii_case(text)).map(|(_, action)| *action)
         })?;
+
         // In Prometheus a key without a value is the empty string here, not the default.
         let mut written = |key: &'static str| fields.written(key).map(|node| text(node, key)).transpose();
-        let (separator, replacement) = (written("separator")?, written("replacement")?);
+        let separator = written("separator")?;
+        let replacement = written("replacement")?;
         let source = written("regex")?.unwrap_or("(.*)");
         let regex = quorate_regexp::compile(source, Usage::Capture)
             .map_err(|cause| format!("invalid `regex` {:?}: {cause}", excerpt(source)));
@@ -89,6 +91,7 @@ impl Rule {
             target: fields.text("target_label")?.unwrap_or_default().to_owned(),
             replacement: replacement.unwrap_or("$1").to_owned(),
         };
+
         fields.finish()?;
         rule.check().map(|()| rule).map_err(|message| node.invalid(message))
     }

@@ -84,14 +84,17 @@ impl Scraped {
         let slots = || (0..list.len()).filter(|slot| refused.binary_search(slot).is_err());
         let mut admitted: Vec<_> = slots().map(|slot| list[slot].clone()).collect();
         self.values = slots().map(|slot| self.values[slot]).collect();
+
         // The first series is `up`, which has the target's labels.
-        let (own, count) = (refusal_series(&list[0].labels), refused.len() as f64);
+        let own = refusal_series(&list[0].labels);
+        let count = refused.len() as f64;
         if let Some(slot) = admitted.iter().position(|spec| *spec == own) {
             self.values[slot] = count;
         } else {
             admitted.push(own);
             self.values.push(count);
         }
+
         self.admitted = Some(admitted.into());
         if let Some(lines) = &mut self.lines {
             lines.retain_mut(|line| {
@@ -100,6 +103,7 @@ impl Scraped {
                 true
             });
         }
+
         self.is_down = 2 * refused.len() > list.len();
         match self.is_down {
             true => self.failure = Some(error),
@@ -123,7 +127,9 @@ impl ScrapeLoop {
         };
         let report = target.report();
         destination.reported.set(&id, &report);
-        let (cache, client) = (SeriesCache::new(report_series.clone()), client::client(&target));
+
+        let cache = SeriesCache::new(report_series.clone());
+        let client = client::client(&target);
         let timestamped = TimestampedSeries::new(&destination, sinks.timestamped, target.interval);
         ScrapeLoop {
             id,
@@ -156,11 +162,12 @@ impl ScrapeLoop {
             let TargetReport { is_up, error, .. } = self.report;
             self.report = TargetReport { is_up, error, ..self.target.report() };
             self.report_series = report_series(&self.target);
-            (self.cache, self.client) =
-                (SeriesCache::new(self.report_series.clone()), client::client(&self.target));
+            self.cache = SeriesCache::new(self.report_series.clone());
+            self.client = client::client(&self.target);
             self.churn = ChurnBudget::default();
             self.collector = Collector::reload(self.collector.take(), &self.target);
         }
+
         self.miss_timestamped();
         self.destination.reported.remove::<TargetReport>(&self.id);
     }
@@ -169,6 +176,7 @@ impl ScrapeLoop {
         tokio::time::sleep(offset).await;
         let mut ticks = tokio::time::interval(self.target.interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+
         loop {
             ticks.tick().await;
             let (start, mut scraped) = self.scrape_past_stall().await;
@@ -181,14 +189,18 @@ impl ScrapeLoop {
                 self.appender.append(&self.report_series, &values[..self.report_series.len()]).ok();
                 self.miss_timestamped();
             }
+
             let lost = self.timestamped.take_lost();
             self.dropped.add("timestamp", lost.new);
             self.dropped.add_already_old(lost.already_old);
             self.dropped.store(&self.destination, self.target.interval, &self.report_series[0].labels);
-            (self.report.scraped_at_ns, self.report.duration_s) = (Some(start.wall.0), duration_s);
+            self.report.scraped_at_ns = Some(start.wall.0);
+            self.report.duration_s = duration_s;
+
             if self.report.discovered_labels != latest.borrow().discovered {
                 self.report.discovered_labels = latest.borrow().discovered.clone();
             }
+
             self.publish(outcome.and_then(|warning| failure.map_or(Ok(warning), Err)));
         }
     }
@@ -213,6 +225,7 @@ impl ScrapeLoop {
         if let Some(refusal) = &target.refusal {
             return Err(ScrapeError::Request(refusal.clone()));
         }
+
         let job = &target.job;
         let labeller = Labeller {
             target: &target.labels,
@@ -221,6 +234,7 @@ impl ScrapeLoop {
             rules: &job.metric_relabel,
             limits: job.settings.limits,
         };
+
         let (mut body, warning, failure) = if let Some(collector) = &mut self.collector {
             let Collected { text, warning, failure, .. } = collector.collect(&target).await;
             // That says nothing about the server.
@@ -239,6 +253,7 @@ impl ScrapeLoop {
             let (body, warning) = read.map_err(|_| trace.timed_out(target.timeout))??;
             (body, warning, None)
         };
+
         let is_changed = body.is_changed();
         let (values, added) = match is_changed && body.kept > INLINE_SERIES_MAX {
             true => tokio::task::block_in_place(|| body.apply(&mut self.cache, &labeller))?,
@@ -246,17 +261,20 @@ impl ScrapeLoop {
         };
         self.wants_metadata = added > 0 && body.families.is_none();
         self.metadata.add(body.families.take().unwrap_or_default());
+
         if is_changed && let Some(name) = self.cache.histogram_without_buckets() {
             let warning = format!(
                 "the histogram {name:.200} has only the bucket +Inf: if it is native, set `scrape_native_histograms: true`"
             );
             self.cache.warning.get_or_insert(warning);
         }
+
         let honors = job.settings.honor_timestamps;
         let is_timestamped = honors && body.has_timestamps() || !self.timestamped.is_empty();
         let lines = is_timestamped.then(|| body.samples(&self.cache, honors));
         let counts = [body.scraped(), body.kept, added];
         let mut scraped = Scraped { values, lines, counts, warning, failure, ..Scraped::default() };
+
         // A built-in collector must keep reporting whether its server is up.
         if self.collector.is_none() && (is_changed || self.churn.is_refusing()) {
             match body.kept > INLINE_SERIES_MAX {
@@ -264,6 +282,7 @@ impl ScrapeLoop {
                 false => self.limit_churn(&mut scraped),
             }
         }
+
         if is_timestamped {
             // Unpacks the list for good, because the timeline compares series in every scrape.
             self.cache.series = self.cache.series.list().into();
@@ -281,7 +300,8 @@ impl ScrapeLoop {
         labeller: Labeller<'_>,
         trace: &mut Trace,
     ) -> Result<(Body, Option<String>), ScrapeError> {
-        let (json, limit) = (&self.target.job.json, self.sample_limit());
+        let json = &self.target.job.json;
+        let limit = self.sample_limit();
         let mut response = self.client.send(&client::request(&self.target)?, trace).await?;
         let mut parser = Parser::new(&self.cache, labeller, client::format(&response)?, limit)
             .with_metadata(self.wants_metadata || self.cache.is_empty());
@@ -290,7 +310,9 @@ impl ScrapeLoop {
                 crate::json::render(json, &response.bytes().await?, |line| parser.feed(line.as_bytes()))?;
             return Ok((parser.finish()?, warning));
         }
-        let (mut unyielded, mut protobuf) = (0, client::is_protobuf(&response).then(Converter::default));
+
+        let mut unyielded = 0;
+        let mut protobuf = client::is_protobuf(&response).then(Converter::default);
         while let Some(chunk) = response.chunk().await? {
             match &mut protobuf {
                 Some(converter) => converter.feed(&chunk, &mut |line| parser.feed(line.as_bytes()))?,
@@ -303,6 +325,7 @@ impl ScrapeLoop {
                 tokio::task::yield_now().await;
             }
         }
+
         let warning = protobuf.map_or(Ok(None), Converter::finish)?;
         let body = parser.finish()?;
         self.dropped.add("invalid_series", usize::from(warning.is_some()));
@@ -311,7 +334,8 @@ impl ScrapeLoop {
 
     /// The cache keeps refused series, so that a later scrape can admit them.
     fn limit_churn(&mut self, scraped: &mut Scraped) {
-        let (list, (quota, setting)) = (self.cache.series.list(), (self.destination.quota)());
+        let list = self.cache.series.list();
+        let (quota, setting) = (self.destination.quota)();
         let limit = hourly_limit(list.len(), quota);
         let refused = self.churn.charge(&list[..], limit, self.destination.clock.now().boot);
         if let Some(slot) = refused.first() {
@@ -339,13 +363,16 @@ impl ScrapeLoop {
             added,
             self.target.interval.as_secs_f64(),
         ];
+
         let count = self.report_series.len();
         scraped.values[..count].copy_from_slice(&values[..count]);
+
         let stored = self.append(&scraped);
         if stored.is_err() {
             // The quota must also bound memory.
             self.cache = SeriesCache::new(self.report_series.clone());
         }
+
         let dropped = stored?;
         self.dropped.add("invalid_series", self.cache.skipped());
         Ok(scraped.warning.or(dropped).or_else(|| self.cache.warning.clone()))
@@ -356,8 +383,8 @@ impl ScrapeLoop {
         let Some(lines) = &scraped.lines else {
             return self.appender.append_packed(&admitted, &scraped.values).map(|()| None);
         };
-        let (tracks, now) =
-            (self.target.job.settings.track_timestamps_staleness, self.destination.clock.now());
+        let tracks = self.target.job.settings.track_timestamps_staleness;
+        let now = self.destination.clock.now();
         let list = admitted.list();
         let warning = self.timestamped.store(&list, lines, tracks, now.wall)?;
         let (series, values) = self.timestamped.others(&list, &scraped.values);
@@ -374,13 +401,17 @@ impl ScrapeLoop {
         let was_up = report.is_up.replace(outcome.is_ok());
         let had_error = !report.error.is_empty();
         report.error = outcome.map_or_else(|error| error.to_string(), Option::unwrap_or_default);
-        let (job, url, error) = (report.pool.as_str(), report.url.as_str(), report.error.as_str());
+
+        let job = report.pool.as_str();
+        let url = report.url.as_str();
+        let error = report.error.as_str();
         match (was_up, report.is_up) {
             (None | Some(true), Some(false)) => tracing::warn!(job, url, error, "scrape failed"),
             (Some(false), Some(true)) => tracing::info!(job, url, "scrape succeeded again"),
             _ if !had_error && !error.is_empty() => tracing::warn!(job, url, error, "scrape is incomplete"),
             _ => {}
         }
+
         self.destination.reported.set(&self.id, report);
     }
 }

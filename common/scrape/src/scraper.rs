@@ -103,24 +103,31 @@ impl Scraper {
     }
 
     fn apply(&mut self, jobs: &Jobs) {
-        jobs.notes().for_each(|note| tracing::info!(note, "scrape configuration"));
+        for note in jobs.notes() {
+            tracing::info!(note, "scrape configuration");
+        }
+
         for warning in &jobs.missing_files {
             tracing::warn!(warning, "a file of the scrape configuration is missing");
         }
+
         let mut invalid = Vec::new();
         for ((name, _), error) in jobs.invalid.iter().zip(jobs.warnings()) {
             tracing::error!(class = "failure", error, "invalid scrape job");
             invalid.push((invalid.len().to_string(), TargetReport::invalid(name, error)));
         }
+
         self.destination
             .reported
             .replace("invalid/", invalid.iter().map(|(id, report)| (id.as_str(), report)));
         let names = problems::jobs_of(&SCRAPE_JOB_ERRORS, invalid.iter().map(|(_, report)| report));
         self.errors.send_modify(|errors| drop(errors.insert(None, names)));
+
         // A job that became invalid keeps its previous settings.
         let names =
             || jobs.valid.iter().map(|job| &job.name).chain(jobs.invalid.iter().map(|(name, _)| name));
         self.pools.retain(|name, _| names().any(|kept| kept == name));
+
         for job in &jobs.valid {
             match self.pools.get(&job.name) {
                 Some(pool) if *pool.borrow() == *job => {}
@@ -145,6 +152,7 @@ impl Scraper {
                     .build()?,
             ),
         };
+
         self.started += 1;
         let (sender, updates) = watch::channel(job.clone());
         let pool = Pool::new(self.started, self.destination.clone(), self.sinks.clone(), self.errors.clone());

@@ -43,6 +43,7 @@ pub(crate) struct Target {
 pub(crate) fn discovered_labels(job: &Job, address: &str, group: &LabelMap) -> LabelMap {
     let mut labels = group.clone();
     relabel::set(&mut labels, ADDRESS, address.to_owned());
+
     let defaults = [
         ("job", job.name.clone()),
         (SCHEME, job.scheme.clone()),
@@ -50,6 +51,7 @@ pub(crate) fn discovered_labels(job: &Job, address: &str, group: &LabelMap) -> L
         (INTERVAL, period(job.settings.interval).to_string()),
         (TIMEOUT, period(job.settings.timeout).to_string()),
     ];
+
     let params =
         job.params.iter().filter_map(|(name, all)| Some((format!("{PARAM}{name}"), all.first()?.clone())));
     for (name, value) in defaults.into_iter().map(|(name, value)| (name.to_owned(), value)).chain(params) {
@@ -69,6 +71,7 @@ pub(crate) fn shown_labels(labels: &LabelMap) -> LabelMap {
         None => value.to_owned(),
     };
     let mut all: Vec<_> = labels.iter().map(|(name, value)| (name.clone(), shown(name, value))).collect();
+
     // An agent sends them after every scrape, so their size is bounded. Annotations are left out first.
     all.sort_by_key(|(name, _)| (name.starts_with("__meta_"), name.contains("_annotation")));
     let mut bytes = 0;
@@ -90,18 +93,23 @@ impl Target {
         if !relabel::apply(&job.relabel, &mut labels) {
             return Ok(None);
         }
+
         let url = url(job, &labels)?;
         let time = |name| labels.get(name).and_then(|text| duration(text)).ok_or(format!("invalid `{name}`"));
-        let (interval, timeout) = (time(INTERVAL)?, time(TIMEOUT)?);
+        let interval = time(INTERVAL)?;
+        let timeout = time(TIMEOUT)?;
         check_timing(interval, timeout)?;
+
         let address = labels.remove(ADDRESS).unwrap_or_default();
         let on_this_host = job.collector.as_ref().and_then(|_| collector::local_instance(&url));
         labels.entry("instance".to_owned()).or_insert(on_this_host.unwrap_or(address));
+
         if labels.get("job").is_some_and(|job| job == RESERVED_JOB) {
             return Err(format!(
                 "the job `{RESERVED_JOB}` is reserved for host metrics: use another `job` label"
             ));
         }
+
         let public = labels.into_iter().filter(|(name, _)| !name.starts_with("__"));
         let is_legacy = job.settings.limits.needs_legacy_names;
         let labels = if is_legacy { Labels::legacy(public) } else { Labels::new(public) };
@@ -133,6 +141,7 @@ impl Target {
                 self.url.query_pairs().map(|(name, value)| (name.clone(), shown_param(&name, &value)));
             url.query_pairs_mut().clear().extend_pairs(pairs);
         }
+
         TargetReport {
             pool: self.job.name.clone(),
             url: url.into(),
@@ -157,11 +166,13 @@ fn shown_param(name: &str, value: &str) -> String {
 
 fn url(job: &Job, labels: &LabelMap) -> Result<Url, String> {
     let get = |name| labels.get(name).map_or("", String::as_str);
-    let (scheme, address) = (get(SCHEME), get(ADDRESS));
+    let scheme = get(SCHEME);
+    let address = get(ADDRESS);
     if matches!(job.collector, Some(collector::Config::Redis { .. })) && address.starts_with("unix:/") {
         let url = Url::parse(address).ok().filter(|url| !url.has_host() && !address.contains(['?', '#']));
         return url.ok_or_else(|| "a socket must be `unix:/path`".to_owned());
     }
+
     if address.is_empty() || address.contains(['/', '@', '?', '#', '\\']) {
         let keys = match &job.collector {
             Some(collector::Config::Postgres(_)) => {
@@ -173,6 +184,7 @@ fn url(job: &Job, labels: &LabelMap) -> Result<Url, String> {
         };
         return Err(format!("a target must be `host:port`: set {keys}"));
     }
+
     let parse = |scheme| {
         Url::parse(&format!("{scheme}://{address}")).map_err(|error| format!("invalid address: {error}"))
     };
@@ -182,13 +194,16 @@ fn url(job: &Job, labels: &LabelMap) -> Result<Url, String> {
     if !["http", "https"].contains(&scheme) {
         return Err(format!("`{SCHEME}` must be `http` or `https`"));
     }
+
     let mut url = parse(scheme)?;
     url.set_path(&get(PATH).replace('%', "%25"));
+
     let mut params = job.params.clone();
     for (name, value) in labels.iter().filter_map(|(name, value)| Some((name.strip_prefix(PARAM)?, value))) {
         let values = params.entry(name.to_owned()).or_default();
         values.splice(..values.len().min(1), [value.clone()]);
     }
+
     for (name, value) in params.iter().flat_map(|(name, all)| all.iter().map(move |value| (name, value))) {
         url.query_pairs_mut().append_pair(name, value);
     }

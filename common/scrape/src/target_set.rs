@@ -39,10 +39,12 @@ impl TargetSet {
         groups: impl Iterator<Item = Arc<TargetGroup>>,
         cache: &mut RelabelCache,
     ) -> TargetSet {
-        let (mut set, mut known) = (TargetSet::default(), std::mem::take(&mut cache.outcomes));
+        let mut set = TargetSet::default();
+        let mut known = std::mem::take(&mut cache.outcomes);
         if cache.job.replace(job.clone()).is_none_or(|before| !Arc::ptr_eq(&before, job)) {
             known.clear();
         }
+
         set.dropped.pool.clone_from(&job.name);
         for group in groups {
             let relabel = |address: &String| {
@@ -50,17 +52,18 @@ impl TargetSet {
             };
             let outcomes =
                 known.remove(&group).unwrap_or_else(|| group.addresses.iter().map(relabel).collect());
-            group
-                .addresses
-                .iter()
-                .zip(&outcomes)
-                .for_each(|(address, outcome)| set.add(job, address, &group, outcome));
+            for (address, outcome) in group.addresses.iter().zip(&outcomes) {
+                set.add(job, address, &group, outcome);
+            }
             cache.outcomes.insert(group, outcomes);
         }
+
         if let Some(limit) = job.settings.target_limit.filter(|limit| set.active.len() > *limit) {
             let error =
                 format!("target_limit exceeded (number of targets: {}, limit: {limit})", set.active.len());
-            set.active.values_mut().for_each(|target| Arc::make_mut(target).refusal = Some(error.clone()));
+            for target in set.active.values_mut() {
+                Arc::make_mut(target).refusal = Some(error.clone());
+            }
         }
         set
     }

@@ -81,8 +81,10 @@ impl Collector {
             (self.appender, self.series, self.caches) = Default::default();
             return std::future::pending().await;
         }
+
         let mut ticks = tokio::time::interval(config.interval.duration().max(INTERVAL_MIN));
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
+
         loop {
             ticks.tick().await;
             let mut reading = self.read(&config.directory).await;
@@ -99,7 +101,8 @@ impl Collector {
 
     async fn read(&mut self, directory: &Path) -> Reading {
         let (_, task) = self.pending.get_or_insert_with(|| {
-            let (path, mut caches) = (directory.to_owned(), std::mem::take(&mut self.caches));
+            let path = directory.to_owned();
+            let mut caches = std::mem::take(&mut self.caches);
             let (limit, setting) = (self.destination.quota)();
             let read = move || (Reading::of(&path, &mut caches, SampleLimit(limit, setting)), caches);
             (directory.to_owned(), tokio::task::spawn_blocking(read))
@@ -107,6 +110,7 @@ impl Collector {
         let Ok(ended) = tokio::time::timeout(READ_TIMEOUT, task).await else {
             return Reading::failed(format!("{}: reading timed out", directory.display()));
         };
+
         let reading;
         (reading, self.caches) =
             ended.unwrap_or_else(|error| (Reading::failed(error.to_string()), Caches::new()));
@@ -143,11 +147,12 @@ impl Reading {
         };
         paths.retain(|path| path.extension().is_some_and(|extension| extension == "prom"));
         caches.retain(|path, _| paths.contains(path));
+
         let mut reading = Reading::new();
         let mut seen: HashSet<SeriesSpec> = reading.series.iter().cloned().collect();
         for path in paths {
-            let (cache, left) =
-                (caches.entry(path.clone()).or_default(), limit.saturating_sub(seen.len() + 1));
+            let cache = caches.entry(path.clone()).or_default();
+            let left = limit.saturating_sub(seen.len() + 1);
             let problem = match read_samples(&path, cache, SampleLimit(left, setting)) {
                 Ok(samples) => {
                     let all = samples.len();
@@ -162,8 +167,10 @@ impl Reading {
                 }
                 Err(error) => Some(error),
             };
+
             reading.errors.extend(problem.map(|problem| format!("{}: {problem}", path.display())));
         }
+
         reading.values[0] = f64::from(u8::from(!reading.errors.is_empty()));
         reading
     }
@@ -178,6 +185,7 @@ fn read_samples(
     let text = read_file(path, FILE_BYTES_MAX).map_err(|error| error.to_string())?;
     let modified =
         std::fs::metadata(path).and_then(|file| file.modified()).map_err(|error| error.to_string())?;
+
     // The series belong to the host, so a file's own `job` and `instance` become `exported_*`.
     let host = ["instance", "job"].map(|name| (name.to_owned(), String::new()));
     let labeller = Labeller { target: &host, ..Labeller::default() };
@@ -185,6 +193,7 @@ fn read_samples(
     let body = parser.feed(&text).and_then(|()| parser.finish());
     let (values, _) =
         body.and_then(|mut body| body.apply(cache, &labeller)).map_err(|error| error.to_string())?;
+
     let file = Labels::new([("file", &*path.to_string_lossy())]).map_err(|error| error.to_string())?;
     let mtime_s = modified.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() as f64;
     let mtime = (series(TEXTFILE_MTIME.name.into(), file), mtime_s);

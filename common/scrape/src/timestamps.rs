@@ -94,16 +94,19 @@ impl TimestampedSeries {
         if self.shutdown.is_asked() {
             return Ok(None);
         }
+
         let age_ms_max = if self.is_on_agent() { LOOKBACK_MS } else { AGE_MS_MAX };
         let settings = Settings { now_ms: now.as_millis(), age_ms_max, tracks_staleness };
         let update = self.timeline.update(series, samples, settings);
         self.lost.new += update.lost.new;
         self.lost.already_old += update.lost.already_old;
+
         let stored = self.output.store(&self.timeline, update.samples, settings.now_ms);
         if stored.is_err() {
             // The quota must also bound memory.
             self.timeline = Timeline::default();
         }
+
         stored.map(|()| update.warning)
     }
 

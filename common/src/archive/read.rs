@@ -47,6 +47,7 @@ pub fn read(input: impl Read, take: &mut dyn ArchiveSink) -> Result<Summary, Arc
     let mut reader = Reader { input, place: ABOUT.to_owned(), manifest: String::new(), modified_s: None };
     let about = reader.about()?;
     reader.modified_s = Some(about.created_s);
+
     let mut summary = Summary { about, files: 0, bytes: 0 };
     let mut names = HashSet::new();
     loop {
@@ -55,9 +56,11 @@ pub fn read(input: impl Read, take: &mut dyn ArchiveSink) -> Result<Summary, Arc
             reader.end(bytes)?;
             return Ok(summary);
         }
+
         if !is_name(&name) || name == ABOUT {
             return Err(ArchiveError::Name(name));
         }
+
         reader.place.clone_from(&name);
         let unpack = |error| ArchiveError::Unpack(name.clone(), error);
         take.begin(&name, bytes).map_err(unpack)?;
@@ -65,6 +68,7 @@ pub fn read(input: impl Read, take: &mut dyn ArchiveSink) -> Result<Summary, Arc
         take.end().map_err(unpack)?;
         summary.files += 1;
         summary.bytes = summary.bytes.saturating_add(bytes);
+
         if !names.insert(name.clone()) {
             return Err(ArchiveError::Damaged(name));
         }
@@ -89,16 +93,20 @@ impl<R: Read> Reader<R> {
         if name != ABOUT || bytes > ABOUT_BYTES_MAX {
             return Err(ArchiveError::Foreign);
         }
+
         let text = self.small(bytes)?;
+
         // Parse only the version first: a later format may have unknown fields.
         #[derive(serde::Deserialize)]
         struct Format {
             format: u32,
         }
+
         let Format { format } = serde_json::from_slice(&text).map_err(|_| self.damaged())?;
         if format > FORMAT {
             return Err(ArchiveError::Newer(format));
         }
+
         serde_json::from_slice(&text).map_err(|_| self.damaged())
     }
 
@@ -124,7 +132,9 @@ impl<R: Read> Reader<R> {
         bytes: u64,
         mut data: impl FnMut(&[u8]) -> Result<(), ArchiveError>,
     ) -> Result<(), ArchiveError> {
-        let (mut left, mut part, mut sum) = (bytes, vec![0; PART], Context::new(&SHA256));
+        let mut left = bytes;
+        let mut part = vec![0; PART];
+        let mut sum = Context::new(&SHA256);
         while left > 0 {
             let next = PART.min(usize::try_from(left).unwrap_or(PART));
             let part = &mut part[..next];
@@ -133,11 +143,14 @@ impl<R: Read> Reader<R> {
             data(part)?;
             left -= next as u64;
         }
+
         let mut rest = vec![0; padding(bytes)];
         self.fill(&mut rest)?;
+
         if rest.iter().any(|byte| *byte != 0) {
             return Err(self.damaged());
         }
+
         self.manifest += &Line(sum.finish().as_ref(), &self.place).to_string();
         Ok(())
     }
@@ -155,19 +168,24 @@ impl<R: Read> Reader<R> {
     fn end(&mut self, bytes: u64) -> Result<(), ArchiveError> {
         let manifest = std::mem::take(&mut self.manifest);
         self.place = MANIFEST.to_owned();
+
         if bytes > ABOUT_BYTES_MAX {
             return Err(self.damaged());
         }
+
         let reported = self.small(bytes)?;
+
         // The file or the manifest may be corrupt. A name that appears in both is the better guess.
         let text = String::from_utf8(reported).map_err(|_| self.damaged())?;
         let differs = manifest.lines().zip(text.lines()).find(|(read, text)| read != text);
         if let Some(name) = differs.and_then(|(read, _)| read.split_once("  ")) {
             return Err(ArchiveError::Damaged(name.1.to_owned()));
         }
+
         let mut rest = Vec::new();
         let more = (&mut self.input).take(2 * BLOCK as u64 + 1).read_to_end(&mut rest);
         more.map_err(|error| ArchiveError::Archive("read", error))?;
+
         if rest.len() < 2 * BLOCK {
             return Err(ArchiveError::Cut(self.place.clone()));
         }

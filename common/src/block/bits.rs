@@ -2,7 +2,8 @@
 
 /// Appends numbers below 2^`width`; the last byte is filled with zeros.
 pub(super) fn put(out: &mut Vec<u8>, width: u32, numbers: impl Iterator<Item = u64>) {
-    let (mut held, mut bits) = (0_u128, 0);
+    let mut held = 0_u128;
+    let mut bits = 0;
     for number in numbers {
         held |= u128::from(number) << bits;
         bits += width;
@@ -12,6 +13,7 @@ pub(super) fn put(out: &mut Vec<u8>, width: u32, numbers: impl Iterator<Item = u
             bits -= 8;
         }
     }
+
     if bits > 0 {
         out.push(held as u8);
     }

@@ -53,11 +53,15 @@ pub(super) fn write(column: &Column) -> (Vec<u8>, Vec<u8>) {
         let there = column.cells.iter().zip(&column.present).filter(|(_, present)| **present);
         there.map(|(cell, _)| *cell).collect()
     };
-    let (mut out, mut beside) = (vec![0], Vec::new());
+
+    let mut out = vec![0];
+    let mut beside = Vec::new();
+
     if column.present.contains(&false) {
         out[0] |= GAPS;
         put_runs(&mut out, &column.present);
     }
+
     match column.form {
         Form::Integer => out[0] |= put_shortest(&mut out, &mut beside, &values),
         Form::Float => {
@@ -80,10 +84,13 @@ pub(super) fn read(bytes: &[u8], beside: &[u8], rows: usize) -> Result<Column, B
     let (&how, mut rest) = bytes.split_first().ok_or(BlockError::Damaged("an empty column"))?;
     let present = if how & GAPS == 0 { Vec::new() } else { take_runs(&mut rest, rows)? };
     let count = if present.is_empty() { rows } else { present.iter().filter(|present| **present).count() };
-    let (form, way) = (if how & FLOAT == 0 { Form::Integer } else { Form::Float }, how & (WAY | NARROW));
+    let form = if how & FLOAT == 0 { Form::Integer } else { Form::Float };
+    let way = how & (WAY | NARROW);
+
     if how & NARROW == 0 && !beside.is_empty() {
         return Err(BlockError::Damaged("unexpected packed bits in a column"));
     }
+
     let values = match (form, way) {
         (Form::Float, NARROW_BITS) => take_narrow_doubles(&mut rest, beside, count)?,
         (Form::Float, BITS) => take_bits(&mut rest, count)?,
@@ -97,9 +104,11 @@ pub(super) fn read(bytes: &[u8], beside: &[u8], rows: usize) -> Result<Column, B
         }
         (Form::Integer, _) => take_way(&mut rest, beside, way, count)?,
     };
+
     if !rest.is_empty() {
         return Err(BlockError::Damaged("trailing bytes after a column"));
     }
+
     let cells = if present.is_empty() { values } else { spread(values, &present) };
     Ok(Column { form, cells, present })
 }
@@ -122,17 +131,23 @@ fn spread(values: Vec<i64>, present: &[bool]) -> Vec<i64> {
 fn put_runs(out: &mut Vec<u8>, present: &[bool]) {
     // The first run is of present rows, and may be empty.
     let mut runs = Vec::new();
-    let (mut length, mut kind) = (0_u64, true);
+    let mut length = 0_u64;
+    let mut kind = true;
     for row in present {
         if *row != kind {
             runs.push(length);
-            (length, kind) = (0, *row);
+            length = 0;
+            kind = *row;
         }
         length += 1;
     }
+
     runs.push(length);
     varint::put(out, runs.len() as u64);
-    runs.into_iter().for_each(|length| varint::put(out, length));
+
+    for length in runs {
+        varint::put(out, length);
+    }
 }
 
 fn take_runs(bytes: &mut &[u8], rows: usize) -> Result<Vec<bool>, BlockError> {
@@ -146,6 +161,7 @@ fn take_runs(bytes: &mut &[u8], rows: usize) -> Result<Vec<bool>, BlockError> {
         present.resize(present.len() + length, kind);
         kind = !kind;
     }
+
     if present.len() == rows {
         Ok(present)
     } else {
@@ -156,9 +172,12 @@ fn take_runs(bytes: &mut &[u8], rows: usize) -> Result<Vec<bool>, BlockError> {
 /// Writes integers in the shortest encoding and returns which was used.
 fn put_shortest(out: &mut Vec<u8>, beside: &mut Vec<u8>, values: &[i64]) -> u8 {
     if values.windows(2).all(|pair| pair[0] == pair[1]) {
-        values.first().into_iter().for_each(|first| varint::put(out, zigzag(*first)));
+        if let Some(first) = values.first() {
+            varint::put(out, zigzag(*first));
+        }
         return CONSTANT;
     }
+
     let once: Vec<i64> = differences(values.iter().copied()).collect();
     let twice: Vec<i64> = differences(once.iter().copied()).collect();
     let ways = [(PLAIN, values), (ONCE, &once), (TWICE, &twice)];
@@ -171,8 +190,12 @@ fn put_shortest(out: &mut Vec<u8>, beside: &mut Vec<u8>, values: &[i64]) -> u8 {
         2
     };
     let (way, numbers) = ways[shortest];
+
     let mut bytes = Vec::with_capacity(plain.min(by_once).min(by_twice));
-    numbers.iter().for_each(|number| varint::put(&mut bytes, zigzag(*number)));
+    for number in numbers {
+        varint::put(&mut bytes, zigzag(*number));
+    }
+
     if values.len() >= NARROW_MIN
         && let Some((heads, narrow)) =
             (0..3).map(|heads| (heads, narrow(ways[heads].1, heads))).min_by_key(|(_, narrow)| narrow.width)
@@ -181,6 +204,7 @@ fn put_shortest(out: &mut Vec<u8>, beside: &mut Vec<u8>, values: &[i64]) -> u8 {
         narrow.put(out, beside, ways[heads].1, heads);
         return ways[heads].0 | NARROW;
     }
+
     out.append(&mut bytes);
     way
 }
@@ -196,7 +220,9 @@ fn is_narrower(narrow: usize, bytes: &[u8]) -> bool {
         return false;
     }
     let mut counts = [0_u32; 256];
-    bytes.iter().for_each(|byte| counts[usize::from(*byte)] += 1);
+    for byte in bytes {
+        counts[usize::from(*byte)] += 1;
+    }
     let total = bytes.len() as f64;
     let bits = |count: &u32| f64::from(*count) * (total / f64::from(*count)).log2();
     let packed = counts.iter().filter(|count| **count > 0).map(bits).sum::<f64>() / 8.0;
@@ -221,7 +247,9 @@ fn narrow(numbers: &[i64], heads: usize) -> Narrow {
 impl Narrow {
     fn put(&self, out: &mut Vec<u8>, beside: &mut Vec<u8>, numbers: &[i64], heads: usize) {
         let (first, rest) = numbers.split_at_checked(heads).unwrap_or_default();
-        first.iter().for_each(|number| varint::put(out, zigzag(*number)));
+        for number in first {
+            varint::put(out, zigzag(*number));
+        }
         varint::put(out, zigzag(self.least));
         out.push(self.width as u8);
         bits::put(
@@ -274,7 +302,8 @@ fn take_way(bytes: &mut &[u8], beside: &[u8], way: u8, count: usize) -> Result<V
 }
 
 fn take_plain(bytes: &mut &[u8], count: usize) -> Result<Vec<i64>, BlockError> {
-    let (mut numbers, mut rest) = (vec![0; count], *bytes);
+    let mut numbers = vec![0; count];
+    let mut rest = *bytes;
     for number in &mut numbers {
         *number = unzigzag(varint::take(&mut rest)?);
     }
@@ -284,7 +313,9 @@ fn take_plain(bytes: &mut &[u8], count: usize) -> Result<Vec<i64>, BlockError> {
 
 /// Differences of differences.
 pub(super) fn put_twice(out: &mut Vec<u8>, values: impl Iterator<Item = i64>) {
-    differences(differences(values)).for_each(|value| varint::put(out, zigzag(value)));
+    for value in differences(differences(values)) {
+        varint::put(out, zigzag(value));
+    }
 }
 
 pub(super) fn take_twice(bytes: &mut &[u8], count: usize) -> Result<Vec<i64>, BlockError> {
@@ -297,17 +328,23 @@ fn put_doubles(out: &mut Vec<u8>, beside: &mut Vec<u8>, values: &[i64]) -> u8 {
     put_bits(&mut bytes, values);
     let shift = values.iter().map(|value| value.trailing_zeros()).min().unwrap_or(0).min(MANTISSA);
     let width = MANTISSA - shift;
+
     // The exponents are a byte each, and nearly the same.
     if values.len() < NARROW_MIN || !is_narrower(bits::length(width, values.len()) + values.len() / 4, &bytes)
     {
         out.append(&mut bytes);
         return BITS;
     }
+
     let exponents = || values.iter().map(|value| value.cast_unsigned() >> MANTISSA);
     let least = exponents().min().unwrap_or(0);
     out.push(shift as u8);
     varint::put(out, least);
-    exponents().for_each(|exponent| varint::put(out, exponent - least));
+
+    for exponent in exponents() {
+        varint::put(out, exponent - least);
+    }
+
     let mantissa = |value: &i64| (value.cast_unsigned() & ((1 << MANTISSA) - 1)) >> shift;
     bits::put(beside, width, values.iter().map(mantissa));
     NARROW_BITS

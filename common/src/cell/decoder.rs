@@ -153,18 +153,23 @@ impl Decoder {
     fn read_cells(&mut self, key: bool, groups: &[u8], cells: &[u8]) -> Result<(), CellError> {
         self.changed.clear();
         self.changed.reserve((cells.len() / 2).min(self.row.len()));
-        let (slots, row) = (self.layout.slots(), self.row.as_slice());
-        let (mut rest, mut next) = (cells, 0u64);
+
+        let slots = self.layout.slots();
+        let row = self.row.as_slice();
+        let mut rest = cells;
+        let mut next = 0u64;
         while !rest.is_empty() {
             let gap = take(cells, &mut rest)?;
             let index = next.saturating_add(gap);
             let found = usize::try_from(index).ok().and_then(|at| Some((slots.get(at)?, row.get(at)?)));
             let Some((&slot, &cell)) = found else { return Err(CellError::IndexUnknown { index }) };
+
             // Found, so it is below the number of series, which fits.
             let at = index as Index;
             if slot.retired() || !bitmap::has(groups, slot.group()) {
                 return Err(misplaced(at, slot));
             }
+
             let change = take(cells, &mut rest)?;
             let from = if key { 0 } else { cell };
             self.changed.push((at, varint::changed(slot.form(), from, change)));
@@ -178,19 +183,23 @@ impl Decoder {
         if head.predecessor == 0 {
             self.forget(head.window);
         }
+
         for &(index, cell) in &self.changed {
             if let Some(place) = self.row.get_mut(index as usize) {
                 *place = cell;
             }
         }
+
         for &group in &self.groups {
             if let Some(seen) = self.seen.get_mut(group as usize) {
                 *seen = true;
             }
         }
+
         if self.unstated.iter().any(|span| bitmap::has(groups, span.group)) {
             self.state(groups);
         }
+
         self.chains.advance(head.window, head.seq);
     }
 
@@ -222,8 +231,10 @@ impl Decoder {
             let live = (span.first..).zip(slots.iter().zip(cells)).filter(|(_, (slot, _))| !slot.retired());
             self.merged.extend(live.map(|(index, (_, &cell))| (index, cell)));
         }
+
         self.merged.extend(mentioned);
         std::mem::swap(&mut self.changed, &mut self.merged);
+
         if self.unstated.is_empty() {
             // Free the buffer: it may stay unused for the rest of the session, and there are thousands of sessions.
             self.merged = Vec::new();

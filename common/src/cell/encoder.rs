@@ -89,15 +89,20 @@ impl Encoder {
         if row.len() != series {
             return Err(CellError::RowLength { cells: row.len(), series });
         }
+
         let last = self.chains.last(window);
         if seq <= last {
             return Err(CellError::Sequence { seq, last, window });
         }
+
         let samples = self.sample(window, sampled)?;
         let key = key || last == 0;
         if key {
-            self.layout.spans_of(window).for_each(|span| zero(&mut self.row, span));
+            for span in self.layout.spans_of(window) {
+                zero(&mut self.row, span);
+            }
         }
+
         self.chains.advance(window, seq);
         let changed = self.write(row);
         Ok(EncodedFrame {
@@ -125,7 +130,8 @@ impl Encoder {
     /// Writes the changed cells of the groups in the bitmap and returns their number.
     fn write(&mut self, row: &[i64]) -> u32 {
         self.cells.clear();
-        let (mut next, mut changed) = (0, 0);
+        let mut next = 0;
+        let mut changed = 0;
         for span in self.layout.spans().filter(|span| bitmap::has(&self.groups, span.group)) {
             let new = row.get(span.range()).unwrap_or_default();
             let old = self.row.get_mut(span.range()).unwrap_or_default();

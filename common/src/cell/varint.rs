@@ -71,6 +71,7 @@ fn take_long(bytes: &mut &[u8]) -> Result<u64, VarintError> {
             return Ok(value);
         }
     }
+
     Err(VarintError::Truncated)
 }
 

@@ -81,11 +81,14 @@ impl Slew {
         let passed = i64::try_from(now.boot.0.saturating_sub(self.boot.0)).unwrap_or(i64::MAX);
         self.boot = self.boot.max(now.boot);
         self.own = self.own.saturating_add(passed);
+
         let allowed = passed.saturating_add(self.spare);
         self.spare = allowed % SLEW;
-        let (away, near) = (now.wall.0.saturating_sub(self.own), allowed / SLEW);
+        let away = now.wall.0.saturating_sub(self.own);
+        let near = allowed / SLEW;
         let steps = self.stable_for(now) >= STABLE_FOR && away > STEP_NS;
         self.stepped_from = steps.then_some(WallTime(self.own));
+
         let step = if steps { away } else { away.clamp(-near, near) };
         self.own = self.own.saturating_add(step);
         self.difference = away - step;
@@ -167,6 +170,7 @@ impl<C: Clock> Clock for SlewedClock<C> {
         if let Some(from) = stepped_from {
             tracing::warn!(class = "action", %from, to = %now.wall, "clock stepped forward to the wall clock");
         }
+
         match turn {
             Some(SlewEvent::Apart) => tracing::warn!(
                 class = "action",

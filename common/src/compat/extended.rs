@@ -135,6 +135,7 @@ impl Splitter {
         if added_keys.as_ref().is_some_and(Vec::is_empty) {
             return added;
         }
+
         let released_keys = (self.released_keys)(&self.path);
         let mut has_unknown = false;
         for (key, mut value) in std::mem::take(table) {
@@ -156,6 +157,7 @@ impl Splitter {
                 }
                 _ => {}
             }
+
             table.insert(key, value);
         }
         added
@@ -219,7 +221,9 @@ fn join(released: &mut Value, added: Value) {
             }
         }
         (Value::Array(released), Value::Array(added)) => {
-            released.iter_mut().zip(added).for_each(|(released, added)| join(released, added));
+            for (released, added) in released.iter_mut().zip(added) {
+                join(released, added);
+            }
         }
         _ => {}
     }

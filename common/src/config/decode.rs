@@ -46,7 +46,11 @@ fn quote_dates(value: &mut Value) {
     match value {
         Value::Datetime(date) => *value = Value::String(date.to_string()),
         Value::Array(items) => items.iter_mut().for_each(quote_dates),
-        Value::Table(table) => table.iter_mut().for_each(|(_, value)| quote_dates(value)),
+        Value::Table(table) => {
+            for (_, value) in table.iter_mut() {
+                quote_dates(value);
+            }
+        }
         _ => {}
     }
 }

@@ -23,6 +23,7 @@ pub(super) fn check<T: Decode>(file: &Path, text: &str) -> (Vec<Problem>, Table)
     if !errors.is_empty() {
         return (errors.iter().take(PROBLEMS_MAX).map(broken).collect(), Table::new());
     }
+
     let mut problems = Vec::new();
     while let Err(error) = T::from_document(document.clone()) {
         let mut path = Vec::new();
@@ -33,6 +34,7 @@ pub(super) fn check<T: Decode>(file: &Path, text: &str) -> (Vec<Problem>, Table)
             return (problems, Table::new());
         }
     }
+
     let rest = Table::deserialize(toml::Deserializer::from(document));
     (problems, rest.unwrap_or_default())
 }
@@ -41,13 +43,15 @@ pub(super) fn check<T: Decode>(file: &Path, text: &str) -> (Vec<Problem>, Table)
 /// by its `name`.
 pub(super) fn place(file: &Path, text: &str, key: &str) -> Option<String> {
     let (document, _) = DeTable::parse_recoverable(text);
-    let (mut table, mut rest) = (document.get_ref(), key);
+    let mut table = document.get_ref();
+    let mut rest = key;
     loop {
         let (part, below) = rest.split_once('.').unwrap_or((rest, ""));
         let (_, value) = table.iter().find(|(name, _)| name.get_ref() == part)?;
         let found = match value.get_ref() {
             DeValue::Table(inner) if !below.is_empty() => {
-                (table, rest) = (inner, below);
+                table = inner;
+                rest = below;
                 continue;
             }
             DeValue::Array(items) if !below.is_empty() => {
@@ -58,6 +62,7 @@ pub(super) fn place(file: &Path, text: &str, key: &str) -> Option<String> {
             }
             _ => value,
         };
+
         return Some(Problem::at(file, text, found.span().start, String::new()).place);
     }
 }
@@ -79,6 +84,7 @@ fn take_out(table: &mut DeTable<'_>, span: &Range<usize>, path: &mut Vec<String>
             hit = Some((key.clone(), name));
         }
     }
+
     hit.is_some_and(|(key, name)| {
         path.push(name);
         table.remove(&key).is_some()

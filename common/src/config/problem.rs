@@ -117,6 +117,7 @@ fn without_rust_types(line: &str) -> String {
         _ if name == "a map" || name.starts_with("struct ") => "a table".to_owned(),
         _ => expected.to_owned(),
     };
+
     format!("{found}, expected {expected}")
 }
 

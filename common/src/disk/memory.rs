@@ -209,7 +209,9 @@ impl Disk for MemoryDisk {
     fn sync_data(&self, path: &Path) -> io::Result<()> {
         let mut state = self.enter(Operation::Sync)?;
         let content = state.files.get(path).cloned().ok_or(io::ErrorKind::NotFound)?;
-        state.durable.get_mut(path).into_iter().for_each(|durable| durable.clone_from(&content));
+        if let Some(durable) = state.durable.get_mut(path) {
+            durable.clone_from(&content);
+        }
         Ok(())
     }
 

@@ -86,9 +86,11 @@ impl FromStr for Identity {
         else {
             return Err(refuse());
         };
+
         if !is_trust_domain(domain) || !is_name(name) {
             return Err(refuse());
         }
+
         let role = Role::ALL.iter().copied().find(|known| known.as_str() == role).ok_or_else(refuse)?;
         Ok(Identity { trust_domain: domain.into(), role, name: name.into() })
     }

@@ -52,12 +52,15 @@ impl Labels {
         let mut pairs: Vec<(Arc<str>, Arc<str>)> =
             pairs.into_iter().map(|(n, v)| (n.into(), v.into())).filter(|(_, v)| !v.is_empty()).collect();
         pairs.sort();
+
         if pairs.len() > LABELS_MAX {
             return Err(LabelError::Many(pairs.len()));
         }
+
         for (name, value) in &pairs {
             check(name, value)?;
         }
+
         if let Some(twice) = pairs.windows(2).find(|pair| pair[0].0 == pair[1].0) {
             return Err(LabelError::Duplicate(twice[0].0.to_string()));
         }

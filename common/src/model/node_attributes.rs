@@ -56,6 +56,7 @@ pub fn node_labels<N: Into<Arc<str>>, V: Into<Arc<str>>>(
     if labels.iter().len() > NODE_LABELS_MAX {
         return Err(NodeLabelError::Many(labels.iter().len()));
     }
+
     for (name, value) in labels.iter() {
         if RESERVED.contains(&name) || name.starts_with("exported_") {
             return Err(NodeLabelError::Reserved(name.into()));

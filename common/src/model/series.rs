@@ -120,7 +120,8 @@ pub struct SeriesSpec {
 impl std::fmt::Display for SeriesSpec {
     /// Prometheus syntax: `a{b="c"}`, or `{"a.b",c="d"}` if the name needs quotes.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (name, labels) = (&self.metric.name, self.labels.to_string());
+        let name = &self.metric.name;
+        let labels = self.labels.to_string();
         if is_legacy_metric_name(name) {
             return write!(f, "{name}{labels}");
         }

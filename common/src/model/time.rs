@@ -88,10 +88,12 @@ pub fn parse_rfc3339(text: &str) -> Option<i128> {
         }
         _ => return None,
     };
+
     let digits = if fraction.is_empty() { "0" } else { fraction.strip_prefix('.')? };
     if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
+
     let since_epoch =
         local.parse::<DateTime>().ok()?.duration_since(date(1970, 1, 1).at(0, 0, 0, 0)) - offset;
     Some(since_epoch.as_nanos() + format!("{digits:0<9.9}").parse::<i128>().ok()?)

@@ -64,7 +64,9 @@ pub async fn connect(
 pub async fn race<T: Send + 'static, E: Send + 'static>(
     attempts: Vec<impl Future<Output = Result<T, E>> + Send + 'static>,
 ) -> Result<T, Vec<E>> {
-    let (mut untried, mut running, mut errors) = (attempts.into_iter(), JoinSet::new(), Vec::new());
+    let mut untried = attempts.into_iter();
+    let mut running = JoinSet::new();
+    let mut errors = Vec::new();
     loop {
         if let Some(attempt) = untried.next() {
             running.spawn(attempt);

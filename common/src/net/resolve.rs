@@ -88,7 +88,9 @@ impl Resolver {
             Err(io::Error::new(io::ErrorKind::TimedOut, format!("no DNS answer within {patience:?}")))
         });
         let mut addresses = found.or_else(|error| self.last_good(host).ok_or(error))?;
-        addresses.iter_mut().for_each(|address| address.set_port(port));
+        for address in &mut addresses {
+            address.set_port(port);
+        }
         Ok(addresses)
     }
 
@@ -115,12 +117,15 @@ impl Resolver {
         if let Some(running) = names.get(host).and_then(|entry| entry.running.clone()) {
             return Ok(running);
         }
+
         if names.len() >= NAMES_MAX && !names.contains_key(host) {
             let idle = names.iter().find(|(_, entry)| entry.running.is_none()).map(|(name, _)| name.clone());
             names.remove(&idle.ok_or_else(|| io::Error::other("too many DNS lookups are running"))?);
         }
+
         let (done, running) = watch::channel(None);
-        let (resolver, name) = (self.clone(), host.to_owned());
+        let resolver = self.clone();
+        let name = host.to_owned();
         let work = move || drop(done.send_replace(Some(resolver.run(&name).map_err(Arc::new))));
         std::thread::Builder::new().name("resolve".to_owned()).spawn(work)?;
         names.entry(host.to_owned()).or_default().running = Some(running.clone());
@@ -135,6 +140,7 @@ impl Resolver {
             }
             found => found,
         };
+
         let mut names = self.names();
         let previous = names.remove(host).and_then(|entry| entry.last_good);
         let last_good = match &found {
@@ -144,6 +150,7 @@ impl Resolver {
         if last_good.is_some() {
             names.insert(host.to_owned(), Entry { last_good, running: None });
         }
+
         drop(names);
         if let Err(error) = &found
             && self.last_good(host).is_some()

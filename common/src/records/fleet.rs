@@ -44,7 +44,8 @@ impl FleetRecords {
     pub fn connected(&self, node: NodeId, address: IpAddr, is_supported: bool) -> NodeRecords {
         let mut nodes = self.nodes();
         let records = nodes.entry(node).or_default();
-        (records.address, records.is_supported) = (Some(address.to_canonical()), is_supported);
+        records.address = Some(address.to_canonical());
+        records.is_supported = is_supported;
         if !is_supported {
             records.reported.0.send_replace(BTreeMap::new());
         }
@@ -98,6 +99,7 @@ impl<T: Record> FleetView<T> {
         if !self.reported.borrow_and_update().has_changed() {
             return false;
         }
+
         let mut is_changed = false;
         let all = self.fleet.nodes();
         self.nodes.retain(|node, (source, view)| {
@@ -105,9 +107,11 @@ impl<T: Record> FleetView<T> {
             is_changed |= !is_current && view.iter().next().is_some();
             is_current
         });
+
         for (node, NodeRecords { reported, .. }) in all.iter() {
             self.nodes.entry(*node).or_insert_with(|| (reported.clone(), reported.view()));
         }
+
         drop(all);
         self.nodes.values_mut().fold(is_changed, |is_changed, (_, view)| view.refresh() | is_changed)
     }

@@ -60,9 +60,11 @@ impl RecordSender {
         let all = self.source.borrow_and_update();
         let is_new =
             |key: &Key, json: &Arc<str>| !self.sent.get(key).is_some_and(|sent| Arc::ptr_eq(sent, json));
+
         let removed = self.sent.keys().filter(|key| !all.contains_key(key)).map(|key| (key, None));
         let set = all.iter().filter(|(key, json)| is_new(key, json) && size(key, json) <= RECORD_BYTES_MAX);
-        let (mut batch, mut bytes) = (RecordBatch::default(), 0);
+        let mut batch = RecordBatch::default();
+        let mut bytes = 0;
         for (key, json) in removed.chain(set.map(|(key, json)| (key, Some(json.clone())))) {
             if bytes >= BATCH_BYTES {
                 batch.has_more = true;
@@ -71,12 +73,14 @@ impl RecordSender {
             bytes += size(key, json.as_deref().unwrap_or_default());
             batch.changes.push(RecordChange { kind: key.0.clone(), id: key.1.clone(), json });
         }
+
         for RecordChange { kind, id, json } in batch.changes.iter().cloned() {
             match json {
                 Some(json) => self.sent.insert((kind, id), json),
                 None => self.sent.remove(&(kind, id)),
             };
         }
+
         let was_incomplete = std::mem::replace(&mut self.is_incomplete, batch.has_more);
         (was_incomplete || !batch.changes.is_empty()).then_some(batch)
     }
@@ -104,6 +108,7 @@ impl RecordReceiver {
             Some(map) => dropped = apply(map, &mut self.bytes, changes),
             None => self.target.0.send_modify(|map| dropped = apply(map, &mut self.bytes, changes)),
         }
+
         if let Some(all) = self.initial.take_if(|_| !has_more) {
             self.target.0.send_modify(|map| {
                 map.retain(|key, _| all.contains_key(key));

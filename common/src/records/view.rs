@@ -28,6 +28,7 @@ impl<T: Record> RecordView<T> {
         if self.source.has_changed().is_ok_and(|has_changed| !has_changed) {
             return false;
         }
+
         let mut old = std::mem::take(&mut self.decoded);
         let mut is_changed = false;
         let all = self.source.borrow_and_update();
@@ -44,6 +45,7 @@ impl<T: Record> RecordView<T> {
                 });
             self.decoded.insert(id.clone(), decoded);
         }
+
         is_changed || !old.is_empty()
     }
 

@@ -52,10 +52,12 @@ impl Queue {
             state.dropped += 1;
             return;
         }
+
         state.lines.push(line.to_vec());
         state.bytes += line.len();
         state.queued += 1;
         self.filled.notify_one();
+
         let began_us = monotonic_us();
         if !state.is_stalled && state.spent_us <= began_us {
             let mut state = self.wait(state, WAIT_MAX);
@@ -83,16 +85,20 @@ impl Queue {
         loop {
             let state = self.filled.wait_while(self.lock(), |state| state.lines.is_empty());
             let mut state = state.unwrap_or_else(PoisonError::into_inner);
-            let (lines, last) = (std::mem::take(&mut state.lines), state.queued);
+            let lines = std::mem::take(&mut state.lines);
+            let last = state.queued;
             lost += std::mem::take(&mut state.dropped);
             state.bytes = 0;
             drop(state);
+
             for line in lines {
                 lost += u64::from(output.write_all(&line).is_err());
             }
+
             if lost > 0 && output.write_all(notice(style, lost).as_bytes()).is_ok() {
                 lost = 0;
             }
+
             let mut state = self.lock();
             state.finished = last;
             state.is_stalled = false;

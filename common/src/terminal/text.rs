@@ -138,7 +138,9 @@ pub fn abridge(items: impl IntoIterator<Item = String>, max: usize) -> Vec<Strin
     let mut items = items.into_iter();
     let mut shown: Vec<String> = items.by_ref().take(max).collect();
     let more = items.count();
-    shown.extend((more > 0).then(|| format!("and {more} more")));
+    if more > 0 {
+        shown.push(format!("and {more} more"));
+    }
     shown
 }
 

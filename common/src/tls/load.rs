@@ -58,13 +58,16 @@ pub fn certificates_from_pem(pem: &[u8], origin: &str) -> Result<Vec<Certificate
 fn read(path: &Path, private: bool) -> Result<Vec<u8>, TlsError> {
     let fail = |source| TlsError::Read { path: path.to_owned(), source };
     let file = File::open(path).map_err(fail)?;
+
     // Check the open file, so that it cannot be swapped before it is read.
     let mode = file.metadata().map_err(fail)?.permissions().mode() & 0o7777;
     if private && mode & 0o077 != 0 {
         return Err(TlsError::Exposed { path: path.to_owned(), mode });
     }
+
     let mut bytes = Vec::new();
     file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(fail)?;
+
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(TlsError::TooLarge { path: path.to_owned(), limit: FILE_BYTES_MAX });
     }

@@ -48,9 +48,11 @@ impl Validity {
             let text = format!("{subject} is not valid before {not_before}");
             return Finding::failed(check, text).advise("check the clock of this machine");
         }
+
         if now >= *not_after {
             return Finding::failed(check, format!("{subject} expired at {not_after}")).advise(advice);
         }
+
         let left_s = not_after.as_millis().saturating_sub(now.as_millis()) / 1000;
         let life_s = not_after.as_millis().saturating_sub(not_before.as_millis()) / 1000;
         let text = format!("{subject}, {:.1} days left, until {not_after}", left_s as f64 / 86_400.0);

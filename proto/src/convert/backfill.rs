@@ -54,6 +54,7 @@ fn read_loss(loss: v1::Loss) -> Result<Loss, ConvertError> {
             format!("frames {first} to {last} are not a valid range"),
         ));
     }
+
     let epoch = loss.epoch.ok_or(ConvertError::Missing("loss.epoch"))?.into();
     Ok(Loss {
         epoch,

@@ -41,18 +41,23 @@ impl v1::ClusterHealth {
                 leader: vote.is_leader,
             })
         });
+
         let links = snapshot.links(&cluster.name).map(|(node, peer, state)| v1::Link {
             node: node.to_string(),
             peer: peer.to_string(),
             state: state.to_string(),
         });
+
         let sides = snapshot.sides(&cluster.name).into_iter().map(|side| v1::Side {
             members: side.members.iter().map(NodeName::to_string).collect(),
             votes: side.votes,
             quorum_status: v1::QuorumStatus::from(side.quorum).into(),
             reachable: side.is_reachable,
         });
-        let (votes, links, sides) = (votes.collect(), links.collect(), sides.collect());
+
+        let votes = votes.collect();
+        let links = links.collect();
+        let sides = sides.collect();
         v1::ClusterHealth { votes, links, sides, ..v1::ClusterHealth::of(cluster, snapshot.at) }
     }
 }

@@ -103,7 +103,8 @@ impl From<Mount> for v1::Mount {
 impl From<v1::Mount> for Mount {
     fn from(mount: v1::Mount) -> Self {
         let used_percent = mount.used_percent.filter(|value| value.is_finite());
-        let (is_read_only, is_failing) = (mount.read_only, mount.failing);
+        let is_read_only = mount.read_only;
+        let is_failing = mount.failing;
         Mount { path: cut(&mount.path), used_percent, is_read_only, is_failing }
     }
 }

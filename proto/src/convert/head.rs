@@ -66,6 +66,7 @@ impl HeaderPredictor {
             groups: (frame.groups != newest.groups).then(|| frame.groups.clone()),
             cells: frame.cells.clone(),
         };
+
         self.remember(&frame, (boot_us, ahead_us));
         wire
     }
@@ -77,10 +78,12 @@ impl HeaderPredictor {
             Some(0) => None,
             Some(number) => Some(word::<v1::Window, _>(number, "frame.window")?),
         };
+
         let seq = self.seq.wrapping_add(1).wrapping_add(wire.skipped);
         if seq == 0 {
             return Err(ConvertError::invalid("frame.skipped", "frames count from 1"));
         }
+
         let clocks = self.clocks(&wire);
         let newest = self.newest(window);
         let samples = newest.samples.wrapping_add_signed(wire.collected);
@@ -99,9 +102,11 @@ impl HeaderPredictor {
                 .map_or_else(|| newest.groups.clone(), |groups| Bytes::copy_from_slice(&groups)),
             cells: wire.cells,
         };
+
         if window.is_none() && !(frame.groups.is_empty() && frame.cells.is_empty()) {
             return Err(ConvertError::Missing("frame.window"));
         }
+
         self.remember(&frame, clocks);
         Ok(frame)
     }
@@ -111,8 +116,11 @@ impl HeaderPredictor {
         *self.newest_mut(frame.window) = Newest { seq: frame.seq, samples, groups: frame.groups.clone() };
         // A heartbeat has no predecessor.
         self.bare.seq = 0;
-        (self.seq, self.boot_us, self.ahead_us) = (frame.seq, boot_us, ahead_us);
-        (self.next_due_ms, self.collected_total) = (frame.next_due_ms, frame.collected_total);
+        self.seq = frame.seq;
+        self.boot_us = boot_us;
+        self.ahead_us = ahead_us;
+        self.next_due_ms = frame.next_due_ms;
+        self.collected_total = frame.collected_total;
         self.echo = frame.echo;
     }
 

@@ -52,7 +52,9 @@ impl WriterTables {
     pub(super) fn write(&mut self, register: &Register) -> v1::Register {
         let anew = self.bytes > WRITTEN_BYTES_MAX;
         if anew {
-            (self.strings, self.metrics, self.bytes) = (Table::default(), Table::default(), 0);
+            self.strings = Table::default();
+            self.metrics = Table::default();
+            self.bytes = 0;
         }
         let mut wire = v1::Register { anew, retire: runs(&register.retire), ..v1::Register::default() };
         for group in &register.groups {
@@ -69,9 +71,11 @@ impl WriterTables {
             interval_ms: group.interval_ms,
             class: v1::SeriesClass::from(group.class).into(),
         });
+
         self.groups.insert(group.group, reported);
         let first_index = (group.first_index != self.next_index).then_some(group.first_index);
         self.next_index = group.first_index.wrapping_add(group.series.len() as u32);
+
         let alike = group.series.chunk_by(|one, next| one.labels == next.labels);
         let mut previous = Vec::new();
         let series = alike.map(|series| self.series(series, &mut previous, wire)).collect();
@@ -98,6 +102,7 @@ impl WriterTables {
             }
             indices.push(index);
         }
+
         v1::Series { metrics, labels: indices }
     }
 
@@ -184,16 +189,20 @@ impl ReaderTables {
             let reason = format!("{count} series in one message, limit {}", self.limits.series_max);
             return Err(ConvertError::invalid("groups.series", reason));
         }
+
         if wire.anew {
             (self.strings, self.metrics, self.bytes) = Default::default();
         }
+
         let texts: usize = wire.strings.iter().map(|text| text.len() + ENTRY_BYTES).sum();
         self.bytes += texts + wire.metrics.len() * ENTRY_BYTES;
+
         if self.bytes > READ_BYTES_MAX {
             let reason =
                 format!("the tables of the session have {} bytes, limit {READ_BYTES_MAX}", self.bytes);
             return Err(ConvertError::invalid("strings", reason));
         }
+
         self.strings.extend(&wire.strings);
         let table = std::mem::take(&mut self.strings);
         let register = self.resolve(wire, &mut table.lookup());
@@ -229,13 +238,16 @@ impl ReaderTables {
             let head = Self::head(&head, strings)?;
             self.groups.insert(group.group, head);
         }
+
         let (collector, interval_ms, class) =
             self.groups.get(&group.group).cloned().ok_or(ConvertError::Missing("groups.head"))?;
+
         let first_index = group.first_index.unwrap_or(self.next_index);
         let mut series = Vec::with_capacity(group.series.iter().map(|alike| alike.metrics.len()).sum());
         for alike in &group.series {
             self.series(alike, strings, &mut series)?;
         }
+
         self.next_index = first_index.wrapping_add(series.len() as u32);
         Ok(RegisterGroup { group: group.group, collector, interval_ms, class, first_index, series })
     }
@@ -265,6 +277,7 @@ impl ReaderTables {
         if !rest.is_empty() {
             return Err(ConvertError::invalid(FIELD, "a label name without a value"));
         }
+
         let pair = |&[name, value]: &[u32; 2]| Ok((strings.get(name, FIELD)?, strings.get(value, FIELD)?));
         let pairs = pairs.iter().map(pair).collect::<Result<Vec<_>, ConvertError>>()?;
         let labels = Labels::new(pairs);
@@ -287,10 +300,12 @@ fn members(runs: &[u32], max: usize) -> Result<Vec<u32>, ConvertError> {
     if !rest.is_empty() {
         return Err(ConvertError::invalid("retire", "a gap without a count"));
     }
+
     let count: usize = pairs.iter().map(|[_, count]| *count as usize).sum();
     if count > max {
         return Err(ConvertError::invalid("retire", format!("{count} series in one message, limit {max}")));
     }
+
     let mut members = Vec::with_capacity(count);
     let mut next = 0_u32;
     for [gap, count] in pairs {

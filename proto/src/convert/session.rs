@@ -56,10 +56,12 @@ impl TryFrom<v1::Hello> for Hello {
         let boot_id = hello.boot_id.as_slice().try_into().map_err(|_| {
             ConvertError::invalid("hello.boot_id", format!("{} bytes, must be 16", hello.boot_id.len()))
         })?;
+
         if hello.held.len() > HELD_MAX {
             let reason = format!("{} entries, limit {HELD_MAX}", hello.held.len());
             return Err(ConvertError::invalid("hello.held", reason));
         }
+
         Ok(Hello {
             protocol: hello.protocol,
             epoch: hello.epoch.ok_or(ConvertError::Missing("hello.epoch"))?.into(),
@@ -123,6 +125,7 @@ impl From<AggregatorMessage> for v1::SessionResponse {
                     .map(|range| v1::RecorderRange { metric: range.metric, seconds: range.seconds }),
             }),
         };
+
         v1::SessionResponse { message: Some(message) }
     }
 }
@@ -236,13 +239,16 @@ impl TryFrom<v1::RecordedSeries> for RecordedSeries {
                 "count differs from the number of timestamps",
             ));
         }
+
         let invalid = |error: quorate_common::model::label::LabelError| {
             ConvertError::invalid("recording.labels", error.to_string())
         };
         check_metric_name(&series.metric).map_err(invalid)?;
+
         if !series.labels.len().is_multiple_of(2) {
             return Err(ConvertError::invalid("recording.labels", "a name without a value"));
         }
+
         let pairs = series.labels.chunks(2).map(|pair| (pair[0].as_str(), pair[1].as_str()));
         let labels = Labels::new(pairs).map_err(invalid)?;
         let kind = if series.counter { MetricKind::Counter } else { MetricKind::Gauge };

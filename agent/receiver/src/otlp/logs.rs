@@ -83,7 +83,8 @@ struct Export {
 impl Export {
     fn resource(&mut self, all: Encoded<'_>) -> Result<(), WireError> {
         let resource: Resource = only(all, message::RESOURCE)?;
-        let (mut labels, mut shared) = (BTreeMap::new(), String::new());
+        let mut labels = BTreeMap::new();
+        let mut shared = String::new();
         for (name, mut value) in resource.attributes.into_iter().map(KeyValue::into_text) {
             if name == "service.name" || name == "service.namespace" || self.label_attributes.contains(&name)
             {
@@ -93,6 +94,7 @@ impl Export {
                 Metadata::append(&mut shared, &name, &value);
             }
         }
+
         let labels = Labels::new(labels.iter().map(|(name, value)| (name.as_str(), value.as_str())))
             .unwrap_or_default();
         all.each(&[SCOPE_LOGS], &mut |_, scope| {
@@ -120,11 +122,14 @@ impl Export {
         let level = level_of_severity_number(record.severity_number)
             .or_else(|| level_of_field(severity_text.as_deref()?));
         let (_, line) = KeyValue { key: String::new(), value: body }.into_text();
+
         // An event may have no body.
         let line = if line.is_empty() { event_name.clone().unwrap_or_default() } else { line };
+
         // Of equal names the first counts, so the record's own come first.
         let mut metadata = String::new();
-        let (trace, span) = (hex(&record.trace_id), hex(&record.span_id));
+        let trace = hex(&record.trace_id);
+        let span = hex(&record.span_id);
         let fields = [
             ("trace_id", trace),
             ("span_id", span),
@@ -133,6 +138,7 @@ impl Export {
         ];
         append(&mut metadata, record.attributes, fields);
         metadata.extend(inherited);
+
         let at_ns =
             if record.time_unix_nano == 0 { record.observed_time_unix_nano } else { record.time_unix_nano };
         let entry = Entry {
@@ -141,6 +147,7 @@ impl Export {
             line: &line,
             metadata: Metadata(&metadata),
         };
+
         let stream = self.batch.stream(labels);
         self.batch.push(stream, entry);
     }

@@ -16,17 +16,21 @@ pub(crate) fn metric_name(name: &str, unit: &str, suffix: Suffix) -> String {
     if parts.is_empty() {
         return String::new();
     }
+
     let (main, per) = unit.split_once('/').unwrap_or((unit, ""));
+
     // Braces hold an annotation, such as `{request}`, which is not a unit.
     let [main, per] = [main, per].map(|unit| if unit.contains(['{', '}']) { "" } else { unit.trim() });
     let main = words(unit_name(main)).collect::<Vec<_>>().join("_");
     if !main.is_empty() && !parts.contains(&main.as_str()) {
         parts.push(&main);
     }
+
     if words(per).next().is_some() {
         parts.push("per");
         parts.extend(words(period_name(per)));
     }
+
     let last = match suffix {
         Suffix::Counter => Some("total"),
         Suffix::Gauge if unit == "1" => Some("ratio"),
@@ -34,6 +38,7 @@ pub(crate) fn metric_name(name: &str, unit: &str, suffix: Suffix) -> String {
     };
     parts.retain(|part| Some(*part) != last);
     parts.extend(last);
+
     let name = parts.join("_");
     if name.starts_with(|c: char| c.is_ascii_digit()) { format!("_{name}") } else { name }
 }

@@ -103,13 +103,16 @@ impl Target {
         let promoted = promoted.iter().filter_map(|key| Some((key.clone(), all.get(key)?.clone()))).collect();
         let name = all.remove("service.name").unwrap_or_else(|| "unknown_service".to_owned());
         let job = all.remove("service.namespace").map_or_else(|| name.clone(), |it| format!("{it}/{name}"));
+
         let instance = all.remove("service.instance.id").unwrap_or_else(|| {
             let host = all.get("host.name").map_or(hostname, String::as_str);
             all.get("process.pid").map_or_else(|| host.to_owned(), |pid| format!("{host}:{pid}"))
         });
+
         if job == OWN_JOB {
             return Err(PointError::OwnJob);
         }
+
         all.retain(|key, value| !SECRET.contains(&key.as_str()) && value.len() <= LABEL_BYTES_MAX);
         Ok(Target {
             job: job.into(),
@@ -172,6 +175,7 @@ impl Family<'_> {
         let value = value.or((mode == Mode::Stale).then_some(0.0)).ok_or(PointError::Value)?;
         let keys = keys(&point.attributes);
         let labels = Labels::new(self.labels(point.attributes, ""))?;
+
         let span = Span { start_ns: point.start_time_unix_nano, end_ns: point.time_unix_nano };
         Ok(Point {
             samples: vec![(series(self.name.clone(), labels), value)],
@@ -188,16 +192,19 @@ impl Family<'_> {
         if mode == Mode::Stale {
             counts.resize(bounds.len() + 1, 0);
         }
+
         let is_complete = counts.len() == bounds.len() + 1 || counts.is_empty() && bounds.is_empty();
         if !is_complete || !bounds.is_sorted_by(|a, b| a < b) || bounds.iter().any(|bound| bound.is_nan()) {
             return Err(PointError::Bounds);
         }
+
         let cumulative = counts.iter().scan(0.0, |total, count| {
             *total += *count as f64;
             Some(*total)
         });
         let finite = bounds.into_iter().zip(cumulative).filter(|(bound, _)| *bound < f64::INFINITY);
         let buckets = finite.chain([(f64::INFINITY, count as f64)]).collect();
+
         let sum = point.sum.or((mode == Mode::Stale).then_some(0.0));
         let parts = Parts { suffix: "_bucket", label: "le", parts: buckets, spell: decimal };
         let keys = keys(&point.attributes);
@@ -207,12 +214,14 @@ impl Family<'_> {
     }
 
     pub(crate) fn exponential(&self, point: ExponentialPoint) -> Result<Point, PointError> {
-        let (negative, positive, count) =
-            (indexed(point.negative), indexed(point.positive), point.count as f64);
+        let negative = indexed(point.negative);
+        let positive = indexed(point.positive);
+        let count = point.count as f64;
         let histogram =
             ExponentialHistogram::new(point.scale, count, point.zero_count as f64, negative, positive)?;
         let mut buckets = histogram.classic_buckets(&self.name);
         buckets.push((f64::INFINITY, count));
+
         let parts = Parts { suffix: "_bucket", label: "le", parts: buckets, spell: bound_text };
         let keys = keys(&point.attributes);
         let samples = self.distribution(point.attributes, point.count, point.sum, parts)?;
@@ -246,12 +255,15 @@ impl Family<'_> {
         if parts.len() > BUCKETS_MAX {
             return Err(PointError::Buckets);
         }
+
         let name = |suffix: &str| Arc::<str>::from(format!("{}{suffix}", self.name));
         let pairs = self.labels(attributes, label);
         let labels = Labels::new(pairs.iter().cloned())?;
         let mut samples = vec![(series(name("_count"), labels.clone()), count as f64)];
         samples.extend(sum.map(|sum| (series(name("_sum"), labels), sum)));
-        let (name, label) = (name(suffix), Arc::<str>::from(label));
+
+        let name = name(suffix);
+        let label = Arc::<str>::from(label);
         for (bound, value) in parts {
             let text = spell(bound).into();
             let labels = Labels::new(pairs.iter().cloned().chain([(label.clone(), text)]))?;

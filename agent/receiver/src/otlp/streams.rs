@@ -72,20 +72,28 @@ impl Streams {
                 }
                 continue;
             }
-            let (first, stream) = (first.clone(), self.streams.get(first));
+
+            let stream = self.streams.get(first);
+            let first = first.clone();
+
             if point.mode == Mode::Stale {
                 let own = stream.filter(|stream| addresses(&stream.origin) == addresses(&origin));
-                own.iter().flat_map(|stream| &stream.series).for_each(|spec| store.end(spec));
+                for spec in own.iter().flat_map(|stream| &stream.series) {
+                    store.end(spec);
+                }
                 break;
             }
+
             if stream.zip(hash).is_some_and(|(stream, hash)| stream.recent.contains(&hash)) {
                 break;
             }
+
             let sources = stream.map(|stream| stream.differences(&point, &origin, store)).unwrap_or_default();
             if sources.is_empty() {
                 let buckets = limit_buckets(&mut point, store);
                 return self.store(store, point, origin, hash, now).and(buckets);
             }
+
             self.split(store, first, sources, now)?;
         }
         Ok(())
@@ -122,7 +130,10 @@ impl Streams {
     ) -> Result<(), PointError> {
         let series: Vec<SeriesSpec> = point.samples.iter().map(|(spec, _)| spec.clone()).collect();
         let Some(first) = series.first().cloned() else { return Ok(()) };
-        let (span, request, known) = (point.span, self.request, self.streams.get(&first));
+        let span = point.span;
+        let request = self.request;
+        let known = self.streams.get(&first);
+
         let is_repeated = |stream: &Stream| (stream.request, stream.span) == (request, span);
         let has_other_value = |stored: f64| !stored.is_nan() && stored.total_cmp(&point.samples[0].1).is_ne();
         if point.mode == Mode::Absolute
@@ -131,21 +142,26 @@ impl Streams {
         {
             return Err(PointError::Duplicate);
         }
+
         if known.is_some_and(|stream| span.start_ns != 0 && stream.span.start_ns == span.start_ns) {
             keep_buckets_monotonic(&mut point, store);
         }
+
         self.last_id += 1;
         let id = known.map_or(self.last_id, |stream| stream.id);
         store.add_owned(id, point.samples, (point.mode, span), now)?;
+
         let (series, mut recent) = match self.streams.remove(&first) {
             // The older list shares its labels with the store.
             Some(old) => (if old.series == series { old.series } else { series }, old.recent),
             None => (series, [0; RECENT_DELTAS]),
         };
+
         if let Some(hash) = hash {
             recent.rotate_right(1);
             recent[0] = hash;
         }
+
         self.streams.insert(series[0].clone(), Stream { id, origin, series, span, request, recent });
         Ok(())
     }
@@ -175,7 +191,9 @@ impl Streams {
 impl Stream {
     /// What tells a point's stream from this one. Nothing if it is the same, or its successor after a restart.
     fn differences(&self, point: &Point, origin: &Origin, store: &SeriesStore) -> Vec<Source> {
-        let (mut stable, mut volatile, mut is_new) = (Vec::new(), Vec::new(), false);
+        let mut stable = Vec::new();
+        let mut volatile = Vec::new();
+        let mut is_new = false;
         for (at, (own, other)) in self.origin.iter().zip(origin).enumerate() {
             for name in own.differences(other) {
                 is_new |= other.first_request > self.request;
@@ -183,17 +201,22 @@ impl Stream {
                 list.push(Source::Attribute(at, name.to_owned()));
             }
         }
-        let (Span { start_ns, end_ns }, (first, value)) = (point.span, &point.samples[0]);
+
+        let Span { start_ns, end_ns } = point.span;
+        let (first, value) = &point.samples[0];
         let overlaps = (1..self.span.end_ns).contains(&start_ns);
         let is_counter = first.metric.kind == MetricKind::Counter && (1..end_ns).contains(&start_ns);
+
         // A gauge has no start time. Its predecessor turns out to be running if it sends again.
         let is_restart = !overlaps && (is_new || is_counter);
+
         // A counter falls only when it starts again, so this is a second process with the same attributes.
         let is_twin = || {
             (is_counter && overlaps && point.mode == Mode::Absolute)
                 && (start_ns != self.span.start_ns && (1..end_ns).contains(&self.span.start_ns))
                 && store.value(first).is_some_and(|stored| *value < stored)
         };
+
         match () {
             () if !stable.is_empty() => stable,
             () if !volatile.is_empty() && !is_restart => volatile,

@@ -68,6 +68,7 @@ impl PushedSeries {
         let arrived = self.sort_by_group(samples);
         let is_crowded = self.sizes.len() >= GROUPS_CROWDED;
         let mut parts: Vec<Vec<Arrival>> = arrived.into_values().collect();
+
         // The largest part comes first, so that the fewest series move.
         parts.sort_by_key(|part| std::cmp::Reverse(part.len()));
         let mut ended = Vec::new();
@@ -78,6 +79,7 @@ impl PushedSeries {
             if !is_crowded || target.is_none() {
                 target = complete;
             }
+
             let stays = complete.is_some() && complete == target;
             for Arrival { spec, place, value } in part {
                 let (slot, group) = match place.filter(|_| stays) {
@@ -90,15 +92,18 @@ impl PushedSeries {
                 };
                 table.set(slot, value.to_bits().cast_signed());
                 table.mark_sampled(group);
+
                 if value.to_bits() == STALE_BITS {
                     ended.push(spec);
                 }
             }
         }
+
         for (slot, group) in ended.iter().filter_map(|spec| self.places.remove(spec)) {
             self.sizes.entry(group).and_modify(|size| *size -= 1);
             stale.push(slot);
         }
+
         self.sizes.extract_if(.., |_, size| *size == 0).map(|(group, _)| group).collect()
     }
 
@@ -114,12 +119,14 @@ impl PushedSeries {
                 });
                 continue;
             }
+
             let key = (spec.metric.name.clone(), spec.labels.clone());
             match value.to_bits() {
                 STALE_BITS => self.waiting.remove(&key),
                 _ => self.waiting.insert(key, Arrival { spec, place: None, value }),
             };
         }
+
         for (_, arrival) in std::iter::from_fn(|| self.waiting.pop_first()).take(NEW_SERIES_MAX) {
             arrived.entry(None).or_default().push(arrival);
         }

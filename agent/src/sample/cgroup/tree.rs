@@ -14,7 +14,8 @@ const LISTED_MAX: usize = 20_000;
 pub(super) fn list(roots: &[PathBuf]) -> Result<Vec<String>, SampleError> {
     let mut all = BTreeSet::new();
     for root in roots {
-        let (mut queue, mut count) = (VecDeque::from([(0, "/".to_owned())]), 1);
+        let mut queue = VecDeque::from([(0, "/".to_owned())]);
+        let mut count = 1;
         while let Some((depth, id)) = queue.pop_front() {
             let children = match children(&root.join(&id[1..])) {
                 Ok(children) => children,
@@ -23,6 +24,7 @@ pub(super) fn list(roots: &[PathBuf]) -> Result<Vec<String>, SampleError> {
                 // Removed since it was listed, or private to its owner.
                 Err(_) => Vec::new(),
             };
+
             for name in children.into_iter().take(LISTED_MAX - count) {
                 let child = format!("{}/{name}", id.trim_end_matches('/'));
                 count += 1;
@@ -34,6 +36,7 @@ pub(super) fn list(roots: &[PathBuf]) -> Result<Vec<String>, SampleError> {
             all.insert((depth, id));
         }
     }
+
     Ok(all.into_iter().map(|(_, id)| id).collect())
 }
 
@@ -51,10 +54,12 @@ pub(super) fn is_default(path: &str) -> bool {
     if container_id(path).is_some() {
         return true;
     }
+
     // A user's manager has dozens of small services, and `systemd-run` invents a name for each command.
     if parent.contains("/user@") || leaf.starts_with("run-") || leaf.contains("-conmon-") {
         return false;
     }
+
     match leaf.rsplit_once('.').map(|(_, kind)| kind) {
         Some("service" | "slice") => true,
         Some("scope") => parent == "/machine.slice" || leaf == "init.scope" && parent.is_empty(),

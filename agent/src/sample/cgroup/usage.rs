@@ -90,6 +90,7 @@ fn version_2(files: &mut Files<'_>) -> Usage {
         let mut max = words(files.read("cpu.max")).map(digits);
         (max.next().flatten(), max.next().flatten())
     };
+
     let throttled = seconds(throttled, 1e6);
     let [rss, cache, inactive_file] = files.keyed("memory.stat", ["anon", "file", "inactive_file"]);
     let [oom_kills] = files.keyed("memory.events", ["oom_kill"]);
@@ -163,13 +164,17 @@ fn blkio(text: &[u8], first: usize, devices: &mut Vec<DeviceIo>) {
         else {
             continue;
         };
+
         let Some(at) = [&b"Read"[..], b"Write"].iter().position(|known| *known == kind) else { continue };
         let number = String::from_utf8_lossy(number);
         if !devices.iter().any(|device| device.number == number) {
             devices.push(DeviceIo { number: number.to_string(), counters: [0; 4] });
         }
+
         let same = devices.iter_mut().filter(|device| device.number == number);
-        same.for_each(|device| device.counters[first + at] = value);
+        for device in same {
+            device.counters[first + at] = value;
+        }
     }
 }
 

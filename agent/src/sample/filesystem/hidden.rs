@@ -22,8 +22,10 @@ pub(super) fn points(mountinfo: &[u8]) -> HashSet<Vec<u8>> {
             mounts.insert(id, (parent, point));
         }
     }
+
     let places: HashSet<(&[u8], &[u8])> = mounts.values().copied().collect();
-    let (mut hidden, mut visible) = (HashSet::new(), HashSet::new());
+    let mut hidden = HashSet::new();
+    let mut visible = HashSet::new();
     for mount in mounts.values() {
         // The root of a namespace can be its own parent.
         let chain = std::iter::successors(Some(mount), |at| mounts.get(at.0).filter(|parent| parent != at));
@@ -32,5 +34,6 @@ pub(super) fn points(mountinfo: &[u8]) -> HashSet<Vec<u8>> {
             .any(|(parent, point)| parents(point).any(|above| places.contains(&(*parent, above))));
         if is_hidden { &mut hidden } else { &mut visible }.insert(mount.1);
     }
+
     hidden.difference(&visible).map(|point| unescape(point)).collect()
 }

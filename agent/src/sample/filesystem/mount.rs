@@ -100,27 +100,36 @@ pub(super) fn parse(
     is_selected: impl Fn(&Mount) -> bool,
     out: &mut Sink,
 ) -> Result<Table, SampleError> {
-    let (mut selected, mut last_lines, mut number) = (Vec::new(), HashMap::new(), 0);
+    let mut selected = Vec::new();
+    let mut last_lines = HashMap::new();
+    let mut number = 0;
     lines.each(out, |line, _| {
         let mut fields = line.fields();
         let (Some(device), Some(point), Some(kind)) = (fields.next(), fields.next(), fields.next()) else {
             return Err(line.error("expected device, mount point and type"));
         };
+
         let options = fields.next().unwrap_or_default();
         let has = |wanted: &[u8]| options.split(|byte| *byte == b',').any(|option| option == wanted);
         let is_emergency_read_only = has(b"emergency_ro");
         let is_read_only = has(b"ro") || is_emergency_read_only;
-        let (device, mut point) = (unescape(device), unescape(point));
+        let device = unescape(device);
+        let mut point = unescape(point);
         if let Some(root) = root {
             let Ok(rest) = Path::new(OsStr::from_bytes(&point)).strip_prefix(root) else { return Ok(()) };
             point = [b"/", rest.as_os_str().as_bytes()].concat();
         }
+
         number += 1_usize;
         last_lines.insert(point.clone(), number);
+
         let mount = Mount { device, point, kind: unescape(kind), is_read_only, is_emergency_read_only };
-        selected.extend(is_selected(&mount).then_some((number, mount)));
+        if is_selected(&mount) {
+            selected.push((number, mount));
+        }
         Ok(())
     })?;
+
     let is_later = |point: &[u8], number: &usize| last_lines.get(point).is_some_and(|last| last > number);
     selected.retain(|(number, mount)| !is_later(&mount.point, number));
     let may_hide =
@@ -130,7 +139,8 @@ pub(super) fn parse(
 
 /// The kernel writes white space and backslashes as three octal digits.
 pub(super) fn unescape(text: &[u8]) -> Vec<u8> {
-    let (mut plain, mut rest) = (Vec::with_capacity(text.len()), text);
+    let mut plain = Vec::with_capacity(text.len());
+    let mut rest = text;
     while let [first, tail @ ..] = rest {
         let octal = |b: &u8| (b'0'..=b'7').contains(b);
         rest = match (first, tail) {

@@ -82,10 +82,12 @@ impl Workers {
         state.queue = queue;
         state.overdue.clear();
         drop(state);
+
         // Threads take further calls from the queue, so quick mounts need only a few.
         loop {
             let Some(call) = self.state().take() else { return };
-            let (pool, first) = (self.clone(), call.clone());
+            let pool = self.clone();
+            let first = call.clone();
             let thread = std::thread::Builder::new().name("network-mount".into()).stack_size(STACK_BYTES);
             // Never joined: it may hang in the kernel.
             if let Err(error) = thread.spawn(move || pool.work(first)) {

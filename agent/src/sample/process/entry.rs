@@ -94,12 +94,14 @@ impl Process {
         if is_new {
             self.io = Traffic::Unread;
         }
+
         self.has_changed = is_new || *self.raw_name != *name || self.stat.parent != stat.parent;
         if self.has_changed {
             self.raw_name = name.into();
             self.name = printable(name).into();
             self.group = watch.group_of(&self.name).unwrap_or(group_name(&self.name, stat.is_kernel)).into();
         }
+
         let ticks = |stat: &Stat| stat.user_ticks.saturating_add(stat.system_ticks);
         self.ticks_in_round = match is_new {
             false => ticks(&stat).saturating_sub(ticks(&self.stat)),
@@ -107,13 +109,16 @@ impl Process {
             // It is unknown how much of its usage predates this round.
             true => 0,
         };
+
         self.stat = stat;
         is_new || self.ticks_in_round > 0
     }
 
     /// The reading to pass to the groups.
     pub(crate) fn reading(&self, units: Units) -> Reading<'_> {
-        let (stat, start_centis) = (&self.stat, units.centis(self.stat.start_ticks));
+        let stat = &self.stat;
+        let start_centis = units.centis(self.stat.start_ticks);
+
         let (io, with_io) = match self.io {
             Traffic::Known(io) => (io, 1),
             Traffic::Unread | Traffic::Denied => (Io::default(), 0),
@@ -126,6 +131,7 @@ impl Process {
             minor_faults: stat.minor_faults,
             major_faults: stat.major_faults,
         };
+
         let mut level = Level {
             processes: 1,
             threads: stat.threads,
@@ -138,6 +144,7 @@ impl Process {
             with_descriptors: u64::from(self.descriptors.is_some()),
             fullest: self.fullness(),
         };
+
         level.states[state_index(stat.state)] = 1;
         Reading { pid: self.pid, start_centis, group: &self.group, usage, level }
     }

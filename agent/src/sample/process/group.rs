@@ -153,6 +153,7 @@ impl Groups {
             self.other.level.add(&reading.level);
             return;
         }
+
         let group = match self.groups.get_mut(reading.group) {
             Some(group) => group,
             None => self.groups.entry(reading.group.into()).or_default(),
@@ -184,15 +185,18 @@ impl Groups {
         let mut free = self.config.groups_max.saturating_sub(series);
         for group in self.groups.values_mut() {
             if group.level.processes == 0 {
-                (group.alive_since_ms, group.top_since_ms) = (None, None);
+                group.alive_since_ms = None;
+                group.top_since_ms = None;
                 group.sightings = 0;
                 continue;
             }
+
             group.sightings = group.sightings.saturating_add(1);
             let age_ms =
                 group.level.oldest_centis.map_or(0, |start| now_ms.saturating_sub(start.saturating_mul(10)));
             let is_top = RANKS.iter().zip(bars).any(|(rank, bar)| rank(group) >= bar);
             group.top_since_ms = if is_top { group.top_since_ms.or(Some(now_ms)) } else { None };
+
             let lasted = |since: Option<u64>, least_ms: u32| {
                 let least_ms = u64::from(least_ms);
                 let is_continuous = age_ms >= least_ms || group.sightings >= SIGHTINGS_MIN;
@@ -201,7 +205,8 @@ impl Groups {
             let is_due = lasted(group.alive_since_ms, self.config.enter_life_ms)
                 || lasted(group.top_since_ms, self.config.enter_top_ms);
             if !group.is_series && is_due && free > 0 {
-                (group.is_series, free) = (true, free - 1);
+                group.is_series = true;
+                free -= 1;
             }
         }
     }
@@ -269,7 +274,9 @@ impl Usage {
 
     fn add(&mut self, more: &Usage) {
         let mut more = *more;
-        self.fields().into_iter().zip(more.fields()).for_each(|(sum, more)| *sum = sum.saturating_add(*more));
+        for (sum, more) in self.fields().into_iter().zip(more.fields()) {
+            *sum = sum.saturating_add(*more);
+        }
     }
 
     /// Advances to `newer` and returns the difference. A field that decreased is kept and adds nothing.
@@ -291,7 +298,9 @@ impl Level {
         self.resident_bytes = self.resident_bytes.saturating_add(more.resident_bytes);
         self.virtual_bytes = self.virtual_bytes.saturating_add(more.virtual_bytes);
         self.oldest_centis = [self.oldest_centis, more.oldest_centis].into_iter().flatten().min();
-        self.states.iter_mut().zip(more.states).for_each(|(sum, more)| *sum += more);
+        for (sum, more) in self.states.iter_mut().zip(more.states) {
+            *sum += more;
+        }
         self.with_io += more.with_io;
         self.descriptors = self.descriptors.saturating_add(more.descriptors);
         self.with_descriptors += more.with_descriptors;

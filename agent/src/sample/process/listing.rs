@@ -106,11 +106,13 @@ impl Listing {
             Some(directory) => directory,
             None => self.open()?,
         };
+
         let now = forks.filter(|_| self.is_procfs).and_then(|forks| self.counters_with(forks));
         let scope = if self.partial < PARTIAL_MAX { Scope::between(before, now) } else { Scope::All };
         self.list(&directory, scope)?;
         self.partial = if scope == Scope::All { 0 } else { self.partial + 1 };
-        (self.directory, self.counters) = (Some(directory), now);
+        self.directory = Some(directory);
+        self.counters = now;
         Ok(())
     }
 
@@ -141,6 +143,7 @@ impl Listing {
         let mut offset = self.entries.get(kept).filter(|_| kept > 0).map_or(0, |entry| entry.offset);
         self.entries.truncate(kept);
         rustix::fs::seek(directory, SeekFrom::Start(offset))?;
+
         let mut entries = RawDir::new(directory, &mut self.buffer);
         while let Some(entry) = entries.next() {
             let entry = entry?;

@@ -32,6 +32,7 @@ impl LoopFile {
         if revisions == self.revisions || self.writer.as_ref().is_some_and(|it| !it.is_finished()) {
             return;
         }
+
         let Ok(bytes) = serde_json::to_vec(&(&self.boot_id, loops)) else { return };
         let path = self.path.clone();
         let write = move || {
@@ -40,7 +41,8 @@ impl LoopFile {
             }
         };
         if let Ok(writer) = std::thread::Builder::new().name("crash-loops".into()).spawn(write) {
-            (self.writer, self.revisions) = (Some(writer), revisions);
+            self.writer = Some(writer);
+            self.revisions = revisions;
         }
     }
 }

@@ -67,7 +67,8 @@ pub(super) fn parse<'a>(path: &Path, bytes: &'a [u8]) -> Result<(&'a [u8], Stat)
 /// Parses the two storage counters. The other lines count system calls and include page cache traffic.
 pub(super) fn parse_io(path: &Path, bytes: &[u8]) -> Result<Io, SampleError> {
     let mut lines = super::super::text::Lines::new(path, bytes);
-    let (mut read, mut write) = (None, None);
+    let mut read = None;
+    let mut write = None;
     for mut line in lines.by_ref() {
         match line.until(b':') {
             Some(b"read_bytes") => read = Some(line.number("read_bytes")?),
@@ -75,6 +76,7 @@ pub(super) fn parse_io(path: &Path, bytes: &[u8]) -> Result<Io, SampleError> {
             _ => {}
         }
     }
+
     match (read, write) {
         (Some(read_bytes), Some(write_bytes)) => Ok(Io { read_bytes, write_bytes }),
         _ => Err(lines.error("expected `read_bytes` and `write_bytes`")),

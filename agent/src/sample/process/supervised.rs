@@ -128,6 +128,7 @@ impl Supervised {
             let children = self.parents.values_mut().flat_map(|parent| &mut parent.children);
             return children.for_each(|child| child.age_s = now_s.saturating_sub(child.start_s));
         }
+
         let is_parent = |one: &&Process| {
             SUPERVISORS.contains(&&*one.name)
                 || one.name.starts_with("PM2 ")
@@ -144,6 +145,7 @@ impl Supervised {
                 let start_s = one.stat.start_ticks / ticks_per_second;
                 let shell = self.parents.get(&(parent.pid, parent.stat.start_ticks)).filter(|it| it.is_shell);
                 let program = shell.and_then(|it| it.programs.get(&one.name));
+
                 // Reading the command line of a blocked process can block too.
                 let is_compared = one.stat.state != b'D'
                     && program.is_some_and(|it| it.normal_s >= STABLE_S && it.ends < ENDS_MIN);
@@ -156,6 +158,7 @@ impl Supervised {
                 });
             }
         }
+
         let mut before = std::mem::take(&mut self.parents);
         for (one, children) in families.into_values() {
             let key = (one.pid, one.stat.start_ticks);
@@ -164,6 +167,7 @@ impl Supervised {
             parent.update(children, one.stat.reaped_faults, now_s);
             self.parents.insert(key, parent);
         }
+
         let ended = before.into_values().filter(|it| !it.is_shell).flat_map(|it| it.programs);
         self.orphans.extend(ended.filter(|(_, it)| it.ends >= ENDS_MIN));
         self.adopt_orphans(now_s);
@@ -202,6 +206,7 @@ impl Parent {
             |old: &&Child| self.children.binary_search_by_key(&old.pid, |child| child.pid).is_err();
         let ended: Vec<&Child> = before.iter().filter(has_ended).collect();
         let has_reaped = std::mem::replace(&mut self.reaped_faults, reaped_faults) != reaped_faults;
+
         // A run that fits between two rounds shows only in its parent's counters.
         if has_reaped
             && ended.is_empty()
@@ -210,12 +215,15 @@ impl Parent {
             && named(&self.children, name).count() < last.processes
             && now_s <= last.ended_s + STABLE_S
         {
-            (last.ends, last.ended_s) = (last.ends + 1, now_s);
+            last.ends += 1;
+            last.ended_s = now_s;
             last.short_runs += 1;
         }
+
         for child in ended {
             self.add_end(child, named(&before, &child.name).count(), now_s);
         }
+
         self.programs.retain(|name, it| {
             let is_dead =
                 named(&self.children, name).count() < it.processes && now_s >= it.ended_s + STABLE_S;
@@ -232,21 +240,27 @@ impl Parent {
     }
 
     fn add_end(&mut self, child: &Child, processes: usize, now_s: u64) {
-        let (name, start_s, age_s) = (child.name.clone(), child.start_s, child.age_s);
+        let name = child.name.clone();
+        let start_s = child.start_s;
+        let age_s = child.age_s;
         let is_tool = TOOLS.contains(&&*name) || name.starts_with("pg") || is_shell(&name);
         if self.is_shell && is_tool
             || self.programs.len() >= PROGRAMS_MAX && !self.programs.contains_key(&name)
         {
             return;
         }
+
         // A long run after short ones is a job with more work than usual.
         let is_job = self.is_shell && self.programs.get(&name).is_some_and(|it| it.normal_s < STABLE_S);
         let it = self.programs.entry(name).or_default();
+
         // A script that passes other arguments each time works through a list.
         if it.command.zip(child.command).is_some_and(|(last, new)| last != new) {
             it.normal_s = 0;
         }
+
         it.command = child.command.filter(|_| age_s < STABLE_S);
+
         // With slow sampling, it may have run long after it was last seen.
         let run_s_max = now_s.saturating_sub(start_s);
         let is_crash = run_s_max <= SHORT_S && !self.is_shell
@@ -256,8 +270,12 @@ impl Parent {
             // Workers that run side by side count once.
             true => it.ends += u32::from(start_s + 1 >= it.ended_s && now_s > it.ended_s),
             false if it.ends >= ENDS_MIN && age_s >= STABLE_S => return,
-            false => (it.ends, it.normal_s) = (1, if is_job { 0 } else { age_s }),
+            false => {
+                it.ends = 1;
+                it.normal_s = if is_job { 0 } else { age_s };
+            }
         }
+
         it.short_runs = if run_s_max <= SHORT_S { it.short_runs + 1 } else { 0 };
         it.processes = if is_crash { it.processes.max(processes) } else { processes };
         it.ended_s = now_s;

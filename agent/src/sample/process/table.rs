@@ -85,8 +85,10 @@ impl Table {
         self.is_slow_round = elapsed >= SLOW_ROUND_S * self.units.ticks_per_second;
         self.listing.refresh(forks).map_err(|error| SampleError::read(&self.root, error))?;
         self.follow_listing();
+
         let mut processes = std::mem::take(&mut self.processes);
-        let (mut some, mut problem) = (false, None);
+        let mut some = false;
+        let mut problem = None;
         processes.retain_mut(|process| {
             let exists = match self.read_stat(process) {
                 Ok(exists) => {
@@ -104,6 +106,7 @@ impl Table {
             }
             exists
         });
+
         self.processes = processes;
         self.last_ticks = Some(self.units.ticks(now));
         problem.filter(|_| !some).map_or(Ok(()), Err)
@@ -134,9 +137,12 @@ impl Table {
         if self.listing.pids().eq(self.processes.iter().map(|process| process.pid)) {
             return;
         }
+
         let mut pids: Vec<u32> = self.listing.pids().collect();
         pids.sort_unstable();
-        let (mut listed, mut new) = (pids.into_iter().peekable(), Vec::new());
+
+        let mut listed = pids.into_iter().peekable();
+        let mut new = Vec::new();
         self.processes.retain_mut(|process| {
             new.extend(std::iter::from_fn(|| listed.next_if(|pid| *pid < process.pid)));
             let is_listed = listed.next_if_eq(&process.pid).is_some();
@@ -145,7 +151,9 @@ impl Table {
             }
             is_listed
         });
+
         self.processes.extend(new.into_iter().chain(listed).map(Process::new));
+
         // The stable sort merges the two sorted runs.
         self.processes.sort_by_key(|process| process.pid);
     }
@@ -159,7 +167,9 @@ impl Table {
             *process = Process::new(process.pid);
             read = self.contents(&mut process.stat_file, process.pid, "stat");
         }
+
         let Ok(length) = read else { return Ok(false) };
+
         // Build the path only on failure, so that an unchanged process needs no allocation.
         let bytes = &self.file[..length];
         let parsed = stat::parse(Path::new(""), bytes);
@@ -167,10 +177,12 @@ impl Table {
         let has_run = process.update(name, stat, self.last_ticks, &self.watch);
         let is_new = process.round == 0;
         process.round = self.round;
+
         // On a malformed file, keep the previous values: the process still exists.
         if has_run && process.io != Traffic::Denied && self.read_io(process).is_err() {
             self.unread += 1;
         }
+
         self.count_descriptors(process, is_new);
         Ok(true)
     }
@@ -179,13 +191,16 @@ impl Table {
     fn count_descriptors(&self, process: &mut Process, is_new: bool) {
         let turn = if self.is_slow_round { 0 } else { self.round.wrapping_add(u64::from(process.pid)) };
         let Some(directory) = self.listing.directory() else { return };
+
         if process.stat.is_kernel || !(is_new || turn.is_multiple_of(COUNT_ROUNDS)) {
             return;
         }
+
         process.descriptors = descriptor::open_count(directory, process.pid);
         let is_busy = process.descriptors >= Some(descriptor::LIMIT_MIN)
             || descriptor::usage(process.descriptors, process.descriptors_max).is_some();
         let rounds = if is_busy { BUSY_LIMIT_ROUNDS } else { LIMIT_ROUNDS };
+
         // Defer the limit for a new process, which may be short-lived.
         if !is_new && (process.descriptors_max.is_none() || turn.is_multiple_of(rounds)) {
             process.descriptors_max = descriptor::most(directory, process.pid);
@@ -216,11 +231,13 @@ impl Table {
         if let Some(descriptor) = kept {
             return read_from(descriptor, &mut self.file);
         }
+
         let Some(directory) = self.listing.directory() else { return Err(Errno::BADF) };
         let mut path = [0u8; 24];
         let flags = OFlags::RDONLY | OFlags::CLOEXEC;
         let descriptor = rustix::fs::openat(directory, relative(&mut path, pid, file), flags, Mode::empty())?;
         let length = read_from(&descriptor, &mut self.file)?;
+
         if self.descriptors.open < self.descriptors.most {
             self.descriptors.open += 1;
             *kept = Some(descriptor);

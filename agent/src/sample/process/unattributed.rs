@@ -39,15 +39,19 @@ impl Unattributed {
     pub(crate) fn busy_centis(&mut self, ticks_per_second: u64) -> Result<u64, SampleError> {
         self.forks = None;
         let (path, bytes) = self.file.read()?;
+
         // From the end, which avoids the long `intr` line.
         let forks = bytes.rsplit(|b| *b == b'\n').find_map(|line| line.strip_prefix(b"processes "));
         self.forks = forks.and_then(digits);
+
         let mut lines = Lines::new(path, bytes);
         let Some(mut line) = lines.next() else { return Err(lines.error("expected `cpu`")) };
         if line.word() != Some(b"cpu") {
             return Err(line.error("expected `cpu`"));
         }
+
         let mut ticks = 0u64;
+
         // Idle and iowait are not usage, and steal time belongs to another machine.
         for (field, is_busy) in [
             ("user", true),
@@ -61,6 +65,7 @@ impl Unattributed {
             let Some(part) = line.number_if_any(field)? else { break };
             ticks = ticks.saturating_add(if is_busy { part } else { 0 });
         }
+
         Ok(ticks.saturating_mul(100) / ticks_per_second)
     }
 

@@ -35,7 +35,8 @@ fn parse(text: &str) -> HashMap<u32, String> {
     let mut names = HashMap::new();
     for line in text.lines() {
         let mut fields = line.split(':');
-        let (name, uid) = (fields.next(), fields.nth(1).and_then(|uid| uid.parse::<u32>().ok()));
+        let name = fields.next();
+        let uid = fields.nth(1).and_then(|uid| uid.parse::<u32>().ok());
         if let (Some(name), Some(uid)) = (name, uid) {
             names.entry(uid).or_insert_with(|| name.to_owned());
         }

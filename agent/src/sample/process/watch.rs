@@ -61,17 +61,20 @@ impl Entry {
             Some((group, pattern)) => (group, Some(pattern)),
             None => (entry, None),
         };
+
         if entry.len() > ENTRY_BYTES_MAX {
             return Err(format!("is longer than {ENTRY_BYTES_MAX} bytes"));
         }
         if group.is_empty() || group == super::group::OTHER || group.chars().any(char::is_control) {
             return Err("needs its own name before any `:`".to_owned());
         }
+
         let compile = |pattern: &str| {
             Pattern::parse_lenient(pattern, Usage::Match)?
                 .compile(PATTERN_BYTES_MAX)
                 .map_err(|error| cause(&error))
         };
+
         let why = |cause: String| format!("error: {cause}");
         Ok(Entry { group: group.into(), pattern: pattern.map(compile).transpose().map_err(why)? })
     }

@@ -32,6 +32,7 @@ pub(super) async fn watch(commands: SyncSender<Command>, mut end: oneshot::Recei
             return;
         }
     }
+
     // A full command queue drains within a round.
     let stop = tokio::task::spawn_blocking(move || commands.send(Command::Stop).is_ok());
     if matches!(stop.await, Ok(true)) {

@@ -16,6 +16,7 @@ pub(super) fn collect(root: &HostPaths, out: &mut Output<'_>) -> Result<(), Samp
             *counts.entry(device.to_owned()).or_default() += 1;
         }
     })?;
+
     for (device, count) in counts {
         out.set_cell(&catalog::ARP_ENTRIES, &[("device", &device)], count);
     }

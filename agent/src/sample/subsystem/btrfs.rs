@@ -20,16 +20,19 @@ pub(super) fn collect(root: &HostPaths, out: &mut Output<'_>) -> Result<(), Samp
     {
         let uuid = ("uuid", uuid.as_str());
         out.info(&catalog::BTRFS_INFO, &[uuid], directory, &[("label", "label")]);
+
         out.files(
             directory,
             &[("allocation/global_rsv_size", &catalog::BTRFS_GLOBAL_RSV_SIZE_BYTES)],
             &[uuid],
         );
+
         skip_on_error(rows(&directory.join("commit_stats"), |name, values| {
             if let Some((_, def)) = COMMITS.iter().find(|(field, _)| *field == name) {
                 out.set_cell(def, &[uuid], column(values, 0));
             }
         }));
+
         let devices = devices(uuid, directory, out);
         for kind in ["data", "metadata", "system"] {
             block_groups(
@@ -49,6 +52,7 @@ fn devices(uuid: (&str, &str), directory: &Path, out: &mut Output<'_>) -> usize 
     for (device, path) in &devices {
         out.set_cell(&catalog::BTRFS_DEVICE_SIZE_BYTES, &[uuid, ("device", device)], number(path, "size"));
     }
+
     let ids = numbered(&directory.join("devinfo"), "");
     for (id, path) in &ids {
         // sysfs does not map IDs to names, so the name is only known if there is one device.

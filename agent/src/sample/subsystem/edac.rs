@@ -16,7 +16,8 @@ pub(super) fn collect(root: &HostPaths, out: &mut Output<'_>) -> Result<(), Samp
         let controller = ("controller", controller.as_str());
         let rows = numbered(&directory, "csrow");
         for (kind, total, per_row) in KINDS {
-            let (count, unattributed) = (format!("{kind}_count"), format!("{kind}_noinfo_count"));
+            let count = format!("{kind}_count");
+            let unattributed = format!("{kind}_noinfo_count");
             out.set_cell(total, &[controller], number(&directory, &count));
             out.set_cell(per_row, &[controller, ("csrow", "unknown")], number(&directory, &unattributed));
             for (row, path) in &rows {

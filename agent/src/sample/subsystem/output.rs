@@ -47,11 +47,13 @@ impl<'a> Output<'a> {
         let Slots { by_key, key, .. } = &mut *self.slots;
         key.clear();
         key.extend_from_slice(def.name.as_bytes());
+
         for (_, value) in labels {
             // This byte is never part of UTF-8.
             key.push(0xff);
             key.extend_from_slice(value.as_bytes());
         }
+
         match by_key.entry(key, || Ok(self.sink.slot(def, Labels::new(labels.iter().copied())?))) {
             Ok(slot) => self.sink.set(*slot, cell),
             Err(_) => self.sink.refuse(1),

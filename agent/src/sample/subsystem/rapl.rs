@@ -24,7 +24,8 @@ pub(super) fn collect(root: &HostPaths, out: &mut Output<'_>) -> Result<(), Samp
         };
         let index = index.split('-').next().and_then(|index| index.parse::<u32>().ok()).unwrap_or(*seen);
         *seen += 1;
-        let (index, path) = (index.to_string(), directory.to_string_lossy());
+        let index = index.to_string();
+        let path = directory.to_string_lossy();
         out.set_cell(def, &[("index", &index), ("path", &path)], number(&directory, "energy_uj"));
     }
     Ok(())

@@ -8,6 +8,7 @@ use quorate_common::catalog;
 pub(super) fn collect(root: &HostPaths, out: &mut Output<'_>) -> Result<(), SampleError> {
     let current = number(&root.join("sys/fs/selinux"), "enforce");
     out.set_cell(&catalog::SELINUX_ENABLED, &[], i64::from(current.is_some()));
+
     if current.is_some() {
         let mut configured = -1;
         skip_on_error(lines(&root.join("etc/selinux/config"), |line| {

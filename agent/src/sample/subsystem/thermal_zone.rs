@@ -18,6 +18,7 @@ pub(super) fn collect(root: &HostPaths, out: &mut Output<'_>) -> Result<(), Samp
             number(&directory, "temp"),
         );
     }
+
     for (name, directory) in numbered(&class, "cooling_device") {
         out.files(&directory, &COOLING, &[("name", &name), ("type", &text(&directory, "type"))]);
     }

@@ -36,6 +36,7 @@ pub(super) fn report(read: std::io::Result<Timex>, out: &mut Output<'_>) {
     ] {
         out.set(def, &[], value);
     }
+
     for (def, cell) in [
         (&catalog::TIMEX_SYNC_STATUS, i64::from(clock.is_synchronized)),
         (&catalog::TIMEX_STATUS, clock.status),

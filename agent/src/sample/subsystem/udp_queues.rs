@@ -7,7 +7,8 @@ use quorate_common::catalog;
 
 pub(super) fn collect(root: &HostPaths, out: &mut Output<'_>) -> Result<(), SampleError> {
     for (version, file) in [("v4", "proc/net/udp"), ("v6", "proc/net/udp6")] {
-        let (mut tx, mut rx) = (0i64, 0i64);
+        let mut tx = 0i64;
+        let mut rx = 0i64;
         let exists = lines(&root.join(file), |line| {
             if let Some((sent, received)) =
                 line.split_ascii_whitespace().nth(4).and_then(|word| word.split_once(':'))

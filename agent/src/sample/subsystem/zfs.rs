@@ -26,6 +26,7 @@ pub(super) fn collect(root: &HostPaths, out: &mut Output<'_>) -> Result<(), Samp
     if entries_found.is_empty() {
         return Ok(());
     }
+
     for (file, subject) in KSTATS {
         skip_on_error(rows(&directory.join(file), |name, values| {
             if let Some(def) = catalog::find(&format!("node_zfs_{subject}_{name}")) {
@@ -33,6 +34,7 @@ pub(super) fn collect(root: &HostPaths, out: &mut Output<'_>) -> Result<(), Samp
             }
         }));
     }
+
     let mut datasets = Vec::new();
     for (pool, directory) in &entries_found {
         let state = text(directory, "state");
@@ -42,6 +44,7 @@ pub(super) fn collect(root: &HostPaths, out: &mut Output<'_>) -> Result<(), Samp
         datasets
             .extend(entries(directory, "objset-").into_iter().map(|(id, path)| (integer(&id), pool, path)));
     }
+
     // Low IDs tend to be the oldest datasets, so the selection is stable and covers every pool.
     datasets.sort_unstable();
     if datasets.len() > DATASETS_MAX {
@@ -51,6 +54,7 @@ pub(super) fn collect(root: &HostPaths, out: &mut Output<'_>) -> Result<(), Samp
             datasets.len()
         ));
     }
+
     for (_, pool, path) in datasets.iter().take(DATASETS_MAX) {
         dataset(pool, path, out);
     }

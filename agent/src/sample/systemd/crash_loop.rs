@@ -65,6 +65,7 @@ impl CrashLoop {
             Some(before) if total >= before => self.restarts_to_measure.saturating_sub(total - before),
             _ => 0,
         };
+
         let new = match self.total.replace(total) {
             // A manual start resets the count.
             Some(before) => total.checked_sub(before).unwrap_or(total),
@@ -75,19 +76,23 @@ impl CrashLoop {
             self.unseen += if self.wants_result { new } else { 0 };
             self.longest_run_s = self.longest_run_s.max(self.up_s);
         }
+
         if matches!(phase, Phase::Running(up_s) if up_s > UNSEEN_RUN_S_MAX) {
             self.unseen = 0;
         }
+
         self.is_looping |=
             self.unseen >= UNSEEN_MIN || self.restarts_only_on_failure && self.restarts >= CRASHES_MIN;
         self.wants_result =
             self.restarts + 1 >= CRASHES_MIN && phase != Phase::Failed && !self.restarts_only_on_failure;
         self.down_since_s = self.down_since_s.or(Some(now_s)).filter(|_| phase == Phase::Crashed);
+
         let stable_s = if self.is_looping && self.restarts_to_measure == 0 {
             3 * self.longest_run_s
         } else {
             STABLE_S_MAX
         };
+
         match phase {
             Phase::Running(up_s) if up_s < stable_s.clamp(STABLE_S_MIN, STABLE_S_MAX) => {
                 // The run before the first crash says nothing about the length of the next ones.
@@ -98,6 +103,7 @@ impl CrashLoop {
             Phase::Failed => self.is_looping |= self.restarts >= CRASHES_MIN,
             Phase::Changing => {}
         }
+
         self.is_looping |= self.down_since_s.is_some_and(|since_s| now_s >= since_s + DOWN_S);
     }
 
@@ -106,7 +112,9 @@ impl CrashLoop {
         if is_clean || self.was_clean {
             self.reset();
         }
-        (self.was_clean, self.wants_result, self.unseen) = (is_clean, false, 0);
+        self.was_clean = is_clean;
+        self.wants_result = false;
+        self.unseen = 0;
         self.is_confirmed |= !is_clean;
         self.is_looping |= self.restarts + 1 >= CRASHES_MIN;
     }

@@ -97,11 +97,13 @@ impl Poller {
         config: watch::Receiver<Config>,
         changes: ChangeFeed,
     ) -> std::io::Result<Poller> {
-        let ((requests, mut requested), (answers, results)) = (mpsc::channel(1), sync_channel(1));
+        let (requests, mut requested) = mpsc::channel(1);
+        let (answers, results) = sync_channel(1);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let run = move || {
             let mut selector = Selector::new(config, Config::units);
             let exits = Exits::default();
+
             // It ends with the runtime.
             drop(runtime.spawn(exits.clone().listen(socket.clone())));
             let mut transitions = Transitions::new(changes, exits);
@@ -120,6 +122,7 @@ impl Poller {
                 next = runtime.block_on(watch_results(&socket, &mut selector, &mut requested));
             }
         };
+
         drop(std::thread::Builder::new().name("sample-systemd".into()).spawn(run)?);
         Ok(Poller { requests, results })
     }
@@ -139,9 +142,11 @@ async fn watch_results(
             watched.push((unit_path(name), &mut unit.crash_loop));
         }
     }
+
     if watched.is_empty() {
         return None;
     }
+
     let mut bus = tokio::time::timeout(TIMEOUT, Bus::connect(socket)).await.ok()?.ok()?;
     while !watched.is_empty() {
         for (path, crash_loop) in &mut watched {
@@ -262,6 +267,7 @@ fn reading<'a>(known: &UnitState, unit: &'a Unit, values: &'a [Option<Property>]
     let text = |name: &str| property(unit, values, name).and_then(Property::text).unwrap_or_default();
     let number = |name: &str| property(unit, values, name).and_then(Property::number).unwrap_or(0);
     let is_waiting = text("SubState").starts_with(AUTO_RESTART);
+
     // The wait for a restart also counts as leaving the inactive state.
     let activated_us = if is_waiting { 0 } else { number("InactiveExitTimestamp") };
     (kind(unit) == "service" && text("Type") != "oneshot").then(|| Reading {

@@ -66,12 +66,15 @@ impl Transitions {
         if !is_known {
             self.exits.follow(unit);
         }
+
         let history = self.units.entry(unit.to_owned()).or_default();
         let mut reading = *reading;
         if reading.state == "inactive" && reading.ended_us == 0 {
             reading.ended_us = self.exits.after(unit, history.changed_us).unwrap_or(0);
         }
+
         let Some(((kind, result, at_us), polled)) = history.update(&reading).zip(self.polled) else { return };
+
         // A unit is admitted one poll after it appears. One that a new selection admits has older times.
         if is_known || wall(at_us + 3 * START_US) > polled {
             self.found.push(Transition {
@@ -108,6 +111,7 @@ impl Transitions {
             }
             self.exits.forget(unit);
         }
+
         for mut found in self.found.drain(..).filter(|_| system != "stopping") {
             found.needs_instance |= matches!(system, "initializing" | "starting");
             found.is_rotation = found.kind == "reload"
@@ -124,15 +128,18 @@ impl History {
         if !matches!(now.state, "active" | "inactive" | "failed" | AUTO_RESTART) {
             return None;
         }
+
         let has_changed = std::mem::replace(&mut self.changed_us, now.changed_us) != now.changed_us;
         let restarts = now.restarts.saturating_sub(std::mem::replace(&mut self.restarts, now.restarts));
         let could_stop = self.can_stop;
         self.can_stop = matches!(now.state, "active" | AUTO_RESTART) && !now.may_idle;
+
         // A loop ends with a run that outlasts a poll, or with a manual start, which resets the count.
         self.is_failing &= match now.state {
             "active" => has_changed && now.restarts > 0,
             state => state == AUTO_RESTART || restarts > 0,
         };
+
         match now.state {
             "inactive" => could_stop.then_some(("stop", "", now.ended_us)),
             _ if !has_changed || now.result == "success" => None,

@@ -17,20 +17,24 @@ impl Log {
         if !self.closed.iter().any(|entry| self.is_due(entry)) && self.is_due_open() {
             self.close();
         }
+
         loop {
             let entry = self.closed.iter().find(|entry| self.is_due(entry)).cloned();
             let is_first = |loss: &Loss| entry.as_ref().is_none_or(|entry| loss.epoch <= entry.epoch);
             if let Some(loss) = self.due_loss().filter(is_first) {
                 return Some(Backfill::Loss(loss));
             }
+
             let Some(entry) = entry else { return self.query(self.stale_epoch()?) };
             if self.hold_back.is_unknown(entry.epoch) {
                 return self.query(entry.epoch);
             }
+
             if let Some(piece) = self.read(&entry) {
                 self.handed = Some(entry);
                 return Some(Backfill::Piece(piece));
             }
+
             self.closed.retain(|other| *other != entry);
             self.remove(&entry);
         }
@@ -73,7 +77,8 @@ impl Log {
     /// Frames that the leader waits for and the spool has deleted, because a former leader acknowledged them after the
     /// Hello had listed them. The hole would stop the leader's checkpoints.
     fn missing(&self) -> Option<Loss> {
-        let (epoch, first) = (self.run.epoch, self.known.durable.saturating_add(1));
+        let epoch = self.run.epoch;
+        let first = self.known.durable.saturating_add(1);
         if self.hold_back.term() == 0 || first > self.age.old {
             return None;
         }
@@ -96,7 +101,8 @@ impl Log {
             if loss.last > old {
                 // A session may still deliver the newer ones.
                 self.unwritten.push_front(Loss { first: old + 1, ..loss });
-                (loss.last, loss.collected_total) = (old, 0);
+                loss.last = old;
+                loss.collected_total = 0;
             }
             check_io("record a loss", &self.directory, self.losses.add(loss));
         }
@@ -129,6 +135,7 @@ impl Log {
             tracing::warn!(class = "failure", path = %entry.path.display(), "spool segment is corrupt");
             self.damaged(entry, good + 1);
         }
+
         read.last?;
         read.pack(entry.epoch)
             .inspect_err(

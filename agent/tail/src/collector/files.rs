@@ -36,7 +36,8 @@ pub(super) struct Slot {
 
 impl Slot {
     fn new(settings: FileSettings, positions: &Positions) -> Slot {
-        let (name, report) = (settings.name.clone(), Some(report(&settings)));
+        let name = settings.name.clone();
+        let report = Some(report(&settings));
         let source = FileSource::new(settings, positions);
         Slot {
             name,
@@ -75,11 +76,14 @@ impl Slot {
                 sink.merge(output);
             }
             has_more = std::mem::take(&mut task.has_more);
-            (self.counts, self.unread_bytes) = (task.source.counts, task.source.unread_bytes());
-            (self.is_failing, self.busy_since) = (task.source.problems.is_failing(), None);
+            self.counts = task.source.counts;
+            self.unread_bytes = task.source.unread_bytes();
+            self.is_failing = task.source.problems.is_failing();
+            self.busy_since = None;
         } else {
             self.busy_since = self.busy_since.or(Some(sink.now.boot));
         }
+
         if let Some((labels, problem)) = &self.report {
             let is_hung = self.busy_since.is_some_and(|since| sink.now.boot.since(since) >= HUNG);
             self.problems.update(is_hung.then(|| problem.clone()), labels, sink);
@@ -109,11 +113,14 @@ impl Files {
         let descriptors = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
         let descriptors = descriptors.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
         self.open_max = descriptors / 2 / sources.len().max(1);
+
         // It has the former redaction.
         self.worker = None;
         for slot in &mut self.slots {
-            (slot.report, slot.change) = (None, Some(Change::Disable));
+            slot.report = None;
+            slot.change = Some(Change::Disable);
         }
+
         for new in sources {
             match self.slots.iter_mut().find(|slot| slot.name == new.name) {
                 Some(slot) => {
@@ -128,7 +135,8 @@ impl Files {
     /// Gives a turn to each source that is not busy. Returns whether more may be waiting.
     pub(super) fn read(&mut self, sink: &mut Sink) -> bool {
         let tasks: Vec<_> = self.slots.iter_mut().filter_map(|slot| slot.prepare(self.open_max)).collect();
-        let (count, mut wait) = (tasks.len(), TURN_WAIT);
+        let count = tasks.len();
+        let mut wait = TURN_WAIT;
         let round = Arc::new(Round::new(tasks, sink));
         for _ in 0..count {
             let worker = self.worker.take().or_else(|| Worker::start(sink.fork(), self.cpu_ns.clone()).ok());
@@ -144,6 +152,7 @@ impl Files {
             // Many sources may share the mount.
             wait = (wait / 2).max(TURN_WAIT / 16);
         }
+
         round.close();
         let mut has_more = false;
         for slot in &mut self.slots {

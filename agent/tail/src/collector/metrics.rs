@@ -24,12 +24,14 @@ impl Collector {
         for source in self.files.enabled() {
             add(source.name.as_str(), source.counts, source.is_failing, source.unread_bytes);
         }
+
         if self.journal.is_enabled() {
             add(JOURNAL, self.journal.counts, self.journal.problems.is_failing(), 0);
         }
         if self.otlp_labels.is_some() {
             add(OTLP, self.otlp.counts, self.otlp.is_overflowing(self.sink.now.boot), 0);
         }
+
         let syslog = &self.syslog;
         if let Some(settings) = &syslog.settings {
             let is_failing =
@@ -37,11 +39,13 @@ impl Collector {
             add(&settings.name, syslog.senders.counts, is_failing, syslog.unread_bytes());
             samples.push((AGENT_LOG_DROPPED.name, &settings.name, syslog.dropped()));
         }
+
         let list = self.series.get_or_insert_with(|| {
             let labels = |source| Labels::new([("source", source)]).unwrap_or_default();
             samples.iter().map(|(name, source, _)| series((*name).into(), labels(*source))).collect()
         });
         let values: Vec<f64> = samples.iter().map(|(.., value)| *value as f64).collect();
+
         // The aggregator's series quota has its own message and metric.
         appender.append(list, &values).ok();
     }

@@ -41,9 +41,11 @@ impl Task {
             Some(Change::Disable) => source.disable(),
             None => {}
         }
+
         if !source.is_enabled() {
             return;
         }
+
         if may_scan && sink.now.boot >= source.scan_at {
             let before = worked();
             source.scan(sink);
@@ -51,6 +53,7 @@ impl Task {
             source.scan_at = sink.now.boot + (cost * SCAN_COST_FACTOR).clamp(SCAN_MIN, SCAN_MAX);
             self.outputs.extend(sink.take());
         }
+
         self.has_more = !sink.is_paused && source.read(buffer, sink);
         self.outputs.extend(sink.take());
     }
@@ -102,9 +105,11 @@ pub(super) struct Worker {
 
 impl Worker {
     pub(super) fn start(mut sink: Sink, cpu_ns: Arc<AtomicU64>) -> io::Result<Worker> {
-        let ((rounds, received), (finished, done)) = (sync_channel::<Arc<Round>>(1), sync_channel(1));
+        let (rounds, received) = sync_channel::<Arc<Round>>(1);
+        let (finished, done) = sync_channel(1);
         std::thread::Builder::new().name("logs-files".to_owned()).spawn(move || {
-            let (mut buffer, mut counted) = (Vec::new(), Duration::ZERO);
+            let mut buffer = Vec::new();
+            let mut counted = Duration::ZERO;
             for round in received {
                 round.run(&mut buffer, &mut sink);
                 drop(round);
@@ -113,6 +118,7 @@ impl Worker {
                 finished.send(()).ok();
             }
         })?;
+
         Ok(Worker { rounds, done })
     }
 

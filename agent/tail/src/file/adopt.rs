@@ -37,8 +37,10 @@ impl FileSource {
                 Content::open(&found.path, found.stat.id).is_ok_and(|file| file.is_compressed());
             found.is_current = !found.is_compressed;
         }
+
         files.sort_by_key(Found::order);
         self.suspects.retain(|id, _| files.iter().any(|found| found.stat.id == *id));
+
         // A weak claim on one file must not take a cursor from a strong claim on a later one.
         for weakest in [Claim::Named, Claim::Renamed] {
             let lost: Vec<usize> =
@@ -51,8 +53,10 @@ impl FileSource {
                     || !self.recover(found, weakest, sink).unwrap_or(false)
             });
         }
+
         files.retain(|found| !self.try_adopt(found, scan, sink).unwrap_or(false));
         files.retain(|found| found.log.is_empty() || found.is_inferred);
+
         for (log, since_ns) in std::mem::take(&mut self.rotated_ns) {
             for found in self.missed_generations(&log, since_ns, &mut files, &mut scan.listing) {
                 if self.try_adopt(&found, scan, sink).is_none() {
@@ -85,15 +89,21 @@ impl FileSource {
         listing: &mut Listing,
     ) -> Vec<Found> {
         let cursors: Vec<&Cursor> = self.cursors.iter().filter(|cursor| cursor.position.log == log).collect();
+
         // The files beside the target of a link that was removed are no longer wanted.
         if cursors.iter().any(|cursor| cursor.position.target.is_some()) && !exists(log) {
             return Vec::new();
         }
+
         let is_alike = |path: &Path| match self.shapes.get(log) {
             Some(shape) => *shape == Shape::of(path, log),
             None => is_dated(path, log),
         };
-        cursors.iter().for_each(|cursor| others.extend(listing.search(&cursor.position)));
+
+        for cursor in &cursors {
+            others.extend(listing.search(&cursor.position));
+        }
+
         let target = listing.targets.get(log);
         let names = || cursors.iter().flat_map(|cursor| cursor.position.names()).chain(target.map(Path::new));
         let missed = others.extract_if(.., |found| {
@@ -153,16 +163,19 @@ impl FileSource {
     fn adopt(&mut self, found: &Found, linked_ns: Option<i64>, sink: &mut Sink) -> io::Result<bool> {
         let is_old = self.is_old_rotation(found)
             || !found.is_matched && linked_ns.is_some_and(|linked_ns| found.stat.modified_ns <= linked_ns);
+
         // The kubelet gives an old file a new modification time when it compresses it, so that one needs a cursor.
         let needs_cursor = linked_ns.is_some() || found.target.is_some() && !found.is_compressed;
         let is_wanted = !found.log.is_empty() && (!is_old || needs_cursor);
         if !is_wanted && !self.cursors.iter().any(|cursor| self.is_sought_by(cursor, found)) {
             return Ok(false);
         }
+
         let Some(mut candidate) = Candidate::open(found)? else { return Ok(false) };
         if candidate.head.bytes.is_empty() && !candidate.found.is_current {
             return Ok(false);
         }
+
         // After reading the head: if this is a copy, the original's fingerprint must be at least as recent.
         for index in 0..self.cursors.len() {
             let cursor = &mut self.cursors[index];
@@ -172,6 +185,7 @@ impl FileSource {
                 self.detach(index, sink);
             }
         }
+
         match self.owner(&mut candidate)? {
             Some((Claim::Duplicate, index)) => {
                 let cursor = &mut self.cursors[index];
@@ -207,7 +221,8 @@ impl FileSource {
             && found.stat.size < self.cursors[original].position.offset
             && now.wall.0.saturating_sub(found.stat.id.born_ns) < PAUSE_NS_MAX;
         if is_copying {
-            (*grown, *size) = (now.boot, found.stat.size);
+            *grown = now.boot;
+            *size = found.stat.size;
         }
         now.boot.since(*grown) < COPY_WAIT
     }
@@ -215,11 +230,13 @@ impl FileSource {
     /// Adds a cursor for a generation that was not seen before. An old one is only remembered.
     fn start(&mut self, candidate: Candidate, is_old: bool, sink: &mut Sink) {
         let found = &candidate.found;
-        let (since_ns, born_ns) = (self.since_ns(&found.log), found.stat.id.born_ns);
+        let since_ns = self.since_ns(&found.log);
+        let born_ns = found.stat.id.born_ns;
         let is_first_scan = since_ns == sink.now.wall.0;
         let is_skipped =
             is_old || self.settings.start == Start::End && is_first_scan && !candidate.head.bytes.is_empty();
         let generations = || self.cursors.iter().filter(|cursor| cursor.position.log == found.log);
+
         // A renamed file is older than its successor, and a copy is younger than its original.
         let is_copy = generations().find(|cursor| cursor.is_at_log_path()).is_some_and(|current| {
             current.position.follows_truncation || !found.is_compressed && born_ns > current.stat.id.born_ns
@@ -235,10 +252,12 @@ impl FileSource {
             written_ns: found.stat.written_ns(),
             ..Position::default()
         };
+
         let before_ns = generations().map(|cursor| cursor.position.written_ns).max();
         if let Some(before_ns) = before_ns.filter(|_| found.is_current) {
             self.note_rotation(found.log.clone(), before_ns);
         }
+
         let cursor = self.cursor(position);
         self.cursors.push(cursor);
         self.assign(self.cursors.len() - 1, candidate, Claim::Named, sink);
@@ -249,14 +268,18 @@ impl FileSource {
         if claim != Claim::Unconfirmed {
             self.note_name(index, &found);
         }
+
         let cursor = &mut self.cursors[index];
-        let (is_copy, is_declared) = (cursor.position.was_truncated, cursor.position.is_declared_lost);
+        let is_copy = cursor.position.was_truncated;
+        let is_declared = cursor.position.is_declared_lost;
         if claim == Claim::Shorter && !is_copy && !is_declared && !cursor.position.is_drained {
             let loss = loss(&cursor.position, sink.now.wall.0);
             declare(&self.settings, cursor, loss, sink);
         }
+
         cursor.position.is_unconfirmed = claim == Claim::Unconfirmed;
         cursor.move_to(&found, content, &head, sink.now);
+
         if is_copy {
             let detail = format!(
                 "`{}` was copied and truncated, which loses any lines written between the two steps; to avoid that, \
@@ -266,6 +289,7 @@ impl FileSource {
             let range = found.stat.modified_ns..=found.stat.changed_ns.saturating_add(PAUSE_NS_MAX);
             declare(&self.settings, cursor, Loss { cause: "copytruncate", detail, range_ns: range }, sink);
         }
+
         // A container can only be described while it exists.
         cursor.streams.get_or_insert_with(|| Streams::new(&self.settings, &cursor.position));
         self.limit_open_files(index);

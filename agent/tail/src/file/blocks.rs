@@ -49,7 +49,9 @@ impl Blocks {
         let (before, after) = chunk.split_at_checked(at)?;
         let start = memchr::memrchr(b'\n', before).map_or(0, |end| end + 1);
         let end = at + memchr::memchr(b'\n', after).unwrap_or(after.len());
-        let (rest, is_error) = (&chunk[at..end], |bytes: &[u8]| parse(bytes).1 >= Level::Error);
+        let rest = &chunk[at..end];
+        let is_error = |bytes: &[u8]| parse(bytes).1 >= Level::Error;
+
         // The rest of an ordinary line may mention an error too, but starts with no time, program name or marker.
         let opens_record = || {
             let (first, others) =

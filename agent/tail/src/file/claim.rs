@@ -50,7 +50,8 @@ impl Candidate {
         if !content.is_supported() {
             return Ok(None);
         }
-        let (head, is_compressed) = (content.head()?, content.is_compressed());
+        let head = content.head()?;
+        let is_compressed = content.is_compressed();
         let found = Found { is_compressed, is_current: found.is_current && !is_compressed, ..found.clone() };
         Ok(Some(Candidate { found, content, fingerprint: Fingerprint::of(&head), head }))
     }
@@ -67,13 +68,16 @@ impl Cursor {
         if position.fingerprint.is_empty() || position.rejected.contains(&found.stat.id) {
             return false;
         }
+
         if self.is_of_log(found) {
             return !found.is_current
                 || self.lost.is_some() && !position.is_drained && !position.was_truncated;
         }
+
         if position.copies.contains(&found.stat.id) {
             return true;
         }
+
         // A copy is made after the last write, unless the writer went on during the copying.
         let earliest_ns = match self.path {
             Some(_) if found.log.is_empty() => return false,
@@ -88,11 +92,14 @@ impl Cursor {
             }
             None => position.written_ns,
         };
+
         found.stat.created_ns() >= earliest_ns.max(position.born_ns)
     }
 
     pub(crate) fn claim(&self, candidate: &mut Candidate) -> io::Result<Option<Claim>> {
-        let (position, found) = (&self.position, &candidate.found);
+        let position = &self.position;
+        let found = &candidate.found;
+
         // Each new file is compared with every cursor, so the cheapest test comes first.
         if position.fingerprint.differs_from(&candidate.fingerprint)
             || !self.may_claim(found)
@@ -100,15 +107,19 @@ impl Cursor {
         {
             return Ok(None);
         }
-        let (is_named, is_known) = (self.is_of_log(found), position.copies.contains(&found.stat.id));
+
+        let is_named = self.is_of_log(found);
+        let is_known = position.copies.contains(&found.stat.id);
         if !is_named && !is_known && self.is_named_after_another(&found.path) {
             return Ok(None);
         }
+
         // No glob asks for this file, and it may hold anything, so a common beginning is not enough.
         let is_weak = position.fingerprint.is_common() || !position.fingerprint.is_kept_in(&candidate.head);
         if found.log.is_empty() && is_weak && !position.names().any(|log| may_be_rotated(&found.path, log)) {
             return Ok(None);
         }
+
         if self.lost.is_none() {
             let claim = match &self.path {
                 _ if is_known => return Ok(Some(Claim::Duplicate)),
@@ -125,10 +136,13 @@ impl Cursor {
             };
             return Ok(if claim.is_some() && self.starts_with(&candidate.content)? { claim } else { None });
         }
+
         if !is_named && !is_known && !self.is_rotated_to(found) {
             return Ok(None);
         }
+
         let last_read_ns = position.caught_up_ns.max(position.rewrite.modified_ns());
+
         // Only a copy from before the last read can lack lines. Otherwise it may share no more than a header.
         let is_earlier = found.stat.created_ns().min(found.stat.modified_ns) <= last_read_ns;
         let may_be_shorter = match is_named {
@@ -148,7 +162,8 @@ impl Cursor {
         &self,
         Candidate { found, content, head, .. }: &mut Candidate,
     ) -> io::Result<Option<Claim>> {
-        let (position, mut tail) = (&self.position, Vec::new());
+        let position = &self.position;
+        let mut tail = Vec::new();
         let from = position.offset.saturating_sub(position.tail.0 as u64);
         match content.read(from, position.tail.0, &mut tail) {
             Ok(true) => {}
@@ -156,9 +171,11 @@ impl Cursor {
             // The cursor reports a corrupt archive when it reads it.
             Ok(false) | Err(_) => return Ok(Some(Claim::Unconfirmed)),
         }
+
         if tail.len() < position.tail.0 || !found.is_compressed && found.stat.size < position.offset {
             return Ok(Some(Claim::Shorter));
         }
+
         let claim = if position.fingerprint.is_kept_in(head) { Claim::Renamed } else { Claim::Shorter };
         Ok(position.tail.is_prefix_of(&tail).then_some(claim))
     }
@@ -186,7 +203,8 @@ impl Cursor {
 
     /// Whether a file under another name looks like the result of rotating this generation, whose own file is gone.
     fn is_rotated_to(&self, found: &Found) -> bool {
-        let (position, is_open) = (&self.position, self.lost.is_none());
+        let position = &self.position;
+        let is_open = self.lost.is_none();
         let is_replaced = position.was_truncated || exists(&position.log);
         let is_distinctive = position.fingerprint.is_complete();
         if found.is_compressed {

@@ -234,8 +234,10 @@ impl Content {
             reader.consume(nuls);
             start += nuls as u64;
         }
+
         let mut bytes = Vec::with_capacity(bytes_max);
         reader.take(bytes_max as u64).read_to_end(&mut bytes)?;
+
         // A truncation during the read must not become part of the fingerprint.
         bytes.truncate(if bytes.first() == Some(&0) { 0 } else { bytes_max });
         Ok(Head { start, bytes })
@@ -247,6 +249,7 @@ impl Content {
         if !self.is_compressed() {
             return self.reader(offset)?.take(bytes as u64).read_to_end(buffer).map(|_| true);
         }
+
         let mut decoder = match self.decoder.take().filter(|decoder| decoder.at <= offset) {
             Some(decoder) => decoder,
             None => Decoder { reader: self.reader(0)?, window: Vec::new(), at: 0 },
@@ -254,13 +257,16 @@ impl Content {
         let Decoder { reader, window, at } = &mut decoder;
         *at += window.drain(..usize::try_from(offset - *at).unwrap_or(usize::MAX).min(window.len())).len()
             as u64;
+
         let wanted = (offset - *at).min(SEEK_BYTES_MAX);
         let skipped = io::copy(&mut reader.take(wanted), &mut io::sink())?;
         *at += skipped;
+
         if *at == offset {
             reader.take(bytes.saturating_sub(window.len()) as u64).read_to_end(window)?;
             buffer.extend_from_slice(window);
         }
+
         let is_done = *at == offset || skipped < wanted;
         self.decoder = Some(decoder);
         Ok(is_done)

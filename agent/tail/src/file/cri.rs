@@ -13,17 +13,20 @@ use std::path::Path;
 pub(crate) fn part(line: &[u8]) -> Option<Part<'_>> {
     let mut fields = line.splitn(4, |byte| *byte == b' ');
     let time = fields.next()?;
+
     let output = match fields.next()? {
         b"stdout" => Output::Stdout,
         b"stderr" => Output::Stderr,
         _ => return None,
     };
+
     // The format allows more tags, after a colon.
     let is_partial = match fields.next()?.trim_ascii_end() {
         [b'P'] | [b'P', b':', ..] => true,
         [b'F'] | [b'F', b':', ..] => false,
         _ => return None,
     };
+
     let at_ns = Some(rfc3339(str::from_utf8(time).ok()?)?);
     Some(Part { bytes: fields.next().unwrap_or_default().into(), output, at_ns, is_partial })
 }
@@ -38,10 +41,12 @@ pub(super) fn pod_labels(path: &str) -> Option<[(&'static str, &str); 3]> {
     fn fields(name: &str) -> Option<[&str; 3]> {
         name.split('_').collect::<Vec<_>>().try_into().ok()
     }
+
     let mut names = Path::new(path).iter().rev().filter_map(|name| name.to_str());
     let (stem, _) = names.next()?.rsplit_once(".log")?;
     let [namespace, pod, container] = if stem.parse::<u32>().is_ok() {
-        let (container, [namespace, pod, _]) = (names.next()?, fields(names.next()?)?);
+        let container = names.next()?;
+        let [namespace, pod, _] = fields(names.next()?)?;
         [namespace, pod, container]
     } else {
         let (name, _) = stem.rsplit_once('-').filter(|(_, id)| id.len() == 64)?;

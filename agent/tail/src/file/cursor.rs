@@ -75,18 +75,25 @@ pub(super) struct Cursor {
 impl Cursor {
     /// Notes where a scan found the file.
     pub(crate) fn locate(&mut self, found: &Found, now: Now) {
-        (self.path, self.lost) = (Some(found.path.clone()), None);
+        self.path = Some(found.path.clone());
+        self.lost = None;
         let position = &mut self.position;
         self.is_compressed = found.is_compressed || position.is_compressed;
         self.is_current = found.is_current && !self.is_compressed;
-        (position.file, position.is_declared_lost) = (Some(found.stat.id), false);
+        position.file = Some(found.stat.id);
+        position.is_declared_lost = false;
+
         if position.born_ns == 0 {
             position.born_ns = found.stat.id.born_ns;
         }
         if found.log == position.log && (self.is_current || position.target.is_none()) {
             position.target.clone_from(&found.target);
         }
-        found.aliases.iter().for_each(|alias| remember(&mut position.aliases, alias));
+
+        for alias in &found.aliases {
+            remember(&mut position.aliases, alias);
+        }
+
         if self.content.is_none() {
             self.observe(found.stat, now);
         }
@@ -94,7 +101,9 @@ impl Cursor {
 
     fn observe(&mut self, stat: Stat, now: Now) {
         if stat != self.stat {
-            (self.stat, self.changed, self.is_verified) = (stat, now.boot, false);
+            self.stat = stat;
+            self.changed = now.boot;
+            self.is_verified = false;
             self.stalled = None;
         }
     }
@@ -122,24 +131,30 @@ impl Cursor {
         if self.is_verified {
             return Ok(true);
         }
+
         let content = open(&mut self.content, &self.path, self.stat.id)?;
-        let (head, position) = (content.head()?, &mut self.position);
+        let head = content.head()?;
+        let position = &mut self.position;
         let is_archive =
             || content.is_compressed() || Compression::of_content(&head.bytes) != Compression::None;
         if position.fingerprint.is_empty() && is_archive() {
             self.is_obsolete = true;
             return Err(io::ErrorKind::NotFound.into());
         }
+
         if !position.fingerprint.is_kept_in(&head) || !self.is_compressed && !position.has_tail_in(content)? {
             return Ok(false);
         }
+
         if !head.bytes.is_empty() {
             position.set_head(&head);
             position.offset = position.offset.max(head.start);
         }
+
         if !self.is_compressed {
             position.blocks.observe(self.stat.size);
         }
+
         position.is_drained &= self.is_compressed || position.offset >= self.stat.size;
         self.is_verified = true;
         Ok(true)
@@ -164,12 +179,14 @@ impl Cursor {
         self.locate(found, now);
         let position = &mut self.position;
         position.set_head(head);
-        (position.rewrite, position.was_truncated) = (RewriteDetector::default(), false);
+        position.rewrite = RewriteDetector::default();
+        position.was_truncated = false;
         if !found.is_compressed && found.stat.size < position.offset {
             // Lines were read between the copy and the truncation.
             position.jump_to(found.stat.size);
         }
-        (self.content, self.failed) = (Some(content), None);
+        self.content = Some(content);
+        self.failed = None;
     }
 
     /// Reads the next chunk. The caller has just verified the file.
@@ -180,8 +197,10 @@ impl Cursor {
         sink: &mut Sink,
         counts: &mut Counts,
     ) -> io::Result<Turn> {
-        let (mut framing, now) = (self.framing(settings, sink.now), sink.now);
-        let (Waits { record, line, block }, quiet) = (framing.waits, framing.quiet);
+        let mut framing = self.framing(settings, sink.now);
+        let now = sink.now;
+        let Waits { record, line, block } = framing.waits;
+        let quiet = framing.quiet;
         let is_error_due = quiet >= ERROR_WAIT && settings.partial_line_timeout.is_none();
         let ended = [quiet >= record, quiet >= line, quiet >= block, is_error_due, framing.is_overdue];
         if self.stalled == Some(ended) {
@@ -197,7 +216,8 @@ impl Cursor {
         sink.catch_up();
         let position = &mut self.position;
         let chunk = buffer.get(position.tail.0..).unwrap_or_default();
-        let (charset, context) = (framing.charset, position.last_time.context(now.wall.0));
+        let charset = framing.charset;
+        let context = position.last_time.context(now.wall.0);
         let parse_last_line = |bytes: &[u8]| {
             let (text, _) = charset.decode(bytes.into());
             settings.parser.parse(text.lines().next_back().unwrap_or_default(), context)
@@ -221,7 +241,8 @@ impl Cursor {
         let reading = Reading { now: now.boot, offset: position.offset, file_size };
         // The line before was cut inside a code unit.
         let skipped = usize::from(framing.charset.is_utf16() && position.offset % 2 == 1).min(chunk.len());
-        let (before, mut ahead) = (position.ahead, position.ahead);
+        let before = position.ahead;
+        let mut ahead = position.ahead;
         let streams = self.streams.get_or_insert_with(|| Streams::new(settings, position));
         let emit = streams.emitter(settings, sink, position, reading, counts);
         let used = skipped + framing.frame(&chunk[skipped..], &mut ahead, emit);
@@ -241,7 +262,8 @@ impl Cursor {
         self.stalled = (advance == 0 && is_at_end && !chunk.is_empty()).then_some(ended);
         position.is_finished = self.is_compressed && is_at_end && used == chunk.len();
         if is_at_end && used == chunk.len() {
-            (position.caught_up_ns, position.is_drained) = (now.wall.0, !self.is_current);
+            position.caught_up_ns = now.wall.0;
+            position.is_drained = !self.is_current;
         }
         Ok(if advance == 0 { Turn::Idle } else { Turn::Read(advance) })
     }
@@ -254,21 +276,25 @@ impl Cursor {
         if !content.read(from, position.tail.0 + CHUNK_BYTES, buffer)? {
             return Ok(Some(Turn::Read(CHUNK_BYTES)));
         }
+
         // Checked after the read, so that the bytes are known to be of this generation.
         let is_same = position.tail.is_prefix_of(buffer);
         if !(self.is_compressed || is_same && position.fingerprint.is_kept_in(&content.head()?)) {
             return Ok(Some(Turn::Truncated));
         }
+
         if std::mem::take(&mut position.is_unconfirmed) && !is_same {
             remember(&mut position.rejected, &self.stat.id);
             return Ok(Some(Turn::Truncated));
         }
+
         if !is_same && buffer.len() >= position.tail.0 {
             // The compressed file only starts like this generation.
             position.jump_to(position.fingerprint.start);
             position.is_drained = false;
             return Ok(Some(Turn::Read(CHUNK_BYTES)));
         }
+
         if let Some(streams) = &mut self.streams {
             streams.is_garbled |= !is_utf16 && resembles_utf16(buffer);
         }
@@ -277,15 +303,21 @@ impl Cursor {
 
     /// How to frame a chunk that ends the file.
     fn framing<'a>(&mut self, settings: &'a FileSettings, now: Now) -> Framing<'a> {
-        let (position, record) = (&self.position, settings.multiline_timeout);
+        let position = &self.position;
+        let record = settings.multiline_timeout;
         let envelope = position.envelope(settings);
+
         // An empty file does not show who writes it.
         if self.streams.as_ref().is_none_or(|streams| streams.envelope != envelope) {
-            (self.streams, self.stalled) = (Some(Streams::new(settings, position)), None);
+            self.streams = Some(Streams::new(settings, position));
+            self.stalled = None;
         }
+
         let limit = if self.is_at_log_path() { Duration::MAX } else { ROTATED_IDLE };
         let wait = |default| settings.partial_line_timeout.unwrap_or(default).min(limit).max(record);
-        let (line, quiet) = (wait(INCOMPLETE_WAIT), now.boot.since(self.changed));
+        let line = wait(INCOMPLETE_WAIT);
+        let quiet = now.boot.since(self.changed);
+
         // A restart does not begin the long wait again.
         let age =
             Duration::from_nanos(now.wall.0.saturating_sub(self.stat.modified_ns).max(0).cast_unsigned());

@@ -151,7 +151,9 @@ pub(super) fn discover(
 /// Keeps one path of each file, preferably that of a known log. The rotated files of its other paths join that log.
 fn merge_links(mut files: Vec<Found>, known: &HashSet<&str>) -> Vec<Found> {
     files.sort_by_key(|file| (!file.is_current, !known.contains(file.log.as_str())));
-    let (mut merged, mut indexes, mut logs) = (Vec::<Found>::new(), HashMap::new(), HashMap::new());
+    let mut merged = Vec::<Found>::new();
+    let mut indexes = HashMap::new();
+    let mut logs = HashMap::new();
     for mut file in files {
         match indexes.entry(file.stat.id) {
             Entry::Vacant(entry) => {
@@ -167,6 +169,7 @@ fn merge_links(mut files: Vec<Found>, known: &HashSet<&str>) -> Vec<Found> {
             Entry::Occupied(_) => {}
         }
     }
+
     merged.sort_by_key(Found::order);
     merged
 }
@@ -175,6 +178,7 @@ fn merge_links(mut files: Vec<Found>, known: &HashSet<&str>) -> Vec<Found> {
 fn targets(logs: &HashSet<String>, positions: &[&Position]) -> BTreeMap<String, String> {
     let last: HashMap<&String, &String> =
         positions.iter().filter_map(|position| Some((&position.log, position.target.as_ref()?))).collect();
+
     let mut directories = HashMap::new();
     let mut target = |log: &String| {
         // Link by link, because the file is missing between a rename and the creation of its successor.
@@ -188,6 +192,7 @@ fn targets(logs: &HashSet<String>, positions: &[&Position]) -> BTreeMap<String, 
         let real = directory.as_ref()?.join(path.file_name()?).to_string_lossy().into_owned();
         (real != *log).then_some(real)
     };
+
     let gone = |log: &String| last.get(log).filter(|_| !exists(log)).copied().cloned();
     logs.iter().filter_map(|log| Some((log.clone(), target(log).or_else(|| gone(log))?))).collect()
 }

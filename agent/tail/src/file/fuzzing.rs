@@ -51,7 +51,9 @@ fn framing(charset: Charset) -> Framing<'static> {
 /// Reads a file at once, and again while it grows, with room for one record at a time.
 fn records(framing: Framing<'_>, bytes: &[u8]) -> Vec<String> {
     let read = |step: usize, has_room: bool| {
-        let (mut records, mut at, mut ahead) = (Vec::new(), 0, Ahead::default());
+        let mut records = Vec::new();
+        let mut at = 0;
+        let mut ahead = Ahead::default();
         let sizes = (0..bytes.len()).step_by(step).map(|size| (size, Duration::ZERO));
         for (size, quiet) in sizes.chain([(bytes.len(), Duration::MAX)]) {
             at += Framing { quiet, ..framing }.frame(&bytes[at..size], &mut ahead, |record| {
@@ -59,10 +61,12 @@ fn records(framing: Framing<'_>, bytes: &[u8]) -> Vec<String> {
                 has_room || size == bytes.len()
             });
         }
+
         assert_eq!((at, ahead), (bytes.len(), Ahead::default()));
         records.sort_by_key(|(output, _)| *output);
         records
     };
+
     let whole = read(usize::MAX, true);
     assert_eq!(whole, read(bytes.len() / 16 + 1, false));
     whole.into_iter().map(|(_, text)| text).collect()

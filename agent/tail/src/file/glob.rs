@@ -31,10 +31,12 @@ impl Glob {
         if text.contains('{') && text.contains(',') {
             return Err(invalid("has braces, which are not supported: list each alternative in `paths`"));
         }
+
         let mut names: Vec<&str> = text.split('/').filter(|name| !matches!(*name, "" | ".")).collect();
         if names.last() == Some(&"**") {
             names.push("*");
         }
+
         let pattern =
             |text: &str| Pattern::new(text).map_err(|error| invalid(&format!("is invalid: {}", error.msg)));
         let part = |name: &&str| match *name {
@@ -56,12 +58,15 @@ impl Glob {
 
     /// The regular files that match. Pipes and devices are skipped, because opening one can block.
     pub(crate) fn expand(&self, problems: &mut Vec<Problem>) -> Vec<PathBuf> {
-        let (mut files, mut stack) = (Vec::new(), vec![(PathBuf::from("/"), self.parts.as_slice())]);
+        let mut files = Vec::new();
+        let mut stack = vec![(PathBuf::from("/"), self.parts.as_slice())];
         while let Some((path, parts)) = stack.pop() {
             let entries = || path.read_dir()?.collect::<io::Result<Vec<_>>>();
             let visited = match parts {
                 [] => path.metadata().and_then(|metadata| {
-                    files.extend(metadata.is_file().then(|| path.clone()));
+                    if metadata.is_file() {
+                        files.push(path.clone());
+                    }
                     let is_literal = self.parts.iter().all(|part| matches!(part, Part::Literal(_)));
                     if metadata.is_dir() && is_literal { Err(ErrorKind::IsADirectory.into()) } else { Ok(()) }
                 }),
@@ -82,6 +87,7 @@ impl Glob {
                     stack.push((path.clone(), rest));
                 }),
             };
+
             if let Some(error) = visited.err().filter(|error| !is_missing(error)) {
                 problems.push(Problem::unreadable(&path, &error));
             }

@@ -58,8 +58,10 @@ impl LastTime {
             };
             return own_ns;
         }
+
         let at_ns = self.at_ns?;
         self.lines_since = self.lines_since.saturating_add(1);
+
         let is_backlog = reading.offset < self.file_size;
         let is_recent = self.read.is_some_and(|read| reading.now.since(read) <= CONTINUATION_WAIT);
         let is_continuation = text.starts_with([' ', '\t']) || text.starts_with("Caused by:");
@@ -68,8 +70,10 @@ impl LastTime {
         } else {
             is_backlog && self.lines_since <= LINES_MAX
         };
+
         // Later lines must not sort before this one.
-        (self.at_ns, self.earlier_ns) = (inherits.then_some(at_ns), Some(at_ns));
+        self.at_ns = inherits.then_some(at_ns);
+        self.earlier_ns = Some(at_ns);
         self.at_ns
     }
 }

@@ -16,7 +16,9 @@ pub(super) struct Shape(String);
 
 impl Shape {
     pub(crate) fn of(file: &Path, log: &str) -> Shape {
-        let (name, log) = (plain_name(file), plain_name(Path::new(log)));
+        let name = plain_name(file);
+        let log = plain_name(Path::new(log));
+
         // A number in the log's own name distinguishes `worker-1` from `worker-2`.
         let mut own: Vec<&str> = words(&log).collect();
         let mut shape = Vec::new();
@@ -35,6 +37,7 @@ impl Shape {
                 );
             }
         }
+
         shape.dedup_by(|next, one| *next == VARIABLE && *one == VARIABLE);
         Shape(shape.join(" "))
     }
@@ -42,13 +45,15 @@ impl Shape {
 
 /// Whether a file has a number in its name, or the first word of a log's name.
 pub(super) fn may_be_rotated(file: &Path, log: &Path) -> bool {
-    let (name, own) = (plain_name(file), plain_name(log));
+    let name = plain_name(file);
+    let own = plain_name(log);
     name.contains(|c: char| c.is_ascii_digit()) || words(&own).next().is_some_and(|own| name.contains(own))
 }
 
 /// Whether a file has the name of a log, with a date in any order. The year tells it from an address or a process ID.
 pub(super) fn is_dated(file: &Path, log: &str) -> bool {
-    let (name, own) = (plain_name(file), plain_name(Path::new(log)));
+    let name = plain_name(file);
+    let own = plain_name(Path::new(log));
     let digits = |name: &str| name.bytes().filter(u8::is_ascii_digit).count();
     let has_year = |word: &str| match word.bytes().take_while(u8::is_ascii_digit).count() {
         4 => word.len() == 4 && word.starts_with("20"),
@@ -82,7 +87,10 @@ pub(super) fn original_names(path: &str) -> Vec<String> {
         }
         _ => {}
     }
-    names.extend(is_compressed.then(|| format!("{directory}{plain}")));
+
+    if is_compressed {
+        names.push(format!("{directory}{plain}"));
+    }
     names
 }
 

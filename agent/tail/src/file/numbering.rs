@@ -22,12 +22,15 @@ impl FileSource {
                 && number(cursor).is_some()
                 && known.iter().any(|old| old.position.log == cursor.position.log);
         }
+
         for index in 0..self.cursors.len() {
             let newer = &self.cursors[index];
+
             // A scan can miss a file that is being renamed.
             if !newer.position.is_number_unchecked || newer.path.is_none() {
                 continue;
             }
+
             let earlier = self.cursors.iter().filter(|it| {
                 it.position.log == newer.position.log && modified_ns(it) < newer.stat.modified_ns
             });
@@ -37,6 +40,7 @@ impl FileSource {
                 if is_rotating(older, newer, &missing, sink.now.wall.0) {
                     continue;
                 }
+
                 let detail = format!(
                     "`{missing}` is missing between two rotated files, and may be gone unread; keep rotated files, \
                      plain or compressed with gzip or zstd"
@@ -48,6 +52,7 @@ impl FileSource {
                 };
                 declare(&self.settings, &mut self.cursors[index], loss, sink);
             }
+
             self.cursors[index].position.is_number_unchecked = false;
         }
     }
@@ -60,7 +65,8 @@ fn modified_ns(cursor: &Cursor) -> i64 {
 
 /// Writers count in either direction. An empty generation has a file, but no cursor.
 fn missing_between(older: &Cursor, newer: &Cursor) -> Option<String> {
-    let (one, other) = (number(older)?, number(newer)?);
+    let one = number(older)?;
+    let other = number(newer)?;
     (one.min(other) + 1..one.max(other))
         .map(|number| format!("{}.{number}", newer.position.log))
         .find(|path| !EXTENSIONS.iter().any(|extension| exists(&format!("{path}{extension}"))))

@@ -81,7 +81,8 @@ pub(super) struct Position {
 impl Position {
     /// Notes how the file starts.
     pub(crate) fn set_head(&mut self, head: &Head) {
-        (self.fingerprint, self.is_cri) = (Fingerprint::of(head), is_cri(&head.bytes));
+        self.fingerprint = Fingerprint::of(head);
+        self.is_cri = is_cri(&head.bytes);
         // After a truncation, a writer continues in UTF-16 without a new mark.
         let inherited = self.byte_order_mark.filter(|_| head.bytes.contains(&0));
         self.byte_order_mark = ByteOrderMark::of(head).or(inherited);
@@ -89,7 +90,9 @@ impl Position {
 
     /// Continues at an offset whose preceding bytes are unknown.
     pub(crate) fn jump_to(&mut self, offset: u64) {
-        (self.offset, self.tail, self.ahead) = (offset, Checksum::default(), Ahead::default());
+        self.offset = offset;
+        self.tail = Checksum::default();
+        self.ahead = Ahead::default();
     }
 
     pub(crate) fn has_tail_in(&self, content: &mut Content) -> io::Result<bool> {

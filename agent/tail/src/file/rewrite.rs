@@ -35,11 +35,13 @@ impl RewriteDetector {
         if stat.size != self.size || stat.size == 0 {
             return std::mem::replace(self, seen).was_rewritten.then_some(from_ns);
         }
+
         if stat.modified_ns == self.modified_ns
             || now.since(self.suspected.get_or_insert((now, from_ns)).0) < SIZE_WAIT
         {
             return None;
         }
+
         *self = RewriteDetector { was_rewritten: true, ..seen };
         Some(from_ns)
     }

@@ -24,40 +24,52 @@ impl FileSource {
         for cursor in self.cursors.extract_if(.., |cursor| cursor.is_obsolete) {
             sink.forget(key(&self.settings, cursor.id));
         }
+
         let positions: Vec<&Position> = self.cursors.iter().map(|cursor| &cursor.position).collect();
         let (mut files, listing) = discover(&self.settings, &positions, &mut problems);
         sink.catch_up();
-        let (now, before) = (sink.now, self.begin_scan());
-        let (known, shapes) = (self.since_ns.clone(), self.shapes.clone());
+
+        let now = sink.now;
+        let before = self.begin_scan();
+        let known = self.since_ns.clone();
+        let shapes = self.shapes.clone();
+
         for glob in self.settings.globs.iter().map(Glob::as_str).chain([INFERRED]) {
             let since_ns = self.since_ns.entry(glob.to_owned()).or_insert(now.wall.0);
             // Before a time in the future, every rotated file would count as old.
             *since_ns = sink.clock.rewind(*since_ns);
         }
+
         if self.since_ns != known {
             sink.save(key(&self.settings, "since"), &self.since_ns);
         }
+
         let has_no_files = files.is_empty() && problems.is_empty();
         let mut scan = Scan { linked_ns: self.new_links(&listing), listing, problems };
         files.extend(self.search(&mut scan.listing, now));
         let mut files = self.locate(files, sink);
+
         // Again, for the cursors whose files were truncated.
         files.extend(self.search(&mut scan.listing, now));
         self.adopt_all(files, &mut scan, sink);
         self.declare_unseen(&before, sink);
         self.expire(sink);
         self.cursors.sort_by(|one, other| order(one).cmp(&order(other)));
+
         for cursor in &mut self.cursors {
             if let (Some(path), Some((_, error))) = (&cursor.path, &cursor.failed) {
                 scan.problems.push(Problem::unreadable(path, error));
             }
             save(&self.settings, cursor, sink);
         }
+
         self.shapes
             .retain(|log, _| self.cursors.binary_search_by(|cursor| cursor.position.log.cmp(log)).is_ok());
+
         if self.shapes != shapes {
             sink.save(key(&self.settings, "shapes"), &self.shapes);
         }
+
         self.warn(has_no_files);
         self.problems.update(scan.problems, &self.settings.labels, sink);
     }
@@ -86,6 +98,7 @@ impl FileSource {
                 files.extend(cursor.path.clone().and_then(|path| listing.examine(path)));
             }
         }
+
         for Cursor { position, lost, path, content, .. } in &self.cursors {
             let is_sought = lost.map_or(path.is_some() || content.is_none(), |lost| {
                 now.boot.since(lost.boot) < COPY_WAIT || !position.is_drained && !position.is_declared_lost
@@ -111,6 +124,7 @@ impl FileSource {
                 self.limit_open_files(index);
             }
         }
+
         let unclaimed: HashSet<_> = unclaimed.into_keys().collect();
         files.retain(|found| unclaimed.contains(&found.stat.id));
         files
@@ -118,37 +132,49 @@ impl FileSource {
 
     /// Updates a cursor from the file with its inode, and returns whether that file has a cursor now.
     fn locate_cursor(&mut self, index: usize, found: Option<&Found>, sink: &mut Sink) -> bool {
-        let (cursor, now) = (&mut self.cursors[index], sink.now);
-        let (was_closed, was_empty) = (cursor.content.is_none(), cursor.position.fingerprint.is_empty());
+        let cursor = &mut self.cursors[index];
+        let now = sink.now;
+        let was_closed = cursor.content.is_none();
+        let was_empty = cursor.position.fingerprint.is_empty();
         let is_restored = was_closed && cursor.path.is_none() && cursor.lost.is_none();
         let was_current = cursor.is_current || is_restored && !cursor.position.is_drained;
+
         match found {
             // Without a fingerprint or a time of birth, a reused inode would go unnoticed.
             Some(found) if was_closed && was_empty && found.stat.id.born_ns == 0 && !found.is_current => {
-                (cursor.position.file, cursor.path, cursor.lost) = (None, None, Some(now));
+                cursor.position.file = None;
+                cursor.path = None;
+                cursor.lost = Some(now);
             }
             Some(found) => cursor.locate(found, now),
             None if was_closed => {
-                (cursor.path, cursor.is_current, cursor.lost) = (None, false, cursor.lost.or(Some(now)))
+                cursor.path = None;
+                cursor.is_current = false;
+                cursor.lost = cursor.lost.or(Some(now));
             }
             None => {
                 cursor.changed = if cursor.path.take().is_some() { now.boot } else { cursor.changed };
                 cursor.is_current = false;
             }
         }
-        let (is_lost, written_ns) = (cursor.lost.is_some(), cursor.position.written_ns);
+
+        let is_lost = cursor.lost.is_some();
+        let written_ns = cursor.position.written_ns;
         let is_changed = !is_lost && cursor.verify(now).is_ok_and(|is_same| !is_same);
+
         // An empty file shows no truncation.
         let is_rotated = !cursor.is_at_log_path() || was_empty && cursor.stat.written_ns() != written_ns;
         if was_current && is_rotated {
             let log = cursor.position.log.clone();
             self.note_rotation(log, written_ns);
         }
+
         let cursor = &mut self.cursors[index];
         if is_changed {
             cursor.is_current = cursor.is_at_log_path();
             return self.detach(index, sink);
         }
+
         let Some(found) = found.filter(|_| !is_lost) else { return false };
         if cursor.is_current {
             cursor.position.written_ns = found.stat.written_ns();
@@ -156,11 +182,13 @@ impl FileSource {
         if was_current {
             self.note_name(index, found);
         }
+
         let cursor = &mut self.cursors[index];
         if cursor.is_current && found.log != cursor.position.log && cursor.is_at_end() {
             let former = std::mem::replace(&mut cursor.position.log, found.log.clone());
             remember(&mut cursor.position.aliases, &former);
-            (cursor.position.target, cursor.streams) = (found.target.clone(), None);
+            cursor.position.target = found.target.clone();
+            cursor.streams = None;
         }
         true
     }
@@ -169,14 +197,21 @@ impl FileSource {
     /// at once, so that the next copy is recognised too. Returns whether one did.
     pub(super) fn detach(&mut self, index: usize, sink: &mut Sink) -> bool {
         let cursor = &mut self.cursors[index];
-        let (file, path, content) = (cursor.position.file.take(), cursor.path.take(), cursor.content.take());
+        let file = cursor.position.file.take();
+        let path = cursor.path.take();
+        let content = cursor.content.take();
         let is_current = std::mem::take(&mut cursor.is_current);
+
         // The agent may have been paused since it read the clock.
         let wall = WallTime(sink.now.wall.0.max(cursor.stat.changed_ns));
-        (cursor.lost, cursor.position.was_truncated) = (Some(Now { wall, ..sink.now }), is_current);
+        cursor.lost = Some(Now { wall, ..sink.now });
+        cursor.position.was_truncated = is_current;
         save(&self.settings, cursor, sink);
+
         if is_current {
-            let (before, stat) = (&cursor.position, cursor.stat);
+            let before = &cursor.position;
+            let stat = cursor.stat;
+
             let position = Position {
                 log: before.log.clone(),
                 target: before.target.clone(),
@@ -188,6 +223,7 @@ impl FileSource {
                 ..Position::default()
             };
             self.note_rotation(position.log.clone(), position.written_ns);
+
             let mut next =
                 Cursor { path, content, stat, is_current, changed: sink.now.boot, ..self.cursor(position) };
             next.verify(sink.now).ok();
@@ -214,6 +250,7 @@ impl FileSource {
             if cursor.position.is_finished || cursor.position.is_drained && cursor.is_at_end() && is_quiet {
                 cursor.content = None;
             }
+
             let is_undeclared = !cursor.position.is_drained && !cursor.position.is_declared_lost;
             if let Some(lost) =
                 cursor.lost.filter(|lost| is_undeclared && now.boot.since(lost.boot) >= COPY_WAIT)
@@ -221,6 +258,7 @@ impl FileSource {
                 self.declare_loss(index, lost.wall.0, sink);
             }
         }
+
         let log_exists = |cursor: &Cursor| Path::new(&cursor.position.log).try_exists().ok();
         let is_over = |cursor: &mut Cursor| {
             let kept = if cursor.position.is_drained || cursor.position.was_truncated {
@@ -231,12 +269,14 @@ impl FileSource {
             // A directory that cannot be read may still hold the file.
             cursor.lost.is_some_and(|lost| now.boot.since(lost.boot) > kept) && log_exists(cursor).is_some()
         };
+
         let removed: Vec<_> =
             self.dormant.extract_if(.., |cursor| log_exists(cursor) == Some(false)).collect();
         if !removed.is_empty() {
             self.since_ns.insert(INFERRED.to_owned(), now.wall.0);
             sink.save(key(&self.settings, "since"), &self.since_ns);
         }
+
         for cursor in self.cursors.extract_if(.., is_over).chain(removed) {
             sink.forget(key(&self.settings, cursor.id));
         }
@@ -247,6 +287,7 @@ impl FileSource {
         if Path::new(log).try_exists().is_err() {
             return;
         }
+
         // A file that was empty cannot be recognised. But rotation deletes the oldest file first, so if an older one
         // is still there, this one was found as a new generation. Without a successor, so it was if any other is there.
         let is_evidence = |other: &Cursor| {
@@ -256,7 +297,9 @@ impl FileSource {
         };
         let is_safe = fingerprint.is_empty() && self.cursors.iter().any(is_evidence);
         let cursor = &mut self.cursors[index];
-        (cursor.position.is_drained, cursor.position.is_declared_lost) = (is_safe, true);
+        cursor.position.is_drained = is_safe;
+        cursor.position.is_declared_lost = true;
+
         if !is_safe {
             let loss = loss(&cursor.position, lost_ns);
             declare(&self.settings, cursor, loss, sink);

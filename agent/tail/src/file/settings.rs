@@ -37,6 +37,7 @@ pub(crate) fn file(config: &LogFileConfig) -> Result<FileSettings, String> {
     if config.paths.is_empty() {
         return Err("needs `paths`, such as [\"/var/log/app/*.log\"]".to_owned());
     }
+
     let start = Some(&config.multiline_start).filter(|text| !text.is_empty());
     Ok(FileSettings {
         name: config.name.clone(),

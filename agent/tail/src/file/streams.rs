@@ -24,7 +24,9 @@ pub(super) struct Streams {
 
 impl Streams {
     pub(crate) fn new(settings: &FileSettings, position: &Position) -> Streams {
-        let (log, envelope) = (position.log.as_str(), position.envelope(settings));
+        let log = position.log.as_str();
+        let envelope = position.envelope(settings);
+
         let container =
             settings.excluded_containers.as_ref().map(|excluded| (Container::of(Path::new(log)), excluded));
         let (service, mut own, is_wanted) = match &container {
@@ -34,11 +36,13 @@ impl Streams {
             }
             None => (&settings.name, vec![("filename", log)], true),
         };
+
         if envelope == Envelope::Cri {
             own.extend(
                 pod_labels(log).or_else(|| pod_labels(position.target.as_ref()?)).into_iter().flatten(),
             );
         }
+
         let labels =
             |stream| stream_labels(&settings.labels, service, &[&own[..], &[("stream", stream)]].concat());
         let outputs = match envelope {
@@ -63,15 +67,18 @@ impl Streams {
     ) -> impl FnMut(&Record<'_>) -> bool {
         let mut numbers = [None; 2];
         move |record| {
-            let (text, is_stderr) = (&*record.text, record.output == Output::Stderr);
+            let text = &*record.text;
+            let is_stderr = record.output == Output::Stderr;
             let Some(labels) = &self.outputs[usize::from(is_stderr)] else { return true };
             let stream = *numbers[usize::from(is_stderr)].get_or_insert_with(|| sink.stream(labels));
             self.is_garbled |= record.is_malformed;
+
             let (own_ns, level) = settings.parser.parse(text, position.last_time.context(sink.now.wall.0));
             let at_ns =
                 if settings.prefers_own_time { own_ns.or(record.at_ns) } else { record.at_ns.or(own_ns) };
             let at_ns = position.last_time.time_of(text, at_ns, reading);
             let line = Line { text, at_ns, level, metadata: Metadata::default() };
+
             let in_private_key =
                 if is_stderr { &mut position.stderr_in_private_key } else { &mut position.in_private_key };
             sink.push(stream, &line, in_private_key, counts);

@@ -35,13 +35,17 @@ struct Newest {
 
 impl FileSource {
     pub(super) fn begin_scan(&mut self) -> Before {
-        self.cursors.iter_mut().for_each(|cursor| cursor.has_copy = false);
+        for cursor in &mut self.cursors {
+            cursor.has_copy = false;
+        }
+
         let mut logs = BTreeMap::new();
         for (index, Cursor { position, is_current, .. }) in self.cursors.iter().enumerate() {
             let rank = (*is_current, !position.is_drained, position.written_ns, index);
             let highest = logs.entry(&position.log).or_insert(rank);
             *highest = rank.max(*highest);
         }
+
         let newest = logs.into_values().map(|(was_current, _, written_ns, index)| {
             let was_empty = self.cursors[index].position.fingerprint.is_empty();
             Newest { index, was_current, was_empty, written_ns }
@@ -61,6 +65,7 @@ impl FileSource {
             );
             declare(&self.settings, cursor, Loss { cause, detail, range_ns }, sink);
         }
+
         self.declare_missing_numbers(before.count, sink);
         self.scanned = Some(sink.now);
     }
@@ -78,13 +83,16 @@ impl FileSource {
         let (known, new) = self.cursors.split_at(count);
         let cursor = &known[newest.index];
         let Cursor { position, stat, .. } = cursor;
+
         // A lost cursor with unread lines declares its own gap.
         let is_gone = !is_kept(cursor) && (cursor.lost.is_none() || position.is_drained);
+
         // An empty file shows no truncation.
         let is_refilled = newest.was_empty && cursor.is_current && stat.written_ns() != newest.written_ns;
         if !is_gone && !is_refilled {
             return None;
         }
+
         // Nor can its copy be recognised, so an older generation stands in for it.
         let is_older = |other: &Cursor| other.position.log == position.log && other.id != cursor.id;
         if (is_refilled || position.fingerprint.is_empty())
@@ -92,14 +100,17 @@ impl FileSource {
         {
             return None;
         }
+
         let is_late = self.is_late(now);
         let mut later: Vec<&Cursor> = new.iter().filter(|it| it.position.log == position.log).collect();
         if later.is_empty() && is_gone && is_late && newest.was_current {
             later.extend(new.iter().filter(|it| is_same_series(&it.position.log, &position.log)));
         }
+
         later.retain(|it| {
             it.is_current || !it.position.is_drained && it.stat.modified_ns >= newest.written_ns
         });
+
         let next_ns = later.iter().map(|it| it.stat.created_ns().min(it.stat.modified_ns)).min();
         let written_ns =
             if is_refilled { newest.written_ns } else { stat.written_ns().max(newest.written_ns) };
@@ -110,9 +121,11 @@ impl FileSource {
             let from_ns = if scanned_ns < to_ns { written_ns.max(scanned_ns) } else { written_ns };
             return Some(from_ns..=to_ns.saturating_add(REPLACE_NS_MAX));
         }
+
         if !(is_gone && is_late && newest.was_current) {
             return None;
         }
+
         // No rotated file is left, so only the time without a file tells one rotation from several.
         let from_ns = if stat.is_deleted { stat.changed_ns } else { written_ns.max(scanned_ns) };
         let to_ns = next_ns.or_else(|| directory_modified_ns(&position.log)).unwrap_or(now.wall.0);
@@ -127,7 +140,8 @@ fn is_kept(cursor: &Cursor) -> bool {
 
 /// Whether two logs differ only in a date or number, as when a writer starts a new name each hour.
 fn is_same_series(one: &str, other: &str) -> bool {
-    let (one, other) = (Path::new(one), Path::new(other));
+    let one = Path::new(one);
+    let other = Path::new(other);
     one.parent() == other.parent() && Shape::of(one, "") == Shape::of(other, "")
 }
 

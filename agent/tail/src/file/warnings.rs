@@ -7,13 +7,16 @@ use crate::multiline::RecordStart;
 impl FileSource {
     /// Logs the warnings that are new since the source was configured.
     pub(super) fn warn(&mut self, has_no_files: bool) {
-        let (settings, parser) = (&self.settings, &self.settings.parser);
+        let settings = &self.settings;
+        let parser = &self.settings.parser;
+
         let mut warn = |problem: &'static str, advice: &dyn Fn() -> String| {
             if !self.warned.contains(&problem) {
                 self.warned.push(problem);
                 tracing::warn!(class = "action", source = settings.name, advice = advice(), "{problem}");
             }
         };
+
         // A host may well have no containers.
         if has_no_files && self.cursors.is_empty() && settings.excluded_containers.is_none() {
             warn("`paths` of a log source match no file", &|| {
@@ -21,6 +24,7 @@ impl FileSource {
                 format!("check `{}` and `exclude`; files that appear later are read", globs.join("`, `"))
             });
         }
+
         if parser.regex_misses.never_matches() {
             warn("`regex` of a log source matches none of its first lines", &|| {
                 "correct `regex`; until then, lines get the time of reading".to_owned()
@@ -30,6 +34,7 @@ impl FileSource {
                 "correct `time_format` or `time_field`; until then, lines get the time of reading".to_owned()
             });
         }
+
         if let Some(name) = parser.time.ambiguous_zone.get() {
             warn("a log source has times in an ambiguous zone", &|| {
                 format!(
@@ -37,11 +42,13 @@ impl FileSource {
                 )
             });
         }
+
         if settings.multiline_start.as_ref().is_some_and(RecordStart::never_matches) {
             warn("`multiline_start` of a log source matches none of its first lines", &|| {
                 "correct `multiline_start`; until then, unrelated lines are joined".to_owned()
             });
         }
+
         let is_garbled = |streams: &Streams| streams.is_garbled;
         if let Some(cursor) =
             self.cursors.iter().find(|cursor| cursor.streams.as_ref().is_some_and(is_garbled))

@@ -96,17 +96,21 @@ impl Entry {
 
     /// The stream, unless the unit is not collected.
     pub(crate) fn labels(&self, settings: &JournalSettings) -> Option<Labels> {
-        let (unit, identifier, container) =
-            (self.unit(), text(&self.syslog_identifier), text(&self.container_name));
+        let unit = self.unit();
+        let identifier = text(&self.syslog_identifier);
+        let container = text(&self.container_name);
         if !settings.collects(&[if unit.is_empty() { &identifier } else { &unit }, &container]) {
             return None;
         }
-        let (label, compose) = (unit_label(&unit), text(&self.com_docker_compose_service));
+
+        let label = unit_label(&unit);
+        let compose = text(&self.com_docker_compose_service);
         let names = [&compose, &container, label.trim_end_matches(".service"), &identifier];
         let service = names.into_iter().find(|name| !name.is_empty()).unwrap_or(JOURNAL);
-        let (image, stream) =
-            (text(&self.image_name), if self.priority == "3" { "stderr" } else { "stdout" });
+        let image = text(&self.image_name);
+        let stream = if self.priority == "3" { "stderr" } else { "stdout" };
         let labels = [("unit", &*label), ("container", &container), ("image", &image), ("stream", stream)];
+
         // Any sender can set `CONTAINER_NAME`, and rules select by a service's labels.
         let trusted: &str = if self.uid == "0" && !container.ends_with(".service") { &container } else { "" };
         Some(stream_labels(

@@ -24,8 +24,10 @@ impl PartialLines {
             self.0.push((entry, now));
             return None;
         };
+
         let (line, grown) = &mut self.0[index];
         *grown = now;
+
         // Docker's parts have 16 KiB, so what is passed on early is not cut.
         let is_full = line.append(&entry) + (64 << 10) > MESSAGE_BYTES_MAX;
         (is_last || is_full).then(|| self.0.remove(index).0)

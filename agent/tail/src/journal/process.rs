@@ -32,19 +32,25 @@ impl Journalctl {
     /// Starts the child. `from` is the option that selects the first entry.
     pub(crate) fn start(selection: &[OsString], from: &str) -> Result<Journalctl, Problem> {
         let start = || {
-            let ((output, stdout), (errors, stderr)) = (UnixStream::pair()?, UnixStream::pair()?);
+            let (output, stdout) = UnixStream::pair()?;
+            let (errors, stderr) = UnixStream::pair()?;
             output.set_read_timeout(Some(BACKLOG_WAIT))?;
             errors.set_nonblocking(true)?;
+
             let mut command = Command::new("journalctl");
             command.args(["--follow", "--no-tail", "--all", "--quiet", "--no-pager", "--output=json", from]);
             command
                 .arg(format!("--output-fields={FIELDS}"))
                 .env("SYSTEMD_COLORS", "0")
                 .env_remove("NOTIFY_SOCKET");
+
             // Without `--merge`, `--follow` skips earlier boots.
             command.arg("--merge").args(selection);
             command.stdin(Stdio::null()).stdout(OwnedFd::from(stdout)).stderr(OwnedFd::from(stderr));
-            let (buffer, last_error, child) = (Vec::new(), String::new(), command.spawn()?);
+
+            let buffer = Vec::new();
+            let last_error = String::new();
+            let child = command.spawn()?;
             Ok(Journalctl {
                 child,
                 output,
@@ -64,25 +70,32 @@ impl Journalctl {
         let has_ended = memchr::memchr(b'\n', &self.buffer).is_none() && self.fill();
         let mut errors = Vec::new();
         (&self.errors).take(READ_BYTES).read_to_end(&mut errors).ok();
+
         if let Some(line) = String::from_utf8_lossy(&errors).trim().lines().last() {
             self.last_error = line.chars().take(200).collect();
         }
-        let (mut used, mut has_room) = (0, true);
+
+        let mut used = 0;
+        let mut has_room = true;
         while let Some(length) = memchr::memchr(b'\n', &self.buffer[used..]).filter(|_| has_room) {
             has_room = emit(
                 Some(&self.buffer[used..used + length]).filter(|_| !std::mem::take(&mut self.is_skipping)),
             );
             used += length + 1;
         }
+
         self.buffer.drain(..used);
         if has_room && self.buffer.len() > ENTRY_BYTES_MAX {
-            (self.buffer, self.is_skipping) = (Vec::new(), true);
+            self.buffer = Vec::new();
+            self.is_skipping = true;
         }
+
         if has_ended {
             let text =
                 format!("`journalctl` exited: {}", self.last_error).trim_end_matches([':', ' ']).to_owned();
             return Err(Problem { text, advice: "run `journalctl --follow` as the agent's user".to_owned() });
         }
+
         Ok(!has_room || self.has_backlog)
     }
 

@@ -59,7 +59,8 @@ impl Reader {
     pub(super) fn restore(key: &str, value: &serde_json::Value) -> Option<(String, Reader)> {
         let namespace = key.strip_prefix(JOURNAL)?.trim_start_matches(':');
         let position = Position::deserialize(value).ok()?;
-        let (writer, is_resuming) = (Writer::new(position.in_private_key), !position.cursor.is_empty());
+        let writer = Writer::new(position.in_private_key);
+        let is_resuming = !position.cursor.is_empty();
         Some((namespace.to_owned(), Reader { position, writer, is_resuming, ..Reader::new(namespace) }))
     }
 
@@ -69,7 +70,8 @@ impl Reader {
 
     /// Stops the child, and lets the next one start at once.
     pub(super) fn reset(&mut self) {
-        (self.child, self.start_at) = (None, BootTime(0));
+        self.child = None;
+        self.start_at = BootTime(0);
     }
 
     pub(super) fn begin_window(&mut self, sink: &mut Sink) {
@@ -79,21 +81,27 @@ impl Reader {
 
     /// Reads the entries that have arrived. Returns whether more may be waiting.
     pub(super) fn read(&mut self, settings: &JournalSettings, sink: &mut Sink, counts: &mut Counts) -> bool {
-        let (now, lines) = (sink.now.boot, counts.lines);
+        let now = sink.now.boot;
+        let lines = counts.lines;
+
         let has_more = self.follow(settings, sink, counts).unwrap_or_else(|problem| {
-            (self.failure, self.start_at) = (Some(problem), self.backoff.refused(now, &mut SystemRng));
+            self.failure = Some(problem);
+            self.start_at = self.backoff.refused(now, &mut SystemRng);
             false
         });
+
         if self.child.is_some() && now.since(self.start_at) >= STARTED {
             self.failure = None;
             self.backoff.accepted();
         }
+
         while !self.is_resuming
             && let Some(entry) = self.partial.take_overdue(now, has_more)
         {
             self.writer.write(&entry, settings, sink, counts);
             self.is_unsaved = true;
         }
+
         if counts.lines > lines || std::mem::take(&mut self.writer.has_declared_gap) {
             self.save(sink);
         }
@@ -122,6 +130,7 @@ impl Reader {
             None if sink.now.boot < self.start_at => return Ok(false),
             None => self.start(settings, sink)?,
         };
+
         let has_more = child.read(|line| {
             match line.and_then(|line| serde_json::from_slice::<Entry>(line).ok()) {
                 Some(entry) => self.push(entry, settings, sink, counts),
@@ -137,6 +146,7 @@ impl Reader {
             }
             !sink.is_full()
         })?;
+
         self.child = Some(child);
         Ok(has_more)
     }
@@ -145,13 +155,17 @@ impl Reader {
         let position = &mut self.position;
         if position.at_ns == 0 {
             let age_ns = i64::try_from(settings.config.age_max.duration().as_nanos()).unwrap_or(i64::MAX);
-            (position.at_ns, self.is_unsaved) = (sink.now.wall.0.saturating_sub(age_ns).max(1), true);
+            position.at_ns = sink.now.wall.0.saturating_sub(age_ns).max(1);
+            self.is_unsaved = true;
         }
+
         let unsaved = std::mem::take(&mut self.partial).cursors();
         if !self.is_resuming {
             position.incomplete = unsaved;
         }
-        (self.start_at, self.is_resuming) = (sink.now.boot, !position.cursor.is_empty());
+
+        self.start_at = sink.now.boot;
+        self.is_resuming = !position.cursor.is_empty();
         let from = match self.is_resuming {
             true => format!("--cursor={}", position.incomplete.first().unwrap_or(&position.cursor)),
             false => format!("--since=@{}", sink.clock.rewind(position.at_ns) / 1_000_000_000),
@@ -165,6 +179,7 @@ impl Reader {
             let Position { cursor, at_ns: last_ns, incomplete, .. } = &self.position;
             let is_entry = |cursor: &String| identity(cursor) == identity(&entry.cursor);
             self.is_resuming = !is_entry(cursor);
+
             if !self.is_resuming || !incomplete.is_empty() && at_ns <= *last_ns {
                 if incomplete.iter().any(is_entry) || self.partial.continues(&entry) {
                     self.partial.join(entry, sink.now.boot);
@@ -174,11 +189,15 @@ impl Reader {
                 }
                 return;
             }
+
             self.is_resuming = false;
             self.declare_vacuum(at_ns, settings, sink);
         }
+
         self.position.cursor.clone_from(&entry.cursor);
-        (self.position.at_ns, self.is_unsaved) = (at_ns, true);
+        self.position.at_ns = at_ns;
+        self.is_unsaved = true;
+
         if let Some(entry) = self.partial.join(entry, sink.now.boot) {
             self.writer.write(&entry, settings, sink, counts);
         }

@@ -20,12 +20,17 @@ impl Suppressions {
     /// Notes an entry. Returns the loss that it reports, unless that unit is not collected.
     pub(super) fn observe(&mut self, entry: &Entry, at_ns: i64, settings: &JournalSettings) -> Option<Gap> {
         let first_ns = *self.first_ns.get_or_insert(at_ns);
-        let (unit, has_room) = (entry.unit(), self.last_ns.len() < UNITS_MAX);
+        let unit = entry.unit();
+        let has_room = self.last_ns.len() < UNITS_MAX;
         match self.last_ns.get_mut(&*unit) {
             Some(last_ns) => *last_ns = at_ns,
             None if has_room => drop(self.last_ns.insert(unit.into_owned(), at_ns)),
-            None => (self.first_ns, self.last_ns) = (Some(at_ns), HashMap::new()),
+            None => {
+                self.first_ns = Some(at_ns);
+                self.last_ns = HashMap::new();
+            }
         }
+
         let message = entry.is_from_journald().then(|| entry.message())?;
         let (lines, unit, cause, detail) = match message.split(' ').collect::<Vec<_>>()[..] {
             // Before version 236, the unit is a control group.
@@ -44,11 +49,13 @@ impl Suppressions {
             ),
             _ => return None,
         };
+
         // The containers of Docker share its limit, and may be selected by their own names.
         let name = if unit.is_empty() { "kernel" } else { unit };
         if !settings.collects(&[name]) && (unit != "docker.service" || settings.excludes(unit)) {
             return None;
         }
+
         let label = unit_label(unit);
         let labels = [("unit", &*label)].into_iter().chain(settings.labels.iter());
         Some(Gap {

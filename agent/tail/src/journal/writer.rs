@@ -36,8 +36,10 @@ impl Writer {
             sink.declare(gap);
             self.has_declared_gap = true;
         }
+
         let Some(labels) = entry.labels(settings) else { return };
         self.own_entries += u32::from(entry.is_own());
+
         if entry.is_own() && self.own_entries > OWN_ENTRIES_MAX {
             if self.own_entries == OWN_ENTRIES_MAX + 1 {
                 let detail =
@@ -46,12 +48,15 @@ impl Writer {
             }
             return;
         }
-        let (message, metadata) = (entry.message(), entry.metadata());
+
+        let message = entry.message();
+        let metadata = entry.metadata();
         let (text, rest) = message.split_at(message.floor_char_boundary(MESSAGE_BYTES_MAX));
         if !rest.is_empty() {
             let detail = format!("a journal message was cut to its first {MESSAGE_BYTES_MAX} bytes");
             sink.gap("line_too_long", detail, &labels, at_ns..=at_ns);
         }
+
         let text = text.trim_end_matches(['\r', '\n']);
         let line = Line { text, at_ns: Some(at_ns), level: entry.level(text), metadata: Metadata(&metadata) };
         let stream = sink.stream(&labels);

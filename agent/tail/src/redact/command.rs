@@ -13,6 +13,7 @@ pub(super) fn password(text: &[u8], start: usize, is_json: bool) -> Option<Span>
     if before.ends_with(b"/") && !before.ends_with(b"bin/") {
         return None;
     }
+
     let limit = text.len().min(start + COMMAND_BYTES);
     let program_end = run(&text[..limit], start, is_word);
     let flags: &[&[u8]] = match &text[start..program_end] {
@@ -21,13 +22,16 @@ pub(super) fn password(text: &[u8], start: usize, is_json: bool) -> Option<Span>
         b"curl" => &[b" -u ", b" --user "],
         _ => return None,
     };
+
     let program = &text[start..program_end];
+
     // The later flags of `sshpass` are those of the program that it runs.
     let end = if program == b"sshpass" {
         program_end + 1
     } else {
         run(&text[..limit], program_end, |byte| !b"|;&\n".contains(&byte))
     };
+
     text.get(program_end).filter(|byte| **byte == b' ')?;
     let at = (program_end..end)
         .find_map(|at| Some(at + flags.iter().find(|flag| text[at..].starts_with(flag))?.len()))?;
@@ -36,6 +40,7 @@ pub(super) fn password(text: &[u8], start: usize, is_json: bool) -> Option<Span>
         [] => at..until(text, at, |byte| byte <= b' '),
         _ => quoted(text, at, is_json),
     };
+
     // In `docker run --name mysql -p3306:3306`, the flag belongs to another program.
     let may_be_value = before
         .strip_suffix(b" ")
@@ -48,6 +53,7 @@ pub(super) fn password(text: &[u8], start: usize, is_json: bool) -> Option<Span>
     {
         return None;
     }
+
     let user = if program == b"curl" { memchr::memchr(b':', &text[span.clone()])? + 1 } else { 0 };
     Some(span.start + user..span.end)
 }

@@ -36,6 +36,7 @@ pub(super) fn value(text: &[u8], found: Span, is_json: bool) -> Option<Span> {
         found.start - text[context..found.start].iter().rev().take_while(|byte| is_word(**byte)).count();
     let name =
         Name { known: &text[found.clone()], whole: &text[start..found.end], before: &text[context..start] };
+
     let suffix = SUFFIXES.iter().find(|suffix| text[found.end..].starts_with(suffix));
     let is_numbered = name.known == b"password" && matches!(text[found.end..], [b'1' | b'2', ..]);
     let end = found.end + suffix.map_or(usize::from(is_numbered), |suffix| suffix.len());
@@ -43,6 +44,7 @@ pub(super) fn value(text: &[u8], found: Span, is_json: bool) -> Option<Span> {
         .or_else(|| argument(text, &name, end, is_json))
         .or_else(|| element(text, &name, end, is_json))
         .or_else(|| value_field(text, &name, end, is_json))?;
+
     // The search continues after a secret, but inside any other value, so that must be short.
     (span.len() > CONTEXT_BYTES || is_secret(&name, &text[span.clone()])).then_some(span)
 }
@@ -52,6 +54,7 @@ fn is_secret(name: &Name<'_>, value: &[u8]) -> bool {
     let is_placeholder = value.iter().all(|byte| *byte == b'*')
         || matches!(value, [mark] if mark.is_ascii_punctuation())
         || value.starts_with(b"${") && value.ends_with(b"}");
+
     // Java prints an object as `Token{...}` or `com.example.Token@1b6d3586`.
     let is_object = name.known == b"token"
         && match &value[run(value, 0, |byte| byte.is_ascii_alphabetic() || byte == b'.')..] {
@@ -67,6 +70,7 @@ fn is_secret(name: &Name<'_>, value: &[u8]) -> bool {
                         .any(|class| value[..value.len() - rest.len()].ends_with(class))
             }
         };
+
     !(is_directory || is_placeholder || is_object || CONSTANTS.contains(&value))
 }
 
@@ -79,14 +83,17 @@ fn assigned(text: &[u8], name: &Name<'_>, name_end: usize, is_json: bool) -> Opt
     let is_assignment = separator != b":" && name_quote.is_empty();
     let is_spaced = text[..at].ends_with(b" ");
     at += separator.len();
+
     // In logfmt, `password= user=ann` has an empty value.
     if !is_assignment || is_spaced {
         at = spaces(at);
     }
+
     if text[at..].starts_with(b"[") && !quote(&text[at + 1..]).is_empty() {
         let end = run(text, at, |byte| byte != b']').max(quoted(text, at + 1, is_json).end);
         return Some(at + 1..end);
     }
+
     let span = match quote(&text[at..]) {
         // This quote closes the string that contains the name.
         b"\"" if name_quote != b"\"" && (is_json || matches!(text.get(at + 1), None | Some(b' '))) => {
@@ -119,6 +126,7 @@ fn after_colon(text: &[u8], name: &Name<'_>, at: usize) -> Option<Span> {
     if is_pam_service || is_joined && is_path || last_word.ends_with(b"/etc/") {
         return None;
     }
+
     let span = word(text, name, at);
     let value = &text[span.clone()];
     let is_line_number =
@@ -129,6 +137,7 @@ fn after_colon(text: &[u8], name: &Name<'_>, at: usize) -> Option<Span> {
     if name.known == b"cookie" && value.contains(&b'=') || value == b"digest" || value.starts_with(b"aws4-") {
         return Some(at..until(text, at, |byte| byte == b'\n'));
     }
+
     // A plain word is usually prose, as in `invalid token: expired`.
     let is_prose = value.len() < TOKEN_BYTES_MIN
         && value.iter().all(|byte| byte.is_ascii_alphabetic() || b".:".contains(byte));
@@ -149,6 +158,7 @@ fn argument(text: &[u8], name: &Name<'_>, name_end: usize, is_json: bool) -> Opt
     {
         return None;
     }
+
     let closed = name_end + quote(&text[name_end..]).len();
     let is_item = closed > name_end;
     let at = run(text, closed, |byte| byte == b' ' || is_item && byte == b',');
@@ -169,6 +179,7 @@ fn argument(text: &[u8], name: &Name<'_>, name_end: usize, is_json: bool) -> Opt
 fn element(text: &[u8], name: &Name<'_>, name_end: usize, is_json: bool) -> Option<Span> {
     name.before.iter().rfind(|byte| !is_word(**byte) && **byte != b':').filter(|byte| **byte == b'<')?;
     text.get(name_end).filter(|byte| matches!(byte, b'>' | b' '))?;
+
     let at = run(text, name_end, |byte| byte != b'>' && byte != b'<');
     let content = text[at..].strip_prefix(b">").filter(|_| !text[..at].ends_with(b"/"))?;
     let is_cdata = content.starts_with(b"<![cdata[");
@@ -183,6 +194,7 @@ fn element(text: &[u8], name: &Name<'_>, name_end: usize, is_json: bool) -> Opti
         }
         return Some(start..end);
     }
+
     let end = find(start, b'<');
     let closing = text[end..].strip_prefix(b"</")?;
     memmem::find(&closing[..closing.len().min(CONTEXT_BYTES)], name.whole).map(|_| start..end)
@@ -201,6 +213,7 @@ fn value_field(text: &[u8], name: &Name<'_>, name_end: usize, is_json: bool) -> 
 fn word(text: &[u8], name: &Name<'_>, at: usize) -> Span {
     let is_query = matches!(name.before, [.., b'?' | b'&']);
     let is_quoted = name.before.iter().filter(|byte| **byte == b'\'').count() % 2 == 1;
+
     // ODBC puts a value with semicolons in braces.
     let braced = text[at..]
         .strip_prefix(b"{")
@@ -209,6 +222,7 @@ fn word(text: &[u8], name: &Name<'_>, at: usize) -> Span {
     loop {
         end = until(text, end, |byte| byte <= b' ' || b"&;,)]}'%".contains(&byte));
         let [byte, rest @ ..] = &text[end..] else { return at..end };
+
         let (marks, after) =
             rest.split_at(rest.iter().take(8).take_while(|next| b",;:.)]}'".contains(next)).count());
         let is_separated = matches!(marks.last().unwrap_or(byte), b',' | b';') && starts_pair(after);

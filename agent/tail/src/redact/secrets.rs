@@ -47,22 +47,31 @@ impl Finder {
             let line = original.trim_ascii_end();
             let start = line.iter().rposition(|byte| !is_base64(*byte)).map_or(0, |at| at + 1);
             let is_body = start == 0 || line.len() - start >= 40;
-            spans.extend(is_body.then_some(start..line.len()));
+            if is_body {
+                spans.push(start..line.len());
+            }
             *in_private_key = is_body || line.starts_with(b"Proc-Type:") || line.starts_with(b"DEK-Info:");
         }
+
         self.lowercase.clear();
+
         // In place, the compiler uses vector instructions.
         self.lowercase.extend_from_slice(original);
         self.lowercase.make_ascii_lowercase();
+
         // rsyslog writes a line break as `#012`, and a tab as `#011`.
         for at in memchr::memchr_iter(b'#', original) {
             if let [_, b'0', b'1', code @ (b'1' | b'2' | b'5'), ..] = original[at..] {
                 self.lowercase[at..at + 4].fill(if code == b'1' { b'\t' } else { b'\n' });
             }
         }
-        let (text, mut at) = (self.lowercase.as_slice(), 0);
+
+        let text = self.lowercase.as_slice();
+        let mut at = 0;
         while let Some(found) = self.candidates.find_at(text, at) {
-            let (start, end) = (found.start(), found.end());
+            let start = found.start();
+            let end = found.end();
+
             // Searching from inside a word would also make a long word take quadratic time.
             let starts_word = start == 0 || !is_word(text[start - 1]) || text[..start].ends_with(b"\\n");
             let word = || start..run(text, end, is_word);
@@ -98,6 +107,7 @@ impl Finder {
                 }
                 _ => named::value(text, start..end, is_json),
             };
+
             at = span.as_ref().map_or(end, |span| span.end.max(end));
             spans.extend(span);
         }

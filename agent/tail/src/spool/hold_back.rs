@@ -59,7 +59,8 @@ impl Spool {
         if !self.state.leader_ends.contains(&end) && self.state.leader_ends.len() < RANGES_MAX {
             self.state.leader_ends.push(end);
         }
-        (self.state.leader, self.state.stored) = (leader, 0);
+        self.state.leader = leader;
+        self.state.stored = 0;
         self.held =
             Held { times: std::mem::take(&mut self.held.times), ..Held::after(self.state.acknowledged) };
     }
@@ -71,13 +72,16 @@ impl Spool {
         if marks.back().is_none_or(|(last, _)| *last < self.state.stored) {
             marks.push_back((self.state.stored, report.now_ns));
         }
+
         let count_before = |at_ns: i64| marks.partition_point(|(_, stored_ns)| *stored_ns < at_ns);
         let last_of =
             |count: usize| count.checked_sub(1).and_then(|at| marks.get(at)).map_or(0, |mark| mark.0);
-        let (exported, count) = (last_of(count_before(report.exported_ns)), count_before(report.released_ns));
+        let exported = last_of(count_before(report.exported_ns));
+        let count = count_before(report.released_ns);
         let released = last_of(count);
         marks.drain(..count.max(marks.len().saturating_sub(BATCHES_MAX)));
         self.mark_exported(exported);
+
         // Memory has no room for held batches.
         self.release(if self.memory.is_some() { self.state.stored } else { released });
         if self.state.acknowledged == self.last_sequence() {
@@ -143,19 +147,26 @@ impl Spool {
 
     /// Extends the last range, unless a leader may have only the batches before this one.
     fn add_deleted(&mut self, sequence: u64, times: Option<(i64, i64)>) {
-        let (id, is_exported) = (self.state.id_of(sequence), sequence <= self.held.exported);
+        let id = self.state.id_of(sequence);
+        let is_exported = sequence <= self.held.exported;
         let (from_ns, to_ns) = times.unwrap_or((i64::MAX, i64::MIN));
         let mut batches = DeletedBatches::default();
-        (batches.first, batches.last, batches.from_ns, batches.to_ns) = (sequence, sequence, from_ns, to_ns);
-        (batches.is_exported, batches.shard) = (is_exported, self.state.leader.shard.clone());
-        let (is_continued, ranges) =
-            (!self.state.leader_ends.contains(&(sequence - 1)), &mut self.state.deleted);
+        batches.first = sequence;
+        batches.last = sequence;
+        batches.from_ns = from_ns;
+        batches.to_ns = to_ns;
+        batches.is_exported = is_exported;
+        batches.shard = self.state.leader.shard.clone();
+
+        let is_continued = !self.state.leader_ends.contains(&(sequence - 1));
+        let ranges = &mut self.state.deleted;
         match ranges.last_mut() {
             Some(last) if is_continued && last.id == id && last.batches.is_exported == is_exported => {
                 extend(&mut last.batches, batches);
             }
             _ => ranges.push(DeletedRange { id, batches }),
         }
+
         if ranges.len() > RANGES_MAX {
             let mut oldest = ranges.remove(0);
             if oldest.id == ranges[0].id {
@@ -175,7 +186,9 @@ impl Spool {
 }
 
 fn extend(range: &mut DeletedBatches, later: DeletedBatches) {
-    (range.from_ns, range.to_ns) = (range.from_ns.min(later.from_ns), range.to_ns.max(later.to_ns));
-    (range.last, range.shard) = (later.last, later.shard);
+    range.from_ns = range.from_ns.min(later.from_ns);
+    range.to_ns = range.to_ns.max(later.to_ns);
+    range.last = later.last;
+    range.shard = later.shard;
     range.is_exported &= later.is_exported;
 }

@@ -57,6 +57,7 @@ impl Spool {
         if !is_reused {
             return false;
         }
+
         tracing::warn!(
             class = "action",
             known_sequence,
@@ -64,8 +65,10 @@ impl Spool {
             advice = "if this host is a copy, enrol it under its own name",
             "the log spool was reverted or copied, continuing under a new spool ID"
         );
+
         let stored = self.stored();
         self.state.replace_id(sent.spool_id, stored);
+
         // A segment's name has the ID.
         self.writer = None;
         if self.memory.is_none()

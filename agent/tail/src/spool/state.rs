@@ -68,6 +68,7 @@ impl State {
             }
             content => Some(content?),
         };
+
         let checkpoint = content.and_then(|content| {
             let parsed = serde_json::from_slice::<State>(&content);
             if let Err(error) = &parsed {
@@ -76,11 +77,13 @@ impl State {
             }
             parsed.ok()
         });
+
         let Some(checkpoint) = checkpoint else {
             // It may describe a spool that was deleted. The empty file still shows the loss.
             disk.shorten(&directory.join(RESERVE), 0).ok();
             return Ok(None);
         };
+
         let reserve = disk.read(&directory.join(RESERVE), FILE_BYTES_MAX).ok();
         let reserve = reserve.and_then(|content| parse_reserve(&content));
         Ok(Some(reserve.filter(|state| state.acknowledged > checkpoint.acknowledged).unwrap_or(checkpoint)))
@@ -88,7 +91,8 @@ impl State {
 
     /// Writes the checkpoint, and keeps the reserve large enough for a state of twice the size.
     pub(super) fn save(&self, disk: &dyn Disk, directory: &Path) -> io::Result<()> {
-        let (content, reserve) = (serde_json::to_vec(self)?, directory.join(RESERVE));
+        let content = serde_json::to_vec(self)?;
+        let reserve = directory.join(RESERVE);
         disk.write_atomic(&directory.join(CHECKPOINT), &content)?;
         if !disk.length(&reserve).is_ok_and(|bytes| bytes >= 2 * content.len() as u64) {
             disk.write_atomic(&reserve, &vec![b' '; RESERVE_BYTES_MIN.max(4 * content.len())]).ok();
@@ -98,7 +102,8 @@ impl State {
 
     /// Saves the state without using new disk space.
     pub(super) fn save_in_reserve(&self, disk: &dyn Disk, directory: &Path) -> io::Result<()> {
-        let (json, reserve) = (serde_json::to_string(self)?, directory.join(RESERVE));
+        let json = serde_json::to_string(self)?;
+        let reserve = directory.join(RESERVE);
         let mut content = format!("{:08x}{json}", crc32c::crc32c(json.as_bytes())).into_bytes();
         let bytes = usize::try_from(disk.length(&reserve)?).map_err(io::Error::other)?;
         content.resize(bytes.max(content.len()), b' ');
@@ -146,7 +151,9 @@ impl State {
 
     /// Takes the numbers of batches that were lost with the process out of their range.
     pub(super) fn end_ranges_at_sequence(&mut self) {
-        self.earlier_ids.iter_mut().for_each(|range| range.last = range.last.min(self.sequence));
+        for range in &mut self.earlier_ids {
+            range.last = range.last.min(self.sequence);
+        }
         self.stored = self.stored.min(self.sequence);
     }
 }
@@ -175,8 +182,10 @@ impl Spool {
             let from_ns = times.map_or(0, |(oldest_ns, _)| oldest_ns).min(now_ns);
             let file = self.directory.join(CHECKPOINT);
             let detail = format!("the log positions in `{}` were lost: check the disk", file.display());
-            let (cause, mut batch) = ("spool_corrupt".to_owned(), Batch::default());
+            let cause = "spool_corrupt".to_owned();
+            let mut batch = Batch::default();
             Gap { cause, detail, from_ns, to_ns: now_ns, ..Gap::default() }.push_to(&mut batch, "");
+
             self.append(&[Record {
                 batch: Some(batch.encode()?),
                 positions: Positions::new(),

@@ -20,7 +20,8 @@ pub(super) struct Backlogs(HashMap<IpAddr, i64>);
 impl Backlogs {
     /// The message's time, unless it is probably in the wrong zone.
     pub(super) fn time_of(&mut self, message: &Message<'_>, received: &Received) -> Option<i64> {
-        let (at_ns, now_ns) = (message.at_ns?, received.at_ns);
+        let at_ns = message.at_ns?;
+        let now_ns = received.at_ns;
         if message.has_doubtful_zone {
             return self
                 .0
@@ -28,6 +29,7 @@ impl Backlogs {
                 .filter(|last_ns| now_ns - **last_ns < REPLAY_NS)
                 .map(|_| at_ns);
         }
+
         if now_ns.saturating_sub(at_ns) >= AGE_NS_MIN {
             if self.0.len() >= SENDERS_MAX {
                 self.0.clear();

@@ -63,6 +63,7 @@ impl SyslogSettings {
                 "`listen` needs an address with a port other than 0, such as \"0.0.0.0:1514\"".to_owned()
             );
         }
+
         let overlaps = |any: &&SocketAddr| {
             let is_covered =
                 |other: &&SocketAddr| other.port() == any.port() && (any.is_ipv6() || other.is_ipv4());
@@ -73,6 +74,7 @@ impl SyslogSettings {
                 "`listen`: {any} includes the other addresses with that port, and `[::]` includes IPv4: remove them"
             ));
         }
+
         Ok(SyslogSettings {
             name: config.name.clone(),
             listen: config.listen.clone(),

@@ -33,9 +33,11 @@ impl Framer {
         if self.remaining == 0 {
             self.used += self.buffer[self.used..].iter().take_while(|byte| b"\r\n\0".contains(byte)).count();
             if let Some((length, prefix)) = declared_length(&self.buffer[self.used..]) {
-                (self.remaining, self.used) = (length, self.used + prefix);
+                self.remaining = length;
+                self.used += prefix;
             }
         }
+
         let rest = &self.buffer[self.used..];
         let rest = &rest[..rest.len().min(MESSAGE_BYTES_MAX + 1)];
         let end = match self.remaining {
@@ -43,6 +45,7 @@ impl Framer {
             remaining => Some(remaining).filter(|remaining| *remaining <= rest.len()),
         };
         self.has_ended_one |= end.is_some();
+
         let length = match end {
             Some(end) => end,
             // A part ends before a character, not in it.
@@ -52,7 +55,8 @@ impl Framer {
             None if is_forced && !rest.is_empty() => rest.len(),
             None => return None,
         };
-        (self.used, self.remaining) = (self.used + length, self.remaining.saturating_sub(length));
+        self.used += length;
+        self.remaining = self.remaining.saturating_sub(length);
         Some(rest[..length].to_vec())
     }
 }

@@ -42,16 +42,20 @@ pub(super) struct Listener {
 impl Listener {
     pub(super) fn start(address: SocketAddr, queue: Arc<Queue>) -> Result<Listener, Problem> {
         let start = || {
-            let (udp, tcp) = (std::net::UdpSocket::bind(address)?, std::net::TcpListener::bind(address)?);
+            let udp = std::net::UdpSocket::bind(address)?;
+            let tcp = std::net::TcpListener::bind(address)?;
             sockopt::set_socket_recv_buffer_size(&udp, SOCKET_BUFFER_BYTES)?;
             udp.set_nonblocking(true)?;
             tcp.set_nonblocking(true)?;
+
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             let entered = runtime.enter();
             let datagrams = Datagrams { socket: UdpSocket::from_std(udp)?, queue: queue.clone(), counted: 0 };
             let tcp = TcpListener::from_std(tcp)?;
             drop(entered);
-            let ((stop, stopped), is_full) = (oneshot::channel(), Arc::new(AtomicBool::new(false)));
+
+            let (stop, stopped) = oneshot::channel();
+            let is_full = Arc::new(AtomicBool::new(false));
             let accepting = accept(tcp, queue, is_full.clone());
             let run = move || {
                 quorate_common::telemetry::exit_on_panic();
@@ -109,8 +113,11 @@ struct Datagrams {
 impl Datagrams {
     /// While the queue is full, the kernel drops messages, which costs the agent nothing.
     async fn receive(&mut self) {
-        let (mut buffer, mut ticks) = (vec![0; MESSAGE_BYTES_MAX], tokio::time::interval(COUNT_INTERVAL));
-        let (mut cpu_time, mut is_active, mut was_full) = (Duration::ZERO, false, false);
+        let mut buffer = vec![0; MESSAGE_BYTES_MAX];
+        let mut ticks = tokio::time::interval(COUNT_INTERVAL);
+        let mut cpu_time = Duration::ZERO;
+        let mut is_active = false;
+        let mut was_full = false;
         loop {
             let has_room = self.queue.has_room(Transport::Udp);
             tokio::select! {
@@ -194,11 +201,13 @@ impl Connection {
             .and_then(|()| sockopt::set_tcp_keepidle(stream, KEEPALIVE))
             .ok();
         let mut first = [0];
+
         // A TLS handshake would be stored as lines of garbage.
         if stream.peek(&mut first).await.is_ok() && first == [0x16] {
             self.is_refused = true;
             return self.queue.note_tls_peer(self.peer.to_canonical());
         }
+
         loop {
             while !self.queue.has_room(Transport::Tcp) {
                 sleep(10 * FULL_WAIT).await;

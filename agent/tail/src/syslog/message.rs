@@ -47,11 +47,17 @@ impl<'a> Message<'a> {
     fn rfc5424(text: &'a str) -> Option<Message<'a>> {
         let mut parts = text.strip_prefix("1 ")?.splitn(6, ' ');
         let mut field = || parts.next().map(|field| if field == "-" { "" } else { field });
-        let (time, host, program, pid, id) = (field()?, field()?, field()?, field()?, field()?);
+        let time = field()?;
+        let host = field()?;
+        let program = field()?;
+        let pid = field()?;
+        let id = field()?;
+
         let at_ns = if time.is_empty() { None } else { Some(rfc3339(time)?) };
         let mut metadata = String::new();
         Metadata::append(&mut metadata, "pid", pid);
         Metadata::append(&mut metadata, "msgid", id);
+
         let rest = parts.next().unwrap_or_default();
         let mut text = rest.strip_prefix("- ").unwrap_or(if rest == "-" { "" } else { rest });
         if rest.starts_with('[') {
@@ -62,6 +68,7 @@ impl<'a> Message<'a> {
             // A message that consists of its structured data would show as an empty line.
             text = if text.trim_ascii().is_empty() { rest } else { text.strip_prefix(' ').unwrap_or(text) };
         }
+
         // rsyslog keeps the space after the colon of a local message.
         let text = text.strip_prefix(' ').unwrap_or(text).trim_start_matches('\u{feff}');
         Some(Message { at_ns, host, program, text, metadata, ..Message::default() })
@@ -77,11 +84,14 @@ impl<'a> Message<'a> {
             let has_no_zone = text.trim_ascii_start().starts_with(|c: char| c.is_ascii_alphabetic());
             message.has_doubtful_zone =
                 has_no_zone && at_ns.is_some_and(|at_ns| is_now_in_another_zone(at_ns, context.now_ns));
-            (message.at_ns, message.text) = (at_ns, rest);
+            message.at_ns = at_ns;
+            message.text = rest;
+
             let is_host = |word: &str| {
                 !word.ends_with(':')
                     && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:".contains(&byte))
             };
+
             // A plain word before anything but a tag or a record may open the text.
             let is_plain = |word: &str, rest: &str| {
                 word.bytes().all(|byte| byte.is_ascii_alphabetic())
@@ -91,14 +101,17 @@ impl<'a> Message<'a> {
             if let Some((host, rest)) =
                 rest.split_once(' ').filter(|(host, rest)| is_host(host) && !is_plain(host, rest))
             {
-                (message.host, message.text) = (host, rest);
+                message.host = host;
+                message.text = rest;
             }
         }
+
         // Without a time, `ERROR: x` is a message and only `app[7]: x` has a tag.
         if let Some((program, pid, text)) =
             tag(message.text).filter(|(_, pid, _)| timed.is_some() || !pid.is_empty())
         {
-            (message.program, message.text) = (program, text);
+            message.program = program;
+            message.text = text;
             Metadata::append(&mut message.metadata, "pid", pid);
         }
         message
@@ -141,11 +154,13 @@ fn element(text: &str) -> Option<(String, &str)> {
     let text = text.strip_prefix('[')?;
     let (id, mut rest) = text.split_at(text.find([' ', ']'])?);
     let has_number = id.contains('@');
+
     // The enterprise number only makes the name harder to type.
     let id = id.split('@').next().filter(|id| id.len() <= 32)?;
     let mut pairs = String::new();
     while let Some((name, quoted)) = rest.strip_prefix(' ').and_then(|rest| rest.split_once("=\"")) {
-        let (mut value, mut characters) = (String::new(), quoted.chars());
+        let mut value = String::new();
+        let mut characters = quoted.chars();
         loop {
             match characters.next()? {
                 '"' => break,
@@ -153,12 +168,15 @@ fn element(text: &str) -> Option<(String, &str)> {
                 other => value.push(other),
             }
         }
+
         if name.contains([' ', ']']) {
             return None;
         }
+
         Metadata::append(&mut pairs, &format!("{id}_{name}"), &value);
         rest = characters.as_str();
     }
+
     // `[main]` is more likely the start of the text.
     Some((pairs, rest.strip_prefix(']')?)).filter(|(pairs, _)| has_number || !pairs.is_empty())
 }

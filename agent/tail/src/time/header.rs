@@ -14,6 +14,7 @@ pub(super) fn find(line: &str, context: TimeContext, parse: impl Fn(&str) -> Opt
     let bracketed = || memchr::memchr_iter(b'[', header.as_bytes()).map(|at| at + 1);
     let access_log =
         || bracketed().find(|at| matches!(line.as_bytes()[*at..], [_, _, b'/', _, _, _, b'/', ..]));
+
     let coloured = |(at, _)| {
         let text = header[at..].split_once('m')?.1.trim_start_matches([' ', '[']);
         parse(header.len() - text.len())
@@ -31,13 +32,15 @@ fn after_header_words(
     parse: impl Fn(usize) -> Option<i64>,
 ) -> Option<i64> {
     // Except in the layouts of syslog, MySQL and Redis, a later time may be part of the message.
-    let (mut at, mut is_doubtful) = (0, false);
+    let mut at = 0;
+    let mut is_doubtful = false;
     while at < header.len() && !header.starts_with([' ', '\t']) {
         let rest = &header.as_bytes()[at..];
         if rest[0] == 0x1b {
             at += rest.iter().position(u8::is_ascii_alphabetic)? + 1;
         } else if is_delimiter(rest[0]) {
-            (at, is_doubtful) = (at + 1, is_doubtful || rest[0] == b'|');
+            at += 1;
+            is_doubtful = is_doubtful || rest[0] == b'|';
         } else if let Some(at_ns) = (at > 0).then(|| parse(at)).flatten() {
             return (!is_doubtful || context.is_plausible(at_ns)).then_some(at_ns);
         } else {

@@ -48,12 +48,15 @@ pub(super) fn read(scan: &mut Scan<'_>) -> Option<Written> {
         scan.one_of(b",");
         spaces(scan)?;
     }
+
     let mut day =
         if scan.has_digit() { number_first(scan) } else { scan.attempt(month_first).or_else(|| glog(scan)) }?;
     let time = clock(scan)?;
+
     // After the time of syslog, `pm` is the name of a host.
     let time = half_of_day(scan, time, has_weekday || !matches!(day, Day::NoYear { .. }));
     let zone = Zone::read(scan)?;
+
     if let Day::NoYear { month, day: number } = day {
         if let Some(year) =
             scan.attempt(|scan| scan.one_of(b" ").and_then(|_| year(scan)).filter(|_| scan.is_at_word_end()))
@@ -63,6 +66,7 @@ pub(super) fn read(scan: &mut Scan<'_>) -> Option<Written> {
             return None;
         }
     }
+
     Some(Written { day, time, zone })
 }
 
@@ -118,6 +122,7 @@ fn all_numbers(scan: &mut Scan<'_>, separator: u8, first: i32) -> Option<Day> {
         let is_android = separator == b'-' && scan.0.get(" 03:04:05".len()) == Some(&b'.');
         return is_android.then_some(Day::NoYear { month: first, day: second });
     }
+
     let (third, has_century) = match scan.number()? {
         (year, 4) if separator == b'.' => return date(year, second, first).map(Day::Known),
         (year, 4) => (year, true),
@@ -164,6 +169,7 @@ fn clock(scan: &mut Scan<'_>) -> Option<Time> {
         scan.literal(b"- ");
         spaces(scan);
     }
+
     let (hour, minute, second) = match scan.number()? {
         (all, 6) if separator == b'T' => (all / 10_000, all / 100 % 100, all % 100),
         (hour, 1 | 2) => {
@@ -172,8 +178,10 @@ fn clock(scan: &mut Scan<'_>) -> Option<Time> {
         }
         _ => return None,
     };
+
     let milliseconds = scan.attempt(|scan| scan.one_of(b":").and_then(|_| scan.digits(3..=3)));
     let nanosecond = milliseconds.map_or_else(|| scan.fraction(), |count| count * 1_000_000);
+
     // A leap second stays in its minute.
     let second = if second == 60 { 59 } else { second };
     Time::new(hour as i8, minute as i8, second as i8, nanosecond).ok()

@@ -89,6 +89,7 @@ impl Zone {
         let stated = scan.attempt(|scan| {
             let is_spaced = scan.one_of(b" ").is_some();
             scan.one_of(b" ");
+
             // In brackets, an abbreviation or a number is more likely a thread or a category.
             if scan.one_of(b"[(").is_some() {
                 let is_utc = matches!(scan.0, [b'U', b'T', b'C', b']' | b')', ..]);
@@ -98,6 +99,7 @@ impl Zone {
                     word(scan).filter(|zone| !matches!(zone, Some(Zone::Abbreviated(..))))
                 };
             }
+
             let offset = scan.attempt(|scan| offset(scan).filter(|_| !is_spaced || scan.is_at_word_end()));
             offset.map(|offset| Some(Zone::Offset(offset))).or_else(|| word(scan))
         });
@@ -111,6 +113,7 @@ fn offset(scan: &mut Scan<'_>) -> Option<Offset> {
     let number = |scan: &mut Scan<'_>| {
         let sign = if scan.one_of(b"+-")? == b'+' { 1 } else { -1 };
         let has_colon = scan.0.get(2) == Some(&b':');
+
         let (hours, minutes) = match scan.number()? {
             (both, 4) => (both / 100, both % 100),
             (hours, 1 | 2)
@@ -121,10 +124,12 @@ fn offset(scan: &mut Scan<'_>) -> Option<Offset> {
             (hours, length) if length == 2 || length == 1 && is_named => (hours, 0),
             _ => return None,
         };
+
         // No zone has other offsets, so such a number belongs to the message.
         (hours <= 14 && (matches!(minutes, 0 | 30 | 45) || has_colon && minutes < 60))
             .then_some(sign * (hours * 3600 + minutes * 60))
     };
+
     let seconds = scan.attempt(number).or_else(|| (is_named || scan.one_of(b"Z").is_some()).then_some(0))?;
     Offset::from_seconds(seconds).ok().filter(|_| !scan.0.first().is_some_and(u8::is_ascii_alphanumeric))
 }
@@ -139,10 +144,12 @@ fn word(scan: &mut Scan<'_>) -> Option<Option<Zone>> {
             .any(|known| known == area)
             .then(|| TimeZone::get(word).ok().map(Zone::Named));
     }
+
     // The last letter rules out the common levels without a search.
     if !word.ends_with(['T', 'K', 'B', 'A', 'Z']) || matches!(scan.0, [b'=' | b'.', ..]) {
         return None;
     }
+
     let (name, minutes) = ABBREVIATIONS.iter().find(|(name, _)| *name == word)?;
     Some(Some(Zone::Abbreviated(name, minutes.and_then(|minutes| Offset::from_seconds(minutes * 60).ok()))))
 }

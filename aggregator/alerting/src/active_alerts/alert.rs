@@ -92,7 +92,9 @@ pub(crate) fn id(rule: &str, labels: &LabelSet, began: WallTime) -> Arc<str> {
         hash.update(text.as_bytes());
     };
     add(rule);
-    labels.iter().for_each(|(name, value)| [name, value].into_iter().for_each(&mut add));
+    for (name, value) in labels.iter() {
+        [name, value].into_iter().for_each(&mut add);
+    }
     add(&began.0.to_string());
     hash.finish().as_ref().iter().take(8).map(|byte| format!("{byte:02x}")).collect::<String>().into()
 }

@@ -96,16 +96,20 @@ impl Filter {
                 sql.push(" AND ").push(column).push(" IN (").push(&words.join(", ")).push(")");
             }
         }
+
         if let Some(rule) = &self.rule {
             sql.push(" AND rule = ").push_bind(rule.clone());
         }
+
         // PostgreSQL has no index for labels, and its LIKE takes over twice as long.
         let find = if is_postgres { " AND strpos(body, " } else { " AND instr(body, " };
+
         // An empty value selects alerts without the label.
         let labels = self.labels.iter().filter(|(_, value)| !value.is_empty());
         for pair in labels.filter_map(|pair| serde_json::to_string(pair).ok()) {
             sql.push(find).push_bind(pair).push(") > 0");
         }
+
         // Bounds are inclusive at millisecond precision; `matches` applies the exact ones.
         if let Some(from) = self.from {
             sql.push(" AND since_ms >= ").push_bind(from.as_millis());
@@ -163,7 +167,8 @@ impl Database {
     /// # Errors
     /// The read fails or a row is invalid.
     pub async fn past(&self, filter: &Filter, limit: usize) -> Result<Vec<Arc<Alert>>, DatabaseError> {
-        let (mut found, mut behind) = (Vec::new(), filter.behind.clone());
+        let mut found = Vec::new();
+        let mut behind = filter.behind.clone();
         for _ in 0..LOOKED_AT_MAX / PAGE {
             let page = self.page(filter, behind.as_ref()).await?;
             let is_last = page.len() < PAGE;
@@ -173,6 +178,7 @@ impl Database {
                 break;
             }
         }
+
         found.truncate(limit);
         Ok(found)
     }
@@ -184,13 +190,16 @@ impl Database {
     ) -> Result<Vec<Alert>, DatabaseError> {
         let mut sql = db::query("SELECT body FROM alerts WHERE life IS NULL");
         filter.push(&mut sql, self.reader.postgres().is_some());
+
         if self.reader.postgres().is_none() {
             filter.push_indexed(&mut sql);
         }
+
         if let Some((since, id)) = behind {
             sql.push(" AND (since_ms, id) < (").push_bind(since.as_millis());
             sql.push(", ").push_bind(id.to_string()).push(")");
         }
+
         sql.push(" ORDER BY since_ms DESC, id DESC LIMIT ")
             .push_bind(i64::try_from(PAGE).unwrap_or(i64::MAX));
         let rows = sql.fetch_all(&self.reader).await?;

@@ -37,20 +37,26 @@ impl Engine {
             held: None,
             is_prompt: false,
         };
+
         if self.health_evaluated_ms.is_none() && workers.give(first.clone()) {
             self.health_evaluated_ms = Some(now.own_ms);
         }
+
         while let Some(at) = self.next_group(workers) {
             let is_prompt = !self.due.remove(&at);
             self.prompt.remove(&at);
             let Some(group) = self.rules.groups.get(at) else { continue };
             let known = group.rules.iter().map(|rule| self.active.labels_of(&rule.id)).collect();
             let held = Some(GroupEvalState { glance: group.glance.clone(), known });
-            let (rules, mut offset_ms, limit) = (group.rules.clone(), group.offset_ms, group.limit);
+            let rules = group.rules.clone();
+            let mut offset_ms = group.offset_ms;
+            let limit = group.limit;
+
             if reads_logs(&rules) {
                 // Ranges as long as the interval must not leave lines between them.
                 offset_ms = offset_ms.saturating_add(self.rules.schedule.jitter_ms(at, now.at.as_millis()));
             }
+
             workers.give(Job { group: Some(at), rules, offset_ms, limit, held, is_prompt, ..first.clone() });
         }
     }
@@ -73,29 +79,35 @@ impl Engine {
         let now = self.now();
         let transitions = self.active.journal.take_transitions();
         log(&transitions);
+
         if self.write.is_none() && now.own_ms >= self.paused_ms {
             self.write = self.active.journal.take(now).map(|batch| {
-                let (database, recent) = (self.inputs.database.clone(), self.recent.clone());
+                let database = self.inputs.database.clone();
+                let recent = self.recent.clone();
                 tokio::spawn(
                     async move { database.write(&batch).await.map(|()| recent.push(&batch.transitions)) },
                 )
             });
         }
+
         // Publish the snapshot first: the dispatcher reads both, and must not take a new alert for a lapsed one.
         if self.active.take_changed() | self.rules.take_changed() {
             self.show();
         }
+
         let news = self.active.journal.news(now);
         self.news.send_if_modified(|old| {
             let is_new = *old != news;
             *old = news;
             is_new
         });
+
         let is_due = now.own_ms.saturating_sub(self.recorded_ms) >= RECORD_EVERY_MS;
         if is_due || !transitions.is_empty() {
             self.recorded_ms = now.own_ms;
             self.inputs.record.record("alerts", now.at, series(&self.shown.borrow().alerts));
         }
+
         let journal = &self.active.journal;
         let is_over =
             |one: &mut Waiting| journal.has(one.change_count) || journal.is_overdue(one.since_ms, now);
@@ -107,7 +119,8 @@ impl Engine {
 
     pub(super) fn show(&mut self) {
         let alerts = self.active.alerts().cloned().collect();
-        let (rules, is_failing) = (self.rules.evaluated.clone(), self.active.journal.is_failing());
+        let rules = self.rules.evaluated.clone();
+        let is_failing = self.active.journal.is_failing();
         let mut shown = AlertSnapshot::new(alerts, rules, is_failing);
         shown.late = (self.due.len(), self.rules.groups.len());
         shown.skipped = self.rules.skipped.clone();
@@ -130,6 +143,7 @@ impl Engine {
             }
             Ok::<_, DatabaseError>(())
         };
+
         match tokio::time::timeout(LAST_WITHIN, last).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
@@ -153,7 +167,10 @@ pub(super) async fn wait(write: &mut Option<JoinHandle<Result<(), DatabaseError>
 
 fn log(transitions: &[Transition]) {
     for Transition { change, alert, .. } in transitions.iter().take(LOGGED_MAX) {
-        let (id, labels, severity, value) = (&*alert.id, &alert.labels, alert.severity, alert.value);
+        let id = &*alert.id;
+        let labels = &alert.labels;
+        let severity = alert.severity;
+        let value = alert.value;
         match change {
             Change::Fired => tracing::warn!(class = "health", id, %labels, %severity, value, "alert fired"),
             Change::Resolved => tracing::info!(class = "health", id, %labels, %severity, "alert resolved"),

@@ -73,6 +73,7 @@ impl Engine {
                 }
             }
         }
+
         let rules = &self.rules;
         self.active.retain(&|id| rules.has(id), now);
         self.logs.catch_up().load(&rules.on_history, &self.active, now.at.as_millis());
@@ -80,6 +81,7 @@ impl Engine {
         self.due.clear();
         self.prompt.clear();
         self.deferred.clear();
+
         // Release requests that wait for the replaced rules.
         for check in self.checks.drain(..) {
             check.answer.send(Ok(None)).ok();
@@ -89,6 +91,7 @@ impl Engine {
     pub(super) fn pass(&mut self, is_whole: bool) {
         let now = self.now();
         self.due.extend(self.rules.schedule.due(now.at.as_millis()));
+
         if is_whole {
             self.active.pass(now);
             if let Some(world) = &self.world {
@@ -97,20 +100,23 @@ impl Engine {
             let prompt = self.rules.groups.iter().enumerate().filter(|(_, group)| group.has_plain);
             self.prompt.extend(prompt.map(|(at, _)| at));
         }
+
         if self
             .health_evaluated_ms
             .is_some_and(|evaluated| now.own_ms.saturating_sub(evaluated) >= VERDICTS_EVERY_MS)
         {
             self.health_evaluated_ms = None;
         }
+
         let is_due = self.expired_ms.is_none_or(|last| now.own_ms.saturating_sub(last) >= EXPIRE_EVERY_MS);
+
         // The configured retention comes with the rules.
         if is_due && self.rules.revision > 0 {
             self.expired_ms = Some(now.own_ms);
             let kept = self.inputs.clock.retention(self.rules.alerts_kept);
             let kept_ns = i64::try_from(kept.as_nanos()).unwrap_or(i64::MAX);
-            let (database, before) =
-                (self.inputs.database.clone(), WallTime(now.at.0.saturating_sub(kept_ns)));
+            let database = self.inputs.database.clone();
+            let before = WallTime(now.at.0.saturating_sub(kept_ns));
             drop(tokio::spawn(async move {
                 if let Err(error) = database.expire(before).await {
                     tracing::error!(class = "failure", error = chain(&error), "failed to delete old alerts");
@@ -124,8 +130,9 @@ impl Engine {
         let own_ms = self.now().own_ms;
         let (Some(world), Ok(permit)) = (&self.world, stretches.try_reserve()) else { return };
         if let Some((member, span)) = self.hindsight.next((world, &*self.inputs.store), own_ms) {
-            let (rules, external, world) =
-                (self.rules.on_history.clone(), self.rules.external.clone(), world.clone());
+            let rules = self.rules.on_history.clone();
+            let external = self.rules.external.clone();
+            let world = world.clone();
             permit.send(BackfillJob { member, span, rules, external, world });
         }
     }
@@ -159,6 +166,7 @@ impl Engine {
                 return;
             }
         };
+
         match alert {
             Ok(alert) => self.waiting.push(Waiting {
                 change_count: self.active.journal.change_count(),
@@ -176,7 +184,8 @@ impl Engine {
         posted: impl IntoIterator<Item = (AlertContent, Event, Option<WallTime>)>,
         now: Moment,
     ) -> Result<Option<Arc<Alert>>, AlertError> {
-        let (mut alert, mut refused) = (None, 0);
+        let mut alert = None;
+        let mut refused = 0;
         let nodes = self.inputs.snapshots.borrow().clone();
         for (mut draft, event, start) in posted {
             if self.active.has_room(&draft.labels) {
@@ -187,6 +196,7 @@ impl Engine {
                 refused += 1;
             }
         }
+
         if refused > 0 { Err(AlertError::Full(refused)) } else { Ok(alert) }
     }
 
@@ -195,17 +205,21 @@ impl Engine {
         if job.revision != self.rules.revision {
             return;
         }
+
         let now = self.now();
-        let (mut made, mut deferred) = (Vec::new(), Vec::new());
+        let mut made = Vec::new();
+        let mut deferred = Vec::new();
         for (rule, (took, found)) in job.rules.iter().zip(found) {
             if found.as_ref().err().and_then(Incomplete::of) == Some(&Incomplete::Deferred) {
                 deferred.push(rule.clone());
                 continue;
             }
+
             // The local history may have become sufficient while the remote store was slow.
             if is_remote && self.rules.evaluated.get(&rule.id).is_some_and(|status| status.at > job.at) {
                 continue;
             }
+
             if !job.is_prompt {
                 let error = found.as_ref().err().map(|error| {
                     Incomplete::of(error).map_or_else(|| chain(error), ToString::to_string).into()
@@ -215,6 +229,7 @@ impl Engine {
                 self.rules.set_skipped(rule, is_skipped);
                 self.rules.note(rule, RuleEvalStatus { at: job.at, took, error });
             }
+
             match found {
                 Ok(RuleOutput::Series(series)) => made.extend(series),
                 Ok(RuleOutput::Alerts(mut drafts, mut evaluation)) => {
@@ -222,7 +237,9 @@ impl Engine {
                     if self.mark_partial(rule, &mut evaluation, at_ms, now) {
                         drafts.retain(|labels, _| self.active.was_holding(&rule.id, labels));
                     }
+
                     let terms = self.rules.timings(&job, rule);
+
                     // Use the current health state for rules on stored series: a node may have failed meanwhile.
                     let world = if job.group.is_none() {
                         &job.world
@@ -246,19 +263,23 @@ impl Engine {
                 Err(_) => {}
             }
         }
+
         if job.is_prompt {
             return;
         }
+
         if let Some(group) = job.group.and_then(|group| self.rules.groups.get(group)) {
             if is_remote {
                 return self.inputs.record.record(&remote_maker(&group.maker), job.at, made);
             }
             self.inputs.record.record(&group.maker, job.at, made);
         }
+
         self.defer(&job, deferred);
         for check in self.checks.iter_mut().filter(|check| check.since <= job.at) {
             check.groups.remove(&job.group);
         }
+
         for check in self.checks.extract_if(.., |check| check.groups.is_empty()) {
             check.answer.send(Ok(None)).ok();
         }

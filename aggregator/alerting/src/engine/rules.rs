@@ -78,6 +78,7 @@ impl Rules {
     pub fn new(set: &RuleSet, revision: u64, now: WallTime) -> Rules {
         let all = || set.groups.iter().flat_map(|group| &group.rules);
         let is_prompt = |rule: &&Arc<Rule>| worker::data_source(rule) == DataSource::Verdicts;
+
         let parts =
             set.groups.iter().flat_map(|group| [(group, DataSource::History), (group, DataSource::Logs)]);
         let memory = MemoryPool::default();
@@ -85,7 +86,9 @@ impl Rules {
             let rules: Arc<[Arc<Rule>]> =
                 group.rules.iter().filter(|rule| worker::data_source(rule) == source).cloned().collect();
             let fast_path = FastPath::with_memory(&rules, &memory);
-            let (has_plain, fast_path) = (fast_path.has_plain(), Arc::new(Mutex::new(fast_path)));
+            let has_plain = fast_path.has_plain();
+            let fast_path = Arc::new(Mutex::new(fast_path));
+
             let (suffix, offset_ms) = match source {
                 DataSource::Logs => (", logs", group.offset_ms.max(log_eval::OFFSET_MS_MIN)),
                 _ => ("", group.offset_ms),
@@ -95,12 +98,14 @@ impl Rules {
             let limit = group.limit;
             (Group { maker, offset_ms, limit, rules, has_plain, glance: fast_path }, group.interval_ms)
         });
+
         let groups: Vec<(Group, u32)> = groups.filter(|(group, _)| !group.rules.is_empty()).collect();
         let timed = |(group, interval_ms): &(Group, u32)| {
             let interval_ms = *interval_ms;
             group.rules.iter().map(move |rule| (rule.clone(), interval_ms)).collect::<Vec<_>>()
         };
         let on_history = groups.iter().flat_map(timed).collect();
+
         let slots = groups.iter().map(|(group, interval_ms)| (&*group.maker, *interval_ms));
         Rules {
             revision,

@@ -17,7 +17,8 @@ pub struct Stepper {
 impl Stepper {
     /// Loads the rules and starts the worker threads.
     pub fn new(mut engine: Engine) -> io::Result<Stepper> {
-        let (store, clock) = (engine.inputs.store.clone(), engine.inputs.clock.clone());
+        let store = engine.inputs.store.clone();
+        let clock = engine.inputs.clock.clone();
         let context = WorkerContext { store, clock, shutdown: Shutdown::new() };
         let (workers, outcomes) = Workers::start_with_logs(&context, &engine.logs)?;
         engine.load();
@@ -30,6 +31,7 @@ impl Stepper {
         while let Ok(call) = self.engine.calls.try_recv() {
             self.engine.answer(call);
         }
+
         self.engine.pass(true);
         loop {
             self.engine.give(&mut self.workers);
@@ -41,13 +43,16 @@ impl Stepper {
             } else if outcomes.is_empty() {
                 return;
             }
-            outcomes.into_iter().for_each(|outcome| self.engine.take(false, outcome));
+            for outcome in outcomes {
+                self.engine.take(false, outcome);
+            }
         }
     }
 
     /// The outcomes of all running jobs, in an order that does not depend on the threads' speed.
     async fn finish_jobs(&mut self) -> Vec<Outcome> {
-        let (groups, mut outcomes) = (self.engine.rules.groups.len(), Vec::new());
+        let groups = self.engine.rules.groups.len();
+        let mut outcomes = Vec::new();
         while (!self.workers.has_idle(DataSource::Verdicts) || (0..groups).any(|at| self.workers.has(at)))
             && let Some(outcome) = self.outcomes.recv().await
         {

@@ -56,7 +56,9 @@ pub fn with_kept_name(mut labels: LabelSet, query: &Query) -> LabelSet {
                 if binary.lhs.value_type() == ValueType::Scalar { &binary.rhs } else { &binary.lhs }
             }
             Expr::VectorSelector(selector) => {
-                selector.name.iter().for_each(|name| labels.set(NAME, name));
+                for name in &selector.name {
+                    labels.set(NAME, name);
+                }
                 return labels;
             }
             _ => return labels,

@@ -57,22 +57,27 @@ pub(super) fn awaiting_agents<'a>(
             by_node.entry(alert.get("node")).or_default().push(alert);
         }
     }
+
     if by_node.is_empty() {
         return awaiting;
     }
+
     for member in &context.world.members {
         let lists = [by_node.get(member.name.as_str()), by_node.get("")];
         if lists.iter().all(Option::is_none) {
             continue;
         }
+
         let owner = Owner::Node(member);
         let targets = SlowTargets::of(context, owner);
         if targets.intervals.is_empty() {
             continue;
         }
+
         let selectors = query.selections().into_iter().map(|(selection, _)| Selector::from(selection));
         let mut found: Vec<_> = selectors.flat_map(|selector| recent(context, &selector, owner)).collect();
         found.retain(|(_, spec)| targets.intervals.iter().any(|(_, other)| is_same_target(spec, other)));
+
         for &alert in lists.into_iter().flatten().flatten() {
             let behind = found.iter().filter(|(_, spec)| is_behind(owner, spec, alert));
             let (ids, specs): (Vec<SeriesId>, Vec<_>) = behind.map(|(id, spec)| (*id, spec)).unzip();
@@ -92,7 +97,8 @@ impl<'a> SlowTargets<'a> {
 
     /// Whether any of these scraped series has not ended, and its next sample is not yet overdue.
     pub(super) fn is_between_scrapes(&self, ids: &[SeriesId], specs: &[&SeriesSpec]) -> bool {
-        let (EvalContext { store, at_ms, .. }, (from, to)) = (self.context, self.range());
+        let EvalContext { store, at_ms, .. } = self.context;
+        let (from, to) = self.range();
         let lists = ids.chunks(TOGETHER).flat_map(|some| store.samples(self.owner, some, from, to));
         lists.zip(specs).any(|(list, spec)| {
             let Some((guessed_age, last)) = age_at(&list, at_ms).zip(list.last()) else { return false };

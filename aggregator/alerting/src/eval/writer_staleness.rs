@@ -47,6 +47,7 @@ pub fn written(
     if over.is_empty() || evaluation.ground != DataSource::History {
         return traces;
     }
+
     let own = [Writer::own(), Writer::local(Writer::SERVICES)].map(|it| it.id());
     let [checks, scrape] = [Writer::CHECKS, Writer::SCRAPE].map(|name| Writer::local(name).id());
     let targets = LazyCell::new(|| SlowTargets::of(context, Owner::Writer(scrape)));
@@ -59,6 +60,7 @@ pub fn written(
                 if behind.is_empty() {
                     continue;
                 }
+
                 let trace = traces.entry((*alert).clone()).or_insert(WriterActivity::Lost);
                 let was_read = || evaluation.inputs.behind(alert).any(|input| !input.is_past);
                 if is_there(context, writer, &behind).unwrap_or_else(was_read)
@@ -70,6 +72,7 @@ pub fn written(
             }
         }
     }
+
     traces.extend(awaiting_agents(context, query, &evaluation.inputs, over));
     traces
 }
@@ -81,23 +84,29 @@ fn candidates(
     writer: Owner<'_>,
     alerts: &[&LabelSet],
 ) -> Vec<(SeriesId, SeriesSpec)> {
-    let (store, (from, to)) = (context.store, lookback(context));
+    let store = context.store;
+    let (from, to) = lookback(context);
+
     // The samples of a slow scrape job are further apart than the lookback.
     let mut found = if writer.id() == Writer::local(Writer::SCRAPE).id() {
         recent(context, selector, writer)
     } else {
         selector.select_within(store, writer, Scope::all(from, to))
     };
+
     let mut lacking = if store.has_many_ended(writer.id()) { alerts.to_vec() } else { Vec::new() };
     lacking.retain(|alert| !found.iter().any(|(_, spec)| is_behind(writer, spec, alert)));
+
     if lacking.is_empty() {
         return found;
     }
+
     let mut exact = selector.selection().exact();
     let nodes: Vec<&str> = lacking.iter().copied().map(|alert| alert.get("node")).collect();
     if !nodes.contains(&"") {
         exact.push(("node", nodes));
     }
+
     // Any one of the checks behind an alert may still have its service.
     let needs_all = writer.id() == Writer::local(Writer::CHECKS).id();
     let search = Search { name: selector.selection().metric(), exact: &exact, ..Search::default() };
@@ -145,7 +154,8 @@ fn has_service(context: EvalContext<'_>, series: &[&SeriesSpec]) -> bool {
     let is_status = |spec: &SeriesSpec| {
         *spec.metric.name == *catalog::SERVICE_STATUS.name && services.contains(&spec.labels.get("service"))
     };
-    let (writer, (from, to)) = (Writer::local(Writer::SERVICES).id(), lookback(context));
+    let writer = Writer::local(Writer::SERVICES).id();
+    let (from, to) = lookback(context);
     let ids: Vec<SeriesId> = context.store.find(writer, &is_status).iter().map(|(id, _)| *id).collect();
     context.store.samples(writer, &ids, from, to).iter().any(|samples| !samples.is_empty())
 }

@@ -94,6 +94,7 @@ impl Observer for FrameCollector {
             *collected = CollectedRows { is_lost: true, ..CollectedRows::default() };
             return;
         }
+
         collected.is_changed |= arrival.shape != *shape;
         for (part, rows) in plan.parts.iter().zip(&mut collected.rows) {
             if part.group.is_some_and(|group| has(arrival.sampled, group)) {
@@ -114,7 +115,8 @@ impl Observer for FrameCollector {
 }
 
 fn values(part: &Part, arrival: &Arrival<'_>) -> impl Iterator<Item = f64> {
-    let (row, decoder) = (arrival.decoder.row(), arrival.decoder);
+    let row = arrival.decoder.row();
+    let decoder = arrival.decoder;
     let value = move |(index, form): (Index, CellForm)| {
         let cell = row.get(index as usize).filter(|_| decoder.group_of(index).is_some())?;
         Some(plain(form.value(*cell)))

@@ -83,7 +83,8 @@ impl LeafCache {
     /// Finds the leaves of `rules`. `is_stored` says whether all samples of a metric come from the store.
     pub(crate) fn new(rules: &[Arc<Rule>], is_stored: &dyn Fn(&str) -> bool, pool: &MemoryPool) -> LeafCache {
         let mut cache = LeafCache { pool: pool.clone(), ..LeafCache::default() };
-        let (mut places, mut by_name) = (HashMap::new(), HashMap::<_, Vec<usize>>::new());
+        let mut places = HashMap::new();
+        let mut by_name = HashMap::<_, Vec<usize>>::new();
         for (index, rule) in rules.iter().enumerate().filter(|(_, rule)| rule.logql.is_none()) {
             let all = [&rule.expr].into_iter().chain(rule.recovery()).flat_map(|query| query.leaves());
             for leaf in all.filter(|leaf| leaf.back_ms <= BACK_MS_MAX && leaf.offset_ms >= 0) {
@@ -95,6 +96,7 @@ impl LeafCache {
                 let values: Vec<String> =
                     selection.matchers.matchers.iter().map(|it| it.value.clone()).collect();
                 let named = by_name.entry((selection.name.clone(), values)).or_default();
+
                 let is_equal = |other: &Leaf| {
                     other.shape == shape
                         && other.uses.first().is_some_and(|(_, it)| it.matchers == selection.matchers)
@@ -111,12 +113,14 @@ impl LeafCache {
                         is_active: false,
                     });
                 }
+
                 places.insert(key(&selection), place);
                 if let Some(leaf) = cache.leaves.get_mut(place) {
                     leaf.uses.push((index, selection));
                 }
             }
         }
+
         LeafCache { places: Arc::new(places), orders: vec![Arc::default(); cache.leaves.len()], ..cache }
     }
 
@@ -142,6 +146,7 @@ impl LeafCache {
     ) -> Option<Prefetched> {
         let EvalContext { world, store, at_ms, .. } = context;
         self.terms.iter().find(|term| term.is_active)?;
+
         // A window must not return samples that retention has deleted from the store.
         let retained_ms = store.thinned(None).as_millis();
         let leaves = self.leaves.iter().zip(&self.terms);
@@ -149,13 +154,16 @@ impl LeafCache {
             .map(|(leaf, term)| (leaf.shape, term.is_active && leaf.shape.range(at_ms).0 >= retained_ms));
         let mut prefetcher = Prefetcher::new(leaves, at_ms, is_late);
         retain_members(&mut self.nodes, &world.members);
+
         for member in &world.members {
             if !self.read_node(member, context, &mut prefetcher)? {
                 self.exclude_oversized(&prefetcher)?;
             }
         }
+
         let writers = store.writers();
         self.writers.retain(|id, _| writers.contains(id));
+
         for id in writers {
             let mut writer = self.writers.remove(&id).unwrap_or_else(|| WriterState::new(id, &self.pool));
             writer.update(&self.terms, store, at_ms)?;
@@ -163,6 +171,7 @@ impl LeafCache {
                 self.writers.insert(id, writer);
             }
         }
+
         self.exclude_oversized(&prefetcher)?;
         let is_full = prefetcher.has_uncached();
         if is_full && !self.is_full {
@@ -171,6 +180,7 @@ impl LeafCache {
                 "the rule cache is full; some series are read again at each evaluation"
             );
         }
+
         self.is_full = is_full;
         (!is_late()).then(|| prefetcher.finish(self.places.clone(), &mut self.orders))
     }
@@ -194,6 +204,7 @@ impl LeafCache {
         if prefetcher.is_late() {
             return None;
         }
+
         let has_series = |term: &Term| term.is_active && term.selector.has_any(context.store, member);
         if !self.nodes.contains_key(&member.id)
             && self.terms.len() <= SEARCHED_LEAVES_MAX
@@ -202,6 +213,7 @@ impl LeafCache {
         {
             return Some(true);
         }
+
         let node = self.nodes.entry(member.id).or_insert_with(|| {
             let state = NodeState::new(member.clone());
             Node { state, labels: Vec::new(), label_bytes: 0, memory: self.pool.reservation() }
@@ -209,6 +221,7 @@ impl LeafCache {
         if node.state.update(&self.terms, member, context.store, context.at_ms)? == Update::Reloaded {
             node.build_labels(&self.terms, member, context.store, context.at_ms);
         }
+
         let is_kept = node.memory.resize(node.state.bytes() + node.label_bytes);
         for ((part, window), labels) in node.state.parts().zip(&node.labels) {
             for picks in part.picks.chunk_by(|one, next| one.term == next.term) {
@@ -220,6 +233,7 @@ impl LeafCache {
                 }
             }
         }
+
         if !is_kept {
             self.nodes.remove(&member.id);
         }
@@ -233,6 +247,7 @@ impl Node {
         let active = terms.iter().filter(|term| term.is_active);
         let specs: HashMap<_, _> = active.flat_map(|term| term.select(store, member, at_ms)).collect();
         self.labels.clear();
+
         for (part, window) in self.state.parts() {
             let all = window.view((i64::MIN, i64::MAX));
             let labels = part.columns.iter().enumerate().map(|(place, column)| {
@@ -242,6 +257,7 @@ impl Node {
             });
             self.labels.push(labels.collect());
         }
+
         let bytes = |labels: &Option<LabelSet>| size_of_val(labels) + labels.as_ref().map_or(0, label_bytes);
         self.label_bytes = self.labels.iter().flatten().map(bytes).sum();
     }

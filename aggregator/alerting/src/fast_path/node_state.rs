@@ -72,9 +72,11 @@ impl NodeState {
             self.revisions = (store.unread() == unread).then_some(revisions);
             Update::Reloaded
         };
+
         let windows: usize = self.windows.iter().map(|window| size_of_val(window) + window.bytes()).sum();
         let held = size_of::<(NodeState, FrameCollector)>() + self.plan.bytes() + windows;
         self.collector.set_limit(held);
+
         // The buffer will grow as large again before the next evaluation.
         self.bytes = held + collected.bytes;
         Some(update)
@@ -100,9 +102,11 @@ impl NodeState {
         let layout = self.subscribe(store)?;
         self.plan = Arc::new(Plan::new(terms, &self.member, store, &layout, at_ms));
         self.columns = layout.columns.len();
+
         // Subscribe before reading, so that no sample is missed. Duplicates are dropped.
         self.collector.begin(self.plan.clone(), layout.shape);
         self.windows = Vec::with_capacity(self.plan.parts.len());
+
         // Each read decodes whole frames, so the parts with the same range share one.
         for parts in self.plan.parts.chunk_by(|one, next| one.retention.back_ms == next.retention.back_ms) {
             let series: Vec<SeriesId> = parts.iter().flat_map(|part| &part.columns).map(|it| it.id).collect();

@@ -133,12 +133,15 @@ impl Plan {
                 selected.push((place, id));
             }
         }
+
         let mut cells: HashMap<SeriesId, (GroupId, (Index, CellForm))> = HashMap::new();
         for (index, column) in (0..).zip(&layout.columns) {
             let id = column.id.filter(|id| retentions.contains_key(id));
             cells.extend(id.map(|id| (id, (column.group, (index, column.form)))));
         }
-        let (mut parts, mut places) = (BTreeMap::new(), HashMap::new());
+
+        let mut parts = BTreeMap::new();
+        let mut places = HashMap::new();
         for (term, id) in selected {
             let (group, cell) = cells.get(&id).copied().unzip();
             let retention = retentions.get(&id).copied().unwrap_or_default();
@@ -153,8 +156,10 @@ impl Plan {
             });
             part.picks.push(Pick { term, column });
         }
+
         let mut parts: Vec<Part> = parts.into_values().collect();
         parts.shrink_to_fit();
+
         for part in &mut parts {
             part.columns.shrink_to_fit();
             part.picks.shrink_to_fit();

@@ -107,6 +107,7 @@ impl<'a> Prefetcher<'a> {
         found.push(Found { labels: labels.clone(), value, age, samples });
         leaf.bytes += bytes;
         self.bytes += bytes;
+
         if self.bytes > memory::share(16, BYTES_MAX)
             && let Some(largest) = self.leaves.iter_mut().max_by_key(|leaf| leaf.bytes)
         {
@@ -145,6 +146,7 @@ impl<'a> Prefetcher<'a> {
                 }
                 *order = sorted.into();
             }
+
             leaf.order = order.clone();
         }
         Prefetched { places, leaves: self.leaves, at_ms: self.at_ms }
@@ -181,6 +183,7 @@ impl Prefetched {
         if shape.reduction.is_some() || from_ms <= start_ms || to_ms > end_ms {
             return Ok(None);
         }
+
         let mut read = Vec::new();
         for Found { labels, samples, .. } in series {
             let from = samples.partition_point(|sample| sample.at_ms < from_ms);
@@ -188,6 +191,7 @@ impl Prefetched {
             let samples = samples.get(from..to).filter(|samples| !samples.is_empty());
             read.extend(samples.map(|samples| (labels.clone(), samples.to_vec())));
         }
+
         let count: usize = read.iter().map(|(_, samples)| samples.len()).sum();
         budget.read(count)?;
         budget.take(count * size_of::<Sample>())?;
@@ -201,6 +205,7 @@ impl Prefetched {
         if nodes.is_empty() {
             return;
         }
+
         // An alert without a node depends on the series of all nodes.
         let is_any = nodes.contains("");
         let queries = [&rule.expr].into_iter().chain(rule.recovery());

@@ -56,7 +56,9 @@ impl SampleCollector {
     /// Sets the interest in some series.
     pub(crate) fn set(&self, series: impl Iterator<Item = SeriesId>, interest: Interest) {
         let mut state = self.state();
-        series.for_each(|id| state.set(id, interest));
+        for id in series {
+            state.set(id, interest);
+        }
     }
 
     /// Sets the buffer's limit for windows of this size.
@@ -124,6 +126,7 @@ impl Observer for SampleCollector {
         if is_full || state.collected.is_lost {
             return state.lose();
         }
+
         for (sample, _) in samples.iter().zip(outcomes).filter(|(_, it)| **it == AppendOutcome::Kept) {
             match state.get(sample.id) {
                 Interest::Ignored => {}

@@ -47,26 +47,33 @@ impl SampleWindow {
         lists: &[Vec<quorate_tsdb::Sample>],
         at_ms: i64,
     ) -> SampleWindow {
-        let (times, values, odd) = (VecDeque::new(), VecDeque::new(), vec![0; lists.len()].into());
+        let times = VecDeque::new();
+        let values = VecDeque::new();
+        let odd = vec![0; lists.len()].into();
         let mut window = SampleWindow { retention, times, values, odd, odd_total: 0 };
         if retention.keep != Keep::Newest {
             window.reserve(lists.iter().map(Vec::len).max().unwrap_or_default());
         }
+
         let mut rests: Vec<&[quorate_tsdb::Sample]> = lists.iter().map(Vec::as_slice).collect();
         let mut row = Vec::with_capacity(lists.len());
+
         // Usually all series have the same timestamps.
         while let Some(at) = rests.iter().filter_map(|rest| Some(rest.first()?.at)).min() {
             let row_ms = at.as_millis();
             row.clear();
+
             row.extend(rests.iter_mut().map(|rest| {
                 let mut value = ABSENT;
                 while let Some((next, later)) =
                     rest.split_first().filter(|(it, _)| it.at.as_millis() == row_ms)
                 {
-                    (value, *rest) = (plain(next.value), later);
+                    value = plain(next.value);
+                    *rest = later;
                 }
                 value
             }));
+
             window.push((row_ms, &row), at_ms);
         }
         window
@@ -77,10 +84,12 @@ impl SampleWindow {
         if self.times.back().is_some_and(|last| *last >= row_ms) {
             return false;
         }
+
         if self.values.len() + row.len() > self.values.capacity() {
             // Doubling would waste up to half of the memory limit.
             self.reserve(self.times.len() / 8 + 1);
         }
+
         let mut before = self.values.range(self.values.len().saturating_sub(row.len())..);
         for (odd, value) in self.odd.iter_mut().zip(row) {
             let is_reset = before.next().is_some_and(|before| is_reset(self.retention.keep, *before, *value));
@@ -89,6 +98,7 @@ impl SampleWindow {
                 self.odd_total += 1;
             }
         }
+
         self.times.push_back(row_ms);
         self.values.extend(row);
         self.expire(at_ms);
@@ -103,6 +113,7 @@ impl SampleWindow {
     /// Drops the rows that evaluations from `at_ms` on do not need.
     pub(crate) fn expire(&mut self, at_ms: i64) {
         let start_ms = at_ms.saturating_sub(self.retention.back_ms);
+
         // An instant selector needs two rows: the newest for the value, and both for the interval.
         let is_behind = |window: &SampleWindow| {
             let has_third = || window.times.get(2).is_some_and(|third| *third <= at_ms);
@@ -111,6 +122,7 @@ impl SampleWindow {
         while self.times.front().is_some_and(|first| *first <= start_ms) || is_behind(self) {
             self.pop();
         }
+
         if self.times.capacity() > 4 * self.times.len() + 4 {
             self.times.shrink_to_fit();
             self.values.shrink_to_fit();
@@ -129,6 +141,7 @@ impl SampleWindow {
                 }
             }
         }
+
         self.times.pop_front();
         self.values.drain(..width);
     }

@@ -64,11 +64,13 @@ impl Thresholds {
                     })
                 })
                 .collect();
+
             let is_alert = matches!(rule.kind, Kind::Alert(_));
             let own = own.filter(|_| is_alert && rule.logql.is_none() && !rule.is_keyed_by_name());
             all.is_plain.push(own.is_some());
             all.thresholds.extend(own.into_iter().flatten());
         }
+
         let term = |Threshold { plain, .. }: &Threshold| Term {
             selector: Selector::from(plain.selection.clone()),
             retention: Retention::of(plain.look),
@@ -109,16 +111,21 @@ impl Thresholds {
             self.nodes.clear();
             return results;
         }
+
         // By node, the rules that have alerts.
         let mut alerting: HashMap<&str, Vec<usize>> = HashMap::new();
         for (rule, labels) in known.iter().enumerate() {
-            labels.iter().for_each(|labels| alerting.entry(labels.get("node")).or_default().push(rule));
+            for labels in labels {
+                alerting.entry(labels.get("node")).or_default().push(rule);
+            }
         }
+
         retain_members(&mut self.nodes, &context.world.members);
         let mut bytes = 0;
         for member in &context.world.members {
             let own = self.update(member, context);
             bytes += own.unwrap_or_default();
+
             let Some(node) =
                 self.nodes.get(&member.id).filter(|_| own.is_some() && bytes <= memory::share(16, BYTES_MAX))
             else {
@@ -132,11 +139,18 @@ impl Thresholds {
                 *self = Thresholds { is_plain: vec![false; results.len()], ..Thresholds::default() };
                 return vec![None; results.len()];
             };
-            node.twins.iter().for_each(|rule| results.get_mut(*rule).into_iter().for_each(|it| *it = None));
+
+            for rule in &node.twins {
+                if let Some(it) = results.get_mut(*rule) {
+                    *it = None;
+                }
+            }
+
             let mut rules = alerting.get(member.name.as_str()).cloned().unwrap_or_default();
             self.find_matches(&node.state, context.at_ms, &mut rules);
             rules.sort_unstable();
             rules.dedup();
+
             for rule in rules {
                 if let Some(Some(result)) = results.get_mut(rule) {
                     self.add_node(member, &node.state, rule, context, result);
@@ -154,6 +168,7 @@ impl Thresholds {
     ) -> Vec<Option<EvalResult>> {
         let mut is_prompt = self.is_prompt(context.store, Some(context.at_ms));
         let mut before = std::mem::take(&mut self.searches);
+
         // An alert may come from a writer's series that stopped long ago. Only the evaluator holds such an alert.
         for (rule, (is_prompt, alerts)) in is_prompt.iter_mut().zip(known).enumerate() {
             if !*is_prompt || alerts.is_empty() {
@@ -168,6 +183,7 @@ impl Thresholds {
             self.searches.insert(rule, (alerts.iter().cloned().collect(), has_writer));
             *is_prompt = !has_writer;
         }
+
         let result = |(rule, is_prompt): (usize, bool)| {
             let mut alerts = known.get(rule).into_iter().flatten();
             (is_prompt && alerts.all(|labels| !labels.get("node").is_empty())).then(|| {
@@ -260,6 +276,7 @@ impl Threshold {
 }
 
 fn has_twins(term: &Term, member: &Member, context: EvalContext<'_>) -> bool {
-    let (found, mut labels) = (term.select(context.store, member, context.at_ms), HashSet::new());
+    let found = term.select(context.store, member, context.at_ms);
+    let mut labels = HashSet::new();
     found.len() > 1 && !found.iter().all(|(_, spec)| labels.insert(LabelSet::new(seen(member, spec))))
 }

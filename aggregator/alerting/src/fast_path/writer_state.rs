@@ -57,8 +57,10 @@ impl WriterState {
 
     /// Appends the collected samples and selects new series. Returns `None` if the store does not support observers.
     pub(crate) fn update(&mut self, terms: &[Term], store: &dyn Select, at_ms: i64) -> Option<()> {
-        let (collected, owner) = (self.collector.take(), Owner::Writer(self.id));
+        let collected = self.collector.take();
+        let owner = Owner::Writer(self.id);
         self.buffer_bytes = size_of_val(&*collected.samples);
+
         if self.at_ms.replace(at_ms).is_none_or(|before| at_ms < before) || collected.is_lost {
             // Subscribe before selecting, so that no series is missed.
             self.collector.reset();
@@ -68,11 +70,14 @@ impl WriterState {
             self.select(terms, |term| term.select(store, owner, at_ms), &|_| true);
             return Some(());
         }
+
         let mut new: HashSet<SeriesId> = collected.new.into_iter().collect();
         self.append(collected.samples, at_ms, &mut new);
+
         if new.is_empty() {
             return Some(());
         }
+
         if store.has_many_ended(self.id) {
             self.add_by_id(terms, store, new);
         } else {
@@ -92,8 +97,11 @@ impl WriterState {
         if selectors.is_empty() {
             return;
         }
-        let (known, owner) = (std::mem::take(&mut self.series), Owner::Writer(self.id));
+
+        let known = std::mem::take(&mut self.series);
+        let owner = Owner::Writer(self.id);
         new.retain(|id| known.binary_search_by_key(id, |series| series.id).is_err());
+
         let specs = new.into_iter().flat_map(|id| store.series_from(owner.id(), id, 1).0);
         let specs: Vec<_> =
             specs.filter(|(_, spec)| selectors.iter().any(|it| it.matches_series(owner, spec))).collect();
@@ -104,6 +112,7 @@ impl WriterState {
             },
             &|_| true,
         );
+
         self.series.extend(known);
         self.series.sort_by_key(|series| series.id);
     }
@@ -136,6 +145,7 @@ impl WriterState {
         for (place, term) in terms.iter().enumerate().filter(|(_, term)| term.is_active) {
             selected.extend(find(term).into_iter().map(|(id, spec)| (id, place, term.retention, spec)));
         }
+
         selected.sort_by_key(|(id, ..)| *id);
         let mut before = std::mem::take(&mut self.series).into_iter().peekable();
         for own in selected.chunk_by(|one, next| one.0 == next.0) {
@@ -151,6 +161,7 @@ impl WriterState {
             };
             self.series.extend(before.next_if(|series| series.id == *id).or_else(|| is_new(*id).then(new)));
         }
+
         self.series.shrink_to_fit();
     }
 
@@ -161,15 +172,19 @@ impl WriterState {
         at_ms: i64,
         prefetcher: &mut Prefetcher<'_>,
     ) -> bool {
-        let (unread, mut ended) = (store.unread(), false);
+        let unread = store.unread();
+        let mut ended = false;
         let mut bytes = self.collector.bytes() + self.buffer_bytes + size_of_val(&*self.series);
         for batch in self.series.chunks_mut(BATCH) {
             if prefetcher.is_late() {
                 break;
             }
+
             read(store, self.id, &self.collector, batch, at_ms);
             for series in batch.iter_mut() {
-                series.window.iter_mut().for_each(|window| window.expire(at_ms));
+                for window in &mut series.window {
+                    window.expire(at_ms);
+                }
                 if series.has_ended() {
                     self.collector.set([series.id].into_iter(), Interest::Unknown);
                     ended = true;
@@ -177,6 +192,7 @@ impl WriterState {
                     series.labels = Some(LabelSet::new(seen(Owner::Writer(self.id), &series.spec)));
                 }
             }
+
             let own: usize = batch.iter().map(Series::bytes).sum();
             let is_kept = self.memory.grow_to(bytes + own);
             for Series { terms, labels, window, .. } in batch.iter() {
@@ -185,17 +201,21 @@ impl WriterState {
                     prefetcher.add(*term, labels, &prefetcher.view(*term, window), 0, is_kept);
                 }
             }
+
             if is_kept {
                 bytes += own;
                 continue;
             }
+
             let live = batch.iter_mut().filter(|series| !series.has_ended());
             self.collector.set(live.map(Series::release), Interest::Ignored);
         }
+
         if ended {
             self.series.retain(|series| !series.has_ended());
             self.series.shrink_to_fit();
         }
+
         self.collector.set_limit(bytes - self.buffer_bytes);
         self.memory.resize(bytes) && store.unread() == unread
     }
@@ -224,7 +244,8 @@ impl Series {
 
     /// Frees its samples and labels.
     fn release(&mut self) -> SeriesId {
-        (self.window, self.labels) = (None, None);
+        self.window = None;
+        self.labels = None;
         self.id
     }
 

@@ -32,6 +32,7 @@ pub(super) fn of_node(
     labels: impl Fn(&[(&str, &str)]) -> LabelSet,
 ) -> Vec<(LabelSet, f64)> {
     let findings = node.findings();
+
     // A probe would blame the agent or the network, although the aggregator refuses the node.
     if name == catalog::NODE_DOWN_INFO.name
         && node.member.attributes().is_frozen
@@ -39,13 +40,16 @@ pub(super) fn of_node(
     {
         return vec![(labels(&[("state", "frozen")]), 1.0)];
     }
+
     if let Some(host) = findings.host.filter(|_| name == catalog::NODE_DOWN_INFO.name) {
         let probed_by = if host.has_peers { "peers" } else { "aggregator" };
         return vec![(labels(&[("state", host.liveness.as_str()), ("probed_by", probed_by)]), 1.0)];
     }
+
     if let Some(vote) = findings.vote.as_ref().filter(|_| name == catalog::QUORUM_VOTE_INFO.name) {
         return vec![(labels(&[("check", &vote.check), ("state", vote.state.as_str())]), 1.0)];
     }
+
     let links = findings.links.iter().filter(|_| name == catalog::PEER_REACHABLE.name);
     links
         .map(|(peer, state)| (labels(&[("peer", peer.as_str())]), yes(*state == LinkState::Reachable)))

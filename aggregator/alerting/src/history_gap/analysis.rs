@@ -46,6 +46,7 @@ pub(crate) fn reads(rule: &Rule, at_ms: i64) -> Vec<Read> {
                     _ => base_ms,
                 }
             };
+
             let (selector, range) = match expr {
                 Expr::VectorSelector(selector) => (selector, None),
                 Expr::MatrixSelector(matrix) => (&matrix.vs, Some(matrix.range)),
@@ -61,6 +62,7 @@ pub(crate) fn reads(rule: &Rule, at_ms: i64) -> Vec<Read> {
                     continue;
                 }
             };
+
             let end_ms = shifted(&selector.at, &selector.offset);
             let from_ms = end_ms.saturating_sub(range.map_or(lookback_ms(), ms)).saturating_add(1);
             let is_past = range.is_some() || end_ms < at_ms;

@@ -55,29 +55,34 @@ impl LogTakeover {
         budget: &mut Budget<'_>,
     ) -> Result<EvalResult, Error> {
         // Before the snapshot, which must have every line that was awaited.
-        let (is_awaiting, since) = ((self.is_awaiting_resends)(), self.outage.end);
+        let is_awaiting = (self.is_awaiting_resends)();
+        let since = self.outage.end;
         let logs = &*logs.snapshot();
         let mut result = log_eval::evaluate((job.logql, job.known), (logs, nodes), at_ms, budget)?;
         let catch_up_ms = self.catch_up_from(job, at_ms);
         let missed =
             catch_up_ms.map(|start_ms| last_results(job, logs, start_ms..at_ms, budget)).transpose()?;
+
         let from_ms = catch_up_ms.unwrap_or(at_ms).saturating_sub(job.logql.lookback_ms());
         let range = from_ms.saturating_mul(MILLI_NS)..at_ms.saturating_mul(MILLI_NS);
         let is_unsettled = is_awaiting || logs.remote_failure().is_some();
         if !is_unsettled && missed.is_some() {
             self.caught_up().insert(job.rule.id.clone());
         }
+
         let is_local = !is_unsettled && range.start >= since.0;
         let selectors: Vec<&Selector> = job.logql.queries().flat_map(LogExpr::selectors).collect();
         let is_whole = is_local || !is_unsettled && self.has_no_gap(&selectors, logs, &range);
         if !is_whole && !analysis::is_monotonic_log_alert(job.rule) {
             return Err(Error::Source(Incomplete::Takeover(since).into()));
         }
+
         if !(is_local || is_whole && self.has_remote) {
             let since = if is_unsettled { ALWAYS } else { since };
             result.inputs.partial =
                 Some(PartialData { since, proof: None, is_early: true, is_for_aggregates: false });
         }
+
         let present: HashSet<LabelSet> = result.rows.iter().map(|(labels, _)| labels.clone()).collect();
         for (labels, value) in missed.into_iter().flatten().filter(|(labels, _)| !present.contains(labels)) {
             if let Some(recovered) = &mut result.recovered {

@@ -44,9 +44,11 @@ fn growth(
 ) -> Option<HashMap<LabelSet, f64>> {
     let (counter, labels, survives_restart) = loss_counter(&rule.name)?;
     let ago_s = (at_ms - gap_start_ms(source, at_ms - OFFSET_MS, budget)?) / 1_000;
+
     if !has_built_in_sum(rule) {
         return None;
     }
+
     let sum = format!("sum by ({labels})");
     let before = |name: &str| format!("last_over_time({name}[5m] offset {ago_s}s)");
     let mut text = format!(
@@ -57,6 +59,7 @@ fn growth(
         let start = catalog::START_TIME.name;
         text = format!("({text}) and on () ({start} == {})", before(start));
     }
+
     let rows = instant(source, &Query::parse(&text).ok()?, Options::instant(at_ms), budget).ok()?;
     Some(rows.into_iter().collect())
 }

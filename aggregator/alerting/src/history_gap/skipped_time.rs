@@ -36,6 +36,7 @@ impl SkippedTime {
         if self.gaps.is_empty() {
             return false;
         }
+
         let reads = analysis::reads(rule, at_ms);
         let is_emptied = |gap: &&Range<WallTime>| match &rule.logql {
             Some(logql) => empties(gap, at_ms, logql.lookback_ms(), true),
@@ -44,6 +45,7 @@ impl SkippedTime {
             }
         };
         let Some(gap) = self.gaps.iter().find(is_emptied) else { return false };
+
         let reads_logs = rule.logql.is_some();
         if at_ms - gap.end.as_millis() < KEEP_MS_MAX {
             let other = partial.take();
@@ -58,6 +60,7 @@ impl SkippedTime {
                 is_for_aggregates: false,
             });
         }
+
         // Built-in rules use `unless` for exceptions, and must report a new failure at once.
         !is_shipped_name(&rule.name)
             && (rule.logql.as_ref().is_some_and(|logql| logql.condition.query().detects_absence())
@@ -67,7 +70,8 @@ impl SkippedTime {
 
 /// Whether a gap took at least half of what a selector reads, and new data has not replaced that yet.
 fn empties(gap: &Range<WallTime>, at_ms: i64, span_ms: i64, is_range: bool) -> bool {
-    let (start_ms, end_ms) = (gap.start.as_millis(), gap.end.as_millis());
+    let start_ms = gap.start.as_millis();
+    let end_ms = gap.end.as_millis();
     let refill_ms =
         if is_range { span_ms.max(LOGS_STARTING_MS.cast_signed()) } else { STARTING_MS.cast_signed() };
     end_ms - start_ms >= span_ms / 2 && at_ms > start_ms && at_ms - end_ms < refill_ms
@@ -78,6 +82,7 @@ fn empties(gap: &Range<WallTime>, at_ms: i64, span_ms: i64, is_range: bool) -> b
 fn detects_absence(expr: &Expr, reads_logs: bool, after_ms: i64) -> bool {
     let lacks_data = |expr: &Expr| reads_logs || after_ms < STARTING_MS.cast_signed() || reads_past(expr);
     let is_zero = |expr: &Expr| matches!(expr, Expr::NumberLiteral(number) if number.val == 0.0);
+
     let is_total = |expr: &Expr| match expr {
         Expr::Aggregate(aggregate) => matches!(aggregate.op.id(), token::T_SUM | token::T_COUNT),
         Expr::Call(call) => {
@@ -90,6 +95,7 @@ fn detects_absence(expr: &Expr, reads_logs: bool, after_ms: i64) -> bool {
         Expr::VectorSelector(_) => reads_logs,
         _ => false,
     };
+
     contains(expr, &|expr| match expr {
         Expr::Call(call) => call.func.name.starts_with("absent") && lacks_data(expr),
         Expr::Binary(binary) => match (binary.op.id(), &*binary.lhs) {

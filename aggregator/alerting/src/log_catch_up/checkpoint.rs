@@ -134,6 +134,7 @@ impl CheckpointFile {
         if checkpoint.rules.is_empty() && self.stored.rules.is_empty() {
             return;
         }
+
         let written = serde_json::to_vec(&checkpoint).map_err(io::Error::other).and_then(|content| {
             if content != self.content {
                 self.disk.write_atomic(&self.path, &content)?;
@@ -142,7 +143,10 @@ impl CheckpointFile {
         });
         let was_failing = std::mem::replace(&mut self.is_failing, written.is_err());
         match written {
-            Ok(content) => (self.stored, self.content) = (checkpoint, content),
+            Ok(content) => {
+                self.stored = checkpoint;
+                self.content = content;
+            }
             Err(_) if was_failing => {}
             Err(error) => {
                 tracing::warn!(class = "failure", file = FILE, %error, "failed to store the times of late log lines");

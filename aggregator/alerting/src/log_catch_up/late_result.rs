@@ -30,9 +30,11 @@ impl LateResult {
                 draft.labels.set("severity", Severity::Warning.as_str());
             }
         }
+
         if let Some((_, summary)) = draft.annotations.iter_mut().find(|(name, _)| &**name == "summary") {
             *summary = format!("{summary} (detected late: {note})").into();
         }
+
         draft.annotations.push((ANNOTATION.into(), note.into()));
     }
 }

@@ -121,7 +121,8 @@ impl Replay {
 
     /// The time from which a restart would have to replay.
     pub(super) fn pending_ms(&self) -> Option<i64> {
-        let (expected_ms, missed) = (*lock(&self.expected_ms), lock(&self.missed));
+        let expected_ms = *lock(&self.expected_ms);
+        let missed = lock(&self.missed);
         earliest(&missed, *lock(&self.unsettled_ms)).into_iter().chain(expected_ms).min()
     }
 
@@ -148,9 +149,12 @@ impl Replay {
         if let Some(start_ms) = record.pending_ms {
             add(&mut lock(&self.missed), "", &(start_ms..i64::MAX));
         }
+
         *lock(&self.unsettled_ms) = Some(resumed_ms - self.interval_ms - i64::from(OFFSET_MS_MIN));
         let mut progress = lock(&self.progress);
-        (progress.past, progress.resumed_ms) = (past, Some(resumed_ms));
+        progress.past = past;
+        progress.resumed_ms = Some(resumed_ms);
+
         for (labels, open) in fired {
             let end_ms = open.end.min(resumed_ms).max(open.start);
             if let Some(open) = record.timely(&labels, open.start..end_ms) {
@@ -158,6 +162,7 @@ impl Replay {
                 progress.episodes.entry(labels).or_default().push(episode);
             }
         }
+
         *lock(&self.record) = record;
     }
 
@@ -168,13 +173,15 @@ impl Replay {
     /// Schedules the evaluations that late lines of a stream can change. Until the lines are readable, only a restart
     /// runs them. Returns whether the record has changed.
     pub(super) fn add_lines(&self, stream: &Labels, lines: &Range<i64>, is_readable: bool) -> bool {
-        let (id, mut record) = (fingerprint(stream.iter()), lock(&self.record));
+        let id = fingerprint(stream.iter());
+        let mut record = lock(&self.record);
         let is_earlier = lines.start < record.floors.get(&id).copied().unwrap_or(record.added_ms);
         if is_earlier && record.floors.len() < STREAMS_MAX {
             record.floors.insert(id, lines.start);
         } else if is_earlier {
             record.added_ms = record.added_ms.min(lines.start);
         }
+
         drop(record);
         if is_readable {
             let times = lines.start..lines.end + self.condition.lookback_ms() + self.for_ms;
@@ -196,20 +203,25 @@ impl Replay {
         let mut progress = lock(&self.progress);
         self.note_timely(&mut progress, &result.rows, context);
         self.expire_results(&mut progress, context.at_ms);
+
         if context.at_ms >= progress.retry_ms {
             self.advance(&mut progress, context, budget);
             self.expire_results(&mut progress, context.at_ms);
         }
+
         lock(&self.dropped_ms).take_if(|ms| context.at_ms - *ms > DROPPED_MS);
+
         // The alert of a late result may not be stored yet.
         let late_ms = progress.late.values().map(|late| late.fired.start - self.steps().0).min();
         *lock(&self.unsettled_ms) = earliest(&progress.pass, earliest(&progress.unread, late_ms));
+
         let present: HashSet<LabelSet> = result.rows.iter().map(|(labels, _)| labels.clone()).collect();
         for (labels, late) in progress.late.iter().filter(|(labels, _)| !present.contains(*labels)) {
             if context.limit == 0 || result.rows.len() < context.limit as usize {
                 result.rows.push((labels.clone(), late.value));
             }
         }
+
         *lock(&self.late_keys) = progress.late.keys().cloned().collect();
         progress.late.clone()
     }
@@ -225,17 +237,22 @@ impl Replay {
                 *episode = episode.start - offset_ms..episode.end - offset_ms;
             }
         }
+
         let mut previous_ms = progress.evaluated_ms.replace(at_ms).or(resumed_ms);
         if let Some(from_ms) = previous_ms.take_if(|ms| at_ms - *ms > self.interval_ms + JITTER_MS) {
             add(&mut lock(&self.missed), "", &(from_ms..at_ms));
         }
+
         progress.since_ms = progress.since_ms.max(at_ms - AGE_MS_MAX);
         let mut record = lock(&self.record);
         record.added_ms = record.added_ms.min(resumed_ms.map_or(at_ms, |ms| ms - self.for_ms));
+
         let reports = record.reports.values().map(Vec::len);
         if progress.episodes.values().map(Vec::len).chain(reports).sum::<usize>() > EPISODES_MAX {
-            (progress.since_ms, progress.forgotten_ms) = (at_ms, Some(at_ms));
+            progress.since_ms = at_ms;
+            progress.forgotten_ms = Some(at_ms);
         }
+
         for (labels, _) in rows {
             let episodes = progress.episodes.entry(labels.clone()).or_default();
             match episodes.last_mut() {
@@ -243,6 +260,7 @@ impl Replay {
                 _ => episodes.push(at_ms..at_ms),
             }
         }
+
         let since_ms = progress.since_ms.min(at_ms);
         record.expire(since_ms);
         progress.episodes.retain(|_, episodes| {
@@ -263,20 +281,26 @@ impl Replay {
         let mut missed = std::mem::take(&mut progress.pass);
         if missed.is_empty() {
             progress.failures = 0;
-            let (mut waiting, mut unsettled_ms) = (lock(&self.missed), lock(&self.unsettled_ms));
+            let mut waiting = lock(&self.missed);
+            let mut unsettled_ms = lock(&self.unsettled_ms);
             *unsettled_ms = earliest(&waiting, *unsettled_ms);
             missed = std::mem::take(&mut *waiting);
             if at_ms >= progress.reread_ms {
-                progress.unread.drain().for_each(|(node, range)| add(&mut missed, &node, &range));
+                for (node, range) in progress.unread.drain() {
+                    add(&mut missed, &node, &range);
+                }
             }
         }
+
         if progress.forgotten_ms.is_none() {
             progress.since_ms = at_ms - AGE_MS_MAX;
         }
+
         let since_ms = progress.since_ms;
         if progress.forgotten_ms == Some(since_ms) && missed.values().any(|range| range.start < since_ms) {
             *lock(&self.dropped_ms) = Some(at_ms);
         }
+
         let record = lock(&self.record);
         let since_ms = record.floors.values().copied().fold(record.added_ms, i64::min).max(since_ms);
         missed.retain(|_, range| {
@@ -293,12 +317,14 @@ impl Replay {
             lock(&self.failure).take_if(|_| progress.unread.is_empty());
             return;
         };
+
         // With a shorter slice, the replay would never catch up.
         let slice_ms = SLICES_MS[progress.failures].max(2 * self.interval_ms);
         let (step_ms, for_steps) = self.steps();
         let end_ms = missed.values().map(|range| range.end).fold(start_ms, i64::max);
         let end_ms = end_ms.min(start_ms + slice_ms / step_ms * step_ms);
         let first_ms = start_ms - for_steps * step_ms;
+
         let logs = context.logs.snapshot();
         let source = WithoutHistory {
             logs: &*logs,
@@ -308,6 +334,7 @@ impl Replay {
             lookback_ms: self.condition.lookback_ms(),
             end_ms,
         };
+
         let slice = Slice { first_ms, missed: &missed, context };
         let found = self.search(progress, &slice, source, budget);
         let done_ms = match found {
@@ -336,6 +363,7 @@ impl Replay {
                 start_ms
             }
         };
+
         for (node, range) in missed.iter().filter(|(_, range)| range.end > done_ms) {
             add(&mut progress.pass, node, &(range.start.max(done_ms)..range.end));
         }

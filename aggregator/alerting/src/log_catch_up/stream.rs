@@ -97,8 +97,10 @@ impl Stream {
         self.received_ms = now_ms;
         if *self.unwritten_ms.get_or_insert(now_ms) != now_ms {
             // The retry of a failed write says nothing about the stream's pace.
-            (self.gained_ms, self.anchor) = (now_ms, None);
+            self.gained_ms = now_ms;
+            self.anchor = None;
         }
+
         let tail = if self.is_live { None } else { self.follow(times, outage_end_ms, now_ms) };
         let since_ms = self.since_ms;
         for at_ms in times.iter().copied().filter(|at_ms| *at_ms < since_ms) {
@@ -122,18 +124,24 @@ impl Stream {
     fn follow(&mut self, times: &[i64], outage_end_ms: i64, now_ms: i64) -> Option<Range<i64>> {
         let newest_ms = *times.iter().max()?;
         let lag_ms = now_ms - newest_ms;
+
         if now_ms - self.gained_ms.max(outage_end_ms) >= PAUSE_MS && newest_ms > self.newest_ms {
-            (self.gained_ms, self.after_pause_ms) = (now_ms, times.iter().copied().min());
+            self.gained_ms = now_ms;
+            self.after_pause_ms = times.iter().copied().min();
         }
+
         if self.lag_ms_min.is_none_or(|min_ms| lag_ms < min_ms - JITTER_MS) {
-            (self.gained_ms, self.lag_ms_min) = (now_ms, Some(lag_ms));
+            self.gained_ms = now_ms;
+            self.lag_ms_min = Some(lag_ms);
         }
+
         self.newest_ms = self.newest_ms.max(newest_ms);
         let (arrived_ms, anchor_lag_ms) = *self.anchor.get_or_insert((now_ms, lag_ms));
         let is_steady = (lag_ms - anchor_lag_ms).abs() < JITTER_MS;
         if !is_steady {
             self.anchor = Some((now_ms, lag_ms));
         }
+
         let is_live = now_ms - arrived_ms >= STEADY_MS && (is_steady || anchor_lag_ms <= DETECTION_MS);
         if is_live { self.end_backlog() } else { None }
     }
@@ -200,10 +208,12 @@ impl WithoutHistory<'_> {
                 omitted_ns.insert(stream.labels, ranges);
             }
         }
+
         let scan = Scan { streams: &streams, range: scan.range.clone(), ..*scan };
         if omitted_ns.is_empty() {
             return read(&scan, visitor);
         }
+
         read(&scan, &mut Trimmed { visitor, omitted_ns })
     }
 }

@@ -55,8 +55,10 @@ impl RuleManager {
         if of_api.is_empty() && configured.is_empty() {
             return Vec::new();
         }
+
         let built_in = BuiltInRules::new(&self.files.borrow().config.clone());
         let all = of_api.iter().map(|it| (it, "api")).chain(configured.iter().map(|it| (it, "config")));
+
         let listed = |(threshold, origin): (&LabelThreshold, &'static str)| {
             let note = match self.find(&threshold.rule) {
                 _ if origin == "config" && is_set(&of_api, threshold) => {
@@ -71,6 +73,7 @@ impl RuleManager {
             let recover = built_in.recovery(threshold);
             ListedThreshold { threshold: threshold.clone(), recover, origin, note: note.to_owned() }
         };
+
         let mut all: Vec<_> = all.map(listed).collect();
         all.sort_by_cached_key(|listed| listed.threshold.precedence());
         all
@@ -147,7 +150,8 @@ impl RuleManager {
         rows: &Stored,
         by: &str,
     ) -> Result<Override, RuleError> {
-        let (mut own, name) = (Override::of(rows, &rule.id), &rule.name);
+        let mut own = Override::of(rows, &rule.id);
+        let name = &rule.name;
         match changes.is_enabled {
             Some(false) if matches!(rule.kind, Kind::Record) => {
                 return Err(RuleError::Invalid(format!(
@@ -165,9 +169,11 @@ impl RuleManager {
             Some(true) => own.paused = None,
             None => {}
         }
+
         if changes.thresholds.is_empty() {
             return Ok(own);
         }
+
         let source = match &group.origin {
             Origin::Shipped => None,
             Origin::File(file) => Some(format!("`{}`", file.display())),
@@ -178,6 +184,7 @@ impl RuleManager {
                 "`{name}` comes from {source}: change the threshold in its expression"
             )));
         }
+
         changes.thresholds.into_iter().try_for_each(|change| own.change_threshold(name, change))?;
         let configured = self.configured().into_iter().filter(|it| it.rule == **name).collect();
         let problems = BuiltInRules::new(&self.files.borrow().config.clone())
@@ -212,10 +219,12 @@ impl RuleManager {
         apply_thresholds(&mut set, self.configured(), rows);
         let mut notes: BTreeMap<_, _> =
             Override::all(rows).filter_map(|it| Some((it.id, it.paused?))).collect();
+
         // A reload may have added a rule of the same name, which could now have the paused id.
         notes.retain(|id, _| {
             search(&set.groups, id).is_ok_and(|(group, rule)| namesakes(&files.groups, &group, &rule) <= 1)
         });
+
         for group in &mut set.groups {
             let rules: Vec<Arc<_>> =
                 group.rules.extract_if(.., |rule| notes.contains_key(&*rule.id)).collect();
@@ -223,6 +232,7 @@ impl RuleManager {
                 paused.groups.push(Group { rules, ..group.clone() });
             }
         }
+
         set.groups.retain(|group| !group.rules.is_empty());
         (set, Paused { notes, ..paused })
     }

@@ -37,6 +37,7 @@ pub(super) fn compile(definition: &Definition) -> Result<Placed, RuleError> {
             text.len()
         )));
     }
+
     let groups = called(&text, &Default::default()).map_err(|error| {
         // Omit locations: they refer to re-serialised text that the user never saw.
         let problems: Vec<&str> = error.problems.iter().map(|problem| &*problem.message).collect();
@@ -47,7 +48,9 @@ pub(super) fn compile(definition: &Definition) -> Result<Placed, RuleError> {
 }
 
 pub(super) fn log_warnings(set: &RuleSet) {
-    set.groups.iter().flat_map(|group| &group.rules).for_each(|rule| log_warning(rule));
+    for rule in set.groups.iter().flat_map(|group| &group.rules) {
+        log_warning(rule);
+    }
 }
 
 pub(super) fn log_warning(rule: &Rule) {

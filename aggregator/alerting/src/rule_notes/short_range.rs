@@ -26,7 +26,8 @@ impl Checker<'_> {
     pub(super) fn short_ranges(&mut self, query: &Query) -> Vec<String> {
         let warning = |matrix: &MatrixSelector| {
             let (node, seconds) = self.slowest(query, matrix)?;
-            let (every, needed) = (Period::from_secs(seconds), Period::from_secs(2 * seconds));
+            let every = Period::from_secs(seconds);
+            let needed = Period::from_secs(2 * seconds);
             (matrix.range < needed.duration()).then(|| {
                 format!(
                     "`{matrix}` holds fewer than two samples on {node}, which is sampled every {every}: \
@@ -67,7 +68,8 @@ impl Checker<'_> {
 
 /// The range selectors that are arguments of [`NEED_TWO`].
 fn compared_ranges(expr: &Expr) -> Vec<&MatrixSelector> {
-    let (mut found, mut open) = (Vec::new(), vec![(expr, false)]);
+    let mut found = Vec::new();
+    let mut open = vec![(expr, false)];
     while let Some((expr, is_compared)) = open.pop() {
         match expr {
             Expr::MatrixSelector(matrix) if is_compared => found.push(matrix),

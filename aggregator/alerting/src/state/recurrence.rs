@@ -65,16 +65,19 @@ impl Lifecycle {
             self.recurrence = Recurrence::default();
             return change;
         }
+
         self.recurrence.was_notified &= self.is_flapping;
         if self.is_stale() && change.is_none() {
             return None;
         }
+
         if let Some(clear_from) = self.clear_from.filter(|_| self.is_lapsed) {
             let is_complete =
                 self.is_flapping && now.own_ms.saturating_sub(clear_from) >= terms.recover_for_ms;
             let recovery = if is_complete { Recovery::Complete } else { Recovery::Brief };
             self.recurrence.recovery = self.recurrence.recovery.max(recovery);
         }
+
         let holds = self.quiet_from.is_none();
         if holds && change == Some(Change::Acknowledged) {
             self.recurrence.recovery = Recovery::None;
@@ -82,6 +85,7 @@ impl Lifecycle {
         if !holds || self.is_lapsed || change.is_some() {
             return change;
         }
+
         let is_acknowledged = self.state == Some(AlertState::Acknowledged);
         let is_new_failure = match self.recurrence.recovery {
             Recovery::None => false,
@@ -92,9 +96,11 @@ impl Lifecycle {
             }
             Recovery::Complete => true,
         };
+
         self.recurrence.recovery = Recovery::None;
         is_new_failure.then(|| {
-            (self.state, self.ack_until) = (Some(AlertState::Firing), None);
+            self.state = Some(AlertState::Firing);
+            self.ack_until = None;
             self.recurrence.was_notified = self.is_flapping;
             Change::Fired
         })

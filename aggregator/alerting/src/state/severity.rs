@@ -33,7 +33,8 @@ impl Lifecycle {
         }
         let peak = peak.unwrap_or(Peak { severity: before, below_from: now.own_ms });
         if after > peak.severity {
-            (self.state, self.ack_until) = (Some(AlertState::Firing), None);
+            self.state = Some(AlertState::Firing);
+            self.ack_until = None;
             return Some(Change::Fired);
         }
         self.peak = (after < peak.severity).then_some(peak);

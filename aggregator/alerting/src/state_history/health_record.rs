@@ -63,12 +63,14 @@ impl HealthRecord {
     /// Serialization fails.
     pub fn follow(&mut self, snapshot: &Snapshot) -> Result<Vec<Entry>, serde_json::Error> {
         let state = |node: &NodeVerdict| {
-            let (name, mut state) = (node.member.name.as_str(), portrait(node));
+            let name = node.member.name.as_str();
+            let mut state = portrait(node);
             // A node has no facts until its agent connects to this run.
             state.agent_version = state.agent_version.or_else(|| self.agent_version(name).map(str::to_owned));
             (name.into(), state)
         };
         let nodes = snapshot.nodes.iter().map(state).collect();
+
         let clusters = snapshot.clusters.iter().map(|cluster| (cluster.name.clone(), cluster.clone()));
         let bare = |one: &StoredNodeState| StoredNodeState { reasons: Vec::new(), ..one.clone() };
         let mut entries = follow(&mut self.nodes, nodes, Kind::Node, snapshot.at, bare)?;
@@ -117,9 +119,16 @@ fn follow<T: PartialEq + serde::Serialize>(
 fn portrait(node: &NodeVerdict) -> StoredNodeState {
     let Member { id, cluster, role, zone, weight, maintenance, .. } = node.member.clone();
     let mut findings = node.findings().clone();
+
     // A check's error may differ in every run.
-    findings.vote.iter_mut().for_each(|vote| vote.detail.clear());
-    findings.quorums.iter_mut().for_each(|quorum| *quorum = Arc::new(quorum.for_storage()));
+    for vote in &mut findings.vote {
+        vote.detail.clear();
+    }
+
+    for quorum in &mut findings.quorums {
+        *quorum = Arc::new(quorum.for_storage());
+    }
+
     StoredNodeState {
         findings: Some(findings).filter(|findings| *findings != NodeFindings::default()),
         id: id.0,
@@ -164,6 +173,7 @@ fn verdict(name: &str, node: &StoredNodeState) -> Option<NodeVerdict> {
         facts: None,
         is_folded: node.is_folded,
     };
+
     verdict.set_findings(node.findings.clone().unwrap_or_default());
     Some(verdict)
 }

@@ -60,11 +60,15 @@ impl RuleVersion {
             Origin::Call => "call".to_owned(),
             Origin::File(file) => format!("{}:{}", file.display(), rule.line),
         };
-        let (name, expr, group_name) = (rule.name.clone(), rule.text.clone(), group.name.clone());
+
+        let name = rule.name.clone();
+        let expr = rule.text.clone();
+        let group_name = group.name.clone();
         let alert = match &rule.kind {
             Kind::Record => None,
             Kind::Alert(condition) => Some(AlertRuleVersion::of(rule, condition)),
         };
+
         let Group { interval_ms, offset_ms, .. } = *group;
         let language = rule.logql.as_ref().map(|_| Language::Logql);
         let offset_ms = if language.is_some() { offset_ms.max(OFFSET_MS_MIN) } else { offset_ms };
@@ -77,10 +81,14 @@ impl RuleVersion {
         let parse = |text: &str| {
             if is_logql { LogExpr::parse(text).ok()?.outline().ok() } else { Query::parse(text).ok() }
         };
-        let (expr, logql) = (parse(&self.expr)?, if is_logql { Some(self.log_rule()?) } else { None });
+
+        let expr = parse(&self.expr)?;
+        let logql = if is_logql { Some(self.log_rule()?) } else { None };
         let labels = self.alert.iter().flat_map(|alert| &alert.labels);
         let labels = labels.map(|(name, text)| Some((name.clone(), Template::parse_lenient(text).ok()?)));
-        let (labels, text) = (labels.collect::<Option<_>>()?, self.expr.clone());
+        let labels = labels.collect::<Option<_>>()?;
+        let text = self.expr.clone();
+
         let kind = match &self.alert {
             None => Kind::Record,
             Some(alert) => Kind::Alert(alert.condition(&parse)?),

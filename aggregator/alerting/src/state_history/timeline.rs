@@ -49,7 +49,9 @@ impl Timeline {
         let mut first = HealthRecord::default();
         let mut changes = Vec::new();
         for kind in [Kind::Node, Kind::Cluster] {
-            history.held(kind, span.from).await?.iter().for_each(|entry| first.set(entry));
+            for entry in &history.held(kind, span.from).await? {
+                first.set(entry);
+            }
             changes.extend(history.during(kind, span).await?);
         }
         changes.sort_by_key(|entry| entry.at);
@@ -61,7 +63,9 @@ impl Timeline {
     /// All nodes that were enrolled at any time in the range.
     pub fn members(&self) -> Vec<Member> {
         let mut all = self.first.clone();
-        self.changes.iter().filter(|entry| entry.body != NOTHING).for_each(|entry| all.set(entry));
+        for entry in self.changes.iter().filter(|entry| entry.body != NOTHING) {
+            all.set(entry);
+        }
         all.snapshot(WallTime(0)).nodes.into_iter().map(|node| node.member).collect()
     }
 
@@ -73,7 +77,9 @@ impl Timeline {
         let first = world(&picture, from);
         let moments = self.changes.chunk_by(|one, next| one.at == next.at);
         let later = moments.filter_map(move |entries| {
-            entries.iter().for_each(|entry| picture.set(entry));
+            for entry in entries {
+                picture.set(entry);
+            }
             entries.first().map(|entry| world(&picture, entry.at))
         });
         std::iter::once(first).chain(later)

@@ -52,13 +52,18 @@ impl Writer {
         let begun = Some(Entry::new(now, (Kind::Run, &"".into()), &ended)?);
         let mut picture = HealthRecord::default();
         for kind in [Kind::Node, Kind::Cluster] {
-            history.held(kind, now).await?.iter().for_each(|entry| picture.set(entry));
+            for entry in &history.held(kind, now).await? {
+                picture.set(entry);
+            }
         }
+
         let known = history.held(Kind::Rule, now).await?;
         let words = known.iter().filter_map(|entry| Some((entry.subject.clone(), entry.read()?))).collect();
-        let (revision, is_failing) = (0, false);
+        let revision = 0;
+        let is_failing = false;
         let mut writer =
             Writer { history, snapshots, rules, clock, picture, revision, words, begun, is_failing };
+
         // Write the rules now, so that the first `explain` request finds them.
         let loaded = writer.load().await;
         writer.note(loaded);
@@ -124,7 +129,8 @@ impl Writer {
         let mut picture = self.picture.clone();
         let entries = picture.follow(&snapshot)?;
         self.write(entries).await?;
-        (self.picture, self.revision) = (picture, snapshot.revision);
+        self.picture = picture;
+        self.revision = snapshot.revision;
         Ok(())
     }
 
@@ -134,6 +140,7 @@ impl Writer {
         let words: BTreeMap<Arc<str>, RuleVersion> =
             all.map(|(group, rule)| (rule.id.clone(), RuleVersion::of(group, rule))).collect();
         let at = self.clock.now().wall;
+
         let changed = words.iter().filter(|(id, words)| self.words.get(*id) != Some(*words));
         let changed = changed.map(|(id, words)| Entry::new(at, (Kind::Rule, id), words));
         let gone = self.words.keys().filter(|id| !words.contains_key(*id));

@@ -21,7 +21,8 @@ pub(super) fn evaluate(
 ) -> Result<RuleOutput, Error> {
     let stop_at = |deadline: Duration| move || (elapsed() > deadline).then_some(Stop::Deadline);
     let stop = stop_at(DEADLINE);
-    let (nodes, mut budget) = (&*context.world.snapshot, Budget::new(LIMITS, &stop));
+    let nodes = &*context.world.snapshot;
+    let mut budget = Budget::new(LIMITS, &stop);
     let result = match logs.takeover() {
         Some(takeover) => takeover.evaluate(&job, (logs, nodes), context.at_ms, &mut budget),
         None => log_eval::evaluate((logql, known), (&*logs.snapshot(), nodes), context.at_ms, &mut budget),
@@ -32,12 +33,15 @@ pub(super) fn evaluate(
         )),
         result => result,
     }?;
+
     if matches!(rule.kind, Kind::Alert(_)) {
         node_labels::use_keys(&mut result, nodes);
         late_lines::mark(&mut result, job, context, logs, &mut budget);
     }
+
     let replay_began = elapsed();
     let stop = stop_at(replay_began + REPLAY_DEADLINE);
+
     let late_results = logs.catch_up().replay(rule).map(|replay| {
         let context = ReplayContext { logs, nodes, at_ms: context.at_ms, offset_ms, limit: options.limit };
         replay.extend(&mut result, &context, &mut Budget::new(LIMITS, &stop))

@@ -49,12 +49,15 @@ impl Workers {
             let mut gap = gap.clone();
             gap.is_remote_thread = source.is_none();
             let (jobs, queue) = mpsc::channel(1);
-            let (tools, logs, outcomes) = (tools.clone(), logs.clone(), outcomes.clone());
+            let tools = tools.clone();
+            let logs = logs.clone();
+            let outcomes = outcomes.clone();
             let work =
                 move || work(worker, Shared { tools: &tools, logs: &logs, gap: &gap }, queue, &outcomes);
             std::thread::Builder::new().name(format!("rules-{worker}")).spawn(work)?;
             Ok(Worker { source, jobs, is_busy: false, group: None })
         };
+
         let has_remote = Coverage::of(&*tools.store).is_some_and(|coverage| coverage.remote.is_some());
         let remote = std::iter::repeat_n(None, if has_remote { REMOTE_THREADS } else { 0 });
         let workers =

@@ -107,6 +107,7 @@ pub fn analyse(evidence: &Evidence) -> Analysis {
     let mut bottlenecks: Vec<Bottleneck> =
         found.iter().filter_map(|(check, value)| check.evaluate(*value)).chain(mounts(evidence)).collect();
     bottlenecks.sort_by(|a, b| b.points.total_cmp(&a.points));
+
     let lost: f64 = bottlenecks.iter().map(|one| one.points).sum();
     let seconds = evidence.curves.iter().map(|curve| curve.values.len()).max().unwrap_or(0);
     Analysis {
@@ -150,6 +151,7 @@ fn mounts(evidence: &Evidence) -> Vec<Bottleneck> {
         let values = (used, FULL_PERCENT);
         bottleneck(Symptom::Utilisation, FULLEST, values, FULL_POINTS * (0.5 + 0.5 * share))
     });
+
     let count = evidence.mounts.iter().filter(|mount| mount.is_failing || mount.is_read_only).count();
     let failing = (count > 0)
         .then(|| bottleneck(Symptom::Errors, "failing_filesystems", (count as f64, 1.0), MOUNT_POINTS));

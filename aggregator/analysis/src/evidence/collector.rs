@@ -44,11 +44,14 @@ impl Inquiry {
         &self,
         node: &NodeVerdict,
     ) -> Result<EvidenceSnapshot, AgentRequestError> {
-        let (id, name) = (node.member.id, &node.member.name);
+        let id = node.member.id;
+        let name = &node.member.name;
         let snapshot = |evidence, reason| {
-            let (node, at) = (name.as_str().into(), self.clock.now().wall);
+            let node = name.as_str().into();
+            let at = self.clock.now().wall;
             EvidenceSnapshot { node, at, reason, evidence, error_lines: Vec::new() }
         };
+
         let error = if node.liveness == Liveness::Up {
             match self.agents.ask(id, name, RequestKind::Snapshot, ASK_DEADLINE).await {
                 Ok(ResponseBody::Evidence(evidence)) => return Ok(snapshot(*evidence, None)),
@@ -59,6 +62,7 @@ impl Inquiry {
             // A hung host still has a session, so a request would wait for the timeout.
             AgentRequestError::Failed(name.clone(), format!("its state is `{}`", node.liveness))
         };
+
         let store = self.store.clone();
         let known = tokio::task::spawn_blocking(move || history::last_minute(&*store, id)).await;
         let evidence = known.ok().flatten().ok_or_else(|| error.clone())?;

@@ -48,15 +48,18 @@ impl PageEditor for Enricher {
         if !takes_evidence(page) {
             return;
         }
+
         let is_of_node = |alert: &&Arc<Alert>| !alert.labels.get("node").is_empty();
         let is_reported = |lines: &Lines| {
             let describe =
                 |alert: &Arc<Alert>| lines.get(&alert.id).is_some_and(|it| it.0 == Occasion::Firing);
             page.alerts.iter().filter(is_of_node).all(describe)
         };
+
         let mut lines = self.lines.clone();
         let waited_ns = self.clock.now().wall.0.saturating_sub(page.at.0);
         let left = MOMENT.saturating_sub(Duration::from_nanos(waited_ns.try_into().unwrap_or(0)));
+
         // On timeout, use the evidence there is.
         drop(tokio::time::timeout(left, lines.wait_for(is_reported)).await);
     }

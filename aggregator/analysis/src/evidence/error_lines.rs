@@ -73,7 +73,8 @@ impl ErrorLines {
         let permit = tokio::time::timeout(DEADLINE, self.permits.clone().acquire_owned()).await;
         let permit = permit.map_err(|_| "other searches did not finish in time")?;
         let is_late = Arc::new(AtomicBool::new(false));
-        let (logs, stop) = (self.logs.clone(), is_late.clone());
+        let logs = self.logs.clone();
+        let stop = is_late.clone();
         let mut search = tokio::task::spawn_blocking(move || {
             let _permit = permit;
             newest(&*logs.snapshot(), &node, range, &stop)
@@ -83,6 +84,7 @@ impl ErrorLines {
             is_late.store(true, Ordering::Relaxed);
             found = tokio::time::timeout(GRACE, search).await;
         }
+
         let found = found.map_err(|_| "the search timed out")?.map_err(|error| error.to_string())?;
         found.map_err(|error| error.to_string())
     }
@@ -130,6 +132,7 @@ impl Visitor for Newest<'_> {
         if entry.level < Level::Error || self.is_too_old((entry.at_ns, order)) {
             return;
         }
+
         let (kept, cut) = entry.line.split_at(entry.line.floor_char_boundary(LINE_BYTES_MAX));
         let line = ErrorLine {
             at: WallTime(entry.at_ns),
@@ -138,6 +141,7 @@ impl Visitor for Newest<'_> {
             line: if cut.is_empty() { kept.to_owned() } else { format!("{kept}…") },
         };
         self.lines.insert((entry.at_ns, order), line);
+
         if self.lines.len() > LINES_MAX {
             self.lines.pop_first();
         }

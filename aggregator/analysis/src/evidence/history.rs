@@ -22,6 +22,7 @@ pub fn last_minute(store: &dyn Select, node: NodeId) -> Option<Evidence> {
     if newest == WallTime::default() {
         return None;
     }
+
     let from = WallTime(newest.0.saturating_sub(SECONDS as i64 * 1_000_000_000));
     let found = store.find(node, &|spec| host_stats::is_source(spec) || is_of_group(spec));
     let ids: Vec<SeriesId> = found.iter().map(|(id, _)| *id).collect();
@@ -54,8 +55,12 @@ fn programs(groups: &[RecordedSeries]) -> Vec<Program> {
             program.cpu_percent = Some(program.cpu_percent.unwrap_or(0.0) + 100.0 * rate);
         }
     }
+
     let mut all: Vec<Program> = programs.into_values().collect();
-    all.iter_mut().for_each(|one| one.cpu_percent = one.cpu_percent.map(host_stats::short));
+    for one in &mut all {
+        one.cpu_percent = one.cpu_percent.map(host_stats::short);
+    }
+
     all.sort_by(|a, b| b.cpu_percent.unwrap_or(0.0).total_cmp(&a.cpu_percent.unwrap_or(0.0)));
     let mut rest = all.split_off(all.len().min(LARGEST));
     rest.sort_by_key(|one| std::cmp::Reverse(one.memory_bytes));

@@ -97,6 +97,7 @@ impl Scheduler {
             times.retain(|at| now.since(*at) < FRESH);
             !times.is_empty()
         });
+
         let mut shared = Vec::new();
         for alert in alerts {
             let (Some(occasion), node) = (occasion(alert), alert.labels.get("node")) else { continue };

@@ -14,6 +14,7 @@ pub fn lines(snapshot: &EvidenceSnapshot) -> Vec<String> {
     let busy = busy.iter().map(|(one, percent)| format!("{} {percent:.0} %", name(one)));
     let large = top(evidence, |program| program.memory_bytes.map(|bytes| bytes as f64));
     let large = large.iter().map(|(one, bytes)| format!("{} {}", name(one), size(*bytes)));
+
     let then = snapshot.reason.as_ref().map(|_| format!("last seen at {}: ", evidence.at));
     let host = host(evidence);
     [("CPU: ", busy.collect()), ("memory: ", large.collect()), ("host: ", host)]

@@ -58,7 +58,8 @@ pub async fn open(database: Database, inputs: Inputs) -> Result<(Enricher, Owner
     let known = store.summaries().await?;
     let scheduler = Scheduler::new(known.iter().map(|(case, _)| case.clone()));
     let (lines, summaries) = watch::channel(Lines::new());
-    let (asked, writes) = (JoinSet::new(), JoinSet::new());
+    let asked = JoinSet::new();
+    let writes = JoinSet::new();
     let (_, rules) = watch::channel(Arc::default());
     let owner = Owner { inputs, store, scheduler, rules, lines, asked, writes };
     owner.publish(&known);
@@ -76,6 +77,7 @@ impl Owner {
     pub async fn run(mut self, shutdown: Shutdown) {
         let mut hour = tokio::time::interval(EXPIRE_EVERY);
         self.inputs.shown.mark_changed();
+
         loop {
             tokio::select! {
                 () = shutdown.asked() => break,
@@ -89,11 +91,13 @@ impl Owner {
             }
             self.take_due();
         }
+
         let finish = async {
             while let Some(written) = self.writes.join_next().await {
                 complain(written.unwrap_or(Ok(())));
             }
         };
+
         // Writes that miss the timeout are abandoned.
         drop(tokio::time::timeout(STOP_WAIT, finish).await);
     }
@@ -104,8 +108,10 @@ impl Owner {
             lines.retain(|id, _| shown.get(id).is_some());
             false
         });
+
         let snapshot = self.inputs.snapshots.borrow().clone();
         let is_up = |name: &str| snapshot.node(name).is_some_and(|node| node.liveness == Liveness::Up);
+
         // Earlier evidence would lack the lines that caused a log alert.
         let rules = self.rules.borrow().clone();
         let log_rules =
@@ -114,10 +120,12 @@ impl Owner {
         for alert in shown.alerts.iter().filter(|alert| log_rules.contains(&alert.rule)) {
             self.scheduler.require_new(alert);
         }
+
         let now = self.inputs.inquiry.clock.now();
         for alert in &shown.alerts {
             self.scheduler.discard_older_than(alert, now);
         }
+
         let shared = self.scheduler.update(&shown.alerts, is_up, now.boot);
         if !shared.is_empty() {
             self.publish(&shared);
@@ -131,7 +139,8 @@ impl Owner {
         let nodes = self.scheduler.take_due();
         let snapshot = self.inputs.snapshots.borrow().clone();
         for name in nodes {
-            let (inquiry, node) = (self.inputs.inquiry.clone(), snapshot.node(&name).cloned());
+            let inquiry = self.inputs.inquiry.clone();
+            let node = snapshot.node(&name).cloned();
             self.asked.spawn(async move {
                 let Some(node) = node else { return (name, false, None) };
                 let looked = inquiry.snapshot_without_logs(&node).await;
@@ -144,14 +153,17 @@ impl Owner {
     fn take(&mut self, (node, was_up, snapshot): Answer) {
         let key = snapshot.as_ref().map(|snapshot| format!("{node}/{}", snapshot.at.as_millis()));
         let lines = snapshot.as_ref().map(|snapshot| summary::lines(snapshot).join("\n"));
-        let (key, lines) = (key.unwrap_or_default().into(), lines.unwrap_or_default().into());
+        let key = key.unwrap_or_default().into();
+        let lines = lines.unwrap_or_default().into();
         let summary = EvidenceSummary { key, lines, was_up };
         let cases = self.scheduler.answered(&node, &summary, self.inputs.inquiry.clock.now().boot);
         let links: Vec<(EvidenceSubject, EvidenceSummary)> =
             cases.iter().map(|case| (case.clone(), summary.clone())).collect();
         self.publish(&links);
+
         if let Some(snapshot) = snapshot {
-            let (store, error_lines) = (self.store.clone(), self.inputs.inquiry.error_lines.clone());
+            let store = self.store.clone();
+            let error_lines = self.inputs.inquiry.error_lines.clone();
             self.writes.spawn(async move {
                 // A slow log search must not delay the rest of the evidence.
                 store.keep(&summary, &snapshot, &cases).await?;

@@ -94,12 +94,14 @@ impl Measured {
         } else {
             format!("was {}{more}", values.join(", "))
         };
+
         let limit = match self.right.first() {
             Some((_, value)) if right.parse::<f64>().is_err() => {
                 format!("{right}, which was {}", shown(*value))
             }
             _ => right.clone(),
         };
+
         match *operator {
             "" => format!("`{left}` {was}"),
             UNLESS if self.holds() => format!("the exception `{left}` did not apply"),

@@ -84,15 +84,18 @@ pub(super) fn explain_with_holds(account: &Account<'_>, holds: &[Hold]) -> Expla
         Some((outcome, text)) => (outcome, format!("{} {text}", account.about())),
         None => (account.outcome(), account.summary(account.outcome())),
     };
+
     let mut reasons = account.rule();
     reasons.extend(account.node());
     reasons.extend(account.condition());
     reasons.extend(account.duration());
+
     let mut events = account.events();
     events.extend(delivery::reasons(&account.steps, account.silences));
     events.extend(failure.iter().flat_map(Failure::reasons));
     events.sort_by_key(|reason| reason.at);
     reasons.extend(events);
+
     Explanation {
         rule: account.rule.clone(),
         labels: account.labels.clone(),
@@ -203,6 +206,7 @@ impl Account<'_> {
             let mark = if is_over { Mark::Pass } else { Mark::Note };
             return Some(Reason::new(Stage::For, mark, text));
         };
+
         let held = (self.at.as_millis() - since.as_millis()).max(0).unsigned_abs();
         let left = Period::from_millis(for_ms.saturating_sub(held));
         let text = format!("the condition must hold for {all}; pending since {since}, {left} remaining");

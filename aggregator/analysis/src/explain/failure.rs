@@ -41,12 +41,14 @@ impl<'a> Failure<'a> {
         let is_flap = |hold: &Hold| matches!(hold.cause, HoldCause::FlapRecovery | HoldCause::FlapRecurrence);
         let mut flaps: Vec<&Hold> =
             holds.iter().filter(|hold| is_flap(hold) && since(fired, hold.at)).collect();
+
         // A reload or restart logs the current holds again, so only the first of a run has the time of the change.
         flaps.dedup_by_key(|hold| hold.cause);
         let recurred = flaps.iter().rfind(|hold| hold.cause == HoldCause::FlapRecurrence).map(|hold| hold.at);
         let is_repeated = |hold: &Hold| {
             hold.cause == HoldCause::FlapRecovery && flaps.iter().all(|flap| flap.at != hold.at)
         };
+
         let start = recurred.unwrap_or(fired);
         let queued = account.steps.iter().filter(|step| {
             let is_firing = matches!(step.kind, Some(Kind::Firing | Kind::Reminder | Kind::Escalation));
@@ -59,11 +61,13 @@ impl<'a> Failure<'a> {
             DeliveryEvent::Muted | DeliveryEvent::UNMUTED => true,
             _ => pages.contains(&&step.page),
         });
+
         let mut latest: Vec<&Hold> = Vec::new();
         for hold in holds.iter().filter(|hold| since(start, hold.at) && !is_repeated(hold)) {
             latest.retain(|other| (other.cause, &other.by) != (hold.cause, &hold.by));
             latest.push(hold);
         }
+
         let last = account.history.iter().rfind(|one| since(fired, one.at));
         let has_ended = last.is_some_and(|last| last.change == Change::Resolved && last.at < account.at);
         let steps = steps.cloned().collect();
@@ -81,11 +85,13 @@ impl<'a> Failure<'a> {
             Some(at) => format!("failed again at {at}"),
             None => format!("fired at {}", self.fired),
         };
+
         let reasons = delivery::reasons(&self.steps, self.account.silences);
         let stop = reasons.iter().rfind(|reason| reason.mark == Mark::Stop).map_or("", |it| &it.text);
         let step = |event| self.steps.iter().find(|step| step.deed == event);
         let held = self.holds.iter().rfind(|hold| hold.cause != HoldCause::Schedule);
         let held = held.map_or_else(|| "awaiting delivery".to_owned(), |hold| reason(hold).text);
+
         let outcome = delivery::outcome(&self.steps).unwrap_or(Outcome::Fired);
         let rest = match (outcome, step(DeliveryEvent::Sent), self.stopped_by()) {
             (_, Some(sent), stopped_by) => {
@@ -112,9 +118,11 @@ impl<'a> Failure<'a> {
             let by = last.alert.acknowledger()?;
             return Some(format!("{by} acknowledged it, which holds its pages until {until}"));
         }
+
         if last.change == Change::Resolved {
             return Some(format!("it resolved at {}", last.at));
         }
+
         let recovery = self.holds.last().filter(|hold| hold.cause == HoldCause::FlapRecovery)?;
         let is_over = |step: &DeliveryLogEntry| step.deed == DeliveryEvent::QUEUED && step.at > recovery.at;
         (!self.steps.iter().any(is_over))

@@ -110,6 +110,7 @@ impl Explainer {
             None if asked.is_some() => (wanted.into(), RuleAtTime::Absent(None)),
             None => return Err(ExplainError::Rule(wanted.chars().take(80).collect())),
         };
+
         let alert = match asked {
             Some(alert) => Some(alert),
             None => self.alert(&rule, &question.labels, at).await?,
@@ -118,6 +119,7 @@ impl Explainer {
         let labels = alert.as_ref().map_or_else(named, |alert| alert.labels.clone());
         let (seen, labels, world) = self.evaluate_at(&rule, &definition, labels, at).await?;
         let node = world.and_then(|world| world.snapshot.node(labels.get("node")).cloned());
+
         let (history, steps) = match &alert {
             Some(alert) => self.way(alert).await?,
             None => Default::default(),
@@ -129,6 +131,7 @@ impl Explainer {
         let silences = &self.silences.borrow().clone();
         let account =
             Account { at, rule, told: definition, labels, node, seen, alert, history, steps, silences };
+
         // Without an explicit time, include all later events.
         let until = question.at.unwrap_or(WallTime(i64::MAX));
         holds.retain(|hold| hold.at <= until);
@@ -141,6 +144,7 @@ impl Explainer {
         if let Some(at) = question.at.filter(|at| *at > now) {
             return Err(ExplainError::Future(at));
         }
+
         let asked = match &*question.alert {
             "" if question.rule.is_empty() => return Err(ExplainError::Nothing),
             "" => None,
@@ -151,6 +155,7 @@ impl Explainer {
             let history = self.alerts.history(&alert.id).await?;
             fired = fired.max(history.iter().rfind(|one| one.change == Change::Fired).map(|one| one.at));
         }
+
         Ok((asked, question.at.or(fired).unwrap_or(now)))
     }
 
@@ -163,10 +168,14 @@ impl Explainer {
         at: WallTime,
     ) -> Result<(ConditionResult, LabelSet, Option<Arc<ClusterContext>>), ExplainError> {
         let (timeline, from) = self.timeline(definition, at).await?;
-        let (store, rule, words) = (self.store.clone(), rule.clone(), definition.words().cloned());
-        let (logs, clock) = (self.alerts.logs().clone(), self.clock.clone());
+        let store = self.store.clone();
+        let rule = rule.clone();
+        let words = definition.words().cloned();
+        let logs = self.alerts.logs().clone();
+        let clock = self.clock.clone();
         let look = move || {
-            let (logs, began) = (logs.snapshot(), clock.now().boot);
+            let logs = logs.snapshot();
+            let began = clock.now().boot;
             let reads_logs = words.as_ref().is_some_and(|words| words.language.is_some());
             let stop =
                 || (reads_logs && clock.now().boot.since(began) > LOGS_DEADLINE).then_some(Stop::Deadline);
@@ -208,6 +217,7 @@ impl Explainer {
         if let Some((words, entry)) = find(self.chronicle.held(Kind::Rule, at).await?) {
             return Ok(Some((entry.subject, RuleAtTime::Then(entry.at, words))));
         }
+
         let is_known = self.chronicle.begins(Kind::Rule).await?.is_some_and(|begin| begin <= at);
         let now = find(self.chronicle.held(Kind::Rule, self.clock.now().wall).await?);
         Ok(now.map(|(words, entry)| {
@@ -263,9 +273,11 @@ impl Explainer {
             .collect();
         pages.sort_unstable();
         pages.dedup();
+
         for page in pages {
             steps.extend(self.read((Kind::Page, &page)).await?);
         }
+
         let first = history.first().map_or(alert.since, |first| first.at);
         steps.retain(|step| step.at >= first);
         steps.sort_by_key(|step| step.at);
@@ -275,10 +287,11 @@ impl Explainer {
     /// The holds of an alert and of its undelivered pages, oldest first.
     async fn holds(&self, alert: &Alert, steps: &[DeliveryLogEntry]) -> Result<Vec<Hold>, DatabaseError> {
         let pages = |event| steps.iter().filter(|step| step.deed == event).map(|step| &*step.page).collect();
-        let (queued, sent): (BTreeSet<&str>, BTreeSet<&str>) =
-            (pages(DeliveryEvent::QUEUED), pages(DeliveryEvent::Sent));
+        let queued: BTreeSet<&str> = pages(DeliveryEvent::QUEUED);
+        let sent: BTreeSet<&str> = pages(DeliveryEvent::Sent);
         let mut subjects = vec![(Kind::Alert, hold::subject(&alert.id))];
         subjects.extend(queued.difference(&sent).map(|page| (Kind::Page, hold::subject(page))));
+
         let mut holds = Vec::new();
         for (kind, subject) in subjects {
             for entry in self.chronicle.of((kind, &subject), STEPS_MAX).await? {
@@ -288,6 +301,7 @@ impl Explainer {
                 }
             }
         }
+
         holds.sort_by_key(|hold| hold.at);
         Ok(holds)
     }

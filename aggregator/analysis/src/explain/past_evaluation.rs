@@ -41,6 +41,7 @@ impl PastEvaluation<'_> {
         let (Some((rule, words)), Some(world)) = (rule, world.clone()) else {
             return (ConditionResult::default(), about, world);
         };
+
         let at_ms = self.span.to.as_millis() - i64::from(words.offset_ms);
         let context = EvalContext { world: &world, store: self.store, at_ms, made: &[] };
         let result = match &rule.logql {
@@ -49,6 +50,7 @@ impl PastEvaluation<'_> {
             }
             None => evaluate_expr(context, (&rule.expr, rule.recovery()), &mut self.budget()),
         };
+
         let mut evaluation = match result {
             Ok(evaluation) => evaluation,
             Err(error) => {
@@ -56,6 +58,7 @@ impl PastEvaluation<'_> {
                 return (ConditionResult { error, ..ConditionResult::default() }, about, Some(world));
             }
         };
+
         // The node may have been edited since, and its name identifies it.
         let is_editable = |name: &str| {
             let node = world.snapshot.node(about.get("node"));
@@ -69,11 +72,13 @@ impl PastEvaluation<'_> {
             .iter()
             .find(|(labels, _)| agree(&completed(labels, &world.snapshot), &stable))
             .cloned();
+
         let (labels, value) = row.map_or_else(
             || (stable.without("alertname").without("severity"), None),
             |(labels, value)| (labels, Some(value)),
         );
         evaluation.written = written((context, &rule.expr), (&evaluation, std::slice::from_ref(&labels)));
+
         let is_mass_loss = is_mass_loss(&rule.expr);
         let verdicts = ConditionEvaluator { sight: &evaluation, world: &world, is_mass_loss };
         let event = verdicts.of(
@@ -81,6 +86,7 @@ impl PastEvaluation<'_> {
             value.map(|value| terms(&rule).deciding_value(value)),
             &Lifecycle::default(),
         );
+
         let is_lost = evaluation.written.get(&labels) == Some(&WriterActivity::Lost);
         let is_unknown = is_lost || matches!(event, Event::Seen(Finding::Unknown | Finding::Missing));
         let is_gone = matches!(event, Event::Gone(_));
@@ -95,6 +101,7 @@ impl PastEvaluation<'_> {
             error: String::new(),
             pending: self.pending(rule, &words, &labels),
         };
+
         let labels = if about.iter().next().is_some() { about } else { labels };
         (seen, labels, Some(world))
     }
@@ -119,14 +126,17 @@ impl PastEvaluation<'_> {
                 matching(expr.instant(self.logs, context.at_ms, &mut self.budget()).unwrap_or_default())
             })];
         }
+
         let measure = |text: &str| {
             let from = |source| query(context, source, text, &mut self.budget());
             // A plain number reads no health series, so a health rule's source refuses it.
             matching(from(source).or_else(|_| from(DataSource::History)).unwrap_or_default())
         };
+
         let measured =
             parts(&quorate_rules::condition_for(rule.expr.expr(), labels)).into_iter().map(|part| {
-                let (left, right) = (measure(&part.left), measure(&part.right));
+                let left = measure(&part.left);
+                let right = measure(&part.right);
                 Measured { part, left, right }
             });
         measured.collect()
@@ -142,6 +152,7 @@ impl PastEvaluation<'_> {
             terms: Arc::default(),
             stop: self.stop,
         };
+
         let origin = (&Origin::Call, words.interval_ms);
         let group =
             Group { offset_ms: words.offset_ms, ..Group::new(&words.group, origin, vec![Arc::new(rule)]) };

@@ -38,9 +38,11 @@ fn old(evaluation: &EvalResult, labels: &LabelSet) -> String {
                 interval, like a slow scrape job: the alert is stale until samples resume or it is resolved manually"
             .to_owned();
     }
+
     if evaluation.rows.iter().any(|(own, value)| own == labels && value.is_nan()) {
         return "its result was NaN".to_owned();
     }
+
     let node = labels.get("node");
     let inputs = evaluation.inputs.by_node.iter().filter(|(of, _)| node.is_empty() || *of == node);
     let inputs = inputs.flat_map(|(_, inputs)| inputs).filter(|input| input.age > AGE_MAX);

@@ -107,13 +107,17 @@ impl Difference {
             pages: pages(before, after),
             ..Difference::default()
         };
-        let (mut rules, mut receivers) = (Sums::default(), Sums::default());
+
+        let mut rules = Sums::default();
+        let mut receivers = Sums::default();
         for (log, is_after) in [(before, false), (after, true)] {
             let side = if is_after { &mut difference.after } else { &mut difference.before };
             side.alerts = log.alerts.len() as u64;
+
             for lived in log.alerts.values() {
                 rules.of(lived.alert.labels.get("alertname"), is_after).alerts += 1;
             }
+
             for page in &log.pages {
                 side.count_page(page.kind);
                 receivers.of(&page.receiver, is_after).count_page(page.kind);
@@ -121,10 +125,14 @@ impl Difference {
                     page.alerts.iter().map(|alert| alert.labels.get("alertname")).collect();
                 names.sort_unstable();
                 names.dedup();
-                names.into_iter().for_each(|name| rules.of(name, is_after).count_page(page.kind));
+                for name in names {
+                    rules.of(name, is_after).count_page(page.kind);
+                }
             }
         }
-        (difference.rules, difference.receivers) = (rules.list(), receivers.list());
+
+        difference.rules = rules.list();
+        difference.receivers = receivers.list();
         difference
             .rules
             .sort_by_key(|rule| std::cmp::Reverse((rule.after.pages, rule.after.alerts, rule.before.pages)));
@@ -162,7 +170,10 @@ fn known(alert: &Alert) -> LabelSet {
 
 fn alerts(before: &Log, after: &Log) -> Vec<PlannedAlert> {
     let mut old: BTreeMap<LabelSet, Vec<&SimulatedAlert>> = BTreeMap::new();
-    before.alerts.values().for_each(|lived| old.entry(known(&lived.alert)).or_default().push(lived));
+    for lived in before.alerts.values() {
+        old.entry(known(&lived.alert)).or_default().push(lived);
+    }
+
     let mut all = Vec::new();
     for lived in after.alerts.values() {
         let same = old.get_mut(&known(&lived.alert));
@@ -171,12 +182,14 @@ fn alerts(before: &Log, after: &Log) -> Vec<PlannedAlert> {
         let change = found.map_or(Change::New, |found| compare(found, lived));
         all.push(PlannedAlert { change, before: found.cloned(), after: Some(lived.clone()) });
     }
+
     let gone = old.into_values().flatten();
     all.extend(gone.map(|lived| PlannedAlert {
         change: Change::Gone,
         before: Some(lived.clone()),
         after: None,
     }));
+
     all.sort_by_key(|one| one.after.as_ref().or(one.before.as_ref()).map(|lived| lived.from));
     all
 }
@@ -206,8 +219,12 @@ fn pages(before: &Log, after: &Log) -> Vec<PlannedPage> {
         alerts.sort();
         (page.receiver.clone(), page.kind, alerts)
     };
+
     let mut old: BTreeMap<_, Vec<&SimulatedPage>> = BTreeMap::new();
-    before.pages.iter().rev().for_each(|page| old.entry(describe(page)).or_default().push(page));
+    for page in before.pages.iter().rev() {
+        old.entry(describe(page)).or_default().push(page);
+    }
+
     let mut all = Vec::new();
     for page in &after.pages {
         let is_known = old.get_mut(&describe(page)).and_then(Vec::pop).is_some();
@@ -216,6 +233,7 @@ fn pages(before: &Log, after: &Log) -> Vec<PlannedPage> {
             page: page.clone(),
         });
     }
+
     let gone = old.into_values().flatten();
     all.extend(gone.map(|page| PlannedPage { change: Change::Gone, page: page.clone() }));
     all.sort_by_key(|planned| planned.page.at);

@@ -79,7 +79,9 @@ impl Log {
         }
         let alerts: Vec<Arc<Alert>> = page.alerts.iter().take(LISTED_MAX).cloned().collect();
         let more = u32::try_from(page.alerts.len() - alerts.len()).unwrap_or(u32::MAX);
-        let (kind, receiver, folded) = (page.kind, page.receiver.clone(), page.folded.saturating_add(more));
+        let kind = page.kind;
+        let receiver = page.receiver.clone();
+        let folded = page.folded.saturating_add(more);
         self.pages.push(SimulatedPage { at, kind, receiver, alerts, folded });
     }
 

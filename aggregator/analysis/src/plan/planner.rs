@@ -163,26 +163,33 @@ impl Planner {
         if files.is_empty() {
             return Err(PlanError::Nothing);
         }
+
         let now = self.clock.now().wall;
         let to = to.unwrap_or(now).min(now);
         let from = from.unwrap_or(WallTime(to.0.saturating_sub(USUAL_NS)));
         if from >= to || to.0.saturating_sub(from.0) > LONGEST_NS {
             return Err(PlanError::Span);
         }
+
         let config = self.config.borrow().clone();
         let mut planned = self.book.beside(&revise(&config, &files)?).await;
         if let Some(replaced) = replaced {
             remove_rule(&mut planned, &replaced, &files);
         }
+
         let mut notes = proposed_warnings(&planned, &files);
         let sets = [self.book.in_force().borrow().clone(), Arc::new(planned)];
         let slot = self.slots.take(AT_ONCE_MAX).ok_or(PlanError::Busy)?;
+
         // Without nodes there is no state to miss, and other series are replayed in full.
         let known = self.chronicle.begins(Kind::Node).await?.unwrap_or_default();
-        let (from_known, begin) = (from.max(known).min(to), beginning(from).max(known).min(to));
+        let from_known = from.max(known).min(to);
+        let begin = beginning(from).max(known).min(to);
+
         if known > from {
             notes.push(format!("node state history is only available since {known}: the plan starts there"));
         }
+
         let timeline = Timeline::read(&self.chronicle, Span { from: begin, to }).await?;
         let span = Span { from: from_known, to };
         let work = Work { planner: self.clone(), sets, timeline, span, begin, notes, slot };
@@ -198,27 +205,36 @@ impl Work {
         rustix::process::setpriority_process(Some(rustix::thread::gettid()), NICE).ok();
         let shutdown = self.planner.shutdown.clone();
         let stop = || (sender.is_closed() || shutdown.is_asked()).then_some(Stop::Cancelled);
-        let (settings, silences) = (self.planner.notify.settings(), self.planner.notify.silences());
-        let (terms, silences) = (settings.borrow().terms.clone(), silences.borrow().clone());
+        let settings = self.planner.notify.settings();
+        let silences = self.planner.notify.silences();
+
+        let terms = settings.borrow().terms.clone();
+        let silences = silences.borrow().clone();
         let members = self.timeline.members();
         let past = RecordedData { members: &members, store: &*self.planner.store };
         let logs = self.planner.book.logs().snapshot();
         let stage = PlanContext { past, timeline: &self.timeline, silences, terms, stop: &stop };
+
         let mut progress = |done| {
             if sender.capacity() > PROGRESS_MAX {
                 sender.try_send(PlanUpdate::Progress(done)).ok();
             }
         };
+
         let stretch = Span { from: self.begin, to: self.span.to };
         let Ok(sides) = rehearse_with_logs(&stage, &*logs, &self.sets, stretch, &mut progress) else {
             return;
         };
+
         let mut logs = sides.into_iter().map(|side| side.into_log(self.span.from));
-        let (before, after) = (logs.next().unwrap_or_default(), logs.next().unwrap_or_default());
+        let before = logs.next().unwrap_or_default();
+        let after = logs.next().unwrap_or_default();
         let difference = Difference::of(&before, &after);
         let notes = self.notes.into_iter().chain(notes(&before, &after)).collect();
+
         // The client may ask for its next plan before this low-priority thread runs again.
         drop(self.slot);
+
         // Fails only if the client has disconnected.
         sender.blocking_send(PlanUpdate::Done(Box::new(Plan { span: self.span, difference, notes }))).ok();
     }
@@ -255,6 +271,7 @@ fn notes(before: &Log, after: &Log) -> Vec<String> {
         .iter()
         .map(|(rule, error)| format!("rule `{rule}` failed in some evaluations: {error}"))
         .collect();
+
     let is_again = |kind| matches!(kind, page::Kind::Reminder | page::Kind::Escalation);
     if after.pages.iter().chain(&before.pages).any(|page| is_again(page.kind)) {
         notes.push(
@@ -262,6 +279,7 @@ fn notes(before: &Log, after: &Log) -> Vec<String> {
                 .to_owned(),
         );
     }
+
     let left_out = before.left_out + after.left_out;
     if left_out > 0 {
         notes.push(format!("{left_out} alerts and pages exceeded the limit and were not compared"));

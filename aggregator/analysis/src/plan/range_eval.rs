@@ -87,6 +87,7 @@ pub(crate) fn courses(
         let selections = query.selections();
         selections.iter().any(|(one, _)| one.name.as_deref().is_some_and(|name| source.made.0.contains(name)))
     };
+
     let is_own =
         !source.made.0.is_empty() && (reads_made(&rule.expr) || rule.recovery().is_some_and(reads_made));
     let recover = rule.recovery_text().unwrap_or_default();
@@ -95,6 +96,7 @@ pub(crate) fn courses(
     if let Some(found) = known.get(&key).filter(|_| !is_own) {
         return Ok(found.clone());
     }
+
     let mut all = Vec::new();
     let outcome = match fill(source, RuleRange { rule, grid, is_open }, stop, &mut all) {
         Ok(()) => Ok(all),
@@ -145,6 +147,7 @@ impl RangeEval {
                 recover.map(|recover| recover.operand.range(source.logs, grid, &mut budget)).transpose()?;
             return Ok(RangeEval { grid, rows, recovered, reads: Vec::new() });
         }
+
         let ask = |watched: &RecordingSource<'_>| {
             let mut budget = Budget::new(scaled_limits(), stop);
             let rows = rows_of(&rule.expr, watched, grid, &mut budget)?;
@@ -153,12 +156,14 @@ impl RangeEval {
                 recover.map(|recover| rows_of(recover, watched, grid, &mut budget)).transpose()?;
             Ok::<_, Error>((rows, recovered))
         };
+
         let mut watched = RecordingSource { source, reads: None };
         let (mut rows, mut recovered) = ask(&watched)?;
         if is_open || !rows.is_empty() {
             watched.reads = Some(RefCell::default());
             (rows, recovered) = ask(&watched)?;
         }
+
         Ok(RangeEval {
             grid,
             rows,
@@ -217,6 +222,7 @@ impl RangeEval {
                 inputs.add((labels, cut(samples, from_ms, to_ms)), to_ms, context.at_ms);
             }
         }
+
         let has = |series: &&Series| !is_absent(series.at(round));
         let labels = |rows: &Vec<Series>| rows.iter().filter(has).map(|one| one.labels.clone()).collect();
         let recovered = self.recovered.as_ref().map(labels);
@@ -246,7 +252,9 @@ fn rows_of(
     let answer = evaluate(query, source, Options::range(grid), budget)?;
     match answer.data {
         Data::Vector(mut series) => {
-            series.iter_mut().for_each(|one| one.labels = one.labels.ignore(&[]));
+            for one in &mut series {
+                one.labels = one.labels.ignore(&[]);
+            }
             Ok(series)
         }
         Data::Scalar(values) => Ok(vec![Series { labels: LabelSet::default(), drops_name: false, values }]),
@@ -274,10 +282,12 @@ impl Source for RecordingSource<'_> {
         let series = match is_made {
             true => made.select(selection, from_ms, to_ms, budget)?,
             false => {
-                let (stored, remote) = (TsdbSource { members, store }, Extent::Configured);
+                let stored = TsdbSource { members, store };
+                let remote = Extent::Configured;
                 stored.select_with_remote(selection, (from_ms, to_ms), (remote, &|_| true), budget)?
             }
         };
+
         if let Some(reads) = &self.reads {
             let samples: usize = series.iter().map(|(_, samples)| samples.len()).sum();
             budget.take(samples.saturating_mul(size_of::<Sample>()))?;

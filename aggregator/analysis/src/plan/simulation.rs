@@ -100,6 +100,7 @@ impl<'a> Simulation<'a> {
         let rules = Rules::new(set, 1, at);
         let records = in_order(&rules);
         let mut terms = RoutingConfig::clone(&stage.terms);
+
         // Canary pages are not alerts, so leave them out.
         terms.canaries.clear();
         Simulation {
@@ -142,6 +143,7 @@ impl<'a> Simulation<'a> {
         let played = self.courses(stretch, known)?;
         let mut events: Vec<(i64, Event<'_>)> = Vec::new();
         events.extend(stretch.worlds.iter().map(|(at, world)| (at.as_millis(), Event::World(world))));
+
         for played in &played {
             for course in played.outcome.iter().flatten() {
                 let event =
@@ -149,14 +151,17 @@ impl<'a> Simulation<'a> {
                 events.extend(course.rounds().map(event));
             }
         }
+
         events.sort_by_key(|(at, _)| *at);
         for moment in events.chunk_by(|one, next| one.0 == next.0) {
             // Most per-second evaluations are idle.
             if moment.iter().all(|(_, event)| self.is_idle(event)) {
                 continue;
             }
+
             let at_ms = moment.first().map_or(stretch.from, |(at, _)| *at).max(stretch.from);
             self.wait(at_ms)?;
+
             for (_, event) in moment {
                 match event {
                     Event::World(world) => self.apply_health(world, at_ms)?,
@@ -180,8 +185,11 @@ impl<'a> Simulation<'a> {
     fn record(&mut self, stretch: &TimeSlice<'_>, known: &mut Courses) -> Result<(), Stop> {
         for (group, rule) in self.records.clone() {
             let Some((grid, offset_ms)) = self.grid(group, i64::MAX, stretch) else { continue };
-            let (outcome, limit) = (self.course(&rule, grid, known)?, self.limit(group));
-            outcome.iter().flatten().for_each(|course| self.keep(&rule, offset_ms, limit, course));
+            let outcome = self.course(&rule, grid, known)?;
+            let limit = self.limit(group);
+            for course in outcome.iter().flatten() {
+                self.keep(&rule, offset_ms, limit, course);
+            }
         }
         Ok(())
     }
@@ -192,16 +200,21 @@ impl<'a> Simulation<'a> {
             let none = |_: &str| {
                 Err("template queries are not supported in recording rules during a plan".to_owned())
             };
+
             let rows = self.rows(rule, course, round, limit).unwrap_or_default();
             let external = self.rules.external.clone();
             let mut expander = Expander::new(rule, &external);
             let series = rows.iter().map(|(labels, value)| expander.series((labels, *value), &none));
             let series: Result<HashMap<LabelSet, f64>, Error> = series.collect();
             let series = series.map_err(|error| self.fail(rule, &error)).unwrap_or_default();
-            series.iter().for_each(|(labels, value)| self.made.1.put(labels, at_ms + offset_ms, *value));
+            for (labels, value) in &series {
+                self.made.1.put(labels, at_ms + offset_ms, *value);
+            }
+
             for ended in before.iter().filter(|labels| !series.contains_key(*labels)) {
                 self.made.1.end(ended, at_ms + offset_ms);
             }
+
             before = series.into_keys().collect();
         }
     }
@@ -211,8 +224,9 @@ impl<'a> Simulation<'a> {
         let mut played = Vec::new();
         for at in 0..self.rules.groups.len() {
             let Some(group) = self.rules.groups.get(at) else { continue };
-            let (rules, limit, is_prompt) =
-                (group.rules.clone(), group.limit, group.is_prompt(self.stage.past.store));
+            let rules = group.rules.clone();
+            let limit = group.limit;
+            let is_prompt = group.is_prompt(self.stage.past.store);
             for (rule, is_prompt) in rules.iter().zip(is_prompt).filter(|(rule, _)| !is_record(rule)) {
                 let most_ms = if is_prompt { PROMPT_MS } else { i64::MAX };
                 let Some((grid, offset_ms)) = self.grid(at, most_ms, stretch) else { continue };
@@ -271,7 +285,8 @@ impl<'a> Simulation<'a> {
     fn apply_health(&mut self, world: &Arc<ClusterContext>, at_ms: i64) -> Result<(), Stop> {
         let nodes = world.members.iter().filter(|member| member.maintenance.is_some());
         let nodes: BTreeSet<Arc<str>> = nodes.map(|member| member.name.as_str().into()).collect();
-        (self.world, self.quiet.nodes) = (world.clone(), Arc::new(nodes));
+        self.world = world.clone();
+        self.quiet.nodes = Arc::new(nodes);
         self.evaluate_health_rules(at_ms)
     }
 
@@ -280,10 +295,13 @@ impl<'a> Simulation<'a> {
         if let Some(stop) = (self.stage.stop)() {
             return Err(stop);
         }
+
         let Some(now) = self.clock.moment(at_ms) else { return Ok(()) };
-        let (world, rules, external) =
-            (self.world.clone(), self.rules.on_verdicts.clone(), self.rules.external.clone());
+        let world = self.world.clone();
+        let rules = self.rules.on_verdicts.clone();
+        let external = self.rules.external.clone();
         let options = EvalOptions { limit: 0, external: &external };
+
         let context = EvalContext { world: &world, store: self.stage.past.store, at_ms, made: &[] };
         for rule in rules.iter() {
             match evaluate((rule, &[]), context, options, self.stage.stop) {
@@ -309,10 +327,13 @@ impl<'a> Simulation<'a> {
         let Some(rows) = self.rows(rule, course, round, played.limit) else { return };
         let world = self.world.clone();
         let context = EvalContext { world: &world, store: self.stage.past.store, at_ms, made: &[] };
-        let (stop, external) = (self.stage.stop, self.rules.external.clone());
+
+        let stop = self.stage.stop;
+        let external = self.rules.external.clone();
         let ask = |text: &str| {
             template_query(context, DataSource::History, text, &mut Budget::new(Limits::default(), stop))
         };
+
         let mut expander = Expander::new(rule, &external).with_nodes(&world.snapshot);
         let drafts = rows.iter().map(|(key, value)| {
             let labels = with_kept_name(key.clone(), &rule.expr);
@@ -322,7 +343,9 @@ impl<'a> Simulation<'a> {
             Ok(drafts) => drafts,
             Err(error) => return self.fail(rule, &error),
         };
-        let (evaluation, known) = (OnceCell::new(), self.active.labels_of(&rule.id));
+
+        let evaluation = OnceCell::new();
+        let known = self.active.labels_of(&rule.id);
         let all = known.iter().chain(rows.iter().map(|(labels, _)| labels));
         let nodes: HashSet<&str> = all.map(|labels| labels.get("node")).collect();
         let matters = |node: &str| nodes.contains("") || nodes.contains(node);
@@ -334,6 +357,7 @@ impl<'a> Simulation<'a> {
             evaluation.written = written((context, &rule.expr), (&evaluation, &known));
             evaluation
         };
+
         let verdict = |labels: &LabelSet, value: Option<f64>, life: &Lifecycle| {
             let evaluation = evaluation.get_or_init(look);
             ConditionEvaluator { sight: evaluation, world: &world, is_mass_loss: false }
@@ -355,6 +379,7 @@ impl<'a> Simulation<'a> {
                 self.dispatch(self.at_ms);
             }
         }
+
         self.at_ms = until_ms;
         Ok(())
     }
@@ -372,16 +397,21 @@ impl<'a> Simulation<'a> {
     fn dispatch(&mut self, at_ms: i64) {
         let Some(now) = self.clock.moment(at_ms) else { return };
         self.active.pass(now);
+
         if let Some(batch) = self.active.journal.take(now) {
             self.active.journal.settle(true);
             if !batch.transitions.is_empty() {
                 self.lively_ms = at_ms;
             }
-            batch.transitions.iter().for_each(|transition| self.log.record(transition));
+            for transition in &batch.transitions {
+                self.log.record(transition);
+            }
             self.pager.process(&batch.transitions);
         }
+
         self.pager.set_lapsed(Arc::new(self.active.lapsed()));
         self.pager.set_damped(Arc::new(self.active.damped(now)));
+
         loop {
             self.pager.advance(self.quiet.drop_ended(now.at), now.at);
             self.pager.take();

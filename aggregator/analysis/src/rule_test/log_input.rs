@@ -29,10 +29,13 @@ fn add(
 ) -> Option<()> {
     let table = Table::read(node, ("a log input", &["stream", "line", "counts"]), findings)?;
     let [stream, line, counts] = ["stream", "line", "counts"].map(|key| table.required(key, findings));
-    let ((line, _), (_, place)) = (line?, stream.and(counts)?);
-    let (labels, counts) =
-        (noted(&table, "stream", labels, findings), noted(&table, "counts", self::counts, findings));
-    let (stream, level) = (batch.stream(&labels?), detect_level(line));
+    let (line, _) = line?;
+    let (_, place) = stream.and(counts)?;
+    let labels = noted(&table, "stream", labels, findings);
+
+    let counts = noted(&table, "counts", self::counts, findings);
+    let stream = batch.stream(&labels?);
+    let level = detect_level(line);
     for (step, count) in counts? {
         let at_ns = step.saturating_mul(step_ms).saturating_add(start_ms).saturating_mul(1_000_000);
         for _ in 0..count {

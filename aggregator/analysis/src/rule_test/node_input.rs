@@ -33,6 +33,7 @@ fn member(node: &Node, findings: &mut Findings<'_>) -> Option<Member> {
     let name = name.parse().map_err(|error| findings.add(place, error)).ok()?;
     let own = labels(table.get("labels"), findings);
     let own = node_labels(own.iter()).map_err(|error| findings.add(table.place, error)).ok()?;
+
     let member = Member {
         id: NodeId(0),
         name,

@@ -71,6 +71,7 @@ impl<'a> Runner<'a> {
     pub(crate) fn round(&mut self, elapsed_ms: i64) -> Result<(), String> {
         let at_ms = self.test.start_ms.saturating_add(elapsed_ms);
         self.load(at_ms)?;
+
         let now = Moment { own_ms: elapsed_ms.unsigned_abs(), at: WallTime(at_ms.saturating_mul(1_000_000)) };
         let mut rules = std::mem::take(&mut self.rules);
         for state in &mut rules {
@@ -78,11 +79,16 @@ impl<'a> Runner<'a> {
             let series = self
                 .evaluate(state, at_ms, now)
                 .map_err(|error| format!("rule `{}`: {error}", state.rule.name))?;
-            series.iter().for_each(|(labels, value)| self.memory.put(labels, at_ms, *value));
+            for (labels, value) in &series {
+                self.memory.put(labels, at_ms, *value);
+            }
             let written: HashSet<LabelSet> = series.into_iter().map(|(labels, _)| labels).collect();
-            state.written.difference(&written).for_each(|labels| self.memory.end(labels, at_ms));
+            for labels in state.written.difference(&written) {
+                self.memory.end(labels, at_ms);
+            }
             state.written = written;
         }
+
         self.rules = rules;
         Ok(())
     }
@@ -131,11 +137,13 @@ impl<'a> Runner<'a> {
             None => self.instant(&rule.expr, at_ms),
         }?;
         check_limit(rows.len(), state.group.limit)?;
+
         let Kind::Alert(condition) = &rule.kind else {
-            let (mut expander, query) =
-                (Expander::new(rule, &self.test.external), |text: &str| self.query(text, at_ms));
+            let mut expander = Expander::new(rule, &self.test.external);
+            let query = |text: &str| self.query(text, at_ms);
             return rows.iter().map(|(labels, value)| expander.series((labels, *value), &query)).collect();
         };
+
         self.update_alerts(state, condition, &rows, at_ms, now)?;
         Ok(recording::series(&state.active))
     }
@@ -146,11 +154,15 @@ impl<'a> Runner<'a> {
         if !selections.iter().any(|(selection, _)| selection.metric() == Some(FINDING.name)) {
             return Ok(None);
         }
+
         selections.extend(rule.recovery().into_iter().flat_map(Query::selections));
-        let (mut inputs, from_ms) = (Inputs::default(), at_ms - Options::instant(at_ms).lookback_ms);
+        let mut inputs = Inputs::default();
+        let from_ms = at_ms - Options::instant(at_ms).lookback_ms;
         for (selection, _) in &selections {
             let found = self.memory.select(selection, from_ms, at_ms, &mut Budget::new(LIMITS, &|| None))?;
-            found.iter().for_each(|(labels, samples)| inputs.add((labels, samples), at_ms, at_ms));
+            for (labels, samples) in &found {
+                inputs.add((labels, samples), at_ms, at_ms);
+            }
         }
         Ok(Some(inputs))
     }
@@ -170,6 +182,7 @@ impl<'a> Runner<'a> {
         for ((key, _), (labels, value)) in keyed(rows, rule.is_keyed_by_name())?.into_iter().zip(rows) {
             contents.insert(key, expander.alert(condition, (labels, *value), &query)?);
         }
+
         let holding: HashSet<LabelSet> = contents.values().map(|content| content.labels.clone()).collect();
         let log_recover = rule.logql.as_ref().and_then(|logql| logql.recover.as_ref());
         let recovered: Option<HashMap<LabelSet, f64>> = match (log_recover, rule.recovery()) {
@@ -177,12 +190,14 @@ impl<'a> Runner<'a> {
             (None, Some(query)) => Some(keyed(&self.instant(query, at_ms)?, false)?.into_iter().collect()),
             (None, None) => None,
         };
+
         let is_clear = |key: &LabelSet| {
             recovered
                 .as_ref()
                 .map(|all| all.get(key).copied())
                 .is_none_or(|value| log_recover.map_or(value.is_some(), |recover| recover.is_met(value)))
         };
+
         let inputs = self.finding_inputs(rule, at_ms)?;
         let has_ended = |key: &LabelSet| inputs.as_ref().is_some_and(|it| it.behind(key).next().is_none());
         let event = |key: &LabelSet, value: Option<f64>, _: &Lifecycle| {
@@ -196,6 +211,7 @@ impl<'a> Runner<'a> {
         state.alerts.apply_evaluation((&rule.id, terms(rule)), contents, &event, now);
         state.alerts.pass(now);
         state.alerts.journal = Default::default();
+
         // promtool has no flap damping, so an alert that only damping keeps open gets the state it would have without.
         let damped = if condition.recover.is_none() { state.alerts.lapsed() } else { HashSet::new() };
         let undamped = |alert: &Arc<Alert>| match alert.state {

@@ -67,6 +67,7 @@ fn run(token: &str) -> Option<Run> {
     if base == "_" {
         return Some(Run { first: None, increment: 0.0, count: times.unwrap_or(1) });
     }
+
     let (first, increment) = match base.parse::<f64>() {
         Ok(value) => (value, 0.0),
         Err(_) if base == "stale" => (STALE, 0.0),
@@ -76,6 +77,7 @@ fn run(token: &str) -> Option<Run> {
             (base[..at].parse().ok()?, base[at..].parse().ok()?)
         }
     };
+
     // `xN` adds N values after the first.
     Some(Run { first: Some(first), increment, count: times.unwrap_or(0).saturating_add(1) })
 }

@@ -111,11 +111,13 @@ fn test(node: &Node, interval_ms: i64, findings: &mut Findings<'_>) -> Option<Te
     let start_ms = table.parsed(start, timestamp_ms, findings).unwrap_or(0);
     let input = nodes(&table, "input_series", findings);
     let series = input.iter().filter_map(|node| series(node, findings)).collect();
+
     let logs = log_input::read(nodes(&table, "input_logs", findings), (start_ms, step_ms), findings);
     let alerts = nodes(&table, "alert_rule_test", findings);
     let alerts = alerts.iter().filter_map(|node| alert_case(node, findings)).collect();
     let queries = nodes(&table, "promql_expr_test", findings);
     let queries = queries.iter().filter_map(|node| query_case(node, findings)).collect();
+
     let external_labels = labels(table.get("external_labels"), findings);
     let external_url = table.text("external_url", findings).map_or("", |(text, _)| text).to_owned();
     let external = External::new(external_url, external_labels);
@@ -161,6 +163,7 @@ fn alert_case(node: &Node, findings: &mut Findings<'_>) -> Option<AlertCase> {
         own.set("alertname", name);
         expected.push((own, labels(alert.get("exp_annotations"), findings)));
     }
+
     Some(AlertCase { place: table.place, at_ms, name: name.to_owned(), expected })
 }
 
@@ -177,6 +180,7 @@ fn query_case(node: &Node, findings: &mut Findings<'_>) -> Option<QueryCase> {
         let value = sample.parsed(("value", "a number"), number, findings).unwrap_or(0.0);
         expected.push((labels, value));
     }
+
     Some(QueryCase { place: table.place, at_ms, text, expected })
 }
 
@@ -207,6 +211,7 @@ pub(super) fn labels(node: Option<&Node>, findings: &mut Findings<'_>) -> LabelS
         findings.add(node.place, format_args!("expected a table, got {}", node.value.kind()));
         return LabelSet::default();
     };
+
     let mut labels = LabelSet::default();
     for (name, value) in pairs.iter().filter(|(_, value)| value.value != Value::Nothing) {
         if let Some((name, value)) = scalar(name, "a name", findings).zip(scalar(value, "a string", findings))

@@ -82,8 +82,11 @@ impl AlertmanagerView {
             Some(MuteReason::Maintenance(node)) => status.silenced_by.push(format!("maintenance:{node}")),
             Some(MuteReason::Inhibited(id)) => status.inhibited_by.push(id.to_string()),
         }
+
         let is_acked = alert.state == AlertState::Acknowledged;
-        status.silenced_by.extend(is_acked.then(|| format!("ack:{}", alert.id)));
+        if is_acked {
+            status.silenced_by.push(format!("ack:{}", alert.id));
+        }
         status
     }
 
@@ -106,6 +109,7 @@ impl AlertmanagerView {
             "updatedAt": self.now.to_string(),
             "labels": object(&alert.labels),
         });
+
         if let Some((_, source)) = alert.annotations.iter().find(|(name, _)| **name == *SOURCE) {
             body["generatorURL"] = (&**source).into();
         }

@@ -88,6 +88,7 @@ pub(crate) async fn groups(
                 }
             }
         }
+
         let group = |((labels, name), alerts): ((LabelSet, Arc<str>), Vec<Value>)| {
             json!({"labels": object(&labels), "receiver": {"name": &*name}, "alerts": alerts})
         };

@@ -35,6 +35,7 @@ pub fn paths() -> Map<String, Value> {
             "delete": one(("Expires a silence", "null"), &id, &unfound),
         },
     });
+
     if let Value::Object(paths) = all { paths } else { Map::new() }
 }
 
@@ -47,11 +48,13 @@ fn one((about, answer): (&str, &str), parameters: &Value, more: &[(&str, &str)])
         }
     };
     responses.insert("200".to_owned(), ok);
+
     // A string, or an object with code and message. Rejections by the HTTP server use the JSON envelope.
     let refusal = json!({"application/json": {"schema": {"type": ["string", "object"]}}});
     for (status, why) in REFUSALS.iter().chain(more) {
         responses.insert((*status).to_owned(), json!({"description": why, "content": refusal}));
     }
+
     json!({"tags": ["alertmanager"], "summary": about, "parameters": parameters, "responses": responses})
 }
 
@@ -68,6 +71,7 @@ fn filters(is_of_alerts: bool) -> Value {
         "Matchers that must all match, such as node=~\"web-.*\"",
         json!({"anyOf": [{"type": "array", "items": {"type": "string"}, "minItems": 1}, {"type": "string"}]}),
     )];
+
     if is_of_alerts {
         let yes = || json!({"type": "boolean", "default": true});
         all.extend([

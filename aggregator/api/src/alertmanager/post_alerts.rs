@@ -50,7 +50,9 @@ pub(crate) async fn take(
     body: Bytes,
 ) -> Result<StatusCode, AlertmanagerError> {
     let BoundedList(batch) = read::<BoundedList<Box<RawValue>, ALERTS_MAX>>("alerts", &headers, &body)?;
-    let (mut good, mut invalid, mut malformed) = (Vec::new(), Vec::new(), None);
+    let mut good = Vec::new();
+    let mut invalid = Vec::new();
+    let mut malformed = None;
     for (at, json) in batch.iter().enumerate() {
         match parse(at, json).map(draft) {
             Ok(Ok(alert)) => good.push(alert),
@@ -58,6 +60,7 @@ pub(crate) async fn take(
             Err(refusal) => malformed = malformed.or(Some(refusal)),
         }
     }
+
     api.alerts.post(api.timed(good.into_iter())).await.map_err(|error| refused(&error))?;
     let refusal = malformed
         .or_else(|| (!invalid.is_empty()).then(|| AlertmanagerError::bad(rejection_message(&invalid))));
@@ -93,7 +96,9 @@ impl Alertmanager {
 
 fn rejection_message(bad: &[String]) -> String {
     let mut texts = bad.iter().take(REASONS_MAX).cloned().collect::<Vec<_>>();
-    texts.extend((bad.len() > REASONS_MAX).then(|| format!("and {} more", bad.len() - REASONS_MAX)));
+    if bad.len() > REASONS_MAX {
+        texts.push(format!("and {} more", bad.len() - REASONS_MAX));
+    }
     texts.join("; ")
 }
 
@@ -105,7 +110,9 @@ fn draft(posted: Posted) -> Result<(AlertContent, Span), String> {
         ends_at: OptionalTime(end),
         generator_url,
     } = posted;
-    let (labels, annotations) = (labels.unwrap_or_default().0, annotations.unwrap_or_default().0);
+    let labels = labels.unwrap_or_default().0;
+    let annotations = annotations.unwrap_or_default().0;
+
     if start.zip(end).is_some_and(|(start, end)| end < start) {
         return Err("start time must be before end time".to_owned());
     }
@@ -115,6 +122,7 @@ fn draft(posted: Posted) -> Result<(AlertContent, Span), String> {
     if labels.iter().any(|(name, _)| name.is_empty()) {
         return Err("invalid label set: invalid name \"\"".to_owned());
     }
+
     let labels = labels.into_iter().map(printable).collect();
     let annotations = annotations.into_iter().filter(|(name, _)| !name.is_empty()).map(printable).collect();
     let labels = LabelSet::new(truncate::labels(labels));

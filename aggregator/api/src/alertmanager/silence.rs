@@ -52,7 +52,8 @@ pub(crate) async fn list(
     State(api): State<Alertmanager>,
     parameters: Parameters,
 ) -> Result<Json<Vec<Value>>, AlertmanagerError> {
-    let (wanted, now) = (filters(&parameters)?, api.pages.now());
+    let wanted = filters(&parameters)?;
+    let now = api.pages.now();
     let all = api.pages.notify.silences().borrow().clone();
     let mut found: Vec<&Silence> =
         all.iter().filter(|silence| wanted.iter().all(|one| silence.matchers.contains(one))).collect();
@@ -117,6 +118,7 @@ pub(crate) async fn end(
     if found.until <= api.pages.now() {
         return Ok(StatusCode::OK);
     }
+
     let ended = tokio::spawn(async move {
         let ended = api.pages.notify.end_silence(&id, api.pages.now()).await;
         ended.map_err(|error| refused(&error))?;
@@ -141,6 +143,7 @@ impl Alertmanager {
         if id.is_empty() {
             return Ok(silence);
         }
+
         let before =
             self.silence(&id).ok_or_else(|| AlertmanagerError::new(StatusCode::NOT_FOUND, UNKNOWN))?;
         if before.until > now {
@@ -163,6 +166,7 @@ fn silence(posted: Posted, now: WallTime) -> Result<Silence, AlertmanagerError> 
     if matchers.is_empty() {
         return Err(AlertmanagerError::empty("matchers"));
     }
+
     let from = starts_at.ok_or_else(|| AlertmanagerError::missing("startsAt"))?.0.unwrap_or(now);
     if from >= until {
         return Err(AlertmanagerError::bad("Failed to create silence: start time must be before end time"));
@@ -170,11 +174,13 @@ fn silence(posted: Posted, now: WallTime) -> Result<Silence, AlertmanagerError> 
     if until < now {
         return Err(AlertmanagerError::bad("Failed to create silence: end time can't be in the past"));
     }
+
     let matchers = matchers.into_iter().enumerate().map(|(at, one)| matcher(at, one));
     let matchers = matchers.collect::<Result<Vec<Matcher>, _>>()?;
     if matchers.iter().all(Matcher::is_idle) {
         return Err(invalid("at least one matcher must not match the empty string"));
     }
+
     let from = from.max(now);
     Ok(Silence { id: "".into(), matchers, from, until, by: by.into(), comment: comment.into() })
 }
@@ -184,12 +190,14 @@ fn matcher(at: usize, posted: PostedMatcher) -> Result<Matcher, AlertmanagerErro
     let is_regex = posted.is_regex.ok_or_else(|| missing("isRegex"))?;
     let name = posted.name.ok_or_else(|| missing("name"))?;
     let value = posted.value.ok_or_else(|| missing("value"))?;
+
     let how = match (is_regex, posted.is_equal.unwrap_or(true)) {
         (false, true) => MatchOperator::Is,
         (false, false) => MatchOperator::IsNot,
         (true, true) => MatchOperator::Like,
         (true, false) => MatchOperator::Unlike,
     };
+
     Matcher::new(&name, how, &value).map_err(|error| {
         let why = match error {
             MatcherError::Form(_) => format!("invalid label name {:?}", short(&name)),
@@ -225,10 +233,8 @@ fn state(silence: &Silence, now: WallTime) -> &'static str {
 fn shown(silence: &Silence, now: WallTime) -> Value {
     let matcher = |matcher: &Matcher| {
         let (name, how, value) = matcher.parts();
-        let (is_regex, is_equal) = (
-            matches!(how, MatchOperator::Like | MatchOperator::Unlike),
-            matches!(how, MatchOperator::Is | MatchOperator::Like),
-        );
+        let is_regex = matches!(how, MatchOperator::Like | MatchOperator::Unlike);
+        let is_equal = matches!(how, MatchOperator::Is | MatchOperator::Like);
         json!({"name": name, "value": value, "isRegex": is_regex, "isEqual": is_equal})
     };
     json!({

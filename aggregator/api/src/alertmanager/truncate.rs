@@ -19,7 +19,9 @@ pub(super) fn labels(mut labels: Vec<Pair>) -> Vec<Pair> {
     if labels.len() <= PAIRS_MAX && labels.iter().all(is_short) {
         return labels;
     }
+
     labels.sort();
+
     // Values may contain any separator, so lengths delimit them.
     let lengths: String =
         labels.iter().map(|(name, value)| format!("{},{};", name.len(), value.len())).collect();

@@ -270,6 +270,7 @@ fn exponential(value: f64) -> String {
         }
         .to_owned();
     };
+
     let (sign, exponent) = exponent.strip_prefix('-').map_or(('+', exponent), |rest| ('-', rest));
     format!("{digits}e{sign}{exponent:0>2}")
 }

@@ -87,6 +87,7 @@ fn system_alert(alert: &Alert, rule: Option<&Rule>, snapshot: &Snapshot) -> Syst
         })
     };
     let failed_node = node.clone().filter(|_| looks_at(catalog::NODE_UP.name));
+
     let member = node.as_deref().and_then(|name| snapshot.node(name)).map(|node| &*node.member.cluster);
     let label = Some(alert.labels.get("cluster")).filter(|name| !name.is_empty());
     let cluster = member.or(label).and_then(|name| snapshot.cluster(name));

@@ -27,7 +27,8 @@ impl From<ComponentHealth> for ComponentState {
     fn from(
         ComponentHealth { component, node, status, details, last_check }: ComponentHealth,
     ) -> ComponentState {
-        let (node, last_check) = (node.to_string(), last_check.to_string());
+        let node = node.to_string();
+        let last_check = last_check.to_string();
         ComponentState { component, node, status: status.as_str(), details, last_check }
     }
 }
@@ -41,7 +42,8 @@ pub(crate) fn reported(records: &FleetRecords, node: &NodeVerdict) -> Vec<Compon
     if !matches!(node.liveness, Liveness::Up | Liveness::Suspect) {
         for component in &mut components {
             let reason = format!("the node is {}; the last status was {}", node.liveness, component.status);
-            (component.status, component.details) = (Health::Unknown, [(REASON.to_owned(), reason)].into());
+            component.status = Health::Unknown;
+            component.details = [(REASON.to_owned(), reason)].into();
         }
     }
     components
@@ -64,7 +66,9 @@ pub(crate) fn observations(records: &FleetRecords, member: &Member) -> Vec<Obser
 pub(crate) fn observation_record(observation: &Observation, member: &Member) -> Value {
     let mut record = Value::Object(observation.fields.clone());
     record[observation.kind.key()] = observation.name.as_str().into();
-    (record["type"], record["component"]) = (json!(observation.kind), json!(observation.component));
-    (record["node"], record["timestamp"]) = (member.name.as_str().into(), observation.at.to_string().into());
+    record["type"] = json!(observation.kind);
+    record["component"] = json!(observation.component);
+    record["node"] = member.name.as_str().into();
+    record["timestamp"] = observation.at.to_string().into();
     record
 }

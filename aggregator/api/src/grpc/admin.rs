@@ -136,6 +136,7 @@ impl AdminService for Admin {
             revoked => revoked,
         };
         revoked.map_err(|error| refused(&error))?;
+
         // Read after the revocation, so that an enrolment just before it is reported too.
         let row = self.registry.find_token(&id, now).await.map_err(|error| refused(&error))?;
         let warnings =
@@ -176,7 +177,8 @@ impl AdminService for Admin {
         &self,
         request: Request<v1::UpdateNodeRequest>,
     ) -> Result<Response<v1::UpdateNodeResponse>, Status> {
-        let (actor, now) = (actor(&request)?, self.clock.now().wall);
+        let actor = actor(&request)?;
+        let now = self.clock.now().wall;
         let name = request.get_ref().name.clone();
         let changes = self.registry.update_node(&actor, &name, &edit(request.into_inner())?, now).await;
         let changes = changes.map_err(|error| refused(&error))?;
@@ -218,11 +220,13 @@ impl AdminService for Admin {
         let what = "node";
         let unknown = || RegistryError::NotFound { what, name: request.node.chars().take(80).collect() };
         let (id, name) = self.member(&request.node).ok_or_else(|| refused(&unknown()))?;
+
         let which = if rate.collector.is_empty() { "all" } else { &rate.collector };
         let detail = format!("{which} every {} ms for {} ms", rate.interval_ms, rate.for_ms);
         let now = self.clock.now().wall;
         let noted = self.registry.note_rate(&actor, &request.node, detail, now).await;
         noted.map_err(|error| refused(&error))?;
+
         match self.agents.ask(id, &name, rate, RATE_DEADLINE).await {
             Ok(ResponseBody::Done) => Ok(Response::new(v1::SetRateResponse {})),
             Ok(_) => Err(Status::internal(format!("node `{name}` sent an unexpected response"))),
@@ -246,7 +250,8 @@ impl AdminService for Admin {
         request: Request<v1::BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
         let actor = actor(&request)?;
-        let (slot, logs) = (self.backups.enter()?, request.extensions().get().cloned());
+        let slot = self.backups.enter()?;
+        let logs = request.extensions().get().cloned();
         let keys = if request.into_inner().without_keys { Keys::Without } else { Keys::With };
         let detail = if keys == Keys::With { "with keys" } else { "without keys" };
         let now = self.clock.now().wall;
@@ -262,7 +267,8 @@ impl AdminService for Admin {
     ) -> Result<Response<v1::CreateWebLinkResponse>, Status> {
         let caller = request.extensions().get::<Principal>().cloned();
         let caller = caller.ok_or_else(|| Status::unauthenticated("unauthenticated"))?;
-        let (now, most) = (self.clock.now(), self.limits.borrow().http.sessions_max);
+        let now = self.clock.now();
+        let most = self.limits.borrow().http.sessions_max;
         match self.registry.note_login(&caller.name, now.wall).await {
             // The dashboard is needed most during an outage.
             Err(error) if error.is_unavailable() => {
@@ -274,6 +280,7 @@ impl AdminService for Admin {
             }
             noted => noted.map_err(|error| refused(&error))?,
         }
+
         Ok(Response::new(self.links.make(&caller, &self.auth_cache(), now, most)?))
     }
 }
@@ -281,8 +288,11 @@ impl AdminService for Admin {
 fn edit(request: v1::UpdateNodeRequest) -> Result<NodeEdit, Status> {
     let mut edit = NodeEdit::default();
     edit.role = enrolment_token::member_role("role", request.role)?;
-    (edit.cluster, edit.zone, edit.weight) = (request.cluster, request.zone, request.weight);
+    edit.cluster = request.cluster;
+    edit.zone = request.zone;
+    edit.weight = request.weight;
     edit.labels.extend(request.labels);
+
     for name in request.remove_labels {
         let label = name.escape_debug();
         let refuse = |text| Err(status::field("remove_labels", format!("field `remove_labels`: {text}")));
@@ -322,6 +332,7 @@ fn rate(request: &v1::SetRateRequest) -> Result<Rate, Status> {
         let text = format!("field `interval_ms`: {interval_ms}, expected 100 to 60000");
         return Err(status::field("interval_ms", text));
     }
+
     let seconds = if request.seconds == 0 { 60 } else { request.seconds };
     let for_ms = seconds.saturating_mul(1000);
     if !(RATE_FOR_MS_MIN..=RATE_FOR_MS_MAX).contains(&for_ms) {
@@ -330,6 +341,7 @@ fn rate(request: &v1::SetRateRequest) -> Result<Rate, Status> {
     if request.collector.len() > COLLECTOR_BYTES_MAX {
         return Err(status::field("collector", "field `collector`: name is too long"));
     }
+
     Ok(Rate { collector: request.collector.clone(), interval_ms, for_ms })
 }
 

@@ -84,9 +84,11 @@ impl AlertService for AlertHandler {
         let next = list.alerts.last().filter(|_| list.has_more).map(|last| token(last));
         let mut response = current::ListAlertsResponse::default();
         response.alerts = list.alerts.iter().map(|alert| convert::alert_message(alert)).collect();
+
         if let Some(notify) = notify {
             let routing = notify.settings().borrow().terms.clone();
-            let (no_silences, now) = (MuteInputs::default(), self.now());
+            let no_silences = MuteInputs::default();
+            let now = self.now();
             let configured = Mutes::new(&routing, &no_silences, std::iter::empty(), now);
             for (message, alert) in response.alerts.iter_mut().zip(list.alerts.iter()) {
                 if alert.state == AlertState::Resolved {
@@ -97,6 +99,7 @@ impl AlertService for AlertHandler {
                 message.muted_by = notify.muted_by(&alert.id).unwrap_or_default().to_owned();
             }
         }
+
         response.next_page_token = next.unwrap_or_default();
         Ok(Response::new(response))
     }
@@ -148,7 +151,8 @@ impl AlertService for AlertHandler {
         let by = actor(&request)?;
         let v1::CreateAlertRequest { name, severity, labels, annotations, value, until } =
             request.into_inner();
-        let (labels, annotations) = (labels.into_iter().collect(), annotations.into_iter().collect());
+        let labels = labels.into_iter().collect();
+        let annotations = annotations.into_iter().collect();
         let until = until.map(|until| wall_time(&until));
         let new = NewAlert { name, severity, labels, annotations, value, until };
         let alert = self.board.alerts.create(&new, &by).await.map_err(|error| refused(&error))?;
@@ -169,6 +173,7 @@ impl AlertService for AlertHandler {
         let new =
             NewAck { by, message, is_auto: auto_ack, until: lasts.map(|lasts| self.board.after(lasts)) };
         check_person("on_behalf_of", &on_behalf_of).map_err(|error| refused(&error))?;
+
         let alert_id = self.full_id(alert_id).await?;
         let alert = self.board.alerts.acknowledge_for(&alert_id, &new, &on_behalf_of).await;
         let mut response = current::AcknowledgeAlertResponse::default();
@@ -206,9 +211,11 @@ impl AlertService for AlertHandler {
         request: Request<v1::ExplainAlertRequest>,
     ) -> Result<Response<v1::ExplainAlertResponse>, Status> {
         let v1::ExplainAlertRequest { alert_id, rule, labels, at } = request.into_inner();
-        let (labels, at) = (labels.into_iter().collect(), at.map(|at| wall_time(&at)));
+        let labels = labels.into_iter().collect();
+        let at = at.map(|at| wall_time(&at));
         let query = ExplainQuery { alert: self.full_id(alert_id).await?, rule, labels, at };
         let mut explained = self.archive.explain(query.clone()).await;
+
         // A client cannot distinguish a rule name such as `dead` from an ID prefix. The rule takes precedence.
         if let Err(ExplainError::Rule(_)) = explained {
             let expanded = id_prefix::expand(&self.board.alerts, &query.rule).await;
@@ -216,6 +223,7 @@ impl AlertService for AlertHandler {
                 explained = self.archive.explain(ExplainQuery { alert, ..query }).await;
             }
         }
+
         let explained = explained.map_err(|error| status::of(unexplained(&error), &error))?;
         Ok(Response::new(convert::explanation(explained)))
     }
@@ -237,6 +245,7 @@ fn filter(request: v1::ListAlertsRequest) -> Result<Filter, Status> {
         v1::AlertState::try_from(*state).ok().and_then(|state| AlertState::try_from(state).ok()).ok_or(())
     });
     let states = states.collect::<Result<Vec<_>, ()>>().map_err(word("states"))?;
+
     let severities = request.severities.iter().map(|severity| {
         v1::Severity::try_from(*severity)
             .ok()
@@ -244,12 +253,14 @@ fn filter(request: v1::ListAlertsRequest) -> Result<Filter, Status> {
             .ok_or(())
     });
     let severities = severities.collect::<Result<_, ()>>().map_err(word("severities"))?;
+
     let begin = match request.page_token.as_str() {
         "" => None,
         token => Some(
             behind(token).ok_or_else(|| status::field("page_token", "field `page_token`: invalid token"))?,
         ),
     };
+
     Ok(Filter {
         states: if states.is_empty() { ACTIVE.to_vec() } else { states },
         severities,

@@ -22,18 +22,22 @@ pub(crate) fn question(request: v1::ListAuditRequest) -> Result<(AuditFilter, u3
             return Err(status::field("page_size", text));
         }
     };
+
     let before = match page_token.as_str() {
         "" => None,
         token => Some(
             token.parse().map_err(|_| status::field("page_token", "field `page_token`: invalid token"))?,
         ),
     };
-    let (since, until) = (moment("since", since)?, moment("until", until)?);
+
+    let since = moment("since", since)?;
+    let until = moment("until", until)?;
     if let (Some(since), Some(until)) = (since, until)
         && since > until
     {
         return Err(status::field("until", "field `until`: must not be before `since`"));
     }
+
     let describe = |text: String| Some(text).filter(|text| !text.is_empty());
     let filter = AuditFilter {
         since,

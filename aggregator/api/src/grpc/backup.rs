@@ -98,7 +98,8 @@ impl Backups {
         let (queue, outbox) = mpsc::channel(PARTS_MAX);
         let stall = millis(self.limits.borrow().call.watch_stall_ms);
         let sending = BackupSender { queue, stall, files: 0, bytes: 0, unread: Vec::new() };
-        let (backups, shutdown) = (self.clone(), self.shutdown.clone());
+        let backups = self.clone();
+        let shutdown = self.shutdown.clone();
         self.shutdown.spawn("backup", async move {
             let _slot = slot;
             tokio::select! { () = backups.run(sources, now, sending) => {}, () = shutdown.asked() => {} }
@@ -140,6 +141,7 @@ impl Backups {
             }
             Err(error) => sending.note_unread(LOGS, &error),
         }
+
         sending
             .part(Part::Begin(v1::BackupBegin {
                 aggregator: self.name.to_string(),
@@ -150,10 +152,14 @@ impl Backups {
                 bytes: items.iter().map(Item::bytes).sum(),
             }))
             .await?;
+
         for item in items {
             sending.file(item).await?;
         }
-        let (files, bytes, unread) = (sending.files, sending.bytes, std::mem::take(&mut sending.unread));
+
+        let files = sending.files;
+        let bytes = sending.bytes;
+        let unread = std::mem::take(&mut sending.unread);
         sending.part(Part::End(v1::BackupEnd { files, bytes, unread })).await
     }
 }
@@ -268,8 +274,11 @@ impl BackupSender {
         if !begun.or_else(|error| self.miss(&item, &error).map(|()| false))? {
             return Ok(());
         }
-        let (name, bytes) = (item.name().to_owned(), item.bytes());
+
+        let name = item.name().to_owned();
+        let bytes = item.bytes();
         self.part(Part::File(v1::BackupFile { name, bytes })).await?;
+
         let mut at = 0;
         while at < bytes {
             let part;
@@ -278,6 +287,7 @@ impl BackupSender {
             at += part.len() as u64;
             self.part(Part::Data(part)).await?;
         }
+
         self.files += 1;
         self.bytes += bytes;
         Ok(())

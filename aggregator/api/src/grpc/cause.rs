@@ -35,9 +35,12 @@ impl CauseService for CauseHandler {
     ) -> Result<Response<v1::RankCausesResponse>, Status> {
         let v1::RankCausesRequest { alert, time, node, service, .. } = request.into_inner();
         let mut question = Question::default();
-        (question.alert, question.node, question.service) = (alert, node, service);
+        question.alert = alert;
+        question.node = node;
+        question.service = service;
         question.at = time.as_ref().map(wall_time);
         let mut answer = self.causes.answer(&question).await;
+
         // A name goes first, because one such as `cafe` is also a prefix.
         if matches!(answer, Err(CauseError::NotFound(_)))
             && let Some(id) =
@@ -46,6 +49,7 @@ impl CauseService for CauseHandler {
             question.alert = id;
             answer = self.causes.answer(&question).await;
         }
+
         let mut response = response(answer.map_err(|error| match error {
             CauseError::NotFound(text) => Status::not_found(text),
             CauseError::Alerts(error) => refused(&error),
@@ -59,32 +63,47 @@ impl CauseService for CauseHandler {
 fn response(Answer { alert, ranking, others, has_ended, .. }: Answer) -> v1::RankCausesResponse {
     let mut response = v1::RankCausesResponse::default();
     let summary = alert.annotations.iter().find(|(name, _)| &**name == "summary");
-    (response.alert_id, response.alert_name) =
-        (alert.id.to_string(), alert.labels.get("alertname").to_owned());
+    response.alert_id = alert.id.to_string();
+    response.alert_name = alert.labels.get("alertname").to_owned();
     response.alert_summary = summary.map(|(_, text)| text.to_string()).unwrap_or_default();
-    (response.found, response.summary) = (ranking.cause().is_some(), ranking.summary().to_owned());
+    response.found = ranking.cause().is_some();
+    response.summary = ranking.summary().to_owned();
     response.ended = has_ended;
     response.onset = Some(timestamp(ranking.onset));
     response.candidates = ranking.candidates.into_iter().map(candidate).collect();
     response.errors = ranking.errors.into_iter().map(pattern).collect();
-    (response.response_body, response.warnings) = (ranking.response_body, ranking.warnings);
+    response.response_body = ranking.response_body;
+    response.warnings = ranking.warnings;
     response.other_alert_ids = others.iter().map(ToString::to_string).collect();
     response
 }
 
 fn candidate(from: Candidate) -> v1::CauseCandidate {
     let mut to = v1::CauseCandidate::default();
-    (to.score, to.time) = (from.score(), Some(timestamp(from.at)));
-    (to.strength, to.closeness, to.relatedness) = (from.strength, from.closeness, from.relatedness);
-    (to.kind, to.text, to.excerpt, to.relation, to.link) =
-        (from.kind, from.text, from.excerpt, from.relation, from.link);
+    to.score = from.score();
+    to.time = Some(timestamp(from.at));
+    to.strength = from.strength;
+    to.closeness = from.closeness;
+    to.relatedness = from.relatedness;
+    to.kind = from.kind;
+    to.text = from.text;
+    to.excerpt = from.excerpt;
+    to.relation = from.relation;
+    to.link = from.link;
     to
 }
 
 fn pattern(from: ErrorPattern) -> v1::ErrorPattern {
     let mut to = v1::ErrorPattern::default();
-    (to.pattern, to.example, to.source, to.node) = (from.pattern, from.example, from.source, from.node);
-    (to.level, to.count, to.trend, to.link) = (from.level, from.count, from.trend, from.link);
-    (to.first_time, to.last_time) = (Some(timestamp(from.first)), Some(timestamp(from.last)));
+    to.pattern = from.pattern;
+    to.example = from.example;
+    to.source = from.source;
+    to.node = from.node;
+    to.level = from.level;
+    to.count = from.count;
+    to.trend = from.trend;
+    to.link = from.link;
+    to.first_time = Some(timestamp(from.first));
+    to.last_time = Some(timestamp(from.last));
     to
 }

@@ -70,11 +70,12 @@ impl CheckHandler {
         if services.is_empty() {
             return Ok((Vec::new(), None));
         }
+
         self.earlier.refresh(&self.store, all.len(), self.clock.now().wall).await;
         let earlier = self.earlier.clone();
         self.read(move |store, now, _| {
-            let (names, earlier): (Vec<&str>, _) =
-                (services.iter().map(|it| &*it.name).collect(), earlier.hours());
+            let names: Vec<&str> = services.iter().map(|it| &*it.name).collect();
+            let earlier = earlier.hours();
             let uptimes = history::uptimes(store, &names, &earlier, now);
             (services.iter().cloned().zip(uptimes).collect(), earlier.warning(store, now))
         })
@@ -109,13 +110,16 @@ impl CheckHandler {
         let now = self.clock.now().wall;
         let end = end.map_or(now, |end| end.min(now));
         let start = start.unwrap_or(WallTime(end.0.saturating_sub(OUTAGES_DEFAULT_NS)));
+
         // A client derives the start from an earlier reading of the clock.
         let length_max = HISTORY_MAX + Duration::from_secs(60);
         if start >= end || Duration::from_nanos(end.0.abs_diff(start.0)) > length_max {
             let text = "the period must start in the past and before its end, and last at most 730 days";
             return Err(CheckError::Invalid(text.to_owned()));
         }
-        let (own, has_check) = (name.to_owned(), self.checks.service(name).is_ok());
+
+        let own = name.to_owned();
+        let has_check = self.checks.service(name).is_ok();
         let report = self.read(move |store, _, budget| {
             history::outages(store, (&own, has_check), (start, end), now, budget)
         });
@@ -141,7 +145,8 @@ impl CheckHandler {
         read: impl FnOnce(&dyn Select, WallTime, &Budget<'_>) -> T + Send + 'static,
     ) -> Result<T, CheckError> {
         let slot = self.reads.take(READS_MAX).ok_or(CheckError::Busy)?;
-        let (store, now) = (self.store.clone(), self.clock.now().wall);
+        let store = self.store.clone();
+        let now = self.clock.now().wall;
         let task = history::blocking(move |budget| {
             let _slot = slot;
             read(&*store, now, budget)
@@ -197,7 +202,8 @@ impl CheckService for CheckHandler {
         &self,
         request: Request<v1::PutCheckRequest>,
     ) -> Result<Response<v1::PutCheckResponse>, Status> {
-        let (by, request) = (actor(&request)?, request.into_inner());
+        let by = actor(&request)?;
+        let request = request.into_inner();
         let keys = request.definition.map(json::object);
         let keys = keys.ok_or_else(|| status::field("definition", "field `definition` is missing"))?;
         let stored = self.checks.put(&by, keys, request.create_only).await.map_err(|error| match error {
@@ -228,7 +234,8 @@ impl CheckService for CheckHandler {
         &self,
         request: Request<v1::CreateHeartbeatTokenRequest>,
     ) -> Result<Response<v1::CreateHeartbeatTokenResponse>, Status> {
-        let (by, name) = (actor(&request)?, request.into_inner().name);
+        let by = actor(&request)?;
+        let name = request.into_inner().name;
         let token = self.checks.create_token(&by, &name).await.map_err(refused)?;
         Ok(Response::new(v1::CreateHeartbeatTokenResponse { token, url: self.heartbeat_url(&name) }))
     }

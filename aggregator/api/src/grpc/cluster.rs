@@ -101,15 +101,18 @@ impl Clusters {
             details,
             last_check: at,
         };
+
         let agent = match node.liveness {
             Liveness::Up | Liveness::Suspect | Liveness::Isolated => Health::Healthy,
             Liveness::Down | Liveness::Left | Liveness::AgentDead => Health::Unhealthy,
             Liveness::Unknown => Health::Unknown,
         };
+
         let mut details = BTreeMap::new();
         if let Some(facts) = &node.facts {
             details.insert("version".to_owned(), facts.agent_version.clone());
         }
+
         let failing = activity.map(|activity| activity.failing).unwrap_or_default();
         let collectors = failing.into_iter().map(|(name, rounds)| {
             let details = BTreeMap::from([("failed_rounds".to_owned(), rounds.to_string())]);
@@ -143,10 +146,12 @@ impl ClusterService for Clusters {
         let request = request.into_inner();
         let snapshot = self.snapshot();
         known_cluster(&snapshot, &request.cluster)?;
+
         let size = match request.page_size as usize {
             0 => PAGE_MAX,
             size => size.min(PAGE_MAX),
         };
+
         // Nodes are sorted by name, so the name of the last one on a page is where the next begins.
         let mut rest = snapshot.nodes.iter().filter(|node| {
             in_cluster(node, &request.cluster) && node.member.name.as_str() > request.page_token.as_str()
@@ -154,6 +159,7 @@ impl ClusterService for Clusters {
         let nodes: Vec<v1::Node> = rest.by_ref().take(size).map(Into::into).collect();
         let more = rest.next().is_some();
         let next_page_token = nodes.last().filter(|_| more).map(|node| node.name.clone()).unwrap_or_default();
+
         let mut response = current::ListNodesResponse::default();
         response.nodes = nodes;
         response.lists_unreported_nodes = true;
@@ -172,6 +178,7 @@ impl ClusterService for Clusters {
         let now = self.clock.now().wall;
         let source = Source { members, live: &self.live, store: &*self.store, now };
         let resources = usage(source, &node.member).iter().map(Into::into).collect();
+
         let components = self.components(node).iter().map(Into::into).collect();
         let delivery = self.agents.delivery(node.member.id).await.map(|delivery| delivery.counts());
         let series = self.live.get(node.member.id).map_or(0, |row| row.series_count());
@@ -181,6 +188,7 @@ impl ClusterService for Clusters {
             dropped_by_cause: counts.dropped.iter().map(|(c, n)| (c.as_str().to_owned(), *n)).collect(),
             series: u32::try_from(series).unwrap_or(u32::MAX),
         });
+
         let identity = self.identity(&name);
         let gaps_of_day = self.gaps_of_day(node.member.id, now).await;
         let node = Some(node.into());

@@ -24,8 +24,8 @@ impl DashboardService for DashboardHandler {
     ) -> Result<Response<v1::ListDashboardsResponse>, Status> {
         let (dashboards, warnings) = self.0.list().await;
         let mut response = v1::ListDashboardsResponse::default();
-        (response.dashboards, response.warnings) =
-            (dashboards.iter().map(|it| message(it)).collect(), warnings);
+        response.dashboards = dashboards.iter().map(|it| message(it)).collect();
+        response.warnings = warnings;
         Ok(Response::new(response))
     }
 
@@ -36,8 +36,8 @@ impl DashboardService for DashboardHandler {
         let (dashboard, warning) = self.0.get(&request.get_ref().uid).await.map_err(status_of)?;
         let mut response = v1::GetDashboardResponse::default();
         response.model = dashboard.model().map_err(|error| status::of(Kind::Internal, &error))?;
-        (response.dashboard, response.unsupported) =
-            (Some(message(&dashboard)), dashboard.unsupported.clone());
+        response.dashboard = Some(message(&dashboard));
+        response.unsupported = dashboard.unsupported.clone();
         response.warnings.extend(warning);
         Ok(Response::new(response))
     }
@@ -55,8 +55,10 @@ impl DashboardService for DashboardHandler {
         };
         let dashboard =
             self.0.put(&actor, model.into_bytes(), Uid::OwnOrTitle, expected).await.map_err(status_of)?;
+
         let mut response = v1::PutDashboardResponse::default();
-        (response.dashboard, response.unsupported) = (Some(message(&dashboard)), dashboard.unsupported);
+        response.dashboard = Some(message(&dashboard));
+        response.unsupported = dashboard.unsupported;
         Ok(Response::new(response))
     }
 
@@ -81,11 +83,14 @@ pub(crate) fn status_of(error: DashboardError) -> Status {
 
 fn message(dashboard: &Dashboard) -> v1::Dashboard {
     let mut message = v1::Dashboard::default();
-    (message.uid, message.title, message.tags) =
-        (dashboard.uid.clone(), dashboard.title.clone(), dashboard.tags.clone());
-    (message.source, message.version) = (dashboard.source.to_string(), dashboard.version.clone());
+    message.uid = dashboard.uid.clone();
+    message.title = dashboard.title.clone();
+    message.tags = dashboard.tags.clone();
+    message.source = dashboard.source.to_string();
+    message.version = dashboard.version.clone();
     if let Some((at, by)) = &dashboard.changed {
-        (message.changed_at, message.changed_by) = (Some(timestamp(*at)), by.clone());
+        message.changed_at = Some(timestamp(*at));
+        message.changed_by = by.clone();
     }
     message
 }

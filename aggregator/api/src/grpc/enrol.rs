@@ -122,6 +122,7 @@ impl Enrolment {
             RedeemError::Revoked(name) => (name, "it was revoked"),
             RedeemError::Used(name) | RedeemError::Gone(name) => (name, "it was already used"),
         };
+
         self.audit(name, &error.to_string(), address, now);
         unusable(reason, "")
     }
@@ -162,19 +163,23 @@ impl Enrolment {
 #[tonic::async_trait]
 impl EnrolmentService for Enrolment {
     async fn enrol(&self, request: Request<EnrolRequest>) -> Result<Response<EnrolResponse>, Status> {
-        let (address, now) = (address(&request)?, self.clock.now());
+        let address = address(&request)?;
+        let now = self.clock.now();
         let issued = self.admit(request.into_inner(), address, now).await?;
         Ok(Response::new(EnrolResponse { issued: Some(issued) }))
     }
 
     async fn join(&self, request: Request<v1::JoinRequest>) -> Result<Response<v1::JoinResponse>, Status> {
-        let (address, now) = (address(&request)?, self.clock.now());
+        let address = address(&request)?;
+        let now = self.clock.now();
         let asked = request.into_inner();
         let request = self.parse(&asked.csr, address, now)?;
         let name: NodeName =
             asked.name.parse().map_err(|error: InvalidName| Status::invalid_argument(error.to_string()))?;
+
         let joiner = Joiner { name: &name, spki_sha256: &request.spki_sha256, address: address.ip() };
-        let (id, secret) = (&asked.token_id, Secret::new(asked.token_secret));
+        let id = &asked.token_id;
+        let secret = Secret::new(asked.token_secret);
         let absent = self.snapshots.as_ref().and_then(|snapshots| absent_since(&snapshots.borrow(), &name));
         let joined = self.registry.join_or_replace((id, &secret), joiner, absent, now.wall).await;
         let generation = joined.map_err(|error| match error {
@@ -189,6 +194,7 @@ impl EnrolmentService for Enrolment {
                 unusable(&error.to_string(), "--join")
             }
         })?;
+
         let issued = self.issuer.issue_placed(
             &self.registry,
             &request,
@@ -202,8 +208,10 @@ impl EnrolmentService for Enrolment {
         &self,
         request: Request<v1::CheckEnrolmentRequest>,
     ) -> Result<Response<v1::CheckEnrolmentResponse>, Status> {
-        let (address, now) = (address(&request)?, self.clock.now());
-        let (asked, limits) = (request.into_inner(), self.limits.borrow().rejoin);
+        let address = address(&request)?;
+        let now = self.clock.now();
+        let asked = request.into_inner();
+        let limits = self.limits.borrow().rejoin;
         let (state, name) = self.rejoin.check(&asked, &limits, now)?;
         let mut token_used = false;
         if let Some(name) = name {

@@ -47,6 +47,7 @@ pub(super) async fn create(
             let current = nodes.iter().find(|row| row.member.name.as_str() == node.name);
             changes = current.and_then(|row| replacement::complete(node, &row.member));
         }
+
         let (subject, labels) = subject(wanted)?;
         let new = registry.create_labelled_token(actor, (&subject, &labels), lifetime, now).await;
         let new = new.map_err(|error| refused(&error))?;
@@ -54,6 +55,7 @@ pub(super) async fn create(
         warnings.extend(changes);
         (new.expires, new.into_token(&subject, root, addresses), warnings)
     };
+
     let failed = |error| status::of(Kind::Internal, &error);
     Ok(v1::CreateTokenResponse {
         command: token.command().map_err(failed)?.to_string(),
@@ -81,6 +83,7 @@ pub(super) fn listed(row: TokenRow) -> v1::Token {
         TokenState::Expired => "expired",
         TokenState::Revoked => "revoked",
     };
+
     v1::Token {
         token_id: row.id,
         subject: row.name,
@@ -143,6 +146,7 @@ fn join_spec(join: v1::JoinDeclaration, lifetime: Option<Duration>) -> Result<Jo
     spec.labels = labels("join.labels", join.labels)?;
     spec.uses_max = NonZeroU32::new(join.max_uses);
     spec.lifetime = lifetime.unwrap_or(spec.lifetime);
+
     let invalid = |text| status::field("join.expire_after", format!("field `join.expire_after`: {text}"));
     spec.expire_after = match join.expire_after {
         None => join.ephemeral.then_some(EXPIRE_AFTER_DEFAULT),

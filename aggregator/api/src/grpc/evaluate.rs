@@ -22,7 +22,8 @@ pub(super) async fn run(
     request: v1::EvaluateRequest,
     now: WallTime,
 ) -> Result<v1::EvaluateResponse, Status> {
-    let (field, given) = ("response_bytes_max", request.response_bytes_max);
+    let field = "response_bytes_max";
+    let given = request.response_bytes_max;
     let bytes_max = super::query::within(field, given, RESPONSE_BYTES_DEFAULT, RESPONSE_BYTES_MAX)? as usize;
     let query = request::parse(request, now.as_millis())?;
     engine.evaluate(query, move |result, _| response::encode(result, bytes_max)).await.map_err(status_of)

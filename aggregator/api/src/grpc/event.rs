@@ -29,29 +29,40 @@ impl EventService for CauseHandler {
         let request = request.into_inner();
         let previous = PageToken::decode(&request)?;
         let current::ListEventsRequest { start, end, node, service, kind, limit, .. } = request.clone();
-        let (events, limit) = (self.causes().events(), within("limit", limit, LIMIT_DEFAULT, LIMIT_MAX)?);
+        let events = self.causes().events();
+        let limit = within("limit", limit, LIMIT_DEFAULT, LIMIT_MAX)?;
+
         let mut filter = EventFilter::default();
-        (filter.node, filter.service, filter.kind, filter.to) =
-            (node, service, kind, end.as_ref().map(wall_time));
+        filter.node = node;
+        filter.service = service;
+        filter.kind = kind;
+        filter.to = end.as_ref().map(wall_time);
+
         let day_before = WallTime(filter.to.unwrap_or_else(|| events.now()).0.saturating_sub(DAY_NS));
         let start = start.as_ref().map(wall_time).or(previous.map(|it| it.start)).unwrap_or(day_before);
         filter.from = Some(start);
+
         if filter.to.is_some() && filter.from > filter.to {
             return Err(status::field("start", "the start of the time range is after its end"));
         }
+
         let found = events.list_before(&filter, previous.map(|it| (it.time, it.id)), limit + 1).await;
         let found = found.map_err(|error| refused(&error))?;
-        let (mut response, count, mut bytes) = (current::ListEventsResponse::default(), found.len(), 0);
+        let mut response = current::ListEventsResponse::default();
+        let count = found.len();
+        let mut bytes = 0;
         let fits = |event: &v1::ChangeEvent| {
             bytes += prost::Message::encoded_len(event);
             bytes <= LIST_BYTES_MAX
         };
         response.events = found.into_iter().take(limit as usize).map(message).take_while(fits).collect();
         response.limit_reached = response.events.len() < count;
+
         if let Some(last) = response.events.last().filter(|_| response.limit_reached) {
             let time = wall_time(&last.time.unwrap_or_default());
             response.next_page_token = PageToken { start, time, id: &last.id }.encode(&request);
         }
+
         Ok(Response::new(response))
     }
 
@@ -69,14 +80,19 @@ impl EventService for CauseHandler {
         &self,
         request: Request<v1::AddEventRequest>,
     ) -> Result<Response<v1::AddEventResponse>, Status> {
-        let (user, events) = (actor(&request)?.to_string(), self.causes().events());
+        let user = actor(&request)?.to_string();
+        let events = self.causes().events();
         let v1::AddEventRequest { text, node, service, kind, time, .. } = request.into_inner();
         let at = time.as_ref().map_or_else(|| events.now(), wall_time);
         let mut event = Event::new(at, if kind.is_empty() { KIND_DEFAULT } else { &kind }, text);
-        (event.node, event.service, event.user) = (node, service, user);
+        event.node = node;
+        event.service = service;
+        event.user = user;
+
         let event = events.add(event).await.map_err(|error| refused(&error))?;
         let mut response = v1::AddEventResponse::default();
-        (response.warnings, response.event) = (self.causes().unknown_names(&event), Some(message(event)));
+        response.warnings = self.causes().unknown_names(&event);
+        response.event = Some(message(event));
         Ok(Response::new(response))
     }
 
@@ -91,8 +107,12 @@ impl EventService for CauseHandler {
 
 fn message(event: Event) -> v1::ChangeEvent {
     let mut message = v1::ChangeEvent::default();
-    (message.id, message.time, message.kind) = (event.id(), Some(timestamp(event.at)), event.kind);
-    (message.node, message.service, message.text, message.user) =
-        (event.node, event.service, event.text, event.user);
+    message.id = event.id();
+    message.time = Some(timestamp(event.at));
+    message.kind = event.kind;
+    message.node = event.node;
+    message.service = event.service;
+    message.text = event.text;
+    message.user = event.user;
     message
 }

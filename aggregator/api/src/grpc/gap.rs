@@ -43,11 +43,13 @@ pub(crate) async fn list(
         "" => None,
         name => Some(known_node(snapshot, name, "node")?.member.id),
     };
+
     let to = request.end.as_ref().map_or(now, wall_time);
     let from = request.start.as_ref().map_or(WallTime(to.0.saturating_sub(SPAN_DEFAULT_NS)), wall_time);
     if to < from {
         return Err(status::field("end", "field `end`: before `start`"));
     }
+
     let filter = GapFilter { node, from, to };
     let (gaps, left_out) = registry.list_gaps(filter, limit).await.map_err(|error| failed(&error))?;
     let names = names(snapshot);
@@ -67,11 +69,13 @@ pub(crate) async fn of(
         found.retain(|(node, _)| nodes.contains_key(node));
         return Ok(found);
     }
+
     for node in nodes.keys() {
         let own = GapFilter { node: Some(*node), ..filter };
         let limit = BESIDE_MAX / u32::try_from(nodes.len()).unwrap_or(1).max(1);
         found.extend(registry.list_gaps(own, limit).await.map_err(|error| failed(&error))?.0);
     }
+
     found.sort_by_key(|(_, gap)| std::cmp::Reverse(gap.from));
     Ok(found)
 }

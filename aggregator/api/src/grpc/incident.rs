@@ -45,11 +45,13 @@ impl IncidentService for CauseHandler {
         let lasts = lasts.map(Duration::try_from).transpose();
         let lasts = lasts.map_err(|_| status::field("lasts", "field `lasts`: must be positive"))?;
         check_person("on_behalf_of", &on_behalf_of).map_err(|error| refused(&error))?;
+
         let mut view = self.incident_of(&alert_id).await?;
         let until = lasts.map(|lasts| later(self.causes().events().now(), lasts));
         let new = NewAck { by, message, is_auto: false, until };
         let mut stored = Ok(());
         let mut alerts = std::mem::take(&mut view.alerts);
+
         let mut warnings = Vec::new();
         for alert in &mut alerts {
             if !view.is_related(alert) {
@@ -68,9 +70,11 @@ impl IncidentService for CauseHandler {
                 }
             }
         }
+
         stored.map_err(|error| refused(&error))?;
         view.alerts = alerts;
         let mut after = incident(view);
+
         // The timeline is from before the acknowledgements.
         after.timeline = warnings;
         let mut response = current::AcknowledgeIncidentResponse::default();

@@ -41,13 +41,15 @@ const LIST_BYTES_MAX: usize = 3 << 20;
 #[tonic::async_trait]
 impl LogService for Logs {
     async fn query_logs(&self, request: Request<v1::QueryLogsRequest>) -> Result<Response<Messages>, Status> {
-        let (ending, request) = (ending(&request), request.into_inner());
+        let ending = ending(&request);
+        let request = request.into_inner();
         let query = self.parse(request.query).await.map_err(status_of)?;
         let range = self.range(request.start, request.end)?;
         let slot = self.query_streams.take(QUERY_STREAMS_MAX).ok_or_else(|| {
             let text = format!("too many log queries are running, the limit is {QUERY_STREAMS_MAX}");
             counted(Reason::Ranges, Status::resource_exhausted(text))
         })?;
+
         let messages = match query {
             Query::Metric(query) => self.series(query, options(&range, request.step)?).await?,
             Query::Logs(query) => {
@@ -58,8 +60,10 @@ impl LogService for Logs {
                 lines(Pager::new(self, Arc::new(query), self.store.snapshot(), extent)).await?
             }
         };
+
         // A task forwards the messages, so that a client that stops reading does not hold the snapshot forever.
-        let ((sender, receiver), (finish, finished)) = (mpsc::channel(1), oneshot::channel());
+        let (sender, receiver) = mpsc::channel(1);
+        let (finish, finished) = oneshot::channel();
         let shutdown = self.shutdown.clone();
         self.shutdown.spawn("log query", async move {
             let error = tokio::select! {
@@ -71,6 +75,7 @@ impl LogService for Logs {
             finish.send(error).ok();
             drop(slot);
         });
+
         let error = stream::once(finished).filter_map(|error| async { error.ok().flatten().map(Err) });
         Ok(Response::new(ReceiverStream::new(receiver).map(Ok).chain(error).boxed()))
     }
@@ -79,7 +84,8 @@ impl LogService for Logs {
         &self,
         request: Request<v1::TailLogsRequest>,
     ) -> Result<Response<BoxStream<'static, Result<TailLogsResponse, Status>>>, Status> {
-        let (ending, request) = (ending(&request), request.into_inner());
+        let ending = ending(&request);
+        let request = request.into_inner();
         let request = TailRequest {
             query: self.parse(request.query).await.map_err(status_of)?,
             start_ns: request.start.map_or(self.now_ns() - HOUR_NS, |start| wall_time(&start).0),
@@ -98,8 +104,8 @@ impl LogService for Logs {
         let range = self.range(request.start, request.end)?;
         let limit = within("limit", request.limit, STREAMS_DEFAULT, STREAMS_MAX)? as usize;
         let listed = self.read(Weight::Light, move |source, _| {
-            let (mut all, mut bytes) =
-                (StreamSet::parse(&request.selector)?.read_with_remote(source, range)?, 0);
+            let mut all = StreamSet::parse(&request.selector)?.read_with_remote(source, range)?;
+            let mut bytes = 0;
             all.sort_by_key(|stream| Reverse(stream.bytes));
             let fits = |stream: &v1::LogStream| {
                 bytes += stream.encoded_len();
@@ -108,6 +114,7 @@ impl LogService for Logs {
             let streams: Vec<_> = all.iter().take(limit).map(convert::stream).take_while(fits).collect();
             Ok(v1::ListLogStreamsResponse { omitted: (all.len() - streams.len()) as u64, streams })
         });
+
         listed.await.map(Response::new).map_err(|failure| match failure.kind {
             FailureKind::BadData => status::field("selector", format!("field `selector`: {failure}")),
             _ => status_of(failure),
@@ -141,6 +148,7 @@ impl Logs {
         let series = if let Data::Vector(series) = &data { series.as_slice() } else { &[] };
         let bytes = series.iter().map(|series| series.labels.bytes() + size_of_val(&*series.values)).sum();
         let reservation = self.reserve(bytes).map_err(status_of)?;
+
         let messages = split(convert::series(data, options.grid), Message::encoded_len);
         let messages = messages.map(move |series| {
             let _until_sent = &reservation;
@@ -148,6 +156,7 @@ impl Logs {
             message.series = series;
             message
         });
+
         let mut last = convert::last(warnings);
         last.is_metric = true;
         Ok(stream::iter(messages.chain([last])).map(Ok).boxed())
@@ -165,6 +174,7 @@ async fn lines(mut pager: Pager) -> Result<Messages, Status> {
         split(page, line_bytes).map(message).map(Ok).collect::<Vec<_>>()
     };
     let first = messages(pager.next().await.map_err(status_of)?.unwrap_or_default());
+
     let rest = stream::unfold(Some(pager), move |pager| async move {
         let mut pager = pager?;
         Some(match pager.next().await {
@@ -177,6 +187,7 @@ async fn lines(mut pager: Pager) -> Result<Messages, Status> {
             Err(failure) => (vec![Err(status_of(failure))], None),
         })
     });
+
     Ok(stream::iter(first).chain(rest.flat_map(stream::iter)).boxed())
 }
 
@@ -191,7 +202,8 @@ async fn forward(mut messages: Messages, sender: &mpsc::Sender<QueryLogsResponse
 }
 
 fn options(range: &Range<i64>, step: Option<prost_types::Duration>) -> Result<Options, Status> {
-    let (start_ms, end_ms) = (range.start.div_euclid(MILLI_NS), range.end.div_euclid(MILLI_NS));
+    let start_ms = range.start.div_euclid(MILLI_NS);
+    let end_ms = range.end.div_euclid(MILLI_NS);
     let Some(step) = step else { return Ok(Options::instant(end_ms)) };
     let step_ms = step.seconds.saturating_mul(1000).saturating_add(i64::from(step.nanos) / MILLI_NS);
     let grid = Grid::query(start_ms, end_ms, step_ms);

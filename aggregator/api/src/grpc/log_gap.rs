@@ -29,6 +29,7 @@ pub(super) async fn add(
     if store.leader_run().is_none() {
         return Ok(());
     }
+
     let to_ns = request.end.as_ref().map_or(now, wall_time).0;
     let from_ns = request.start.as_ref().map_or(to_ns.saturating_sub(SPAN_DEFAULT_NS), |at| wall_time(at).0);
     let read = move || takeover_gaps(&[&Selector::parse("{}").ok()?], &store.snapshot(), from_ns..to_ns).ok();
@@ -43,6 +44,7 @@ pub(super) async fn add(
     });
     list.gaps.extend(gaps.filter(|gap| request.node.is_empty() || gap.node == request.node));
     list.gaps.sort_by_key(|gap| Reverse(gap.from.as_ref().map(wall_time)));
+
     let limit = within("limit", request.limit, 1000, 10_000)? as usize;
     list.left_out += list.gaps.len().saturating_sub(limit) as u64;
     list.gaps.truncate(limit);

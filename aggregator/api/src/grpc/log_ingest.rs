@@ -111,7 +111,10 @@ impl LogIngest {
         let node: Arc<str> = agent.name.to_string().into();
         let ending = request.extensions().get::<Ending>().cloned().unwrap_or_default();
         let (replies, outbox) = mpsc::channel(REPLIES_MAX);
-        let (store, shutdown, requests) = (self.store.clone(), self.shutdown.clone(), request.into_inner());
+
+        let store = self.store.clone();
+        let shutdown = self.shutdown.clone();
+        let requests = request.into_inner();
         self.shutdown.spawn("log ingest", async move {
             let ended = tokio::select! {
                 biased;
@@ -124,6 +127,7 @@ impl LogIngest {
                 replies.try_send(Err(status)).ok();
             }
         });
+
         Ok(ReceiverStream::new(outbox))
     }
 }
@@ -152,6 +156,7 @@ async fn receive<T>(
             Ok(Err(error)) => Some(error),
             Err(_) => None,
         };
+
         let stored = async {
             let mut outcome = match failed {
                 Some(error) => Err(error),
@@ -164,6 +169,7 @@ async fn receive<T>(
             }
             Err(Status::unavailable("log storage has recovered, and needs the unacknowledged batches again"))
         };
+
         let held = async {
             let mut next = Some((batch.clone(), origin.clone()));
             while let Some((batch, origin)) = next {
@@ -175,6 +181,7 @@ async fn receive<T>(
             }
             Ok(())
         };
+
         return tokio::select! {
             biased;
             ended = stored => ended,

@@ -124,8 +124,9 @@ impl MaintenanceHandler {
         members: &[Member],
         decide: impl FnOnce(&SafetyCheck<'_>, &[RequiredService]) -> Safety,
     ) -> v1::Safety {
-        let (services, config, stability) =
-            (self.checks.services(), self.config.borrow(), self.stability.borrow());
+        let services = self.checks.services();
+        let config = self.config.borrow();
+        let stability = self.stability.borrow();
         let agent_results = |check: &str, node: &str| {
             let results = &services.iter().find(|service| service.name == check)?.results;
             results.iter().filter(|result| result.location == node).filter_map(|it| it.checked_at).min()
@@ -135,7 +136,8 @@ impl MaintenanceHandler {
                 let Safety { reasons, notes, is_permanent, .. } =
                     decide(&check, &self.checks.required_services());
                 let mut safety = with_reasons(reasons);
-                (safety.notes, safety.permanent) = (notes, is_permanent);
+                safety.notes = notes;
+                safety.permanent = is_permanent;
                 safety
             }
             Err(reason) => with_reasons(vec![reason.to_owned()]),
@@ -144,6 +146,7 @@ impl MaintenanceHandler {
 
     fn can_stop(&self, members: &[Member], stopping: &[&Member], evidence: &Evidence) -> v1::Safety {
         let unchecked = self.unchecked_notes(stopping);
+
         // This borrows the settings, so it must not run within `decide`.
         let refusals: Vec<_> =
             self.quorums.iter().flat_map(|quorums| quorums.unchecked_reasons(members, stopping)).collect();
@@ -153,6 +156,7 @@ impl MaintenanceHandler {
             if let Err(error) = &evidence.full_nodes {
                 safety.reasons.push(format!("the nodes' filesystems cannot be checked: {error}"));
             }
+
             if let Some(fresh) = &evidence.fresh {
                 let stale =
                     check.quorums_of(stopping).into_iter().filter(|quorum| !fresh.contains(&quorum.name));
@@ -160,10 +164,12 @@ impl MaintenanceHandler {
                     format!("quorum {}: its members gave no fresh views in time", quorum.title())
                 }));
             }
+
             for (why, is_permanent) in refusals {
                 safety.is_permanent |= is_permanent;
                 safety.reasons.push(why);
             }
+
             safety.notes.extend(unchecked);
             let valid_after =
                 |name: &str| check.results_valid_after(name).filter(|_| !check.is_in_maintenance(name));
@@ -176,6 +182,7 @@ impl MaintenanceHandler {
                 }
                 safety.reasons.push(why);
             }
+
             safety
                 .notes
                 .extend(services.iter().filter_map(|it| it.unplaced_note(stopping)).take(SERVICES_MAX));
@@ -185,7 +192,8 @@ impl MaintenanceHandler {
 
     fn is_back(&self, members: &[Member], node: &Member) -> v1::Safety {
         self.decide(members, |check, services| {
-            let (mut safety, name) = (Safety::default(), node.name.as_str());
+            let mut safety = Safety::default();
+            let name = node.name.as_str();
             safety.reasons.extend(check.why_not_back(name));
             if let Some(after) = check.results_valid_after(name) {
                 let failing = services.iter().filter_map(|service| service.why_not_back_on(node, after));
@@ -220,7 +228,8 @@ impl MaintenanceHandler {
         request: &v1::ReleaseNodeRequest,
         may_end: impl Fn(Reservation<'_>) -> bool,
     ) -> Result<v1::ReleaseNodeResponse, Status> {
-        let (node, mut response) = (find(members, &request.node)?, v1::ReleaseNodeResponse::default());
+        let node = find(members, &request.node)?;
+        let mut response = v1::ReleaseNodeResponse::default();
         let reservation = reservations.get(node.id);
         let is_other = match &*request.holder {
             "" => !reservation.is_none_or(may_end),
@@ -230,11 +239,13 @@ impl MaintenanceHandler {
         let is_checked = request.if_back && other.is_none();
         let safety = if is_checked { self.is_back(members, node) } else { with_reasons(Vec::new()) };
         response.released = safety.safe && node.maintenance.is_some() && other.is_none();
+
         let other = other.map(|other| {
             let holder = reservation.map(|it| format!(" --holder {}", it.holder)).unwrap_or_default();
             format!("{}; to end that: quorate nodes maintenance {} off{holder}", describe(other), node.name)
         });
-        (response.safety, response.other_maintenance) = (Some(safety), other.unwrap_or_default());
+        response.safety = Some(safety);
+        response.other_maintenance = other.unwrap_or_default();
         Ok(response)
     }
 }
@@ -247,11 +258,13 @@ impl MaintenanceService for MaintenanceHandler {
     ) -> Result<Response<v1::CheckStopResponse>, Status> {
         let names = request.into_inner().nodes;
         check_count(&names)?;
+
         // First, so that the verdict does not age while the map is read.
         let dependents = match &self.causes {
             Some(causes) => causes.dependent_notes(&names).await,
             None => Vec::new(),
         };
+
         let current = self.current().await?;
         let stopping = find_all(current.members(), &names)?;
         let mut evidence = self.evidence(current.members(), &stopping).await;
@@ -261,6 +274,7 @@ impl MaintenanceService for MaintenanceHandler {
             let current = self.current().await?;
             safety = self.can_stop(current.members(), &find_all(current.members(), &names)?, &evidence);
         }
+
         safety.notes.extend(dependents);
         let mut response = v1::CheckStopResponse::default();
         response.safety = Some(safety);
@@ -275,12 +289,14 @@ impl MaintenanceService for MaintenanceHandler {
         let v1::ReserveNodeRequest { node, holder, reason, lasts, .. } = request.into_inner();
         let current = self.current().await?;
         let member = find(current.members(), &node)?;
-        let (by, now) =
-            (Reservation::new(&user, &holder, &reason).map_err(|e| refused(&e))?, self.clock.now().wall);
+        let by = Reservation::new(&user, &holder, &reason).map_err(|e| refused(&e))?;
+
+        let now = self.clock.now().wall;
         let wanted = v1::SetMaintenanceRequest { name: node.clone(), maintenance: true, reason, lasts };
         let wanted = maintenance(&wanted, now)?.unwrap_or_default();
         let is_safe = |response: &v1::ReserveNodeResponse| response.safety.as_ref().is_some_and(|it| it.safe);
         let mut evidence = self.evidence(current.members(), &[member]).await;
+
         let is_held = current.reservations().get(member.id) == Some(by);
         let mut response = self.can_reserve(current.members(), member, is_held, &evidence);
         if is_safe(&response) {
@@ -295,6 +311,7 @@ impl MaintenanceService for MaintenanceHandler {
                 response.held = true;
             }
         }
+
         Ok(Response::new(response))
     }
 
@@ -302,7 +319,9 @@ impl MaintenanceService for MaintenanceHandler {
         &self,
         request: Request<v1::ReleaseNodeRequest>,
     ) -> Result<Response<v1::ReleaseNodeResponse>, Status> {
-        let (user, is_admin, request) = (actor(&request)?, is_admin(&request), request.into_inner());
+        let user = actor(&request)?;
+        let is_admin = is_admin(&request);
+        let request = request.into_inner();
         let may_end = |reservation: Reservation<'_>| is_admin || reservation.user == &*user;
         let current = self.current().await?;
         let mut response = self.can_release(current.members(), current.reservations(), &request, may_end)?;
@@ -314,6 +333,7 @@ impl MaintenanceService for MaintenanceHandler {
                 stored.await.map_err(|error| refused(&error))?;
             }
         }
+
         Ok(Response::new(response))
     }
 
@@ -331,7 +351,8 @@ pub(super) async fn set(
     request: Request<v1::SetMaintenanceRequest>,
     now: WallTime,
 ) -> Result<Response<v1::SetMaintenanceResponse>, Status> {
-    let (actor, is_admin) = (actor(&request)?, is_admin(&request));
+    let actor = actor(&request)?;
+    let is_admin = is_admin(&request);
     let request = request.into_inner();
     let wanted = maintenance(&request, now)?;
     let by = (&*actor, &*request.reason);
@@ -363,7 +384,8 @@ fn find_all<'a>(members: &'a [Member], names: &[String]) -> Result<Vec<&'a Membe
 
 fn with_reasons(reasons: Vec<String>) -> v1::Safety {
     let mut safety = v1::Safety::default();
-    (safety.safe, safety.reasons) = (reasons.is_empty(), reasons);
+    safety.safe = reasons.is_empty();
+    safety.reasons = reasons;
     safety
 }
 

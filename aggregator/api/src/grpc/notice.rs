@@ -28,7 +28,8 @@ impl NoticeService for NoticeHandler {
         let mut response = v1::ListNoticesResponse::default();
         response.notices =
             self.0.notices().await.map_err(|error| refused(&error))?.into_iter().map(message).collect();
-        (response.page_enabled, response.warnings) = (self.0.is_enabled(), self.0.warnings());
+        response.page_enabled = self.0.is_enabled();
+        response.warnings = self.0.warnings();
         Ok(Response::new(response))
     }
 
@@ -36,13 +37,17 @@ impl NoticeService for NoticeHandler {
         &self,
         request: Request<v1::PutNoticeRequest>,
     ) -> Result<Response<v1::PutNoticeResponse>, Status> {
-        let (actor, mut edit) = (actor(&request)?, NoticeEdit::default());
+        let actor = actor(&request)?;
+        let mut edit = NoticeEdit::default();
         let v1::PutNoticeRequest { id, kind, title, text, resolved, .. } = request.into_inner();
-        (edit.kind, edit.title, edit.text, edit.resolved) = (kind, title, text, resolved);
+        edit.kind = kind;
+        edit.title = title;
+        edit.text = text;
+        edit.resolved = resolved;
         let notice = self.0.put_notice(&actor, Some(&*id).filter(|id| !id.is_empty()), edit).await;
         let mut response = v1::PutNoticeResponse::default();
-        (response.notice, response.warnings) =
-            (Some(message(notice.map_err(|error| refused(&error))?)), self.0.warnings());
+        response.notice = Some(message(notice.map_err(|error| refused(&error))?));
+        response.warnings = self.0.warnings();
         Ok(Response::new(response))
     }
 
@@ -60,8 +65,13 @@ impl NoticeService for NoticeHandler {
 
 fn message(row: NoticeRow) -> v1::Notice {
     let mut notice = v1::Notice::default();
-    (notice.id, notice.kind, notice.title, notice.text) = (row.id, row.kind, row.title, row.text);
-    (notice.created_at, notice.changed_at) = (Some(timestamp(row.created)), Some(timestamp(row.changed)));
-    (notice.resolved_at, notice.changed_by) = (row.resolved.map(timestamp), row.changed_by);
+    notice.id = row.id;
+    notice.kind = row.kind;
+    notice.title = row.title;
+    notice.text = row.text;
+    notice.created_at = Some(timestamp(row.created));
+    notice.changed_at = Some(timestamp(row.changed));
+    notice.resolved_at = row.resolved.map(timestamp);
+    notice.changed_by = row.changed_by;
     notice
 }

@@ -43,7 +43,8 @@ impl NotifyHandler {
     pub(crate) async fn note(&self, did: (&str, &'static str), subject: &str, detail: &str) {
         let detail = detail.chars().take(DETAIL_CHARS_MAX).collect();
         if let Err(error) = self.registry.note_done(did, (subject, detail), self.now()).await {
-            let (error, action) = (chain(&error), did.1);
+            let error = chain(&error);
+            let action = did.1;
             tracing::error!(class = "failure", error, action, subject, "failed to write an audit log entry");
         }
     }
@@ -85,7 +86,8 @@ impl NotifyService for NotifyHandler {
         &self,
         request: Request<v1::SendTestRequest>,
     ) -> Result<Response<v1::SendTestResponse>, Status> {
-        let (by, calls) = (actor(&request)?, self.clone());
+        let by = actor(&request)?;
+        let calls = self.clone();
         let name = request.into_inner().receiver;
         finish(async move {
             let sent = calls.notify.test(&name, calls.now()).await;

@@ -54,7 +54,8 @@ impl Queries {
 
     fn ask<T>(&self, text: &str, run: impl FnOnce(Source<'_>, &Selector) -> T) -> Result<T, Status> {
         let selector = selector(text)?;
-        let (members, now) = (self.members(), self.clock.now().wall);
+        let members = self.members();
+        let now = self.clock.now().wall;
         Ok(run(Source { members: &members, live: &self.live, store: &*self.store, now }, &selector))
     }
 }
@@ -120,9 +121,11 @@ impl QueryService for Queries {
         &self,
         request: Request<v1::ListGapsRequest>,
     ) -> Result<Response<v1::ListGapsResponse>, Status> {
-        let (snapshot, now) = (self.snapshots.borrow().clone(), self.clock.now().wall);
+        let snapshot = self.snapshots.borrow().clone();
+        let now = self.clock.now().wall;
         let registry = self.ranges.registry();
-        let (logs, request) = (request.extensions().get().cloned(), request.into_inner());
+        let logs = request.extensions().get().cloned();
+        let request = request.into_inner();
         let mut list = gap::list(registry, &snapshot, request.clone(), now).await?;
         if let Some(logs) = logs {
             log_gap::add(&mut list, logs, &request, now).await?;
@@ -142,6 +145,7 @@ impl QueryService for Queries {
         let ResponseBody::Processes(mut rows) = body else {
             return Err(Status::internal(format!("node `{}` sent an unexpected response", member.name)));
         };
+
         sort(&mut rows);
         let limit = if request.limit == 0 { rows.len() } else { request.limit as usize };
         Ok(Response::new(v1::ListProcessesResponse {
@@ -159,6 +163,7 @@ impl QueryService for Queries {
         let request = request.into_inner();
         let seconds = within("seconds", request.seconds, 300, RECORDER_SECONDS_MAX)?;
         check_metric_name(&request.metric).map_err(|error| status::field("metric", error.to_string()))?;
+
         let snapshot = self.snapshots.borrow().clone();
         let member = known_node(&snapshot, &request.node, "node")?.member.clone();
         let question = RecorderRange { metric: request.metric, seconds };
@@ -167,6 +172,7 @@ impl QueryService for Queries {
         let ResponseBody::Recording(series) = body else {
             return Err(Status::internal(format!("node `{}` sent an unexpected response", member.name)));
         };
+
         let series = series.into_iter().map(recorded).collect();
         Ok(Response::new(v1::ReadRecorderResponse { node: member.name.to_string(), series }))
     }

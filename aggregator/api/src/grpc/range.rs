@@ -91,6 +91,7 @@ impl Ranges {
             counted(Reason::Ranges, Status::resource_exhausted(text))
         })?;
         let remote = remote::read(self.promql(), &question, &*store, &members).await?;
+
         // Samples that were read remotely need no coarser resolution.
         let question = Question { is_free: question.is_free && remote.series.is_none(), ..question };
         let found = MatchedSeries { remote, ..MatchedSeries::find(question, store.clone(), members).await? };
@@ -130,17 +131,24 @@ impl MatchedSeries {
         let search = move || {
             let (nodes, names, remote) = Default::default();
             let mut found = MatchedSeries { question, nodes, names, left_out: 0, remote };
-            owners(&members, &*store).for_each(|owner| found.search(&*store, owner, None));
+            for owner in owners(&members, &*store) {
+                found.search(&*store, owner, None);
+            }
+
             // Ended series stay indexed for years and come first, so they can use up the limit. Excluding them needs
             // the series list of every raw sample file, so rollup queries skip this step.
             if found.left_out > 0 && found.question.reading == Reading::Samples {
                 let since = at(found.question.grid.start_ms.saturating_sub(LOOK_BACK.as_millis() as i64));
                 (found.nodes, found.left_out) = Default::default();
-                owners(&members, &*store).for_each(|owner| found.search(&*store, owner, Some(since)));
+                for owner in owners(&members, &*store) {
+                    found.search(&*store, owner, Some(since));
+                }
             }
+
             found.settle(&*store);
             found
         };
+
         let found = tokio::task::spawn_blocking(search).await.map_err(stopped)?;
         let series: usize = found.nodes.iter().map(|(_, series)| series.len()).sum();
         let steps = found.question.grid.count;
@@ -158,10 +166,12 @@ impl MatchedSeries {
         if !self.question.selector.may_match(owner) {
             return;
         }
+
         let mut series = self.question.selector.select(store, owner);
         if let (Owner::Node(member), false) = (owner, series.is_empty()) {
             self.names.insert(member.id, member.name.to_string());
         }
+
         let taken: usize = self.nodes.iter().map(|(_, series)| series.len()).sum();
         let room = self.question.limit.saturating_sub(taken);
         let since = since.filter(|_| room > 0 && !series.is_empty());
@@ -170,6 +180,7 @@ impl MatchedSeries {
         {
             series.retain(|(id, _)| present.contains(id));
         }
+
         self.left_out += series.len().saturating_sub(room) as u64;
         series.truncate(room);
         let named = series.iter().map(|(id, spec)| (*id, labels(labels_of(owner, spec)))).collect();
@@ -179,7 +190,8 @@ impl MatchedSeries {
     /// If the request left the resolution open, picks one that is still retained for the range.
     fn settle(&mut self, store: &dyn Select) {
         let Question { grid, end_ms, reading, is_free, .. } = self.question;
-        let (from, to) = (at(grid.start_ms), at(end_ms));
+        let from = at(grid.start_ms);
+        let to = at(end_ms);
         let has_samples = |(node, series): &(NodeId, Vec<Named>)| {
             let ids: Vec<SeriesId> = series.iter().take(TOGETHER).map(|(id, _)| *id).collect();
             store.samples(*node, &ids, from, to).iter().any(|samples| !samples.is_empty())
@@ -218,13 +230,16 @@ impl MatchedSeries {
     ) -> Result<(), Status> {
         send(replies, Part::Head(self.question.head())).await?;
         if let Some(series) = self.remote.series.take() {
-            (self.nodes, self.left_out) =
-                (Vec::new(), series.len().saturating_sub(self.question.limit) as u64);
+            self.nodes = Vec::new();
+            self.left_out = series.len().saturating_sub(self.question.limit) as u64;
             for (own, points) in series.into_iter().take(self.question.limit) {
                 send(replies, Part::Series(series_of(remote::labels(&own), &points))).await?;
             }
         }
-        let (mut left, unread) = (READ_MAX, store.unread());
+
+        let mut left = READ_MAX;
+        let unread = store.unread();
+
         for (node, series) in &self.nodes {
             for some in series.chunks(TOGETHER) {
                 let ids = some.iter().map(|(id, _)| *id).collect();
@@ -237,18 +252,21 @@ impl MatchedSeries {
                 );
                 let (points, rest) = work.await?;
                 left = rest;
+
                 for ((_, labels), points) in some.iter().zip(points).filter(|(_, it)| !it.is_empty()) {
                     send(replies, Part::Series(series_of(labels.clone(), &points))).await?;
                 }
             }
         }
+
         let mut end = self.end(registry).await?;
         end.warnings.extend(self.remote.warning.into_iter().chain(unread_since(&**store, unread)));
         send(replies, Part::End(end)).await
     }
 
     async fn end(&self, registry: &Registry) -> Result<v1::RangeEnd, Status> {
-        let (infos, left_out) = (self.question.infos(), self.left_out);
+        let infos = self.question.infos();
+        let left_out = self.left_out;
         let mut end = v1::RangeEnd { left_out, warnings: warnings(left_out), infos, gaps: Vec::new() };
         let Question { grid, end_ms, .. } = &self.question;
         let filter = GapFilter { node: None, from: at(grid.start_ms), to: at(*end_ms) };
@@ -277,7 +295,8 @@ async fn read(
     mut left: usize,
     replies: Replies,
 ) -> Result<(Vec<Vec<Point>>, usize), Status> {
-    let (grid, reading) = (question.grid, question.reading);
+    let grid = question.grid;
+    let reading = question.reading;
     let work = move || {
         let is_over = || replies.is_closed();
         let source = range::Source { store: &*store, node, series: &series, is_over: &is_over };

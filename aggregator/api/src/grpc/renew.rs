@@ -33,12 +33,15 @@ impl RenewalService for Renewal {
         let peer = peer.ok_or_else(|| Status::internal("connection has no address"))?;
         let request = CertificateRequest::parse(&request.into_inner().csr)
             .map_err(|invalid| Status::invalid_argument(invalid.to_string()))?;
+
         let certificate = peer.certificate.as_ref();
         let Some((certificate, generation)) = certificate.and_then(|own| Some((own, own.generation?))) else {
             return Err(Status::failed_precondition("the certificate has no generation, enrol again"));
         };
+
         let at = self.clock.now();
-        let (opened, now) = (peer.opened(at), at.wall);
+        let opened = peer.opened(at);
+        let now = at.wall;
         let shown = PresentedKey { generation, key: certificate.spki_sha256, opened, now };
         let name = &*certificate.identity.name;
         let claim = Claim { name, shown, address: peer.address };

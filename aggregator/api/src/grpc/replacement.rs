@@ -15,19 +15,23 @@ pub(super) fn complete(node: &mut v1::NodeDeclaration, current: &Member) -> Opti
     };
     keep("cluster", &mut node.cluster, &current.cluster);
     keep("zone", &mut node.zone, current.zone.as_deref().unwrap_or_default());
+
     for (name, old) in current.labels().iter() {
         keep(&format!("label {name}"), node.labels.entry(name.to_owned()).or_default(), old);
     }
+
     let role = v1::MemberRole::from(current.role).into();
     if node.role == i32::from(v1::MemberRole::Unspecified) {
         node.role = role;
     } else if node.role != role {
         changes.push(format!("role, which is {}", current.role));
     }
+
     if node.weight == 0 {
         node.weight = current.weight;
     } else if node.weight != current.weight {
         changes.push(format!("weight from {} to {}", current.weight, node.weight));
     }
+
     (!changes.is_empty()).then(|| format!("this token changes node {}: {}", node.name, changes.join("; ")))
 }

@@ -64,9 +64,11 @@ impl RuleHandler {
 
     /// Pairs each rule with its notes. Runs on a blocking thread, because the store's index may be on disk.
     pub(crate) async fn noted(&self, rules: Vec<RuleWithStatus>) -> Vec<(RuleWithStatus, Notes)> {
-        let (store, now, fleet) =
-            (self.planner.store.clone(), self.planner.clock.now().wall, self.book.fleet());
-        let (checked, logs) = (rules.clone(), self.book.logs().clone());
+        let store = self.planner.store.clone();
+        let now = self.planner.clock.now().wall;
+        let fleet = self.book.fleet();
+        let checked = rules.clone();
+        let logs = self.book.logs().clone();
         let check = move || {
             let nodes = fleet.iter().flat_map(|snapshot| &snapshot.nodes);
             let members: Vec<_> = nodes.map(|node| node.member.clone()).collect();
@@ -74,6 +76,7 @@ impl RuleHandler {
             let mut checker = Checker::new(&*store, (fleet.as_deref(), &members), now).with_logs(&*logs);
             checked.iter().map(|evaluated| checker.notes(evaluated)).collect()
         };
+
         let notes = tokio::task::spawn_blocking(check).await.unwrap_or_else(|error| {
             tracing::error!(class = "failure", %error, "failed to check rules against the stored series");
             vec![Notes::default(); rules.len()]
@@ -117,6 +120,7 @@ impl RuleService for RuleHandler {
         let is_wanted = |evaluated: &RuleWithStatus| {
             wanted == v1::RuleOrigin::Unspecified || wanted == origin(&evaluated.group.origin)
         };
+
         let snapshot = self.alerts.shown().borrow().clone();
         let active = all(&self.book.in_force().borrow(), &snapshot);
         let mut rules = self.messages(active.into_iter().filter(is_wanted).collect()).await;
@@ -126,6 +130,7 @@ impl RuleService for RuleHandler {
             let disabled = self.disabled().into_iter().filter(is_wanted).map(message);
             rules.extend(disabled.map(|rule| v1::Rule { disabled: true, ..rule }));
         }
+
         let unevaluated = rules.iter().filter(|rule| !rule.last_error.is_empty());
         let mut response = current::ListRulesResponse::default();
         response.skipped =
@@ -224,7 +229,8 @@ impl RuleService for RuleHandler {
     ) -> Result<Response<current::DeleteThresholdResponse>, Status> {
         let by = actor(&request)?;
         let request = request.into_inner();
-        let (id, labels) = (request.rule_id, BTreeMap::from_iter(request.r#match));
+        let id = request.rule_id;
+        let labels = BTreeMap::from_iter(request.r#match);
         let deleted = self.book.delete_threshold(&id, &labels, &by).await;
         if !deleted.map_err(|error| status::of(error.kind(), &error))? {
             let labels = LabelThreshold::new(&id, labels, 0.0).selector();
@@ -233,6 +239,7 @@ impl RuleService for RuleHandler {
             );
             return Err(Status::not_found(text));
         }
+
         Ok(Response::new(current::DeleteThresholdResponse::default()))
     }
 
@@ -271,6 +278,7 @@ fn rule(assessed: &RuleWithStatus, notes: Notes, made: &BTreeMap<String, Definit
     let RuleWithStatus { group, rule, evaluated, alerts } = assessed;
     let condition = assessed.condition();
     let ms = |ms: u64| duration(Duration::from_millis(ms));
+
     let texts = |pairs: Vec<(&str, &str)>| {
         pairs.into_iter().map(|(name, text)| (name.to_owned(), text.to_owned())).collect()
     };

@@ -32,7 +32,9 @@ impl SilenceService for NotifyHandler {
         &self,
         request: Request<v1::CreateSilenceRequest>,
     ) -> Result<Response<v1::CreateSilenceResponse>, Status> {
-        let (by, now, calls) = (actor(&request)?, self.now(), self.clone());
+        let by = actor(&request)?;
+        let now = self.now();
+        let calls = self.clone();
         let request = request.into_inner();
         let is_forced = request.everything;
         let replaced_bytes = self.notify.silence_regex_bytes(&request.silence_id);
@@ -60,7 +62,8 @@ impl SilenceService for NotifyHandler {
         &self,
         request: Request<v1::EndSilenceRequest>,
     ) -> Result<Response<v1::EndSilenceResponse>, Status> {
-        let (by, calls) = (actor(&request)?, self.clone());
+        let by = actor(&request)?;
+        let calls = self.clone();
         let id = request.into_inner().silence_id;
         finish(async move {
             let ended = calls.notify.end_silence(&id, calls.now()).await;
@@ -127,6 +130,7 @@ fn page(
         token => Some(behind(token).ok_or_else(wrong)?),
     };
     let begin = begin.map(|(from, id)| (Reverse(from), id));
+
     let place = |silence: &Silence| (Reverse(silence.from), silence.id.clone());
     let is_asked = |silence: &&Silence| {
         (request.with_ended || silence.until > now)
@@ -134,9 +138,11 @@ fn page(
     };
     let mut found: Vec<&Silence> = silences.iter().filter(is_asked).collect();
     found.sort_by_cached_key(|silence| place(silence));
+
     let size = if request.page_size == 0 { PAGE_MAX } else { PAGE_MAX.min(request.page_size as usize) };
     let has_more = found.len() > size;
     found.truncate(size);
+
     let next = found.last().filter(|_| has_more).map(|last| format!("{}-{}", last.from.0, last.id));
     Ok(v1::ListSilencesResponse {
         silences: found.into_iter().map(|silence| message(silence, now)).collect(),

@@ -30,16 +30,19 @@ pub(crate) async fn revoke(
     now: WallTime,
 ) -> Result<v1::RevokeUserResponse, Status> {
     let v1::RevokeUserRequest { name, reason, force, dry_run } = request;
+
     // The caller is an admin with a working credential, so only this case can leave no admin.
     if name == actor && !force {
         let users = registry.list_users().await.map_err(|error| refused(&error))?;
         return Err(Status::failed_precondition(lockout(actor, &users)));
     }
+
     let revocation = if dry_run {
         registry.preview_offboard(&name, &reason, now).await
     } else {
         registry.offboard(actor, &name, &reason, now).await
     };
+
     revocation.map(|revocation| response(revocation, now)).map_err(|error| match error {
         RegistryError::NotFound { .. } => {
             let hint = not_a_user(&registry.auth_cache().borrow(), &name, now);
@@ -90,12 +93,14 @@ pub(crate) fn enrolment_warnings(auth_cache: &AuthCache, subject: &Subject, now:
     if let Some(at) = entry.revoked {
         return vec![format!("user {name} was revoked at {at}: this token gives that name access again")];
     }
+
     let replaced = format!(
         "user {name} is already enrolled as {}: once this token is used, the earlier {} and its web \
          sessions stop working",
         entry.role,
         if auth_cache.web_login(name).is_some() { "password" } else { "certificate" }
     );
+
     let owned =
         auth_cache.grants().filter(|grant| *grant.owner == **name && grant.admit(auth_cache, now).is_ok());
     let mut lost: Vec<String> = owned
@@ -115,11 +120,13 @@ pub(crate) fn remaining_access(auth_cache: &AuthCache, token: &TokenRow) -> Opti
         let advice = "nodes that joined with it keep their access: `quorate audit --action enrol` lists them";
         return Some(advice.to_owned());
     }
+
     let (kind, entry) = if token.role == Role::Agent {
         ("node", auth_cache.node(name)?)
     } else {
         ("user", auth_cache.user(name)?)
     };
+
     (token.state == TokenState::Used && entry.revoked.is_none()).then(|| {
         format!(
             "the token was already used, and {kind} {name} keeps its access: remove it with \

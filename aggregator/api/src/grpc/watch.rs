@@ -71,6 +71,7 @@ impl WatchHub {
         })?;
         let (updates, outbox) = queue(&limits, slot);
         let watcher = Watcher { followed, updates, missed: 0, peer, refusals: self.refusals.clone() };
+
         let shutdown = self.shutdown.clone();
         self.shutdown.spawn("watcher", async move {
             tokio::select! { () = watcher.run() => {}, () = shutdown.asked() => {} }
@@ -113,7 +114,8 @@ fn queue<M>(limits: &CallLimits, slot: Slot) -> (Updates<M>, Outbox<M>) {
     let (sender, receiver) = mpsc::channel(limits.watch_updates_max as usize);
     let (alive, gone) = oneshot::channel();
     let shared = Arc::new(Shared::default());
-    let (bytes_max, stall) = (limits.watch_bytes_max as usize, millis(limits.watch_stall_ms));
+    let bytes_max = limits.watch_bytes_max as usize;
+    let stall = millis(limits.watch_stall_ms);
     let updates = Updates { queue: sender, shared: shared.clone(), gone, bytes_max, stall };
     (updates, Outbox { queue: receiver, shared, ended: false, _held: (alive, slot) })
 }
@@ -139,7 +141,8 @@ impl<M: Unpin> Stream for Outbox<M> {
 impl<M: Message> Updates<M> {
     /// Queues an update, or returns `false` if there is no room. An empty queue accepts an update of any size.
     fn put(&self, update: M) -> bool {
-        let (bytes, waiting) = (update.encoded_len(), self.shared.bytes.load(Ordering::Relaxed));
+        let bytes = update.encoded_len();
+        let waiting = self.shared.bytes.load(Ordering::Relaxed);
         if waiting > 0 && waiting + bytes > self.bytes_max {
             return false;
         }
@@ -191,6 +194,7 @@ impl<F: WatchSource> Watcher<F> {
         if slow {
             self.refusals.refuse(Reason::SlowConsumer, peer.address, &status.message());
         }
+
         // A client that does not even read the final status has stalled the whole connection.
         if !self.updates.end(status).await && slow {
             peer.close.cancel();
@@ -201,6 +205,7 @@ impl<F: WatchSource> Watcher<F> {
     async fn carry(&mut self) -> Option<Status> {
         self.followed.take();
         self.updates.put(self.followed.full(self.missed));
+
         let mut patience = StallTimer::new(&self.updates);
         loop {
             tokio::select! {
@@ -213,11 +218,14 @@ impl<F: WatchSource> Watcher<F> {
                     continue;
                 }
             }
+
             if self.updates.are_taken() {
                 patience = StallTimer::new(&self.updates);
             }
+
             let Some(passed) = self.followed.take() else { continue };
             self.missed += passed.saturating_sub(1);
+
             let full = (self.missed > 0).then(|| self.followed.full(self.missed));
             let Some(update) = full.or_else(|| self.followed.changes()) else { continue };
             if self.updates.put(update) {

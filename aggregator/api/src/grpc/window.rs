@@ -26,7 +26,8 @@ impl WindowHandler {
     }
 
     fn message(&self, window: MaintenanceWindow) -> current::MaintenanceWindow {
-        let (mut message, now) = (current::MaintenanceWindow::default(), self.clock.now().wall);
+        let mut message = current::MaintenanceWindow::default();
+        let now = self.clock.now().wall;
         let next = window.next(now);
         message.state = next
             .as_ref()
@@ -35,11 +36,17 @@ impl WindowHandler {
         (message.next_start, message.next_end) =
             next.map(|it| (timestamp(it.start), timestamp(it.end))).unzip();
         message.announced = self.page.announces(&window);
-        (message.id, message.changed_by) = (window.id, window.changed_by);
-        (message.nodes, message.services) = (Vec::from_iter(window.nodes), Vec::from_iter(window.services));
-        (message.start, message.duration_seconds) = (window.start.map(timestamp), window.duration_seconds);
-        (message.weekly, message.time_zone) = (window.is_weekly, window.time_zone);
-        (message.title, message.text, message.comment) = (window.title, window.text, window.comment);
+        message.id = window.id;
+        message.changed_by = window.changed_by;
+        message.nodes = Vec::from_iter(window.nodes);
+        message.services = Vec::from_iter(window.services);
+        message.start = window.start.map(timestamp);
+        message.duration_seconds = window.duration_seconds;
+        message.weekly = window.is_weekly;
+        message.time_zone = window.time_zone;
+        message.title = window.title;
+        message.text = window.text;
+        message.comment = window.comment;
         message
     }
 }
@@ -50,7 +57,8 @@ impl MaintenanceWindowService for WindowHandler {
         &self,
         _: Request<current::ListWindowsRequest>,
     ) -> Result<Response<current::ListWindowsResponse>, Status> {
-        let (mut windows, now) = (self.checks.windows().to_vec(), self.clock.now().wall);
+        let mut windows = self.checks.windows().to_vec();
+        let now = self.clock.now().wall;
         windows
             .sort_by_cached_key(|it| (it.next(now).map_or(i64::MAX, |next| next.start.0), Reverse(it.start)));
         let mut response = current::ListWindowsResponse::default();
@@ -62,14 +70,20 @@ impl MaintenanceWindowService for WindowHandler {
         &self,
         request: Request<current::PutWindowRequest>,
     ) -> Result<Response<current::PutWindowResponse>, Status> {
-        let (actor, mut window) = (actor(&request)?, MaintenanceWindow::default());
+        let actor = actor(&request)?;
+        let mut window = MaintenanceWindow::default();
         let message = request.into_inner().window.unwrap_or_default();
         window.nodes.extend(message.nodes);
         window.services.extend(message.services);
-        (window.id, window.start) = (message.id, message.start.as_ref().map(wall_time));
+        window.id = message.id;
+        window.start = message.start.as_ref().map(wall_time);
         window.duration_seconds = message.duration_seconds;
-        (window.is_weekly, window.time_zone) = (message.weekly, message.time_zone);
-        (window.title, window.text, window.comment) = (message.title, message.text, message.comment);
+        window.is_weekly = message.weekly;
+        window.time_zone = message.time_zone;
+        window.title = message.title;
+        window.text = message.text;
+        window.comment = message.comment;
+
         let stored = self.checks.put_window(&actor, window).await.map_err(|error| refused(&error))?;
         let mut response = current::PutWindowResponse::default();
         response.window = Some(self.message(stored));

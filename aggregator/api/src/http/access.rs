@@ -141,11 +141,13 @@ const READ_ONLY: &[&str] = &[
 /// Returns the privilege needed for a method and path.
 pub fn least(method: &Method, path: &str) -> Result<RequiredAccess, Denied> {
     let path = path.strip_prefix("/prometheus").filter(|rest| rest.starts_with("/api/v1/")).unwrap_or(path);
+
     // A visitor who mistypes an address is not asked for a token.
     let path = path.strip_suffix('/').filter(|rest| rest.starts_with("/public/")).unwrap_or(path);
     if !GET.contains(method) && READ_ONLY.iter().any(|pattern| fits(pattern, path)) {
         return Err(Denied::Method);
     }
+
     let mut denied = Denied::Path;
     for (methods, _, least) in ROWS.iter().filter(|(_, pattern, _)| fits(pattern, path)) {
         if methods.contains(method) {
@@ -169,6 +171,7 @@ fn fits(pattern: &str, path: &str) -> bool {
     if pattern == path {
         return true;
     }
+
     let mut parts = path.split('/');
     for wanted in pattern.split('/') {
         if wanted == "**" {

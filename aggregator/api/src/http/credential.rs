@@ -61,9 +61,11 @@ pub fn shown(
         let ticket = ticket(uri).ok_or(CredentialRejection::Missing)?;
         return sessions.redeem(ticket, now).ok_or(CredentialRejection::Ticket);
     };
+
     if all.next().is_some() {
         return Err(CredentialRejection::Several);
     }
+
     let text = value.to_str().map_err(|_| CredentialRejection::Malformed)?;
     let (scheme, rest) = text.split_once(' ').ok_or(CredentialRejection::Malformed)?;
     let rest = rest.trim();
@@ -79,9 +81,11 @@ pub fn shown(
     if is_browser(headers) {
         return Err(CredentialRejection::Browser);
     }
+
     let bytes = STANDARD.decode(rest).map_err(|_| CredentialRejection::Malformed)?;
     let pair = std::str::from_utf8(&bytes).map_err(|_| CredentialRejection::Malformed)?;
     let (_, password) = pair.split_once(':').ok_or(CredentialRejection::Malformed)?;
+
     // Sessions belong to browsers, which can send Bearer.
     of(password).and_then(|credential| match credential {
         Credential::Token(_) => Ok(credential),

@@ -79,6 +79,7 @@ impl Hosts {
         if !self.is_ours(bare(host), local) || named.any(|other| !other.eq_ignore_ascii_case(host)) {
             return Err(foreign());
         }
+
         let is_trusted = |origin| {
             is_same(origin, host) || self.public_url().authority().is_some_and(|own| is_same(origin, own))
         };

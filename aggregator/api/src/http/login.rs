@@ -75,8 +75,9 @@ impl Login {
         token: &Secret,
         owner: Owner,
     ) -> Result<Success<NewWebSession>, Failure> {
-        let (name, role, expires_in_s) =
-            (owner.name, owner.role.as_str(), self.sessions.lifetime().as_secs());
+        let name = owner.name;
+        let role = owner.role.as_str();
+        let expires_in_s = self.sessions.lifetime().as_secs();
         let data = NewWebSession { token: text(token)?, expires_in_s, name, role };
         let saved = self.sessions.save(self.clock.now()).await;
         let warnings = if saved.logins { Vec::new() } else { vec![LOGIN_NOT_SAVED.to_owned()] };

@@ -18,15 +18,18 @@ const WISH: [(&str, &str); 4] = [
 pub(crate) fn paths() -> Map<String, Value> {
     let link = object(&json!({"link": {"type": "string"}}));
     let bytes = json!({"type": "string", "format": "binary"});
-    let (text, seconds) = (json!({"type": "string"}), json!({"type": "integer", "minimum": 0}));
+    let text = json!({"type": "string"});
+    let seconds = json!({"type": "integer", "minimum": 0});
     let role = json!({"$ref": "#/components/schemas/UserRole"});
     let user = object(&json!({"name": text, "role": role}));
+
     let session = object(&json!({"token": text, "expires_in_s": seconds, "name": text, "role": role}));
     let ticket = object(&json!({"ticket": text, "expires_in_s": seconds}));
     let methods = json!({"type": "object", "properties": {"oidc": text}});
     let flow = object(&json!({"url": text, "flow": text, "redirect_uri": text}));
     let mut callback = object(&json!({"flow": text, "state": text, "code": text}));
     callback["properties"]["iss"] = text.clone();
+
     let log_in = |about: &str, keys: &Value| sent(returning(about, &session), JSON, &object(keys));
     let all = json!({
         "/-/healthy": {"get": one("Liveness probe; needs no authentication", "200", TEXT, &[])},
@@ -57,21 +60,25 @@ pub(crate) fn paths() -> Map<String, Value> {
             "get": one("Latest values", "200", TEXT, &[("match[]!", "Series selectors; any one must match")]),
         },
     });
+
     if let Value::Object(paths) = all { paths } else { Map::new() }
 }
 
 /// Builds an operation with its response status and media type. A parameter name ending in `!` is required.
 fn one(about: &str, status: &str, kind: &str, parameters: &[(&str, &str)]) -> Value {
     let parameter = |(name, about): &(&str, &str)| {
-        let (bare, is_needed) = (name.trim_end_matches('!'), name.ends_with('!'));
+        let bare = name.trim_end_matches('!');
+        let is_needed = name.ends_with('!');
         json!({"name": bare, "in": "query", "required": is_needed, "description": about, "schema": {"type": "string"}})
     };
     let parameters: Vec<Value> = parameters.iter().map(parameter).collect();
+
     let mut answer = json!({"description": "Success"});
     if !kind.is_empty() {
         let schema = if kind == JSON { json!({"type": "object"}) } else { json!({"type": "string"}) };
         answer["content"] = json!({ kind: {"schema": schema} });
     }
+
     let failure = json!({"schema": {"$ref": "#/components/schemas/Failure"}});
     let refusal = json!({"description": "Error", "content": { JSON: failure }});
     let responses = json!({ status: answer, "default": refusal });

@@ -45,6 +45,7 @@ fn send(page: &StatusPage, path: &str, headers: &HeaderMap) -> Response {
         };
         return Failure::new(kind, text).into_response();
     };
+
     let codings =
         headers.get(header::ACCEPT_ENCODING).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let gzip = file.gzip.filter(|_| codings.split(',').any(accepts_gzip));

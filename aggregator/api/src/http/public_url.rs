@@ -48,7 +48,9 @@ impl PublicUrl {
         let Some(rest) = path.strip_prefix(&self.prefix).filter(|_| !self.prefix.is_empty()) else {
             return Routed::Request(request);
         };
+
         let has_credential = request.headers().contains_key(header::AUTHORIZATION);
+
         // The page's relative links need the trailing slash.
         if rest.is_empty() && !(has_credential && is_route(path)) {
             return Routed::Redirect(format!("{path}/"));

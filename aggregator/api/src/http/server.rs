@@ -117,6 +117,7 @@ impl HttpServerStats {
 pub fn serve(port: Port, router: Router, gate: AuthContext, served: &HttpServerStats, shutdown: &Shutdown) {
     let is_raw = |_, _, _: &HeaderMap, extensions: &Extensions| extensions.get::<Prepared>().is_none();
     let predicate = DefaultPredicate::new().and(SizeAbove::new(COMPRESSED_BYTES_MIN)).and(is_raw);
+
     // At the default level, compressing a large result takes longer than refreshing it.
     let is_json = |_, _, headers: &HeaderMap, _: &Extensions| {
         headers.get("content-type").is_some_and(|kind| kind == "application/json")
@@ -139,6 +140,7 @@ pub fn serve(port: Port, router: Router, gate: AuthContext, served: &HttpServerS
         counters: served.counters.clone(),
         gate,
     });
+
     shutdown.spawn("http credentials", in_flight::enforce(server.clone()));
     shutdown.spawn("http uses", note_uses(server.clone()));
     shutdown.spawn("http", accept::run(port.tcp, server));
@@ -162,6 +164,7 @@ async fn note_uses(server: Arc<HttpServer>) {
             () = server.shutdown.asked() => true,
             _ = period.tick() => false,
         };
+
         let used = std::mem::take(&mut *server.used.lock().unwrap_or_else(PoisonError::into_inner));
         let used: Vec<_> = used.into_iter().collect();
         if !used.is_empty()
@@ -169,6 +172,7 @@ async fn note_uses(server: Arc<HttpServer>) {
         {
             tracing::error!(class = "failure", error = chain(&error), "failed to record token usage");
         }
+
         if ends {
             return;
         }

@@ -70,6 +70,7 @@ pub fn address(config: &Config, listen: SocketAddr, (hosts, is_tls): (&[String],
     if !config.url.is_empty() {
         return config.url.trim_end_matches('/').to_owned();
     }
+
     let scheme = if is_tls { "https" } else { "http" };
     let host = match hosts.first() {
         Some(host) if !listen.ip().is_loopback() => host.clone(),

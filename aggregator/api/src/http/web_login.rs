@@ -98,18 +98,23 @@ impl WebLogin {
             let text = format!("user {name} was revoked at {at}: ask an admin");
             return Err(attempt.refuse(Some(name), Failure::new(FailureKind::Unauthorized, text)));
         }
+
         attempt.forgive();
         let started = self.login.sessions.start(name, auth_cache, self.login.now());
         let (token, owner) = started.map_err(|error| failure(&error))?;
         let method = auth_cache.web_login(name).map(|login| login.method()).unwrap_or_default();
-        let (registry, name) = (self.admin.registry.clone(), owner.name.clone());
-        let (detail, now) = (format!("{method}, from {}", attempt.client.ip()), self.login.clock.now().wall);
+        let registry = self.admin.registry.clone();
+        let name = owner.name.clone();
+        let detail = format!("{method}, from {}", attempt.client.ip());
+        let now = self.login.clock.now().wall;
+
         // A database that is down or full must not keep the people who would repair it out.
         drop(tokio::spawn(async move {
             if let Err(error) = registry.note_web_login(&name, detail.clone(), now).await {
                 tracing::error!(class = "failure", error = chain(&error), %name, detail, "failed to audit a login");
             }
         }));
+
         self.login.respond(&token, owner).await
     }
 }

@@ -38,7 +38,9 @@ impl ComponentReporter {
         records: &FleetRecords,
         clock: Arc<dyn Clock>,
     ) -> ComponentReporter {
-        let (components, operations, observations) = (records.view(), records.view(), records.view());
+        let components = records.view();
+        let operations = records.view();
+        let observations = records.view();
         ComponentReporter { feed, snapshots, clock, components, operations, observations }
     }
 
@@ -69,7 +71,9 @@ impl ComponentReporter {
         self.components.refresh();
         self.operations.refresh();
         self.observations.refresh();
-        let (snapshot, now) = (self.snapshots.borrow().clone(), self.clock.now().wall);
+
+        let snapshot = self.snapshots.borrow().clone();
+        let now = self.clock.now().wall;
         let (_, state) = self.feed.state(&[Topic::Performance]);
         let own = state.iter().filter(|message| message.subject.part.starts_with(PART));
         let mut published: BTreeMap<&Subject, &Value> = own.map(|it| (&it.subject, &it.record)).collect();
@@ -81,6 +85,7 @@ impl ComponentReporter {
                 }
             }
         }
+
         for (subject, record) in published {
             let mut record = record.clone();
             record["removed"] = true.into();
@@ -94,16 +99,21 @@ impl ComponentReporter {
         let components = components.into_iter().flatten().map(|component| {
             let part = component.component.clone();
             let mut record = json!(ComponentState::from(component));
-            (record["type"], record["timestamp"]) = ("component_health".into(), record["last_check"].clone());
+            record["type"] = "component_health".into();
+            record["timestamp"] = record["last_check"].clone();
             (part, record)
         });
+
         let operations = self.operations.node(member.id).into_iter().flat_map(|view| view.iter());
         let operations = operations.take(OPERATIONS_MAX).filter(|(_, it)| it.is_valid()).map(|(_, it)| {
             let mut record = json!(it.measurement);
-            (record["component"], record["operation"]) = (json!(it.component), json!(it.operation));
-            (record["node"], record["timestamp"]) = (member.name.as_str().into(), it.at.to_string().into());
+            record["component"] = json!(it.component);
+            record["operation"] = json!(it.operation);
+            record["node"] = member.name.as_str().into();
+            record["timestamp"] = it.at.to_string().into();
             (it.id(), record)
         });
+
         let observations = self.observations.node(member.id).into_iter().flat_map(valid_observations);
         let observations = observations.map(|it| (it.id(), observation_record(it, member)));
         components.chain(operations).chain(observations).collect()

@@ -15,13 +15,16 @@ pub(crate) const DATABASE_LOST: &str = "PostgreSQL cannot be written: no change 
 
 /// Runs until shutdown. The lease is renewed by a write, so its state is that of the database.
 pub async fn publish_database(feed: Feed, lease: LeaseSource, clock: Arc<dyn Clock>, shutdown: Shutdown) {
-    let (mut was_failing, mut poll) = (false, tokio::time::interval(POLL));
+    let mut was_failing = false;
+    let mut poll = tokio::time::interval(POLL);
     loop {
         tokio::select! {
             () = shutdown.asked() => return,
             _ = poll.tick() => {}
         }
-        let (is_failing, at) = (!lease().is_held, clock.now().wall);
+
+        let is_failing = !lease().is_held;
+        let at = clock.now().wall;
         if std::mem::replace(&mut was_failing, is_failing) != is_failing {
             let mut record = record::persistence_failure(is_failing, 0, at);
             record["message"] = if is_failing { DATABASE_LOST } else { "PostgreSQL has recovered" }.into();

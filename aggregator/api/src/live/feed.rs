@@ -81,7 +81,8 @@ impl Feed {
     pub fn new(now: WallTime) -> Feed {
         let before = u64::try_from(now.as_millis()).unwrap_or(0).saturating_mul(1 << 10);
         let state = State { before, last: before, rings: BTreeMap::new(), holds: BTreeMap::new() };
-        let (state, newest) = (Arc::new(Mutex::new(state)), watch::Sender::new(before));
+        let state = Arc::new(Mutex::new(state));
+        let newest = watch::Sender::new(before);
         Feed { demand: Subscriptions::default(), state, newest }
     }
 
@@ -89,6 +90,7 @@ impl Feed {
     pub fn publish(&self, topic: Topic, subject: Subject, at: WallTime, record: Value, holds: bool) {
         let mut state = self.lock();
         state.last += 1;
+
         let message = Arc::new(Message { number: state.last, topic, subject, at, record });
         let key = (topic, message.subject.clone());
         if holds {
@@ -96,6 +98,7 @@ impl Feed {
         } else {
             state.holds.remove(&key);
         }
+
         let number = state.last;
         state.rings.entry(topic).or_default().push(message);
         drop(state);
@@ -131,11 +134,13 @@ impl Feed {
         if number < state.before || number > state.last {
             return FeedBacklog::Gone(None);
         }
+
         let rings: Vec<&Ring> = topics.iter().filter_map(|topic| state.rings.get(topic)).collect();
         let gone: u64 = rings.iter().map(|ring| ring.gone_after(number)).sum();
         if gone > 0 {
             return FeedBacklog::Gone(Some(gone));
         }
+
         let all = rings.iter().flat_map(|ring| &ring.messages);
         let mut news: Vec<_> = all.filter(|message| message.number > number).cloned().collect();
         news.sort_by_key(|message| message.number);

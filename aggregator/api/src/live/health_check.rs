@@ -15,7 +15,8 @@ const RESULTS_MAX: usize = 10;
 
 /// Publishes the changes of all services until shutdown.
 pub async fn publish_services(feed: Feed, checks: Checks, clock: Arc<dyn Clock>, shutdown: Shutdown) {
-    let (mut services, mut last) = (checks.subscribe(), Arc::default());
+    let mut services = checks.subscribe();
+    let mut last = Arc::default();
     services.mark_changed();
     loop {
         tokio::select! {
@@ -65,6 +66,7 @@ fn record(service: &Service, at: WallTime) -> Value {
         Status::Up | Status::Degraded | Status::Partial => Some("pass"),
     };
     let problems = service.results.iter().filter(|result| result.status != Status::Up);
+
     let duration_ms = service.response_seconds.map(|seconds| seconds * 1000.0);
     json!({
         "check_name": service.name,

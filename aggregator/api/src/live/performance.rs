@@ -83,7 +83,8 @@ impl Performance {
 
     /// Runs on the blocking pool, because there can be many series.
     async fn read(&self, report: PublishFn) {
-        let (own, snapshot) = (self.clone(), self.snapshots.borrow().clone());
+        let own = self.clone();
+        let snapshot = self.snapshots.borrow().clone();
         let reported = tokio::task::spawn_blocking(move || {
             let up = snapshot.nodes.iter().filter(|node| node.liveness == Liveness::Up);
             report(&own, &up.map(|node| node.member.clone()).collect::<Vec<_>>());
@@ -110,7 +111,10 @@ impl Performance {
             messages.iter().map(|it| (&it.subject, &it.record)).collect();
         for member in members {
             let Some(evidence) = last_minute(&*self.store, member.id) else { continue };
-            let (node, at, subject) = (member.name.as_str().into(), self.clock.now().wall, of_node(member));
+            let node = member.name.as_str().into();
+            let at = self.clock.now().wall;
+            let subject = of_node(member);
+
             let record = json!(PerformanceAnalysis::of(&EvidenceSnapshot {
                 node,
                 at,

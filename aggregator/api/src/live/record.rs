@@ -69,6 +69,7 @@ pub fn node_failure(
         },
         "timestamp": at.to_string(),
     });
+
     if let Some(seconds) = outage_s {
         record["context"]["estimated_recovery_time"] = seconds.into();
     }

@@ -35,9 +35,11 @@ pub struct Reporter {
 impl Reporter {
     /// Runs until shutdown.
     pub async fn run(mut self, shutdown: Shutdown) {
-        let (mut seen, mut was_failing) = (Arc::new(Snapshot::empty()), false);
+        let mut seen = Arc::new(Snapshot::empty());
+        let mut was_failing = false;
         self.snapshots.mark_changed();
         self.commits.mark_changed();
+
         loop {
             tokio::select! {
                 () = shutdown.asked() => return,
@@ -75,7 +77,8 @@ impl Reporter {
 
 /// The subject for messages about a node.
 pub(super) fn of_node(member: &Member) -> Subject {
-    let (cluster, node) = (Some(member.cluster.to_string()), Some(member.name.to_string()));
+    let cluster = Some(member.cluster.to_string());
+    let node = Some(member.name.to_string());
     Subject { cluster, node, part: "".into() }
 }
 
@@ -92,6 +95,7 @@ fn publish_changes(feed: &Feed, before: &Snapshot, now: &Snapshot, outages: &Has
         (_, _, Some(node)) => now.node(node).is_some(),
         _ => true,
     });
+
     for cluster in &now.clusters {
         if before.cluster(&cluster.name).is_none_or(|before| has_changed(before, cluster)) {
             let subject = Subject { cluster: Some(cluster.name.to_string()), ..Subject::default() };
@@ -99,6 +103,7 @@ fn publish_changes(feed: &Feed, before: &Snapshot, now: &Snapshot, outages: &Has
             feed.publish(Topic::ClusterHealth, subject, now.at, record, true);
         }
     }
+
     for node in &now.nodes {
         let was = before.node(node.member.name.as_str()).map(|before| before.liveness);
         // A node seen for the first time is only reported if it is known to have a problem.

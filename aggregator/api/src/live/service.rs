@@ -30,8 +30,10 @@ impl LiveService for Updates {
         let slot = self.slot().map_err(|failure| Status::resource_exhausted(failure.error))?;
         let listener =
             Subscriber::new(&self.feed, Subscription { topics: topics.join(","), cluster, node, after });
+
         let listener = listener.map_err(|failure| Status::invalid_argument(failure.error))?;
-        let (updates, (sender, stream)) = (self.clone(), mpsc::channel(1));
+        let updates = self.clone();
+        let (sender, stream) = mpsc::channel(1);
         self.shutdown.spawn("topics", async move {
             let cut = updates.pour(&sender, |update| Ok(message(update)), listener, &peer.ending).await;
             // A client that cannot receive the final status is not reading this connection at all.
@@ -42,6 +44,7 @@ impl LiveService for Updates {
             }
             drop(slot);
         });
+
         Ok(Response::new(ReceiverStream::new(stream)))
     }
 }
@@ -54,6 +57,7 @@ fn message(Update { number, topic, at, content }: Update) -> v1::WatchTopicsResp
             UpdateMessage::State(v1::TopicState { records: holds.iter().map(record).collect(), missed })
         }
     });
+
     v1::WatchTopicsResponse {
         number,
         topic: topic.as_str().to_owned(),

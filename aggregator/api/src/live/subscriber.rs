@@ -53,10 +53,12 @@ impl Subscriber {
         if topics.is_empty() {
             topics = Topic::ALL.to_vec();
         }
+
         topics.sort_unstable();
         topics.dedup();
         let Subscription { cluster, node, after, .. } = wish;
-        let (newest, listening) = (feed.subscribe(), feed.demand.listen(&topics));
+        let newest = feed.subscribe();
+        let listening = feed.demand.listen(&topics);
         Ok(Subscriber { newest, feed: feed.clone(), topics, cluster, node, after, _listening: listening })
     }
 
@@ -65,6 +67,7 @@ impl Subscriber {
         loop {
             // Mark before reading, so that a concurrent publish causes another pass.
             self.newest.mark_unchanged();
+
             // A new subscriber has missed nothing.
             let begins = FeedBacklog::Gone(Some(0));
             let reported = match self.after.map_or(begins, |number| self.feed.after(number, &self.topics)) {
@@ -77,6 +80,7 @@ impl Subscriber {
             if !reported.is_empty() {
                 return reported;
             }
+
             // Cannot fail, because `self.feed` holds the sender.
             self.newest.changed().await.ok();
         }

@@ -37,7 +37,9 @@ impl Subscriptions {
     /// Registers a subscriber.
     pub fn listen(&self, topics: &[Topic]) -> SubscriptionGuard {
         self.0.send_modify(|state| {
-            topics.iter().for_each(|topic| *state.listeners.entry(*topic).or_default() += 1);
+            for topic in topics {
+                *state.listeners.entry(*topic).or_default() += 1;
+            }
         });
         SubscriptionGuard { demand: self.clone(), topics: topics.to_vec() }
     }

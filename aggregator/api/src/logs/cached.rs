@@ -24,17 +24,21 @@ impl CachingEvaluator {
         options: Options,
         budget: &mut Budget<'_>,
     ) -> Result<(Answer, ScanStats), Error> {
-        let (grid, back_ns, ahead_ns) = (options.grid, query.lookback_ns(), query.lookahead_ns());
+        let grid = options.grid;
+        let back_ns = query.lookback_ns();
+        let ahead_ns = query.lookahead_ns();
         let [start_ns, end_ns] = [grid.start_ms, grid.end_ms()].map(|ms| ms.saturating_mul(MILLI_NS));
         let range = start_ns.saturating_sub(back_ns)..end_ns.saturating_add(ahead_ns).saturating_add(1);
         let Some(version) = snapshot.version(&range).filter(|_| grid.count > 1 && !query.may_read_clock())
         else {
             return query.evaluate(snapshot, options, budget);
         };
+
         let steps_ms = |changed: RangeInclusive<i64>| {
             let first_ms = changed.start().saturating_sub(ahead_ns).div_euclid(MILLI_NS);
             first_ms..=changed.end().saturating_add(back_ns).div_euclid(MILLI_NS)
         };
+
         let stale_since =
             |then: &LogVersion| snapshot.changed_ns(*then).into_iter().map(steps_ms).collect::<Vec<_>>();
         let lookup = Lookup::new(format!("LogQL {:?} {query}", self.limits), grid, version, &stale_since);

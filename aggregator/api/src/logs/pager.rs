@@ -73,6 +73,7 @@ impl Pager {
         if self.is_done {
             return Ok(None);
         }
+
         let ((found, gaps), limit) = loop {
             // One line beyond the limit shows whether there are more.
             let limit = self.page_lines.min(self.remaining.saturating_add(1));
@@ -84,17 +85,20 @@ impl Pager {
                 found => break (found?, limit),
             }
         };
+
         for warning in found.stats.warnings.into_iter().map(Warning::from).chain(gaps) {
             if !self.warnings.contains(&warning) {
                 self.warnings.push(warning);
             }
         }
+
         let mut lines = found.lines;
         self.is_limit_reached = lines.len() > self.remaining;
         self.is_done = self.is_limit_reached || lines.len() < limit;
         lines.truncate(self.remaining);
         self.remaining -= lines.len();
         self.after = lines.last().map(|line| (line.at_ns, line.order));
+
         let bytes = lines.iter().map(line_bytes).sum();
         self.reservation = self.logs.reserve(bytes)?;
         let mean_bytes = bytes / lines.len().max(1);
@@ -105,7 +109,8 @@ impl Pager {
     /// The first page comes with the warnings about gaps.
     async fn read(&self, limit: usize) -> Result<(Lines, Vec<Warning>), Failure> {
         let page = Page { range: self.range.clone(), direction: self.direction, limit, after: self.after };
-        let (query, snapshot) = (self.query.clone(), self.snapshot.clone());
+        let query = self.query.clone();
+        let snapshot = self.snapshot.clone();
         let found = self.logs.run(Weight::Light, move |budget| {
             let found = query.select(&*snapshot, &page, budget)?;
             let gaps = match page.after {
@@ -133,7 +138,8 @@ pub(crate) fn split<T>(
     let mut items = items.into_iter().peekable();
     std::iter::from_fn(move || {
         let first = items.next()?;
-        let (mut bytes, mut message) = (size(&first), vec![first]);
+        let mut bytes = size(&first);
+        let mut message = vec![first];
         while let Some(item) = items.next_if(|item| {
             bytes += size(item);
             bytes <= MESSAGE_BYTES

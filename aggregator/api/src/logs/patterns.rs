@@ -30,12 +30,13 @@ impl Logs {
         counting: Counting,
         encode: impl FnOnce(Patterns, Range<i64>, &mut Budget<'_>) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Failure> {
-        let (clock, weight) =
-            (self.clock.clone(), Weight::of(range.end.saturating_sub(range.start) / MILLI_NS));
+        let clock = self.clock.clone();
+        let weight = Weight::of(range.end.saturating_sub(range.start) / MILLI_NS);
         self.read(weight, move |source, budget| {
             let Query::Logs(query) = parse(&text)? else {
                 return Error::data("only a log query has patterns, not a metric query");
             };
+
             let begun = clock.now();
             let is_enough =
                 |lines: u64| lines >= LINES_MAX || clock.now().boot.since(begun.boot) >= DURATION_MAX;

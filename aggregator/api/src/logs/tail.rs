@@ -82,12 +82,15 @@ impl Logs {
         let Query::Logs(query) = request.query else {
             return Err(Failure::bad("only a log query can be tailed, not a metric query"));
         };
+
         let max = self.limits.borrow().call.watchers_max.min(TAILS_MAX);
         let slot = self.tails.take(max).ok_or_else(|| {
             self.refusals.count(Reason::Watchers, 1);
             Failure::new(FailureKind::TooMuch, format!("too many live tails, the limit is {max}"))
         })?;
-        let (query, (snapshot, batches)) = (Arc::new(query), self.store.subscribe());
+        let query = Arc::new(query);
+        let (snapshot, batches) = self.store.subscribe();
+
         // The range has no end, because a stored line with a time in the future is not in any later batch.
         let extent = Extent {
             range: request.start_ns..i64::MAX,
@@ -95,7 +98,9 @@ impl Logs {
             limit: request.limit,
         };
         let ready = history(Pager::new(self, query.clone(), snapshot, extent)).await?;
-        let (logs, delay) = (self.clone(), request.delay);
+
+        let logs = self.clone();
+        let delay = request.delay;
         let reservation =
             self.reserve(ready.iter().flat_map(|update| &update.lines).map(line_bytes).sum())?;
         let tail = Tail { logs, query, delay, batches, is_skipped: false, ready, reservation, _slot: slot };
@@ -117,19 +122,22 @@ impl Logs {
 
 /// Reads the newest stored lines, and returns them oldest first.
 async fn history(mut pager: Pager) -> Result<VecDeque<TailUpdate>, Failure> {
-    let (mut lines, mut bytes) = (Vec::new(), 0);
+    let mut lines = Vec::new();
+    let mut bytes = 0;
     while let Some(page) = pager.next().await? {
         lines.extend(page.into_iter().take_while(|line| {
             bytes += line_bytes(line);
             bytes <= HISTORY_BYTES_MAX
         }));
         if bytes > HISTORY_BYTES_MAX {
-            let (count, mib) = (lines.len(), HISTORY_BYTES_MAX >> 20);
+            let count = lines.len();
+            let mib = HISTORY_BYTES_MAX >> 20;
             let text = format!("the tail begins with {count} lines ({mib} MiB); use a query for older ones");
             pager.warnings.push(text.into());
             break;
         }
     }
+
     lines.reverse();
     Ok(updates(TailUpdate { lines, warnings: pager.warnings, is_skipped: false }))
 }
@@ -163,6 +171,7 @@ impl Tail {
             let received = self.batches.recv().await;
             lines = self.filter(received).await?;
         }
+
         let is_skipped = std::mem::take(&mut self.is_skipped);
         let mut bytes: usize = lines.iter().map(line_bytes).sum();
         let mut delay = pin!(tokio::time::sleep(self.delay));
@@ -176,9 +185,11 @@ impl Tail {
             bytes += more.iter().map(line_bytes).sum::<usize>();
             lines.extend(more);
         }
+
         if !self.delay.is_zero() {
             lines.sort_by_key(|line| line.at_ns);
         }
+
         Ok(TailUpdate { lines, warnings: Vec::new(), is_skipped })
     }
 
@@ -194,6 +205,7 @@ impl Tail {
             }
             Err(RecvError::Closed) => return Err(TailEnd::Shutdown),
         };
+
         let permit = self.logs.tail_filters.clone().acquire_owned().await.map_err(|_| TailEnd::Failed)?;
         let query = self.query.clone();
         let filtered = tokio::task::spawn_blocking(move || {

@@ -62,11 +62,13 @@ async fn respond(
     encode: impl FnOnce(BTreeMap<String, Field>) -> Value + Send + 'static,
 ) -> Result<JsonBody, LokiError> {
     let text = params.query();
-    let (range, limit) = (params.range(HOUR_NS)?, params.limit("line_limit", LIMIT_DEFAULT)?);
+    let range = params.range(HOUR_NS)?;
+    let limit = params.limit("line_limit", LIMIT_DEFAULT)?;
     let page = Page { range, direction: Direction::Backward, limit, after: None };
     let body = logs.read(Weight::Light, move |source, budget| {
         let query = logs::parse(&text)?;
-        let (as_json, as_logfmt) = (with_parser(&query, "json")?, with_parser(&query, "logfmt")?);
+        let as_json = with_parser(&query, "json")?;
+        let as_logfmt = with_parser(&query, "logfmt")?;
         let mut fields: BTreeMap<String, Field> = BTreeMap::new();
         let json_lines = as_json.select(source, &page, budget)?.lines;
         for (json, logfmt) in json_lines.into_iter().zip(as_logfmt.select(source, &page, budget)?.lines) {
@@ -87,6 +89,7 @@ async fn respond(
                 }
             }
         }
+
         JsonBody::of(&encode(fields), budget)
     });
     Ok(body.await?)
@@ -108,6 +111,7 @@ fn type_of(values: &BTreeSet<String>) -> &'static str {
         let number = text.strip_suffix(['B', 'b']).map(|text| text.trim_end_matches('i'));
         number.is_some_and(|text| is_number(text.trim_end_matches(['k', 'K', 'M', 'G', 'T', 'P']).trim_end()))
     };
+
     let all = |fits: &dyn Fn(&str) -> bool| values.iter().all(|value| fits(value));
     match () {
         () if all(&|text| text.parse::<i64>().is_ok()) => "int",

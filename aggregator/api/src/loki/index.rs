@@ -36,10 +36,13 @@ pub(super) async fn values(
 pub(super) async fn series(State(logs): State<Logs>, params: Params) -> Result<JsonBody, LokiError> {
     // LogCLI sends `match`.
     let texts = params.all.all("match[]").chain(params.all.all("match"));
-    let (mut texts, range) = (texts.map(str::to_owned).collect::<Vec<_>>(), params.range(HOUR_NS)?);
+    let mut texts = texts.map(str::to_owned).collect::<Vec<_>>();
+    let range = params.range(HOUR_NS)?;
+
     if texts.is_empty() {
         texts.push(String::new());
     }
+
     let body = logs.read(Weight::Light, move |source, budget| {
         let mut streams = BTreeSet::new();
         // One selector at a time, because each may hold megabytes of compiled regular expressions.
@@ -87,7 +90,8 @@ async fn respond(
     since_ns: i64,
     encode: impl FnOnce(&[StreamVolume], &[String], &mut Budget<'_>) -> Result<JsonBody, Error> + Send + 'static,
 ) -> Result<JsonBody, LokiError> {
-    let (text, range) = (params.query(), params.range(since_ns)?);
+    let text = params.query();
+    let range = params.range(since_ns)?;
     Ok(logs
         .read(Weight::Light, move |source, budget| {
             let streams = StreamSet::parse(&text)?.read_with_remote(source, range)?;

@@ -43,11 +43,13 @@ pub(crate) fn paths() -> Map<String, Value> {
             json!({"content": {"application/x-www-form-urlencoded": {"schema": form(names)}}});
         paths.insert(format!("/loki/api/v1/{path}"), json!({"get": get, "post": post}));
     }
+
     let build = operation("Gets the emulated Loki version", "200", Vec::new());
     paths.insert("/loki/api/v1/status/buildinfo".to_owned(), json!({"get": build}));
     let tail = parameters("tail", "query! start limit delay_for");
     let tail = operation("WebSocket stream of the newest lines, then of new ones", "101", tail);
     paths.insert(super::TAIL_PATH.to_owned(), json!({"get": tail}));
+
     let mut push = operation("Stores log lines, and responds once they are durable", "204", Vec::new());
     push["requestBody"] = json!({"required": true, "content": {
         "application/json": {"schema": {"type": "object"}},
@@ -73,7 +75,8 @@ fn operation(summary: &str, status: &str, parameters: Vec<Value>) -> Value {
 fn parameters(path: &str, names: &str) -> Vec<Value> {
     let parameter = |marked: &str, place: &str| {
         let name = marked.trim_end_matches('!');
-        let (required, schema) = (name != marked, json!({"type": "string"}));
+        let required = name != marked;
+        let schema = json!({"type": "string"});
         json!({"name": name, "in": place, "required": required, "description": about(name), "schema": schema})
     };
     let in_path = path.contains("{name}").then(|| parameter("name!", "path"));

@@ -19,7 +19,9 @@ struct Series<'a> {
 }
 
 pub(super) async fn list(State(logs): State<Logs>, params: Params) -> Result<JsonBody, LokiError> {
-    let (range, limit) = (params.range(HOUR_NS)?, params.limit("limit", PATTERNS_DEFAULT)?);
+    let range = params.range(HOUR_NS)?;
+    let limit = params.limit("limit", PATTERNS_DEFAULT)?;
+
     // The times of samples have no fraction.
     let step_s = params.grid(&range)?.step_ms.saturating_add(999) / 1000;
     let counting = Counting::ByStep(step_s.saturating_mul(SECOND_NS).unsigned_abs());

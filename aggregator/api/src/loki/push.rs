@@ -98,12 +98,14 @@ impl Receiver {
         let collector = decoded.inspect_err(|_| self.logs.refusals.count(Reason::Decode, 1))?;
         let _reserved = acquire(&self.batches, collector.bytes().div_ceil(1024).min(BATCHES_KIB)).await?;
         drop((decoder, reserved));
+
         let (batches, invalid) = collector.finish();
         self.logs.refusals.count(Reason::Invalid, invalid.lines);
         let progress = self.progress(hash);
         let mut progress = progress.lock().await;
         self.store(batches, &mut progress).await?;
         let result = progress.result(invalid);
+
         if progress.stored == 0 {
             *progress = Progress::default();
         }
@@ -160,14 +162,17 @@ fn decode(headers: &HeaderMap, body: &[u8]) -> Result<Collector, LokiError> {
             .to_ascii_lowercase()
     };
     let body = decompress::content(&header(CONTENT_ENCODING), body)?;
+
     let mut collector = Collector::default();
     match header(CONTENT_TYPE).starts_with("application/json") {
         true => json::decode(&body, &mut collector)?,
         false => protobuf::decode(&body, &mut collector)?,
     }
+
     if let Some(text) = collector.excess() {
         return Err(LokiError::bad(text));
     }
+
     if collector.bytes() > DECODED_BYTES_MAX {
         let text = format!("the lines take more than {DECODED_BYTES_MAX} bytes: send smaller batches");
         return Err(LokiError::new(StatusCode::PAYLOAD_TOO_LARGE, text));

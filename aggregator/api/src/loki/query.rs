@@ -30,7 +30,8 @@ pub(super) async fn instant(State(logs): State<Logs>, params: Params) -> Result<
 }
 
 pub(super) async fn range(State(logs): State<Logs>, params: Params) -> Result<JsonBody, LokiError> {
-    let (query, range) = (logs.parse(params.query()).await?, params.range(HOUR_NS)?);
+    let query = logs.parse(params.query()).await?;
+    let range = params.range(HOUR_NS)?;
     match query {
         Query::Metric(query) => series(&logs, query, Options::range(params.grid(&range)?)).await,
         Query::Logs(query) => lines(&logs, query, range, &params).await,
@@ -52,13 +53,16 @@ async fn series(logs: &Logs, query: MetricQuery, options: Options) -> Result<Jso
         let mut body = Vec::with_capacity(values.room());
         body.extend_from_slice(br#"{"status":"success","data":"#);
         values.write(&mut body, budget)?;
+
         // Reopens the object: Loki's `data` is Prometheus' with one more key.
         body.pop();
         body.extend(format!(r#","stats":{}}}"#, stats(&scan, 0, elapsed())).bytes());
+
         if !warnings.is_empty() {
             let texts: Value = warnings.into_iter().map(|warning| warning.text).collect();
             body.extend(format!(r#","warnings":{texts}"#).bytes());
         }
+
         body.push(b'}');
         Ok(JsonBody(body))
     });
@@ -71,10 +75,13 @@ async fn lines(
     range: Range<i64>,
     params: &Params,
 ) -> Result<JsonBody, LokiError> {
-    let (direction, limit) = (params.direction()?, params.limit("limit", LIMIT_DEFAULT)?);
+    let direction = params.direction()?;
+    let limit = params.limit("limit", LIMIT_DEFAULT)?;
     let page = Page { range, direction, limit, after: None };
     let interval_ns = params.duration_ns("interval")?.filter(|ns| *ns > 0);
-    let (layout, elapsed) = (params.layout, stopwatch(logs));
+    let layout = params.layout;
+    let elapsed = stopwatch(logs);
+
     // A query with a limit often ends early however long its range is. The scheduler demotes one that does not.
     let body = logs.read(Weight::Light, move |source, budget| {
         let Lines { lines, stats: mut scan } = match interval_ns {
@@ -83,6 +90,7 @@ async fn lines(
         };
         scan.warnings.extend(gap_warnings(&[query.selector()], source, page.range));
         budget.take(lines.iter().map(line_bytes).sum())?;
+
         let data = QueryData {
             result_type: "streams",
             encoding_flags: layout.flags(),
@@ -108,6 +116,7 @@ fn thin(
         let Lines { lines, stats } = query.select(source, &rest, &mut budget.clone())?;
         let is_last = lines.len() < rest.limit;
         kept.stats.add(stats);
+
         for line in lines {
             if rest.range.contains(&line.at_ns) && kept.lines.len() < page.limit {
                 match page.direction {
@@ -118,6 +127,7 @@ fn thin(
                 kept.lines.push(line);
             }
         }
+
         if is_last || kept.lines.len() == page.limit || rest.range.is_empty() {
             return Ok(kept);
         }
@@ -126,6 +136,7 @@ fn thin(
 
 /// Returns a function that measures the time since this call.
 fn stopwatch(logs: &Logs) -> impl Fn() -> Duration + Send + use<> {
-    let (clock, begun) = (logs.clock.clone(), logs.clock.now().boot);
+    let clock = logs.clock.clone();
+    let begun = logs.clock.now().boot;
     move || clock.now().boot.since(begun)
 }

@@ -58,6 +58,7 @@ pub(super) async fn open(
         limit: limit.unwrap_or(LIMIT_DEFAULT),
         delay: Duration::from_secs(params.parsed("delay_for", delay_s, "0 to 5 seconds")?.unwrap_or(0)),
     };
+
     let upgrade = upgrade.map_err(|error| LokiError::bad(format!("tail needs a WebSocket: {error}")))?;
     let updates = logs.tail(request, ending).await?;
     let upgrade = upgrade.max_message_size(INCOMING_BYTES_MAX);
@@ -73,6 +74,7 @@ async fn serve(
 ) {
     let mut ping = tokio::time::interval(PING_EVERY);
     ping.reset();
+
     let mut buffer = WriteBuffer::default();
     let end = loop {
         let message = tokio::select! {
@@ -92,6 +94,7 @@ async fn serve(
             return;
         }
     };
+
     let code = match end {
         TailEnd::Credential(_) => close_code::POLICY,
         TailEnd::Shutdown => close_code::AWAY,

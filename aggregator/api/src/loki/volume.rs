@@ -60,7 +60,8 @@ async fn respond(
                 _ => json!({"metric": metric, "values": points.collect::<Value>()}),
             }
         });
-        let (result, stats) = (series.collect::<Value>(), stats(&ScanStats::default(), 0, Duration::ZERO));
+        let result = series.collect::<Value>();
+        let stats = stats(&ScanStats::default(), 0, Duration::ZERO);
         JsonBody::success(QueryData { result_type, encoding_flags: None, result, stats }, budget)
     });
     Ok(body.await?)
@@ -95,6 +96,7 @@ impl VolumeQuery {
             true => selected.label_names(),
             false => self.targets.iter().map(String::as_str).collect(),
         };
+
         let mut volumes: BTreeMap<Group, Points> = BTreeMap::new();
         for interval in intervals {
             budget.check()?;
@@ -106,6 +108,7 @@ impl VolumeQuery {
                 }
             }
         }
+
         let mut volumes: Vec<(Group, Points)> = volumes.into_iter().collect();
         volumes.sort_by_cached_key(|(_, points)| Reverse(points.values().sum::<u64>()));
         volumes.truncate(self.limit);

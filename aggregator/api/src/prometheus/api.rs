@@ -104,13 +104,15 @@ impl Work<'_> {
         list: impl FnOnce(RemotePart<'_>, &mut Budget<'_>) -> Result<Vec<T>, Error>,
     ) -> Result<(Vec<T>, Option<String>), Failure> {
         // The local index has a series for as long as it has rollups.
-        let (all_time, local) = ((i64::MIN, i64::MAX), (Extent::Configured, Some(Resolution::Hour)));
+        let all_time = (i64::MIN, i64::MAX);
+        let local = (Extent::Configured, Some(Resolution::Hour));
         let Some(part) = self.stored.remote_part(None, span_ms.unwrap_or(all_time), local) else {
             return Ok((
                 Vec::new(),
                 span_ms.and_then(|(from_ms, _)| takeover_warning(self.stored.store, from_ms)),
             ));
         };
+
         match list(part, &mut self.budget).map_err(failure_warning) {
             Ok(found) => Ok((found, None)),
             Err(Ok(warning)) => Ok((Vec::new(), Some(warning))),
@@ -133,9 +135,12 @@ impl Prometheus {
         (clock, configuration): (Arc<dyn Clock>, watch::Receiver<Configuration>),
         (limits, refusals): (Current, Refusals),
     ) -> Prometheus {
-        let (desk, started) = (Scheduler::new(limits.clone(), refusals), clock.now().wall);
+        let desk = Scheduler::new(limits.clone(), refusals);
+        let started = clock.now().wall;
         let none = (Arc::new(Snapshot::empty()), [].into());
-        let (members, held, queries) = (Arc::new(Mutex::new(none)), Arc::default(), ParseCache::default());
+        let members = Arc::new(Mutex::new(none));
+        let held = Arc::default();
+        let queries = ParseCache::default();
         let memory = Memory::default();
         Prometheus {
             snapshots,
@@ -217,7 +222,9 @@ impl Prometheus {
         timeout: Option<Duration>,
         work: impl FnOnce(&mut Work<'_>) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, Failure> {
-        let (means, refusals, limits) = (self.means(), self.desk.refusals(), self.limits());
+        let means = self.means();
+        let refusals = self.desk.refusals();
+        let limits = self.limits();
         let share = self.share();
         let job = move |stop: &dyn Fn() -> Option<_>| {
             let (outcome, overrun) = means.work(Budget::new(limits, stop).sharing(&share), work);
@@ -235,18 +242,21 @@ impl Prometheus {
         work: impl FnOnce(&mut Work<'_>) -> Result<T, Failure>,
     ) -> Option<Result<T, Failure>> {
         // Reading thread CPU time takes a system call, so the smallest queries finish before the first check.
-        let (begun, asked) = (LazyCell::new(worked), Cell::new(0_u32));
+        let begun = LazyCell::new(worked);
+        let asked = Cell::new(0_u32);
         let stop = || {
             asked.set(asked.get() + 1);
             let is_over = asked.get().is_multiple_of(32) && *begun + AT_ONCE_MAX < worked();
             is_over.then_some(Stop::Cancelled)
         };
+
         let most = self.limits();
         let limits = Limits {
             samples_max: most.samples_max.min(SAMPLES_AT_ONCE_MAX),
             series_max: most.series_max.min(SERIES_AT_ONCE_MAX),
             ..most
         };
+
         let share = self.share();
         let budget = Budget::new(limits, &stop).sharing(&share).in_memory();
         let (outcome, overrun) = self.means().work(budget, work);
@@ -278,7 +288,8 @@ impl Prometheus {
     }
 
     fn means(&self) -> QuerySources {
-        let (members, store) = (self.members(), self.store.clone());
+        let members = self.members();
+        let store = self.store.clone();
         QuerySources { members, store, held: self.held.clone(), live: self.live.clone() }
     }
 }

@@ -69,6 +69,7 @@ fn of_matching(binary: &BinaryExpr) -> Value {
         Some(VectorMatchCardinality::OneToMany(labels)) => ("one-to-many", labels.labels.clone()),
         Some(VectorMatchCardinality::ManyToMany) => ("many-to-many", Vec::new()),
     };
+
     let (labels, is_on) = match modifier.and_then(|modifier| modifier.matching.as_ref()) {
         Some(LabelModifier::Include(labels)) => (labels.labels.clone(), true),
         Some(LabelModifier::Exclude(labels)) => (labels.labels.clone(), false),

@@ -7,7 +7,8 @@ use crate::http::envelope::{Failure, Success};
 
 /// `GET` and `POST /api/v1/query_exemplars`.
 pub(crate) async fn none(parameters: Parameters) -> Result<Success<[(); 0]>, Failure> {
-    let (start_ms, end_ms) = (parameters.time("start")?, parameters.time("end")?);
+    let start_ms = parameters.time("start")?;
+    let end_ms = parameters.time("end")?;
     if start_ms.zip(end_ms).is_some_and(|(start_ms, end_ms)| end_ms < start_ms) {
         return Err(invalid("end", "end timestamp must not be before start timestamp"));
     }

@@ -64,11 +64,13 @@ impl GapWarnings {
             (newest.gaps.clone(), newest.revision)
         };
         let Some(registry) = &self.registry else { return gaps };
+
         // Take the revision first, so that concurrent writes trigger another reload.
         let revision = Some(registry.gap_revision());
         if known == revision {
             return gaps;
         }
+
         match registry.list_missing((WallTime(0), WallTime(i64::MAX)), GAPS_MAX).await {
             Ok(gaps) => {
                 let gaps = Gaps::from(gaps);
@@ -101,7 +103,8 @@ impl MissingData {
     /// Length of the union of the intervals, in milliseconds.
     fn length_ms(&mut self) -> i64 {
         self.stretches.sort_unstable();
-        let (mut length_ms, mut until_ms) = (0, i64::MIN);
+        let mut length_ms = 0;
+        let mut until_ms = i64::MIN;
         for (from_ms, to_ms) in &self.stretches {
             length_ms += (to_ms - until_ms.clamp(*from_ms, *to_ms)).max(0);
             until_ms = until_ms.max(*to_ms);
@@ -136,6 +139,7 @@ pub(crate) fn sentences<'a>(
     is_asked: impl Fn(&Member) -> bool,
 ) -> Vec<String> {
     let mut lacks: BTreeMap<NodeId, MissingData> = BTreeMap::new();
+
     // Skip gaps that were backfilled or that affect only one collector.
     for (node, gap) in gaps.iter().filter(|(_, gap)| gap.filled.is_none() && gap.collector.is_none()) {
         let end_ms = gap.to.map_or(to_ms, WallTime::as_millis).min(to_ms);
@@ -151,15 +155,20 @@ pub(crate) fn sentences<'a>(
             }
         }
     }
+
     let asked = members.filter(|member| lacks.contains_key(&member.id) && is_asked(member));
     let mut lines: Vec<String> = Vec::new();
     for member in asked.collect::<Vec<_>>() {
         let Some(lack) = lacks.get_mut(&member.id) else { continue };
         lines.push(format!("node {} {}", member.name, lack.words(to_ms - from_ms)));
     }
+
     let rest = lines.len().saturating_sub(SENTENCES_MAX);
     lines.truncate(SENTENCES_MAX);
-    lines.extend((rest > 0).then(|| format!("{rest} more nodes have no samples for a part of this range")));
+
+    if rest > 0 {
+        lines.push(format!("{rest} more nodes have no samples for a part of this range"));
+    }
     lines
 }
 

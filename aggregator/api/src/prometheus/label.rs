@@ -38,7 +38,8 @@ async fn list(
     label: Option<String>,
     take: impl for<'a> Fn((&'a str, &'a str)) -> &'a str + Send + 'static,
 ) -> Result<JsonResponse, Failure> {
-    let (selectors, span_ms) = (parameters.selectors()?, parameters.span_ms()?);
+    let selectors = parameters.selectors()?;
+    let span_ms = parameters.span_ms()?;
     let limit = parameters.limit("limit")?;
     api.answer(Weight::Light, parameters, move |work| {
         let mut found: BTreeSet<String> = BTreeSet::new();
@@ -54,12 +55,15 @@ async fn list(
             }
             Ok::<(), Error>(())
         };
+
         let outcome =
             work.stored.each_distinct((&selectors, label.as_deref()), span_ms, &mut work.budget, gather);
         outcome.map_err(|error| work.fail(&error, "match[]"))?;
+
         let (remote, warning) =
             work.list_remote(span_ms, |part, budget| part.labels((&selectors, label.as_deref()), budget))?;
         found.extend(remote);
+
         let is_cut = found.len() > limit;
         let mut success = Success::of(found.into_iter().take(limit).collect::<Vec<_>>());
         success.warnings.extend(warning.into_iter().chain(is_cut.then(|| TRUNCATED.to_owned())));

@@ -50,9 +50,11 @@ pub(crate) async fn list(
     State(api): State<Prometheus>,
     parameters: Parameters,
 ) -> Result<JsonResponse, Failure> {
-    let (limit, per_metric) = (parameters.limit("limit")?, parameters.limit("limit_per_metric")?);
+    let limit = parameters.limit("limit")?;
+    let per_metric = parameters.limit("limit_per_metric")?;
     let wanted = parameters.get("metric").map(str::to_owned);
-    let (scrapes, snapshot) = (api.scrapes.clone(), api.snapshots.borrow().clone());
+    let scrapes = api.scrapes.clone();
+    let snapshot = api.snapshots.borrow().clone();
     api.answer(Weight::Light, &parameters, move |work| {
         let mut found: BTreeMap<String, BTreeSet<MetadataEntry>> = BTreeMap::new();
         let outcome = work.stored.each(&[], None, &mut work.budget, |_, spec, _| {
@@ -67,6 +69,7 @@ pub(crate) async fn list(
             }
             Ok::<(), Error>(())
         });
+
         outcome.map_err(|error| work.fail(&error, "metric"))?;
         scrapes.each(&snapshot, |_, report: &MetadataReport| {
             for (name, metadata) in
@@ -75,6 +78,7 @@ pub(crate) async fn list(
                 add_scraped(&mut found, name, MetadataEntry::scraped(metadata));
             }
         });
+
         let shown = found.into_iter().take(limit);
         let shown = shown.map(|(name, known)| (name, known.into_iter().take(per_metric).collect()));
         Ok(Success::of(shown.collect::<BTreeMap<String, Vec<MetadataEntry>>>()))

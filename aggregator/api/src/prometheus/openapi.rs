@@ -71,6 +71,7 @@ fn posted(about: &str, parameters: &[&str], data: &str) -> Value {
         schema["description"] = json!(about);
         (name.to_owned(), schema)
     };
+
     let required: Vec<&str> = parameters.iter().filter_map(|name| name.strip_suffix('!')).collect();
     let properties: Map<String, Value> = parameters.iter().map(schema).collect();
     let is_needed = !required.is_empty();
@@ -87,11 +88,13 @@ fn schema_of(name: &str) -> (Value, &'static str) {
         {"type": "string", "format": "date-time"},
         {"const": ""},
     ]});
+
     let duration = json!({"anyOf": [
         {"type": "number", "exclusiveMinimum": 0},
         {"type": "string", "pattern": DURATION},
         {"const": ""},
     ]});
+
     let choice = |words: &[&str]| json!({"type": "string", "enum": words});
     match name {
         "query" => (json!({"type": "string", "minLength": 1}), "PromQL expression"),
@@ -126,6 +129,7 @@ fn responses(data: &str) -> Value {
         "required": ["status", "data"],
         "properties": {"status": {"const": "success"}, "data": {"type": data}, "warnings": texts, "infos": texts},
     });
+
     let refusal = json!({"$ref": "#/components/schemas/Failure"});
     let with = |about: &str, schema: &Value| json!({"description": about, "content": {"application/json": {"schema": schema}}});
     json!({

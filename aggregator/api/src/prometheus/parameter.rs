@@ -94,7 +94,8 @@ impl Parameters {
 
     /// The requested time range, or `None` for all time.
     pub(crate) fn span_ms(&self) -> Result<Option<(i64, i64)>, Failure> {
-        let (start, end) = (self.time("start")?, self.time("end")?);
+        let start = self.time("start")?;
+        let end = self.time("end")?;
         if let (Some(start), Some(end)) = (start, end)
             && end < start
         {
@@ -142,7 +143,8 @@ fn parse(form: &[u8]) -> Result<Vec<(String, String)>, Failure> {
 
 /// Decodes form-urlencoded text.
 fn text(escaped: &[u8], name: &str) -> Result<String, Failure> {
-    let (mut plain, mut rest) = (Vec::with_capacity(escaped.len()), escaped);
+    let mut plain = Vec::with_capacity(escaped.len());
+    let mut rest = escaped;
     while let Some((first, more)) = rest.split_first() {
         let escape = more.split_at_checked(2).filter(|_| *first == b'%');
         let byte = escape.and_then(|(digits, rest)| Some((hex(digits)?, rest)));
@@ -155,6 +157,7 @@ fn text(escaped: &[u8], name: &str) -> Result<String, Failure> {
         plain.push(byte);
         rest = more;
     }
+
     String::from_utf8(plain).map_err(|_| invalid(name, "not UTF-8"))
 }
 

@@ -85,7 +85,11 @@ impl ParseCache {
         if let Some(known) = lately().get(text) {
             return Ok(known.clone());
         }
-        let (query, is_long, misses) = (parse(text)?, AtomicBool::default(), AtomicU32::default());
+
+        let query = parse(text)?;
+        let is_long = AtomicBool::default();
+        let misses = AtomicU32::default();
+
         // Decoding a few series of one node takes no longer than waking a thread.
         let is_narrow =
             matches!(&*query.selections(), [(one, _)] if Selector::from(one.clone()).node().is_some());

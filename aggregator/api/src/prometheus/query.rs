@@ -62,16 +62,19 @@ pub(crate) async fn range(
     State(api): State<Prometheus>,
     parameters: Parameters,
 ) -> Result<JsonResponse, Failure> {
-    let (start_ms, end_ms) = (parameters.time_of("start")?, parameters.time_of("end")?);
+    let start_ms = parameters.time_of("start")?;
+    let end_ms = parameters.time_of("end")?;
     if end_ms < start_ms {
         return Err(invalid("end", "end timestamp must not be before start time"));
     }
+
     let missing = || invalid("step", "cannot parse \"\" to a valid duration");
     let step_ms = parameters.duration_ms("step")?.ok_or_else(missing)?;
     if step_ms <= 0 {
         let text = "zero or negative query resolution step widths are not accepted. Try a positive integer";
         return Err(invalid("step", text));
     }
+
     let grid = Grid::query(start_ms, end_ms, step_ms).map_err(|error| Failure::bad(error.to_string()))?;
     ask(&api, &parameters, Options::range(grid)).await
 }
@@ -90,19 +93,24 @@ impl Prometheus {
         question: PromQueryRequest,
         encode: impl Fn(QueryResult, &mut Work<'_>) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, Failure> {
-        let (options, timeout) = (question.options, question.timeout);
+        let options = question.options;
+        let timeout = question.timeout;
         let gaps = match options.is_instant {
             true => Gaps::default(),
             false => self.missing.within((options.grid.start_ms, options.grid.end_ms())).await,
         };
+
         // Parsing runs inline, because the query length is bounded.
         let known = self.queries.parse(&question.text)?;
         let weight = question.weight(&known)?;
-        let (limits, cache) = (self.limits(), question.uses_cache.then(|| self.results.clone()));
+        let limits = self.limits();
+        let cache = question.uses_cache.then(|| self.results.clone());
+
         // A slow first run says nothing about a refresh.
         let is_refresh = weight == Weight::Doubtful
             && question.uses_cache
             && self.results.contains(&question.parsed(&known.query, limits));
+
         let run = move |query: &Query, work: &mut Work<'_>| {
             let evaluation = Evaluation { query, limits, cache: cache.as_deref() };
             encode(answer(evaluation, &question, &gaps, work)?, work)
@@ -114,6 +122,7 @@ impl Prometheus {
                 return answer;
             }
         }
+
         let weight = if is_refresh { Weight::Light } else { weight };
         self.work(weight, timeout, move |work| known.timed(|| run(&known.query, work))).await
     }
@@ -142,7 +151,9 @@ fn answer(
     let (mut answer, Notes { warnings: incomplete, infos: reported }) =
         outcome.map_err(|error| work.fail(&error, "query"))?;
     let Notes { warnings, infos } = std::mem::take(&mut answer.notes);
-    let (grid, is_instant) = (question.options.grid, question.options.is_instant);
+
+    let grid = question.options.grid;
+    let is_instant = question.options.is_instant;
     let (values, is_cut) = ResultEncoder::of(answer, grid, is_instant, question.limit);
     let missing = lacks(query, gaps, grid, &work.stored);
     let warnings =
@@ -209,6 +220,7 @@ impl PromQueryRequest {
             );
             return Err(invalid("query", text));
         }
+
         Ok(known.weight(grid.end_ms().saturating_sub(grid.start_ms).saturating_add(known.query.span_ms())))
     }
 }

@@ -99,10 +99,12 @@ impl Writes {
                 NOTHING,
             );
         };
+
         // The HTTP server enforces the body limits and reports violations itself.
         let Ok(body) = to_bytes(body, usize::MAX).await else {
             return answer(StatusCode::BAD_REQUEST, "the body is incomplete".to_owned(), NOTHING);
         };
+
         let protocol = match Protocol::of(&head.headers, &body) {
             Ok(protocol) => protocol,
             Err(foreign) => return answer(StatusCode::UNSUPPORTED_MEDIA_TYPE, foreign.to_string(), NOTHING),
@@ -139,9 +141,12 @@ impl Writes {
         let turn = timeout(PATIENCE, self.turns.clone().acquire_owned()).await.ok().and_then(Result::ok);
         let turn = turn.ok_or_else(|| "too many concurrent remote-write requests".to_owned())?;
         let series_max = self.limits.borrow().http.series_per_token_max as usize;
-        let (intake, terms) = (self.intake.clone(), WriteSettings { series_max, now: self.clock.now().wall });
+        let intake = self.intake.clone();
+        let terms = WriteSettings { series_max, now: self.clock.now().wall };
+
         // Read this before appending: any commit that fails from here on may contain this request's samples.
         let failed = self.commits.borrow().failed;
+
         // Not awaited, because waking this task in between would cost about as much as the decoding.
         let decoded_at = Arc::new(OnceLock::new());
         let decoded = decoded_at.clone();
@@ -162,7 +167,9 @@ impl Writes {
             decoded.get_or_init(|| SystemClock.now().boot);
             ((outcome.kept > 0).then(|| intake.commit_now()), (outcome, written, error))
         };
+
         let mut task = tokio::task::spawn_blocking(work);
+
         // Decoding has no timeout, because a retry must not run beside it.
         let waited = || decoded_at.get().map(|at| SystemClock.now().boot.since(*at)).unwrap_or_default();
         let left = || self.commit_timeout.saturating_sub(waited());
@@ -188,10 +195,12 @@ impl Writes {
         if outcome.refused.contains_key(&Refusal::Room) {
             return not_stored();
         }
+
         if let Some(error) = error {
             self.refusals.count(Reason::Decode, 1);
             return answer(error.status(), chain(error), written);
         }
+
         let refused: u64 = outcome.refused.values().sum();
         if refused > 0 {
             let first = outcome.first.as_deref().unwrap_or_default();
@@ -206,6 +215,7 @@ impl Writes {
             let text = format!("{refused} of {all} samples rejected, first error: {first}{advice}");
             return answer(StatusCode::BAD_REQUEST, text, written);
         }
+
         answer(StatusCode::NO_CONTENT, String::new(), written)
     }
 }
@@ -228,6 +238,7 @@ fn answer(status: StatusCode, text: String, written: Written) -> Response {
     let headers = response.headers_mut();
     headers.insert("x-prometheus-remote-write-samples-written", written.samples.into());
     headers.insert("x-prometheus-remote-write-histograms-written", written.histograms.into());
+
     // Exemplars are not stored.
     headers.insert("x-prometheus-remote-write-exemplars-written", HeaderValue::from_static("0"));
     response

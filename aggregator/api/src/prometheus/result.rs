@@ -56,7 +56,8 @@ impl ResultEncoder {
 
     /// Appends the result as JSON, and charges it to `budget` after each series.
     pub(crate) fn write(&self, out: &mut Vec<u8>, budget: &mut Budget<'_>) -> Result<(), Error> {
-        let (mut charge, mut charged) = (BufferCharge::new(budget), Ok(()));
+        let mut charge = BufferCharge::new(budget);
+        let mut charged = Ok(());
         let written = self.write_while(out, |out| {
             charged = charge.grow(out.len());
             charged.is_ok()
@@ -71,6 +72,7 @@ impl ResultEncoder {
         out.extend_from_slice(b"{\"resultType\":\"");
         out.extend_from_slice(self.kind().as_bytes());
         out.extend_from_slice(b"\",\"result\":");
+
         let times = Times::of(self.grid);
         match &self.data {
             Data::Text(text) => {
@@ -96,6 +98,7 @@ impl ResultEncoder {
                 self.line(out, labels, points).and_then(|()| check(out))
             })?,
         }
+
         out.push(b'}');
         Ok(())
     }
@@ -106,12 +109,14 @@ impl ResultEncoder {
         if !self.is_instant {
             return self.line(out, &series.labels, || points.clone());
         }
+
         metric(out, &series.labels)?;
         if let Some((time, value)) = points.next() {
             let is_histogram = self.histograms.get(value).is_some();
             out.extend_from_slice(if is_histogram { b",\"histogram\":" } else { b",\"value\":" });
             self.point(out, (time, value))?;
         }
+
         out.push(b'}');
         Ok(())
     }
@@ -125,6 +130,7 @@ impl ResultEncoder {
     ) -> EncodeResult {
         metric(out, labels)?;
         let kinds = [(&b",\"values\":"[..], false), (b",\"histograms\":", true)];
+
         // Most results have no histograms.
         for (name, of_histograms) in kinds.into_iter().take(if self.histograms.is_empty() { 1 } else { 2 }) {
             let mut own = points()
@@ -135,6 +141,7 @@ impl ResultEncoder {
                 list(out, own, |out, point| self.point(out, point))?;
             }
         }
+
         out.push(b'}');
         Ok(())
     }

@@ -127,11 +127,13 @@ pub(crate) async fn list(
         Some("record") => Some(true),
         Some(other) => return Err(bad("type", other)),
     };
+
     let has_alerts = match asked.get("exclude_alerts") {
         None | Some("false" | "0") => true,
         Some("true" | "1") => false,
         Some(other) => return Err(bad("exclude_alerts", other)),
     };
+
     let is_wanted = |evaluated: &RuleWithStatus| {
         let fits = |name: &str, own: &str| {
             asked.all(name).next().is_none() || asked.all(name).any(|wanted| wanted == own)
@@ -166,6 +168,7 @@ fn group(rules: &[(RuleWithStatus, Notes)], has_alerts: bool, submitted: &Submit
         .filter_map(|(assessed, _)| assessed.evaluated.as_ref())
         .map(|evaluated| evaluated.at)
         .max();
+
     Some(RuleGroup {
         name: first.group.name.to_string(),
         file: first.place(),
@@ -216,8 +219,10 @@ fn definition(evaluated: &RuleWithStatus, submitted: &Submitted) -> BTreeMap<Str
     {
         return keys.clone().into_iter().collect();
     }
+
     let language =
         evaluated.rule.logql.as_ref().map(|_| ("language".to_owned(), Language::Logql.as_str().into()));
+
     let Some(condition) = evaluated.condition() else { return language.into_iter().collect() };
     let period = |ms: u64| (ms > 0).then(|| Period::from_millis(ms).to_string());
     let recover = condition.recover.as_ref();

@@ -23,7 +23,9 @@ impl ScrapeReports {
         for (node, records) in [(None, self.own.clone())].into_iter().chain(agents) {
             let mut view = records.view::<T>();
             view.refresh();
-            view.iter().for_each(|(_, record)| visit(node, record));
+            for (_, record) in view.iter() {
+                visit(node, record);
+            }
         }
     }
 }

@@ -30,11 +30,14 @@ pub(crate) async fn list(
     State(api): State<Prometheus>,
     parameters: Parameters,
 ) -> Result<JsonResponse, Failure> {
-    let (selectors, span_ms) = (parameters.selectors()?, parameters.span_ms()?);
+    let selectors = parameters.selectors()?;
+    let span_ms = parameters.span_ms()?;
     let limit = parameters.limit("limit")?;
+
     if selectors.is_empty() {
         return Err(Failure::bad("no match[] parameter provided"));
     }
+
     api.answer(Weight::Light, &parameters, move |work| {
         let mut found: BTreeSet<LabelSet> = BTreeSet::new();
         let gather = |owner: Owner<'_>, spec: &_, budget: &mut Budget<'_>| {
@@ -48,6 +51,7 @@ pub(crate) async fn list(
         };
         let outcome = work.stored.each(&selectors, span_ms, &mut work.budget, gather);
         outcome.map_err(|error| work.fail(&error, "match[]"))?;
+
         let (remote, warning) = work.list_remote(span_ms, |part, budget| part.series(&selectors, budget))?;
         found.extend(remote);
         let is_cut = found.len() > limit;

@@ -111,6 +111,7 @@ impl Counts {
             .values
             .iter()
             .map(|(name, values)| (name.clone(), values.iter().map(|value| value.len() as u64).sum()));
+
         let bytes = largest(bytes, limit);
         let pairs = self.by_pair.len();
         let values = self.values.into_iter().map(|(name, values)| (name, values.len() as u64));

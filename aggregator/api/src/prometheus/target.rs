@@ -34,13 +34,17 @@ pub(crate) async fn list(
         Some("dropped") => (false, true),
         Some(other) => return Err(invalid("state", format_args!("not supported value {other:?}"))),
     };
-    let (pool, own) = (parameters.get("scrapePool").map(str::to_owned), api.clone());
+
+    let pool = parameters.get("scrapePool").map(str::to_owned);
+    let own = api.clone();
     api.answer(Weight::Light, &parameters, move |_| {
         let is_pool = |name: &str| pool.as_deref().is_none_or(|pool| pool == name);
         let snapshot = own.snapshots.borrow().clone();
         let active = if shows_active { active(&own, |target| is_pool(&target.job)) } else { Vec::new() };
         let active: Vec<Value> = active.into_iter().map(to_json).collect();
-        let (mut dropped, mut counts) = (Vec::new(), BTreeMap::<String, usize>::new());
+        let mut dropped = Vec::new();
+
+        let mut counts = BTreeMap::<String, usize>::new();
         own.scrapes.each(&snapshot, |_, report: &DroppedTargets| {
             let count = counts.entry(report.pool.clone()).or_default();
             *count = count.saturating_add(report.count);
@@ -49,6 +53,7 @@ pub(crate) async fn list(
             dropped
                 .extend(listed.map(|labels| json!({"discoveredLabels": labels, "scrapePool": report.pool})));
         });
+
         Ok(Success::of(
             json!({"activeTargets": active, "droppedTargets": dropped, "droppedTargetCounts": counts}),
         ))
@@ -95,18 +100,23 @@ fn scraped(node: Option<&NodeVerdict>, report: &TargetReport) -> Target {
             labels.insert(format!("exported_{name}"), own);
         }
     }
+
     let (health, error) = match (node.filter(|node| health(node.liveness) != "up"), report.is_up) {
         (Some(node), _) => ("unknown", format!("the agent on {} is not up", node.member.name.as_str())),
         (None, None) => ("unknown", String::new()),
         (None, Some(is_up)) => (if is_up { "up" } else { "down" }, report.error.clone()),
     };
+
     let mut target = Target::default();
-    (target.job, target.url) = (report.pool.clone(), report.url.clone());
+    target.job = report.pool.clone();
+    target.url = report.url.clone();
     target.node = labels.get("node").cloned().unwrap_or_default();
-    (target.state, target.last_error) = (health.to_owned(), error);
+    target.state = health.to_owned();
+    target.last_error = error;
     target.last_scrape = report.scraped_at_ns.map(|at| timestamp(WallTime(at)));
     target.scrape_seconds = report.scraped_at_ns.map(|_| report.duration_s);
-    (target.interval, target.timeout) = (report.interval.clone(), report.timeout.clone());
+    target.interval = report.interval.clone();
+    target.timeout = report.timeout.clone();
     target.scraper = if node.is_some() { "agent" } else { "aggregator" }.to_owned();
     target.labels.extend(labels);
     target.discovered_labels.extend(report.discovered_labels.clone());
@@ -123,11 +133,16 @@ fn agent(api: &Prometheus, node: &NodeVerdict) -> Target {
     let interval_ms = api.live.get(node.member.id).map_or(0, |row| row.facts().next_due_ms);
     let error = if health == "down" { node.reasons.join("; ") } else { String::new() };
     let labels = node_labels(&node.member).chain([("instance", name)]).chain(host_job::labels());
+
     let mut target = Target::default();
-    (target.job, target.node, target.url) = (JOB.to_owned(), name.to_owned(), format!("{JOB}://{name}"));
-    (target.state, target.last_error) = (health.to_owned(), error);
+    target.job = JOB.to_owned();
+    target.node = name.to_owned();
+    target.url = format!("{JOB}://{name}");
+    target.state = health.to_owned();
+    target.last_error = error;
     target.last_scrape = node.last_heard.map(timestamp);
-    (target.interval, target.timeout) = (format!("{interval_ms}ms"), format!("{interval_ms}ms"));
+    target.interval = format!("{interval_ms}ms");
+    target.timeout = format!("{interval_ms}ms");
     target.labels.extend(labels.map(|(name, value)| (name.to_owned(), value.to_owned())));
     target.discovered_labels =
         [("__address__".to_owned(), name.to_owned()), ("job".to_owned(), host_job::name().to_owned())].into();

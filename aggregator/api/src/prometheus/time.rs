@@ -30,10 +30,12 @@ pub(crate) fn parse_duration_ms(text: &str) -> Result<i64, String> {
         }
         return Ok((seconds * 1000.0) as i64);
     }
+
     // The PromQL parser rejects zero durations; here the caller decides whether zero is valid.
     if text.starts_with('0') && ["ms", "s", "m", "h", "d", "w", "y"].contains(&text.trim_start_matches('0')) {
         return Ok(0);
     }
+
     let duration = parse_duration(text).ok().and_then(|duration| i64::try_from(duration.as_millis()).ok());
     duration.ok_or_else(|| format!("cannot parse {text:?} to a valid duration"))
 }

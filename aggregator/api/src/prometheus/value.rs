@@ -17,8 +17,10 @@ pub(crate) fn put_time(out: &mut Vec<u8>, at_ms: i64) {
 /// Appends a value as a JSON string. Integers and common magnitudes need no allocation.
 pub(crate) fn put_number(out: &mut Vec<u8>, value: f64) -> Result<(), serde_json::Error> {
     const EXACT_MAX: f64 = 1e15;
-    let (size, whole) = (value.abs(), value as i64);
+    let size = value.abs();
+    let whole = value as i64;
     out.push(b'"');
+
     if whole as f64 == value && (whole != 0 || value.is_sign_positive()) && size < EXACT_MAX {
         serde_json::to_writer(&mut *out, &whole)?;
     } else if (1e-5..EXACT_MAX).contains(&size) {
@@ -26,6 +28,7 @@ pub(crate) fn put_number(out: &mut Vec<u8>, value: f64) -> Result<(), serde_json
     } else {
         out.extend_from_slice(text_of(value).as_bytes());
     }
+
     out.push(b'"');
     Ok(())
 }
@@ -81,9 +84,11 @@ impl Serialize for Histogram<'_> {
             .chain(above)
             .map(|(ends, span)| (ends as u8, Number(span.lower), Number(span.upper), Number(span.count)))
             .collect();
+
         let mut object = serializer.serialize_struct("histogram", 3)?;
         object.serialize_field("count", &Number(own.count))?;
         object.serialize_field("sum", &Number(own.sum))?;
+
         if !buckets.is_empty() {
             object.serialize_field("buckets", &buckets)?;
         }

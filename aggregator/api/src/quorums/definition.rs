@@ -44,6 +44,7 @@ impl<'a> Definition<'a> {
         members.sort_by_key(|(member, address)| {
             (address.as_ref().and_then(|(_, port)| *port) != Some(self.port), member.votes == 0)
         });
+
         for (member, address) in members {
             let is_first = definition.nodes.insert(member.node.clone());
             let Some((host, port)) = address.filter(|_| is_first) else { continue };
@@ -70,6 +71,7 @@ impl<'a> Definition<'a> {
             ("redis_username", &request.redis_username),
             ("redis_password", &request.redis_password),
         ]);
+
         let tls = texts(&[
             ("ca", &request.ca),
             ("cert", &request.cert),
@@ -80,6 +82,7 @@ impl<'a> Definition<'a> {
             keys.insert("scheme".into(), "https".into());
             keys.insert("tls".into(), tls.into());
         }
+
         keys.insert("port".into(), self.port.into());
         keys.insert("nodes".into(), json!(self.nodes));
         keys.insert("addresses".into(), json!(self.addresses));

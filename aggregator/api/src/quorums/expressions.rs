@@ -66,6 +66,7 @@ impl Quorums {
         let nodes: Vec<&str> = named.flat_map(|quorum| &quorum.nodes).map(String::as_str).collect();
         let matchers = format!("node=~{:?},{DATA_FILESYSTEMS}", nodes.join("|"));
         let text = FULL_FILESYSTEMS.replace("DATA", &matchers);
+
         let store = self.store.get().ok_or("the aggregator is starting")?.clone();
         let roster = self.roster();
         let clock = self.clock.clone();
@@ -97,6 +98,7 @@ fn result(text: &str, source: &TsdbSource<'_>, options: Options, clock: &dyn Clo
     if text.is_empty() {
         return Err(UNDECODABLE.to_owned());
     }
+
     let deadline = clock.now().boot + TIMEOUT;
     let stop = || (clock.now().boot > deadline).then_some(Stop::Deadline);
     let answer = Query::parse(text)

@@ -56,6 +56,7 @@ impl QuorumService for Quorums {
         let adapter = Adapter::named(&request.kind).ok_or_else(|| unknown_kind(&request.kind))?;
         let name = valid_name(if request.name.is_empty() { adapter.kind } else { &request.name })?;
         self.require_room(name, request.replace || request.dry_run)?;
+
         let (definition, mut quorum) = self.set_up(&request, adapter).await?;
         if !request.dry_run {
             let check = definition.check()?;
@@ -70,6 +71,7 @@ impl QuorumService for Quorums {
             })
             .await;
         }
+
         quorum.name = name.to_owned();
         let mut response = current::AddQuorumResponse::default();
         response.quorum = Some((&quorum).into());
@@ -110,6 +112,7 @@ impl Quorums {
     ) -> Result<(), Status> {
         let _turn = self.changing.lock().await;
         self.require_room(&row.name, may_replace)?;
+
         let is_unrelated = |stored: &QuorumCheck| stored.nodes().iter().all(|node| !row.nodes.contains(node));
         if self.defined().stored.get(&row.name).is_some_and(is_unrelated) {
             return Err(Status::failed_precondition(format!(
@@ -117,13 +120,18 @@ impl Quorums {
                 row.name
             )));
         }
+
         let mut redacted = serde_json::json!(check);
-        redacted.as_object_mut().into_iter().for_each(|keys| keys.retain(|_, value| !value.is_null()));
+        if let Some(keys) = redacted.as_object_mut() {
+            keys.retain(|_, value| !value.is_null());
+        }
+
         let new = NewQuorum { row: &row, redacted: redacted.to_string(), may_replace };
         let write = storage::write_quorum(&self.registry, &user, new, self.clock.now().wall);
         if !write.await.map_err(|error| refused(&error))? {
             return Err(exists(&row.name));
         }
+
         self.update(|defined| drop(defined.stored.insert(row.name, check)));
         Ok(())
     }

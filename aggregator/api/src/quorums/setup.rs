@@ -32,14 +32,17 @@ impl Quorums {
             || status::field("address", "field `address`: expected HOST or HOST:PORT, without a scheme");
         let (host, port) =
             split_address(&request.address).filter(|(_, port)| *port != Some(0)).ok_or_else(invalid)?;
+
         if request.addresses.len() > ADDRESSES_MAX {
             return Err(status::field(
                 "addresses",
                 format!("field `addresses`: expected at most {ADDRESSES_MAX}"),
             ));
         }
+
         let mut first = Definition::new(request, port.unwrap_or(adapter.port));
         let start = request.node.is_empty().then_some(&*request.address);
+
         // Without an address a node is read at its usual one, and then on loopback by its agent.
         if start.is_none()
             && first.nodes.insert(request.node.clone())
@@ -47,13 +50,16 @@ impl Quorums {
         {
             first.addresses.insert(request.node.clone(), host.clone());
         }
+
         first.nodes.iter().try_for_each(|node| self.require_own(node))?;
         let usual_hosts = self.usual_hosts();
         require_own_addresses(&first, &usual_hosts)?;
+
         let found = self.try_check(&first, start).await?;
         if listed(&found).next().is_none() {
             return Err(unreadable(&found));
         }
+
         let mut definition = first.for_members(&found, &usual_hosts);
         if definition.nodes.is_empty() {
             return Err(Status::not_found(format!(
@@ -61,15 +67,18 @@ impl Quorums {
                 names(listed(&found))
             )));
         }
+
         // The start may be a load balancer, or an address that only this aggregator has.
         let mut direct = definition.clone();
         direct.addresses.retain(|node, address| *address != host || first.addresses.contains_key(node));
+
         if direct != definition
             && let Ok(again) = self.try_check(&direct, None).await
             && working(&again).eq(working(&found))
         {
             definition = first.for_members(&again, &usual_hosts);
         }
+
         let quorum = self.try_check(&definition, None).await?;
         require_usable(&quorum, request.allow_unmatched)?;
         Ok((definition, quorum))

@@ -40,6 +40,7 @@ impl Quorums {
                                 .any(|quorum| quorum.name == *title && quorum.nodes.contains(name))
                     })
             };
+
             for kind in self.kinds_on(node, recognise).into_iter().filter(|kind| !is_covered(kind)) {
                 let service = services.entry(kind).or_default();
                 if service.nodes.is_empty() {
@@ -49,6 +50,7 @@ impl Quorums {
                 service.nodes.push(name.to_owned());
             }
         }
+
         services.into_values().collect()
     }
 
@@ -69,6 +71,7 @@ impl Quorums {
             if !stopping.iter().any(is_related) {
                 continue;
             }
+
             let related: Vec<&Member> = members.iter().filter(is_related).collect();
             let recognise =
                 |program: &str, addresses: &[String]| shared_kind(&quorum.kind, program, addresses);

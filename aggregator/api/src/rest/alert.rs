@@ -246,9 +246,11 @@ pub(crate) async fn create(
         let node = resolve(&rest.snapshot(), &hostname)?.member.name.to_string();
         labels.insert("node".to_owned(), node);
     }
+
     annotations.extend(message.map(|message| ("summary".to_owned(), message)));
     let until = moment("until", until.as_deref())?;
-    let (labels, annotations) = (labels.into_iter().collect(), annotations.into_iter().collect());
+    let labels = labels.into_iter().collect();
+    let annotations = annotations.into_iter().collect();
     let new = NewAlert { name, severity, labels, annotations, value, until };
     let alert = rest.board.alerts.create(&new, &caller.name).await.map_err(|error| refused(&error))?;
     Ok(Success::of(alert.as_deref().map(AlertResponse::from)))
@@ -283,6 +285,7 @@ pub(crate) async fn change(
             )));
         }
     };
+
     Ok(Success::of(AlertResponse::from(&*alert.map_err(|error| refused(&error))?)))
 }
 
@@ -314,12 +317,14 @@ pub(crate) async fn check(
 
 fn filter(rest: &Rest, asked: &AlertsParams) -> Result<Filter, Failure> {
     let states = words("status", asked.status.as_deref(), str::parse::<AlertState>)?;
+
     // Accept the same aliases as alert creation.
     let severity = |word: &str| Severity::of(word).map_or_else(|| word.parse(), Ok);
     let mut labels = Vec::new();
     if let Some(hostname) = &asked.hostname {
         labels.push(("node".to_owned(), resolve(&rest.snapshot(), hostname)?.member.name.to_string()));
     }
+
     labels.extend(asked.name.clone().map(|name| ("alertname".to_owned(), name)));
     let wrong = || Failure::bad("parameter after: invalid pagination cursor");
     Ok(Filter {

@@ -181,20 +181,24 @@ async fn records(rest: &Rest, rules: Vec<RuleWithStatus>) -> Vec<AlertRule> {
             origin,
             note: note.clone(),
         });
+
         AlertRule {
             enabled: rest.rules.book.pause_note(&evaluated.rule.id).is_none(),
             thresholds: Some(own.collect::<Vec<_>>()).filter(|own| !own.is_empty()),
             ..record(evaluated, notes)
         }
     };
+
     rest.rules.noted(rules).await.iter().map(adjusted).collect()
 }
 
 fn record(evaluated: &RuleWithStatus, notes: &Notes) -> AlertRule {
-    let (condition, simple) = (evaluated.condition(), evaluated.rule.simple.as_ref());
+    let condition = evaluated.condition();
+    let simple = evaluated.rule.simple.as_ref();
     let compared = |simple: &Simple| {
         simple.condition.iter().map(|(key, text)| (key.to_string(), value(key, text))).collect()
     };
+
     let severity = condition.map_or("", |condition| match &*condition.severity_label {
         "" => condition.severity.as_str(),
         label => label,

@@ -59,7 +59,8 @@ impl Bridge<Admin> {
         if owner.name == self.caller.name {
             return;
         }
-        let (actor, now) = (&*self.caller.name, self.service.clock.now().wall);
+        let actor = &*self.caller.name;
+        let now = self.service.clock.now().wall;
         let written = self.service.registry.note_done((actor, "act_as_owner"), (&owner.name, change), now);
         if let Err(error) = written.await {
             let error = chain(&error);

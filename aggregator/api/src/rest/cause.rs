@@ -103,6 +103,7 @@ pub(crate) async fn rank_causes(
     let mut request = v1::RankCausesRequest::default();
     request.time = moment("time", time.as_deref())?.map(timestamp);
     [request.alert, request.node, request.service] = [alert, node, service].map(Option::unwrap_or_default);
+
     let ranked = causes.service.rank_causes(causes.request(request)).await.map_err(failure)?.into_inner();
     let ranking = CauseRanking {
         alert_id: ranked.alert_id,
@@ -117,6 +118,7 @@ pub(crate) async fn rank_causes(
         response_body: ranked.response_body,
         other_alert_ids: ranked.other_alert_ids,
     };
+
     Ok(Success { warnings: ranked.warnings, ..Success::of(ranking) })
 }
 
@@ -133,6 +135,7 @@ fn candidate(from: v1::CauseCandidate) -> CauseCandidateRecord {
         link,
         ..
     } = from;
+
     let time = rfc3339(from.time).unwrap_or_default();
     CauseCandidateRecord {
         kind,

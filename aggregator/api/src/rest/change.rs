@@ -86,8 +86,11 @@ pub(crate) async fn list_changes(
 ) -> Result<Success<ChangeEventList>, Failure> {
     let mut request = current::ListEventsRequest::default();
     request.start = moment("from", from.as_deref())?.map(timestamp);
-    (request.end, request.limit) = (moment("to", to.as_deref())?.map(timestamp), limit.unwrap_or(0));
-    [request.node, request.service, request.kind] = [node, service, kind].map(Option::unwrap_or_default);
+    request.end = moment("to", to.as_deref())?.map(timestamp);
+    request.limit = limit.unwrap_or(0);
+    request.node = node.unwrap_or_default();
+    request.service = service.unwrap_or_default();
+    request.kind = kind.unwrap_or_default();
     let list = events.service.list_events(events.request(request)).await.map_err(failure)?.into_inner();
     let events = list.events.into_iter().map(Into::into).collect();
     Ok(Success::of(ChangeEventList { events, limit_reached: list.limit_reached }))
@@ -102,8 +105,11 @@ pub(crate) async fn create_change(
     Body(ChangeEventRequest { text, node, service, kind, time }): Body<ChangeEventRequest>,
 ) -> Result<Success<ChangeEventRecord>, Failure> {
     let mut request = v1::AddEventRequest::default();
-    (request.text, request.time) = (text, moment("time", time.as_deref())?.map(timestamp));
-    [request.node, request.service, request.kind] = [node, service, kind].map(Option::unwrap_or_default);
+    request.text = text;
+    request.time = moment("time", time.as_deref())?.map(timestamp);
+    request.node = node.unwrap_or_default();
+    request.service = service.unwrap_or_default();
+    request.kind = kind.unwrap_or_default();
     let added = events.service.add_event(events.request(request)).await.map_err(failure)?.into_inner();
     Ok(Success { warnings: added.warnings, ..Success::of(added.event.unwrap_or_default().into()) })
 }

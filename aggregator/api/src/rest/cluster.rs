@@ -100,6 +100,7 @@ impl ClusterHealth {
             alive: it.alive,
             decides: it.decides,
         });
+
         ClusterHealth {
             name: verdict.name.to_string(),
             status: verdict.health.as_str(),

@@ -50,6 +50,7 @@ pub(crate) async fn collect(
             }
         }
     }
+
     answer.data.collected.sort();
     answer.data.failed.sort();
     Ok(answer)

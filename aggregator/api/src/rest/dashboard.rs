@@ -81,7 +81,9 @@ impl StatisticSummary {
         points: Vec<SummaryPoint>,
     ) -> Option<StatisticSummary> {
         let mut now = SummaryPoint::default();
-        all.iter().for_each(|(value, node)| now.add(*value, node));
+        for (value, node) in all {
+            now.add(*value, node);
+        }
         let SummaryPoint { min, avg, max, max_node, .. } =
             if all.is_empty() { points.last()?.clone() } else { now };
         Some(StatisticSummary { metric_type, min, avg, max, max_node, nodes: all.len(), points })
@@ -108,7 +110,8 @@ pub(crate) struct SummaryPoint {
 impl SummaryPoint {
     fn add(&mut self, value: f64, node: &str) {
         if self.nodes == 0 || value >= self.max {
-            (self.max, self.max_node) = (value, node.to_owned());
+            self.max = value;
+            self.max_node = node.to_owned();
         }
         self.min = if self.nodes == 0 { value } else { self.min.min(value) };
         self.nodes += 1;
@@ -121,7 +124,8 @@ type Charts = BTreeMap<&'static str, BTreeMap<String, SummaryPoint>>;
 
 /// Aggregates the history of the nodes. May block.
 fn charts(rest: &Rest, nodes: &[NodeVerdict], range: TimeRange) -> Result<Charts, Failure> {
-    let (mut charts, mut sent) = (Charts::new(), BTreeMap::new());
+    let mut charts = Charts::new();
+    let mut sent = BTreeMap::new();
     history::read(rest, nodes, range, None, |Point { node, metric_type, value, timestamp, .. }| {
         let (name, value) = match metric_type {
             MetricType::CpuUsagePercent => (CPU, value),
@@ -136,6 +140,7 @@ fn charts(rest: &Rest, nodes: &[NodeVerdict], range: TimeRange) -> Result<Charts
                 (NETWORK, value + sent.remove(&timestamp).unwrap_or(0.0))
             }
         };
+
         let point = charts.entry(name).or_default().entry(timestamp);
         point
             .or_insert_with_key(|at| SummaryPoint { timestamp: at.clone(), ..SummaryPoint::default() })
@@ -188,15 +193,18 @@ pub(crate) async fn summary(
     let location = asked.hostname.as_ref().and(nodes.first()).map(|node| node.member.name.to_string());
     let is_charted = nodes.len() <= CHARTED_NODES_MAX || asked != SummaryParams::default();
     let wants_history = asked.from.is_some() || asked.to.is_some() || asked.limit.is_some();
+
     let read = move |rest: &Rest| {
         let charts = if is_charted { charts(rest, &nodes, range)? } else { Charts::new() };
         let current: Vec<_> = nodes.iter().map(|node| HostStats::read(rest, node)).collect();
         Ok::<_, Failure>(spreads(&current, charts))
     };
     let mut answer = Success::of(rest.read(read).await??);
+
     // Other callers would take the last values of dead nodes for current ones.
     answer.data.retain(|statistic| wants_history || statistic.nodes > 0);
     answer.data.extend(response_times(&checks.services(), location.as_deref()));
+
     if !is_charted {
         answer.infos.push(format!("`points` of more than {CHARTED_NODES_MAX} nodes need `from` or `limit`"));
     }

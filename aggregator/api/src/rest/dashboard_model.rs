@@ -133,7 +133,9 @@ pub(crate) async fn delete_dashboard(
 
 fn summary(dashboard: &Dashboard) -> DashboardSummary {
     let (changed_at, changed_by) = dashboard.changed.clone().map(|(at, by)| (at.to_string(), by)).unzip();
-    let (uid, title, tags) = (dashboard.uid.clone(), dashboard.title.clone(), dashboard.tags.clone());
+    let uid = dashboard.uid.clone();
+    let title = dashboard.title.clone();
+    let tags = dashboard.tags.clone();
     DashboardSummary {
         uid,
         title,

@@ -69,7 +69,9 @@ pub(crate) struct TraceParams {
 async fn look(rest: &Rest, name: &str) -> Result<EvidenceSnapshot, Failure> {
     let node = resolve(&rest.snapshot(), name)?.clone();
     let _slot = rest.slot()?;
-    let (agents, store, clock) = (rest.agents.clone(), rest.store.clone(), rest.clock.clone());
+    let agents = rest.agents.clone();
+    let store = rest.store.clone();
+    let clock = rest.clock.clone();
     let error_lines = ErrorLines::new(rest.board.alerts.logs().clone());
     let looked = Inquiry { agents, store, error_lines, clock }.snapshot(&node).await;
     looked.map_err(|error| Failure::new(FailureKind::Unavailable, error.to_string()))
@@ -109,6 +111,7 @@ pub(crate) async fn performance_analysis(
     let Some(component) = asked.component.filter(|component| component != "host") else {
         return Ok(Success::of(json!(PerformanceAnalysis::of(&look(&rest, &asked.hostname).await?))));
     };
+
     let member = resolve(&rest.snapshot(), &asked.hostname)?.member.clone();
     let all = observations(rest.agents.records(), &member).into_iter();
     let own = all.filter(|it| {
@@ -157,12 +160,14 @@ fn node_traces(rest: &Rest, member: &Member) -> Vec<Value> {
                 collector => (format!("collector/{collector}"), "collector"),
             };
             let trace = own.entry(component).or_insert_with_key(|component| {
-                let (node, timestamp) = (member.name.as_str(), sample.at.to_string());
+                let node = member.name.as_str();
+                let timestamp = sample.at.to_string();
                 json!({"node": node, "timestamp": timestamp, "component": component, "trace_type": kind})
             });
             trace["data"][field] = convert(sample.value);
         }
     }
+
     let reported = observations(rest.agents.records(), member);
     let reported = reported.iter().filter(|it| it.kind == ObservationKind::DebugTrace);
     own.into_values().chain(reported.map(|it| observation_record(it, member))).collect()

@@ -80,6 +80,7 @@ fn is_utf8(text: &str) -> bool {
             _ => plain.push(byte),
         }
     }
+
     std::str::from_utf8(&plain).is_ok()
 }
 

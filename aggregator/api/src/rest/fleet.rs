@@ -47,6 +47,7 @@ impl UsageCache {
         if let Some(readings) = within(CACHE_AGE_MAX) {
             return Ok(readings);
         }
+
         let previous = within(BASELINE_AGE_MAX).unwrap_or_default();
         let read = move |rest: &Rest| {
             let snapshot = rest.snapshot();

@@ -74,13 +74,15 @@ pub(crate) async fn list(
     State(rest): State<Rest>,
     Query(params): Query<GapsParams>,
 ) -> Result<Success<Vec<Gap>>, Failure> {
-    let (snapshot, now) = (rest.snapshot(), rest.clock.now().wall);
+    let snapshot = rest.snapshot();
+    let now = rest.clock.now().wall;
     let node = params.node.map(|name| resolve(&snapshot, &name)).transpose()?;
     let from = moment("parameter from", params.from.as_deref())?;
     let to = moment("parameter to", params.to.as_deref())?.unwrap_or(now);
     if from.is_some_and(|from| from > to) {
         return Err(Failure::bad("parameter from: must not be after `to`, which defaults to now"));
     }
+
     let request = v1::ListGapsRequest {
         node: node.map(|node| node.member.name.to_string()).unwrap_or_default(),
         start: from.map(timestamp),

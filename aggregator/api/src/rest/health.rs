@@ -79,12 +79,14 @@ impl Health {
     pub(crate) fn of(rest: &Rest, services: &[Service], sources: &HealthSources) -> Health {
         let now = rest.clock.now();
         let reasons = reasons(rest, sources);
+
         let short = |it: ClusterHealth| ClusterShort {
             status: it.status,
             quorum_status: it.quorum_status,
             healthy_nodes: it.healthy_nodes,
             total_nodes: it.total_nodes,
         };
+
         Health {
             status: outcome(&reasons).1,
             reasons,
@@ -118,6 +120,7 @@ fn reasons(rest: &Rest, sources: &HealthSources) -> Vec<String> {
         (_, age) if age > SNAPSHOT_AGE_MAX.as_nanos() => Some(format!("no evaluation since {}", snapshot.at)),
         _ => None,
     };
+
     let failing = rest.commits.borrow().is_failing;
     let lease = sources.lease.as_ref();
     evaluated

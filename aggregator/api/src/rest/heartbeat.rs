@@ -64,6 +64,7 @@ pub(crate) async fn send(
              as a bearer token. `quorate services token NAME` replaces it with a new one";
         return Err(Failure::new(FailureKind::Unauthorized, text));
     };
+
     let Query(HeartbeatParams { status, exit_code, message }) = params?;
     let has_failed = match status.as_deref() {
         None => exit_code.map(|code| code != 0),
@@ -71,6 +72,7 @@ pub(crate) async fn send(
         Some("failure") => Some(true),
         Some(_) => return Err(Failure::bad("parameter `status`: expected `success` or `failure`")),
     };
+
     let (start, end, is_whole) = read_ends(body).await;
     let payload = Payload {
         text: &String::from_utf8_lossy(quorate_common::text::strip_bom(&start)),
@@ -86,7 +88,9 @@ pub(crate) async fn send(
 
 /// The start and the end of a body, and whether the start is all of it.
 async fn read_ends(mut body: Body) -> (Vec<u8>, Vec<u8>, bool) {
-    let (mut start, mut end, mut is_whole) = (Vec::new(), Vec::new(), true);
+    let mut start = Vec::new();
+    let mut end = Vec::new();
+    let mut is_whole = true;
     while let Some(frame) = body.frame().await {
         let Ok(frame) = frame else { return (start, Vec::new(), false) };
         let data = frame.into_data().unwrap_or_default();

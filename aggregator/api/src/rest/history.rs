@@ -107,7 +107,8 @@ pub(crate) fn read(
             let groups =
                 reader.read(node, |reader| Ok([(String::new(), reader.figure(metric_type)?)].into()))?;
             for (step, value) in groups.into_values().flatten() {
-                let (name, timestamp) = (node.member.name.to_string(), reader.timestamp(step));
+                let name = node.member.name.to_string();
+                let timestamp = reader.timestamp(step);
                 emit(Point { node: name, hostname: hostname_of(node), metric_type, value, timestamp });
             }
         }
@@ -134,7 +135,9 @@ impl Reader<'_> {
 
     fn memory(&mut self) -> Result<Steps, RangeError> {
         let total = self.level(catalog::MEMORY_MEM_TOTAL.name)?;
-        let (size, minimum) = (self.level(ARC_METRICS[0])?, self.level(ARC_METRICS[1])?);
+        let size = self.level(ARC_METRICS[0])?;
+        let minimum = self.level(ARC_METRICS[1])?;
+
         // The ARC is sampled less often than memory.
         let near = |steps: &Steps, step| {
             steps.range(..=step).next_back().or(steps.first_key_value()).map(|it| *it.1)
@@ -155,6 +158,7 @@ impl Reader<'_> {
         for def in [&catalog::FILESYSTEM_SIZE, &catalog::FILESYSTEM_FREE, &catalog::FILESYSTEM_AVAIL] {
             columns.push(self.points(def.name, &|_| true)?);
         }
+
         let mut spaces: BTreeMap<u32, DiskSpace<'_>> = BTreeMap::new();
         for (column, series) in columns.iter().enumerate() {
             for (spec, points) in series {
@@ -164,6 +168,7 @@ impl Reader<'_> {
                 }
             }
         }
+
         let totals = spaces.iter().filter_map(|(step, space)| Some((*step, space.used_and_total()?)));
         let (used, total): (Steps, Steps) =
             totals.map(|(step, (used, all))| ((step, used), (step, all))).unzip();

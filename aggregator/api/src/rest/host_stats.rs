@@ -61,21 +61,30 @@ impl HostStats {
             timestamp: all.iter().map(|one| one.timestamp).max().map(|at| at.to_string()),
             ..HostStats::default()
         };
-        all.iter().for_each(|one| figures.put(one));
+        for one in &all {
+            figures.put(one);
+        }
         figures
     }
 
     fn put(&mut self, one: &ResourceUsage) {
-        let (percent, used, total) = (one.usage_percent, one.current_used, one.total_available);
+        let percent = one.usage_percent;
+        let used = one.current_used;
+        let total = one.total_available;
         match one.resource_type {
-            ResourceType::Cpu => (self.cpu_usage_percent, self.cpu_count) = (percent, total),
+            ResourceType::Cpu => {
+                self.cpu_usage_percent = percent;
+                self.cpu_count = total;
+            }
             ResourceType::Memory => {
-                (self.memory_percent, self.memory_used_bytes, self.memory_total_bytes) =
-                    (percent, used, total);
+                self.memory_percent = percent;
+                self.memory_used_bytes = used;
+                self.memory_total_bytes = total;
             }
             ResourceType::Disk => {
-                (self.disk_usage_percent, self.disk_used_bytes, self.disk_total_bytes) =
-                    (percent, used, total);
+                self.disk_usage_percent = percent;
+                self.disk_used_bytes = used;
+                self.disk_total_bytes = total;
             }
             ResourceType::Network => self.network_bytes_per_second = used,
         }

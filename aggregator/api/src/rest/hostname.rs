@@ -11,6 +11,7 @@ pub(crate) fn resolve<'a>(snapshot: &'a Snapshot, text: &str) -> Result<&'a Node
     if let Some(node) = snapshot.node(text) {
         return Ok(node);
     }
+
     let has = |node: &&NodeVerdict| node.facts.as_ref().is_some_and(|facts| facts.hostname == text);
     let nodes: Vec<&NodeVerdict> = snapshot.nodes.iter().filter(has).collect();
     let shown: String = text.chars().take(80).collect();

@@ -43,13 +43,19 @@ pub(crate) async fn invite_user(
     Query(NoParams {}): Query<NoParams>,
     Body(InvitationRequest { role, lifetime }): Body<InvitationRequest>,
 ) -> Result<Success<Invitation>, Failure> {
-    let (user, mut request) = (admin.user()?, v1::InviteUserRequest::default());
+    let user = admin.user()?;
+    let mut request = v1::InviteUserRequest::default();
+
     let role = match role {
         UserRole::Viewer => "viewer",
         UserRole::Operator => "operator",
         UserRole::Admin => "admin",
     };
-    (request.name, request.role, request.lifetime) = (name, role.to_owned(), duration("lifetime", lifetime)?);
+
+    request.name = name;
+    request.role = role.to_owned();
+    request.lifetime = duration("lifetime", lifetime)?;
+
     let creation = async move {
         let new = admin.service.invite_user(request_from(user.clone(), request)).await?.into_inner();
         admin.audit_api_token(&user, format!("created token {}", new.token_id)).await;

@@ -86,9 +86,13 @@ pub(crate) async fn list(
     if from.is_some_and(|from| from > to) {
         return Err(Failure::bad("parameter from: must not be after `to`, which defaults to now"));
     }
+
     let mut request = v1::ListLogPatternsRequest::default();
-    (request.query, request.start, request.end) = (params.query, from.map(timestamp), Some(timestamp(to)));
+    request.query = params.query;
+    request.start = from.map(timestamp);
+    request.end = Some(timestamp(to));
     request.limit = u32::try_from(limit(params.limit, 100, 1000)?).unwrap_or(u32::MAX);
+
     let found = logs.service.list_log_patterns(logs.request(request)).await.map_err(failure)?.into_inner();
     let patterns = found.patterns.into_iter().map(Into::into).collect();
     Ok(Success {

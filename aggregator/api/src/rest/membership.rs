@@ -61,7 +61,8 @@ pub(crate) async fn start_maintenance(
     Query(NoParams {}): Query<NoParams>,
     Body(MaintenanceRequest { reason, lasts }): Body<MaintenanceRequest>,
 ) -> Result<Success<Option<String>>, Failure> {
-    let (reason, lasts) = (reason.unwrap_or_default(), duration("lasts", lasts)?);
+    let reason = reason.unwrap_or_default();
+    let lasts = duration("lasts", lasts)?;
     let request = admin.request(v1::SetMaintenanceRequest { name, maintenance: true, reason, lasts });
     admin.service.set_maintenance(request).await.map_err(failure)?;
     Ok(Success::of(None))
@@ -94,6 +95,7 @@ pub(crate) async fn remove_node(
     if matches!(action, NodeRemoval::Forget) && reason.is_some() {
         return Err(Failure::bad("parameter reason: only valid with `action=revoke`"));
     }
+
     let removal = async move {
         match action {
             NodeRemoval::Revoke => {

@@ -91,7 +91,8 @@ pub(crate) struct Node {
 
 impl From<&NodeVerdict> for Node {
     fn from(node: &NodeVerdict) -> Node {
-        let (facts, maintenance) = (node.facts.as_ref(), node.member.maintenance.as_ref());
+        let facts = node.facts.as_ref();
+        let maintenance = node.member.maintenance.as_ref();
         Node {
             node: node.member.name.to_string(),
             hostname: hostname_of(node),
@@ -144,7 +145,8 @@ pub(crate) async fn list(
     State(rest): State<Rest>,
     Query(asked): Query<NodesParams>,
 ) -> Result<Success<Vec<Node>>, Failure> {
-    let (most, snapshot) = (asked.page_size()?, rest.snapshot());
+    let most = asked.page_size()?;
+    let snapshot = rest.snapshot();
     let of = |node: &&NodeVerdict| asked.cluster.as_deref().is_none_or(|it| it == &*node.member.cluster);
     let after = asked.after.as_deref().unwrap_or("");
     let all: Vec<&NodeVerdict> =
@@ -180,5 +182,6 @@ pub(crate) async fn get(
             portless_instances,
         }
     };
+
     Ok(Success::of(rest.read(detail).await?))
 }

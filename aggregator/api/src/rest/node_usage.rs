@@ -58,6 +58,7 @@ pub(crate) fn read<'a>(
 ) -> Readings {
     let parse = |name: &str| Selector::parse(name).ok();
     let cpu = parse(catalog::CPU_SECONDS.name);
+
     let disk = [
         catalog::FILESYSTEM_SIZE.name,
         catalog::FILESYSTEM_FREE.name,
@@ -65,7 +66,9 @@ pub(crate) fn read<'a>(
         catalog::FILESYSTEM_READONLY.name,
     ]
     .map(parse);
-    let (now, mut storage_reads) = (rest.clock.now().wall, 0..STORAGE_READS_MAX);
+
+    let now = rest.clock.now().wall;
+    let mut storage_reads = 0..STORAGE_READS_MAX;
     let reading = |member: &Member| {
         let members = std::slice::from_ref(member);
         let source = Source { members, live: &rest.live, store: &*rest.store, now };
@@ -74,6 +77,7 @@ pub(crate) fn read<'a>(
             let percent = previous.get(&member.id).and_then(|previous| previous.cpu_percent_until(cpu));
             percent.or_else(|| storage_reads.next().and_then(|_| stored_cpu_percent(source, member)))
         });
+
         let memory_percent = memory_bytes(source).and_then(|(used, total, _)| rounded(100.0 * used / total));
         let disks = disk.each_ref().map(|selector| by_mountpoint(source, selector.as_ref()));
         let (disk_percent, disk_mountpoint) = fullest(&disks).unzip();
@@ -82,6 +86,7 @@ pub(crate) fn read<'a>(
             Reading { usage: NodeUsage { cpu_percent, memory_percent, disk_percent, disk_mountpoint }, cpu },
         )
     };
+
     members.map(reading).collect()
 }
 
@@ -95,12 +100,14 @@ impl Reading {
 impl CpuSeconds {
     fn sum(series: &[Found<'_>]) -> Option<CpuSeconds> {
         let idle = series.iter().filter(|found| matches!(found.label("mode"), "idle" | "iowait"));
-        let (idle, total) = (idle.filter_map(value).sum(), series.iter().filter_map(value).sum());
+        let idle = idle.filter_map(value).sum();
+        let total = series.iter().filter_map(value).sum();
         (!series.is_empty()).then_some(CpuSeconds { series: series.len(), idle, total })
     }
 
     fn percent_since(self, before: CpuSeconds) -> Option<f64> {
-        let (idle, total) = (self.idle - before.idle, self.total - before.total);
+        let idle = self.idle - before.idle;
+        let total = self.total - before.total;
         let is_comparable = self.series == before.series && total > 0.0;
         // The kernel's iowait counter can decrease.
         rounded((100.0 * (total - idle) / total).clamp(0.0, 100.0)).filter(|_| is_comparable)

@@ -129,8 +129,11 @@ async fn put(
     body: NoticeRequest,
 ) -> Result<Success<NoticeRecord>, Failure> {
     let mut request = v1::PutNoticeRequest::default();
-    (request.id, request.kind, request.title) = (id, body.kind, body.title);
-    (request.text, request.resolved) = (body.text, body.resolved);
+    request.id = id;
+    request.kind = body.kind;
+    request.title = body.title;
+    request.text = body.text;
+    request.resolved = body.resolved;
     let response = notices.service.put_notice(notices.request(request)).await.map_err(failure)?.into_inner();
     Ok(Success { warnings: response.warnings, ..Success::of(response.notice.unwrap_or_default().into()) })
 }

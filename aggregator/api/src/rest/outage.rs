@@ -67,11 +67,13 @@ pub(crate) async fn list(
     };
     let period = (time("from", from)?, time("to", to)?);
     let report = checks.handler()?.outages(&name, period).await.map_err(refused)?;
+
     let record = |outage: &Outage| OutageRecord {
         start: outage.start.to_string(),
         end: outage.end.map(|end| end.to_string()),
         down_seconds: outage.down_seconds,
     };
+
     let list = OutageList {
         from: report.start.to_string(),
         to: report.end.to_string(),

@@ -134,7 +134,8 @@ pub(crate) async fn make(
     State(rest): State<Rest>,
     Body(asked): Body<PlanParams>,
 ) -> Result<Success<PlanRecord>, Failure> {
-    let (from, to) = (moment("from", asked.from.as_deref())?, moment("to", asked.to.as_deref())?);
+    let from = moment("from", asked.from.as_deref())?;
+    let to = moment("to", asked.to.as_deref())?;
     let request = Request { files: asked.files.into_iter().collect(), from, to };
     let refused = |error: PlanError| Failure::new(error.kind().into(), chain(&error));
     let replaced = asked.replaces.map(|id| rest.rules.book.find(&id)).transpose();
@@ -148,11 +149,13 @@ pub(crate) async fn make(
             });
         }
     }
+
     Err(Failure::new(FailureKind::Unavailable, "the plan was aborted"))
 }
 
 fn record(plan: &Plan, alert_names: Option<&[String]>) -> PlanRecord {
-    let (difference, days) = (&plan.difference, plan.days());
+    let difference = &plan.difference;
+    let days = plan.days();
     let rows = |rows: &[PlannedRule]| rows.iter().map(|one| row(one, days)).collect();
     let is_other = |change: Change| change != Change::Same;
     let is_listed = |one: &&PlannedAlert| {
@@ -161,6 +164,7 @@ fn record(plan: &Plan, alert_names: Option<&[String]>) -> PlanRecord {
         labels.any(|(label, value)| label == "alertname" && names.iter().any(|name| name == value))
     };
     let alerts = difference.alerts.iter().filter(is_listed).take(LISTED_MAX);
+
     let pages = difference.pages.iter().filter(|one| is_other(one.change)).take(LISTED_MAX);
     PlanRecord {
         from: plan.span.from,

@@ -139,7 +139,8 @@ pub(crate) async fn list(
 async fn current(rest: &Rest, asked: &ProcessesParams) -> Result<Success<Vec<Process>>, Failure> {
     let most = limit(asked.limit, 100, 10_000)?;
     let nodes = resolve_or_all(&rest.snapshot(), asked.hostname.as_deref())?;
-    let (mut rows, mut warnings) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut warnings = Vec::new();
     for (node, answer) in ask(rest, nodes, RequestKind::ProcessTable).await? {
         match answer {
             Ok(ResponseBody::Processes(table)) => {
@@ -155,6 +156,7 @@ async fn current(rest: &Rest, asked: &ProcessesParams) -> Result<Success<Vec<Pro
             Err(error) => warnings.push(error.to_string()),
         }
     }
+
     rows.sort_by(|a, b| b.cpu_percent.total_cmp(&a.cpu_percent).then(b.memory_bytes.cmp(&a.memory_bytes)));
     rows.truncate(most);
     Ok(Success { data: rows, warnings, infos: Vec::new() })

@@ -29,14 +29,18 @@ pub(crate) async fn reload(
     Extension(caller): Extension<Principal>,
 ) -> Result<Success<String>, Failure> {
     let failed = |text: String| Failure::new(FailureKind::Internal, text);
+
     // Audit the caller here, because the reload's result is attributed to the signal.
-    let (what, now) = (("configuration", "requested over HTTP".to_owned()), rest.clock.now().wall);
+    let what = ("configuration", "requested over HTTP".to_owned());
+    let now = rest.clock.now().wall;
     let noted = rest.board.registry.note_done((&caller.name, "reload"), what, now).await;
     noted.map_err(|error| failed(chain(&error)))?;
+
     let mut configuration = rest.configuration.clone();
     let last = |now: &Configuration| now.last_reload.as_ref().map(|last| last.at);
     let before = last(&configuration.borrow());
     kill_process(getpid(), Signal::HUP).map_err(|error| failed(format!("failed to reload: {error}")))?;
+
     let done = timeout(WITHIN, configuration.wait_for(|now| last(now) != before)).await;
     let done = done.ok().and_then(|done| done.ok()?.last_reload.clone());
     match done {

@@ -135,15 +135,18 @@ pub(crate) async fn delete_status_page(
 
 async fn put(stored: &Bridge<StoredSettings>, kind: &str, name: String, body: &Definition) -> Outcome {
     let mut request = current::PutSettingRequest::default();
-    (request.kind, request.name) = (kind.to_owned(), name);
-    (request.definition, request.replace) = (Some(json::structure(body)), true);
+    request.kind = kind.to_owned();
+    request.name = name;
+    request.definition = Some(json::structure(body));
+    request.replace = true;
     let response = stored.service.put_setting(stored.request(request)).await.map_err(failure)?;
     Ok(Success { warnings: response.into_inner().warnings, ..Success::of(None) })
 }
 
 async fn delete(stored: &Bridge<StoredSettings>, kind: &str, name: String) -> Outcome {
     let mut request = current::DeleteSettingRequest::default();
-    (request.kind, request.name) = (kind.to_owned(), name);
+    request.kind = kind.to_owned();
+    request.name = name;
     stored.service.delete_setting(stored.request(request)).await.map_err(failure)?;
     Ok(Success::of(None))
 }

@@ -65,7 +65,8 @@ pub(crate) async fn get(
 ) -> Result<(StatusCode, Json<Status>), Failure> {
     let health = Health::of(&rest, &checks.services(), &sources);
     let code = health.code();
-    let (clusters, system) = (ClusterHealth::all(&rest), System::own());
+    let clusters = ClusterHealth::all(&rest);
+    let system = System::own();
     Ok((code, Json(Status { health, clusters, system })))
 }
 

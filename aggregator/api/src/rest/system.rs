@@ -151,6 +151,8 @@ pub(crate) async fn health(
         clusters: ClusterHealth::all(&rest),
         nodes: rest.snapshot().nodes.iter().map(Node::from).collect(),
     });
-    answer.infos.extend(services.is_empty().then(|| "no services are checked".to_owned()));
+    if services.is_empty() {
+        answer.infos.push("no services are checked".to_owned());
+    }
     Ok(answer)
 }

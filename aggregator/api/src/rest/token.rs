@@ -118,6 +118,7 @@ pub(crate) fn records(tokens: Vec<v1::Token>, auth_cache: &AuthCache) -> Vec<Tok
         uses: token.uses,
         join: token.join.map(Into::into),
     };
+
     tokens.into_iter().map(record).collect()
 }
 
@@ -142,7 +143,8 @@ pub(crate) async fn create_token(
     Query(NoParams {}): Query<NoParams>,
     Body(request): Body<TokenRequest>,
 ) -> Result<Success<CreatedToken>, Failure> {
-    let (user, request) = (admin.user()?, request.into_grpc()?);
+    let user = admin.user()?;
+    let request = request.into_grpc()?;
     let creation = async move {
         let new = admin.service.create_token(request_from(user.clone(), request)).await?.into_inner();
         admin.audit_api_token(&user, format!("created token {}", new.token_id)).await;
@@ -150,7 +152,8 @@ pub(crate) async fn create_token(
     };
     let v1::CreateTokenResponse { token_id, token, command, expires, warnings } =
         finish(creation).await.map_err(failure).map_err(with_json_keys)?;
-    let (command, expires) = (non_empty(command), rfc3339(expires).unwrap_or_default());
+    let command = non_empty(command);
+    let expires = rfc3339(expires).unwrap_or_default();
     Ok(Success { warnings, ..Success::of(CreatedToken { token_id, token, command, expires }) })
 }
 

@@ -100,8 +100,10 @@ impl TokenRequest {
     pub(crate) fn into_grpc(self) -> Result<v1::CreateTokenRequest, Failure> {
         let (subject, lifetime) = match self {
             TokenRequest::Node { name, role, cluster, zone, weight, labels, replace, lifetime } => {
-                let (cluster, zone) = (cluster.unwrap_or_default(), zone.unwrap_or_default());
-                let (role, weight) = (node_role(role), positive("weight", weight)?);
+                let cluster = cluster.unwrap_or_default();
+                let zone = zone.unwrap_or_default();
+                let role = node_role(role);
+                let weight = positive("weight", weight)?;
                 let node = v1::NodeDeclaration { name, cluster, role, zone, weight, replace, labels };
                 (Subject::Node(node), lifetime)
             }

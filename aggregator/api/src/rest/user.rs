@@ -100,14 +100,18 @@ pub(crate) async fn revoke_user(
     Path(name): Path,
     Query(params): Query<RevokeParams>,
 ) -> Result<Success<UserRevocation>, Failure> {
-    let (caller, auth_cache) = (admin.user()?, admin.service.auth_cache());
+    let caller = admin.user()?;
+    let auth_cache = admin.service.auth_cache();
+
     if *caller.name == *name {
         let text = format!(
             "`{name}` is your own user: ask another admin, or run `quorate users revoke {name} --force`"
         );
         return Err(Failure::new(FailureKind::Conflict, text));
     }
-    let (reason, dry_run) = (params.reason.unwrap_or_default(), params.dry_run.unwrap_or_default());
+
+    let reason = params.reason.unwrap_or_default();
+    let dry_run = params.dry_run.unwrap_or_default();
     let revocation = async move {
         let change = format!("revoked user {name}");
         let request = v1::RevokeUserRequest { name, reason, force: false, dry_run };
@@ -120,6 +124,7 @@ pub(crate) async fn revoke_user(
     };
     let v1::RevokeUserResponse { user, already_revoked, tokens, enrolled_users } =
         finish(revocation).await.map_err(failure)?;
-    let (user, tokens) = (user.map(|user| User::new(user, &auth_cache)), records(tokens, &auth_cache));
+    let user = user.map(|user| User::new(user, &auth_cache));
+    let tokens = records(tokens, &auth_cache);
     Ok(Success::of(UserRevocation { user, already_revoked, tokens, enrolled_users }))
 }

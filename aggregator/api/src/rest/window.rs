@@ -161,14 +161,20 @@ async fn put(
     id: String,
     body: WindowRequest,
 ) -> Result<Success<WindowRecord>, Failure> {
-    let (mut request, mut window) =
-        (current::PutWindowRequest::default(), current::MaintenanceWindow::default());
+    let mut request = current::PutWindowRequest::default();
+    let mut window = current::MaintenanceWindow::default();
     window.start = body.start.as_deref().map(|text| start(text, &body.time_zone)).transpose()?.map(timestamp);
-    (window.id, window.nodes, window.services) = (id, body.nodes, body.services);
-    (window.duration_seconds, window.weekly, window.time_zone) =
-        (body.duration_seconds, body.weekly, body.time_zone);
-    (window.title, window.text, window.comment) = (body.title, body.text, body.comment);
+    window.id = id;
+    window.nodes = body.nodes;
+    window.services = body.services;
+    window.duration_seconds = body.duration_seconds;
+    window.weekly = body.weekly;
+    window.time_zone = body.time_zone;
+    window.title = body.title;
+    window.text = body.text;
+    window.comment = body.comment;
     request.window = Some(window);
+
     let response = windows.service.put_window(windows.request(request)).await.map_err(failure)?;
     Ok(Success::of(response.into_inner().window.unwrap_or_default().into()))
 }

@@ -49,7 +49,8 @@ impl<'a> CpuBudget<'a> {
     ) -> CpuBudget<'a> {
         let (asked, nice, seat) = Default::default();
         let (light, heavy) = if weight == Weight::Heavy { (None, Some(turn)) } else { (Some(turn), None) };
-        let (light, begun) = (RefCell::new(light), worked());
+        let light = RefCell::new(light);
+        let begun = worked();
         let pace = CpuBudget { long, is_left, light, _heavy: heavy, seat, begun, asked, nice };
         if weight == Weight::Doubtful {
             pace.step_back(LAST);
@@ -62,10 +63,12 @@ impl<'a> CpuBudget<'a> {
         if self.is_left.load(Ordering::Relaxed) {
             return Some(Stop::Cancelled);
         }
+
         let asked = self.asked.replace(self.asked.get().wrapping_add(1));
         if !asked.is_multiple_of(LOOK_EVERY) || self.seat.borrow().is_some() {
             return None;
         }
+
         let worked = worked().saturating_sub(self.begun);
         if worked > BRIEF_MAX {
             self.step_back(BEHIND);
@@ -73,6 +76,7 @@ impl<'a> CpuBudget<'a> {
         if worked <= SHORT_MAX {
             return None;
         }
+
         self.step_back(LAST);
         let entered = self.long.enter(self.light.take(), || !self.is_left.load(Ordering::Relaxed));
         entered.map(|seat| drop(self.seat.replace(Some(seat)))).err()

@@ -46,14 +46,17 @@ impl SlowLane {
             counts.waiting += 1;
             turn = None;
         }
+
         while counts.working >= self.seats && is_wanted() {
             let waited = self.left.wait_timeout(counts, LOOK_EVERY);
             counts = waited.unwrap_or_else(PoisonError::into_inner).0;
         }
+
         counts.waiting -= usize::from(is_waiting);
         if !is_wanted() {
             return Err(Stop::Cancelled);
         }
+
         counts.working += 1;
         drop((counts, turn));
         Ok(SlowLanePermit(self))

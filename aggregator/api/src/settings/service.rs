@@ -38,7 +38,9 @@ impl SettingService for StoredSettings {
         &self,
         request: Request<current::PutSettingRequest>,
     ) -> Result<Response<current::PutSettingResponse>, Status> {
-        let (actor, own, request) = (actor(&request)?, self.clone(), request.into_inner());
+        let actor = actor(&request)?;
+        let own = self.clone();
+        let request = request.into_inner();
         let warnings = finish(async move { own.put(&actor, request).await }).await?;
         let mut response = current::PutSettingResponse::default();
         response.warnings = warnings;
@@ -49,7 +51,9 @@ impl SettingService for StoredSettings {
         &self,
         request: Request<current::DeleteSettingRequest>,
     ) -> Result<Response<current::DeleteSettingResponse>, Status> {
-        let (actor, own, request) = (actor(&request)?, self.clone(), request.into_inner());
+        let actor = actor(&request)?;
+        let own = self.clone();
+        let request = request.into_inner();
         finish(async move { own.delete(&actor, &request.kind, &request.name).await }).await?;
         Ok(Response::new(current::DeleteSettingResponse::default()))
     }
@@ -60,12 +64,15 @@ impl StoredSettings {
         let state = self.current();
         let mut response = current::ListSettingsResponse::default();
         response.status_page_in_file = state.file.status_page.enabled;
+
         for (kind, ..) in KINDS {
             for name in state.definitions.names(kind) {
                 let (definition, secrets) = shown(&state.definitions, kind, name);
                 let mut setting = current::Setting::default();
-                (setting.kind, setting.name) = (kind.to_owned(), name.to_owned());
-                (setting.definition, setting.secrets) = (Some(json::structure(&definition)), secrets);
+                setting.kind = kind.to_owned();
+                setting.name = name.to_owned();
+                setting.definition = Some(json::structure(&definition));
+                setting.secrets = secrets;
                 setting.problem =
                     state.merged.problems.get(&(kind, name.to_owned())).cloned().unwrap_or_default();
                 response.settings.push(setting);
@@ -76,17 +83,22 @@ impl StoredSettings {
 
     /// Returns warnings.
     async fn put(&self, actor: &str, request: current::PutSettingRequest) -> Result<Vec<String>, Status> {
-        let ((kind, action, _), name) = (kind_of(&request.kind)?, request.name.as_str());
+        let (kind, action, _) = kind_of(&request.kind)?;
+        let name = request.name.as_str();
+
         if self.registry.is_short_of_space() {
             return Err(Status::unavailable("the aggregator's disk is full: free some space and try again"));
         }
+
         let _turn = self.turn.lock().await;
         let (merge, text, mut change) = self.validate(kind, &request).await?;
         storage::write(&mut change, kind, name, &text).await.map_err(failed)?;
+
         let definition = Value::Object(shown(&merge.definitions, kind, name).0);
         let given = request.definition.as_ref().map(|definition| json::object(definition.clone()));
         let line = Audit::new(actor, action, name, detail(kind, &definition, &given.unwrap_or_default()));
         self.registry.commit(change, line, self.clock.now().wall).await.map_err(failed)?;
+
         let stays_on = kind == STATUS_PAGE && merge.file.status_page.enabled && definition["enabled"] != true;
         self.apply(merge).await?;
         let warning = "the status page stays on, with the services of the configuration file";
@@ -129,10 +141,12 @@ impl StoredSettings {
             }
             error => failed(error),
         })?;
+
         let definitions = storage::read(&mut change).await.map_err(failed)?;
         if kind == RECEIVER && !is_in_file {
             check_unused(&definitions, name)?;
         }
+
         let line = Audit::new(actor, action, name, String::new());
         self.registry.commit(change, line, self.clock.now().wall).await.map_err(failed)?;
         self.set(definitions).await
@@ -141,7 +155,8 @@ impl StoredSettings {
 
 /// Checks the name and the limits, and returns the text to store.
 fn encode(request: &current::PutSettingRequest, stored: &Definitions) -> Result<String, Status> {
-    let (kind, name) = (request.kind.as_str(), request.name.as_str());
+    let kind = request.kind.as_str();
+    let name = request.name.as_str();
     let names = stored.names(kind);
     if kind == STATUS_PAGE && !name.is_empty() {
         return Err(status::field("name", "field `name` must be empty for the status page"));
@@ -154,11 +169,13 @@ fn encode(request: &current::PutSettingRequest, stored: &Definitions) -> Result<
             "the limit of {OF_ONE_KIND_MAX} stored {kind}s is reached"
         )));
     }
+
     let mut definition = json::object(request.definition.clone().unwrap_or_default());
     if kind == RECEIVER {
         let old = stored.get(kind, name).unwrap_or_default();
         keep_secrets(&mut definition, &old).map_err(|problem| status::field("definition", problem))?;
     }
+
     let text = Value::Object(definition).to_string();
     if text.len() > DEFINITION_BYTES_MAX {
         return Err(status::field(
@@ -197,7 +214,8 @@ fn shown(definitions: &Definitions, kind: &str, name: &str) -> (Definition, Vec<
 
 /// The audit entry names the secrets that were `given`, because a new URL redirects the notifications.
 fn detail(kind: &str, shown: &Value, given: &Definition) -> String {
-    let (shown, secrets) = (shown.to_string(), without_secrets(given).1.join(", "));
+    let shown = shown.to_string();
+    let secrets = without_secrets(given).1.join(", ");
     if kind == RECEIVER && !secrets.is_empty() {
         return format!("{shown:.1000}, changed secrets: {secrets:.100}");
     }

@@ -10,20 +10,25 @@ pub(super) fn merge(file: &Config, definitions: &Definitions) -> Result<Config, 
     if definitions.names(STATUS_PAGE).is_empty() {
         return Ok(merged);
     }
+
     let mut stored: Config = definitions.section(STATUS_PAGE, "", &["enabled", "title", "service"])?;
     if !stored.enabled {
         return Ok(merged);
     }
+
     merged.enabled = true;
     if definitions.get(STATUS_PAGE, "").is_some_and(|keys| keys.contains_key("title")) {
         merged.title.clone_from(&stored.title);
     }
+
     merged.service.retain(|_| file.enabled);
     stored.service.retain(|service| merged.service.iter().all(|other| other.name != service.name));
     merged.service.append(&mut stored.service);
+
     if merged.service.is_empty() {
         return Err("`service` is empty: choose at least one service".to_owned());
     }
+
     match merged.problems().pop() {
         Some((_, problem)) => Err(problem),
         None => Ok(merged),

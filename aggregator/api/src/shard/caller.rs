@@ -25,7 +25,8 @@ pub(super) fn principal(role: &str, name: &str) -> Result<Principal, Status> {
 
 /// A request on behalf of `user`.
 pub(super) fn request<T>(user: &Principal, message: T) -> Request<T> {
-    let (mut request, value) = (Request::new(message), format!("{} {}", forwarded_role(user), user.name));
+    let mut request = Request::new(message);
+    let value = format!("{} {}", forwarded_role(user), user.name);
     request.metadata_mut().insert_bin(KEY, MetadataValue::from_bytes(value.as_bytes()));
     request
 }

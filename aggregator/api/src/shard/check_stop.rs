@@ -15,7 +15,9 @@ impl Call {
     pub(super) async fn check_stop(&self, request: Bytes) -> Result<v1::CheckStopResponse, Status> {
         let names = decode::<v1::CheckStopRequest>(&request)?.nodes;
         check_count(&names)?;
-        let (auth_cache, placement) = (self.shards.auth_cache(), &self.shards.placement);
+
+        let auth_cache = self.shards.auth_cache();
+        let placement = &self.shards.placement;
         let mut parts: BTreeMap<&str, v1::CheckStopRequest> = BTreeMap::new();
         for name in names {
             let foreign = auth_cache.foreign_member(&name);
@@ -23,9 +25,11 @@ impl Call {
                 foreign.map_or(placement.own(), |member| placement.owner(&member.cluster).name.as_str());
             parts.entry(shard).or_default().nodes.push(name);
         }
+
         let calls: Vec<_> = parts.iter().map(|(shard, part)| self.ask_shard(shard, encode(part))).collect();
         let mut all = v1::Safety::default();
         all.safe = true;
+
         for response in try_join_all(calls).await? {
             let part = decode::<v1::CheckStopResponse>(&response)?.safety.unwrap_or_default();
             all.safe &= part.safe;
@@ -33,6 +37,7 @@ impl Call {
             all.reasons.extend(part.reasons);
             all.notes.extend(part.notes);
         }
+
         let mut response = v1::CheckStopResponse::default();
         response.safety = Some(all);
         Ok(response)

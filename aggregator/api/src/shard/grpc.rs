@@ -54,7 +54,8 @@ impl Shards {
     fn redirect(&self, node: &str) -> Option<Status> {
         let auth_cache = self.auth_cache();
         let cluster = &auth_cache.foreign_member(node)?.cluster;
-        let (owner, own) = (self.placement.owner(cluster), self.placement.own());
+        let owner = self.placement.owner(cluster);
+        let own = self.placement.own();
         let addresses = owner.addresses.join(",");
         let mut status = Status::failed_precondition(format!(
             "node {node} is in cluster {cluster}, which belongs to shard {}, not {own}: connect to {addresses}",
@@ -69,10 +70,12 @@ impl Shards {
 
 async fn dispatch(State(front): State<Front>, request: axum::extract::Request) -> http::Response<Body> {
     let Front { shards, local, request_bytes_max } = front;
-    let (path, extensions) = (request.uri().path(), request.extensions());
+    let path = request.uri().path();
+    let extensions = request.extensions();
     let Some(user) = extensions.get::<Principal>().cloned() else {
         return Status::unauthenticated("unauthenticated").into_http();
     };
+
     // Any shard renews certificates, and thereby tells an agent its addresses.
     if user.role == Role::Agent
         && !path.starts_with("/quorate.v1.RenewalService/")
@@ -80,6 +83,7 @@ async fn dispatch(State(front): State<Front>, request: axum::extract::Request) -
     {
         return refusal.into_http();
     }
+
     let certificate = extensions.get::<Arc<Peer>>().and_then(|peer| peer.certificate.as_ref());
     let is_forwarded = certificate.is_some_and(|it| it.identity.role == Role::Aggregator);
     let method = Method::of(path).filter(|_| !is_forwarded);
@@ -94,8 +98,10 @@ async fn dispatch(State(front): State<Front>, request: axum::extract::Request) -
         }
         return response;
     };
+
     let call = Call { shards, local, path, user, extensions: extensions.clone() };
     let mut server = tonic::server::Grpc::new(Raw).max_decoding_message_size(request_bytes_max);
+
     // On the wire, a unary response is a stream of one message.
     let respond =
         service_fn(move |request: Request<Bytes>| call.clone().respond(method, request.into_inner()));
@@ -213,6 +219,7 @@ impl Call {
             Err(status) if status.code() == Code::NotFound => all.not_found = Some(status),
             Err(status) => return Err(status),
         }
+
         for (link, result) in remote {
             match result.and_then(|response| decode(&response)) {
                 Ok(response) => all.push(&link.shard.name, response),
@@ -273,7 +280,9 @@ impl Call {
         let mut all = v1::ListTargetsResponse::default();
         all.unreachable_shards = unreachable;
         for (mut response, shard) in responses.into_iter().zip(shards) {
-            response.targets.iter_mut().for_each(|target| target.shard.clone_from(&shard));
+            for target in &mut response.targets {
+                target.shard.clone_from(&shard);
+            }
             all.targets.extend(response.targets);
             all.left_out += response.left_out;
         }
@@ -302,9 +311,11 @@ impl Call {
     pub(super) async fn lookup_elsewhere(&self, request: Bytes, not_found: Status) -> Result<Bytes, Status> {
         let is_trial = matches!(Method::of(self.path.path()), Some(Method::AddQuorum));
         let deadline = if is_trial { crate::quorums::ADD_DEADLINE } else { LOOKUP_DEADLINE };
+
         let mut calls: FuturesUnordered<_> =
             self.shards.links.iter().map(|link| self.remote(link, request.clone(), deadline)).collect();
-        let (mut unreachable, mut refusal) = (Vec::new(), None);
+        let mut unreachable = Vec::new();
+        let mut refusal = None;
         while let Some((link, result)) = calls.next().await {
             match result {
                 Ok(response) => return Ok(response),
@@ -313,6 +324,7 @@ impl Call {
                 Err(status) => refusal = Some(status),
             }
         }
+
         Err(refusal.unwrap_or_else(|| match unreachable.is_empty() {
             true => not_found,
             false => Status::unavailable(not_found_so_far(&unreachable)),
@@ -325,6 +337,7 @@ impl Call {
         if !(1..ALERT_ID_DIGITS).contains(&prefix.alert_id.len()) {
             return Ok(request);
         }
+
         let get = Call { path: PathAndQuery::from_static(GET_ALERT), ..self.clone() };
         let found = get.gather::<current::GetAlertResponse>(encode(&prefix)).await?.responses;
         let ids: Vec<String> = found.into_iter().filter_map(|response| Some(response.alert?.id)).collect();

@@ -81,7 +81,8 @@ impl Call {
             }
         };
         let opened = link.unless_lost(QUERY_DEADLINE, open).await;
-        let (messages, link) = (opened.map_err(|status| name_shard(link, status))?, link.clone());
+        let messages = opened.map_err(|status| name_shard(link, status))?;
+        let link = link.clone();
         Ok(Response::new(messages.map_err(move |status| name_shard(&link, status)).boxed()))
     }
 }
@@ -106,6 +107,7 @@ pub(super) fn annotate(messages: Messages, omission: Option<Omission>, notes: No
         Notes::Nowhere => omission.add_note(&mut headers),
         Notes::Field(_) | Notes::RangeEnd => omission.add_shards(&mut headers),
     }
+
     let mut field = Some(omission.field());
     let mut note = Some(omission.note);
     let annotated = messages.map_ok(move |message| {

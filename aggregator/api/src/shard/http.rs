@@ -52,12 +52,15 @@ async fn dispatch(State(shards): State<Arc<Shards>>, mut request: Request, next:
     let Some((route, user)) = route.zip(request.extensions().get::<Principal>().cloned()) else {
         return next.run(request).await;
     };
+
     match route {
         Route::Complete => next.run(request).await,
         Route::Tail => tail(&shards, request, next).await,
         Route::OwnShardStream(subject) => {
             let mut response = next.run(request).await;
-            shards.omission(subject).iter().for_each(|it| it.add_note(response.headers_mut()));
+            for it in &shards.omission(subject) {
+                it.add_note(response.headers_mut());
+            }
             response
         }
         _ => buffered(&shards, route, &user, request, next).await,
@@ -68,6 +71,7 @@ async fn dispatch(State(shards): State<Arc<Shards>>, mut request: Request, next:
 async fn tail(shards: &Shards, request: Request, next: Next) -> Response {
     let mut head = Request::new(Body::empty());
     *head.uri_mut() = request.uri().clone();
+
     let parameters = Parameters::from_request(head, &()).await.unwrap_or_default();
     match shards.target(Language::LogQl, parameters.get("query").as_slice()) {
         Target::Remote(link) => {
@@ -77,7 +81,9 @@ async fn tail(shards: &Shards, request: Request, next: Next) -> Response {
         }
         Target::Local(omission) => {
             let mut response = next.run(request).await;
-            omission.iter().for_each(|it| it.add_note(response.headers_mut()));
+            for it in &omission {
+                it.add_note(response.headers_mut());
+            }
             response
         }
     }
@@ -91,6 +97,7 @@ async fn buffered(shards: &Shards, route: Route, user: &Principal, request: Requ
         Err(error) => return Failure::bad(error.body_text()).into_response(),
     };
     parts.headers.remove(ACCEPT_ENCODING);
+
     let forward = v1::ForwardHttpRequest {
         user: user.name.to_string(),
         role: caller::forwarded_role(user).to_string(),
@@ -104,6 +111,7 @@ async fn buffered(shards: &Shards, route: Route, user: &Principal, request: Requ
             .to_owned(),
         body: body.to_vec(),
     };
+
     let uri = parts.uri.clone();
     let request = || Request::from_parts(parts.clone(), Body::from(body.clone()));
     let local = next.run(request());
@@ -190,6 +198,7 @@ async fn lookup(shards: &Shards, request: &v1::ForwardHttpRequest, local: Respon
     if local.status() != StatusCode::NOT_FOUND {
         return local;
     }
+
     let mut calls: FuturesUnordered<_> =
         shards.links.iter().map(|it| ask(it, request, LOOKUP_DEADLINE)).collect();
     let mut unreachable = Vec::new();
@@ -200,6 +209,7 @@ async fn lookup(shards: &Shards, request: &v1::ForwardHttpRequest, local: Respon
             Err(shard) => unreachable.push(shard),
         }
     }
+
     not_found(local, &unreachable)
 }
 
@@ -212,7 +222,8 @@ fn not_found(local: Response, unreachable: &[UnreachableShard]) -> Response {
 }
 
 async fn merged(shards: &Shards, list: List, uri: &Uri, local: Response, remote: Vec<Reply>) -> Response {
-    let (mut bodies, mut unreachable) = (Vec::new(), Vec::new());
+    let mut bodies = Vec::new();
+    let mut unreachable = Vec::new();
     for (link, reply) in shards.links.iter().zip(remote) {
         match reply {
             Ok((StatusCode::OK, body)) => bodies.push(body),
@@ -225,12 +236,14 @@ async fn merged(shards: &Shards, list: List, uri: &Uri, local: Response, remote:
             Err(shard) => unreachable.push(shard),
         }
     }
+
     match local.status() {
         StatusCode::OK => bodies.insert(0, json_of(local).await),
         StatusCode::NOT_FOUND if bodies.is_empty() => return not_found(local, &unreachable),
         StatusCode::NOT_FOUND => {}
         _ => return local,
     }
+
     respond(list.merge(bodies, uri, &shards.unknown(&unreachable)), &unreachable)
 }
 
@@ -242,6 +255,7 @@ impl List {
             List::Targets => "/data/activeTargets",
             List::Alertmanager => "",
         };
+
         // `infos` says that another page follows.
         let had_more = bodies.iter().any(|body| body.get("infos").is_some());
         let was_cut = bodies.iter().any(|body| body.get("warnings").is_some());
@@ -267,6 +281,7 @@ impl List {
                 };
                 let missing = unknown.nodes(page, &items.iter().map(|it| text(it, "node")).collect());
                 items.extend(missing.iter().map(|node| json!(Node::from(node))));
+
                 let has_more =
                     merge::page(&mut items, page.size, |it| text(it, "node").to_owned()) || had_more;
                 (
@@ -288,6 +303,7 @@ impl List {
                 (Value::from_iter([("alerts", items)]), info)
             }
         };
+
         let fields = [("status", "success".into()), ("data", data)];
         Value::from_iter(fields.into_iter().chain(info.map(|info| ("infos", json!([info])))))
     }

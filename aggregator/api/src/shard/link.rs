@@ -64,7 +64,8 @@ impl Link {
 
     pub(crate) fn outage(&self) -> Option<UnreachableShard> {
         let State::Down { reason, since } = &*self.state.borrow() else { return None };
-        let (name, reason) = (self.shard.name.clone(), reason.clone());
+        let name = self.shard.name.clone();
+        let reason = reason.clone();
         Some(UnreachableShard { name, reason, since: Some(timestamp(*since)) })
     }
 
@@ -144,7 +145,9 @@ impl Link {
         let connected = any_channel(&self.shard.addresses, tls()?, Options::CALL).await;
         let (address, channel) = connected.map_err(|error| format!("{error}: {}", root_cause(&error)))?;
         self.streams.follow(&address, tls).await;
-        let (mut client, shard) = (ShardServiceClient::new(channel.clone()), &self.shard.name);
+
+        let mut client = ShardServiceClient::new(channel.clone());
+        let shard = &self.shard.name;
         loop {
             let response = within(LIST_DEADLINE, client.ping_shard(v1::PingShardRequest {})).await;
             let response = response.map_err(|status| format!("`{address}`: {}", ping_error(&status)))?;
@@ -168,7 +171,8 @@ impl Link {
             sleep(PAUSE).await;
             let failure = self.push_silences(notify).await.err().filter(|_| self.agrees().is_some());
             if let Some(status) = failure.as_ref().filter(|_| !was_failing) {
-                let (shard, error) = (&self.shard.name, reason(status));
+                let shard = &self.shard.name;
+                let error = reason(status);
                 tracing::warn!(class = "failure", shard, error, "failed to copy silences, retrying");
             }
             was_failing = failure.is_some();
@@ -185,6 +189,7 @@ impl Link {
                 // Forget evicted silences.
                 copied.clear();
             }
+
             let new: Vec<_> = all.iter().filter(|it| copied.get(&it.id) != Some(&it.until)).collect();
             for batch in new.chunks(SILENCES_PER_CALL) {
                 let silences = batch.iter().map(|silence| silence.encode()).collect();
@@ -193,6 +198,7 @@ impl Link {
             }
             Ok(())
         };
+
         within(LIST_DEADLINE, push).await
     }
 }

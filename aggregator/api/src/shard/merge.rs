@@ -82,7 +82,8 @@ pub(super) fn gaps(lists: Vec<v1::ListGapsResponse>, limit: u32) -> v1::ListGaps
 
 /// The `data` of `/api/v1/targets`, from all active targets and the rest of each shard's response.
 pub(super) fn targets(active: Vec<Value>, bodies: Vec<Value>) -> Value {
-    let (mut dropped, mut counts) = (Vec::new(), BTreeMap::<String, u64>::new());
+    let mut dropped = Vec::new();
+    let mut counts = BTreeMap::<String, u64>::new();
     for mut body in bodies {
         if let Some(targets) = body.pointer_mut("/data/droppedTargets").and_then(Value::as_array_mut) {
             dropped.append(targets);

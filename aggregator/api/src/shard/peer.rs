@@ -40,7 +40,8 @@ impl PeerLease {
 pub async fn peer_alerts(address: &str, tls: &TlsSource) -> Option<OpenAlerts> {
     let channel = channel(address, tls().ok()?, Options::CALL).await.ok()?;
     let mut client = AlertServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let (mut open, mut page_token) = (OpenAlerts::new(), String::new());
+    let mut open = OpenAlerts::new();
+    let mut page_token = String::new();
     loop {
         let request = caller::request(&viewer(), ListAlertsRequest { page_token, ..Default::default() });
         let page = client.list_alerts(request).await.ok()?.into_inner();

@@ -29,7 +29,8 @@ pub(super) enum Target<'a> {
 impl Shards {
     /// For a request that selects what any of its queries does. Without one, it selects everything.
     pub(super) fn target(&self, language: Language, queries: &[&str]) -> Target<'_> {
-        let (auth_cache, own) = (self.auth_cache(), self.placement.own());
+        let auth_cache = self.auth_cache();
+        let own = self.placement.own();
         let reads_fleet = language == Language::PromQl && self.reads_fleet;
         let owners = owners_of_all(language, queries, &auth_cache);
         let only = owners.as_ref().filter(|owners| owners.len() == 1).and_then(|owners| owners.first());
@@ -37,6 +38,7 @@ impl Shards {
             Some(link) if !reads_fleet || link.outage().is_none() => return Target::Remote(link),
             _ => {}
         }
+
         let is_selected = |name: &str| owners.as_ref().is_none_or(|owners| owners.contains(name));
         let links = self.links.iter().filter(|link| is_selected(&link.shard.name));
         let (shards, note): (Vec<String>, _) = if reads_fleet {
@@ -51,6 +53,7 @@ impl Shards {
                 format!("the result covers only shard {own}: {advice}"),
             )
         };
+
         Target::Local((!shards.is_empty()).then_some(Omission { shards, note }))
     }
 
@@ -97,7 +100,8 @@ fn owners<'a>(language: Language, query: &str, auth_cache: &'a AuthCache) -> Opt
 
 /// Names that the registry does not list may be labels of series that were written to this shard, so they are its own.
 fn owners_of<'a>(selection: &Selection, auth_cache: &'a AuthCache) -> Option<Vec<&'a str>> {
-    let (placement, exact) = (auth_cache.placement()?, selection.exact());
+    let placement = auth_cache.placement()?;
+    let exact = selection.exact();
     let listed = |label: &str| exact.iter().find(|(name, _)| *name == label).map(|(_, values)| values.iter());
     let foreign: Vec<_> = match listed("node") {
         Some(nodes) => nodes.map(|node| auth_cache.foreign_member(node)).collect(),
@@ -107,7 +111,8 @@ fn owners_of<'a>(selection: &Selection, auth_cache: &'a AuthCache) -> Option<Vec
             listed("cluster")?.map(any_member).collect()
         }
     };
-    let owners = foreign.iter().map(|it| it.map_or(placement.own(), |it| &placement.owner(&it.cluster).name));
+    let owners =
+        foreign.iter().map(|node| node.map_or(placement.own(), |node| &placement.owner(&node.cluster).name));
     Some(owners.collect())
 }
 

@@ -75,6 +75,7 @@ pub(super) async fn annotate(response: Response, omission: Option<Omission>, not
         omission.add_note(&mut parts.headers);
         return Response::from_parts(parts, body.into());
     };
+
     omission.add_shards(&mut parts.headers);
     parts.headers.remove(CONTENT_LENGTH);
     Response::from_parts(parts, annotated.into())

@@ -32,7 +32,8 @@ impl ShardService for Service {
         &self,
         _: Request<v1::PingShardRequest>,
     ) -> Result<Response<v1::PingShardResponse>, Status> {
-        let (name, digest) = (self.shards.placement.own().to_owned(), self.shards.config_digest());
+        let name = self.shards.placement.own().to_owned();
+        let digest = self.shards.config_digest();
         Ok(Response::new(v1::PingShardResponse { name, config_digest: digest.into() }))
     }
 
@@ -40,7 +41,8 @@ impl ShardService for Service {
         &self,
         request: Request<v1::MergeSilencesRequest>,
     ) -> Result<Response<v1::MergeSilencesResponse>, Status> {
-        let (notify, now) = (self.shards.notify.clone(), self.shards.clock.now().wall);
+        let notify = self.shards.notify.clone();
+        let now = self.shards.clock.now().wall;
         let silences = request.into_inner().silences;
         finish(async move { notify.merge_silences(&silences, now).await.map_err(|error| refused(&error)) })
             .await?;
@@ -53,15 +55,18 @@ impl ShardService for Service {
     ) -> Result<Response<v1::ForwardHttpResponse>, Status> {
         let v1::ForwardHttpRequest { user, role, method, path_and_query, content_type, body } =
             request.into_inner();
+
         let user = caller::principal(&role, &user)?;
         let role = user.role;
         let request = http::Request::builder().method(&*method).uri(path_and_query).extension(user);
         let request = request.header(http::header::CONTENT_TYPE, content_type).body(Body::from(body));
         let request = request.map_err(|error| Status::invalid_argument(error.to_string()))?;
-        let (method, path) = (request.method(), request.uri().path());
+        let method = request.method();
+        let path = request.uri().path();
         if !Route::of(method, path).is_some_and(Route::is_forwarded) {
             return Err(ErrorReason::NotForwarded.status(NOT_FORWARDED));
         }
+
         let allowed = access::least(method, path).and_then(|least| access::check(role, least));
         allowed.map_err(|denied| Status::permission_denied(denied.to_string()))?;
         let Ok(response) = self.http.clone().oneshot(request).await;

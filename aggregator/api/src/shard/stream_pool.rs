@@ -38,10 +38,12 @@ impl StreamPool {
         let mut leader = self.0.lock().await;
         let leader = leader.as_mut().ok_or_else(|| Status::cancelled("not connected yet"))?;
         leader.connections.retain(|connection| connection.strong_count() > 0);
+
         let mut with_room = leader.connections.iter().filter(|it| it.strong_count() < STREAMS_PER_CONNECTION);
         if let Some(connection) = with_room.find_map(Weak::upgrade) {
             return Ok(connection);
         }
+
         let connected = channel(&leader.address, (leader.tls)().map_err(Status::cancelled)?, OPTIONS).await;
         let connection = Arc::new(
             connected.map_err(|error| Status::cancelled(format!("{error}: {}", root_cause(&error))))?,

@@ -29,6 +29,7 @@ impl Unknown<'_> {
     pub(crate) fn nodes(&self, page: NodePage<'_>, reported: &HashSet<&str>) -> Vec<NodeVerdict> {
         let members = self.members(page.cluster).filter(|member| member.name.as_str() > page.after);
         let members = members.take(page.size.saturating_add(1));
+
         let node = |member: &Member| {
             let (reason, since) = self.cause(&member.cluster);
             NodeVerdict {
@@ -43,6 +44,7 @@ impl Unknown<'_> {
                 is_folded: false,
             }
         };
+
         members.filter(|member| !reported.contains(member.name.as_str())).map(node).collect()
     }
 
@@ -70,6 +72,7 @@ impl Unknown<'_> {
         } else {
             (QuorumStatus::Unknown, total / 2 + 1)
         };
+
         let (reason, since) = self.cause(name);
         ClusterVerdict {
             name: name.into(),

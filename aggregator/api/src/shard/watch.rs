@@ -70,12 +70,16 @@ async fn start(call: Call, request: Bytes, state: Box<dyn FleetState>) -> Result
     let local = local.map(|result| result.map_or_else(|status| Event::End(Some(status)), Event::Message));
     let mut events = SelectAll::new();
     events.push(local.chain(stream::iter([Event::End(None)])).map(|event| (0, event)).boxed());
+
     for (link, source) in call.shards.links.iter().zip(1..) {
-        let (call, link, request) = (call.clone(), link.clone(), request.clone());
+        let call = call.clone();
+        let link = link.clone();
+        let request = request.clone();
         let remote = Remote { call, link, request, stream: None, has_failed: false };
         let next = move |mut remote: Remote| async move { Some(((source, remote.next().await), remote)) };
         events.push(stream::unfold(remote, next).boxed());
     }
+
     let awaited = (0..events.len()).collect();
     let merged = Merged { shards: call.shards, events, state, awaited, lost: BTreeMap::new() };
     let next = |mut merged: Merged| async move { Some((merged.next().await.transpose()?, merged)) };
@@ -96,6 +100,7 @@ impl Merged {
                     self.lost.insert(source, shard).map_or(Update::Full(0), |_| Update::Nothing)
                 }
             };
+
             self.awaited.remove(&source);
             match update {
                 _ if !self.awaited.is_empty() => {}
@@ -161,6 +166,7 @@ impl Clusters {
         let mut shard = self.sources.remove(&source).unwrap_or_default();
         let is_watched = |cluster: &str| self.only.is_empty() || cluster == self.only;
         changes.clusters.retain(|it| is_watched(&it.cluster));
+
         // A node that was edited out of the watched cluster is gone for the client.
         changes
             .removed_nodes
@@ -171,6 +177,7 @@ impl Clusters {
             "quorum" | "cluster" => is_watched(&it.subject),
             _ => shard.nodes.contains_key(&it.subject),
         });
+
         // A node that moves may appear on its new shard before it leaves the old one.
         let is_elsewhere = |name: &String| self.sources.values().any(|other| other.nodes.contains_key(name));
         changes.removed_nodes.retain(|name| shard.nodes.remove(name).is_some() && !is_elsewhere(name));
@@ -212,16 +219,19 @@ impl FleetState for Clusters {
     }
 
     fn full(&mut self, missed: u64, unknown: &Unknown<'_>) -> Bytes {
-        let (mut clusters, mut nodes) = (Vec::new(), Vec::new());
+        let mut clusters = Vec::new();
+        let mut nodes = Vec::new();
         for shard in self.sources.values() {
             // Changes do not announce that a cluster has lost its last member.
             let in_use: HashSet<&String> = shard.nodes.values().map(|node| &node.cluster).collect();
             clusters.extend(shard.clusters.values().filter(|it| in_use.contains(&it.cluster)).cloned());
             nodes.extend(shard.nodes.values().cloned());
         }
+
         merge::clusters(&mut clusters, &self.only, unknown);
         merge::nodes(&mut nodes, NodePage { cluster: &self.only, after: "", size: usize::MAX }, unknown);
         self.revision += 1;
+
         let mut full = current::FullState::default();
         full.revision = self.revision;
         full.clusters = clusters;
@@ -252,7 +262,9 @@ impl FleetState for Alerts {
                         _ => known.insert(alert.id.clone(), alert),
                     };
                 }
-                changes.removed_alerts.iter().for_each(|id| drop(known.remove(id)));
+                for id in &changes.removed_alerts {
+                    drop(known.remove(id));
+                }
                 Update::Changes(Bytes::copy_from_slice(message))
             }
             _ => Update::Nothing,
@@ -261,7 +273,9 @@ impl FleetState for Alerts {
 
     /// The alerts stay as stale, because dropping them would look like a recovery.
     fn lose(&mut self, source: usize) {
-        self.0.entry(source).or_default().values_mut().for_each(|alert| alert.stale = true);
+        for alert in self.0.entry(source).or_default().values_mut() {
+            alert.stale = true;
+        }
     }
 
     fn full(&mut self, missed: u64, unknown: &Unknown<'_>) -> Bytes {

@@ -44,6 +44,7 @@ pub async fn run_with_services(
 ) {
     let mut period = tokio::time::interval(EVERY);
     period.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
     let mut failing = BTreeSet::new();
     loop {
         tokio::select! {
@@ -66,10 +67,12 @@ async fn renew(rest: &Rest, notify: &Notify, services: &[Service], failing: &mut
     if places.is_empty() {
         return;
     }
+
     let Ok(mut values) = rest.read(values).await else { return };
     let records = ServiceRecord::all(services).into_iter();
     values
         .extend(records.map(|record| (format!("health:service:{}", record.name), json!(record).to_string())));
+
     for (name, place) in places {
         let Some(cache) = place.cache() else { continue };
         match cache.keep(&values, LASTS).await {

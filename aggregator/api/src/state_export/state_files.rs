@@ -56,16 +56,20 @@ impl StateFiles {
     pub async fn run_with_services(mut self, services: watch::Receiver<Arc<[Service]>>, shutdown: Shutdown) {
         let mut tick = tokio::time::interval(EVERY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         let mut files = ["health-status.json", STATES, ALERTS].map(StateFile::new);
-        let (mut was_failing, mut last_health) = (false, None);
+        let mut was_failing = false;
+        let mut last_health = None;
         loop {
             tokio::select! { _ = tick.tick() => {}, () = shutdown.asked() => return }
             let snapshot = self.snapshots.borrow_and_update().clone();
             if snapshot.revision == 0 {
                 continue;
             }
+
             let shown = self.shown.borrow_and_update().clone();
             let mut reported = [Value::Null, states(&shown), alerts(&shown)];
+
             // Describing a large fleet every second would cost more than evaluating it.
             let current = (snapshot.revision, service_states(&services.borrow()));
             if was_failing || last_health.as_ref() != Some(&current) {
@@ -73,13 +77,16 @@ impl StateFiles {
                 reported[0]["services"] = current.1.clone();
                 last_health = Some(current);
             }
-            let (dir, now) = (self.dir.clone(), self.clock.now().wall);
+
+            let dir = self.dir.clone();
+            let now = self.clock.now().wall;
             let written = tokio::task::spawn_blocking(move || {
                 let written = write(&dir, &mut files, reported, now);
                 (files, written)
             });
             let Ok((back, written)) = written.await else { return };
             files = back;
+
             match &written {
                 Err(error) if !was_failing => {
                     tracing::error!(class = "failure", %error, "failed to write state files");
@@ -89,6 +96,7 @@ impl StateFiles {
                 }
                 _ => {}
             }
+
             was_failing = written.is_err();
         }
     }
@@ -114,7 +122,8 @@ fn write(dir: &Path, files: &mut [StateFile; 3], reported: [Value; 3], now: Wall
         let mut text = serde_json::to_vec_pretty(&whole)?;
         text.push(b'\n');
         atomic_file::replace(&dir.join(file.name), &text, atomic_file::PUBLIC)?;
-        (file.written, file.at) = (body, now);
+        file.written = body;
+        file.at = now;
     }
     Ok(())
 }
@@ -129,6 +138,7 @@ fn health(snapshot: &Snapshot) -> Value {
         }
         (cluster.name.to_string(), body)
     });
+
     let node = |node: &NodeVerdict| {
         let body = json!({
             "cluster": &*node.member.cluster,

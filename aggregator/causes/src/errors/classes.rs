@@ -285,6 +285,7 @@ const CLASSES: &[(Blame, Kind, &str, &str, &str)] = &[
 pub(super) fn find(headline: &str, message: &str) -> Option<&'static Class> {
     static WORDINGS: LazyLock<Option<RegexSet>> = LazyLock::new(|| set(CLASSES.iter().map(|row| row.4)));
     static MARKS: LazyLock<Option<RegexSet>> = LazyLock::new(|| set(DRIVERS.iter().map(|row| row.1)));
+
     // Each class as listed, and for each driver.
     static VARIANTS: LazyLock<Vec<(Class, [Class; 3])>> = LazyLock::new(|| {
         let mut variants = Vec::new();
@@ -296,6 +297,7 @@ pub(super) fn find(headline: &str, message: &str) -> Option<&'static Class> {
         }
         variants
     });
+
     let first = |set: &RegexSet| {
         [headline, message].into_iter().find_map(|text| set.matches(text.as_bytes()).into_iter().next())
     };
@@ -303,6 +305,7 @@ pub(super) fn find(headline: &str, message: &str) -> Option<&'static Class> {
     if !class.blame.is_remote() || !class.server.is_empty() {
         return Some(class);
     }
+
     first(MARKS.as_ref()?).map_or(Some(class), |driver| by_driver.get(driver))
 }
 

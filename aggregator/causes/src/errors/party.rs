@@ -55,6 +55,7 @@ impl Party {
             "https" => Some(443),
             _ => None,
         };
+
         Party {
             host: part("host").trim_matches(['[', ']', '.']).to_owned(),
             port: part("port").parse().ok().or(default_port),

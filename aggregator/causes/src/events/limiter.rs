@@ -27,12 +27,15 @@ impl Limiter {
         if ChangeKind::of(&event.kind).is_some() {
             return Some(event);
         }
-        let (key, at_ns) = ((event.node.clone(), event.service.clone(), event.kind.clone()), event.at.0);
+
+        let key = (event.node.clone(), event.service.clone(), event.kind.clone());
+        let at_ns = event.at.0;
         let bucket = self.0.entry(key).or_insert(Bucket { full_ns: 0, skipped: 0 });
         if bucket.full_ns - at_ns > (BURST - 1) * REFILL_NS {
             bucket.skipped += 1;
             return None;
         }
+
         bucket.full_ns = bucket.full_ns.max(at_ns) + REFILL_NS;
         if let skipped @ 1.. = std::mem::take(&mut bucket.skipped) {
             event.text += &format!(" (and {skipped} more like it since the previous event)");

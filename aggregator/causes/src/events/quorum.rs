@@ -73,6 +73,7 @@ impl Known {
             event.service.clone_from(&quorum.name);
             events.push(event);
         };
+
         let listed = quorum.members.iter().filter(|member| !member.id.is_empty());
         if let Some(leader) = listed.clone().find(|member| member.name == quorum.leader)
             && let Some(change) = self.leader.follow([(leader.id.clone(), leader.name.clone())].into(), now)
@@ -83,10 +84,12 @@ impl Known {
                 format!("the leader changed from {} to {}", change.removed, change.added),
             );
         }
+
         let members = listed.map(|member| (member.id.clone(), member.name.clone()));
         if let Some(change) = self.members.follow(members.collect(), now) {
             record(QUORUM_MEMBERS, change.at, change.describe("joined", "left"));
         }
+
         let modes = quorum.modes.iter().map(|mode| (mode.clone(), format!("the mode \"{mode}\"")));
         if let Some(change) = self.modes.follow(modes.collect(), now) {
             record(QUORUM_MODE, change.at, change.describe("began", "ended"));

@@ -34,11 +34,13 @@ impl Sign {
                 || spec.labels.get("id").is_some_and(|id| id.ends_with(".service"))
         };
         let is = |metrics: &[&str]| metrics.contains(&name);
+
         let restarts = [
             catalog::SYSTEMD_RESTARTS.name,
             catalog::CONTAINER_RESTARTS.name,
             "kube_pod_container_status_restarts_total",
         ];
+
         Some(match name.strip_suffix("_start_time_seconds") {
             Some("process" | "container") => Sign::StartTime,
             _ if is(&[catalog::SYSTEMD_UNIT_START.name, catalog::CONTAINER_START.name]) => Sign::StartTime,
@@ -79,6 +81,7 @@ impl Sign {
         } else {
             service_of(&spec.labels)
         };
+
         let count = before.map_or(1.0, |before| now.value - before.value);
         let times = if count > 1.0 { format!(" {count} times") } else { String::new() };
         let (kind, text) = match self {
@@ -98,11 +101,13 @@ impl Sign {
             }
             Sign::ReloadTime => (Event::CONFIG, format!("{service} reloaded its configuration")),
         };
+
         let seconds = match self {
             Sign::BootTime | Sign::StartTime | Sign::ReloadTime => now.value,
             Sign::KillAge => now.at.as_secs_f64() - now.value,
             Sign::RestartCount | Sign::KillCount | Sign::CpuTime => f64::INFINITY,
         };
+
         // The value is on the node's clock, and the samples are on the aggregator's.
         let earliest = before.map_or(WallTime(0), |before| before.at);
         let mut event = Event::new(WallTime((seconds * 1e9) as i64).max(earliest).min(now.at), kind, text);

@@ -99,7 +99,9 @@ impl Source<'_> {
         };
         let newest = row.newest_of(WallTime(now.0 - LOOKBACK_NS), ids.iter().copied()).into_iter();
         newest
-            .map(|it| it.map(|it| Sample { at: it.at, value: it.value }).filter(|it| !it.value.is_nan()))
+            .map(|latest| {
+                latest.map(|it| Sample { at: it.at, value: it.value }).filter(|it| !it.value.is_nan())
+            })
             .collect()
     }
 
@@ -146,13 +148,16 @@ impl Watcher {
         if (0..POLL_GAP_MIN_NS).contains(&(now.0 - self.polled.0)) {
             return Vec::new();
         }
+
         self.polled = now;
         self.list_new(source, now);
+
         let ids: Vec<SeriesId> = self.watched.iter().map(|it| it.id).collect();
         let mut events = Vec::from_iter(self.agent_upgrade(source, now));
         if ids.is_empty() {
             return events;
         }
+
         let latest = source.latest(&ids, now);
         let on_demand = self.on_demand(source, &latest, now);
         for (watched, sample) in self.watched.iter_mut().zip(&latest) {
@@ -165,6 +170,7 @@ impl Watcher {
             if !sign.is_change(before, sample) && !was_missed || sign == Sign::CpuTime && was_absent {
                 continue;
             }
+
             let since = before.map_or(sample.at, |before| before.at);
             let first = source.first(watched.id, since, sample, |it| sign.is_change(before, it));
             let Some(spec) = source.spec(watched.id) else { continue };
@@ -178,6 +184,7 @@ impl Watcher {
             if event.kind == REBOOT && source.node.is_some() && spec.labels.get("instance").is_none() {
                 self.booted = event.at;
             }
+
             let event = source.placed(noting_gap(event, since, first), &spec);
             let instance = spec.labels.get("instance").filter(|instance| is_remote(instance));
             let key =
@@ -185,12 +192,14 @@ impl Watcher {
             let is_reported = self.reported.get(&key).is_some_and(|(at, by)| {
                 before.is_none() || at.0 + if *by == watched.id { 0 } else { READ_SPREAD_NS } > since.0
             });
+
             // A reboot restarts everything.
             if !is_reported && (event.kind != RESTART || since > self.booted) {
                 self.reported.insert(key, (event.at, watched.id));
                 events.push(event);
             }
         }
+
         self.reported.retain(|_, (at, _)| now.0 - at.0 < LOOKBACK_NS);
         events.extend(self.new_versions(source, &latest, now));
         events.extend(self.changes(source, &latest, now));
@@ -207,16 +216,19 @@ impl Watcher {
             Some(sample) => watched.last.is_none_or(|last| last.value != sample.value),
             None => watched.last.is_none() && now.0 - watched.seen.0 < LOOKBACK_NS,
         });
+
         if due.is_empty() {
             return Vec::new();
         }
+
         let ids: Vec<SeriesId> = due.iter().map(|(watched, _)| watched.id).collect();
         let stored = source.store.samples(source.id, &ids, WallTime(now.0 - BACKFILL_NS), now);
         let mut events = Vec::new();
         for ((watched, newest), samples) in due.into_iter().zip(stored) {
             for sample in samples.into_iter().chain(*newest).filter(|it| !it.value.is_nan()) {
                 if watched.last.is_none_or(|last| last.at < sample.at && last.value != sample.value) {
-                    (watched.last, watched.seen) = (Some(sample), now);
+                    watched.last = Some(sample);
+                    watched.seen = now;
                     let change = source
                         .spec(watched.id)
                         .and_then(|spec| Change::of(node.member.name.as_str(), &spec.labels, sample.value));
@@ -233,7 +245,8 @@ impl Watcher {
         for (watched, sample) in self.watched.iter_mut().zip(latest).filter(|it| it.0.role == Role::OnDemand)
         {
             if sample.is_some() {
-                (watched.last, watched.seen) = (*sample, now);
+                watched.last = *sample;
+                watched.seen = now;
             }
             if watched.last.is_some()
                 && now.0 - watched.seen.0 <= RESTART_GAP_NS
@@ -250,6 +263,7 @@ impl Watcher {
         if self.watched.len() <= WATCHED_MAX {
             return;
         }
+
         let current = latest.iter().flatten().count();
         if current > WATCHED_MAX {
             tracing::warn!(
@@ -258,6 +272,7 @@ impl Watcher {
                 "too many series to detect changes in all of them"
             );
         }
+
         let has_value = latest.iter().map(Option::is_some).chain(std::iter::repeat(false));
         let mut all: Vec<(bool, Watched)> = has_value.zip(self.watched.drain(..)).collect();
         all.sort_by_key(|(has_value, it)| Reverse((*has_value, it.seen)));
@@ -266,7 +281,8 @@ impl Watcher {
     }
 
     fn list_new(&mut self, source: &Source<'_>, now: WallTime) {
-        let (known, mut is_complete) = (self.watched.len(), false);
+        let known = self.watched.len();
+        let mut is_complete = false;
         for _ in 0..PAGES_PER_POLL {
             let (found, next) = source.store.series_from(source.id, self.next, PAGE);
             for (id, spec) in found {
@@ -277,6 +293,7 @@ impl Watcher {
                 break;
             }
         }
+
         if let Some(stopped) = self.stopped.filter(|_| self.watched.len() > known) {
             let ids: Vec<SeriesId> = self.watched[known..].iter().map(|it| it.id).collect();
             for (watched, sample) in self.watched[known..].iter_mut().zip(source.stored(&ids, stopped, true))
@@ -291,6 +308,7 @@ impl Watcher {
                 }
             }
         }
+
         self.stopped = self.stopped.filter(|_| !is_complete);
         if self.versions.len() > WATCHED_MAX {
             self.versions.retain(|_, (at, _)| now.0 - at.0 < LOOKBACK_NS);
@@ -308,10 +326,11 @@ impl Watcher {
                 keep_newest(current.entry(identity).or_default(), watched.id, sample.at);
             }
         }
+
         let changed = |(identity, (at, new)): (u64, (WallTime, Vec<SeriesId>))| {
             let (since, old) = self.versions.insert(identity, (at, new.clone()))?;
-            let (gone, added) =
-                (old.iter().find(|id| !new.contains(id))?, new.iter().find(|id| !old.contains(id))?);
+            let gone = old.iter().find(|id| !new.contains(id))?;
+            let added = new.iter().find(|id| !old.contains(id))?;
             let first = source.first(*added, since, Sample { at, value: 1.0 }, |_| true);
             let spec = source.spec(*added)?;
             let event = version::event(&source.spec(*gone)?, &spec, first.at)?;
@@ -327,7 +346,8 @@ impl Watcher {
             Some(std::mem::replace(&mut self.agent_version, new.clone())).filter(|old| !old.is_empty())?;
         let mut event =
             Event::new(now, VERSION, format!("the version of the agent changed from {old} to {new}"));
-        (event.node, event.service) = (node.member.name.to_string(), "quorate-agent".to_owned());
+        event.node = node.member.name.to_string();
+        event.service = "quorate-agent".to_owned();
         Some(event)
     }
 }
@@ -335,7 +355,8 @@ impl Watcher {
 /// A series that was not sampled together with the newest one has ended, even if nothing has marked it yet.
 fn keep_newest((newest, ids): &mut (WallTime, Vec<SeriesId>), id: SeriesId, at: WallTime) {
     if at > *newest {
-        (*newest, *ids) = (at, vec![id]);
+        *newest = at;
+        *ids = vec![id];
     } else if at == *newest {
         ids.push(id);
     }

@@ -97,7 +97,9 @@ impl PatternStats for Lines {
         if newest(&other) < newest(self) {
             self.example = other.example;
         }
-        other.buckets.into_iter().for_each(|(number, bucket)| self.insert(number, bucket));
+        for (number, bucket) in other.buckets {
+            self.insert(number, bucket);
+        }
     }
 }
 
@@ -126,6 +128,7 @@ pub(super) fn read_patterns(logs: &dyn LogSource, facts: &mut Facts) {
                 || subject.likeness_of(labels) == Likeness::Same
                 || subject.reads_stream(labels))
     };
+
     let start = window.focus().start - BASELINE_S;
     let found = scanner::scan(logs, &Scan::new(&is_wanted, nanoseconds(start..window.until)), window.until);
     let found = found.unwrap_or_else(|error| {

@@ -77,7 +77,8 @@ impl Series {
 
     /// Its node, or the host that it was scraped from.
     pub(crate) fn node(&self) -> &str {
-        let (node, instance) = (self.labels.get("node"), self.labels.get("instance"));
+        let node = self.labels.get("node");
+        let instance = self.labels.get("instance");
         let is_of_host = is_host_metric(self.name()) || self.name().starts_with("namedprocess_");
         if node.is_empty() || is_of_host && is_remote(instance) { instance } else { node }
     }
@@ -86,7 +87,8 @@ impl Series {
 impl<'a> Reader<'a> {
     /// The nodes that scrape the service.
     pub(super) fn scrapers(&self) -> Vec<String> {
-        let (owners, mut found) = (self.owners(), Vec::new());
+        let owners = self.owners();
+        let mut found = Vec::new();
         if !self.subject.names.is_empty() {
             let is_own = |spec: &SeriesSpec| self.subject.likeness_of(&spec.labels) == Likeness::Same;
             self.store.named_of_each(&ids(&owners), ("up", &is_own), &mut |place, _| {
@@ -105,6 +107,7 @@ impl<'a> Reader<'a> {
         let is_other = |owner: &Owner<'_>| matches!(owner, Owner::Node(it) if !node.is_empty() && it.name.as_str() != node);
         let owners: Vec<Owner<'a>> = self.owners().into_iter().filter(|owner| !is_other(owner)).collect();
         let mut listed: Vec<Listed> = vec![Vec::new(); owners.len()];
+
         let agrees = |spec: &SeriesSpec| self.subject.agrees(&spec.labels);
         for selector in &self.subject.selectors {
             let Some(metric) = selector.selection().metric() else { continue };
@@ -113,12 +116,15 @@ impl<'a> Reader<'a> {
                 listed[place].extend(found.take(SYMPTOMS_MAX).cloned());
             });
         }
+
         for listed in &mut listed {
             listed.sort_unstable_by_key(|(id, _)| *id);
             listed.dedup_by_key(|(id, _)| *id);
         }
+
         let having = owners.into_iter().zip(listed).filter(|(_, listed)| !listed.is_empty());
-        let (mut owners, mut all) = (Vec::new(), Vec::new());
+        let mut owners = Vec::new();
+        let mut all = Vec::new();
         for (owner, listed) in having.take(SYMPTOM_OWNERS_MAX) {
             owners.push(owner);
             self.each(owner, &listed, since - LONG_BASELINE_S..until, |spec, samples| {
@@ -131,7 +137,9 @@ impl<'a> Reader<'a> {
     /// All series of the hosts, and those of the service that `owners` or other writers have.
     /// Without `owners`, only the hosts' series whose meaning is known.
     pub(super) fn others(&self, hosts: &[String], owners: Option<&[Owner<'a>]>, window: &Window) -> Found {
-        let (mut found, focus, mut room) = (Found::default(), window.focus(), SERIES_MAX);
+        let mut found = Found::default();
+        let focus = window.focus();
+        let mut room = SERIES_MAX;
         let is_host = |owner: Owner<'_>| matches!(owner, Owner::Node(it) if hosts.iter().any(|host| host == it.name.as_str()));
         for owner in self.owners() {
             let has_own = owners.is_some_and(|owners| {
@@ -141,14 +149,17 @@ impl<'a> Reader<'a> {
             if !is_host(owner) && !has_own {
                 continue;
             }
+
             let (mut listed, is_complete) =
                 self.list(owner, is_host(owner), focus.start - BASELINE_S..window.until);
             listed.retain(|(_, spec)| owners.is_some() || meaning(spec).is_some());
+
             if !is_complete || listed.len() > room {
                 found.warning = Some("there are too many series to examine all of them".to_owned());
                 listed.sort_by_cached_key(|(_, spec)| (meaning(spec).is_none(), !self.is_own(spec)));
                 listed.truncate(room);
             }
+
             room -= listed.len();
             let (long, short): (Listed, Listed) =
                 listed.into_iter().partition(|(_, spec)| meaning(spec) == Some(Meaning::Trend));
@@ -168,6 +179,7 @@ impl<'a> Reader<'a> {
                 });
             }
         }
+
         found.shifted.sort_by(|a, b| b.0.is_own.cmp(&a.0.is_own).then(b.1.size().total_cmp(&a.1.size())));
         found.shifted.truncate(SHIFTED_MAX);
         found
@@ -180,7 +192,9 @@ impl<'a> Reader<'a> {
             let listed = self.store.named(owner.id(), catalog::SERVICE_UP.name, &|_| true);
             self.each(owner, &listed, window.focus().start - BASELINE_S..window.until, |spec, samples| {
                 let was_down = samples.iter().any(|sample| sample.value == 0.0);
-                all.extend(was_down.then(|| self.series(owner, spec, samples)));
+                if was_down {
+                    all.push(self.series(owner, spec, samples));
+                }
             });
         }
         all
@@ -194,6 +208,7 @@ impl<'a> Reader<'a> {
         self.store.named_of_each(&ids(&owners), (PROBE_DURATION, &is_wanted), &mut |index, found| {
             having.push((index, found.to_vec()));
         });
+
         let mut all: Vec<Series> = Vec::new();
         for (index, mut listed) in having {
             listed.retain(|(_, spec)| {
@@ -201,6 +216,7 @@ impl<'a> Reader<'a> {
                     all.iter().filter(|it| spec.labels.get("service") == Some(it.labels.get("service")));
                 known.count() < SYMPTOM_OWNERS_MAX
             });
+
             listed.sort_unstable_by_key(|(id, _)| *id);
             self.each(
                 owners[index],
@@ -229,6 +245,7 @@ impl<'a> Reader<'a> {
         };
         let mut listed =
             self.store.named(owner.id(), catalog::EDGE_CONNECTIONS.name, &|spec| edge_of(spec).is_some());
+
         // These show since when the agent has reported its sockets.
         listed.extend(self.store.named(owner.id(), catalog::HOST_ADDRESS.name, &|_| true));
         listed.sort_unstable_by_key(|(id, _)| *id);
@@ -238,6 +255,7 @@ impl<'a> Reader<'a> {
             observed = observed.min(samples[0].at.as_secs_f64());
             all.extend(edge_of(spec).map(|index| (edges[index].clone(), self.series(owner, spec, samples))));
         });
+
         for (_, series) in &mut all {
             if let Some(first) =
                 series.points.first().map(|it| it.at).filter(|at| at - observed > EDGES_FOUND_S)
@@ -285,7 +303,9 @@ impl<'a> Reader<'a> {
         let places = ["node", "instance"].map(|name| (name, labels.get(name)));
         let is_there =
             |spec: &SeriesSpec| places.iter().any(|(name, value)| spec.labels.get(name) == Some(value));
-        let (mut listed, mut searched) = (Vec::new(), 0);
+
+        let mut listed = Vec::new();
+        let mut searched = 0;
         let scope = Some(Scope::all(wall_time(range.start), wall_time(range.end)));
         self.store.search(owner.id(), Search { scope, ..Search::default() }, &mut |id, spec| {
             if (is_host && !is_of_other_host(spec) || is_there(spec) || self.is_own(spec))
@@ -297,6 +317,7 @@ impl<'a> Reader<'a> {
             searched += 1;
             searched < SEARCHED_MAX
         });
+
         listed.sort_unstable_by_key(|(id, _)| *id);
         (listed, searched < SEARCHED_MAX)
     }
@@ -312,7 +333,9 @@ impl<'a> Reader<'a> {
             let ids: Vec<SeriesId> = batch.iter().map(|(id, _)| *id).collect();
             let lists = self.store.samples(owner.id(), &ids, wall_time(range.start), wall_time(range.end));
             let present = batch.iter().zip(&lists).filter(|(_, samples)| !samples.is_empty());
-            present.for_each(|((_, spec), samples)| visit(spec, samples));
+            for ((_, spec), samples) in present {
+                visit(spec, samples);
+            }
         }
     }
 
@@ -322,6 +345,7 @@ impl<'a> Reader<'a> {
             Some(Meaning::State) => changes(samples),
             _ => shift::points(samples, is_counter, self.subject.since),
         };
+
         let is_symptom = self.subject.is_symptom(owner, spec);
         Series {
             labels: LabelSet::new(seen(owner, spec)),

@@ -23,12 +23,14 @@ pub(super) fn regroup<'a>(mut failures: Groups<'a>, notified: &Notified) -> Grou
                 (number, *count)
             });
         }
+
         let slot_of = |it: &Member<'_>| slots.get(&*notified.get(&it.alert.id)?.1).copied();
         let first = failure.iter().copied().find_map(slot_of).unwrap_or((number, 0));
         for member in failure {
             groups.entry(slot_of(member).unwrap_or(first)).or_default().push(member);
         }
     }
+
     groups.into_values().collect()
 }
 

@@ -37,6 +37,7 @@ impl<'a> Roots<'a> {
             shortages: Shortages::new(members),
             guides: HashMap::new(),
         };
+
         let mut by_check: HashMap<[&str; 4], Vec<&Member<'_>>> = HashMap::new();
         for &member in members {
             let Some(own) = &member.own else { continue };
@@ -52,6 +53,7 @@ impl<'a> Roots<'a> {
                 roots.by_rejecter.entry(Root::Service(server.clone())).or_default().push(member);
             }
         }
+
         for &member in members {
             // The map may place a check from only some of its locations.
             let peers = check_of(member).filter(|_| member.own.is_none()).and_then(|it| by_check.get(&it));
@@ -92,17 +94,22 @@ impl<'a> Roots<'a> {
         if near(&self.by_own, &partition, member).iter().any(|it| self.follows_partition(member, it)) {
             return Some(partition);
         }
+
         let member = self.guide(member);
         let own = member.own.clone()?;
+
         if let Some(client) = self.rejected_client(member) {
             return Some(client);
         }
+
         let start = self.blamed(member).unwrap_or(own);
+
         // Only a dependency's or host's own alerts know better than this one.
         let is_local = member.path().len() == 1 || self.blames_proxy(member);
         if member.is_decided() && is_local && matches!(start, Root::Service(_)) {
             return Some(start);
         }
+
         let mut way = vec![start];
         for _ in 0..HOPS_MAX {
             let Some(next) = self.next(way.last()?, member) else { break };

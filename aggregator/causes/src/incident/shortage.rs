@@ -27,6 +27,7 @@ impl<'a> Shortages<'a> {
         for (key, found) in members.iter().copied().filter_map(witness) {
             by_scope.entry(key).or_default().push(found);
         }
+
         let mut moved: HashMap<Root, Vec<(&'a Member<'a>, Root)>> = HashMap::new();
         for ((scope, kind), all) in by_scope {
             let names: Vec<&str> = all.iter().map(|it| missing_name(it, &all)).collect();
@@ -47,6 +48,7 @@ impl<'a> Shortages<'a> {
                 if !is_shared {
                     continue;
                 }
+
                 let object = if kind == Shortage::Dns { *name } else { mount };
                 let shared = Root::Shortage(scope.to_owned(), kind, object.to_owned());
                 for found in hosts.chain([victim]) {
@@ -122,7 +124,8 @@ fn witness<'a>(member: &'a Member<'a>) -> Option<((&'a str, Shortage), Witness<'
         ));
     }
     let cause = member.cause?;
-    let (kind, place) = (cause.shortage?, cause.path.last().filter(|it| !it.node.is_empty())?);
+    let kind = cause.shortage?;
+    let place = cause.path.last().filter(|it| !it.node.is_empty())?;
     let scope = if kind == Shortage::Dns { labels.get("cluster") } else { place.node.as_str() };
     Some(((scope, kind), Witness { member, mount: &cause.mount, is_of_host: false }))
 }

@@ -83,10 +83,12 @@ impl Causes {
         let [from, to] = [-2, 2].map(|spans: i64| WallTime(alert.since.0.saturating_add(spans * SPAN_NS)));
         let mut alerts = vec![alert.clone()];
         alerts.extend(self.alerts.shown().borrow().alerts.iter().cloned());
+
         let filter = Filter { from: Some(from), to: Some(to), ..Filter::default() };
         let stored = within(self.alerts.list(&filter, ROWS_MAX as usize)).await.ok();
         let mut is_whole = stored.as_ref().is_some_and(|list| list.alerts.len() < ROWS_MAX as usize);
         alerts.extend(stored.into_iter().flat_map(|list| list.alerts));
+
         let notified = lock(&self.notifications).grouping().notified();
         let key = notified.get(&alert.id);
         let mut seen = HashSet::new();
@@ -96,6 +98,7 @@ impl Causes {
                 || (from..to).contains(&it.since) && overlap(it, &alert))
                 && seen.insert(it.id.clone())
         });
+
         let mut causes = lock(&self.notifications).causes_of(&alerts);
         for (member, cause) in alerts.iter().zip(&mut causes) {
             if member.resolved.is_none() {
@@ -107,15 +110,18 @@ impl Causes {
             };
             *cause = json.and_then(|json| serde_json::from_str::<Ranking>(&json).ok()?.verdict());
         }
+
         let all = self
             .with_map(alert.resolved.and(alert.fired), move |map| views(map, &alerts, &causes, &notified))
             .await;
         let mut view = all.and_then(|all| select(all, &alert.id)).ok_or(CauseError::Busy)?;
         is_whole &= self.add_timeline(&mut view, from).await.unwrap_or(false);
+
         if !is_whole {
             let text = "some alerts or events are omitted: there are too many, or the database is slow";
             view.timeline.push(entry(self.events.now(), "warning", text.to_owned()));
         }
+
         view.timeline.sort_by_key(|entry| entry.at);
         Ok(view)
     }
@@ -134,11 +140,13 @@ impl Causes {
                 },
             ));
         }
+
         let mut filter = EventFilter::default();
         filter.from = Some(from);
         filter.to = view.alerts.iter().map(|it| it.resolved.map_or(self.events.now(), |(end, _)| end)).max();
         let events = within(self.events.list(&filter, ROWS_MAX)).await?;
         is_whole &= events.len() < ROWS_MAX as usize;
+
         let map = self.cached_map();
         for event in events {
             let is_there = |place: &Place| {
@@ -182,10 +190,12 @@ fn views(
     let mut groups = group(map, &members);
     let grouped: HashSet<Arc<str>> = groups.iter().flatten().map(|it| it.alert.id.clone()).collect();
     groups.extend(members.iter().filter(|it| !grouped.contains(&it.alert.id)).map(|it| vec![it]));
+
     let mut failures: HashMap<Arc<str>, usize> = HashMap::new();
     for (number, failure) in groups.iter().enumerate() {
         failures.extend(failure.iter().map(|it| (it.alert.id.clone(), number)));
     }
+
     let mut groups = regroup(groups, notified);
     groups.sort_by_cached_key(|group| {
         Reverse((group.iter().map(|it| it.alert.severity).max(), group[0].alert.since))
@@ -202,6 +212,7 @@ fn view(map: &Map, group: &[&Member<'_>], failures: &mut HashMap<Arc<str>, usize
         places.extend(map.places_of(labels));
         places.extend(member.cause.into_iter().flat_map(|cause| cause.path.clone()));
     }
+
     IncidentView {
         alerts: group.iter().map(|it| Arc::clone(it.alert)).collect(),
         title: title(group[0].alert),

@@ -30,6 +30,7 @@ impl Causes {
             *lock(&self.maps.past) = Some((at, map.clone()));
             return map;
         }
+
         let mut reading = lock(&self.maps.reading);
         let now = self.events.now();
         if reading.0.is_none_or(|read_at| !(0..FRESH_NS).contains(&(now.0 - read_at.0))) {
@@ -73,6 +74,7 @@ impl Causes {
             earlier: earlier.unwrap_or_default(),
             memo: Memo::default(),
         };
+
         let snapshot = shared.snapshots.borrow().clone();
         let fleet = Fleet {
             snapshot: &snapshot,

@@ -33,6 +33,7 @@ pub(super) fn join(reader: &mut Reader<'_>, fleet: &Fleet<'_>) -> Map {
     let nodes = &fleet.snapshot.nodes;
     let ids: Vec<NodeId> = nodes.iter().map(|node| node.member.id).collect();
     let rows = reader.rows(&ids);
+
     let mapped =
         nodes.iter().zip(&rows).filter(|(_, rows)| rows.iter().any(|row| row.kind != Kind::Instance));
     let hosts =
@@ -42,16 +43,20 @@ pub(super) fn join(reader: &mut Reader<'_>, fleet: &Fleet<'_>) -> Map {
         map.add_liveness(node, rows, reader);
         map.add_vertices(node.member.name.as_str(), rows, reader);
     }
+
     map.add_host_names(fleet);
     for (node, rows) in nodes.iter().zip(&rows) {
         map.add_edges(node.member.name.as_str(), rows, reader);
     }
+
     for service in fleet.services {
         map.add_check(service, fleet.snapshot, reader.live.is_some() || service.since <= reader.at);
     }
+
     for quorum in fleet.snapshot.service_quorums() {
         map.add_quorum(quorum, fleet, reader.live.is_some());
     }
+
     map.retire(reader.at.as_secs_f64());
     map
 }
@@ -109,6 +114,7 @@ impl Map {
                 Kind::Unseen | Kind::Connections => {}
             }
         }
+
         for ((owner, address), closed_at) in listeners {
             let vertex = self.entry(&owner);
             vertex.closed_at = if vertex.addresses.is_empty() {
@@ -169,6 +175,7 @@ impl Map {
                     }
                     _ => true,
                 });
+
                 let troubled_at = (reported > EdgeState::Ok).then(|| reader.run(row).since);
                 self.connect(Edge {
                     client: place(node, row.label("service")),
@@ -207,11 +214,13 @@ impl Map {
             let from = agent.or(service.host.as_deref()).unwrap_or_default();
             let Target { named, listener, proven } =
                 self.target(from, &[service.name.as_str()], &result.endpoint);
+
             let servers: Vec<Place> = named.into_iter().chain(listener).cloned().collect();
             let (health, state) = verdict(result.status);
             if let Some(proven) = proven.cloned() {
                 self.add_health(proven, health);
             }
+
             for server in servers {
                 self.connect(Edge {
                     client: check.clone(),
@@ -224,6 +233,7 @@ impl Map {
                 });
             }
         }
+
         if self.vertex(&check).is_some() {
             self.add_group(check, "check", verdict(service.status).0);
         }
@@ -250,11 +260,13 @@ impl Map {
                 state if is_present && state.is_lost() || stopped_at.is_some() => Status::Down,
                 _ => Status::Unknown,
             });
+
             let mut earlier = fleet.previous.dependencies(&client).into_iter();
             let earlier =
                 earlier.find(|edge| edge.server == server && edge.state == state).map(|edge| edge.since);
             let since = stopped_at.or(earlier).unwrap_or(fleet.snapshot.at.as_secs_f64());
             self.add_health(server.clone(), health);
+
             self.connect(Edge {
                 client: client.clone(),
                 server,
@@ -265,9 +277,11 @@ impl Map {
                 connections: 0,
             });
         }
+
         for cluster in &quorum.clusters {
             self.quorums.entry(cluster.clone()).or_default().push(client.clone());
         }
+
         let health = match quorum.quorum.status {
             _ if !is_present => Health::Unknown,
             _ if quorum.is_sound() => Health::Up,

@@ -31,12 +31,14 @@ impl Endpoint {
         if let Some(path) = text.strip_prefix("unix:") {
             return Endpoint::new("", None, path);
         }
+
         let authority = address(text);
         if let Some((host, port)) = authority.rsplit_once(':')
             && let Ok(port) = port.parse()
         {
             return Endpoint::new(host, Some(port), "");
         }
+
         let port = match text.split_once("://").unwrap_or_default().0 {
             "http" => Some(80),
             "https" => Some(443),
@@ -93,9 +95,11 @@ impl Map {
         if let Some(quorum) = self.vertex(&place("", labels.get("quorum"))) {
             return vec![quorum.place.clone()];
         }
+
         let [node, location, instance, service] =
             ["node", "location", "instance", "service"].map(|name| labels.get(name));
         let mut names: Vec<&str> = names_in(|name| Some(labels.get(name))).collect();
+
         // The subject of a service's finding is a part of it, such as a database.
         names.extend(Some(labels.get("subject")).filter(|subject| !subject.is_empty() && service.is_empty()));
         let from = if node.is_empty() && self.hosts.contains_key(location) { location } else { node };
@@ -111,11 +115,13 @@ impl Map {
             places.sort();
             places.dedup();
         }
+
         let names_a_service =
             ["service", "name", "unit", "container"].iter().any(|name| !labels.get(name).is_empty());
         if !places.is_empty() || names_a_service || !["", node].contains(&instance) {
             return places;
         }
+
         match node {
             "" => self.quorums.get(labels.get("cluster")).cloned().unwrap_or_default(),
             _ => Vec::from_iter(self.vertex(&place(node, "")).map(|host| host.place.clone())),
@@ -131,6 +137,7 @@ impl Map {
         if let Some((server, _)) = node.and_then(|node| self.listener(node, &wanted)) {
             return Some(server.clone());
         }
+
         let has_name =
             |edge: &Edge, name: &str| self.vertex(&edge.server).is_some_and(|server| is_named(server, name));
         let fits = |edge: &&Edge| {
@@ -145,11 +152,13 @@ impl Map {
                     (false, kind) => has_name(edge, kind),
                 }
         };
+
         let edges = self.dependencies(from);
         let named = only(edges.iter().filter(|edge| has_name(edge, &wanted.host)).map(|edge| &edge.server));
         if let Some(server) = only(edges.into_iter().filter(fits).map(|edge| &edge.server)).or(named) {
             return Some(server.clone());
         }
+
         let node = node?;
         let of_kind = self.find(node, kind).and_then(|server| self.vertex(server));
         let of_kind = of_kind
@@ -184,6 +193,7 @@ impl Map {
     /// What a check or scrape of `url` reaches. `from` is empty for the aggregator.
     pub(super) fn target(&self, from: &str, names: &[&str], url: &str) -> Target<'_> {
         let endpoint = Endpoint::parse(url);
+
         // A check without a port, as of a unit or process, is about the node that runs it.
         let own = Some(from).filter(|from| !from.is_empty() && endpoint.port.is_none());
         let namesakes = names.iter().find_map(|name| self.by_service.get(*name)).into_iter().flatten();
@@ -199,19 +209,23 @@ impl Map {
             };
             return Target { named, listener, proven: listener };
         };
+
         let listener = self.listener(node, &endpoint).map(|(owner, _)| owner);
         let local = names.iter().find_map(|name| self.find(node, name));
         if listener.is_none() || listener == local {
             return Target { named: Vec::from_iter(local), listener, proven: local };
         }
+
         // Most checks have no namesake, and the walk can cover the whole map.
         let behind = std::cell::LazyCell::new(|| self.with_dependencies(Vec::from_iter(listener)));
         let mut named: Vec<&Place> = namesakes.filter(|namesake| behind.contains(namesake)).collect();
+
         // A response through a load balancer proves no single replica.
         let proven = only(named.iter().copied()).or(listener);
         if named.is_empty() {
             named.extend(local);
         }
+
         Target { named, listener, proven }
     }
 }

@@ -73,6 +73,7 @@ impl Reader<'_> {
     /// The rows of each node.
     pub(super) fn rows(&mut self, nodes: &[NodeId]) -> Vec<Vec<Row>> {
         let mut all: Vec<Vec<Row>> = nodes.iter().map(|_| Vec::new()).collect();
+
         // A scraped copy describes another host.
         let is_own = |spec: &SeriesSpec| spec.labels.get("instance").is_none();
         for (kind, name) in [
@@ -97,6 +98,7 @@ impl Reader<'_> {
                 }
             });
         }
+
         for (node, rows) in nodes.iter().zip(&mut all).filter(|(_, rows)| !rows.is_empty()) {
             rows.sort_unstable_by_key(|row| row.key);
             self.read_current(*node, rows);
@@ -133,6 +135,7 @@ impl Reader<'_> {
                 lists.iter().map(|samples| samples.last().map(|last| last.value)).collect()
             }
         };
+
         for (row, value) in rows.iter_mut().zip(values) {
             row.value = value.unwrap_or(f64::NAN);
             row.is_current = !row.value.is_nan();
@@ -148,6 +151,7 @@ impl Reader<'_> {
                 self.earlier.last_samples.insert((node, *id), samples.last().copied());
             }
         }
+
         for row in rows.iter_mut().filter(|row| !row.is_current) {
             let last = self.earlier.last_samples.get(&row.key).copied().flatten();
             self.memo.last_samples.insert(row.key, last);
@@ -158,7 +162,9 @@ impl Reader<'_> {
 
     fn history(&self, node: NodeId, ids: &[SeriesId]) -> Vec<Vec<Sample>> {
         let mut lists = self.store.samples(node, ids, self.ago(HISTORY_NS), self.at);
-        lists.iter_mut().for_each(|samples| samples.retain(|sample| !sample.value.is_nan()));
+        for samples in &mut lists {
+            samples.retain(|sample| !sample.value.is_nan());
+        }
         lists
     }
 

@@ -90,6 +90,7 @@ impl Causes {
             alerts
                 .extend(self.alerts.list(&Filter { to: at, ..Filter::default() }, ALERTS_MAX).await?.alerts);
         }
+
         let is_cut = alerts.len() >= ALERTS_MAX;
         alerts.extend(self.alerts.shown().borrow().alerts.iter().cloned());
         let time = at.unwrap_or(WallTime(i64::MAX));
@@ -98,12 +99,14 @@ impl Causes {
         });
         alerts.sort_by_key(|alert| alert.id.clone());
         alerts.dedup_by_key(|alert| alert.id.clone());
+
         let mut view = self
             .with_map(at, move |map| map.view(&node, &service, &alerts))
             .await
             .ok_or(CauseError::Busy)??;
-        view.warnings
-            .extend(is_cut.then(|| format!("only the last {ALERTS_MAX} alerts before that time were read")));
+        if is_cut {
+            view.warnings.push(format!("only the last {ALERTS_MAX} alerts before that time were read"));
+        }
         Ok(view)
     }
 
@@ -128,6 +131,7 @@ impl Map {
         };
         let selected: Vec<&Place> =
             self.vertices.values().filter(is_selected).map(|vertex| &vertex.place).collect();
+
         let is_empty_node = service.is_empty() && (node.is_empty() || self.silent.contains(node));
         if selected.is_empty() && !is_empty_node {
             let names =
@@ -136,15 +140,18 @@ impl Map {
                 names.map(|(noun, name)| format!("{noun} `{}`", cut(name, 80))).collect();
             return Err(CauseError::NotFound(format!("the map has no {}", names.join(" on "))));
         }
+
         let mut places = self.with_dependencies(selected.clone());
         places.extend(self.with_dependents(selected));
         let nodes: BTreeSet<&str> = places.iter().map(|place| place.node.as_str()).collect();
         places.retain(|place| !place.service.is_empty() || self.by_client.contains_key(*place));
+
         let edges = places.iter().flat_map(|place| self.dependencies(place));
         let edges: Vec<&Edge> = edges.filter(|edge| places.contains(&edge.server)).collect();
         let shown: BTreeSet<&Place> = places.iter().copied().take(VERTICES_MAX).collect();
         let by_place = self.alerts_by_place(alerts);
         let vertices = shown.iter().filter_map(|place| self.vertex(place));
+
         let alerts_of = |place: &Place| by_place.get(place).map(Vec::as_slice).unwrap_or_default();
         let between =
             edges.iter().copied().filter(|edge| shown.contains(&edge.client) && shown.contains(&edge.server));
@@ -169,6 +176,7 @@ impl Map {
             nodes.iter().flat_map(|node| self.on_node(node)).map(|vertex| &vertex.place).collect();
         let direct = stopping.iter().flat_map(|place| self.dependents(place)).map(|edge| &edge.client);
         let direct: BTreeSet<&Place> = direct.filter(is_elsewhere).collect();
+
         let all = self.with_dependents(stopping).into_iter().filter(is_elsewhere);
         let indirect = all.filter(|place| !direct.contains(place));
         let mut notes = Vec::new();
@@ -180,15 +188,16 @@ impl Map {
         notes.extend(
             list(indirect.map(title)).map(|names| format!("indirect dependents of {subject}: {names}")),
         );
+
         if self.is_used() {
             let partial: BTreeSet<&String> = self.silent.iter().chain(self.unseen.keys()).collect();
             let partial = partial.into_iter().filter(|node| !nodes.contains(node)).cloned();
             notes.extend(
                 list(partial).map(|names| format!("dependents on {names} may be missing: see `quorate map`")),
             );
-            notes.extend(
-                self.is_sharded.then(|| format!("dependents of {subject} in other shards are not known")),
-            );
+            if self.is_sharded {
+                notes.push(format!("dependents of {subject} in other shards are not known"));
+            }
         }
         notes
     }
@@ -201,9 +210,9 @@ impl Map {
         let mut warnings: Vec<String> =
             silent.into_iter().chain(unseen.by_ref().take(LISTED_MAX).cloned()).collect();
         let more = unseen.count();
-        warnings.extend(
-            (more > 0).then(|| format!("{more} more warnings are omitted: select a node or service")),
-        );
+        if more > 0 {
+            warnings.push(format!("{more} more warnings are omitted: select a node or service"));
+        }
         warnings
     }
 
@@ -232,6 +241,7 @@ impl Map {
         if closed_at.is_some() || alerts.iter().any(|alert| alert.severity > Severity::Info) {
             health = health.max(Health::Degraded);
         }
+
         VertexView {
             id: id(&place),
             clients: self.clients.get(&place).copied().unwrap_or_default(),

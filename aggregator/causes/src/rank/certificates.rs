@@ -18,7 +18,9 @@ pub(super) fn candidates(facts: &Facts) -> Vec<Candidate> {
 fn candidate(facts: &Facts, series: &Series) -> Option<Candidate> {
     let window = &facts.window;
     let seen = &series.points[..series.points.partition_point(|point| point.at <= window.focus().end)];
-    let (expiry, name) = (seen.last()?.value, cut(facts.subject.names.first()?, 80));
+    let expiry = seen.last()?.value;
+    let name = cut(facts.subject.names.first()?, 80);
+
     let replaced =
         seen.windows(2).rfind(|pair| pair[0].value != pair[1].value).map(|pair| pair[0].at..pair[1].at);
     let is_blamed = facts.subject.reason.starts_with("tls")
@@ -38,12 +40,14 @@ fn candidate(facts: &Facts, series: &Series) -> Option<Candidate> {
             if is_blamed { weights::REPLACED } else { weights::AMBIGUOUS },
         )
     };
+
     let at = when.end.max(window.observed);
     let closeness = window.closeness(when, CERTIFICATE_REACH).max(if is_blamed && expiry <= window.since {
         1.0
     } else {
         0.0
     });
+
     let found =
         Candidate::new(SERIES, format!("The certificate of {name} {text}"), at, series.link(at, facts));
     let served = facts.scope.proxies.first().or(facts.scope.own.first());

@@ -29,9 +29,11 @@ pub(super) fn candidates(ranker: &Ranker<'_>, trends: &Trends<'_>, others: &[Can
     let errors = ranker.signs.errors.iter().filter(|it| ranker.relation(it.blamed()).is_involved());
     let starts = effects.map(|it| it.at.as_secs_f64()).chain(errors.map(|it| it.first));
     let starts: Vec<f64> = starts.filter(|at| *at < window.earliest).collect();
+
     let interval = sampling_interval(ranker.facts);
     let candidate = |event: &Event| {
         let seen = event.at.as_secs_f64();
+
         // A counter shows it only with its next sample.
         let is_counted = event.kind == OOM_KILL || event.is_automatic;
         let at = if is_counted { window.onset.clamp(seen - interval, seen) } else { seen };
@@ -40,6 +42,7 @@ pub(super) fn candidates(ranker: &Ranker<'_>, trends: &Trends<'_>, others: &[Can
         let is_recent = relation == Relation::Own
             && reach.half_life > 60.0
             && (0.0..RECENT_S).contains(&(window.onset - at));
+
         let closeness = match event.rule.is_empty() {
             true => closeness(ranker.facts, at, reach, &starts),
             // Whenever the problem began, an edit of the rule decides when it became an alert.
@@ -50,6 +53,7 @@ pub(super) fn candidates(ranker: &Ranker<'_>, trends: &Trends<'_>, others: &[Can
             }
             .closeness(at..at, weights::EDIT_REACH),
         };
+
         let role = match &*event.kind {
             REBOOT | KERNEL => Role::Outage,
             OOM_KILL => Role::Fault,
@@ -59,6 +63,7 @@ pub(super) fn candidates(ranker: &Ranker<'_>, trends: &Trends<'_>, others: &[Can
         let found = described(ranker, event, at, ranker.facts.place_of(&event.node, &event.service), role);
         Some(found.scored(strength, closeness.max(if is_recent { RECENT_CLOSENESS } else { 0.0 }), relation))
     };
+
     let typed: HashSet<String> = ranker.facts.changes.iter().map(|change| change.event().id()).collect();
     let events =
         ranker.facts.events.iter().filter(|event| !kills::is_unnamed(event) && !typed.contains(&event.id()));
@@ -75,6 +80,7 @@ fn mark_survived(ranker: &Ranker<'_>, all: &mut [Candidate]) {
     let errors = ranker.signs.errors.iter();
     let lasting = errors.filter(|it| it.last >= window.onset && ranker.relation(it.blamed()).is_involved());
     let worked = lasting.map(|it| it.first).fold(window.earliest, f64::min) - ROLLOUT_S;
+
     // A later restart may be what applied a deploy.
     let later = all.iter().filter(|it| (worked..=window.onset).contains(&it.at.as_secs_f64()));
     let unproven: HashSet<Place> = later.map(|it| it.place.clone()).collect();
@@ -121,11 +127,13 @@ fn relation(ranker: &Ranker<'_>, event: &Event) -> Option<Relation> {
     if !event.rule.is_empty() {
         return (event.rule == subject.labels.get("alertname")).then_some(Relation::Rule);
     }
+
     let restates = event.kind == RESTART && subject.is_about_restarts()
         || event.kind == OOM_KILL && subject.reads(&["_oom"]);
     if restates && subject.likeness(&event.service) == Likeness::Same {
         return Some(Relation::Effect);
     }
+
     let is_named = event.service.is_empty()
         && !is_reported(event)
         && subject.names.iter().any(|name| mentions(&event.text, name));

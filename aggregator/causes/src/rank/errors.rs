@@ -45,6 +45,7 @@ fn candidate(
             (format!("at {after} instead of {before}"), shift.from)
         }
     };
+
     let diagnosis = &pattern.diagnosis;
     let logger = facts.place_of_stream(&pattern.stream);
     let party = facts.party_of(&logger, pattern);
@@ -62,24 +63,28 @@ fn candidate(
         None if !diagnosis.exception.is_empty() => (weights::EXPLAINED, Role::Effect),
         _ => (weights::SYMPTOM, Role::Effect),
     };
+
     let what = match diagnosis.class {
         Some(class) => class.words,
         None if !diagnosis.exception.is_empty() => diagnosis.exception.as_str(),
         None if pattern.level == Level::Warn => "a warning",
         None => "an error",
     };
+
     let mut related = relation(ranker, pattern);
     if let Some(server) = party.as_ref().map(|it| ranker.relation(it))
         && (server.weight() < related.weight() || server == Relation::Own && role == Role::Fault)
     {
         related = server;
     }
+
     let (place, by) = match party.filter(|_| role == Role::Fault) {
         Some(server) => (server, format!(" by {}", source(pattern))),
         None => (logger, String::new()),
     };
     let text =
         format!("{}: {what}, logged{by} {frequency}, starting {}", title(&place), facts.window.timing(at));
+
     let rejection =
         diagnosis.class.filter(|it| it.blame == Blame::Rejected).map(|it| (place.clone(), it.words));
     let found = Candidate::new(LOG, text, at, lines_link(facts, pattern, at)).placed(place, role);
@@ -120,15 +125,20 @@ pub(super) fn listed(ranker: &Ranker<'_>, trends: &Trends<'_>) -> (Vec<ErrorPatt
             (closeness(facts, pattern, trend) * relation(ranker, pattern).weight() * 5.0).round() as u8;
         Reverse((weight, pattern.level > Level::Error, pattern.lines.count()))
     });
+
     let entry = |(pattern, trend): &(&Pattern, Trend)| {
-        let (mut buckets, stream) = (pattern.lines.buckets.values(), &pattern.stream);
-        let (last, first) = (buckets.clone().next()?.last, buckets.next_back()?.first);
+        let mut buckets = pattern.lines.buckets.values();
+        let stream = &pattern.stream;
+        let last = buckets.clone().next()?.last;
+        let first = buckets.next_back()?.first;
+
         let trend = match trend {
             Trend::New { episodes: 0, .. } => "new",
             Trend::New { episodes: 1..=2, count: CERTAIN_LINES.., .. } | Trend::Surging(_) => "surging",
             Trend::Steady if facts.window.earliest - facts.window.observed < BASELINE_MIN_S => "",
             Trend::New { .. } | Trend::Steady => "steady",
         };
+
         Some(ErrorPattern {
             pattern: cut(&pattern.text, EXCERPT_CHARS_MAX),
             example: cut(&pattern.lines.example, EXCERPT_CHARS_MAX),
@@ -142,6 +152,7 @@ pub(super) fn listed(ranker: &Ranker<'_>, trends: &Trends<'_>) -> (Vec<ErrorPatt
             link: lines_link(facts, pattern, first),
         })
     };
+
     let counted =
         shown.iter().filter(|it| facts.subject.counts(it.0) && lasts_until(it.0, facts.window.earliest));
     let current = shown.iter().filter(|it| is_of_failure(ranker, it.0));
@@ -201,14 +212,17 @@ fn unusualness(facts: &Facts, trends: &Trends<'_>, pattern: &Pattern, count: u64
 
 fn relation(ranker: &Ranker<'_>, pattern: &Pattern) -> Relation {
     let Facts { subject, services, has_own_logs, .. } = ranker.facts;
-    let (node, name) = (pattern.stream.get("node").unwrap_or_default(), service_of(&pattern.stream));
+    let node = pattern.stream.get("node").unwrap_or_default();
+    let name = service_of(&pattern.stream);
     let is_here = ranker.facts.is_here(node);
     let is_checked = || services.iter().any(|service| likeness(&service.name, name) == Likeness::Same);
+
     let is_kernel = pattern.stream.iter().any(|(_, value)| value == "kernel");
     let by_place = match name {
         "" => Relation::Neighbour,
         _ => ranker.relation(&ranker.facts.place_of_stream(&pattern.stream)),
     };
+
     let may_be_own = !(subject.names.is_empty() || *has_own_logs || ranker.is_mapped());
     by_place.or(match is_here {
         _ if subject.reads_stream(&pattern.stream) => Relation::Measured,

@@ -59,7 +59,8 @@ fn is_diagnosis(facts: &Facts, alert: &Alert) -> bool {
 
 /// Puts the place before a summary that does not start with it.
 fn titled(place: &Place, summary: &str) -> String {
-    let (title, summary) = (title(place), cut(summary, 300));
+    let title = title(place);
+    let summary = cut(summary, 300);
     let has_title = summary
         .split_at_checked(title.len())
         .is_some_and(|(start, rest)| start.eq_ignore_ascii_case(&title) && rest.starts_with([' ', ':']));
@@ -81,6 +82,7 @@ fn state(ranker: &Ranker<'_>, place: &Place, text: &str, at: f64, strength: f64)
 fn unreachable(ranker: &Ranker<'_>, server: &Place) -> Option<Candidate> {
     let facts = ranker.facts;
     facts.map.vertex(server).filter(|it| it.closed_at.is_none() && !it.addresses.is_empty())?;
+
     let is_own = facts.scope.own.contains(server);
     let is_cut = |edge: &&Edge| {
         edge.state == EdgeState::Failing
@@ -104,12 +106,14 @@ fn failing(ranker: &Ranker<'_>, server: &Place) -> Option<Candidate> {
     if facts.scope.own.contains(server) || facts.scope.proxies.contains(server) {
         return None;
     }
+
     let condition = signs.conditions.iter().find(|it| it.place == *server).map(|it| (it.text.clone(), it.at));
     let condition = condition.filter(|_| !fails_only_through_proxy(facts, server));
     let logged = || {
         let error = signs.errors.iter().find(|it| it.party.as_ref() == Some(server))?;
         Some((format!("requests began to fail ({})", error.class()?.words), error.first))
     };
+
     let connected = || {
         let edge = facts.map.dependents(server).into_iter().find(|edge| is_broken(facts, edge))?;
         let text = match (edge.origin, edge.state) {
@@ -120,6 +124,7 @@ fn failing(ranker: &Ranker<'_>, server: &Place) -> Option<Candidate> {
         Some((text.to_owned(), edge.since))
     };
     let (text, at) = condition.or_else(logged).or_else(connected)?;
+
     // Its own timeouts show that it waits for a dependency, even if they do not say which.
     let waits = signs.errors.iter().any(|it| it.source == *server && it.is_timeout())
         && !facts.map.dependencies(server).is_empty()
@@ -154,10 +159,12 @@ fn alert(ranker: &Ranker<'_>, alert: &Alert, place: &Place) -> Option<Candidate>
     let kind = facts.rule_kinds.get(&alert.rule).copied();
     let is_finding = kind == Some(RuleKind::BuiltIn) && !finding.is_empty();
     let is_specific = is_finding && !UNSPECIFIC.contains(&finding) || kind == Some(RuleKind::Partition);
+
     // Alerts of one rule share a cause rather than cause each other.
     if name == subject.labels.get("alertname") && !is_specific {
         return None;
     }
+
     let relation = relation(ranker, alert, place, kind);
     let (strength, role) = match kind {
         Some(RuleKind::Outage | RuleKind::MassLoss) => (weights::OUTAGE, Role::Outage),
@@ -172,7 +179,9 @@ fn alert(ranker: &Ranker<'_>, alert: &Alert, place: &Place) -> Option<Candidate>
         }
         _ => (weights::SYMPTOM, Role::Effect),
     };
+
     let at = alert.since.as_secs_f64();
+
     // The texts of other rules may quote logs, or be meant for other receivers.
     let is_shown = is_finding || matches!(kind, Some(RuleKind::Host | RuleKind::Partition));
     let text = match alert.annotations.iter().find(|(name, _)| is_shown && &**name == "summary") {
@@ -194,8 +203,10 @@ fn alert(ranker: &Ranker<'_>, alert: &Alert, place: &Place) -> Option<Candidate>
             format!("The alert {}{of} began {}", cut(name, 80), facts.window.timing(at))
         }
     };
+
     let found = Candidate::new(ALERT, text, at, link::item("alerts", &alert.id)).placed(place.clone(), role);
     let found = Candidate { alert_id: Some(alert.id.to_string()), ..found };
+
     // A finding about the service itself, such as a crash loop, can take minutes.
     let began = if relation == Relation::Own { at.min(facts.window.since) } else { at };
     Some(found.scored(strength, held(facts, began), relation))

@@ -33,10 +33,12 @@ impl Graph {
         for own in &scope.own {
             graph.offer(own, Relation::Own, &[]);
         }
+
         let mut clients = scope.own.clone();
         for _ in 0..HOPS_MAX {
             clients = clients.iter().flat_map(|client| graph.follow(facts, signs, client)).collect();
         }
+
         let is_behind = graph.routes.values().any(|route| route.relation == Relation::Implicated)
             || scope.own.iter().any(|own| signs.fault_at(own).is_some());
         for proxy in &scope.proxies {
@@ -44,8 +46,10 @@ impl Graph {
             graph.offer(proxy, relation, scope.own.get(..1).unwrap_or_default());
             graph.servers.entry(proxy.clone()).or_default().extend(scope.own.iter().cloned());
         }
+
         let mut services: Vec<(Place, Route)> = graph.routes.clone().into_iter().collect();
         services.sort_by_key(|(_, route)| route.path.len());
+
         for (service, route) in services.iter().filter(|(it, _)| !it.node.is_empty()) {
             let relation = if route.relation.is_involved() { Relation::Host } else { Relation::Cleared };
             graph.offer(&place(&service.node, ""), relation, &route.path);
@@ -66,6 +70,7 @@ impl Graph {
     /// Relates a client's servers, and returns those whose route improved.
     fn follow(&mut self, facts: &Facts, signs: &Signs<'_>, client: &Place) -> Vec<Place> {
         let Some(route) = self.routes.get(client).cloned() else { return Vec::new() };
+
         // A proxy's upstreams are independent, so the restart of one says nothing about its failure.
         let is_restart = |server: &Place| signs.restarted.contains(server) && facts.is_proxy(client);
         let errors: Vec<&NewError<'_>> =
@@ -77,12 +82,14 @@ impl Graph {
         let mut hops: Vec<(&Place, Relation)> =
             errors.iter().filter_map(|it| Some((it.party.as_ref()?, direct))).collect();
         let names_a_server = !hops.is_empty();
+
         // Such an error may come from a server's wrong or missing answer.
         let is_vague = errors.iter().any(|it| match it.blame() {
             Some(Blame::Own | Blame::Rejected) => false,
             Some(Blame::Unreachable) => true,
             Some(Blame::Symptom) | None => !it.pattern.diagnosis.exception.is_empty(),
         });
+
         let has_troubled =
             facts.map.dependencies(client).iter().any(|it| signs.troubled.contains(&it.server));
         for edge in facts.edges_from(client).into_iter().filter(|it| facts.scope.places.contains(&it.server))
@@ -100,6 +107,7 @@ impl Graph {
             };
             hops.push((&edge.server, relation));
         }
+
         let mut improved = Vec::new();
         for (server, relation) in hops {
             let relation = if route.relation == Relation::Cleared { Relation::Cleared } else { relation };
@@ -156,6 +164,7 @@ impl Graph {
                     (Role::Change, _) if fails_separately(facts, signs, root, found) => weights::AMBIGUOUS,
                     _ => continue,
                 };
+
                 if self.explains(root, found) {
                     found.strength = found.strength.min(cap);
                 }
@@ -214,6 +223,7 @@ impl Graph {
             parts.extend(between.iter().map(|it| cut(&it.service, 80)));
             found.text = format!("{} ← {}", parts.join(" ← "), found.text);
         }
+
         if path.iter().any(|it| facts.map.vertex(it).is_some()) {
             found.path = path;
         }
@@ -239,6 +249,7 @@ fn is_independent(facts: &Facts, signs: &Signs<'_>, root: &Candidate, change: &C
     if root.kind == SERIES && overload::is_foreign(facts, &root.place, &change.place) {
         return true;
     }
+
     let is_state = signs.fault_at(&root.place).is_some_and(|class| class.kind.is_server_state());
     if root.relatedness < Relation::Implicated.weight() {
         let has_own_errors = signs
@@ -247,7 +258,9 @@ fn is_independent(facts: &Facts, signs: &Signs<'_>, root: &Candidate, change: &C
             .any(|it| it.source == change.place && it.blame().is_none_or(|blame| blame == Blame::Own));
         return root.role == Role::Fault && (root.kind != LOG || is_state) && !has_own_errors;
     }
+
     let is_earlier = root.at.as_secs_f64() + weights::DEPLOY_REACH.delay < change.at.as_secs_f64();
+
     // A change can send a client to a wrong address, but does not cut off a known listener.
     let is_lost = facts.map.vertex(&root.place).is_some_and(|it| !it.addresses.is_empty())
         && facts

@@ -21,23 +21,30 @@ pub(super) fn of(facts: &Facts) -> Vec<Group<'_>> {
     let mut groups: BTreeMap<(&str, &str), Group<'_>> = BTreeMap::new();
     let mut known: Vec<&Series> =
         facts.series.iter().filter(|series| series.name().starts_with(PREFIX)).collect();
+
     // A series of the alert's rule is read twice.
     known.sort_by(|a, b| a.labels.cmp(&b.labels));
     known.dedup_by(|a, b| a.labels == b.labels);
+
     for series in known {
-        let (node, name, label) =
-            (series.node(), series.labels.get("groupname"), |name| series.labels.get(name));
+        let node = series.node();
+        let name = series.labels.get("groupname");
+        let label = |name| series.labels.get(name);
         if !["", "resident"].contains(&label("memtype")) || !["", "Other"].contains(&label("state")) {
             continue;
         }
+
         let group = groups.entry((node, name)).or_insert_with(|| Group { node, name, ..Group::default() });
         let (_, points) = group.series.entry(&series.name()[PREFIX.len()..]).or_insert((series, Vec::new()));
         if points.len() == series.points.len() {
-            points.iter_mut().zip(&series.points).for_each(|(sum, point)| sum.value += point.value);
+            for (sum, point) in points.iter_mut().zip(&series.points) {
+                sum.value += point.value;
+            }
         } else if points.is_empty() {
             points.clone_from(&series.points);
         }
     }
+
     groups.into_values().collect()
 }
 

@@ -42,6 +42,7 @@ pub(super) fn candidates(
     let kills = events.iter().filter(|it| is_unnamed(it) && !is_named_elsewhere(it));
     let mut all = Vec::from_iter(kills.map(|kill| candidate(ranker, kill, others, starts, interval)));
     all.sort_by(|a, b| b.score().total_cmp(&a.score()).then(a.at.cmp(&b.at)));
+
     let mut seen = HashSet::new();
     all.retain(|it| seen.insert(it.place.clone()));
     all
@@ -67,6 +68,7 @@ fn candidate(
         event.text = format!("it ended when {}", kill.text);
         return described(ranker, &event, at, place, Role::Fault).scored(weights::FAULT, near, relation);
     }
+
     let may_be_victim =
         |it: &Candidate| it.kind == PROCESS && it.place.node == kill.node && it.is_convincing();
     let is_supported = is_measured
@@ -85,7 +87,8 @@ fn victim(facts: &Facts, kill: &Event, interval: f64) -> Option<Place> {
     let mut ends: Vec<(Place, f64)> = Vec::new();
     let mut explained: Vec<Place> = Vec::new();
     for change in facts.changes.iter().filter(|it| it.node == kill.node && !it.service.is_empty()) {
-        let (place, at) = (facts.place_of(&change.node, &change.service), change.at.as_secs_f64());
+        let place = facts.place_of(&change.node, &change.service);
+        let at = change.at.as_secs_f64();
         let has_failed = matches!(change.kind, ChangeKind::Exit | ChangeKind::StartFailed);
         if has_failed && has_any(&change.to, &KILLED) {
             ends.push((place, at));
@@ -95,6 +98,7 @@ fn victim(facts: &Facts, kill: &Event, interval: f64) -> Option<Place> {
             explained.push(place);
         }
     }
+
     let restarts =
         facts.events.iter().filter(|it| it.kind == RESTART && it.is_automatic && it.node == kill.node);
     let restarts = restarts.map(|it| (facts.place_of(&it.node, &it.service), it.at.as_secs_f64()));

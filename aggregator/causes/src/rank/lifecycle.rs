@@ -21,7 +21,8 @@ struct Finding {
 }
 
 pub(super) fn candidates(ranker: &Ranker<'_>, groups: &[Group<'_>]) -> Vec<Candidate> {
-    let (facts, mut all) = (ranker.facts, Vec::new());
+    let facts = ranker.facts;
+    let mut all = Vec::new();
     for group in groups.iter().filter(|group| group.name != OTHER) {
         let place = facts.place_of(group.node, group.name);
         let relation = ranker.relation(&place);
@@ -56,12 +57,17 @@ fn owner(ranker: &Ranker<'_>, group: &Group<'_>, place: &Place) -> (Place, Relat
     if relation.is_involved() || facts.map.vertex(place).is_some() {
         return (place.clone(), relation);
     }
+
     let runs_it = |it: &Place| {
         it.node == group.node
-            && facts.map.vertex(it).is_some_and(|it| it.aliases.iter().any(|it| it == group.name))
+            && facts
+                .map
+                .vertex(it)
+                .is_some_and(|vertex| vertex.aliases.iter().any(|alias| alias == group.name))
     };
     let sharing =
         ranker.graph.routes.iter().filter(|(it, route)| route.relation.is_involved() && runs_it(it));
+
     let is_unknown = !ranker.is_mapped() && facts.is_here(group.node) && ranker.is_slow(group.node);
     match sharing.max_by_key(|(_, route)| route.path.len()) {
         Some((service, _)) => (service.clone(), Relation::SharedProcess),
@@ -89,16 +95,20 @@ fn exit(ranker: &Ranker<'_>, group: &Group<'_>) -> Option<Finding> {
 }
 
 fn restarts(ranker: &Ranker<'_>, group: &Group<'_>, is_own: bool) -> Option<Finding> {
-    let (window, metric) = (&ranker.facts.window, "oldest_start_time_seconds");
+    let window = &ranker.facts.window;
+    let metric = "oldest_start_time_seconds";
     let starts = steps(group.points(metric), window.until, |one, next| next > one + 1.0);
     let is_job = starts.first().is_some_and(|(before, _)| before.at - before.value < AGE_MIN_S);
     let starts: Vec<f64> =
         starts.iter().map(|(before, after)| after.value.clamp(before.at, after.at)).collect();
     let recent = &starts[starts.partition_point(|at| *at < window.earliest - 60.0)..];
-    let (first, last) = (*recent.first()?, *recent.last()?);
+    let first = *recent.first()?;
+    let last = *recent.last()?;
+
     if !is_own && (is_job || recent.len() < starts.len()) {
         return None;
     }
+
     let count = recent.len() as u64;
     let finding = match count {
         1 => Finding {
@@ -126,7 +136,11 @@ fn suspension(ranker: &Ranker<'_>, group: &Group<'_>) -> Option<Finding> {
         steps(group.points("states"), ranker.facts.window.focus().end, |one, next| one == 0.0 && next > 0.0);
     // Idle kernel threads have the same state as suspended processes.
     let has_memory = group.points("memory_bytes").iter().any(|point| point.value > 0.0);
-    let ([(before, after)] | [_, (before, after)], true) = (&rises[..], has_memory) else { return None };
+    if !has_memory {
+        return None;
+    }
+
+    let ([(before, after)] | [_, (before, after)]) = &rises[..] else { return None };
     Some(Finding {
         metric: "states",
         text: "was suspended".to_owned(),
@@ -136,7 +150,8 @@ fn suspension(ranker: &Ranker<'_>, group: &Group<'_>) -> Option<Finding> {
 }
 
 fn descriptors(ranker: &Ranker<'_>, group: &Group<'_>) -> Option<Finding> {
-    let (window, metric) = (&ranker.facts.window, "worst_fd_ratio");
+    let window = &ranker.facts.window;
+    let metric = "worst_fd_ratio";
     // Descriptors are counted less often than the rest.
     let rise = shift::rise(group.points(metric), &(window.focus().start..window.until))
         .filter(|it| it.peak >= 0.9)?;

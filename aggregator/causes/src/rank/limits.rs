@@ -70,15 +70,18 @@ pub(super) fn is_exhausted(facts: &Facts, node: &str, resource: Resource) -> boo
     };
     let lowest = |series: &Series| values(series).into_iter().fold(f64::INFINITY, f64::min);
     let idle: Vec<f64> = named(CPU).filter(|it| it.labels.get("mode") == "idle").map(lowest).collect();
+
     let available = named(MEMORY)
         .filter(|_| resource == Resource::Memory)
         .filter_map(|it| Some(lowest(it) / total(facts, it, RESERVES[2].1)?))
         .filter(|share| share.is_finite())
         .reduce(f64::min);
+
     // One cgroup at its own limit also raises the node's pressure.
     if available.is_some_and(|share| share > weights::LEFT_AMPLE) {
         return false;
     }
+
     named(PRESSURES[resource as usize]).flat_map(values).any(|waiting| waiting >= weights::PRESSURE_MIN)
         || resource == Resource::Cpu && idle.iter().sum::<f64>() < weights::LEFT_SCARCE * idle.len() as f64
         || available.is_some_and(|share| share < weights::LEFT_SCARCE)
@@ -94,9 +97,11 @@ pub(super) fn is_negligible(facts: &Facts, node: &str, bytes: f64) -> bool {
 pub(super) fn node_use(facts: &Facts, node: &str, resource: Resource) -> (f64, f64) {
     let focus = facts.window.focus();
     let mut all: Vec<&Series> = facts.series.iter().filter(|it| it.node() == node).collect();
+
     // A series of the alert's rule is read twice.
     all.sort_by(|a, b| a.labels.cmp(&b.labels));
     all.dedup_by(|a, b| a.labels == b.labels);
+
     let used = |series: &Series| {
         let capacity = match (resource, series.name()) {
             (Resource::Cpu, CPU) if series.labels.get("mode") == "idle" => 1.0,
@@ -109,6 +114,7 @@ pub(super) fn node_use(facts: &Facts, node: &str, resource: Resource) -> (f64, f
             shift::fall(&series.points, &focus).map_or(0.0, |fall| fall.before - fall.mean),
         ))
     };
+
     all.into_iter().filter_map(used).fold((0.0, 0.0), |sum, one| (sum.0 + one.0, sum.1 + one.1))
 }
 
@@ -135,12 +141,17 @@ fn total(facts: &Facts, series: &Series, name: &str) -> Option<f64> {
 fn reserve(ranker: &Ranker<'_>, groups: &[Group<'_>], series: &Series) -> Option<Candidate> {
     let facts = ranker.facts;
     let (name, total_name) = RESERVES.into_iter().find(|(name, _)| *name == series.name())?;
+
     // Filesystems are sampled less often than a check runs.
     let focus =
         facts.window.focus().start..(facts.window.since + RESOURCE_REACH.delay).min(facts.window.until);
-    let (fall, total) = (shift::fall(&series.points, &focus)?, total(facts, series, total_name)?);
-    let (lost, left) = (fall.before - fall.peak, fall.peak / total);
+
+    let fall = shift::fall(&series.points, &focus)?;
+    let total = total(facts, series, total_name)?;
+    let lost = fall.before - fall.peak;
+    let left = fall.peak / total;
     let is_named = name != MEMORY && ranker.has_error(series.node(), Kind::DiskFull);
+
     let host = facts.place_of(series.node(), "");
     let relation = match left {
         _ if lost < weights::FALL_MIN * total => return None,
@@ -154,6 +165,7 @@ fn reserve(ranker: &Ranker<'_>, groups: &[Group<'_>], series: &Series) -> Option
         ..weights::LEFT_SCARCE => Relation::Scarce,
         _ => return None,
     };
+
     let reached = series
         .points
         .iter()
@@ -161,13 +173,17 @@ fn reserve(ranker: &Ranker<'_>, groups: &[Group<'_>], series: &Series) -> Option
         .at;
     let [rate, left] = [(lost / (reached - fall.from), true), (fall.peak, false)]
         .map(|(value, is_rate)| amount(name, value, is_rate));
-    let (mount, place) = (cut(series.labels.get("mountpoint"), 120), on(series.node()));
-    let (lost_text, start) = (amount(name, lost, false), wall_time(fall.from).to_string());
+
+    let mount = cut(series.labels.get("mountpoint"), 120);
+    let place = on(series.node());
+    let lost_text = amount(name, lost, false);
+    let start = wall_time(fall.from).to_string();
     let when = format!(
         "within {} from {} UTC",
         duration(reached - fall.from),
         start.get(11..19).unwrap_or_default()
     );
+
     let text = match name {
         MEMORY => format!("Available memory{place} fell by {lost_text} {when}, to {left}"),
         SPACE => {
@@ -185,6 +201,7 @@ fn reserve(ranker: &Ranker<'_>, groups: &[Group<'_>], series: &Series) -> Option
         }
         _ => format!("{mount}{place} gained {lost_text} files {when}, and has {left} inodes left"),
     };
+
     let found = Candidate::new(SERIES, text, fall.from, series.link(fall.from, facts));
     let found = with_shortage(found, series);
     let closeness = facts.window.closeness(fall.from..reached, RESOURCE_REACH);
@@ -240,6 +257,7 @@ fn writer(groups: &[Group<'_>], node: &str, during: Range<f64>, rate: f64) -> Op
         let more = mean(during.clone())? - mean(0.0..during.start).unwrap_or(0.0);
         (weights::WRITER_MIN * rate..weights::WRITER_MAX * rate).contains(&more).then_some(more)
     };
+
     let named = groups.iter().filter(|group| group.name != OTHER && group.node == node);
     let (group, more) =
         named.filter_map(|group| Some((group, written(group)?))).max_by(|a, b| a.1.total_cmp(&b.1))?;
@@ -249,11 +267,12 @@ fn writer(groups: &[Group<'_>], node: &str, during: Range<f64>, rate: f64) -> Op
 fn limit(ranker: &Ranker<'_>, series: &Series) -> Option<Candidate> {
     let facts = ranker.facts;
     let (name, limit_name, what) = LIMITS.into_iter().find(|(name, ..)| *name == series.name())?;
-    let (rise, limit) =
-        (shift::rise(&series.points, &facts.window.focus())?, total(facts, series, limit_name)?);
+    let rise = shift::rise(&series.points, &facts.window.focus())?;
+    let limit = total(facts, series, limit_name)?;
     if rise.peak < weights::LIMIT_REACHED * limit || rise.before > weights::LIMIT_BEFORE_MAX * limit {
         return None;
     }
+
     let labels = quorate_common::model::label::Labels::new(series.labels.without("__name__").iter()).ok()?;
     let service = if name.starts_with("node_") { "" } else { service_of(&labels) };
     let who = if service.is_empty() {
@@ -261,11 +280,13 @@ fn limit(ranker: &Ranker<'_>, series: &Series) -> Option<Candidate> {
     } else {
         format!("{}{}", cut(service, 80), on(series.node()))
     };
+
     let [peak, limit] = [rise.peak, limit].map(|value| amount(name, value, false));
     let text = format!(
         "{who} reached {peak} of its limit of {limit} on {what}, rising from {}",
         facts.window.timing(rise.from)
     );
+
     let place = facts.place_of(series.node(), service);
     let relation = if series.is_own { Relation::Own } else { ranker.fault_relation(&place) };
     let found = Candidate::new(SERIES, text, rise.from, series.link(rise.from, facts));
@@ -281,12 +302,14 @@ fn fault(ranker: &Ranker<'_>, series: &Series) -> Option<Candidate> {
     let (_, faulty, label, what) = FAULTS.into_iter().find(|(name, ..)| *name == series.name())?;
     let pair = series.points.windows(2).rfind(|pair| pair[0].value != faulty && pair[1].value == faulty)?;
     let object = series.labels.get(label);
+
     // The interfaces of containers come and go with them.
     if ["veth", "docker", "br-", "cni", "podman"].iter().any(|prefix| object.starts_with(prefix))
         || series.is_symptom
     {
         return None;
     }
+
     let text = format!("{}{} {what} {}", cut(object, 120), on(series.node()), window.timing(pair[1].at));
     let found = Candidate::new(SERIES, text, pair[1].at, series.link(pair[0].at, ranker.facts));
     let found = with_shortage(found, series);
@@ -300,10 +323,12 @@ fn throttling(ranker: &Ranker<'_>, series: &Series) -> Option<Candidate> {
     if series.name() != THROTTLED || series.is_symptom {
         return None;
     }
+
     let facts = ranker.facts;
     let runs = series.points.chunk_by(|a, b| a.value.min(b.value) >= weights::THROTTLED_MIN);
     let run =
         runs.filter(|run| run.len() > 1).find(|run| run.iter().any(|it| it.at >= facts.window.onset))?;
+
     let at = run.first()?.at;
     let place = facts.place_of(series.node(), names_in(|name| Some(series.labels.get(name))).next()?);
     let text =

@@ -50,6 +50,7 @@ pub(crate) fn window(subject: &Subject, symptoms: &[Series]) -> Window {
             .flat_map(|it| it.points.windows(2));
         let recoveries = steps.filter(|pair| pair[0].value < pair[1].value).map(|pair| pair[1].at);
         let recovered = recoveries.filter(|at| *at < failed).fold(0.0, f64::max);
+
         // The alert's own delay says nothing about the cause.
         return Window {
             earliest: passed.unwrap_or(failed - lag),
@@ -59,6 +60,7 @@ pub(crate) fn window(subject: &Subject, symptoms: &[Series]) -> Window {
             ..window
         };
     }
+
     let focus = since - subject.interval.max(5.0)..since + 2.0;
     let shifts =
         symptoms.iter().flat_map(|it| [shift::rise(&it.points, &focus), shift::fall(&it.points, &focus)]);

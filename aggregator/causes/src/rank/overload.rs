@@ -31,16 +31,19 @@ pub(super) fn candidates(ranker: &Ranker<'_>) -> Vec<Candidate> {
 
 /// A surge of a proxy's requests before it or an upstream became slow. Open connections would also rise in a hang.
 fn traffic(ranker: &Ranker<'_>, series: &Series) -> Option<Candidate> {
-    let (facts, window) = (ranker.facts, &ranker.facts.window);
+    let facts = ranker.facts;
+    let window = &ranker.facts.window;
     let (_, kind) = REQUESTS.into_iter().find(|it| it.0 == series.name() && !series.is_symptom)?;
     let instance = series.labels.get("instance");
     let is_local = instance.split(':').next() == Some(series.node()) || !is_remote(instance);
     let proxy = facts.map.find(series.node(), kind).filter(|_| is_local)?;
+
     // Later requests may be retries.
     let before =
         window.focus().start.min(window.earliest - window.lead) - QUEUED_S..window.onset - window.lead;
     let rise = shift::rise(&series.points, &before).filter(is_large)?;
     let upstreams = facts.map.dependencies(proxy).into_iter().map(|it| &it.server);
+
     let server =
         upstreams.chain([proxy]).find(|it| ranker.relation(it).is_involved() && is_slow(ranker, it))?;
     let whose =
@@ -53,6 +56,7 @@ fn traffic(ranker: &Ranker<'_>, series: &Series) -> Option<Candidate> {
     );
     let found = Candidate::new(SERIES, text, rise.from, series.link(rise.from, facts));
     let closeness = window.closeness(rise.from..rise.at, RESOURCE_REACH);
+
     // The counter does not say which upstream got the requests, so any diagnosis goes first.
     Some(found.placed(server.clone(), Role::Effect).scored(
         weights::UNSPECIFIC,
@@ -69,6 +73,7 @@ fn candidate(ranker: &Ranker<'_>, edge: &Edge, series: &Series) -> Option<Candid
     let facts = ranker.facts;
     let Edge { client, server, .. } = edge;
     let rise = surge(facts, edge, series)?;
+
     // A pool also grows because its server is slow, but not beforehand.
     let is_first = rise.at <= facts.window.earliest - facts.window.lead || rise.before + rise.noise == 0.0;
     let end = match ranker.signs.fault_at(server) {
@@ -76,6 +81,7 @@ fn candidate(ranker: &Ranker<'_>, edge: &Edge, series: &Series) -> Option<Candid
         None if is_first && is_slow(ranker, server) => rise.at,
         _ => return None,
     };
+
     let text = format!(
         "{} overloads {}: its connections rose from {:.0} to {:.0}, starting {}",
         title(client),
@@ -86,6 +92,7 @@ fn candidate(ranker: &Ranker<'_>, edge: &Edge, series: &Series) -> Option<Candid
     );
     let found = Candidate::new(SERIES, text, rise.from, series.link(rise.from, facts));
     let closeness = facts.window.closeness(rise.from - COUNTED_S..end, RESOURCE_REACH);
+
     // The failure spreads from the server, and a fault behind the server explains the load.
     Some(found.placed(server.clone(), Role::Effect).scored(
         weights::OVERLOAD,

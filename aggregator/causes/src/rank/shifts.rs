@@ -37,13 +37,17 @@ pub(super) fn candidates(facts: &Facts) -> Vec<Candidate> {
 }
 
 fn candidate(facts: &Facts, series: &Series, shift: &Shift) -> Option<Candidate> {
-    let (name, window) = (series.name(), &facts.window);
-    let (is_fall, step) = (shift.mean < shift.before, shift.at - shift.from);
+    let name = series.name();
+    let window = &facts.window;
+    let is_fall = shift.mean < shift.before;
+    let step = shift.at - shift.from;
     let events = (shift.mean - shift.before).abs() * step * shift.points_after as f64;
+
     let is_blip = shift.points_held < 3 && step < 10.0 || 2 * shift.points_held <= shift.points_after;
     if is_blip || series.is_counter && events < if name.contains("seconds") { 0.5 } else { EVENTS_MIN } {
         return None;
     }
+
     let is_failure = |(label, value): (&str, &str)| {
         has_any(label, &["status", "code", "result", "outcome"])
             && (value.starts_with(['4', '5']) || has_any(value, &["err", "fail", "unavailable"]))
@@ -58,15 +62,19 @@ fn candidate(facts: &Facts, series: &Series, shift: &Shift) -> Option<Candidate>
         true => Relation::Own,
         false => Relation::Distant,
     };
+
     let certainty = (shift.points_before as f64 / BASELINE_POINTS).min(1.0);
+
     // Every receiver gets the sentence, and a path or a query can hold personal data.
     let is_word = |value: &str| {
         value.len() <= 32 && value.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c))
     };
     let own = series.labels.iter().filter(|(label, value)| !PLACE_LABELS.contains(label) && is_word(value));
     let labels = Some(link::selector(own)).filter(|labels| labels != "{}").unwrap_or_default();
+
     let [before, after] = [shift.before, shift.mean].map(|value| amount(name, value, series.is_counter));
-    let (what, verb) = (cut(&format!("{name}{labels}"), 160), if is_fall { "fell" } else { "rose" });
+    let what = cut(&format!("{name}{labels}"), 160);
+    let verb = if is_fall { "fell" } else { "rose" };
     let text =
         format!("{what}{} {verb} from {before} to {after}, {}", on(series.node()), window.timing(shift.at));
     let found = Candidate::new(SERIES, text, shift.at, series.link(shift.from, facts));

@@ -94,6 +94,7 @@ impl<'a> Signs<'a> {
         let conditions = conditions(facts);
         let mut errors = new_errors(facts, trends);
         mark_superseded(facts, &conditions, &mut errors);
+
         let alerts = alerts(facts);
         let mut restarted = briefly_unreachable(facts, &errors);
         restarted.retain(|server| {
@@ -101,6 +102,7 @@ impl<'a> Signs<'a> {
                 && !alerts.iter().any(|(it, place)| place == server && is_acute(facts, it))
         });
         drop_ended(facts, &conditions, &mut errors);
+
         let mut troubled: BTreeSet<Place> = conditions.iter().map(|it| it.place.clone()).collect();
         let lasting = (facts.window.onset + BLIP_S).min(facts.window.until - BLIP_S);
         for error in errors.iter().filter(|it| it.last >= lasting && it.last > it.first) {
@@ -111,6 +113,7 @@ impl<'a> Signs<'a> {
                 troubled.insert(error.source.clone());
             }
         }
+
         troubled.extend(units::stopped(facts));
         for (alert, place) in alerts.iter().filter(|(it, _)| is_recent(facts, it.since.as_secs_f64())) {
             if facts.rule_kinds.get(&alert.rule) == Some(&RuleKind::Outage) {
@@ -124,6 +127,7 @@ impl<'a> Signs<'a> {
                 troubled.insert(place.clone());
             }
         }
+
         Signs { errors, conditions, alerts, troubled, restarted }
     }
 
@@ -186,6 +190,7 @@ fn new_errors<'a>(facts: &Facts, trends: &Trends<'a>) -> Vec<NewError<'a>> {
             Trend::Steady => continue,
         };
         let last = pattern.lines.buckets.values().next().map_or(first, |bucket| bucket.last);
+
         let weight =
             errors::closeness(facts, pattern, trend) * errors::certainty(facts, trends, pattern, trend);
         if weight >= CLOSE && last >= facts.window.earliest - BLIP_S {
@@ -200,6 +205,7 @@ fn new_errors<'a>(facts: &Facts, trends: &Trends<'a>) -> Vec<NewError<'a>> {
             });
         }
     }
+
     found.sort_by_cached_key(|it| {
         (!facts.scope.places.contains(&it.source), u64::MAX - it.pattern.lines.count())
     });
@@ -222,8 +228,11 @@ fn mark_superseded(facts: &Facts, conditions: &[Condition], errors: &mut [NewErr
         });
         error.last - error.first <= SLOW_RESTART_S && (is_outlasted || has_rival)
     };
+
     let marks: Vec<bool> = errors.iter().map(is_superseded).collect();
-    errors.iter_mut().zip(marks).for_each(|(error, mark)| error.is_superseded = mark);
+    for (error, mark) in errors.iter_mut().zip(marks) {
+        error.is_superseded = mark;
+    }
 }
 
 /// Whether an alert is serious, still active, and began with the failure.
@@ -266,6 +275,7 @@ fn drop_ended(facts: &Facts, conditions: &[Condition], errors: &mut Vec<NewError
     errors.retain(|error| {
         let Some(server) = error.party.as_ref().filter(|_| !error.is_counted(facts)) else { return true };
         let lasted = error.last - error.first;
+
         // Rare requests make rare errors.
         let pause = 2.0 * lasted / (error.pattern.lines.count().max(2) - 1) as f64;
         let silence = pause.max(BLIP_S);
@@ -274,6 +284,7 @@ fn drop_ended(facts: &Facts, conditions: &[Condition], errors: &mut Vec<NewError
         let has_recovered = passes_checks(facts, server)
             && !fails(server)
             && facts.window.until > error.last + pause.max(BLIP_S / 2.0);
+
         let has_rival = || {
             facts
                 .map
@@ -281,6 +292,7 @@ fn drop_ended(facts: &Facts, conditions: &[Condition], errors: &mut Vec<NewError
                 .iter()
                 .any(|it| fails(&it.server) && !passes_checks(facts, &it.server))
         };
+
         // A client may log a single rejection and then give up.
         let repeats = error.blame() == Some(Blame::Unreachable) || lasted > 0.0 && has_recovered;
         let is_outlasted = repeats && !fails(server) && outlasts(facts, error.first, error.last, silence);
@@ -314,11 +326,13 @@ fn conditions(facts: &Facts) -> Vec<Condition> {
             add(place.clone(), "stopped listening", at);
         }
     }
+
     for series in &facts.latencies {
         if let Some((text, at)) = slowdown(facts, series).filter(|(_, at)| !fails_fast(facts, series, *at)) {
             add(facts.place_of_check(series.labels.get("service")), &text, at);
         }
     }
+
     for series in &facts.service_states {
         let Some(fall) = series.points.windows(2).rfind(|pair| pair[0].value > pair[1].value) else {
             continue;
@@ -330,10 +344,12 @@ fn conditions(facts: &Facts) -> Vec<Condition> {
             add(facts.place_of_check(series.labels.get("service")), "went down", at);
         }
     }
+
     for service in facts.services.iter().filter(|it| matches!(it.status, Status::Degraded | Status::Partial))
     {
         add(facts.place_of_check(&service.name), "became degraded", service.since.as_secs_f64());
     }
+
     all.retain(|it| is_recent(facts, it.at));
     all
 }

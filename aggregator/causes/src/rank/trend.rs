@@ -54,11 +54,13 @@ fn trend(lines: &Lines, window: &Window) -> Trend {
             Some(last) => episodes.extend([last, *bucket]),
         }
     }
+
     let earlier = episodes.partition_point(|it| it.first <= window.since + SILENCE_S / 2.0).saturating_sub(1);
     let Some(current) = episodes.get(earlier) else { return Trend::Steady };
     let silent_since = earlier.checked_sub(1).map_or(window.observed, |previous| episodes[previous].last);
     let absent = current.first - silent_since;
     let interval = (current.last - current.first) / (current.count.max(2) - 1) as f64;
+
     let is_ongoing = current.last >= window.earliest - SILENCE_S;
     if is_ongoing && absent >= ABSENT_MIN_S.max(ABSENT_INTERVALS * interval) {
         return Trend::New { when: current.first..current.last, count: current.count, episodes: earlier };
@@ -66,12 +68,15 @@ fn trend(lines: &Lines, window: &Window) -> Trend {
     if (current.count as f64) < SURGE_LINES_MIN {
         return Trend::Steady;
     }
+
     let whole_buckets = ((window.until - window.observed) / BUCKET_S) as u32;
     let rate = |number: u32| Point {
         at: window.until - f64::from(number) * BUCKET_S,
         value: lines.buckets.get(&number).map_or(0.0, |bucket| bucket.count as f64 / BUCKET_S),
     };
-    let (rates, focus): (Vec<Point>, _) = ((0..whole_buckets).rev().map(rate).collect(), window.focus());
+    let rates: Vec<Point> = (0..whole_buckets).rev().map(rate).collect();
+
+    let focus = window.focus();
     let surge = shift::rise(&rates, &(focus.start..focus.end + BUCKET_S));
     let surge = surge.filter(|it| it.size() >= SURGE_SIZE_MIN && it.mean >= SURGE_SIZE_MIN * it.before);
     let surge = surge.filter(|it| it.mean * BUCKET_S * it.points_after as f64 >= SURGE_LINES_MIN);

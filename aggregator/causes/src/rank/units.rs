@@ -62,6 +62,7 @@ fn stop_began(ranker: &Ranker<'_>, place: &Place, dated: f64) -> f64 {
     let refused = errors(Kind::NotRunning).filter(|it| it.last >= dated - POLL_S);
     let first = refused.map(|it| it.first).fold(dated, f64::min);
     let before = first.min(facts.window.earliest) - POLL_S..dated;
+
     let changes =
         facts.changes.iter().filter(|it| !matches!(it.kind, ChangeKind::File | ChangeKind::Package));
     let restarts = events_at(facts, place, RESTART)
@@ -119,6 +120,7 @@ fn unit(ranker: &Ranker<'_>, change: &Change, starts: &[f64]) -> Candidate {
         }
         _ => (weights::RESTARTED, near, Role::Effect),
     };
+
     described(ranker, &change.event(), at, place, role).scored(strength, near, relation)
 }
 
@@ -149,6 +151,7 @@ fn content(ranker: &Ranker<'_>, change: &Change, starts: &[f64]) -> Candidate {
             relation,
         );
     };
+
     // A package's scripts restart its service before the database lists it.
     let load = next_load(facts, &place, changed).filter(|(at, _)| *at <= facts.window.since + RESTART_S);
     let scripted =
@@ -167,8 +170,10 @@ fn content(ranker: &Ranker<'_>, change: &Change, starts: &[f64]) -> Candidate {
         }
         None => (changed, weights::UNAPPLIED, Role::Effect),
     };
+
     event.service.clone_from(&place.service);
     let relation = ranker.relation(&place);
+
     // A poll dates a restart late, so the failure can begin between a change and its load.
     let onset = facts.window.onset;
     let is_late = (onset - RESTART_S..=onset).contains(&changed) && at <= onset + POLL_S;
@@ -200,15 +205,15 @@ fn host_file(ranker: &Ranker<'_>, change: &Change, starts: &[f64]) -> Candidate 
             && [&edge.client.node, &edge.server.node].contains(&&change.node)
             && facts.map.vertex(&edge.server).is_some_and(|it| it.closed_at.is_none())
     });
+
     let is_misdirected = ranker.signs.errors.iter().any(|it| {
         let party = &it.pattern.diagnosis.party;
         it.source.node == change.node
             && ranker.relation(&it.source).is_involved()
             && !party.host.is_empty()
-            && it
-                .party
-                .as_ref()
-                .is_none_or(|server| facts.map.vertex(server).is_none_or(|it| it.addresses.is_empty()))
+            && it.party.as_ref().is_none_or(|server| {
+                facts.map.vertex(server).is_none_or(|vertex| vertex.addresses.is_empty())
+            })
     });
     let is_confirmed = is_cut && has_any(&change.subject, &NETWORK_FILES)
         || (is_misdirected || ranker.has_error(&change.node, Kind::Unresolved))

@@ -93,8 +93,10 @@ pub(super) fn candidates(ranker: &Ranker<'_>, groups: &[Group<'_>]) -> (Vec<Cand
             uses.iter().filter_map(|it| Some((candidate(ranker, resource, it, total)?, it.group.name)));
         all.extend(scored);
     }
+
     let best =
         all.iter().filter(|(it, _)| it.is_convincing()).max_by(|a, b| a.0.score().total_cmp(&b.0.score()));
+
     // Beside a failing service, a busy neighbour is too common to blame its deploy.
     let best = best.filter(|_| ranker.facts.subject.names.is_empty());
     let responsible = best.map(|(_, name)| (*name).to_owned()).unwrap_or_default();
@@ -103,7 +105,8 @@ pub(super) fn candidates(ranker: &Ranker<'_>, groups: &[Group<'_>]) -> (Vec<Cand
 
 /// A group's level and rise around the onset. One that has just got its series rose from nothing.
 fn rise_of(facts: &Facts, group: &Group<'_>, resource: Resource) -> (f64, Option<Shift>) {
-    let (points, focus) = (group.points(resource.metric()), facts.window.focus());
+    let points = group.points(resource.metric());
+    let focus = facts.window.focus();
     let born = group.born(facts).filter(|born| *born <= focus.end);
     let near = match shift::focused(points, &focus) {
         [] if born.is_some() => &points[..points.len().min(5)],
@@ -114,11 +117,13 @@ fn rise_of(facts: &Facts, group: &Group<'_>, resource: Resource) -> (f64, Option
         Resource::Memory => values.fold(0.0, f64::max),
         Resource::Cpu | Resource::Disk => values.sum::<f64>() / near.len().max(1) as f64,
     };
+
     let rise = shift::rise(points, &focus).map(|rise| match resource {
         Resource::Memory => Shift { mean: rise.peak, ..rise },
         Resource::Cpu | Resource::Disk => rise,
     });
     let rise = rise.filter(|rise| rise.mean - rise.before >= resource.least() && rise.size() >= 1.0);
+
     // Every program's memory grows when it starts.
     let is_start_up =
         resource == Resource::Memory && facts.scope.places.contains(&facts.place_of(group.node, group.name));
@@ -146,6 +151,7 @@ fn measure<'a>(
             Resource::Memory => program.memory_bytes.unwrap_or(0) as f64,
             Resource::Disk => 0.0,
         };
+
         let young =
             facts.programs.iter().filter(|program| groups.iter().all(|group| group.name != program.name));
         let top = young.max_by(|a, b| used(a).total_cmp(&used(b)));
@@ -157,6 +163,7 @@ fn measure<'a>(
             80,
         );
     }
+
     (level >= resource.least()).then_some(found)
 }
 
@@ -171,10 +178,13 @@ fn growth_strength(ranker: &Ranker<'_>, resource: Resource, owner: &Place, began
 
 fn candidate(ranker: &Ranker<'_>, resource: Resource, found: &Use<'_>, total: f64) -> Option<Candidate> {
     let facts = ranker.facts;
-    let (subject, window, node) = (&facts.subject, &facts.window, found.group.node);
+    let subject = &facts.subject;
+    let window = &facts.window;
+    let node = found.group.node;
     let service = facts.place_of(node, &found.name);
     let related = ranker.relation(&service);
     let is_own = related == Relation::Own;
+
     let owner = if related.is_involved() { service } else { facts.place_of(node, "") };
     let (strength, closeness, relation) =
         if subject.reads(resource.words()) && (is_own || subject.names.is_empty()) {
@@ -197,13 +207,17 @@ fn candidate(ranker: &Ranker<'_>, resource: Resource, found: &Use<'_>, total: f6
                 false if can_harm && is_exhausted(facts, node, resource) => ranker.relation(&owner),
                 false => Relation::Distant,
             };
+
             (
                 growth_strength(ranker, resource, &owner, rise.from) * saturating(rise.size(), 0.5),
                 window.closeness(rise.from..end, RESOURCE_REACH),
                 relation,
             )
         };
-    let (name, place, level) = (&found.name, on(node), resource.format(found.level));
+
+    let name = &found.name;
+    let place = on(node);
+    let level = resource.format(found.level);
     let what = ["CPU use", "memory", "writes"][resource as usize];
     let at = found.rise.map_or(window.onset, |rise| rise.from);
     let text = match found.rise {
@@ -224,6 +238,7 @@ fn candidate(ranker: &Ranker<'_>, resource: Resource, found: &Use<'_>, total: f6
             )
         }
     };
+
     let link = found.group.link(resource.metric(), at, facts);
     Some(
         Candidate::new(PROCESS, text, at, link)

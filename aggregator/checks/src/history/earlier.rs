@@ -55,7 +55,9 @@ impl EarlierHistory {
             }
             return;
         };
-        let (history, store) = (self.clone(), store.clone());
+
+        let history = self.clone();
+        let store = store.clone();
         self.run_if_due(now_ms, move |budget| {
             let read = history.read(&*store, (takeover_ms, now_ms), services, budget);
             let age_ms = (now_ms - takeover_ms).clamp(AGAIN_MS_MIN, HOUR_MS);

@@ -63,18 +63,26 @@ pub fn outages(
     now: WallTime,
     budget: &Budget<'_>,
 ) -> OutageReport {
-    let (period, mut outages, mut total) = ((start.as_millis(), end.as_millis()), Outages::default(), None);
+    let period = (start.as_millis(), end.as_millis());
+    let mut outages = Outages::default();
+    let mut total = None;
     let mut planned = Outages::default();
     let failure = read_slices(store, name, period, budget, &mut |slices| {
-        slices.iter().for_each(|slice| outages.add(*slice));
-        slices.iter().for_each(|slice| planned.add(Slice { down_ms: slice.planned_ms, ..*slice }));
+        for slice in &slices {
+            outages.add(*slice);
+        }
+        for slice in &slices {
+            planned.add(Slice { down_ms: slice.planned_ms, ..*slice });
+        }
         total = total.into_iter().chain(sum(slices)).reduce(join);
     });
+
     let outage = |slice: &Slice| Outage {
         start: time(slice.from_ms),
         end: (slice.to_ms < now.as_millis()).then(|| time(slice.to_ms)),
         down_seconds: slice.down_ms as f64 / 1e3,
     };
+
     let list = |outages: &Outages| {
         let mut listed: Vec<Outage> = outages.all.iter().map(outage).collect();
         if let Some(last) = listed.last_mut().filter(|_| outages.is_open && has_check && end >= now) {
@@ -82,6 +90,7 @@ pub fn outages(
         }
         listed
     };
+
     let has_remote = Coverage::of(store).is_some_and(|coverage| coverage.remote.is_some());
     OutageReport {
         start,
@@ -118,7 +127,8 @@ fn split_at_midnight(slice: Slice) -> impl Iterator<Item = Slice> {
     let midnight = slice.from_ms - slice.from_ms.rem_euclid(DAY_MS) + DAY_MS;
     let part = |from_ms, to_ms| {
         let observed_ms = to_ms - from_ms;
-        let (down_ms, planned_ms) = (slice.down_ms.min(observed_ms), slice.planned_ms.min(observed_ms));
+        let down_ms = slice.down_ms.min(observed_ms);
+        let planned_ms = slice.planned_ms.min(observed_ms);
         Slice { from_ms, to_ms, observed_ms, down_ms, planned_ms }
     };
     let parts = match slice.to_ms > midnight {
@@ -136,7 +146,9 @@ fn read_slices(
     budget: &Budget<'_>,
     take: &mut dyn FnMut(Vec<Slice>),
 ) -> Option<String> {
-    let (local, mut failure, mut from_ms) = (LocalHistory::new(store, Some(name)), None, period.0);
+    let local = LocalHistory::new(store, Some(name));
+    let mut failure = None;
+    let mut from_ms = period.0;
     while from_ms < period.1 && budget.check().is_ok() {
         let span = (from_ms, (hour(from_ms) + CHUNK_MS).min(period.1));
         let samples = failure.is_none().then(|| merged(store, Some(name), span, budget)).and_then(|read| {
@@ -175,7 +187,8 @@ impl Outages {
             _ if slice.down_ms == 0 => self.is_open = false,
             Some(open) => {
                 let to_ms = if is_all_down { slice.to_ms } else { slice.from_ms + slice.down_ms };
-                (*open, self.is_open) = (join(*open, Slice { to_ms, ..slice }), is_all_down);
+                *open = join(*open, Slice { to_ms, ..slice });
+                self.is_open = is_all_down;
             }
             None => {
                 if self.all.len() == OUTAGES_MAX {

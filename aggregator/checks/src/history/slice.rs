@@ -61,7 +61,8 @@ impl<'a> LocalHistory<'a> {
 
     /// The slices of each service's samples.
     pub(super) fn samples(&self, names: &[&str], span: Span) -> Vec<Vec<Slice>> {
-        let (writer, from) = (Writer::local(SERVICE_WRITER).id(), time(span.0 - HOLD_MS));
+        let writer = Writer::local(SERVICE_WRITER).id();
+        let from = time(span.0 - HOLD_MS);
         let read =
             |metric| self.each(metric, names, |ids| self.store.samples(writer, ids, from, time(span.1)));
         let points = |samples: &[quorate_tsdb::Sample]| -> Points {
@@ -76,22 +77,32 @@ impl<'a> LocalHistory<'a> {
 
     /// A slice for each of a service's buckets that lie within the span.
     pub(super) fn rollups(&self, names: &[&str], resolution: Resolution, span: Span) -> Vec<Vec<Slice>> {
-        let (writer, length_ms) = (Writer::local(SERVICE_WRITER).id(), resolution.length_ns() / 1_000_000);
+        let writer = Writer::local(SERVICE_WRITER).id();
+        let length_ms = resolution.length_ns() / 1_000_000;
         let read = |metric, to_ms: i64| {
-            let (from, to) = (time(span.0), time(to_ms - length_ms));
+            let from = time(span.0);
+            let to = time(to_ms - length_ms);
             let rolled = |ids: &[SeriesId]| self.store.rolled(writer, ids, resolution, from, to);
             self.each(metric, names, |ids| if from <= to { rolled(ids) } else { Vec::new() })
         };
-        let (observed, down, planned) = (read(1, span.1), read(2, span.1), read(4, span.1));
+        let observed = read(1, span.1);
+        let down = read(2, span.1);
+        let planned = read(4, span.1);
+
         // Earlier releases stored no times. Their samples count as evenly spaced.
         let timed_from = |buckets: &Vec<Bucket>| buckets.first().map_or(span.1, |it| it.at.as_millis());
         let untimed = read(0, observed.iter().map(timed_from).max().unwrap_or(span.0));
+
         let slice = |bucket: &Bucket, observed_s: f64, down_s: f64, planned_s: f64| {
-            let (from_ms, ms) = (bucket.at.as_millis(), |seconds: f64| (seconds * 1e3).round() as i64);
-            let (observed_ms, down_ms) = (ms(observed_s), ms(down_s.min(observed_s)));
-            let (to_ms, planned_ms) = (from_ms + length_ms, ms(planned_s.min(observed_s)));
+            let from_ms = bucket.at.as_millis();
+            let ms = |seconds: f64| (seconds * 1e3).round() as i64;
+            let observed_ms = ms(observed_s);
+            let down_ms = ms(down_s.min(observed_s));
+            let to_ms = from_ms + length_ms;
+            let planned_ms = ms(planned_s.min(observed_s));
             (observed_ms > 0).then_some(Slice { from_ms, to_ms, observed_ms, down_ms, planned_ms })
         };
+
         let of_service = |(index, observed): (usize, Vec<Bucket>)| {
             let untimed =
                 untimed[index].iter().filter(|it| it.at.as_millis() < timed_from(&observed)).map(|it| {
@@ -130,9 +141,11 @@ pub(super) fn merged(
     budget: &Budget<'_>,
 ) -> Result<BTreeMap<String, Vec<Slice>>, Error> {
     let matcher = only.map(|name| format!("{{service={}}}", serde_json::Value::from(name)));
+
     // A series with more labels is a copy, such as a scrape of `/metrics`.
     let is_own = |labels: &LabelSet| labels.iter().count() == 2;
-    let (source, range) = (TsdbSource { members: &[], store }, (span.0 - HOLD_MS, span.1));
+    let source = TsdbSource { members: &[], store };
+    let range = (span.0 - HOLD_MS, span.1);
     let read = |metric: &str| -> Result<BTreeMap<String, Points>, Error> {
         let selector = Selector::parse(&format!("{metric}{}", matcher.as_deref().unwrap_or_default()));
         let Ok(selector) = selector else { return Ok(BTreeMap::new()) };
@@ -142,6 +155,7 @@ pub(super) fn merged(
             (Extent::Missing, &is_own),
             &mut budget.clone(),
         )?;
+
         let own = series.into_iter().filter(|(labels, _)| is_own(labels)).map(|(labels, samples)| {
             (
                 labels.get("service").to_owned(),
@@ -150,6 +164,7 @@ pub(super) fn merged(
         });
         Ok(own.collect())
     };
+
     let up = read(SERVICE_UP.name)?;
     let was_down = up.values().flatten().any(|(_, value)| *value == 0.0);
     let mut planned = if was_down { read(SERVICE_MAINTENANCE.name)? } else { BTreeMap::new() };
@@ -166,14 +181,18 @@ fn sum_at(buckets: &[Bucket], at: WallTime) -> f64 {
 
 /// The slices of samples in time order, cut to the span. Adjacent ones with the same status are joined within an hour.
 fn of_samples(samples: impl Iterator<Item = (i64, f64)>, planned: &[(i64, f64)], span: Span) -> Vec<Slice> {
-    let (mut samples, mut slices) = (samples.peekable(), Vec::<Slice>::new());
+    let mut samples = samples.peekable();
+    let mut slices = Vec::<Slice>::new();
     while let Some((at_ms, value)) = samples.next() {
         let next_ms = samples.peek().map_or(i64::MAX, |(at_ms, _)| *at_ms);
-        let (from_ms, to_ms) = (at_ms.max(span.0), next_ms.min(at_ms + HOLD_MS).min(span.1));
+        let from_ms = at_ms.max(span.0);
+        let to_ms = next_ms.min(at_ms + HOLD_MS).min(span.1);
+
         // A staleness marker is NaN.
         if value.is_nan() || to_ms <= from_ms {
             continue;
         }
+
         let is_marked =
             planned.binary_search_by_key(&at_ms, |it| it.0).is_ok_and(|index| planned[index].1 > 0.0);
         let status = [value == 0.0 && !is_marked, value == 0.0 && is_marked];

@@ -42,7 +42,8 @@ pub type Uptimes = [Option<Uptime>; 3];
 impl Uptime {
     /// From the sum of a period's slices.
     pub(super) fn of(total: Slice, (from_ms, to_ms): Span) -> Uptime {
-        let (observed, down) = (total.observed_ms as f64, total.down_ms as f64);
+        let observed = total.observed_ms as f64;
+        let down = total.down_ms as f64;
         Uptime {
             percent: 100.0 * (observed - down) / observed,
             since: time(total.from_ms),
@@ -66,7 +67,8 @@ pub(super) fn sum(slices: impl IntoIterator<Item = Slice>) -> Option<Slice> {
 
 /// Adds a later slice to a sum.
 pub(super) fn join(total: Slice, next: Slice) -> Slice {
-    let (observed_ms, down_ms) = (total.observed_ms + next.observed_ms, total.down_ms + next.down_ms);
+    let observed_ms = total.observed_ms + next.observed_ms;
+    let down_ms = total.down_ms + next.down_ms;
     let planned_ms = total.planned_ms + next.planned_ms;
     Slice { from_ms: total.from_ms, to_ms: next.to_ms, observed_ms, down_ms, planned_ms }
 }
@@ -80,6 +82,7 @@ pub fn uptimes(store: &dyn Select, names: &[&str], earlier: &Hours, now: WallTim
         until_ms => until_ms,
     };
     let local = LocalHistory::new(store, names.first().copied().filter(|_| names.len() == 1));
+
     let of_service = |((name, rollups), recent): ((&&str, Vec<Slice>), Vec<Slice>)| {
         // Either store can lack a part of an hour.
         let mut hours: BTreeMap<i64, Slice> = rollups.into_iter().map(|it| (it.from_ms, it)).collect();
@@ -90,12 +93,14 @@ pub fn uptimes(store: &dyn Select, names: &[&str], earlier: &Hours, now: WallTim
                 hours.insert(*at_ms, *merged);
             }
         }
+
         starts.map(|from_ms| {
             let recent = recent.iter().filter(|slice| slice.from_ms >= from_ms);
             let total = sum(hours.range(from_ms..).map(|(_, slice)| slice).chain(recent).copied())?;
             Some(Uptime::of(total, (from_ms, now_ms)))
         })
     };
+
     let of_batch = |names: &[&str]| {
         let rollups = local.rollups(names, Resolution::Hour, (starts[2], hour(samples_from_ms)));
         let recent = local.samples(names, (samples_from_ms, now_ms));

@@ -16,7 +16,8 @@ impl BodyRecords {
 
     /// Call it after reading the reports. A runner writes a body before its report, so none is then missing.
     pub(super) fn read(&mut self, reports: &mut Reports) {
-        let (is_own_changed, is_fleet_changed) = (self.own.refresh(), self.fleet.refresh());
+        let is_own_changed = self.own.refresh();
+        let is_fleet_changed = self.fleet.refresh();
         if is_own_changed || is_fleet_changed {
             let own = self.own.iter().map(|(id, body)| (None, id, body));
             reports.set_bodies(own.chain(self.fleet.iter().map(|(node, id, body)| (Some(node), id, body))));

@@ -34,9 +34,11 @@ impl ServiceTask {
                 reports.entry(node).or_default().insert(service.to_owned(), report.clone());
             }
         }
+
         if reports.is_empty() {
             return;
         }
+
         // The health snapshot learns of maintenance later than the registry's cache.
         let auth_cache = self.auth_cache.borrow().clone();
         for member in auth_cache.members() {

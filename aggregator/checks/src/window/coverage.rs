@@ -49,12 +49,14 @@ impl<'a> Coverage<'a> {
             }
             _ => {}
         }
+
         // A node's own label `service` is on all its alerts, also on that of a full disk.
         let is_inherited = problem.is_empty()
             && snapshot.node(node).is_some_and(|it| it.member.labels().get("service") == Some(name));
         if let Some(window) = self.of_service(name).filter(|_| !is_inherited) {
             return Some(window);
         }
+
         // One alert stands for all endpoints of a remote check, and may keep the node of the first that failed.
         let is_shared = labels.get("location").is_empty()
             && [Kind::Down.as_str(), Kind::Degraded.as_str()].contains(&problem);
@@ -74,6 +76,7 @@ impl<'a> Coverage<'a> {
         if snapshot.revision == 0 {
             return self.provisional();
         }
+
         let nodes = || snapshot.nodes.iter().filter(|node| *node.member.cluster == *cluster);
         let window_of = |node: &NodeVerdict| self.of_node(node.member.name.as_str());
         let mut others = snapshot.voters(cluster).filter(|node| window_of(node).is_none());
@@ -88,6 +91,7 @@ impl<'a> Coverage<'a> {
                 (has_quorum || others.next().is_none()) && lost.all(|node| window_of(node).is_some());
             return nodes().find_map(window_of).filter(|_| is_planned);
         }
+
         let has_failed =
             |node: &NodeVerdict| node.findings().is_failed_voter.unwrap_or(node.health == Health::Unhealthy);
         let is_planned = others.all(|node| alert == "QuorumAtRisk" && !has_failed(node));

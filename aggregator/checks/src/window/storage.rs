@@ -74,7 +74,8 @@ impl Checks {
         id: String,
         change: Change,
     ) -> Result<MaintenanceWindow, RegistryError> {
-        let (checks, actor) = (self.clone(), actor.to_owned());
+        let checks = self.clone();
+        let actor = actor.to_owned();
         let task = tokio::spawn(async move { checks.store_window(&actor, &id, change).await });
         let window = task.await.map_err(RegistryError::Stopped)??;
         self.await_evaluation().await;
@@ -94,7 +95,8 @@ impl Checks {
         let old = db::query_as("SELECT id, definition FROM maintenance_windows WHERE id = $1").bind(id);
         let old = decode(old.fetch_all(&mut transaction).await?).pop();
         let (action, mut window) = self.apply(id, old, change, now)?;
-        (window.changed, window.changed_by) = (now, actor.to_owned());
+        window.changed = now;
+        window.changed_by = actor.to_owned();
 
         let replaced = if id.is_empty() { make_room(&mut transaction, now).await? } else { id.to_owned() };
         db::query("DELETE FROM maintenance_windows WHERE id = $1")
@@ -160,10 +162,13 @@ impl Checks {
         old: MaintenanceWindow,
         now: WallTime,
     ) -> Result<MaintenanceWindow, RegistryError> {
-        (new.id, new.start, new.ended) = (old.id, new.start.or(old.start), old.ended);
+        new.id = old.id;
+        new.start = new.start.or(old.start);
+        new.ended = old.ended;
         new.title = Some(new.title.trim()).filter(|it| !it.is_empty()).unwrap_or(TITLE_DEFAULT).to_owned();
         new.text = new.text.replace("\r\n", "\n").trim().to_owned();
         new.validate(now)?;
+
         let fleet = self.0.registry.auth_cache().borrow().clone();
         let unknown = |field, name: &str| invalid(field, format!("`{}` is not known", bounded(name, 80)));
         for name in new.nodes.difference(&old.nodes) {
@@ -171,6 +176,7 @@ impl Checks {
                 return Err(unknown("node", name));
             }
         }
+
         for name in new.services.difference(&old.services) {
             // The services of other shards are not known here.
             if name.is_empty() || (fleet.foreign_members().is_empty() && self.service(name).is_err()) {

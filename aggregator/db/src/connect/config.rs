@@ -48,21 +48,25 @@ impl Config {
     pub(crate) fn parse(url: &str, environment: &Environment) -> Result<Config, String> {
         let parameters = Parameters::parse(url, environment)?;
         refuse_impossible(&parameters)?;
+
         // Knows the process's user, and finds the local server's socket.
         let defaults = PgConnectOptions::new_without_pgpass();
         let user = parameters.get("user").unwrap_or(defaults.get_username()).to_owned();
+
         let timeout = match parameters.positive("connect_timeout")? {
             Some(seconds) => {
                 Duration::from_secs(seconds.into()).clamp(CONNECT_TIMEOUT_MIN, CONNECT_TIMEOUT_MAX)
             }
             None => parameters.get("connect_timeout").map_or(CONNECT_TIMEOUT, |_| CONNECT_TIMEOUT_MAX),
         };
+
         let hosts = hosts(&parameters, defaults.get_host())?;
         let mut driver = defaults.ssl_mode(PgSslMode::Disable).disable_statement_logging();
         if parameters.get("statement-cache-capacity").is_some() {
             let capacity = parameters.positive("statement-cache-capacity")?.unwrap_or(0);
             driver = driver.statement_cache_capacity(capacity as usize);
         }
+
         Ok(Config {
             database: parameters.get("dbname").unwrap_or(&user).to_owned(),
             tls: TlsConfig::parse(&parameters)?,
@@ -129,6 +133,7 @@ fn refuse_impossible(parameters: &Parameters) -> Result<(), String> {
         ("sslnegotiation", &["postgres"], "direct TLS is not supported: remove it"),
         ("sslcertmode", &["disable", "allow"], "use `allow` or `disable`"),
     ];
+
     for (name, possible, fix) in rules {
         if parameters.get(name).is_some_and(|value| !possible.contains(&value)) {
             return Err(invalid(name, fix));
@@ -146,6 +151,7 @@ fn hosts(parameters: &Parameters, default: &str) -> Result<Vec<Host>, String> {
     if ![0, 1, count].contains(&ports.len()) {
         return Err(invalid("port", "list one port, or one for each host"));
     }
+
     let host = |at: usize| -> Result<Host, String> {
         let [name, address, port] = [names.get(at), addresses.get(at), ports.get(at).or(ports.first())]
             .map(|item| item.copied().filter(|item| !item.is_empty()));
@@ -158,6 +164,7 @@ fn hosts(parameters: &Parameters, default: &str) -> Result<Vec<Host>, String> {
             port: port.ok_or_else(|| invalid("port", "use a number up to 65535"))?,
         })
     };
+
     (0..count).map(host).collect()
 }
 

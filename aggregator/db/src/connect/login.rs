@@ -35,6 +35,7 @@ impl Authentication {
     pub(super) fn parse(parameters: &Parameters) -> Result<Authentication, String> {
         let bindings =
             [("disable", Binding::Disable), ("prefer", Binding::Prefer), ("require", Binding::Require)];
+
         // libpq's default, `prefer`, stops no attacker, and would fail through a proxy that re-encrypts.
         let binding = parameters.choice("channel_binding", &bindings)?.unwrap_or(Binding::Disable);
         let mut listed = parameters.list("require_auth");
@@ -42,10 +43,12 @@ impl Authentication {
         if is_negated {
             listed = listed.into_iter().filter_map(|method| method.strip_prefix('!')).collect();
         }
+
         if !listed.iter().all(|method| METHODS.contains(method)) {
             let fix = format!("list some of {}, either all or none with `!`", METHODS.join(", "));
             return Err(invalid("require_auth", &fix));
         }
+
         let methods = METHODS.into_iter().filter(|method| listed.contains(method) != is_negated).collect();
         Ok(Authentication { binding, methods })
     }
@@ -84,6 +87,7 @@ pub(super) async fn connect(config: &Config, endpoint: &Endpoint, name: &str) ->
     let Some(fallback) = fallback.filter(differs).filter(|_| first.may_depend_on_tls()) else {
         return Err(first);
     };
+
     let second = match Transport::open(config, endpoint, fallback).await {
         Ok(transport) => log_in(config, endpoint, transport, name).await,
         Err(failure) => Err(failure),
@@ -95,6 +99,7 @@ pub(super) async fn connect(config: &Config, endpoint: &Endpoint, name: &str) ->
             "connected to PostgreSQL without encryption, because TLS failed: {first}; set `sslmode` to `verify-full` or `disable`"
         );
     }
+
     let how = if had_tls { "without" } else { "with" };
     second.map_err(|second| Failure::Fallback { first: first.into(), how, second: second.into() })
 }
@@ -106,6 +111,7 @@ async fn log_in(
     name: &str,
 ) -> Result<Backend, Failure> {
     let mut backend = Backend::new(transport.stream);
+
     // PgBouncer accepts these by default. sqlx relies on the last three.
     let mut startup = vec![
         ("user", config.user.as_str()),
@@ -118,6 +124,7 @@ async fn log_in(
     startup.extend(config.parameters.get("options").map(|options| ("options", options)));
     backend.send(|output| frontend::startup_message(startup, output)).await?;
     authenticate(config, endpoint, &mut backend, transport.certificate.as_deref()).await?;
+
     match backend.receive().await? {
         Message::ReadyForQuery(_) => Ok(backend),
         _ => Err(Failure::Protocol),
@@ -130,7 +137,8 @@ async fn authenticate(
     backend: &mut Backend,
     certificate: Option<&[u8]>,
 ) -> Result<(), Failure> {
-    let (rules, password) = (&config.authentication, || password_file::password(config, endpoint));
+    let rules = &config.authentication;
+    let password = || password_file::password(config, endpoint);
     match backend.receive().await? {
         Message::AuthenticationOk => return rules.permit("none", false),
         Message::AuthenticationCleartextPassword => {
@@ -156,11 +164,13 @@ async fn authenticate(
             if !offers(mechanism) {
                 return Err(unsupported_method());
             }
+
             rules.permit("scram-sha-256", mechanism == SCRAM_SHA_256_PLUS)?;
             scram(backend, mechanism, ScramSha256::new(password()?.as_bytes(), binding)).await?;
         }
         _ => return Err(unsupported_method()),
     }
+
     match backend.receive().await? {
         Message::AuthenticationOk => Ok(()),
         _ => Err(Failure::Protocol),
@@ -175,15 +185,19 @@ async fn scram(backend: &mut Backend, mechanism: &str, mut scram: ScramSha256) -
             false => "check that the URL leads to the right server",
         },
     };
+
     backend.send(|output| frontend::sasl_initial_response(mechanism, scram.message(), output)).await?;
     let Message::AuthenticationSaslContinue(body) = backend.receive().await? else {
         return Err(Failure::Protocol);
     };
+
     scram.update(body.data()).map_err(failed)?;
     backend.send(|output| frontend::sasl_response(scram.message(), output)).await?;
+
     let Message::AuthenticationSaslFinal(body) = backend.receive().await? else {
         return Err(Failure::Protocol);
     };
+
     scram.finish(body.data()).map_err(failed)
 }
 

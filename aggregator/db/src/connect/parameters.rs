@@ -77,20 +77,24 @@ impl Parameters {
         for (name, variable) in SUPPORTED {
             parameters.set(name, environment.get(variable).unwrap_or_default());
         }
+
         for variable in UNMET_VARIABLES {
             if environment.get(variable).is_some_and(|value| !["", "disable", "prefer"].contains(&value)) {
                 tracing::warn!(class = "failure", "{variable} is not supported, and has no effect");
             }
         }
+
         let (url, hosts) = split(text.trim()).ok_or_else(unreadable)?;
         if !["postgres", "postgresql"].contains(&url.scheme()) {
             return Err(format!("is not a PostgreSQL URL: {FORM}"));
         }
+
         // An unescaped `/`, `?` or `#` in the password turns its parts into the port and path, which messages show.
         let is_cut = url.query_pairs().any(|(name, _)| name.contains('@'));
         if is_cut || url.path().contains('@') || url.fragment().is_some() {
             return Err(unreadable());
         }
+
         let hosts: Option<Vec<_>> = hosts.split(',').map(host_and_port).collect();
         let (names, ports): (Vec<_>, Vec<_>) = hosts.ok_or_else(unreadable)?.into_iter().unzip();
         let ports = if ports.concat().is_empty() { String::new() } else { ports.join(",") };
@@ -103,6 +107,7 @@ impl Parameters {
         ] {
             parameters.set(name, &percent_decode_str(value).decode_utf8().map_err(|_| unreadable())?);
         }
+
         // An unescaped `&` or `?` in a password makes a name of its remainder.
         let mut may_be_password = url.query().is_some_and(|query| query.contains('@'));
         for (name, value) in url.query_pairs() {

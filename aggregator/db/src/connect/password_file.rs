@@ -12,12 +12,15 @@ pub(super) fn password(config: &Config, endpoint: &Endpoint) -> Result<String, F
     if let Some(password) = config.parameters.get("password") {
         return Ok(password.to_owned());
     }
+
     let host = &config.hosts[endpoint.host];
-    let (port, is_socket) = (host.port.to_string(), matches!(endpoint.address, Address::Unix(_)));
+    let port = host.port.to_string();
+    let is_socket = matches!(endpoint.address, Address::Unix(_));
     let files = [
         config.parameters.get("passfile").map(PathBuf::from),
         std::env::home_dir().map(|home| home.join(".pgpass")),
     ];
+
     let mut reason = "the server asks for a password".to_owned();
     for file in files.into_iter().flatten() {
         match read_private(&file) {
@@ -31,6 +34,7 @@ pub(super) fn password(config: &Config, endpoint: &Endpoint) -> Result<String, F
             Err(error) => reason += &format!(", and `{}` cannot be used: {error}", file.display()),
         }
     }
+
     Err(Failure::Login {
         reason,
         fix: "put it in the URL, or in a `passfile` with mode 0600 that this user owns",
@@ -54,7 +58,9 @@ fn find(text: &str, wanted: [&str; 4]) -> Option<String> {
 
 /// Splits at the first four colons that no backslash precedes.
 fn fields(line: &str) -> Vec<String> {
-    let (mut fields, mut field, mut characters) = (Vec::new(), String::new(), line.chars());
+    let mut fields = Vec::new();
+    let mut field = String::new();
+    let mut characters = line.chars();
     while let Some(character) = characters.next() {
         match character {
             ':' if fields.len() < 4 => fields.push(std::mem::take(&mut field)),

@@ -37,6 +37,7 @@ pub(super) async fn check(
         }
         seen.push((client, pid));
     }
+
     second.close().await;
     Ok(())
 }

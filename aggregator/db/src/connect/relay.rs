@@ -36,6 +36,7 @@ pub(super) async fn start(
 ) -> sqlx::Result<PgConnection> {
     let mut random = [0; 16];
     aws_lc_rs::rand::fill(&mut random).map_err(|_| io::Error::other("no random numbers"))?;
+
     let directory = format!("\0quorate-{:032x}", u128::from_le_bytes(random));
     let options = connector.config.driver.clone().socket(&directory);
     let listener = UnixListener::bind(format!("{directory}/.s.PGSQL.{}", options.get_port()))?;
@@ -84,23 +85,30 @@ impl Relay {
                 );
             }
         }
+
         timeout(limit, self.backend.stream.shutdown()).await.ok();
     }
 
     /// Copies until the session ends. Returns whether a statement is still running.
     async fn copy(&mut self, mut driver: UnixStream) -> bool {
-        let ((from_driver, to_driver), (from_server, to_server)) =
-            (driver.split(), tokio::io::split(&mut self.backend.stream));
-        let (is_busy, mut primary) = (AtomicBool::new(false), self.connector.primary.subscribe());
+        let (from_driver, to_driver) = driver.split();
+        let (from_server, to_server) = tokio::io::split(&mut self.backend.stream);
+        let is_busy = AtomicBool::new(false);
+        let mut primary = self.connector.primary.subscribe();
         let started = &self.primary.started;
         let replaced = async {
-            primary.wait_for(|it| it.as_ref().is_some_and(|it| it.started != *started)).await.is_ok()
+            primary
+                .wait_for(|primary| primary.as_ref().is_some_and(|it| it.started != *started))
+                .await
+                .is_ok()
         };
+
         tokio::select! {
             _ = forward(from_driver, to_server, &is_busy, |chunk| !chunk.ends_with(TERMINATE)) => {}
             _ = forward(from_server, to_driver, &is_busy, |chunk| !ends_ready(chunk)) => {}
             _ = replaced => {}
         }
+
         is_busy.load(Ordering::Relaxed)
     }
 
@@ -111,6 +119,7 @@ impl Relay {
         let mut session =
             login::connect(&self.connector.config, &self.primary.endpoint, "quorate cleanup").await?;
         let [_, _, own_pid, started] = session.query(IDENTIFY).await?;
+
         // The number can belong to another process by now.
         if started == self.primary.started && own_pid != self.backend.pid.to_string() {
             let sql = format!(
@@ -123,6 +132,7 @@ impl Relay {
                 self.connector.record_stall();
             }
         }
+
         session.close().await;
         Ok(())
     }

@@ -51,6 +51,7 @@ impl TlsConfig {
         if is_system && mode != Mode::VerifyFull {
             return Err(invalid("sslmode", "use `verify-full` with `sslrootcert=system`"));
         }
+
         let mut options = TlsOptions {
             min_version: parameters.choice("ssl_min_protocol_version", &VERSIONS)?,
             max_version: parameters.choice("ssl_max_protocol_version", &VERSIONS[2..])?,
@@ -59,6 +60,7 @@ impl TlsConfig {
         if options.validate().is_err() {
             return Err(invalid("ssl_max_protocol_version", "it is below `ssl_min_protocol_version`"));
         }
+
         // The variables may hold the PEM text itself.
         let source = |name: &str| {
             let value = parameters.get(name);
@@ -68,11 +70,14 @@ impl TlsConfig {
         if !is_system {
             (options.ca, options.ca_file) = source("sslrootcert");
         }
+
         if parameters.get("sslcertmode") != Some("disable") {
             (options.cert, options.cert_file) = source("sslcert");
             let (key, key_file) = source("sslkey");
-            (options.key, options.key_file) = (key.map(Into::into), key_file);
+            options.key = key.map(Into::into);
+            options.key_file = key_file;
         }
+
         let sends_name = parameters.choice("sslsni", &[("0", false), ("1", true)])?.unwrap_or(true);
         Ok(TlsConfig { mode, options, sends_name })
     }
@@ -102,6 +107,7 @@ impl TlsConfig {
         };
         let mut config = options.config_verifying(verification).await?;
         config.enable_sni = self.sends_name;
+
         let name = ServerName::try_from(host.to_owned()).unwrap_or_else(|_| ip.into());
         let stream = Box::pin(TlsConnector::from(Arc::new(config)).connect(name, stream)).await;
         let stream = stream
@@ -116,10 +122,12 @@ impl TlsConfig {
             |file: &mut std::path::PathBuf| self.mode <= Mode::Require && file.metadata().is_err();
         if let Some(file) = options.ca_file.take_if(is_missing) {
             static WARNING: Once = Once::new();
-            let (file, effect) = (file.display(), "PostgreSQL's certificate is not verified");
+            let file = file.display();
+            let effect = "PostgreSQL's certificate is not verified";
             WARNING
                 .call_once(|| tracing::warn!(class = "failure", %file, effect, "`sslrootcert` is missing"));
         }
+
         let has_certificate = options.cert.is_some() || options.cert_file.is_some();
         if has_certificate && options.key.is_none() && options.key_file.is_none() {
             return Err(Failure::Tls("`sslcert` needs `sslkey`".to_owned()));
@@ -135,6 +143,7 @@ pub(super) fn server_end_point(certificate: &[u8]) -> Option<Vec<u8>> {
         Ok(SignatureAlgorithm::RSASSA_PSS(parameters)) => parameters.hash_algorithm_oid().to_id_string(),
         _ => parsed.signature_algorithm.algorithm.to_id_string(),
     };
+
     // Each line has RSA, ECDSA and the bare hash function. SHA-256 replaces SHA-1.
     let algorithm = match id.as_str() {
         "1.2.840.113549.1.1.5" | "1.2.840.10045.4.1" | "1.3.14.3.2.26" => &digest::SHA256,

@@ -71,12 +71,15 @@ impl Transport {
             .keepalive
             .apply(&stream)
             .map_err(|error| Failure::io("set the `keepalives` options", &error))?;
+
         if encryption == Encryption::Off {
             return Ok(Transport::plain(stream));
         }
+
         let mut request = BytesMut::new();
         frontend::ssl_request(&mut request);
         stream.write_all(&request).await.map_err(failed)?;
+
         // Exactly one byte: anything after it is not encrypted, and must not be taken for the server's.
         match stream.read_u8().await.map_err(failed)? {
             b'S' => config.tls.handshake(stream, &config.hosts[endpoint.host].name, address.ip()).await,

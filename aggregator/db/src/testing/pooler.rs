@@ -17,7 +17,8 @@ impl TestPooler {
     /// Starts it on a free port. `settings` are lines that differ from the defaults, such as `pool_mode = statement`.
     pub fn start(server: &TestServer, settings: &str) -> TestPooler {
         let (directory, socket) = reserve();
-        let (port, server) = (socket.local_addr().unwrap().port(), server.port());
+        let port = socket.local_addr().unwrap().port();
+        let server = server.port();
         let config = format!(
             "[databases]\nquorate = host=127.0.0.1 port={server}\n[pgbouncer]\nlisten_addr = 127.0.0.1\n\
              listen_port = {port}\nunix_socket_dir =\nauth_file = users\n{settings}\n"

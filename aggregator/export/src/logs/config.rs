@@ -48,6 +48,7 @@ impl LogDestinationConfig {
             headers.retain(|name, _| !name.eq_ignore_ascii_case("X-Scope-OrgID"));
             headers.insert("X-Scope-OrgID".to_owned(), self.tenant.as_str().into());
         }
+
         let LogDestinationConfig { remote_timeout, batch_send_deadline, .. } = *self;
         DestinationConfig {
             url,

@@ -127,6 +127,7 @@ impl Encoder {
             names.map(|names| (LABEL_NAMES, names)),
         ];
         let metadata = entry.metadata.iter().chain(added.into_iter().flatten()).filter(|_| self.has_metadata);
+
         // Without metadata, only the time can tell equal lines apart.
         let at_ns = entry.at_ns.saturating_add(if self.has_metadata { 0 } else { i64::from(*repeat) });
         StreamEntry {

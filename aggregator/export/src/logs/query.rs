@@ -22,16 +22,19 @@ pub(super) fn selectors(matchers: &[LabelMatcher], external: &BTreeMap<String, S
         let own = own.iter().map(|it| matcher(&it.name, it.operator(), &it.value));
         own.chain(more.iter().cloned()).collect::<Vec<_>>().join(", ")
     };
-    let (origin, external) =
-        (origin(external), external.iter().map(|(name, value)| matcher(name, "=", value)));
+
+    let origin = origin(external);
+    let external = external.iter().map(|(name, value)| matcher(name, "=", value));
     let external: Vec<String> = external.collect();
     if !origin.is_empty() {
         return vec![with(&external), with(&[matcher(ORIGIN, "=", &origin)])];
     }
+
     // Loki requires a positive matcher that an empty value does not satisfy.
     if own.iter().any(|it| !it.is_negated && !it.matches("")) {
         return vec![with(&external)];
     }
+
     let halves = [matcher("node", "=~", ".+"), format!(r#"node="", {SERVICE_NAME}=~".+""#)];
     halves.map(|half| with(&[&external[..], &[half]].concat())).into()
 }

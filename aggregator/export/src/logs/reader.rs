@@ -79,6 +79,7 @@ impl LokiReader {
         let mut url = Url::parse(base_url).map_err(|error| format!("`remote_read_logs.url`: {error}"))?;
         url.set_path(&format!("{}/loki", url.path().trim_end_matches('/')));
         let mut headers = export.destination().headers;
+
         // Otherwise Loki returns structured metadata as stream labels.
         headers.insert("X-Loki-Response-Encoding-Flags".to_owned(), "categorize-labels".into());
         let config = RemoteReadConfig {
@@ -135,23 +136,29 @@ impl RemoteLogs for LokiReader {
         scan: &Scan<'_>,
         is_cancelled: &dyn Fn() -> bool,
     ) -> Result<RemotePage, String> {
-        let (is_forward, filters) = (scan.direction == Direction::Forward, query::filters(scan.needles));
+        let is_forward = scan.direction == Direction::Forward;
+        let filters = query::filters(scan.needles);
         let window = self.window(&scan.range, is_forward);
         let mut read =
             PageRead { reader: self, filters, is_forward, is_cancelled, window, warnings: Vec::new() };
+
         let mut rows = Vec::new();
         for selector in query::selectors(matchers, &self.external_labels) {
             rows.extend(read.first_lines(&selector)?);
         }
-        let (PageRead { window, warnings, .. }, mut page) = (read, RemotePage::default());
+
+        let PageRead { window, warnings, .. } = read;
+        let mut page = RemotePage::default();
         rows.retain(|row| window.contains(&row.at_ns));
         page.rest = if is_forward { window.end..scan.range.end } else { scan.range.start..window.start };
-        (page.batch, page.warnings) = (response::restore(&rows, &self.external_labels), warnings);
+        page.batch = response::restore(&rows, &self.external_labels);
+        page.warnings = warnings;
         Ok(page)
     }
 
     fn streams(&self, matchers: &[LabelMatcher], mut range: Range<i64>) -> Result<Vec<Labels>, String> {
-        let (selectors, mut streams) = (query::selectors(matchers, &self.external_labels), BTreeSet::new());
+        let selectors = query::selectors(matchers, &self.external_labels);
+        let mut streams = BTreeSet::new();
         while !range.is_empty() {
             let parameters =
                 selectors.iter().map(|selector| ("match[]", format!("{{{selector}}}"))).collect();
@@ -163,6 +170,7 @@ impl RemoteLogs for LokiReader {
             }
             range.start = window.end;
         }
+
         Ok(streams.into_iter().collect())
     }
 }
@@ -176,7 +184,8 @@ impl PageRead<'_> {
         let Some((min_ns, max_ns)) = times().min().zip(times().max()).filter(|_| is_full) else {
             return Ok(rows);
         };
-        let (window, extra_ns) = (self.window.clone(), i64::from(min_ns == max_ns));
+        let window = self.window.clone();
+        let extra_ns = i64::from(min_ns == max_ns);
         let rows = if min_ns == max_ns { self.instant(selector, min_ns)? } else { rows };
         self.window =
             if self.is_forward { window.start..max_ns + extra_ns } else { min_ns + 1 - extra_ns..window.end };
@@ -186,7 +195,8 @@ impl PageRead<'_> {
     /// All lines of one timestamp.
     fn instant(&mut self, selector: &str, at_ns: i64) -> Result<Vec<Row>, String> {
         self.window = at_ns..at_ns + 1;
-        let (mut all, mut pending) = (Vec::new(), vec![(selector.to_owned(), BTreeSet::new())]);
+        let mut all = Vec::new();
+        let mut pending = vec![(selector.to_owned(), BTreeSet::new())];
         let mut is_cut = false;
         while let Some((selector, fixed)) = pending.pop() {
             let (rows, is_full) = self.fetch(&selector, LINES_MAX)?;
@@ -201,6 +211,7 @@ impl PageRead<'_> {
                 is_cut |= !std::mem::take(&mut pending).is_empty();
             }
         }
+
         if is_cut {
             self.warnings.push(format!(
                 "log lines at {} may be missing (takeover): Loki has more with that time than it returns; select fewer \
@@ -228,10 +239,12 @@ impl PageRead<'_> {
                 Err(error) => limit = self.lower_limit(&error, limit).ok_or_else(|| describe(&error))?,
             }
         };
+
         let (mut rows, warnings) = response::rows(&body)?;
         self.warnings.extend(warnings);
         let is_full = rows.len() >= limit;
         rows.retain(|row| self.window.contains(&row.at_ns));
+
         if is_full && rows.is_empty() {
             return Err("the response has only lines outside the range".to_owned());
         }

@@ -44,6 +44,7 @@ impl Rejection {
         if body.contains("structured metadata, but this feature is disallowed") {
             return Rejection::Metadata;
         }
+
         // Another aggregator answers `2 of 9 lines rejected: …`.
         let before_phrase = body.split_once(" lines rejected: ").map(|(before, _)| before);
         if let Some(count) =
@@ -51,9 +52,11 @@ impl Rejection {
         {
             return Rejection::Lines(count);
         }
+
         if !LINE_ERRORS.iter().any(|phrase| body.contains(phrase)) {
             return Rejection::Request;
         }
+
         let ignored = body.split("total ignored: ").skip(1).filter_map(|after| after.split(' ').next());
         let grouped = body.rsplit(" errors like: ").skip(1).filter_map(|before| before.rsplit(' ').next());
         let counts = ignored.chain(grouped).filter_map(|count| count.parse().ok());

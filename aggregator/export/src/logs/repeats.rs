@@ -34,7 +34,8 @@ impl Repeats {
 
     /// For each entry, the number of equal ones before it. Also returns the argument for `record`.
     pub(super) fn number(&self, batch: &Batch) -> (Vec<u32>, Counts) {
-        let (streams, mut counts) = (batch.streams().iter().map(hash).collect::<Vec<_>>(), Counts::new());
+        let streams = batch.streams().iter().map(hash).collect::<Vec<_>>();
+        let mut counts = Counts::new();
         let numbers = batch.entries().map(|(stream, entry)| {
             let key = key(streams[stream], entry);
             let count = counts.entry(key).or_insert_with(|| self.count(key));
@@ -45,7 +46,9 @@ impl Repeats {
 
     /// Records that a batch is exported.
     pub(super) fn record(&mut self, counts: Counts) {
-        counts.into_iter().for_each(|(key, count)| self.insert(key, count));
+        for (key, count) in counts {
+            self.insert(key, count);
+        }
     }
 
     fn count(&self, key: u64) -> u32 {

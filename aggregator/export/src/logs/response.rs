@@ -88,19 +88,26 @@ pub(super) fn restore(rows: &[Row], external: &Pairs) -> Batch {
         // Labels that are invalid here were not exported from here.
         lines.extend(labels.or_else(|| stored_labels(row, external)).map(|labels| (labels, row)));
     }
+
     lines.sort_by(|one, other| (one.1.at_ns, &one.0).cmp(&(other.1.at_ns, &other.0)));
-    let (mut batch, mut seen, mut metadata) = (Batch::default(), HashSet::new(), String::new());
+    let mut batch = Batch::default();
+    let mut seen = HashSet::new();
+    let mut metadata = String::new();
     for (labels, row) in &lines {
         let stream = batch.stream(labels);
         if !seen.insert((stream, row.at_ns, &row.line, &row.metadata)) {
             continue;
         }
+
         metadata.clear();
         let own = row
             .metadata
             .iter()
             .filter(|(name, _)| ![LEVEL_LABEL, REPEAT, LABEL_NAMES].contains(&name.as_str()));
-        own.for_each(|(name, value)| Metadata::append(&mut metadata, name, value));
+        for (name, value) in own {
+            Metadata::append(&mut metadata, name, value);
+        }
+
         let level =
             row.metadata.get(LEVEL_LABEL).and_then(|word| Level::from_word(word)).unwrap_or(Level::Unknown);
         batch.push(stream, Entry { at_ns: row.at_ns, level, line: &row.line, metadata: Metadata(&metadata) });

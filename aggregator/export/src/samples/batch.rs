@@ -55,7 +55,8 @@ pub(super) fn normalize(labels: &mut Vec<Label<'_>>) {
 impl Batch {
     /// Adds a series with normalised labels, whose samples are in time order.
     pub(crate) fn push(&mut self, labels: &[Label<'_>], samples: impl Iterator<Item = Sample>) {
-        let (first_label, first_sample) = (self.labels.len(), self.samples.len());
+        let first_label = self.labels.len();
+        let first_sample = self.samples.len();
         for (name, value) in labels {
             put_header(&mut self.labels, BYTES_1, field_len(name.len()) + field_len(value.len()));
             for (key, text) in [(BYTES_1, &**name), (BYTES_2, *value)] {
@@ -69,7 +70,8 @@ impl Batch {
 
     /// Adds a series of another batch.
     pub(super) fn push_encoded(&mut self, series: &Series<'_>) {
-        let (first_label, first_sample) = (self.labels.len(), self.samples.len());
+        let first_label = self.labels.len();
+        let first_sample = self.samples.len();
         self.labels.extend_from_slice(series.labels);
         self.samples.extend_from_slice(series.samples);
         self.series.push((first_label..self.labels.len(), first_sample..self.samples.len()));
@@ -100,7 +102,8 @@ impl Batch {
 
     /// The request body for some of the samples.
     pub(crate) fn encode(&self, part: &Range<usize>) -> Bytes {
-        let (mut message, mut encoded) = (Vec::new(), Vec::new());
+        let mut message = Vec::new();
+        let mut encoded = Vec::new();
         for (labels, own) in self.series_of(part) {
             encoded.clear();
             for sample in &self.samples[own.start.max(part.start)..own.end.min(part.end)] {
@@ -115,6 +118,7 @@ impl Batch {
             message.extend_from_slice(&self.labels[labels.clone()]);
             message.extend_from_slice(&encoded);
         }
+
         // Compression fails only above 4 GiB.
         snap::raw::Encoder::new().compress_vec(&message).unwrap_or_default().into()
     }

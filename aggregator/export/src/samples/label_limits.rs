@@ -60,6 +60,7 @@ impl LabelLimits {
         if RELABEL_FLAGS.iter().any(|name| text(name).is_some_and(|file| !file.is_empty())) {
             return None;
         }
+
         let flag = |name: &str| text(name)?.parse::<usize>().ok().filter(|limit| *limit > 0);
         let added = write.query_pairs().filter(|(name, _)| name == "extra_label").count();
         Some(LabelLimits {

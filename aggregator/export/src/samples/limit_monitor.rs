@@ -46,6 +46,7 @@ impl LimitMonitor {
         if *series == 0 || self.warned_at.is_some_and(|at| now.since(at) < EVERY) {
             return;
         }
+
         self.warned_at = Some(now);
         let text = match skipped {
             0 => {

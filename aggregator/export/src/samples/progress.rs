@@ -59,7 +59,8 @@ impl Progress {
 
     /// Records that the remote store accepted each owner's unsent ranges up to a time.
     pub(crate) fn accept(&mut self, sent: &[(NodeId, WallTime)], at: BootTime) {
-        let (mut ranges, mut oldest) = (OwnerRanges::default(), self.current);
+        let mut ranges = OwnerRanges::default();
+        let mut oldest = self.current;
         for (owner, last) in sent {
             let Some((unsent, round)) = self.unsent.get_mut(owner) else { continue };
             ranges.add(*owner, &unsent.split_through(*last));
@@ -82,7 +83,9 @@ impl Progress {
     /// Queues again what the remote store may have lost.
     pub(crate) fn rewind(&mut self) {
         for Accepted { ranges, oldest, .. } in std::mem::take(&mut self.unconfirmed) {
-            ranges.iter().for_each(|(owner, ranges)| self.queue(owner, ranges, oldest));
+            for (owner, ranges) in ranges.iter() {
+                self.queue(owner, ranges, oldest);
+            }
         }
     }
 
@@ -90,7 +93,9 @@ impl Progress {
     pub(crate) fn pending(&self) -> OwnerRanges {
         let mut pending = OwnerRanges::default();
         let accepted = self.unconfirmed.iter().flat_map(|accepted| accepted.ranges.iter());
-        accepted.chain(self.unsent()).for_each(|(owner, ranges)| pending.add(owner, ranges));
+        for (owner, ranges) in accepted.chain(self.unsent()) {
+            pending.add(owner, ranges);
+        }
         pending
     }
 

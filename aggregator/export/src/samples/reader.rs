@@ -72,6 +72,7 @@ impl Reader {
     pub(crate) fn run(&self, jobs: Vec<(NodeId, Job)>, requests: mpsc::Sender<Request>) -> Option<Outcome> {
         let members = (self.members)(&jobs.iter().map(|(id, _)| *id).collect());
         let members: HashMap<_, _> = members.into_iter().map(|member| (member.id, member)).collect();
+
         let mut output = Output {
             external_labels: &self.external_labels,
             limits: self.limits,
@@ -79,7 +80,9 @@ impl Reader {
             batch: Batch::default(),
             requests,
         };
-        let (mut outcome, mut backlog_began) = (Outcome::default(), None);
+
+        let mut outcome = Outcome::default();
+        let mut backlog_began = None;
         for (id, job) in jobs {
             let owner = if id.0 < 0 { Some(Owner::Writer(id)) } else { members.get(&id).map(Owner::Node) };
             match (owner, job) {
@@ -91,7 +94,8 @@ impl Reader {
                     outcome.read.push((id, END));
                 }
                 (Some(owner), Job::Backlog(ranges)) => {
-                    let (now, unread) = (self.clock.now().boot, self.store.unread());
+                    let now = self.clock.now().boot;
+                    let unread = self.store.unread();
                     if now.since(*backlog_began.get_or_insert(now)) < BACKLOG_TIME {
                         let last = self.backlog(owner, ranges, &mut output)?;
                         let list = if self.store.unread() == unread {
@@ -104,6 +108,7 @@ impl Reader {
                 }
             }
         }
+
         output.flush().map(|()| Outcome { excess: output.excess, ..outcome })
     }
 
@@ -129,26 +134,29 @@ impl Reader {
 
     /// Returns the time up to which the ranges were read.
     fn backlog(&self, owner: Owner<'_>, mut ranges: TimeRanges, output: &mut Output<'_>) -> Option<WallTime> {
-        let (store, id) = (&self.store, owner.id());
+        let store = &self.store;
+        let id = owner.id();
         let Some(first) = ranges.start().and_then(|start| store.next_stored(id, start)) else {
             return Some(END);
         };
+
         let last = WallTime(first.0.saturating_add(SLICE_NS));
         let slice = ranges.split_through(last);
         let present: HashSet<SeriesId> =
             slice.iter().flat_map(|(from, to)| store.present(id, from, to).unwrap_or_default()).collect();
         let mut series = Vec::from_iter(present);
         series.sort_unstable();
+
         for ids in series.chunks(SERIES_AT_ONCE) {
             let mut lists = vec![Vec::new(); ids.len()];
             for (from, to) in slice.iter() {
-                lists
-                    .iter_mut()
-                    .zip(store.samples(id, ids, from, to))
-                    .for_each(|(list, read)| list.extend(read));
+                for (list, read) in lists.iter_mut().zip(store.samples(id, ids, from, to)) {
+                    list.extend(read);
+                }
             }
             output.add(owner, &store.specs(id, ids), lists.into_iter().map(Vec::into_iter))?;
         }
+
         // An open-ended range is complete once it passes the newest sample. The feed has every later write.
         Some(store.next_stored(id, WallTime(last.0.saturating_add(1))).map_or(END, |_| last))
     }
@@ -162,7 +170,8 @@ impl Output<'_> {
         specs: &[Option<SeriesSpec>],
         lists: impl Iterator<Item = impl ExactSizeIterator<Item = Sample>>,
     ) -> Option<()> {
-        let (mut labels, external) = (Vec::new(), self.external_labels);
+        let mut labels = Vec::new();
+        let external = self.external_labels;
         for (spec, samples) in specs.iter().zip(lists) {
             let Some(spec) = spec.as_ref().filter(|_| samples.len() > 0) else { continue };
             labels.clear();

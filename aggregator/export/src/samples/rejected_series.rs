@@ -50,8 +50,10 @@ impl RejectedSeries {
             self.holds.retain(|_, hold| hold.until_ms.saturating_add(HOLD_MS_MAX) > now_ms);
             self.sweep_ms = now_ms;
         }
+
         let hold = |series: &Series<'_>| self.holds.get(&self.hasher.hash_one(series.labels));
         all().find_map(|series| hold(&series))?;
+
         let mut groups = Groups::default();
         for series in all() {
             let (first_ms, last_ms) = series.span_ms();
@@ -70,7 +72,8 @@ impl RejectedSeries {
         let is_whole = |series: &Series<'_>| series.samples.len() == part.len();
         let is_one = batch.series_boundary(part).is_none();
         let Some(series) = batch.series(part).next().filter(is_whole).filter(|_| is_one) else { return };
-        let (key, at_ms) = (self.hasher.hash_one(series.labels), series.span_ms().1);
+        let key = self.hasher.hash_one(series.labels);
+        let at_ms = series.span_ms().1;
         let known = self.holds.get(&key).map(|hold| hold.since_ms.min(at_ms));
         if known.is_some() || self.holds.len() < SERIES_MAX {
             let since_ms = known.unwrap_or(at_ms);

@@ -94,14 +94,17 @@ impl Sender {
         if let Some(middle) = batch.series_boundary(&part).filter(|_| self.rejections < REJECTIONS_MAX) {
             return Ok(vec![middle..end, start..middle]);
         }
+
         if part.len() == 1 {
             self.drop_rejected(batch, &part);
             return Ok(Vec::new());
         }
+
         if self.send(batch, start..start + 1).await? {
             let middle = (start + 1).midpoint(end);
             return Ok(vec![middle..end, start + 1..middle]);
         }
+
         // Stores reject a series for its labels, or its samples up to some time. Search from the front, since a store
         // that needs samples in order rejects all before the first one that it accepts.
         let steps = (1..usize::BITS).map(|power| (1 << power) - 1).take_while(|step| *step < part.len() - 1);
@@ -111,6 +114,7 @@ impl Sender {
                 return Ok(vec![at + 1..end, start + 1..at]);
             }
         }
+
         self.drop_rejected(batch, &part);
         Ok(Vec::new())
     }
@@ -150,6 +154,7 @@ impl Sender {
                 if partial.is_some() {
                     self.check_empty_request().await?;
                 }
+
                 match partial.map(|write| write.rejected.filter(|rejected| *rejected <= samples)) {
                     None => self.rejections = self.rejections.saturating_add(1),
                     Some(None) => self.stats.dropped(reason::PARTLY_REJECTED, samples),

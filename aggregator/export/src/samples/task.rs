@@ -78,7 +78,9 @@ impl Exporter {
         let Source { store, members } = source;
         let rejected = Arc::default();
         let sender = || Sender::new(destination, stats.clone(), Arc::clone(&rejected));
-        let (prober, senders) = (sender()?, (0..SENDERS).map(|_| sender()).collect::<Result<_, _>>()?);
+        let prober = sender()?;
+        let senders = (0..SENDERS).map(|_| sender()).collect::<Result<_, _>>()?;
+
         let history_ns =
             i64::try_from(destination.initial_backfill.duration().as_nanos()).unwrap_or(i64::MAX);
         let feed = store.follow(WallTime(clock.now().wall.0.saturating_sub(history_ns)));
@@ -113,6 +115,7 @@ impl Exporter {
             let outcome = self.round().await;
             self.publish();
             self.save();
+
             match outcome {
                 Ok(has_more) => {
                     backoff = Backoff::default();
@@ -136,16 +139,19 @@ impl Exporter {
     async fn round(&mut self) -> Result<bool, SendError> {
         let mut fresh = self.take();
         self.publish_lag();
+
         if self.probe().await? {
             // The rewound samples are older, so they go first.
             fresh.clear();
         }
+
         self.reader.limits = match self.prober.client.is_victoria_metrics() {
             true => Some(self.limits.limits(self.reader.clock.now().boot).await),
             false => None,
         };
         let mut backlog: Vec<_> =
             self.progress.unsent().filter(|(owner, _)| !fresh.contains_key(owner)).collect();
+
         // Oldest first, since remote stores accept only so much disorder.
         backlog.sort_by_key(|(owner, ranges)| (self.retried.contains_key(owner), ranges.start()));
         let backlog = backlog.into_iter().map(|(owner, ranges)| (owner, Job::Backlog(ranges.clone())));
@@ -154,9 +160,11 @@ impl Exporter {
         let outages = self.senders.iter_mut().map(|sender| std::mem::take(&mut sender.saw_outage));
         let saw_outage = outages.filter(|saw_outage| *saw_outage).count() > 0;
         let settled = sent.map(|outcome| self.settle(outcome));
+
         if saw_outage {
             self.progress.rewind();
         }
+
         settled.map(|()| self.progress.unsent().any(|(owner, _)| !self.retried.contains_key(&owner)))
     }
 
@@ -174,20 +182,24 @@ impl Exporter {
 
     /// Confirms or rewinds what the remote store accepted earlier. Returns whether it rewound.
     async fn probe(&mut self) -> Result<bool, SendError> {
-        let (at, was_open) = (self.reader.clock.now().boot, self.prober.client.is_open());
+        let at = self.reader.clock.now().boot;
+        let was_open = self.prober.client.is_open();
         let mut outcome = self.prober.probe().await;
         self.interruptions =
             if self.prober.client.was_interrupted() { self.interruptions.saturating_add(1) } else { 0 };
+
         if outcome.is_ok() && was_open && !self.prober.client.is_open() {
             // Servers limit the age of connections. Without an open one, a restart would go unnoticed.
             outcome = self.prober.probe().await;
         }
+
         let has_restarted = (1..=INTERRUPTIONS_MAX).contains(&self.interruptions)
             || outcome.as_ref().is_err_and(|error| error.kind == SendErrorKind::Unavailable);
         if has_restarted {
             self.progress.rewind();
             self.limits.invalidate();
         }
+
         match outcome {
             Err(error) if error.kind != SendErrorKind::Rejected => {
                 self.stats.failed(&error);
@@ -213,6 +225,7 @@ impl Exporter {
             }
         }))
         .await;
+
         drop(queue);
         let read = match reading.await {
             Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
@@ -226,7 +239,11 @@ impl Exporter {
         let now = self.reader.clock.now().boot;
         self.stats.dropped(reason::LABEL_LIMIT, excess.skipped);
         self.limits.report(&excess, now);
-        read.iter().for_each(|(owner, _)| _ = self.retried.remove(owner));
+
+        for (owner, _) in &read {
+            self.retried.remove(owner);
+        }
+
         let mut gives_up = |owner: NodeId| now.since(*self.retried.entry(owner).or_insert(now)) >= PATIENCE;
         for (owner, last) in damaged.into_iter().filter(|(owner, _)| gives_up(*owner)) {
             tracing::warn!(class = "failure", owner = owner.0, until = %last, "export skipped unreadable history");
@@ -234,6 +251,7 @@ impl Exporter {
             self.stats.dropped(reason::UNREADABLE, 1);
             read.push((owner, last));
         }
+
         // Queries do not show these either.
         let unknown: Vec<NodeId> = unknown.into_iter().filter(|owner| gives_up(*owner)).collect();
         for owner in unknown {
@@ -242,6 +260,7 @@ impl Exporter {
             self.count_removed(samples);
             read.push((owner, WallTime(i64::MAX)));
         }
+
         self.progress.accept(&read, now);
     }
 
@@ -257,7 +276,9 @@ impl Exporter {
         self.stats.dropped(reason::RETENTION, self.feed.take_expired());
         self.count_removed(self.feed.take_forgotten());
         let mut unsent = OwnerRanges::default();
-        self.progress.unsent().for_each(|(owner, ranges)| unsent.add(owner, ranges));
+        for (owner, ranges) in self.progress.unsent() {
+            unsent.add(owner, ranges);
+        }
         self.feed.set_unsent(unsent);
         let watermarks = self.progress.watermarks();
         self.handle.0.watermarks.send_if_modified(|old| std::mem::replace(old, watermarks) != watermarks);

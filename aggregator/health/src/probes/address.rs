@@ -86,7 +86,9 @@ impl Addresses {
         let ids = nodes.map(|node| node.verdict.member.id);
         let sessions: BTreeMap<_, _> = ids.filter_map(|id| Some((id, *known.get(&id)?))).collect();
         let mut users = BTreeMap::new();
-        sessions.values().for_each(|ip| *users.entry(*ip).or_default() += 1);
+        for ip in sessions.values() {
+            *users.entry(*ip).or_default() += 1;
+        }
         Addresses { label: label.to_owned(), sessions, users }
     }
 
@@ -97,7 +99,8 @@ impl Addresses {
 
     /// A node's host, or why it has none. A shared source address is that of a NAT gateway or a proxy.
     pub(super) fn of(&self, node: &EvaluatedNode) -> Result<Host, String> {
-        let (member, label) = (&node.verdict.member, &*self.label);
+        let member = &node.verdict.member;
+        let label = &*self.label;
         let problem = match (member.labels().get(label), self.sessions.get(&member.id)) {
             (Some(text), _) => match Host::parse(text) {
                 Some((host, None)) => return Ok(host),

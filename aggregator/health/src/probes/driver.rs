@@ -119,10 +119,12 @@ impl Driver {
         changed.extend(
             self.agents.iter_mut().filter_map(|(node, agent)| agent.reports.refresh().then_some(Some(*node))),
         );
+
         for (request, running) in &mut self.running {
             if !changed.contains(&request.from) && exchange.outcomes.contains_key(request) {
                 continue;
             }
+
             let agent = request.from.and_then(|node| self.agents.get(&node));
             let reports = agent.map_or(&self.own_reports, |agent| &agent.reports);
             let outcome = match (reports.checks.get(&running.report_id), &request.target) {
@@ -134,6 +136,7 @@ impl Driver {
                     {
                         continue;
                     }
+
                     let outcome =
                         member::outcome(request, report, reports.views.get(&running.report_id), now);
                     if let Target::Member { quorum, .. } = &request.target
@@ -145,10 +148,12 @@ impl Driver {
                 }
                 (report, target) => report.map(outcome).or_else(|| missing(target)),
             };
+
             let is_denied = outcome.as_ref().is_some_and(|outcome| outcome.status == Status::Denied);
             if std::mem::replace(&mut running.is_denied, is_denied) != is_denied {
                 self.outdated.insert(request.from);
             }
+
             match outcome {
                 Some(outcome) => exchange.outcomes.insert(request.clone(), outcome),
                 None => exchange.outcomes.remove(request),
@@ -171,10 +176,12 @@ impl Driver {
             self.outdated.extend(before.keys().map(|request| request.from));
             probes.exchange.outcomes.retain(|request, _| requests.contains(request));
         }
+
         for name in std::mem::take(&mut probes.exchange.refreshed_quorums) {
             let is_reader = |request: &&Request| matches!(&request.target, Target::Member { quorum, .. } if *quorum == name);
             self.outdated.extend(self.running.keys().filter(is_reader).map(|request| request.from));
         }
+
         for location in std::mem::take(&mut self.outdated) {
             self.assign(location, probes);
         }
@@ -202,11 +209,13 @@ impl Driver {
             };
             return self.runner.set(checks.into_iter().map(job));
         };
+
         let agent = self.agents.entry(node).or_insert_with(|| {
             let records = self.fleet.node(node);
             Agent { reports: Reports::new(&records.reported), assigned: records.assigned }
         });
         agent.assigned.replace(PREFIX, checks.iter().map(|(_, id, check)| (id.as_str(), check)));
+
         if here().next().is_none() {
             self.agents.remove(&node);
         }
@@ -278,6 +287,7 @@ fn outcome(run: &RunReport) -> Outcome {
         }
         _ => Status::Failed,
     };
+
     Outcome {
         status,
         error: clean(&report.message.chars().take(ERROR_CHARS_MAX).collect::<String>()).into(),

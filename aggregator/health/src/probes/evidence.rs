@@ -48,7 +48,8 @@ impl Survey<'_> {
     }
 
     fn gather(&self, at: usize, is_leader_check: bool, is_fallback: bool, sweep: &mut Sweep<'_>) -> Evidence {
-        let (check, node) = (self.check, self.voters[at]);
+        let check = self.check;
+        let node = self.voters[at];
         let member = &node.verdict.member;
         let mut evidence = Evidence::default();
         let mut ask = |vantage, from: Option<&EvaluatedNode>, target| {
@@ -63,6 +64,7 @@ impl Survey<'_> {
         if !check.has_url(is_leader_check) {
             return evidence;
         }
+
         let (host, port) = check.address_of(&member.name);
         let target = |host: &Host| Target::Service {
             cluster: member.cluster.clone(),
@@ -71,21 +73,27 @@ impl Survey<'_> {
             is_leader_check,
             is_fallback,
         };
+
         let host = host.map_or_else(|| self.addresses.of(node), Ok);
         match &host {
             Ok(host) if host.is_loopback() => ask(Vantage::Loopback, None, target(host)),
             Ok(host) => ask(Vantage::Aggregator, None, target(host)),
             Err(_) => {}
         }
+
         if check.is_assignable {
             let loopback = host.as_ref().ok().filter(|host| host.is_loopback()).cloned();
             ask(Vantage::Loopback, Some(node), target(&loopback.unwrap_or(Host::LOOPBACK)));
         }
+
         if let Some(host) = host.as_ref().ok().filter(|host| check.is_assignable && !host.is_loopback()) {
             ask(Vantage::Agent, Some(node), target(host));
             let peers = self.voters.iter().cycle().skip(at + 1).take(PEERS_MAX.min(self.voters.len() - 1));
-            peers.for_each(|peer| ask(Vantage::Peer, Some(peer), target(host)));
+            for peer in peers {
+                ask(Vantage::Peer, Some(peer), target(host));
+            }
         }
+
         Evidence { problem: host.err(), ..evidence }
     }
 }
@@ -128,6 +136,7 @@ impl Evidence {
                 *vantage,
             )
         };
+
         let tried = self
             .results
             .iter()

@@ -65,9 +65,11 @@ impl Hosts {
             let id = node.verdict.member.id;
             self.0.insert(id, before.remove(&id).unwrap_or_default());
         }
+
         if self.0.is_empty() {
             return;
         }
+
         self.start_rounds(nodes, sweep);
         for node in nodes {
             let Some(host) = self.0.get_mut(&node.verdict.member.id) else { continue };
@@ -88,6 +90,7 @@ impl Hosts {
             node.found != Liveness::Up && last.is_none_or(|last| sweep.now.boot.since(last) >= EVERY)
         });
         due.sort_by_key(|(last, node)| (*last, node.verdict.member.role != MemberRole::Voter));
+
         for (_, node) in due {
             let Some(lost) = self.0.get_mut(&node.verdict.member.id) else { continue };
             match addresses.of(node) {
@@ -104,9 +107,11 @@ impl Hosts {
                     lost.rounds += 1;
                 }
                 Err(problem) => {
-                    (lost.found, lost.reason) = (None, Some(format!("host not probed, because {problem}")))
+                    lost.found = None;
+                    lost.reason = Some(format!("host not probed, because {problem}"));
                 }
             }
+
             lost.last_round = Some(sweep.now.boot);
         }
     }
@@ -146,6 +151,7 @@ impl LostHost {
         let target = Target::Host { endpoint: endpoint.clone(), round: *number };
         let mut ask = |from| sweep.exchange.ask(from, target.clone()).map(|outcome| outcome.status);
         let own = ask(None);
+
         let peers: Vec<Option<Status>> = peers.iter().map(|peer| ask(Some(*peer))).collect();
         let is_over = now >= *ends;
         let has_peers = peers.iter().flatten().any(|status| *status <= Status::Silent);
@@ -183,10 +189,13 @@ impl LostHost {
             }
             _ => None,
         };
+
         if let Some((liveness, reason)) = found {
             let has_peers = has_peers && liveness != Liveness::AgentDead;
-            (self.found, self.reason) = (Some(HostProbe { liveness, has_peers }), Some(reason));
+            self.found = Some(HostProbe { liveness, has_peers });
+            self.reason = Some(reason);
         }
+
         if own == Some(Status::Silent) {
             self.responding_since = None;
         }

@@ -76,16 +76,20 @@ impl Links {
         endpoint: &Endpoint,
         sweep: &mut Sweep<'_>,
     ) -> Option<LinkState> {
-        let (pair, now) = ((from.verdict.member.id, to.verdict.member.id), sweep.now);
+        let pair = (from.verdict.member.id, to.verdict.member.id);
+        let now = sweep.now;
         let known =
             self.before.remove(&pair).filter(|link| link.endpoint.as_ref().is_none_or(|old| old == endpoint));
         let link = self.current.entry(pair).or_insert(known.unwrap_or_default());
         link.endpoint.get_or_insert_with(|| endpoint.clone());
         let outcome = sweep.exchange.ask(Some(pair.0), Target::Link(endpoint.clone()));
+
         if from.found != Liveness::Up {
-            (link.failing_since, link.waiting_since) = (None, None);
+            link.failing_since = None;
+            link.waiting_since = None;
             return link.state.filter(|_| !is_out(from));
         }
+
         match outcome.map(|outcome| outcome.status) {
             None if now.boot.since(*link.waiting_since.get_or_insert(now.boot)) < RESULT_WAIT => {}
             Some(Status::Silent) => {
@@ -99,10 +103,14 @@ impl Links {
                 }
             }
             Some(status) if status.is_response() => {
-                (link.state, link.failing_since, link.waiting_since) =
-                    (Some(LinkState::Reachable), None, None);
+                link.state = Some(LinkState::Reachable);
+                link.failing_since = None;
+                link.waiting_since = None;
             }
-            _ => (link.state, link.failing_since) = (None, None),
+            _ => {
+                link.state = None;
+                link.failing_since = None;
+            }
         }
         link.state
     }
@@ -128,12 +136,14 @@ pub(super) fn split(has_contact: &[bool], link: impl Fn(usize, usize) -> Option<
     let is_joined = |a, b| either(a, b, LinkState::Reachable) || !either(a, b, LinkState::Broken);
     let (present, absent): (Vec<usize>, Vec<usize>) =
         (0..has_contact.len()).partition(|voter| has_contact[*voter]);
+
     let mut split = Split::default();
     for &voter in &present {
         let joined = split.sides.extract_if(.., |side| side.iter().any(|other| is_joined(voter, *other)));
         let side = joined.flatten().chain([voter]).collect();
         split.sides.push(side);
     }
+
     for voter in absent {
         let reaches = |peer: &usize| has_contact[*peer] && is(*peer, voter, LinkState::Reachable);
         match split.sides.iter_mut().find(|side| side.iter().any(reaches)) {
@@ -144,7 +154,11 @@ pub(super) fn split(has_contact: &[bool], link: impl Fn(usize, usize) -> Option<
             None => {}
         }
     }
-    split.sides.iter_mut().for_each(|side| side.sort_unstable());
+
+    for side in &mut split.sides {
+        side.sort_unstable();
+    }
+
     split.sides.sort();
     split
 }

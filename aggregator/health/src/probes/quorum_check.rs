@@ -158,6 +158,7 @@ impl QuorumCheck {
                 || format!("`addresses`: the address of `{}` is not HOST or HOST:PORT", node.escape_debug());
             ports.extend(parsed.ok_or_else(problem)?.1);
         }
+
         let problems = [
             (
                 self.preset.is_none()
@@ -192,9 +193,11 @@ impl QuorumCheck {
                 "this cluster needs a leader: set `agent_leader_check` besides `agent_check`",
             ),
         ];
+
         if let Some((_, problem)) = problems.iter().find(|(applies, _)| *applies) {
             return Err((*problem).to_owned());
         }
+
         self.validate_service()?;
         let definition = Definition::new(self);
         let checks =
@@ -252,6 +255,7 @@ impl Definition {
         let name = config.preset.map(Preset::kind).or(config.agent_check.as_deref()).unwrap_or("service");
         let availability =
             if config.preset.is_some() { Availability::Consensus } else { Availability::Majority };
+
         let urls =
             [false, true].map(|is_leader_check| config.template(is_leader_check).as_deref().map(redact));
         let endpoints = serde_json::json!([
@@ -261,6 +265,7 @@ impl Definition {
             config.agent_check,
             config.agent_leader_check
         ]);
+
         let mut definition = Definition {
             config: config.clone(),
             name: config.name.clone().unwrap_or_else(|| name.to_owned()),
@@ -269,6 +274,7 @@ impl Definition {
             fingerprint: digest(&endpoints.to_string()).into(),
             is_assignable: false,
         };
+
         let is_public = |check: CheckConfig| !check.reads_files() && check.redacted() == check;
         definition.is_assignable =
             [false, true].into_iter().filter_map(|it| definition.example(it)).all(is_public);
@@ -315,9 +321,11 @@ impl Definition {
             Some(Preset::Consul) => http.body_matches.push(":[0-9]+".to_owned()),
             _ => {}
         }
+
         if let Some(lag) = self.config.patroni_lag().filter(|_| !is_leader_check) {
             patroni::require_promotable(&mut url, &mut http, lag, is_fallback);
         }
+
         let mut check = CheckConfig::new(self.name.clone(), url);
         check.interval = interval.unwrap_or(INTERVAL_DEFAULT);
         check.timeout = Some(timeout.unwrap_or(TIMEOUT_DEFAULT));

@@ -15,6 +15,7 @@ pub(crate) fn reasons(members: &[&EvaluatedNode]) -> Vec<String> {
     } else {
         broken_links(members)
     };
+
     for node in members.iter().filter(|node| !node.is_service_voter()) {
         if let Some(vote) = node.findings.vote.as_ref().filter(|vote| vote.state != VoteState::Voting) {
             lines.push(format!(
@@ -42,6 +43,7 @@ pub(crate) fn service_reasons(service: &ServiceQuorum) -> Vec<String> {
         let cause = reasons.next().cloned().unwrap_or(count);
         lines.push(format!("quorum {title} is {}: {cause}", status.as_str().replace('_', " ")));
     }
+
     lines.extend(reasons.map(|reason| format!("quorum {title}: {reason}")));
     lines.extend(service.failed().map(|member| describe_member(service, member)));
     lines

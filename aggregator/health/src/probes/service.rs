@@ -70,17 +70,21 @@ impl Services {
             {
                 definition.notes.push("`health.quorum_need` does not apply to it".into());
             }
+
             let tracker = match before.remove(&name) {
                 Some(tracker) => tracker.redefined(definition),
                 None => Tracker::new(definition),
             };
             self.trackers.insert(name, tracker);
         }
+
         self.routine_at = BootTime::default();
     }
 
     pub(super) fn restore(&mut self, snapshot: &Snapshot) {
-        self.trackers.values_mut().for_each(|tracker| tracker.restore(snapshot));
+        for tracker in self.trackers.values_mut() {
+            tracker.restore(snapshot);
+        }
     }
 
     /// Notes a change of the registry.
@@ -91,13 +95,17 @@ impl Services {
 
     pub(crate) fn receive(&mut self, inbox: Inbox) {
         for (name, number) in inbox.refreshes {
-            self.trackers.get_mut(&*name).into_iter().for_each(|tracker| tracker.wanted_refresh = number);
+            if let Some(tracker) = self.trackers.get_mut(&*name) {
+                tracker.wanted_refresh = number;
+            }
         }
+
         for (name, results) in inbox.results {
             if let Some(tracker) = self.trackers.get_mut(&*name) {
                 tracker.results = Some(results);
             }
         }
+
         for request in inbox.trials {
             match self.define_trial(&request) {
                 Ok(definition) => {
@@ -152,7 +160,9 @@ impl Services {
     pub(crate) fn by_cluster(&self) -> BTreeMap<&str, Vec<&ServiceQuorum>> {
         let mut clusters: BTreeMap<&str, Vec<_>> = BTreeMap::new();
         for quorum in self.trackers.values().filter_map(|tracker| tracker.published.as_deref()) {
-            quorum.clusters.iter().for_each(|cluster| clusters.entry(cluster).or_default().push(quorum));
+            for cluster in &quorum.clusters {
+                clusters.entry(cluster).or_default().push(quorum);
+            }
         }
         clusters
     }
@@ -163,6 +173,7 @@ impl Services {
         if is_routine {
             self.routine_at = sweep.now.boot + ROUTINE_INTERVAL;
         }
+
         let changed = std::mem::take(&mut sweep.exchange.changed_quorums);
         let index = OnceCell::new();
         let fleet = |sweep: &Sweep<'_>| index.get_or_init(|| Fleet::new(nodes, &self.foreign, sweep));
@@ -172,6 +183,7 @@ impl Services {
             }
             sweep.exchange.requests.extend(tracker.requests.iter().cloned());
         }
+
         for (mut tracker, reply) in std::mem::take(&mut self.trials) {
             if let Some(quorum) = tracker.try_once(fleet(sweep), sweep) {
                 reply.0.send(Ok(quorum)).ok();
@@ -180,12 +192,12 @@ impl Services {
                 self.trials.push((tracker, reply));
             }
         }
+
         drop(index);
         for tracker in self.trackers.values() {
-            tracker
-                .published
-                .iter()
-                .for_each(|quorum| attach(quorum, tracker.definition.check_name(), nodes));
+            for quorum in &tracker.published {
+                attach(quorum, tracker.definition.check_name(), nodes);
+            }
         }
     }
 }

@@ -18,6 +18,7 @@ pub(super) fn evaluate(voters: &mut [&mut EvaluatedNode], check: Option<Availabi
     if split.sides.len() + usize::from(!split.unreachable.is_empty()) < 2 {
         return;
     }
+
     let counts: Vec<Quorum> =
         split.sides.iter().map(|side| count(voters, side, need, EvaluatedNode::vote)).collect();
     for (side, count) in split.sides.iter().zip(&counts) {
@@ -30,8 +31,10 @@ pub(super) fn evaluate(voters: &mut [&mut EvaluatedNode], check: Option<Availabi
         };
         assign(voters, side, status, true);
     }
+
     let unseen = count(voters, &split.unreachable, need, |_| Liveness::Unknown);
     assign(voters, &split.unreachable, unseen.status, false);
+
     let strongest = counts.iter().enumerate().rev().max_by_key(|(_, count)| (count.alive, count.unknown));
     let strongest = strongest.map(|(index, _)| index);
     let weaker =
@@ -65,5 +68,7 @@ fn assign(voters: &mut [&mut EvaluatedNode], side: &[usize], quorum: QuorumStatu
         quorum,
         is_reachable,
     };
-    side.iter().for_each(|at| voters[*at].findings.side = Some(found.clone()));
+    for at in side {
+        voters[*at].findings.side = Some(found.clone());
+    }
 }

@@ -64,20 +64,27 @@ impl Votes {
         };
         let members = gather(false);
         let leaders = (check.availability == Availability::Leader).then(|| gather(true));
+
         for (tracker, evidence) in trackers.iter_mut().zip(&members) {
             tracker.vote.answered_from.extend(evidence.answered_from());
         }
+
         let proven: BTreeSet<Vantage> =
             trackers.iter().flat_map(|it| &it.vote.answered_from).copied().collect();
         let conclude =
             |all: &[Evidence]| all.iter().map(|it| it.conclude(&proven)).collect::<Vec<Observed>>();
-        let (mut observed, leaders) = (conclude(&members), leaders.as_deref().map(conclude));
+        let mut observed = conclude(&members);
+        let leaders = leaders.as_deref().map(conclude);
         doubt_lost_contact(&mut observed);
-        leaders.iter().for_each(|leaders| require_leader(&mut observed, leaders));
-        trackers
-            .iter_mut()
-            .zip(&observed)
-            .for_each(|(tracker, observed)| tracker.follow(observed, check, sweep));
+
+        for leaders in &leaders {
+            require_leader(&mut observed, leaders);
+        }
+
+        for (tracker, observed) in trackers.iter_mut().zip(&observed) {
+            tracker.follow(observed, check, sweep);
+        }
+
         // Once the quorum is lost the grace protects nothing, and the notification should name the dead members.
         let is_lost = is_lost(&shared, &trackers, sweep);
         for (at, (mut tracker, (state, _))) in trackers.into_iter().zip(observed).enumerate() {
@@ -130,7 +137,9 @@ impl Tracker {
 fn doubt_lost_contact(observed: &mut [Observed]) {
     let is_silent = |(state, _): &Observed| matches!(state, VoteState::Unreachable | VoteState::Unknown);
     if observed.len() > 1 && observed.iter().all(is_silent) {
-        observed.iter_mut().for_each(|(state, _)| *state = VoteState::Unknown);
+        for (state, _) in observed.iter_mut() {
+            *state = VoteState::Unknown;
+        }
     }
 }
 
@@ -139,6 +148,7 @@ fn require_leader(observed: &mut [Observed], leaders: &[Observed]) {
     if leaders.iter().any(|(state, _)| *state == VoteState::Voting) {
         return;
     }
+
     let may_lead = |(member, leader): (&Observed, &Observed)| {
         member.0 == VoteState::Unknown || (member.0 == VoteState::Voting && leader.0 == VoteState::Unknown)
     };
@@ -202,6 +212,7 @@ pub(crate) fn mark_failed(members: &mut [&mut EvaluatedNode], quorum: &Quorum) {
     };
     let absent = members.iter().filter(|node| is_absent(node));
     let left = absent.fold(quorum.total, |left, node| left.saturating_sub(node.verdict.member.weight));
+
     let is_recovering = quorum.alive >= quorum.need || members.iter().any(|node| node.proves_quorum);
     let is_explained = quorum.status == QuorumStatus::Lost && (left < quorum.need || is_recovering);
     for node in members {

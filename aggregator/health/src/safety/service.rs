@@ -34,6 +34,7 @@ impl<'a> SafetyCheck<'a> {
                 safety.reasons.push(format!("quorum {name}: it has not been evaluated yet"));
             }
         }
+
         for quorum in quorums {
             self.check_service(quorum, stopping, safety);
 
@@ -51,11 +52,13 @@ impl<'a> SafetyCheck<'a> {
                 .extend(abridge(quorum.failed().map(|member| describe_member(quorum, member)), NAMED_MAX));
             return;
         }
+
         let is_stopping =
             |member: &QuorumMember| stopping.iter().any(|node| node.name.as_str() == member.node);
         let mut out =
             stopping.iter().copied().chain(self.members.iter().filter(|node| node.maintenance.is_some()));
         let possible_host = out.find(|node| may_host_unplaced(quorum, node));
+
         let others = quorum.members.iter().filter(|member| !is_stopping(member));
         let others: Vec<_> =
             others.map(|member| (member, self.why_not_counted(quorum, member, possible_host))).collect();
@@ -63,6 +66,7 @@ impl<'a> SafetyCheck<'a> {
             others.iter().filter(|(_, why)| why.is_none()).map(|(member, _)| &*member.id).collect();
         let works = |id: &str| counted.contains(id);
         let links = self.broken_links(quorum);
+
         let tally =
             |requirement: &Requirement| line(&tally(requirement, requirement.remaining(&works, &links)));
         let requirements = &quorum.rules.requirements;
@@ -73,13 +77,16 @@ impl<'a> SafetyCheck<'a> {
                 safety.reasons.push(line(&why));
                 return;
             }
+
             let applied = requirements
                 .iter()
                 .find(|requirement| !requirement.when_stopping.as_deref().is_some_and(works));
             safety.notes.push(applied.map_or_else(|| line("its leader keeps accepting writes"), tally));
+
             let leader =
                 quorum.members.iter().find(|member| member.name == quorum.leader && is_stopping(member));
             safety.notes.extend(leader.map(|leader| line(&failover_note(&quorum.kind, &leader.name))));
+
             let mut all = self.snapshot.service_quorums();
             if quorum.kind == "patroni" && !all.any(|other| is_dcs(&other.kind)) {
                 safety
@@ -88,16 +95,19 @@ impl<'a> SafetyCheck<'a> {
             }
             return;
         }
+
         let stays = |id: &str| others.iter().any(|(member, _)| member.id == id);
         let is_hopeless = |requirement: &&Requirement| {
             requirement.is_fixed && !requirement.is_met(&stays, &BTreeSet::new())
         };
+
         // A service may have dropped a member that is going to return.
         let is_whole = quorum.is_sound() && others.iter().all(|(member, _)| member.is_stable);
         safety.is_permanent |= is_whole && unmet.iter().any(is_hopeless);
         safety.reasons.extend(abridge(unmet.into_iter().map(tally), NAMED_MAX));
         safety.reasons.extend(abridge(others.iter().filter_map(|(_, why)| why.clone()), NAMED_MAX));
         safety.reasons.dedup();
+
         let name =
             |id: &str| quorum.members.iter().find(|member| member.id == id).map_or("", |member| &member.name);
         let cut = links.iter().filter(|(from, to)| works(from) && works(to));

@@ -79,9 +79,11 @@ impl Bundle {
         if own.root_key.symlink_metadata().is_ok() {
             return Err(ImportError::HasRootKey(own.root_key));
         }
+
         self.stage(paths, |staged, authority| {
             let roots = |dir| load_certificates(&Paths::below(dir).root_certificate).map_err(CaError::Load);
-            let (old, new) = (roots(&paths.authority)?, roots(staged)?);
+            let old = roots(&paths.authority)?;
+            let new = roots(staged)?;
             if !old.iter().any(|root| new.contains(root)) {
                 return Err(ImportError::OtherCa(paths.authority.clone()));
             }

@@ -42,6 +42,7 @@ impl Request {
         if der.len() > REQUEST_BYTES_MAX {
             return Err(InvalidRequest::TooLarge);
         }
+
         let request =
             CertificateSigningRequestParams::from_der(&der.into()).map_err(|error| match error {
                 rcgen::Error::InvalidCertificationRequestSignature => InvalidRequest::Signature,
@@ -49,6 +50,7 @@ impl Request {
                 rcgen::Error::UnsupportedExtension => InvalidRequest::Extensions,
                 _ => InvalidRequest::Unreadable,
             })?;
+
         check_key(der)?;
         let asked = &request.params;
         if !asked.subject_alt_names.is_empty()
@@ -58,6 +60,7 @@ impl Request {
         {
             return Err(InvalidRequest::Extensions);
         }
+
         let spki_sha256 = sha256(&request.public_key.subject_public_key_info());
         Ok(Request { key: request.public_key, spki_sha256 })
     }
@@ -68,6 +71,7 @@ impl Request {
 fn check_key(der: &[u8]) -> Result<(), InvalidRequest> {
     use x509_parser::oid_registry::{OID_EC_P256, OID_KEY_TYPE_EC_PUBLIC_KEY, OID_SIG_ECDSA_WITH_SHA256};
     use x509_parser::prelude::{FromDer, X509CertificationRequest};
+
     let (_, csr) = X509CertificationRequest::from_der(der).map_err(|_| InvalidRequest::Unreadable)?;
     let key = &csr.certification_request_info.subject_pki;
     let curve = key.algorithm.parameters.as_ref().and_then(|any| any.as_oid().ok());

@@ -51,7 +51,8 @@ pub fn sync_server(
     hosts: &[String],
     now: WallTime,
 ) -> Result<bool, InitError> {
-    let (mut name, has_key) = (DEFAULT_NAME.into(), !is_missing(&paths.server_key));
+    let mut name = DEFAULT_NAME.into();
+    let has_key = !is_missing(&paths.server_key);
     if !is_missing(&paths.server_chain) {
         let Ok(chain) = load_certificates(&paths.server_chain) else { return Ok(false) };
         let Ok(peer) = peer_identity(&chain) else { return Ok(false) };
@@ -61,6 +62,7 @@ pub fn sync_server(
         }
         name = peer.identity.name;
     }
+
     if has_key {
         let key = load_key(&paths.server_key).map_err(CaError::Load)?;
         replace(&paths.server_chain, &authority.issue_server_again((&name, hosts), &key, now)?)?;
@@ -79,6 +81,7 @@ pub fn renew_admin(authority: &Authority, paths: &StatePaths, now: WallTime) -> 
     if is_missing(&paths.admin_chain) || is_missing(&paths.admin_key) {
         return Ok(false);
     }
+
     // Lets the renewal succeed on a full disk.
     atomic_file::reserve(&paths.admin_chain).ok();
     let own = Credential::load(&paths.admin_chain, &paths.admin_key).map_err(CaError::Load)?;
@@ -91,6 +94,7 @@ pub fn renew_admin(authority: &Authority, paths: &StatePaths, now: WallTime) -> 
     {
         return Ok(false);
     }
+
     // As from `init`: a configured lifetime may be shorter than the interval between renewals.
     let life = Duration::from_secs(Config::default().person_leaf_s.into());
     let make = |source| CaError::Make { what: "admin", source };

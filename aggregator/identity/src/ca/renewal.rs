@@ -40,10 +40,12 @@ fn is_renewal(dir: &Path, pem: &str, now: WallTime) -> Result<bool, CaError> {
     let Ok(offered) = certificates_from_pem(pem.as_bytes(), "intermediate") else { return Ok(false) };
     let (Ok(old), Ok(new)) = (validity(&current[0]), validity(&offered[0])) else { return Ok(false) };
     let has_key = offered.iter().all(|one| spki_sha256(one).ok() == spki_sha256(&current[0]).ok());
+
     let is_better = new.not_after > old.not_after || old.not_before > now;
     if !has_key || !is_better || offered.len() > 2 {
         return Ok(false);
     }
+
     // Verifying a leaf checks the subject, the dates and the root's signature.
     let authority = Authority::load(dir)?;
     let issued = authority.issue_client(&authority.identity(Role::Agent, "trial"), now)?;
@@ -60,36 +62,44 @@ fn is_trusted(root: &CertificateDer<'static>, chain: &[CertificateDer<'static>],
 }
 
 fn sign_if_due(dir: &Path, now: WallTime) -> Result<Option<String>, CaError> {
-    let (own, authority) = (Paths::below(dir), Authority::load(dir)?);
+    let own = Paths::below(dir);
+    let authority = Authority::load(dir)?;
     let roots = load_certificates(&own.root_certificate)?;
     let chain = load_certificates(&own.intermediate_certificate)?;
     let foreign = || CaError::Foreign(own.intermediate_certificate.clone());
     let old = validity(&chain[0]).map_err(|_| foreign())?;
     let root = validity(&roots[0]).map_err(|_| CaError::Foreign(own.root_certificate.clone()))?;
+
     if !authority.is_valid_at(now)? {
         return Ok(None);
     }
+
     let text = &authority.intermediate_pem;
     let (first, cross) =
         text.split_at(text.match_indices("-----BEGIN").nth(1).map_or(text.len(), |(at, _)| at));
+
     // Earlier releases cross-signed for two years. An expired certificate would prevent a start.
     let is_cross_expired = chain.get(1).is_some_and(|one| validity(one).is_ok_and(|it| it.not_after <= now));
     if is_cross_expired {
         tracing::warn!(class = "action", "the old root's signature has expired: give clients `ca/root.crt`");
     }
+
     let can_extend = old.not_after < root.not_after || old.not_before > now;
     if !(can_extend && is_due(&old, now) && own.root_key.is_file()) {
         return Ok(is_cross_expired.then(|| first.to_owned()));
     }
+
     let mut params = intermediate(&authority.trust_domain, now)?;
     params.distinguished_name.push(DnType::CommonName, common_name(&chain[0]).ok_or_else(foreign)?);
     keep_start(&mut params, &old, now);
+
     let date = |time| date_time_ymd(1970, 1, 1) + since_epoch(time);
     params.not_after = params.not_after.min(date(root.not_after)).max(date(old.not_after));
     let key = authority.issuer.key();
     let mut pem = sign_intermediate(&params, key, &root_issuer(&roots[0], &own.root_key)?)?;
     let old_key = Paths::below(&beside(dir, "before")).root_key;
     params.not_after = date(root.not_after);
+
     match roots.get(1).and_then(|old_root| root_issuer(old_root, &old_key).ok()) {
         Some(issuer) => pem.push_str(&sign_intermediate(&params, key, &issuer)?),
         None if is_cross_expired => {}
@@ -114,7 +124,8 @@ impl Authority {
 
 /// Whether a certificate is not yet valid, or has less than a third of its validity left. `doctor` warns from then on.
 pub(super) fn is_due(dates: &Validity, now: WallTime) -> bool {
-    let (begins, ends) = (dates.not_before.0, dates.not_after.0);
+    let begins = dates.not_before.0;
+    let ends = dates.not_after.0;
     begins > now.0 || ends.saturating_sub(now.0) < ends.saturating_sub(begins) / 3
 }
 

@@ -11,6 +11,7 @@ use std::path::Path;
 pub fn server_files(paths: &StatePaths) -> Result<(), InitError> {
     keep_if_unparsable(&paths.server_key, load_key(&paths.server_key).err());
     keep_if_unparsable(&paths.server_chain, load_certificates(&paths.server_chain).err());
+
     let is_lost = match std::fs::read(&paths.hosts) {
         Ok(content) => content.is_empty() || content.contains(&0),
         Err(error) => error.kind() == io::ErrorKind::NotFound,
@@ -18,17 +19,20 @@ pub fn server_files(paths: &StatePaths) -> Result<(), InitError> {
     if !is_lost || paths.hosts.is_symlink() {
         return Ok(());
     }
+
     damaged::mark(&paths.hosts);
     let chain = load_certificates(&paths.server_chain).unwrap_or_default();
     let Some(names) = chain.first().and_then(names_in) else {
         let source = io::Error::other("it is damaged or missing: write one host name or IP address per line");
         return Err(InitError::Read { path: paths.hosts.clone(), source });
     };
+
     let mut hosts: Vec<&str> =
         names.iter().map(String::as_str).filter(|name| !LOOPBACK.contains(name)).collect();
     if hosts.is_empty() {
         hosts.push("127.0.0.1");
     }
+
     tracing::warn!(hosts = hosts.join(", "), "rewriting `hosts` from the server certificate");
     replace(&paths.hosts, &(hosts.join("\n") + "\n"))
 }

@@ -33,15 +33,18 @@ const END: &str = "-----END CERTIFICATE-----\n";
 pub fn roll(paths: &StatePaths, now: WallTime) -> Result<Authority, InitError> {
     let dir = &paths.authority;
     let files = follow(dir, now)?;
+
     // Before the CA changes, because the server certificate must follow it.
     read_hosts(paths)?;
     let next = beside(dir, "next");
     remove(&next)?;
     files.write(&next)?;
     take_place(&next, dir, "before")?;
+
     let authority = Authority::load(dir)?;
     certify_server(&authority, paths, now)?;
     replace(&paths.admin_roots, authority.root_pem())?;
+
     if let Err(error) = renew_admin(&authority, paths, now) {
         let error = quorate_common::error::chain(&error);
         tracing::warn!(error, "failed to renew the local admin certificate");
@@ -53,7 +56,8 @@ pub fn roll(paths: &StatePaths, now: WallTime) -> Result<Authority, InitError> {
 /// certificate from another CA is left alone.
 pub fn renew_server(authority: &Authority, paths: &StatePaths, now: WallTime) -> Result<bool, InitError> {
     let chain = load_certificates(&paths.server_chain).map_err(CaError::Load)?;
-    let (is_current, is_valid) = (authority.is_current(&chain)?, authority.is_valid_at(now)?);
+    let is_current = authority.is_current(&chain)?;
+    let is_valid = authority.is_valid_at(now)?;
     let renewed =
         renew_server_if(authority, paths, now, |dates| is_valid && (!is_current || is_due(dates, now)));
     // Lets the next renewal succeed on a full disk. Without room now, the next check tries again.
@@ -87,6 +91,7 @@ pub fn retire(paths: &StatePaths) -> Result<Authority, InitError> {
     if !older.contains(END) {
         return Err(CaError::OneRoot.into());
     }
+
     let files = Files {
         root_certificates: newest.to_owned(),
         root_key: Zeroizing::new(read(&own.root_key)?),
@@ -94,13 +99,16 @@ pub fn retire(paths: &StatePaths) -> Result<Authority, InitError> {
         intermediate_certificates: read(&own.intermediate_certificate)?,
         intermediate_key: Zeroizing::new(read(&own.intermediate_key)?),
     };
+
     let next = beside(dir, "next");
     remove(&next)?;
     files.write(&next)?;
     take_place(&next, dir, "retired")?;
+
     for name in ["retired", "before"] {
         remove(&beside(dir, name))?;
     }
+
     let authority = Authority::load(dir)?;
     replace(&paths.admin_roots, authority.root_pem())?;
     Ok(authority)
@@ -121,10 +129,12 @@ fn follow(dir: &Path, now: WallTime) -> Result<Files, CaError> {
     let [old] = &roots[..] else { return Err(CaError::Rolling) };
     let trust_domain = trust_domain_of(old).ok_or_else(|| CaError::Foreign(own.root_certificate.clone()))?;
     let old_issuer = root_issuer(old, &own.root_key)?;
+
     let (root, root_key) = new_root(&trust_domain, now)?;
     let (key, intermediate_key) = new_key("intermediate")?;
     let mut params = intermediate(&trust_domain, now)?;
     let under_new = sign_intermediate(&params, &key, &root)?;
+
     // It ends with the new root, because `retire` deletes the key that could renew it.
     params.not_after += ROOT - INTERMEDIATE;
     let under_old = sign_intermediate(&params, &key, &old_issuer)?;

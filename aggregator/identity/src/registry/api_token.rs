@@ -75,12 +75,14 @@ impl Registry {
             text: secret_text("qrt_")?,
             expires: from_millis(now.as_millis() + lifetime),
         };
+
         let mut change = self.begin().await?;
         user::check_caller(&mut change, actor).await?;
         has_room(&mut change, wanted.tokens_max, now).await?;
         let ended = now.as_millis() - i64::try_from(LISTED.as_millis()).unwrap_or(i64::MAX);
         let forget = "DELETE FROM access_tokens WHERE expires_ms < $1 OR revoked_ms < $1";
         db::query(forget).bind(ended).execute(&mut change).await?;
+
         let sql = "INSERT INTO access_tokens (id, secret_sha256, name, role, owner, created_ms, expires_ms) \
                    VALUES ($1, $2, $3, $4, $5, $6, $7)";
         db::query(sql)
@@ -93,6 +95,7 @@ impl Registry {
             .bind(new.expires.as_millis())
             .execute(&mut change)
             .await?;
+
         let detail = format!("{}, id {}, expires {}", wanted.role, new.id, new.expires);
         let line = Audit { actor, action: "create_access_token", subject: &wanted.name, detail };
         self.commit(change, line, now).await?;

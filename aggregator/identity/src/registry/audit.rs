@@ -88,6 +88,7 @@ impl Registry {
                 sql.push(condition).push_bind(value);
             }
         }
+
         let texts = [
             (" AND actor = ", &filter.actor),
             (" AND subject = ", &filter.subject),
@@ -98,6 +99,7 @@ impl Registry {
                 sql.push(condition).push_bind(value.as_str());
             }
         }
+
         sql.push(" ORDER BY id DESC LIMIT ").push_bind(i64::from(limit));
         let rows: Vec<Columns> = sql.fetch_all(&self.pool).await?;
         Ok(rows.into_iter().map(line).collect())
@@ -135,9 +137,11 @@ impl Registry {
         for &action in REPEATABLE {
             passing += trim(&mut change, " IN ", &[action], kept.passing).await?;
         }
+
         if changes + passing == 0 {
             return Ok(0);
         }
+
         let detail = format!("removed {changes} old change entries and {passing} call entries");
         let line = Audit { actor: AGGREGATOR, action: "trim_audit", subject: "audit", detail };
         self.commit(change, line, now).await?;

@@ -35,9 +35,11 @@ pub(super) async fn advance(change: &mut Transaction, now: WallTime) -> Result<(
                     (SELECT from_ms FROM clock_jumps ORDER BY from_ms DESC LIMIT 1 OFFSET $1)";
         db::query(trim).bind(JUMPS_MAX).execute(&mut *change).await?;
     }
+
     if db::query("UPDATE ran SET at_ms = $1").bind(now.as_millis()).execute(&mut *change).await? > 0 {
         return Ok(());
     }
+
     // Before the first run, only the audit log has a time.
     let first = "INSERT INTO clock_jumps (from_ms, to_ms) \
                  SELECT at_ms, $1 FROM audit WHERE $1 - at_ms > $2 ORDER BY id DESC LIMIT 1";

@@ -39,15 +39,18 @@ impl Registry {
         let (declared, labels) = edit.apply(&member);
         check_declaration(&declared)?;
         join::check_expiry(declared.role, member.attributes().expire_after)?;
+
         let column = attributes::labels_column(labels.clone())?;
         let changes = describe(&member, &declared, &labels);
         if changes.is_empty() {
             return Ok(changes);
         }
+
         let sql =
             "UPDATE nodes SET cluster = $1, role = $2, zone = $3, weight = $4, labels = $5 WHERE id = $6";
         let update = db::query(sql).bind(&declared.cluster).bind(declared.role.as_str()).bind(&declared.zone);
         update.bind(declared.weight).bind(column).bind(member.id.0).execute(&mut change).await?;
+
         let line = Audit { actor, action: "update_node", subject: name, detail: changes.join(", ") };
         self.commit(change, line, now).await?;
         Ok(changes)
@@ -82,6 +85,7 @@ fn describe(old: &Member, new: &Declaration, labels: &BTreeMap<&str, &str>) -> V
     compare("zone", old.zone.as_deref(), new.zone.as_deref());
     compare("role", Some(old.role.as_str()), Some(new.role.as_str()));
     compare("weight", Some(&old.weight.to_string()), Some(&new.weight.to_string()));
+
     let names = old.labels().iter().map(|(name, _)| name).chain(labels.keys().copied());
     for name in names.collect::<BTreeSet<_>>() {
         compare(&format!("label {name}"), old.labels().get(name), labels.get(name).copied());

@@ -74,6 +74,7 @@ impl Event {
         };
         let mut event = Event::new(now, Event::CONFIG, format!("{what} {subject} was {verb}"));
         event.user = actor.to_owned();
+
         let field = match what {
             "check" | "quorum" => &mut event.service,
             "rule" => &mut event.rule,

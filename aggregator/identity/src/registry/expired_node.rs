@@ -19,15 +19,18 @@ impl Registry {
         if !auth_cache.members().contains(member) {
             return Ok(false);
         }
+
         let mut change = self.begin().await?;
         let sql = "INSERT INTO expired_nodes (id, name, cluster, zone, labels, expire_after_ms, expired_ms) \
                    SELECT id, name, cluster, zone, labels, expire_after_ms, $1 FROM nodes \
                    WHERE id = $2 AND cluster = $3";
+
         // Another shard may have just taken the node over with its new cluster.
         let insert = db::query(sql).bind(now.as_millis()).bind(member.id.0).bind(&*member.cluster);
         if insert.execute(&mut change).await? == 0 {
             return Ok(false);
         }
+
         node::delete(&mut change, member.name.as_str()).await?;
         let subject = member.name.as_str();
         let line = Audit { actor: AGGREGATOR, action: "expire_node", subject, detail: String::new() };

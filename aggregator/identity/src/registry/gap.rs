@@ -70,12 +70,14 @@ impl Registry {
         let open = db::query(sql).bind(since.as_millis()).bind(OPEN_MAX).fetch_all(&mut change).await?;
         change.commit().await?;
         self.has_old_parts.store(true, Ordering::Relaxed);
+
         let mut memory = SavedGaps {
             ran: ran.map(from_millis),
             heard: last_frames.iter().map(last_frame).collect::<Result<_, _>>()?,
             next: next.unwrap_or(0).max(0).cast_unsigned() + 1,
             ..SavedGaps::default()
         };
+
         for row in &open {
             let (node, gap) = gap(row)?;
             let part: i64 = row.try_get("id")?;
@@ -95,13 +97,16 @@ impl Registry {
         if self.has_old_parts.load(Ordering::Relaxed) {
             db::query("UPDATE gaps SET part = id WHERE part <> id").execute(&mut change).await?;
         }
+
         for part in parts {
             write_part(&mut change, part).await?;
         }
+
         write_last_frames(&mut change, last_frames).await?;
         super::clock::advance(&mut change, now).await?;
         change.commit().await?;
         self.has_old_parts.store(false, Ordering::Relaxed);
+
         if !parts.is_empty() {
             self.gap_revision.fetch_add(1, Ordering::Release);
         }
@@ -158,6 +163,7 @@ impl Registry {
                    FROM gaps) AS ranked WHERE place > $2)";
         let delete = db::query(sql).bind(kept.since.as_millis()).bind(i64::from(kept.per_node));
         let gone = delete.execute(&self.pool).await?;
+
         // Left behind by nodes that another shard removed, also in a backup from PostgreSQL.
         for sql in [
             "DELETE FROM gaps WHERE NOT EXISTS (SELECT 1 FROM nodes WHERE nodes.id = node)",
@@ -165,6 +171,7 @@ impl Registry {
         ] {
             db::query(sql).execute(&self.pool).await?;
         }
+
         self.gap_revision.fetch_add(1, Ordering::Release);
         Ok(gone)
     }
@@ -183,6 +190,7 @@ impl GapFilter {
 async fn write_part(change: &mut Transaction, part: &GapPart) -> Result<(), RegistryError> {
     let delete = db::query("DELETE FROM gaps WHERE node = $1 AND part = $2");
     delete.bind(part.node.0).bind(part.part.cast_signed()).execute(&mut *change).await?;
+
     let sql = "INSERT INTO gaps (node, part, collector, from_ms, to_ms, cause, samples, filled_ms) \
                SELECT $1, $2, $3, $4, $5, $6, $7, $8 WHERE EXISTS (SELECT 1 FROM nodes WHERE id = $1)";
     for gap in &part.gaps {
@@ -216,9 +224,13 @@ async fn write_last_frames(
          ON CONFLICT (node) DO UPDATE SET at_ms = excluded.at_ms, due_ms = excluded.due_ms, \
          epoch_order = excluded.epoch_order, epoch_nonce = excluded.epoch_nonce, boot_id = excluded.boot_id"
     );
+
     let row = |(node, last): &(NodeId, LastFrame)| {
-        let (at_ms, due_ms, boot_id) = (last.at.as_millis(), last.due_ms, u128::from_be_bytes(last.boot_id));
-        let (order, nonce) = (last.epoch.order.cast_signed(), last.epoch.nonce.cast_signed());
+        let at_ms = last.at.as_millis();
+        let due_ms = last.due_ms;
+        let boot_id = u128::from_be_bytes(last.boot_id);
+        let order = last.epoch.order.cast_signed();
+        let nonce = last.epoch.nonce.cast_signed();
         format!("[{},{at_ms},{due_ms},{order},{nonce},\"{boot_id:032x}\"]", node.0)
     };
     let rows: Vec<String> = last_frames.iter().map(row).collect();

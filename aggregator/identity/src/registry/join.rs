@@ -49,7 +49,8 @@ pub struct JoinSpec {
 
 impl Default for JoinSpec {
     fn default() -> JoinSpec {
-        let (cluster, role) = ("default".to_owned(), MemberRole::Observer);
+        let cluster = "default".to_owned();
+        let role = MemberRole::Observer;
         JoinSpec {
             declared: Declaration { cluster, role, zone: None, weight: 1, replace: false },
             labels: Labels::default(),
@@ -141,12 +142,14 @@ impl Registry {
         node::check_declaration(&spec.declared)?;
         check_duration("lifetime", spec.lifetime)?;
         check_expiry(spec.declared.role, spec.expire_after)?;
+
         let labels = attributes::labels_column(spec.labels.iter())?;
         let token = NewToken::random(spec.lifetime, now)?;
         let mut change = self.begin().await?;
         user::check_caller(&mut change, actor).await?;
         token::trim(&mut change, now).await?;
         token::insert(&token, &subject(spec), actor, now).bind(labels).execute(&mut change).await?;
+
         let update = db::query("UPDATE tokens SET expire_after_ms = $1, uses_max = $2 WHERE id = $3");
         let update = update.bind(spec.expire_after.map(attributes::millis));
         update.bind(spec.uses_max.map(NonZeroU32::get)).bind(&token.id).execute(&mut change).await?;
@@ -176,7 +179,8 @@ impl Registry {
         absent_since: Option<WallTime>,
         now: WallTime,
     ) -> Result<Generation, JoinError> {
-        let (name, key) = (joiner.name.as_str(), to_hex(joiner.spki_sha256));
+        let name = joiner.name.as_str();
+        let key = to_hex(joiner.spki_sha256);
         let mut change = self.begin().await?;
         let row = db::query("SELECT * FROM tokens WHERE id = $1 AND name = $2").bind(id).bind(ANY_NAME);
         let row = row.fetch_optional(&mut change).await?.ok_or(JoinError::Unknown)?;
@@ -193,11 +197,13 @@ impl Registry {
         } else if now >= token.expires {
             return Err(JoinError::Expired(token.expires));
         }
+
         let claim = "UPDATE tokens SET uses = uses + 1, joined_ms = $1 \
                      WHERE id = $2 AND (uses_max IS NULL OR uses < uses_max)";
         if db::query(claim).bind(now.as_millis()).bind(id).execute(&mut change).await? != 1 {
             return Err(JoinError::UsedUp(token.uses));
         }
+
         name.clone_into(&mut token.name);
         if let Some(since) = absent_since {
             allow_replacement(&mut change, &mut token, now).await?;
@@ -206,6 +212,7 @@ impl Registry {
                 return Err(JoinError::TooEarly(wait_ms.unsigned_abs().div_ceil(1000)));
             }
         }
+
         let enrolment = match node::enrol(&mut change, &token, joiner.spki_sha256, now).await {
             Err(RegistryError::Known(existing)) => return Err(JoinError::Taken(existing)),
             enrolled => enrolled?,
@@ -264,6 +271,7 @@ async fn allow_replacement(
     let Some(node) = query.bind(now.as_millis() - REJOIN_AFTER_MS).fetch_optional(change).await? else {
         return Ok(());
     };
+
     let labels: String = node.try_get("labels")?;
     if [&labels, &token.labels].iter().all(|labels| labels.lines().any(|line| line == REJOIN_LABEL)) {
         token.may_replace = 1;
@@ -288,7 +296,9 @@ fn describe(spec: &JoinSpec) -> String {
 }
 
 fn listed(row: &Row, now: WallTime) -> Result<JoinTokenRow, RegistryError> {
-    let (token, attributes) = (token::listed(row, now)?, attributes::read(row)?);
+    let token = token::listed(row, now)?;
+    let attributes = attributes::read(row)?;
+
     let declared = Declaration {
         cluster: row.try_get("cluster")?,
         role: word("role", row.try_get("role")?)?,
@@ -296,6 +306,7 @@ fn listed(row: &Row, now: WallTime) -> Result<JoinTokenRow, RegistryError> {
         weight: row.try_get("weight")?,
         replace: false,
     };
+
     let spec = JoinSpec {
         declared,
         labels: attributes.labels,
@@ -303,6 +314,7 @@ fn listed(row: &Row, now: WallTime) -> Result<JoinTokenRow, RegistryError> {
         uses_max: row.try_get::<Option<u32>>("uses_max")?.and_then(NonZeroU32::new),
         lifetime: Duration::from_nanos(token.expires.0.abs_diff(token.created.0)),
     };
+
     let joined = row.try_get::<Option<i64>>("joined_ms")?.map(from_millis);
     Ok(JoinTokenRow { token, spec, uses: row.try_get("uses")?, joined })
 }

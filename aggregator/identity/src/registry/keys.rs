@@ -65,6 +65,7 @@ impl Registry {
         let Some(keys) = self.find(&mut change, claim.name).await? else {
             return Ok(KeyUseOutcome::Unchanged);
         };
+
         match keys.standing(&claim.shown) {
             KeyStatus::First | KeyStatus::Newer => {
                 let line = advance(&mut change, &keys, claim).await?;
@@ -91,19 +92,23 @@ impl Registry {
         action: &'static str,
     ) -> Result<Generation, RenewError> {
         if self.settle(claim).await? == KeyUseOutcome::Frozen {
-            let (name, number) = (claim.name.to_owned(), claim.shown.generation.number);
+            let name = claim.name.to_owned();
+            let number = claim.shown.generation.number;
             return Err(RenewError::Copied { name, number });
         }
+
         let mut change = self.begin().await?;
         let keys = self.find(&mut change, claim.name).await?;
         let keys = keys.ok_or_else(|| RenewError::Gone(claim.name.to_owned()))?;
         super::clock::check(&mut change, claim.name, claim.shown.now).await?;
+
         let number = keys.renew(keys.standing(&claim.shown), new)?;
         if number > keys.generation.number {
             let sql = "UPDATE nodes SET pending_spki = $1, certified_ms = $2 WHERE name = $3";
             let update = db::query(sql).bind(to_hex(new)).bind(claim.shown.now.as_millis()).bind(claim.name);
             update.execute(&mut change).await?;
         }
+
         let detail = format!("generation {number}, key {}, from {}", to_hex(new), claim.address.ip());
         let line = Audit { actor: claim.name, action, subject: claim.name, detail };
         self.commit(change, line, claim.shown.now).await?;
@@ -162,7 +167,8 @@ async fn freeze<'a>(
 ) -> Result<Audit<'a>, RegistryError> {
     let sql = "UPDATE nodes SET frozen_ms = $1 WHERE name = $2";
     db::query(sql).bind(shown.now.as_millis()).bind(name).execute(&mut *change).await?;
-    let (number, current) = (shown.generation.number, keys.generation.number);
+    let number = shown.generation.number;
+    let current = keys.generation.number;
     let detail = format!("generation {number} presented by {} while {current} is in use", address.ip());
     Ok(Audit { actor: "aggregator", action: "freeze", subject: name, detail })
 }

@@ -80,6 +80,7 @@ impl Registry {
             }
             _ => None,
         };
+
         let shown = maintenance.map(|Maintenance { until, reason }| {
             // A client may send back the reason that it was shown.
             let text = Reservation::strip(reason);
@@ -128,6 +129,7 @@ impl Registry {
         now: WallTime,
     ) -> Result<(), RegistryError> {
         let mut change = self.begin().await?;
+
         // It may have been extended meanwhile.
         let sql = "UPDATE nodes SET maintenance = 0, maintenance_until_ms = NULL, \
                    maintenance_reason = NULL WHERE id = $1 AND maintenance_until_ms BETWEEN $2 AND $3";
@@ -138,8 +140,10 @@ impl Registry {
             self.reload().await?;
             return Ok(());
         }
+
         write_reservation(&mut change, member.name.as_str(), None).await?;
-        let (subject, detail) = (member.name.as_str(), "expired".to_owned());
+        let subject = member.name.as_str();
+        let detail = "expired".to_owned();
         let line = Audit { actor: AGGREGATOR, action: "end_maintenance", subject, detail };
         self.commit(change, line, now).await
     }
@@ -174,6 +178,7 @@ pub(super) async fn write<'a>(
         .bind(name);
     found(update.execute(&mut *change).await?, "node", name)?;
     write_reservation(change, name, reservation).await?;
+
     let detail = audit_detail(maintenance, stored.filter(|_| reservation.is_some()).unwrap_or(reason));
     Ok(Audit { actor, action: "set_maintenance", subject: name, detail })
 }

@@ -60,10 +60,12 @@ impl NodeRow {
             maintenance: maintenance::read(row)?,
             barred: barred(row)?,
         };
+
         let revoked = row.try_get::<Option<i64>>("revoked_ms")?.map(from_millis);
         let frozen = row.try_get::<Option<i64>>("frozen_ms")?.map(from_millis);
         let mut attributes = attributes::read(row)?;
         attributes.is_frozen = frozen.is_some() && revoked.is_none();
+
         Ok(NodeRow {
             member: member.with_attributes(attributes),
             keys: keys::read(row, grace)?,
@@ -175,6 +177,7 @@ pub(super) async fn enrol(
                labels = $8, expire_after_ms = $9, \
                enrolled_ms = CASE WHEN enrolled_ms < $6 THEN $6 ELSE enrolled_ms + 1 END \
                WHERE name = $7 AND $10 = 1 RETURNING enrolled_ms";
+
     let key = to_hex(spki_sha256);
     let bound = |sql: &'static str| {
         db::query_scalar::<i64>(sql)
@@ -188,12 +191,14 @@ pub(super) async fn enrol(
             .bind(&token.labels)
             .bind(token.expire_after_ms)
     };
+
     if let Some(enrolment) = bound(sql).bind(token.may_replace).fetch_optional(&mut *change).await? {
         return Ok(enrolment);
     }
     if let Some(existing) = existing_name(change, &token.name).await? {
         return Err(RegistryError::Known(existing));
     }
+
     let next = "UPDATE sequences SET last = last + 1 WHERE name = 'node' RETURNING last";
     let id: i64 = db::query_scalar(next).fetch_one(&mut *change).await?;
     let sql = "INSERT INTO nodes (cluster, role, zone, weight, spki_sha256, created_ms, enrolled_ms, \

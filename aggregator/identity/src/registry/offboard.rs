@@ -65,16 +65,19 @@ impl Registry {
         let mut change = self.begin().await?;
         user::check_caller(&mut change, actor).await?;
         let mut revocation = affected(&mut change, name, now).await?;
+
         // A revoked user has no API tokens and cannot create any.
         if revocation.already_revoked && revocation.enrolment_tokens.is_empty() {
             return Ok(revocation);
         }
+
         revoke_tokens(&mut change, &mut revocation, actor, name, now).await?;
         if let Some(user) = revocation.user.as_mut().filter(|user| user.revoked.is_none()) {
             revoke_certificates(&mut change, name, reason, now).await?;
             user.revoked = Some(super::from_millis(now.as_millis()));
             reason.clone_into(&mut user.revoke_reason);
         }
+
         let line = Audit { actor, action: "revoke_user", subject: name, detail: reason.to_owned() };
         self.commit(change, line, now).await?;
         Ok(revocation)
@@ -86,6 +89,7 @@ async fn affected(change: &mut Transaction, name: &str, now: WallTime) -> Result
     let is_enrolled_by = |other: &&UserRow| {
         other.revoked.is_none() && other.name != name && other.enrolled_by.as_deref() == Some(name)
     };
+
     let enrolled_users = users.iter().filter(is_enrolled_by).map(|other| other.name.clone()).collect();
     let user = users.into_iter().find(|user| user.name == name);
     let rows = db::query(ENROLMENT_TOKENS).bind(name).fetch_all(&mut *change).await?;
@@ -93,6 +97,7 @@ async fn affected(change: &mut Transaction, name: &str, now: WallTime) -> Result
     if user.is_none() && !enrolment_tokens.iter().any(|token| token.state == TokenState::Unused) {
         return Err(RegistryError::NotFound { what: "user", name: name.chars().take(80).collect() });
     }
+
     let rows = db::query(API_TOKENS).bind(name).fetch_all(&mut *change).await?;
     let api_tokens = rows.iter().map(|row| api_token::read(row).map(|(_, grant)| grant));
     let api_tokens = api_tokens.collect::<Result<_, _>>()?;
@@ -116,6 +121,7 @@ async fn revoke_tokens(
             .await?;
         token.state = TokenState::Revoked;
     }
+
     for grant in &mut revocation.api_tokens {
         db::query(api_token::REVOKE).bind(now.as_millis()).bind(&*grant.id).execute(&mut *change).await?;
         let line = Audit { actor, action: "revoke_access_token", subject: &grant.id, detail: detail() };

@@ -131,7 +131,8 @@ impl Registry {
         revocations: &Revocations,
         now: WallTime,
     ) -> Result<Vec<String>, RegistryError> {
-        let (mut change, mut revoked) = (self.begin().await?, Vec::new());
+        let mut change = self.begin().await?;
+        let mut revoked = Vec::new();
         for (kind, entry) in &revocations.entries {
             let names = repeat(&mut change, kind, entry).await?;
             revoked.extend(names.iter().map(|name| format!("{} {name}", kind.what)));

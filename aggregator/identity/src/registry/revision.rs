@@ -56,6 +56,7 @@ impl Registry {
                 Ok(()) if was_failing => tracing::info!(class = "success", "the registry is readable again"),
                 _ => {}
             }
+
             was_failing = polled.is_err();
         }
     }

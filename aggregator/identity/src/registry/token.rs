@@ -173,15 +173,18 @@ impl Registry {
     ) -> Result<NewToken, RegistryError> {
         check(subject)?;
         user::check_certifiable(parts(subject).1)?;
+
         let column = attributes::labels_column(labels.iter())?;
         let lifetime = lifetime.unwrap_or(LIFETIME_DEFAULT);
         if lifetime < Duration::from_secs(1) || lifetime > LIFETIME_MAX {
             let problem = format!("is {lifetime:?}, expected 1 s to 24 h");
             return Err(RegistryError::Invalid { field: "lifetime", problem });
         }
+
         let token = NewToken::random(lifetime, now)?;
         let mut change = self.begin().await?;
         user::check_caller(&mut change, actor).await?;
+
         if let Subject::Node(name, declared) = subject
             && let Some(existing) = node::existing_name(&mut change, name).await?
         {
@@ -192,6 +195,7 @@ impl Registry {
                 return Err(RegistryError::Known(existing));
             }
         }
+
         trim(&mut change, now).await?;
         insert(&token, subject, actor, now).bind(column).execute(&mut change).await?;
         let (role, name, declared) = parts(subject);
@@ -219,9 +223,11 @@ impl Registry {
             drop(change);
             return self.repeat(token.kind, name, &used_by, spki_sha256);
         }
+
         if !claim(&mut change, id, spki_sha256, now).await? {
             return Err(RedeemError::Used(name));
         }
+
         let mut generation = None;
         match token.kind {
             Role::Agent => {
@@ -240,6 +246,7 @@ impl Registry {
                 user::put(&mut change, &name, role.as_str(), spki_sha256, now).await?;
             }
         }
+
         let detail = format!("{}, id {id}, key {}", token.kind, to_hex(spki_sha256));
         self.commit(change, Audit { actor: &name, action: "enrol", subject: &name, detail }, now).await?;
         Ok(Redeemed { role: token.kind, name, generation })

@@ -57,6 +57,7 @@ impl Registry {
         let sql = "SELECT name, role, spki_sha256, revoked_ms FROM users";
         let rows: Vec<(String, String, String, Option<i64>)> =
             db::query_as(sql).fetch_all(&self.pool).await?;
+
         let entry = |(name, role, spki, revoked): (String, String, String, Option<i64>)| {
             let entry = Entry {
                 role: word("role", &role)?,
@@ -77,6 +78,7 @@ pub(super) async fn list(change: &mut Transaction) -> Result<Vec<UserRow>, Regis
     let sql = "SELECT name, role, COALESCE(certified_ms, created_ms) AS enrolled_ms, revoked_ms, revoke_reason, \
                (SELECT created_by FROM tokens WHERE tokens.name = users.name AND used_spki = users.spki_sha256 \
                ORDER BY used_ms DESC LIMIT 1) AS enrolled_by FROM users ORDER BY name";
+
     let read = |row: &Row| {
         Ok(UserRow {
             name: row.try_get("name")?,
@@ -147,6 +149,7 @@ pub(super) async fn put(
     for sql in [revoke, format!("DELETE {replaced}")] {
         db::query(sql).bind(name).execute(&mut *change).await?;
     }
+
     let sql = "INSERT INTO users (name, role, state, spki_sha256, created_ms, certified_ms) \
                VALUES ($1, $2, 'active', $3, $4, $4) ON CONFLICT (name) DO UPDATE SET role = excluded.role, \
                state = 'active', spki_sha256 = excluded.spki_sha256, revoked_ms = NULL, revoke_reason = NULL, \

@@ -59,13 +59,17 @@ impl Registry {
     ) -> Result<NewToken, RegistryError> {
         let subject = Subject::User(name.to_owned(), role);
         token::check(&subject)?;
+
         let lifetime = lifetime.unwrap_or(INVITATION_LIFETIME_DEFAULT);
         if lifetime < Duration::from_secs(1) || lifetime > INVITATION_LIFETIME_MAX {
             let problem = format!("is {lifetime:?}, expected 1 s to 14 d");
             return Err(RegistryError::Invalid { field: "lifetime", problem });
         }
-        let (new, mut change) = (NewToken::random(lifetime, now)?, self.begin().await?);
+
+        let new = NewToken::random(lifetime, now)?;
+        let mut change = self.begin().await?;
         user::check_caller(&mut change, actor).await?;
+
         let sql = "UPDATE tokens SET revoked_ms = $1 WHERE name = $2 AND kind <> 'agent' AND used_ms IS NULL \
                    AND revoked_ms IS NULL RETURNING id";
         for id in
@@ -79,6 +83,7 @@ impl Registry {
             };
             line.write(&mut change, now).await?;
         }
+
         token::insert(&new, &subject, actor, now).bind("").execute(&mut change).await?;
         let detail = format!("{role}, id {}, expires {}, invitation", new.id, new.expires);
         self.commit(change, Audit { actor, action: "create_token", subject: name, detail }, now).await?;
@@ -92,16 +97,20 @@ impl Registry {
         password_hash: String,
         now: WallTime,
     ) -> Result<String, RedeemError> {
-        let (key, mut change) = (random_key()?, self.begin().await?);
+        let key = random_key()?;
+        let mut change = self.begin().await?;
         let token = valid(&mut change, id, secret, now).await?;
         if token.kind == Role::Agent {
             return Err(RedeemError::Unknown);
         } else if !claim(&mut change, id, &key, now).await? {
             return Err(RedeemError::Used(token.name));
         }
-        let (name, role) = (token.name, token.kind);
+
+        let name = token.name;
+        let role = token.kind;
         put(&mut change, (&name, role), &Credential { key, login: WebLogin::Password(password_hash) }, now)
             .await?;
+
         let detail = format!("{role}, id {id}, password");
         self.commit(change, Audit { actor: &name, action: "enrol", subject: &name, detail }, now).await?;
         Ok(name)
@@ -116,7 +125,8 @@ impl Registry {
         new_hash: String,
         now: WallTime,
     ) -> Result<(), RegistryError> {
-        let (key, mut change) = (random_key()?, self.begin().await?);
+        let key = random_key()?;
+        let mut change = self.begin().await?;
         let sql = "SELECT role, spki_sha256 FROM users JOIN web_logins USING (spki_sha256) \
                    WHERE name = $1 AND state = 'active' AND verifier = $2";
         let row: Option<(String, String)> =
@@ -127,8 +137,10 @@ impl Registry {
                 problem: "was replaced or revoked".to_owned(),
             });
         };
+
         let role: Role = super::word("role", &role)?;
         put(&mut change, (name, role), &Credential { key, login: WebLogin::Password(new_hash) }, now).await?;
+
         // The invitation records who enrolled the user.
         let update = db::query("UPDATE tokens SET used_spki = $1 WHERE used_spki = $2");
         update.bind(to_hex(&key)).bind(old_key).execute(&mut change).await?;
@@ -148,6 +160,7 @@ impl Registry {
         {
             return Ok(name);
         }
+
         let mut change = self.begin().await?;
         let sql = "SELECT name FROM users JOIN web_logins USING (spki_sha256) WHERE verifier = $1";
         let known = db::query_scalar(sql).bind(to_hex(&account)).fetch_optional(&mut change).await?;
@@ -172,7 +185,8 @@ impl Registry {
         now: WallTime,
     ) -> Result<Option<String>, RegistryError> {
         let Some((name, _)) = self.oidc_user(account) else { return Ok(None) };
-        let (key, mut change) = (random_key()?, self.begin().await?);
+        let key = random_key()?;
+        let mut change = self.begin().await?;
         if user::check_caller(&mut change, &name).await.is_ok() {
             put(&mut change, (&name, Role::Viewer), &Credential { key, login: WebLogin::Oidc(account) }, now)
                 .await?;
@@ -183,7 +197,8 @@ impl Registry {
     }
 
     fn oidc_user(&self, account: [u8; 32]) -> Option<(String, Entry)> {
-        let (cache, login) = (self.auth_cache.borrow().clone(), WebLogin::Oidc(account));
+        let cache = self.auth_cache.borrow().clone();
+        let login = WebLogin::Oidc(account);
         let found = cache.people.iter().find(|(name, _)| cache.web_login(name) == Some(&login));
         found.map(|(name, user)| (name.to_string(), user.clone()))
     }
@@ -195,9 +210,11 @@ impl Registry {
         name: &str,
         now: WallTime,
     ) -> Result<(), RegistryError> {
-        let (key, mut change) = (random_key()?, self.begin().await?);
+        let key = random_key()?;
+        let mut change = self.begin().await?;
         user::check_caller(&mut change, actor).await?;
         let sql = "SELECT state, method, verifier FROM users LEFT JOIN web_logins USING (spki_sha256) WHERE name = $1";
+
         let row: Option<(String, Option<String>, Option<String>)> =
             db::query_as(sql).bind(name).fetch_optional(&mut change).await?;
         let unknown = || RegistryError::NotFound { what: "user", name: name.chars().take(80).collect() };
@@ -207,12 +224,15 @@ impl Registry {
                 format!("`{name}` is not a user of the OpenID provider: invite or enrol the name again");
             return Err(RegistryError::Invalid { field: "name", problem });
         };
+
         if state == "active" {
             return Ok(());
         }
+
         // The next login sets the role.
         let login = WebLogin::Oidc(from_hex("verifier", &verifier)?);
         put(&mut change, (name, Role::Viewer), &Credential { key, login }, now).await?;
+
         self.commit(
             change,
             Audit { actor, action: "restore_user", subject: name, detail: String::new() },
@@ -261,6 +281,7 @@ async fn create_oidc_user(
     {
         name = format!("{name}~{:.8}", to_hex(&account));
     }
+
     put(change, (&name, role), &Credential { key: account, login: WebLogin::Oidc(account) }, now).await?;
     let sql = "UPDATE users SET state = 'revoked', revoked_ms = $1, revoke_reason = 'revoked before a restore' \
                WHERE name = $2 AND spki_sha256 IN (SELECT spki_sha256 FROM revoked_keys)";

@@ -11,10 +11,12 @@ const TLS_PORT: u16 = 465;
 
 impl Integration<'_, '_> {
     pub(super) fn email(&mut self) -> Result<Table, Unconverted> {
-        let (fields, global) = (self.fields, self.global);
+        let fields = self.fields;
+        let global = self.global;
         let text = |key: &str| fields.text(key).or_else(|| global.text(&format!("smtp_{key}")));
         let required = |key: &str| literal(key, text(key).ok_or_else(|| missing(key))?);
         let mut table = Table::new();
+
         let (host, port) = required("smarthost")?
             .rsplit_once(':')
             .and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.parse::<u16>().ok()?)))
@@ -23,6 +25,7 @@ impl Integration<'_, '_> {
         self.resources.reach(holder, key, host);
         set(&mut table, "host", host);
         set(&mut table, "port", i64::from(port));
+
         let user = text("auth_username");
         let needs_tls =
             fields.flag("require_tls").or_else(|| global.flag("smtp_require_tls")).unwrap_or(true);
@@ -40,15 +43,21 @@ impl Integration<'_, '_> {
             }
         };
         set(&mut table, "security", security);
+
         if let Some(user) = user {
             set(&mut table, "user", user);
             let password = self.secret(self.setting("auth_password", "smtp_auth_password"))?;
             let why = "`auth_password` is missing; Quorate logs in with PLAIN or LOGIN, not with CRAM-MD5";
             set(&mut table, "password_file", password.ok_or(why)?);
         }
+
         set(&mut table, "from", required("from")?);
         set(&mut table, "to", addresses(required("to")?));
-        text("hello").into_iter().for_each(|hello| set(&mut table, "hello", hello));
+
+        if let Some(hello) = text("hello") {
+            set(&mut table, "hello", hello);
+        }
+
         let (holder, key) = if fields.get("tls_config").is_some() {
             (fields, "tls_config")
         } else {
@@ -58,6 +67,7 @@ impl Integration<'_, '_> {
         if !tls.is_empty() && security != "none" {
             set(&mut self.table, "tls_config", tls);
         }
+
         fields.report_unread(|key| key.starts_with("auth_"), Level::Note, "is not needed for PLAIN or LOGIN");
         Ok(table)
     }

@@ -33,6 +33,7 @@ impl Integration<'_, '_> {
         let Some(written) = fields.text(key) else { return self.required_secret((fields, key)) };
         let (url, info) = split_user(written.trim());
         let path = self.store((fields, key), &url)?;
+
         // A configured header takes precedence over the URL's credentials.
         let is_configured = ["basic_auth", "authorization"].iter().any(|key| self.http.contains_key(*key));
         if let Some((user, password)) = info.filter(|_| !is_configured) {
@@ -46,6 +47,7 @@ impl Integration<'_, '_> {
             }
             set(&mut self.http, "basic_auth", basic);
         }
+
         match url.parse::<Url>() {
             Ok(url) => self.resources.reach(fields, key, &url.host),
             Err(_) if is_placeholder(&url) => {}
@@ -74,32 +76,42 @@ impl Integration<'_, '_> {
                 "`oauth2` is not supported; use a token, Basic authentication or a client certificate".into(),
             );
         }
+
         self.credentials(&fields)?;
         self.headers(&fields.table("http_headers"))?;
         self.proxy(&fields)?;
+
         let tls = self.tls(&fields.table("tls_config"))?;
         if !tls.is_empty() {
             set(&mut self.http, "tls_config", tls);
         }
+
         for (key, text) in [("follow_redirects", "follows no redirects"), ("enable_http2", "uses HTTP/1.1")] {
             if fields.flag(key) == Some(true) {
                 fields.report(key, Level::Note, format_args!("is not converted: Quorate {text}"));
             }
         }
+
         fields.finish(Level::Action, UNSUPPORTED);
         Ok(())
     }
 
     fn credentials(&mut self, fields: &Fields<'_>) -> Result<(), Unconverted> {
-        let (basic, authorization) = (fields.table("basic_auth"), fields.table("authorization"));
+        let basic = fields.table("basic_auth");
+        let authorization = fields.table("authorization");
         let mut table = Table::new();
-        basic.text("username").into_iter().for_each(|user| set(&mut table, "username", user));
-        self.secret((&basic, "password"))?
-            .into_iter()
-            .for_each(|file| set(&mut table, "password_file", file));
+        if let Some(user) = basic.text("username") {
+            set(&mut table, "username", user);
+        }
+
+        if let Some(file) = self.secret((&basic, "password"))? {
+            set(&mut table, "password_file", file);
+        }
+
         if !table.is_empty() {
             set(&mut self.http, "basic_auth", table);
         }
+
         let scheme = authorization.text("type");
         if let Some(file) =
             self.secret((&authorization, "credentials"))?.or(self.secret((fields, "bearer_token"))?)
@@ -108,6 +120,7 @@ impl Integration<'_, '_> {
             set(&mut table, "credentials_file", file);
             set(&mut self.http, "authorization", table);
         }
+
         basic.finish(Level::Action, UNSUPPORTED);
         authorization.finish(Level::Action, UNSUPPORTED);
         Ok(())
@@ -130,6 +143,7 @@ impl Integration<'_, '_> {
             set(&mut table, name, Table::from_iter([("files".to_owned(), Value::from(files))]));
             header.finish(Level::Action, UNSUPPORTED);
         }
+
         if !table.is_empty() {
             set(&mut self.http, "http_headers", table);
         }
@@ -145,10 +159,12 @@ impl Integration<'_, '_> {
                 "needs the variables in the aggregator's environment",
             );
         }
+
         let Some(written) = fields.text("proxy_url") else { return Ok(()) };
         let (mut url, info) = split_user(written);
         let parsed: Url = url.parse().map_err(|error| format!("`proxy_url` {error}"))?;
         self.resources.reach(fields, "proxy_url", &parsed.host);
+
         if let Some((user, password)) = info {
             url = url.replacen("://", &format!("://{user}@"), 1);
             if let Some(password) = password.filter(|password| !password.is_empty()) {
@@ -156,18 +172,22 @@ impl Integration<'_, '_> {
                 set(&mut self.http, "proxy_password_file", file);
             }
         }
+
         set(&mut self.http, "proxy_url", url);
-        fields.text("no_proxy").into_iter().for_each(|list| set(&mut self.http, "no_proxy", list));
+        if let Some(list) = fields.text("no_proxy") {
+            set(&mut self.http, "no_proxy", list);
+        }
         Ok(())
     }
 
     pub(super) fn tls(&mut self, fields: &Fields<'_>) -> Result<Table, Unconverted> {
         let mut table = Table::new();
         for key in ["ca", "cert", "key"] {
-            self.secret((fields, key))?
-                .into_iter()
-                .for_each(|file| set(&mut table, &format!("{key}_file"), file));
+            if let Some(file) = self.secret((fields, key))? {
+                set(&mut table, &format!("{key}_file"), file);
+            }
         }
+
         for key in ["server_name", "min_version", "max_version"] {
             match fields.text(key) {
                 Some("TLS10" | "TLS11") => {
@@ -177,9 +197,11 @@ impl Integration<'_, '_> {
                 None => {}
             }
         }
+
         if fields.flag("insecure_skip_verify") == Some(true) {
             set(&mut table, "insecure_skip_verify", true);
         }
+
         fields.finish(Level::Action, UNSUPPORTED);
         Ok(table)
     }

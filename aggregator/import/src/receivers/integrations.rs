@@ -33,10 +33,12 @@ impl Integration<'_, '_> {
                 );
             }
         };
+
         let fields = self.fields;
         if kind != "email" {
             self.http_config()?;
         }
+
         let section = convert(self)?;
         let key = match kind {
             "email" => "smtp",
@@ -44,9 +46,11 @@ impl Integration<'_, '_> {
             same => same,
         };
         set(&mut self.table, key, section);
+
         if !fields.flag("send_resolved").unwrap_or(!matches!(kind, "email" | "slack")) {
             set(&mut self.table, "send_resolved", false);
         }
+
         if let Some(timeout) = fields.period("timeout").filter(|timeout| !timeout.duration().is_zero()) {
             let nearest = timeout.clamp(TIMEOUTS[0], TIMEOUTS[1]);
             if nearest != timeout {
@@ -54,12 +58,14 @@ impl Integration<'_, '_> {
             }
             set(&mut self.table, "timeout", nearest.to_string());
         }
+
         if kind == "msteams" {
             fields.report_whole(
                 Level::Note,
                 "is for a connector, which Microsoft retires: use a workflow's URL",
             );
         }
+
         self.template = self.templates(kind)?;
         let is_presentation = |key: &str| PRESENTATION.split_whitespace().any(|known| known == key);
         fields.report_unread(
@@ -67,6 +73,7 @@ impl Integration<'_, '_> {
             Level::Note,
             "is not converted: only a title and a text can be set, in the service's default markup",
         );
+
         fields.finish(
             Level::Action,
             "is not converted: check the spelling, and that the receiver works without",
@@ -75,7 +82,8 @@ impl Integration<'_, '_> {
     }
 
     fn slack(&mut self) -> Result<Table, Unconverted> {
-        let (mut table, url) = (Table::new(), self.setting("api_url", "slack_api_url"));
+        let mut table = Table::new();
+        let url = self.setting("api_url", "slack_api_url");
         let has_own_url = std::ptr::eq(url.0, self.fields);
         let app_token =
             if has_own_url { None } else { self.secret(self.setting("app_token", "slack_app_token"))? };
@@ -95,6 +103,7 @@ impl Integration<'_, '_> {
         } else {
             set(&mut table, "url_file", self.url_file(url)?);
         }
+
         match self.fields.text("channel").map(|channel| literal("channel", channel)) {
             Some(Ok(channel)) => set(&mut table, "channel", channel),
             Some(Err(why)) if bot_url.is_some() => return Err(why),
@@ -107,7 +116,8 @@ impl Integration<'_, '_> {
     }
 
     fn pagerduty(&mut self) -> Result<Table, Unconverted> {
-        let (mut table, fields) = (Table::new(), self.fields);
+        let mut table = Table::new();
+        let fields = self.fields;
         let key = match self.secret((fields, "routing_key"))? {
             Some(key) => key,
             None => {
@@ -117,8 +127,11 @@ impl Integration<'_, '_> {
             }
         };
         set(&mut table, "routing_key_file", key);
+
         let url = self.base_url(self.setting("url", "pagerduty_url"))?;
-        url.into_iter().for_each(|url| set(&mut table, "url", url));
+        if let Some(url) = url {
+            set(&mut table, "url", url);
+        }
         Ok(table)
     }
 
@@ -133,12 +146,19 @@ impl Integration<'_, '_> {
         let mut table = Table::new();
         set(&mut table, "token_file", self.required_secret(self.setting("bot_token", "telegram_bot_token"))?);
         set(&mut table, "chat_id", self.number("chat_id")?.ok_or_else(|| missing("chat_id"))?);
-        self.number("message_thread_id")?.into_iter().for_each(|id| set(&mut table, "message_thread_id", id));
+
+        if let Some(id) = self.number("message_thread_id")? {
+            set(&mut table, "message_thread_id", id);
+        }
+
         if self.fields.flag("disable_notifications") == Some(true) {
             set(&mut table, "disable_notifications", true);
         }
+
         let url = self.base_url(self.setting("api_url", "telegram_api_url"))?;
-        url.into_iter().for_each(|url| set(&mut table, "api_url", url));
+        if let Some(url) = url {
+            set(&mut table, "api_url", url);
+        }
         Ok(table)
     }
 

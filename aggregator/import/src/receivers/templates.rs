@@ -18,6 +18,7 @@ pub(crate) fn files(file: &Fields<'_>, directory: &Path) -> (TemplateFiles, Vec<
     for problem in files.problems() {
         file.report("templates", Level::Note, format_args!("has a file that is left out: {problem}"));
     }
+
     match files.paths().first() {
         Some(path) => {
             let text =
@@ -27,6 +28,7 @@ pub(crate) fn files(file: &Fields<'_>, directory: &Path) -> (TemplateFiles, Vec<
         None if patterns.is_empty() || !files.problems().is_empty() => {}
         None => file.report("templates", Level::Note, "matches no file on this host"),
     }
+
     // A pattern that matches a bad file would make the configuration invalid.
     let listed = if files.problems().is_empty() { patterns } else { files.paths().to_vec() };
     (files, listed)
@@ -50,6 +52,7 @@ impl Integration<'_, '_> {
             "msteams" | "msteamsv2" => (own("title"), own("text")),
             _ => return self.payload(),
         };
+
         let keys = [("title", title), ("text", text)].into_iter();
         Ok(keys.filter_map(|(key, source)| Some((key.to_owned(), source?.into()))).collect())
     }
@@ -87,6 +90,7 @@ impl Integration<'_, '_> {
         if strings.sources.iter().chain([&whole]).any(|source| self.files.check(source).is_err()) {
             return Err("`payload` has an invalid template, or calls an undefined one".into());
         }
+
         let name = format!("{:?}", strings.prefix);
         let file = format!("{definitions}{{{{ define {name} }}}}{body}{{{{ end }}}}");
         let path = self.resources.store(self.name, "payload", &file);

@@ -71,12 +71,15 @@ impl Checkpointer {
     pub fn resume(checkpoint: Checkpoint, store: &Db, promotion: Promotion) -> Checkpointer {
         let Promotion { term, held, is_takeover, exports } = promotion;
         store.import_ledgers(&checkpoint);
+
         let inherited = checkpoint.iter().filter_map(|(&node, written)| {
             let lacks = |lost: &&Lost| store.durable(node, lost.epoch).last() < lost.range.last;
             let lacking: Vec<Lost> = written.unreplicated.values().filter(lacks).copied().collect();
             (is_takeover || !lacking.is_empty()).then_some((node, lacking))
         });
-        let (marks, inherited) = (exports.then(RwLock::default), Mutex::new(inherited.collect()));
+
+        let marks = exports.then(RwLock::default);
+        let inherited = Mutex::new(inherited.collect());
         let leadership = Arc::new(Leadership { term, held, marks, inherited });
         let mut checkpointer = Checkpointer { leadership, checkpoint, changed: BTreeSet::new() };
         checkpointer.written();
@@ -93,10 +96,12 @@ impl Checkpointer {
         let forgotten = self.checkpoint.keys().filter(|node| !current.contains_key(node));
         self.changed.extend(forgotten);
         self.checkpoint.retain(|node, _| current.contains_key(node));
+
         for (node, current) in current {
             let before = self.checkpoint.entry(*node).or_default();
             let replicated = replicated.as_mut().and_then(|replicated| replicated.remove(node));
             let ledgers = replicated.map_or_else(|| before.ledgers.clone(), |replicated| replicated.ledgers);
+
             // A former leader's frames stay listed until this one knows them.
             let mut unreplicated = before.unreplicated.clone();
             for lost in current.ledgers.iter().map(|(epoch, ledger)| extent(*epoch, ledger)) {
@@ -104,6 +109,7 @@ impl Checkpointer {
                     unreplicated.insert(lost.epoch, lost);
                 }
             }
+
             unreplicated.retain(|epoch, lost| ledgers.get(epoch).map_or(0, Ledger::last) < lost.range.last);
             let next = NodeCheckpoint { ledgers, boots: current.boots.clone(), unreplicated };
             if std::mem::replace(before, next) != *before {
@@ -132,7 +138,8 @@ impl Checkpointer {
 /// All frames up to the last one of a ledger, as a loss.
 fn extent(epoch: Epoch, ledger: &Ledger) -> Lost {
     let totals = ledger.pieces().iter().rev().find_map(|piece| piece.totals);
-    let (range, cause) = (SeqRange { first: 1, last: ledger.last() }, Cause::Earlier);
+    let range = SeqRange { first: 1, last: ledger.last() };
+    let cause = Cause::Earlier;
     Lost { epoch, range, cause, collected_total: totals.map_or(0, |totals| totals.after) }
 }
 

@@ -126,7 +126,9 @@ impl Delivery {
             for lost in unreplicated {
                 inner.epochs.entry(lost.epoch).or_default().unreplicated = Some(lost);
             }
-            inner.epochs.values_mut().for_each(|frames| frames.is_inherited = true);
+            for frames in inner.epochs.values_mut() {
+                frames.is_inherited = true;
+            }
         });
     }
 
@@ -138,14 +140,20 @@ impl Delivery {
             for one in held {
                 inner.epochs.entry(one.epoch).or_default();
             }
+
             for (known, frames) in inner.epochs.iter_mut().filter(|(_, frames)| !frames.ledger.is_closed()) {
                 let ranges = held.iter().filter(|held| held.epoch == *known);
                 let lost = frames.hold(ranges.map(|held| (held.first, held.last)).collect());
-                lost.into_iter().for_each(|range| self.miss(*known, frames, range));
+                for range in lost {
+                    self.miss(*known, frames, range);
+                }
             }
+
             let is_held = |known: &Epoch| *known == epoch || held.iter().any(|held| held.epoch == *known);
             let ended = inner.epochs.iter_mut().filter(|(known, _)| !is_held(known));
-            ended.for_each(|(known, frames)| self.end(*known, frames));
+            for (known, frames) in ended {
+                self.end(*known, frames);
+            }
             inner.forget_oldest();
         });
     }
@@ -181,13 +189,17 @@ impl Delivery {
             if is_new && inner.offsets.len() >= BOOTS_MAX {
                 inner.offsets.clear();
             }
+
             let new = || (Offset::measured(measured, boot_ns, now.boot), measured);
             let (offset, noted) = inner.offsets.entry(boot_id).or_insert_with(new);
             offset.follow_step(now);
+
             if is_greeting {
                 offset.greet(measured, boot_ns, now.boot);
             }
-            let (own, ns) = (offset.follow(measured, boot_ns, now.boot), offset.ns());
+
+            let own = offset.follow(measured, boot_ns, now.boot);
+            let ns = offset.ns();
             if is_new || noted.abs_diff(ns) >= NOTED_NS.unsigned_abs() {
                 *noted = ns;
                 self.store.boot(self.node, Boot { id: boot_id, offset_ns: ns, at: now.wall });
@@ -222,6 +234,7 @@ impl Delivery {
             {
                 *behind = *at;
             }
+
             let frames = inner.epochs.entry(epoch).or_default();
             if let Some(cause) = frame.outside {
                 if let Some(content) = content {
@@ -231,6 +244,7 @@ impl Delivery {
                 self.lose(epoch, cause, frames, range, frame.collected_total);
                 return Ok(Arrival::Known);
             }
+
             let (arrival, lost) = frames.arrive(frame.seq, &frame.origin(epoch))?;
             let origin = (arrival == Arrival::New).then(|| frame.origin(epoch));
             let is_taken = match (content, origin) {
@@ -238,7 +252,11 @@ impl Delivery {
                 (None, Some(origin)) => self.store.beat(self.node, frame.seq, origin),
                 (None, None) => true,
             };
-            lost.into_iter().for_each(|range| self.miss(epoch, frames, range));
+
+            if let Some(range) = lost {
+                self.miss(epoch, frames, range);
+            }
+
             if origin.is_some() && !is_taken {
                 self.set_back_to_store(inner);
                 return Ok(Arrival::NOT_STORED);
@@ -295,7 +313,9 @@ impl Delivery {
     pub fn counts(&self) -> Counts {
         self.with(|inner| {
             let mut all = inner.past;
-            inner.epochs.values().for_each(|frames| all.add(&frames.ledger.tally()));
+            for frames in inner.epochs.values() {
+                all.add(&frames.ledger.tally());
+            }
             let waiting: u64 = inner.epochs.values().map(|frames| frames.ledger.waiting()).sum();
             Counts { collected: all.all() + waiting, stored: all.stored, dropped: all.dropped().collect() }
         })
@@ -304,7 +324,8 @@ impl Delivery {
     /// The durable sample counts. They never decrease, even after a disk failure, so they are safe for counters.
     pub fn durable_counts(&self) -> Counts {
         self.with(|inner| {
-            let (mut all, mut waiting) = (inner.past, 0);
+            let mut all = inner.past;
+            let mut waiting = 0;
             for (epoch, frames) in &mut inner.epochs {
                 let tally = frames.settled.unwrap_or_else(|| {
                     let ledger = self.store.durable(self.node, *epoch);
@@ -338,10 +359,14 @@ impl Delivery {
     }
 
     fn set_back_to_store(&self, inner: &mut Inner) {
-        inner.epochs.values_mut().for_each(|frames| frames.ledger = Default::default());
+        for frames in inner.epochs.values_mut() {
+            frames.ledger = Default::default();
+        }
+
         for (epoch, ledger) in self.store.known(self.node) {
             inner.epochs.entry(epoch).or_default().ledger = ledger;
         }
+
         // Reapply the losses implied by the last Hello, which is not repeated.
         for (epoch, frames) in &mut inner.epochs {
             for range in frames.unheld.clone() {

@@ -113,6 +113,7 @@ impl Owner {
         let store = &self.store;
         let node = self.nodes.entry(node).or_insert_with(|| Node::new(node, store.clone()));
         node.delivery.fence.advance(self.next);
+
         let older = node.session.replace(Current { number: self.next, questions, ended: end });
         let flapping = older.and_then(|older| {
             // Replacing a session that has ended but is not detached yet is not a takeover.
@@ -142,6 +143,7 @@ impl Owner {
             reply.send(Err(RequestFailure::Away)).ok();
             return;
         };
+
         self.next += 1;
         let id = self.next;
         let deadline_ms = u32::try_from(deadline.as_millis()).unwrap_or(u32::MAX);
@@ -150,6 +152,7 @@ impl Owner {
             reply.send(Err(RequestFailure::Busy)).ok();
             return;
         }
+
         self.waiting.insert(id, Waiting { node, parts: Vec::new(), reply });
         let commands = self.abandon.clone();
         drop(tokio::spawn(async move {
@@ -167,6 +170,7 @@ impl Owner {
         if waiting.node != node || response.part as usize != waiting.parts.len() {
             return;
         }
+
         if waiting.parts.len() >= PARTS_MAX {
             if let Some(waiting) = self.waiting.remove(&id) {
                 waiting
@@ -176,8 +180,10 @@ impl Owner {
             }
             return;
         }
+
         let last = response.last;
         waiting.parts.push(response);
+
         if last && let Some(waiting) = self.waiting.remove(&id) {
             waiting.reply.send(response::whole(waiting.parts)).ok();
         }

@@ -11,7 +11,9 @@ const SAMPLES_MAX: usize = 100_000;
 
 /// Merges the parts of a response.
 pub(super) fn whole(parts: Vec<Response>) -> Result<ResponseBody, RequestFailure> {
-    let (mut rows, mut series, mut samples) = (Vec::new(), Vec::new(), 0);
+    let mut rows = Vec::new();
+    let mut series = Vec::new();
+    let mut samples = 0;
     let mut body = ResponseBody::Done;
     for part in parts {
         match part.body {
@@ -32,6 +34,7 @@ pub(super) fn whole(parts: Vec<Response>) -> Result<ResponseBody, RequestFailure
             }
         }
     }
+
     Ok(match body {
         ResponseBody::Processes(_) => ResponseBody::Processes(rows),
         ResponseBody::Recording(_) => ResponseBody::Recording(series),

@@ -102,6 +102,7 @@ impl Intake {
     pub fn begin(place: FrameDestination, limits: Limits) -> Intake {
         place.store.begin(place.node, place.lane);
         place.delivery.churn(place.lane).begin(limits.application_series_max);
+
         let decoder = Decoder::new(limits.indices_max(), limits.groups_max);
         Intake {
             place,
@@ -126,6 +127,7 @@ impl Intake {
                 self.count(group, -1);
             }
         }
+
         if !indices.is_empty() {
             self.place.delivery.churn(self.place.lane).retire(indices);
             self.place.store.retire(self.place.node, self.place.lane, indices);
@@ -141,6 +143,7 @@ impl Intake {
             SeriesClass::Other => (Quota::Application, self.limits.application_admitted_max()),
             SeriesClass::System | SeriesClass::Process => (Quota::Host, self.limits.series_per_node_max),
         };
+
         // Series over the quota still cost memory, so a stream may have only as many again.
         let room = limit.saturating_sub(self.live[quota as usize]);
         let refused = self.refused[quota as usize] + (forms.len() as u64).saturating_sub(room.into());
@@ -155,8 +158,10 @@ impl Intake {
             decode(format!("the registration of group {} `{}`", group.group, group.collector), source)
         })?;
         self.groups.resize(self.groups.len().max(group.group as usize + 1), 0);
+
         let mut columns = Vec::with_capacity(group.series.len());
         self.refused[quota as usize] = refused;
+
         let is_exempt = group.collector != APPLICATION;
         for spec in &group.series {
             let admit = self.live[quota as usize] < limit && (is_exempt || self.fits_churn_limit(spec));
@@ -166,7 +171,9 @@ impl Intake {
             let id = admit.then(|| self.place.store.intern(self.place.node, spec));
             columns.push(Column { id, form: spec.metric.form, group: group.group });
         }
-        let (class, first) = (group.class, group.first_index);
+
+        let class = group.class;
+        let first = group.first_index;
         let new = NewColumns { group: group.group, window, class, first, columns };
         self.place.store.register(self.place.node, self.place.lane, &new);
         Ok(new)
@@ -179,13 +186,15 @@ impl Intake {
         frame: &Frame,
         (at, now): (WallTime, WallTime),
     ) -> Result<Decoded<'_>, FrameAdmissionError> {
-        let (bytes, limit) = (frame.groups.len() + frame.cells.len(), self.limits.frame_bytes_max);
+        let bytes = frame.groups.len() + frame.cells.len();
+        let limit = self.limits.frame_bytes_max;
         if bytes > limit {
             return Err(FrameAdmissionError::Long { seq: frame.seq, bytes, limit });
         }
         if frame.seq > SEQ_MAX {
             return Err(FrameAdmissionError::Seq(frame.seq));
         }
+
         let Frame { seq, predecessor, collected_total, ref groups, ref cells, .. } = *frame;
         let mut counted =
             FrameCounts { seq, collected_total, sampled: 0, admitted: 0, outside: outside(at, now) };
@@ -195,16 +204,19 @@ impl Intake {
             delivery.arrive(epoch, counted, None).map_err(refuse)?;
             return Ok(Decoded { groups: &[], changed: &[], samples: 0 });
         };
+
         if !std::mem::replace(&mut self.is_trimmed, true) {
             // A clone has no spare capacity.
             self.decoder = self.decoder.clone();
         }
+
         let head = FrameHead { seq, predecessor, window };
         let decoded = self.decoder.decode(head, groups, cells);
         let decoded = decoded.map_err(|source| decode(format!("frame {seq}"), source))?;
         let admitted = |group: &u32| self.groups.get(*group as usize).copied().unwrap_or(0);
         counted.sampled = decoded.samples;
         counted.admitted = decoded.groups.iter().map(admitted).sum();
+
         let content = Content { lane: self.place.lane, at, head, groups, cells, decoder: &self.decoder };
         delivery.arrive(epoch, counted, Some(content)).map_err(refuse)?;
         Ok(self.decoder.newest())

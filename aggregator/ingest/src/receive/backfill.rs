@@ -75,8 +75,10 @@ impl Backfill {
         let bytes = unpack(&piece.packed, self.limits.piece_bytes_max)?;
         let series_max = self.limits.indices_max() as usize;
         let messages = SessionReader::new(RegisterLimits { series_max }).all(&bytes)?;
-        let (delivery, store) = (self.delivery.clone(), self.store.clone());
+        let delivery = self.delivery.clone();
+        let store = self.store.clone();
         let _lane = self.delivery.fence.backfill();
+
         let place = FrameDestination { node: self.node, lane: Lane::Late, delivery, store };
         let mut stretch = PieceReader {
             epoch: piece.epoch,

@@ -43,7 +43,8 @@ pub(super) fn check_term(
     leadership: Option<&Arc<Leadership>>,
     request: &MetadataMap,
 ) -> Result<MetadataMap, Status> {
-    let (term, mut metadata) = (leadership.map_or(0, |leadership| leadership.term), MetadataMap::new());
+    let term = leadership.map_or(0, |leadership| leadership.term);
+    let mut metadata = MetadataMap::new();
     metadata.insert(TERM, term.into());
     match number(request, TERM_MIN).filter(|least| term < *least) {
         Some(least) => {

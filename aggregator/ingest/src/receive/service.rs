@@ -74,6 +74,7 @@ impl IngestService for Ingest {
         if let Some(term) = legacy_departure(request.metadata()) {
             record_departure(&self.agents, caller.node, term);
         }
+
         let metadata = check_term(self.agents.leadership.as_ref(), request.metadata())?;
         let delivery = self.agents.delivery(caller.node).await;
         let mut last_frames =
@@ -82,18 +83,21 @@ impl IngestService for Ingest {
         let inbound = request.into_inner();
         let ingest = self.clone();
         self.shutdown.spawn("session", async move { ingest.run(caller, inbound, replies).await });
+
         let outbox = ReceiverStream::new(outbox).map(move |reply: Result<v1::SessionResponse, Status>| {
             let mut reply: current::SessionResponse = current::recode(&reply?);
             if let Some(current::session_response::Message::Welcome(welcome)) = &mut reply.message {
                 for frame in last_frames.drain(..) {
                     let mut wire = current::ReceivedFrame::default();
-                    (wire.epoch_nonce, wire.seq, wire.boot_us) =
-                        (frame.epoch_nonce, frame.seq, frame.boot_us);
+                    wire.epoch_nonce = frame.epoch_nonce;
+                    wire.seq = frame.seq;
+                    wire.boot_us = frame.boot_us;
                     welcome.last_frames.push(wire);
                 }
             }
             Ok::<_, Status>(reply)
         });
+
         Ok(Response::from_parts(metadata, Box::pin(outbox), Default::default()))
     }
 
@@ -130,6 +134,7 @@ impl IngestService for Ingest {
             let part = part.try_into().map_err(|error| status::invalid(&error))?;
             self.agents.answer(caller.node, part).await;
         }
+
         Ok(Response::new(v1::AnswerResponse {}))
     }
 
@@ -150,8 +155,8 @@ struct Caller {
 }
 
 fn agent<T>(request: &Request<T>) -> Result<Caller, Status> {
-    let (principal, peer) =
-        (request.extensions().get::<Principal>(), request.extensions().get::<Arc<Peer>>());
+    let principal = request.extensions().get::<Principal>();
+    let peer = request.extensions().get::<Arc<Peer>>();
     let named = principal.and_then(|p| Some((p.node?, p.name.parse().ok()?))).zip(peer);
     let caller = named.map(|((node, name), peer)| Caller { node, name, peer: peer.clone() });
     caller.ok_or_else(|| Status::permission_denied("only an enrolled agent may call this"))
@@ -175,7 +180,8 @@ struct Sender<'a> {
 impl Ingest {
     async fn run(self, caller: Caller, mut inbound: Streaming<v1::SessionRequest>, replies: Replies) {
         let Caller { node, ref name, ref peer } = caller;
-        let (now, limits) = (self.clock.now(), self.limits.borrow().agent);
+        let now = self.clock.now();
+        let limits = self.limits.borrow().agent;
         let arrival = Arrival { from: peer.address, at: now.boot };
         let Some(mut attached) = self.agents.attach(node, arrival).await else { return };
         if let Some(swaps) =
@@ -183,13 +189,16 @@ impl Ingest {
         {
             self.log_flapping(&caller, swaps);
         }
+
         let handle =
             NodeHandle { id: node, row: self.live.row(node, name), delivery: attached.delivery.clone() };
+
         let mut session = Session::new(handle, self.store.clone(), self.name.clone(), limits, now)
             .numbered(attached.number);
         let end = self
             .carry(Sender { caller: &caller, limits }, &mut session, &mut inbound, &replies, &mut attached)
             .await;
+
         let current = self.agents.detach(node, &attached).await;
         let end = match end {
             End::Theirs(end) => {
@@ -204,6 +213,7 @@ impl Ingest {
                 StreamEnd::Superseded
             }
         };
+
         // Pair each end event with an open event. A stream without a Hello was never open.
         if session.is_live() {
             self.observe(&caller, StreamEvent::Ended(end)).await;
@@ -224,6 +234,7 @@ impl Ingest {
         let mut stopping = pin!(self.shutdown.asked());
         let mut expelled = pin!(caller.peer.ending.wait());
         let mut hello = pin!(tokio::time::sleep(millis(limits.hello_deadline_ms)));
+
         let mut records: Option<Replication> = None;
         let mut buffer = BufferPin::default();
         let mut lease =
@@ -263,6 +274,7 @@ impl Ingest {
                     return End::Theirs(StreamEnd::Superseded);
                 }
             };
+
             // Queued registrations would keep the thread from other nodes' heartbeats.
             if is_registration {
                 tokio::task::yield_now().await;
@@ -294,25 +306,31 @@ impl Ingest {
             (message, _) => v1::SessionRequest { message },
         };
         let accepts_records = matches!(&message.message, Some(Up::Hello(hello)) if hello.accepts_records);
+
         let message =
             reader.read(message).map_err(|error| End::Ours(Reason::Invalid, status::invalid(&error)))?;
         let step = session.receive(message, now);
         session.discount_processing(now, caller.peer.earliest_arrival(self.clock.now()));
+
         if let Ok(Step::Opened { facts, .. }) = &step {
             session.note_host(&facts.hostname, caller.peer.address.ip(), now.boot);
             let fleet = self.agents.records().clone();
             let node = fleet.connected(caller.node, caller.peer.address.ip(), accepts_records);
             *records = accepts_records.then(|| Replication::new(fleet, node, limits, now.boot));
         }
+
         if matches!(step, Ok(Step::Reply(_))) {
             // The first acknowledgement ends the exchange that opens a session.
             caller.peer.allow_read_delay();
         }
+
         let hits = session.take_limit_hits();
         if !hits.metrics.is_empty() {
-            let (name, metrics) = (&caller.name, hits.metrics.join(", "));
+            let name = &caller.name;
+            let metrics = hits.metrics.join(", ");
             tracing::warn!(%name, metrics, "node is over its series limit, dropping the excess");
         }
+
         self.refusals.count(Reason::Series, hits.series);
         self.refusals.count(Reason::Interval, hits.intervals);
         step.map_err(refuse)
@@ -356,7 +374,8 @@ impl Ingest {
     }
 
     async fn observe(&self, caller: &Caller, event: StreamEvent) {
-        let (node, at) = (caller.node, caller.peer.earliest_arrival(self.clock.now()));
+        let node = caller.node;
+        let at = caller.peer.earliest_arrival(self.clock.now());
         // The health task ends only at shutdown.
         self.observations.send(Observation { node, event, at }).await.ok();
     }

@@ -217,6 +217,7 @@ impl Session {
         if !self.bucket.take(now.boot) {
             return Err(Refusal::Rate(self.limits.messages_per_s_max));
         }
+
         self.node.delivery.churn(Lane::Live).advance(now.boot);
         match (message, self.live.is_some()) {
             (AgentMessage::Hello(hello), false) => self.hello(hello, now),
@@ -235,26 +236,34 @@ impl Session {
         if hello.protocol != PROTOCOL {
             return Err(Refusal::Protocol { found: hello.protocol });
         }
+
         let is_same_run = self.node.delivery.knows(hello.epoch);
         self.node.delivery.begin(hello.epoch, &hello.held);
         let (durable, above) = self.node.delivery.durable(hello.epoch);
         self.node.delivery.greet(hello.boot_id, hello.boot_ns, now);
+
         let NodeHandle { id, delivery, .. } = &self.node;
-        let (delivery, store) = (delivery.clone(), self.store.clone());
+        let delivery = delivery.clone();
+        let store = self.store.clone();
         let place = FrameDestination { node: *id, lane: Lane::Live, delivery, store };
+
         match is_same_run {
             true => self.node.row.resume(),
             false => self.node.row.begin(),
         }
+
         let interval_ms = hello.interval_ms.min(self.limits.interval_ms_max);
         self.node.delivery.gaps.opened(hello.epoch, hello.boot_id, interval_ms);
+
         let is_streaming = self.node.delivery.has_new_frames.swap(false, Ordering::Relaxed) && is_same_run;
         if is_streaming {
             self.node.row.note_activity(now);
         }
+
         let activity = self.node.row.facts();
         let previous_ms = (is_same_run && activity.frames > 0).then_some(activity.next_due_ms);
         self.node.row.expect_interval(interval_ms);
+
         self.live = Some(LiveSession {
             cadence: Cadence::new(interval_ms, previous_ms),
             is_streaming,
@@ -266,6 +275,7 @@ impl Session {
             echo: 0,
             acknowledged_at: now.boot,
         });
+
         let welcome = AggregatorMessage::Welcome(Welcome {
             aggregator: self.aggregator.to_string(),
             wall_ns: now.wall.0,
@@ -278,19 +288,23 @@ impl Session {
 
     fn register(&mut self, register: Register, now: Now) -> Result<Step, Refusal> {
         let Some(live) = &mut self.live else { return Ok(Step::Quiet) };
+
         // The next frame waits behind the registration of a large target, which can outlast the heartbeat deadline.
         if live.is_streaming {
             self.node.row.note_activity(now);
         }
+
         live.intake.retire(&register.retire)?;
         if !register.retire.is_empty() {
             self.node.row.retire(&register.retire);
         }
+
         for group in &register.groups {
             let new = live.intake.register(group)?;
             live.cadence.register(group.interval_ms);
             let over = || (0..new.columns.len()).filter(|at| new.columns[*at].id.is_none());
             self.limit_hits.series += over().count() as u64;
+
             let mut metrics: Vec<Arc<str>> = over()
                 .filter(|at| !self.node.delivery.churn(Lane::Live).is_refused(group.first_index + *at as u32))
                 .map(|at| group.series[at].metric.name.clone())
@@ -300,6 +314,7 @@ impl Session {
                 metrics.truncate(NAMED_MAX);
                 self.limit_hits.metrics = metrics;
             }
+
             self.node.row.register(&new, &|at| collector_of(group, at));
         }
         Ok(Step::Quiet)
@@ -310,27 +325,33 @@ impl Session {
         if frame.seq <= live.received {
             return Err(Refusal::OutOfTurn("frame", "is older than the one before it"));
         }
+
         let offset_ns = self.node.delivery.offset(live.boot_id, frame.boot_ns, now);
         let aligned = WallTime(offset_ns.saturating_add_unsigned(frame.boot_ns));
         self.node.delivery.note_frame(live.epoch, frame);
+
         let reported = live.intake.frame(live.epoch, frame, (aligned, now.wall))?;
         if frame.window.is_some() {
             self.node.row.apply(aligned, reported.groups, reported.changed);
         }
+
         live.intake.release_frame();
         self.limit_hits.intervals += u64::from(frame.next_due_ms > self.limits.interval_ms_max);
         let next_due_ms = frame.next_due_ms.clamp(1, self.limits.interval_ms_max);
         self.node.delivery.gaps.frame(aligned, next_due_ms);
+
         let interval_ms = live.cadence.observe(frame.boot_ns, next_due_ms);
         self.node.row.record_frame(now, interval_ms, (frame.wall_ns.saturating_sub(aligned.0)) / 1_000_000);
         self.node.delivery.has_new_frames.store(true, Ordering::Relaxed);
         live.is_streaming = true;
         live.received = frame.seq;
         live.unacknowledged += 1;
+
         if self.node.delivery.churn(Lane::Live).take_reconnect() {
             let drain = Request { id: 0, kind: RequestKind::Drain, deadline_ms: 0, rate: None, range: None };
             return Ok(Step::Reply(AggregatorMessage::Request(drain)));
         }
+
         Ok(self.acknowledge(now, next_due_ms))
     }
 

@@ -95,7 +95,9 @@ impl ActiveSeries {
 
     /// Forgets the time of every series' newest sample.
     pub(crate) fn forget_times(&mut self) {
-        self.entries.values_mut().for_each(|entry| entry.newest = NEVER);
+        for entry in self.entries.values_mut() {
+            entry.newest = NEVER;
+        }
     }
 
     /// Removes idle series, at most once a minute.

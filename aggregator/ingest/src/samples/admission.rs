@@ -161,12 +161,17 @@ impl Intake {
         let state = self.state_of(writer);
         let mut state = lock(&state);
         state.evict_idle(settings.now);
+
         let WriterState { series: plain, histograms, churn, lag, .. } = &mut *state;
         let active = if is_histogram { histograms } else { plain };
-        let (mut outcome, mut runs) = (Outcome::default(), Vec::with_capacity(series.len()));
-        let (mut admitted, now) = (Vec::with_capacity(series.len()), settings.now);
+        let mut outcome = Outcome::default();
+        let mut runs = Vec::with_capacity(series.len());
+        let mut admitted = Vec::with_capacity(series.len());
+
+        let now = settings.now;
         for (at, (key, samples)) in series.enumerate() {
             let first = admitted.len();
+
             // Prometheus sends nearly every sample like this.
             if let [sample] = *samples
                 && !is_stale(sample.value)
@@ -179,8 +184,10 @@ impl Intake {
                     Admission { writer, active, churn, admitted: &mut admitted, outcome: &mut outcome };
                 self.admit(admission, key, samples, || decode(at), settings);
             }
+
             runs.push((key, first..admitted.len()));
         }
+
         let results = self.store.put(writer.id(), writer.class(), &admitted);
         let mut unwatched = Vec::new();
         for (at, (key, run)) in runs.into_iter().enumerate() {
@@ -191,6 +198,7 @@ impl Intake {
                 unwatched.push((at, key, newest));
             }
         }
+
         lag.watch_some(&unwatched, decode, now);
         state.count(&outcome);
         outcome
@@ -206,18 +214,23 @@ impl Intake {
         decode: impl FnOnce() -> Result<SeriesSpec, String>,
         WriteSettings { series_max, now }: WriteSettings,
     ) {
-        let (spec, known) = (LazyCell::new(decode), active.newest(key));
+        let spec = LazyCell::new(decode);
+        let known = active.newest(key);
         if known.is_none()
             && let Err(why) = &*spec
         {
             return outcome.refuse(Refusal::Labels, samples.len() as u64, || why.clone());
         }
+
         let newest = known.unwrap_or(NEVER);
-        let (mut count, mut last, mut has_value) = (0, Sample { at: NEVER, value: 0.0 }, false);
+        let mut count = 0;
+        let mut last = Sample { at: NEVER, value: 0.0 };
+        let mut has_value = false;
         for sample in samples {
             match check_time(sample.at, newest, now) {
                 Ok(()) => {
-                    (count, has_value) = (count + 1, has_value || !is_stale(sample.value));
+                    count += 1;
+                    has_value = has_value || !is_stale(sample.value);
                     last = if sample.at >= last.at { *sample } else { last };
                 }
                 Err(reason) => {
@@ -225,9 +238,11 @@ impl Intake {
                 }
             }
         }
+
         if count == 0 {
             return;
         }
+
         if let Some(churn) = churn.filter(|_| has_value && known.is_none() && active.count() < series_max)
             && let Ok(new) = &*spec
             && self.is_charged(writer, new)
@@ -235,6 +250,7 @@ impl Intake {
         {
             return outcome.refuse(Refusal::Series, count as u64, || format!("{}: {why}", shortened(&spec)));
         }
+
         let id = if has_value {
             let intern = || Some(self.store.intern(writer.id(), spec.as_ref().ok()?));
             active.admit(key, series_max, now, intern)
@@ -242,6 +258,7 @@ impl Intake {
             // The series may be stored without being active, as after a restart.
             spec.as_ref().ok().and_then(|spec| self.store.series_id(writer.id(), spec))
         };
+
         match id {
             Some(id) if count == samples.len() => {
                 admitted.extend(samples.iter().map(|sample| UnframedSample { id, sample: *sample }));
@@ -257,6 +274,7 @@ impl Intake {
             // There is no series to end.
             None => outcome.kept += count as u64,
         }
+
         if is_stale(last.value) && last.at >= newest {
             active.remove(key);
         }
@@ -280,10 +298,12 @@ impl Intake {
         if state.logged.is_some_and(|logged| (0..LOG_EVERY_NS).contains(&now.0.saturating_sub(logged.0))) {
             return false;
         }
+
         state.logged = Some(now);
-        let (samples, total): (u64, u64) =
-            (outcome.refused.values().sum(), state.total.refused.values().sum());
+        let samples: u64 = outcome.refused.values().sum();
+        let total: u64 = state.total.refused.values().sum();
         drop(state);
+
         tracing::warn!(
             class = "failure",
             writer = &**writer.name(),

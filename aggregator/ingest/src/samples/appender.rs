@@ -70,6 +70,7 @@ impl Appender for LocalAppender {
     fn append(&mut self, series: &SeriesList, values: &[f64]) -> Result<(), AppendError> {
         let Destination { writer, intake, quota, clock } = &*self.destination;
         quota.resize(self.series.len(), series.len())?;
+
         let now = clock.now().wall;
         let one = |spec: &SeriesSpec, value| Incoming {
             spec: spec.clone(),
@@ -84,6 +85,7 @@ impl Appender for LocalAppender {
             );
             self.series = series.clone();
         }
+
         // `quota` has already limited the series.
         let series_max = usize::MAX;
         intake.log_refused(writer, &intake.take(writer, &incoming, WriteSettings { series_max, now }), now);

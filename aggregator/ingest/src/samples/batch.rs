@@ -21,7 +21,9 @@ impl SeriesKey {
     /// The key of a decoded series. It also covers the kind and encoding, which labels alone do not determine.
     pub(super) fn of(spec: &SeriesSpec) -> SeriesKey {
         let mut key = SeriesKey::default();
-        spec.labels.iter().for_each(|(name, value)| key.add(name.as_bytes(), value.as_bytes()));
+        for (name, value) in spec.labels.iter() {
+            key.add(name.as_bytes(), value.as_bytes());
+        }
         let form = match spec.metric.form {
             CellForm::Float => 0,
             CellForm::Integer { scale, unit } => 1 << 40 | u64::from(unit) << 8 | u64::from(scale),
@@ -72,6 +74,7 @@ fn absorb(mut state: [u64; 2], bytes: &[u8], keys: &[[u64; 4]; 2]) -> [u64; 2] {
         let block = u128::from_le_bytes(*block);
         mix(block as u64, (block >> 64) as u64);
     }
+
     // Two overlapping reads cover a tail of any length.
     if let Some((low, high)) = tail.first_chunk().zip(tail.last_chunk()) {
         mix(u64::from_le_bytes(*low), u64::from_le_bytes(*high));

@@ -88,7 +88,8 @@ impl InternalWriter {
 }
 
 pub(super) fn run(inbox: &Receiver<InternalBatch>, intake: &Intake, fleet: &watch::Receiver<Arc<Snapshot>>) {
-    let (writer, mut sources) = (Writer::own(), Sources::default());
+    let writer = Writer::own();
+    let mut sources = Sources::default();
     for round in inbox {
         let nodes = fleet.borrow().nodes.len();
         let series_max = SERIES_MAX.saturating_add(SERIES_PER_NODE_MAX.saturating_mul(nodes));
@@ -106,6 +107,7 @@ impl Sources {
     /// The samples of a batch, plus stale markers for the series that are no longer in it.
     pub(super) fn whole(&mut self, InternalBatch { source, at, values }: InternalBatch) -> Vec<Incoming> {
         let (last_ms, before) = self.0.remove(&source).unwrap_or((i64::MIN, HashSet::new()));
+
         // A series has one value per millisecond, and an alert can change its state twice within one.
         let is_taken = (0..CROWDED_MS_MAX).contains(&last_ms.saturating_sub(at.as_millis()));
         let at = if is_taken { WallTime((last_ms + 1).saturating_mul(1_000_000)) } else { at };
@@ -115,10 +117,12 @@ impl Sources {
         let now: HashSet<SeriesSpec> = messages.iter().map(|incoming| incoming.spec.clone()).collect();
         let ended = before.into_iter().filter(|spec| !now.contains(spec)).map(|spec| one(spec, STALE));
         let whole = messages.into_iter().chain(ended).collect();
+
         if now.is_empty() {
             let oldest_ms = at.as_millis().saturating_sub(CROWDED_MS_MAX);
             self.0.retain(|_, (at_ms, series)| !series.is_empty() || *at_ms > oldest_ms);
         }
+
         self.0.insert(source, (at.as_millis(), now));
         whole
     }

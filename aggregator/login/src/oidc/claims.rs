@@ -53,7 +53,9 @@ impl Claims {
         let name = names.iter().find_map(|claim| self.text(claim)).unwrap_or_default();
         let plain = |it: char| if it.is_ascii_alphanumeric() || "@._-+".contains(it) { it } else { '_' };
         let name: String = name.chars().take(NAME_CHARS_MAX).map(plain).collect();
-        let (claim, groups) = (&*config.groups_claim, self.list(&config.groups_claim));
+        let claim = &*config.groups_claim;
+        let groups = self.list(&config.groups_claim);
+
         // At many providers, users can enter any address.
         let proof = self.get("email_verified").or_else(|| self.get("xms_edov"));
         let is_verified = proof.is_some_and(|it| *it == true || *it == "true" || *it == "1");
@@ -61,6 +63,7 @@ impl Claims {
         let id =
             sha256(format!("oidc\0{}\0{}", config.issuer, self.text("sub").unwrap_or_default()).as_bytes());
         let role = config.role(if is_unproven { &[] } else { &groups });
+
         // The groups are unknown, not lost. The role of `*` would demote a user who has a higher one.
         let has_higher_roles = !config.admin_groups.is_empty() || !config.operator_groups.is_empty();
         let is_omitted = groups.is_empty() && self.get(&format!("_claim_names.{claim}")).is_some();
@@ -68,6 +71,7 @@ impl Claims {
             let reason = format!("{name} has no role: {TOO_MANY_GROUPS}");
             return Err(OidcError::GroupsOmitted { reason, account: id });
         }
+
         let Some(role) = role else {
             let found = match &groups[..] {
                 [] if self.get(claim).is_some() => "the user is in no group".to_owned(),
@@ -79,6 +83,7 @@ impl Claims {
             };
             return Err(OidcError::Unmapped { reason: format!("{name} has no role: {found}"), account: id });
         };
+
         Ok(Account { id, name, role })
     }
 }

@@ -29,10 +29,13 @@ pub(super) fn verify(token: &str, keys: &KeySet) -> Result<Claims, String> {
                 .into(),
         );
     }
+
     // `check` validates the claims, with the time as an argument.
     let mut validation = Validation::new(header.alg);
-    (validation.validate_exp, validation.validate_aud) = (false, false);
+    validation.validate_exp = false;
+    validation.validate_aud = false;
     validation.required_spec_claims.clear();
+
     let is_named =
         |key: &&Value| header.kid.as_deref().is_none_or(|id| key["kid"] == id) && key["use"] != "enc";
     let decode = |key: &Value| {
@@ -48,17 +51,21 @@ pub(super) fn verify(token: &str, keys: &KeySet) -> Result<Claims, String> {
 /// Checks that the token is current, and was issued for this client and this login.
 pub(super) fn check(claims: &Claims, config: &OidcConfig, nonce: &str, now: WallTime) -> Result<(), String> {
     check_issuer("the ID token", claims.text("iss").unwrap_or_default(), config)?;
-    let (audience, client) = (claims.list("aud"), &*config.client_id);
+    let audience = claims.list("aud");
+    let client = &*config.client_id;
     if !audience.contains(&client) {
         return Err(format!(
             "the ID token's audience is `{:.200}`, not the client `{client}`",
             audience.join(", ")
         ));
     }
+
     if claims.text("azp").map_or(audience.len() > 1, |party| party != client) {
         return Err(format!("the ID token's authorized party is not the client `{client}`"));
     }
-    let (seconds, now_s) = (|name| claims.get(name).and_then(Value::as_f64), now.as_secs_f64());
+
+    let seconds = |name| claims.get(name).and_then(Value::as_f64);
+    let now_s = now.as_secs_f64();
     let clocks = "check the clocks of the aggregator and the provider";
     match seconds("exp") {
         None => return Err("the ID token has no expiry".to_owned()),
@@ -67,12 +74,14 @@ pub(super) fn check(claims: &Claims, config: &OidcConfig, nonce: &str, now: Wall
         }
         Some(_) => {}
     }
+
     if seconds("nbf").is_some_and(|start| now_s < start - LEEWAY_S) {
         return Err(format!("the ID token is not valid yet: {clocks}"));
     }
     if claims.text("nonce") != Some(nonce) {
         return Err("the ID token's nonce is not that of this login: log in again".to_owned());
     }
+
     claims.text("sub").map(drop).ok_or_else(|| "the ID token has no subject".to_owned())
 }
 

@@ -28,6 +28,7 @@ impl RowFilter {
     pub(super) fn apply(&mut self, rows: &Rows<'_>, budget: &Budget<'_>) -> Result<Vec<usize>, Overrun> {
         let RowFilter { pipeline, scratch, classifier } = self;
         classifier.classify(rows);
+
         let mut passed = Vec::new();
         for (stream, run) in &rows.runs {
             for row in run.clone() {

@@ -103,8 +103,10 @@ impl RangeAggregation {
         budget: &mut Budget<'_>,
     ) -> Result<(impl Iterator<Item = Evaluated> + use<'a>, ScanStats), Error> {
         let windows = Windows::new(grid, self.range_ns, self.offset_ns);
-        let (mut collector, mut stats) = (Collector::new(self, windows, budget), ScanStats::default());
-        let (steps, mut first) = (self.steps_per_scan(logs, &windows), 0);
+        let mut collector = Collector::new(self, windows, budget);
+        let mut stats = ScanStats::default();
+        let steps = self.steps_per_scan(logs, &windows);
+        let mut first = 0;
         let last = loop {
             let part = windows.part(first, steps);
             stats.add(collector.scan(logs, part)?);
@@ -112,10 +114,14 @@ impl RangeAggregation {
             if first + part.count >= windows.count {
                 break part;
             }
-            collector.series().iter_mut().for_each(|series| self.finish(series, first, &part));
+            for series in collector.series().iter_mut() {
+                self.finish(series, first, &part);
+            }
             first += part.count;
         };
+
         let mut all = std::mem::take(collector.series());
+
         // Which thread found a series first must not decide the order of the result, or a tie in `topk`.
         all.sort_by(|left, right| left.labels.cmp(&right.labels));
         if self.operation == Operation::Absent {
@@ -123,6 +129,7 @@ impl RangeAggregation {
             series.labels = self.absent_labels();
             all.push(series);
         }
+
         let evaluated = all.into_iter().map(move |mut series| {
             self.finish(&mut series, first, &last);
             (series.labels, series.values)
@@ -205,6 +212,7 @@ impl RangeAggregation {
         if labels.is_error_expected || is_grouped {
             return Ok(());
         }
+
         let details = labels
             .get(ERROR_DETAILS)
             .map(|details| format!(" ({})", details.replace(char::is_control, " ")))
@@ -225,6 +233,7 @@ impl RangeAggregation {
                 Metadata::append(key, name, value);
             }
         };
+
         let omitted = match &self.grouping {
             Some(Grouping::By(names)) => {
                 return names
@@ -234,6 +243,7 @@ impl RangeAggregation {
             Some(Grouping::Without(names)) => names.as_slice(),
             None => &[],
         };
+
         let unwrapped = self.unwrap.as_ref().map(|unwrap| &unwrap.label);
         for (name, value) in labels.sorted() {
             if !omitted.iter().chain(unwrapped).any(|omitted| *omitted == name) {
@@ -244,7 +254,8 @@ impl RangeAggregation {
 
     /// Turns what a scan collected into the values of its windows, which begin at step `first`.
     fn finish(&self, series: &mut Series, first: usize, windows: &Windows) {
-        let (slices, mut kept) = (series.take_slices(), std::mem::take(&mut series.kept));
+        let slices = series.take_slices();
+        let mut kept = std::mem::take(&mut series.kept);
         let mut cache = SliceCache::new(*windows);
         let values = match self.operation {
             Operation::Quantile(quantile) => quantile::slide(
@@ -264,6 +275,7 @@ impl RangeAggregation {
                     .collect()
             }
         };
+
         let convert = |value: Option<f64>| match self.operation {
             Operation::Absent => value.is_none().then_some(1.0),
             Operation::Rate | Operation::BytesRate | Operation::RateCounter => {
@@ -272,6 +284,7 @@ impl RangeAggregation {
             Operation::Stddev => value.map(f64::sqrt),
             _ => value,
         };
+
         series.values.resize(first, None);
         series.values.extend(values.into_iter().map(convert));
     }

@@ -75,10 +75,12 @@ impl<'a, 'b> Collector<'a, 'b> {
         windows: Windows,
         budget: &'a mut Budget<'b>,
     ) -> Self {
-        let (pipeline, names) = (&aggregation.pipeline, aggregation.used_names());
+        let pipeline = &aggregation.pipeline;
+        let names = aggregation.used_names();
         let classifier = aggregation.classifier(names.as_deref());
         let (series, by_key, key, stream, by_level) = Default::default();
-        let (steps, slices) = (windows.count, SliceCache::new(windows));
+        let steps = windows.count;
+        let slices = SliceCache::new(windows);
         let table = Table {
             aggregation,
             budget,
@@ -93,6 +95,7 @@ impl<'a, 'b> Collector<'a, 'b> {
             charged: 0,
             series_bytes: 0,
         };
+
         Collector {
             table,
             scratch: Scratch::new(pipeline).extracting(names),
@@ -104,8 +107,11 @@ impl<'a, 'b> Collector<'a, 'b> {
 
     /// Collects the entries of some windows. The caller has emptied the series of the previous scan.
     pub(super) fn scan(&mut self, logs: &dyn LogSource, windows: Windows) -> Result<ScanStats, Error> {
-        (self.table.slices, self.table.held) = (SliceCache::new(windows), 0);
-        let (aggregation, mut helped) = (self.table.aggregation, Ok((HashMap::default(), Vec::new())));
+        self.table.slices = SliceCache::new(windows);
+        self.table.held = 0;
+
+        let aggregation = self.table.aggregation;
+        let mut helped = Ok((HashMap::default(), Vec::new()));
         let mut helper = |scan: &mut dyn FnMut(&mut dyn Visitor)| {
             let budget = &mut helper_budget();
             let mut collector =
@@ -118,6 +124,7 @@ impl<'a, 'b> Collector<'a, 'b> {
         let helper: Option<Helper<'_>> = if aggregation.has_helper { Some(&mut helper) } else { None };
         let stats = aggregation.pipeline.scan(logs, windows.span(), Direction::Forward, self, helper)?;
         self.failure.take().map_or(Ok(()), Err)?;
+
         let (keys, mut all) = helped?;
         for (key, index) in keys {
             self.table.merge(key, std::mem::take(&mut all[index]))?;
@@ -143,15 +150,20 @@ impl<'a, 'b> Collector<'a, 'b> {
     fn add_rows(&mut self, rows: &Rows<'_>) -> Result<(), Error> {
         let Collector { table, scratch, classifier: Some(classifier), .. } = self else { return Ok(()) };
         classifier.classify(rows);
+
         for (stream, run) in &rows.runs {
             let mut next = run.start;
             while next < run.end {
-                let (row, class, at_ns) = (next, classifier.classes[next], rows.positions[next].0);
+                let row = next;
+                let class = classifier.classes[next];
+                let at_ns = rows.positions[next].0;
                 next += 1;
+
                 let known = classifier.outcomes[class as usize];
                 if matches!(known, Some(Outcome::Nothing)) || !rows.range.contains(&at_ns) {
                     continue;
                 }
+
                 // An error in an entry that no window has must not fail the query.
                 let Some(slice) = table.slices.slice(at_ns) else { continue };
                 let outcome = match known {
@@ -161,6 +173,7 @@ impl<'a, 'b> Collector<'a, 'b> {
                         *classifier.outcomes[class as usize].insert(outcome)
                     }
                 };
+
                 let (index, value) = match outcome {
                     Outcome::Nothing => continue,
                     Outcome::Field(index) => (index, classifier.numbers[row]),
@@ -226,9 +239,11 @@ impl Table<'_, '_> {
             }
             return Ok(());
         }
+
         let Some(partial) = Partial::of_all(self.aggregation.operation, positions, value) else {
             return Ok(());
         };
+
         self.add_partial(index, slice, partial)
     }
 
@@ -249,11 +264,13 @@ impl Table<'_, '_> {
 
     /// Adds a series that a helper collected.
     fn merge(&mut self, key: String, mut series: Series) -> Result<(), Error> {
-        let (slices, kept) = (series.take_slices(), series.kept);
+        let slices = series.take_slices();
+        let kept = series.kept;
         self.key = key;
         let index = self.find_or_add()?;
         self.hold(kept.len())?;
         self.series[index].kept.extend(kept);
+
         for (slice, values) in series.by_slice {
             self.hold(values.len())?;
             self.series[index]
@@ -262,6 +279,7 @@ impl Table<'_, '_> {
                 .and_modify(|own| own.extend_from_slice(&values))
                 .or_insert(values);
         }
+
         Ok(slices.into_iter().try_for_each(|(slice, partial)| self.add_partial(index, slice, partial))?)
     }
 
@@ -275,13 +293,17 @@ impl Table<'_, '_> {
     fn series_of(&mut self, stream: &Labels, level: Level, record: &Record<'_>) -> Result<usize, Error> {
         let is_plain = record.labels.is_plain();
         if is_plain && self.stream != *stream {
-            (self.stream, self.by_level) = (stream.clone(), Default::default());
+            self.stream = stream.clone();
+            self.by_level = Default::default();
         }
+
         if let Some(index) = self.by_level[level as usize].filter(|_| is_plain) {
             return Ok(index);
         }
+
         self.aggregation.check(&record.labels)?;
         self.aggregation.write_key(&record.labels, &mut self.key);
+
         let index = self.find_or_add()?;
         if is_plain {
             self.by_level[level as usize] = Some(index);
@@ -294,8 +316,11 @@ impl Table<'_, '_> {
         if let Some(index) = self.by_key.get(&self.key) {
             return Ok(*index);
         }
-        let (index, bytes) = (self.series.len(), SERIES_BYTES + 2 * self.key.len());
+
+        let index = self.series.len();
+        let bytes = SERIES_BYTES + 2 * self.key.len();
         self.series_bytes += bytes;
+
         self.budget.grow(index, self.steps, bytes).map_err(|overrun| match overrun {
             Overrun::Series(..) | Overrun::Samples(_) | Overrun::Bytes(_) => Error::Evaluate(format!(
                 "maximum number of series ({index}) reached for a single query; each distinct set of labels, \
@@ -303,6 +328,7 @@ impl Table<'_, '_> {
             )),
             other => other.into(),
         })?;
+
         self.series
             .push(Series { labels: LabelSet::of_sorted(Metadata(&self.key).iter()), ..Series::default() });
         self.by_key.insert(self.key.clone(), index);

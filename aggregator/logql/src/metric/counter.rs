@@ -37,7 +37,9 @@ impl Counter {
         if self.intervals == 0.0 {
             return 0.0;
         }
-        let (first_ns, last_ns) = (i128::from(self.first_ns), i128::from(self.last_ns));
+
+        let first_ns = i128::from(self.first_ns);
+        let last_ns = i128::from(self.last_ns);
         let seconds = |ns: i128| ns as f64 / 1e9;
         let covered = seconds(last_ns - first_ns);
         let interval = covered / self.intervals;
@@ -47,6 +49,7 @@ impl Counter {
         if self.increase > 0.0 && self.first >= 0.0 {
             before = before.min(covered * self.first / self.increase);
         }
+
         self.increase * (before + covered + margin(window_ns.end - last_ns)) / covered
     }
 }

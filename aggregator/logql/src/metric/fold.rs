@@ -71,7 +71,8 @@ impl Partial {
                 Mean { count: count + more, sum: sum.merge(added) }
             }
             (Variance { count, mean, squares }, Variance { count: more, mean: other, squares: added }) => {
-                let (total, distance) = (count + more, other - mean);
+                let total = count + more;
+                let distance = other - mean;
                 let squares = squares + added + distance * distance * count * more / total;
                 Variance { count: total, mean: mean + distance * more / total, squares }
             }
@@ -100,14 +101,18 @@ pub(crate) fn slide(slices: &[(Slice, Partial)], windows: usize) -> impl Iterato
         (Some(earlier), Some(later)) => Some(earlier.merge(later)),
         _ => earlier.or(later),
     };
+
     // The older slices, oldest on top, each merged with those below it; and the newer slices, merged.
-    let (mut older, mut newer): (Vec<Partial>, Option<Partial>) = (Vec::new(), None);
-    let (mut start, mut end) = (0, 0);
+    let mut older: Vec<Partial> = Vec::new();
+    let mut newer: Option<Partial> = None;
+    let mut start = 0;
+    let mut end = 0;
     let summary_of = move |window: usize| {
         while let Some((_, partial)) = slices.get(end).filter(|(slice, _)| slice.first <= window) {
             newer = merge(newer, Some(*partial));
             end += 1;
         }
+
         while start < end && slices[start].0.last < window {
             if older.is_empty() {
                 for (_, partial) in slices[start..end].iter().rev() {
@@ -118,7 +123,9 @@ pub(crate) fn slide(slices: &[(Slice, Partial)], windows: usize) -> impl Iterato
             older.pop();
             start += 1;
         }
+
         merge(older.last().copied(), newer)
     };
+
     (0..windows).map(summary_of)
 }

@@ -23,7 +23,9 @@ fn by_selection(quantile: f64, slices: &BTreeMap<Slice, Vec<f64>>, windows: usiz
         let earliest = Slice { first: window.saturating_sub(OVERLAP_MAX), last: 0 };
         let near = slices.range(earliest..Slice { first: window + 1, last: 0 });
         values.clear();
-        near.filter(|(slice, _)| slice.last >= window).for_each(|(_, own)| values.extend_from_slice(own));
+        for (_, own) in near.filter(|(slice, _)| slice.last >= window) {
+            values.extend_from_slice(own);
+        }
         interpolate(quantile, values.len(), |n| *values.select_nth_unstable_by(n, f64::total_cmp).1)
     };
     (0..windows).map(value_of).collect()
@@ -33,10 +35,15 @@ fn by_selection(quantile: f64, slices: &BTreeMap<Slice, Vec<f64>>, windows: usiz
 fn by_ranks(quantile: f64, values: &[(Slice, f64)], windows: usize) -> Vec<Option<f64>> {
     let mut by_rank: Vec<usize> = (0..values.len()).collect();
     by_rank.sort_unstable_by(|left, right| values[*left].1.total_cmp(&values[*right].1));
+
     let mut ranks = vec![0; values.len()];
-    by_rank.iter().enumerate().for_each(|(rank, at)| ranks[*at] = rank);
+    for (rank, at) in by_rank.iter().enumerate() {
+        ranks[*at] = rank;
+    }
+
     let mut present = RankSet(vec![0; values.len() + 1]);
-    let (mut start, mut end) = (0, 0);
+    let mut start = 0;
+    let mut end = 0;
     let value_of = |window: usize| {
         while values.get(end).is_some_and(|(slice, _)| slice.first <= window) {
             present.change(ranks[end], 1);

@@ -99,6 +99,7 @@ impl SliceCache {
 
     fn load(&mut self, at_ns: i64) {
         let Windows { first_end_ns, step_ns, range_ns, count } = self.windows;
+
         // A slice changes only just after the end or the start of a window.
         let locate = |shift: i128| {
             let ns = i128::from(at_ns) + shift - first_end_ns - 1;
@@ -108,7 +109,9 @@ impl SliceCache {
             };
             ((steps + 1).clamp(0, count as i128) as usize, ns - steps * step_ns)
         };
-        let ((ended, since_end), (started, since_start)) = (locate(0), locate(range_ns));
+        let (ended, since_end) = locate(0);
+
+        let (started, since_start) = locate(range_ns);
         let [before, after] = [since_end.min(since_start), step_ns - since_end.max(since_start)]
             .map(|ns| i64::try_from(ns).unwrap_or(i64::MAX));
         self.times = at_ns.saturating_sub(before)..at_ns.saturating_add(after);

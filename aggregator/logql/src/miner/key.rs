@@ -16,7 +16,8 @@ const EXCEPTION_BYTES_MAX: usize = 100;
 
 /// Text outside ASCII counts as delimiters, so a number in a script without spaces does not mask its sentence.
 const IS_DELIMITER: [bool; 256] = {
-    let (mut table, mut byte) = ([false; 256], 0);
+    let mut table = [false; 256];
+    let mut byte = 0;
     while byte < VARIABLE as usize {
         table[byte] = !(byte as u8).is_ascii_graphic()
             || matches!(byte as u8, b'"' | b'\'' | b'`' | b',' | b';' | b'=' | b'|' | b'&' | b'?' | b'\\')
@@ -36,12 +37,14 @@ pub(super) fn build(group: u32, line: &str, key: &mut Vec<u8>) -> u64 {
     let head = &line.as_bytes()[..line.floor_char_boundary(LINE_BYTES_MAX)];
     let head = &head[..memchr::memchr(b'\n', head).unwrap_or(head.len())];
     key.clear();
+
     let mut rest = head;
     while let Some(digit) = first_digit(rest).filter(|_| key.len() <= KEY_BYTES_MAX) {
         let start = rest[..digit].iter().rposition(|byte| ends_segment(*byte)).map_or(0, |at| at + 1);
         key.extend_from_slice(&rest[..start]);
         rest = push_variable(&rest[start..], key);
     }
+
     key.extend_from_slice(rest);
     if key.len() > KEY_BYTES_MAX {
         let end = key[..=KEY_BYTES_MAX].iter().rposition(|byte| !(0x80..0xC0).contains(byte));
@@ -55,6 +58,7 @@ pub(super) fn build(group: u32, line: &str, key: &mut Vec<u8>) -> u64 {
             key.extend(name.bytes().chain([b':', b' ', VARIABLE]));
         }
     }
+
     hash(mix(0, group.into()), key)
 }
 
@@ -111,6 +115,7 @@ fn push_variable<'a>(text: &'a [u8], key: &mut Vec<u8>) -> &'a [u8] {
         key.extend_from_slice(word);
         return after;
     }
+
     if matches!(word, [b'0'..=b'9'] | [b'0'..=b'9', b'0'..=b'9'])
         && let [b' ', b'0'..=b'9', b'0'..=b'9', b':', b'0'..=b'9', time @ ..] = after
         && key.ends_with(b" ")
@@ -119,16 +124,20 @@ fn push_variable<'a>(text: &'a [u8], key: &mut Vec<u8>) -> &'a [u8] {
         key.push(DAY_TIME);
         return &time[word_bytes(time)..];
     }
+
     let digit = word.iter().rposition(u8::is_ascii_digit).unwrap_or_default();
     let rest =
         &text[word[digit..].iter().position(|byte| ends_segment(*byte)).map_or(end, |at| digit + at)..];
+
     // An ASCII delimiter must follow, so that the next text cannot begin within the unit.
     let is_end = |after: &&[u8]| after.first().is_none_or(|byte| byte.is_ascii() && is_delimiter(*byte));
     let rest = rest.strip_prefix("µs".as_bytes()).filter(is_end).unwrap_or(rest);
+
     // A right-aligned capture takes its padding. It cannot contain the character that closes the column.
     if key.ends_with(b"  ") && matches!(rest, [b'|' | b']' | b')', ..] | [b' ', b'|', ..]) {
         trim_padding(key);
     }
+
     key.push(VARIABLE);
     rest
 }

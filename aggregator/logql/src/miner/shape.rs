@@ -70,7 +70,8 @@ impl<T: PatternStats> Shape<T> {
     /// Adds a template for a line that `find` did not find, and learns from it. Returns its index.
     pub(super) fn insert(&mut self, key: &[u8], words: &Words) -> usize {
         let roles = (0..words.ranges.len()).map(|position| Role::of(key, &words.ranges, position)).collect();
-        let (hash, words) = (hash_of(&words.hashes), words.hashes.clone());
+        let hash = hash_of(&words.hashes);
+        let words = words.hashes.clone();
         self.templates.push(Template { hash, words, roles, key: key.to_vec(), stats: T::default() });
         let mut index = self.templates.len() - 1;
         while self.masks.len() < MASKS_MAX
@@ -109,6 +110,7 @@ impl<T: PatternStats> Shape<T> {
             covered.map(|template| (template.words[mask.position], template.roles[mask.position])).collect();
         values.sort_by_key(|(word, _)| *word);
         values.dedup_by_key(|(word, _)| *word);
+
         let weight = |(_, role): (u64, Role)| match role {
             Role::Failure => 0,
             Role::Message => 1,

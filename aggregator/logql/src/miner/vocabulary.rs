@@ -37,9 +37,12 @@ impl Role {
     /// The role of the word at `position` among the words of a key.
     pub(super) fn of(key: &[u8], words: &[Range<usize>], position: usize) -> Role {
         let range = &words[position];
-        let (word, after) = (&key[range.clone()], &key[range.end..]);
+        let word = &key[range.clone()];
+        let after = &key[range.end..];
         let previous = position.checked_sub(1).map_or(0..0, |at| words[at].clone());
-        let (before, previous) = (&key[previous.end..range.start], &key[previous]);
+        let before = &key[previous.end..range.start];
+        let previous = &key[previous];
+
         let is_enclosed =
             matches!(before.last(), Some(b'"' | b'\'' | b'[' | b'(')) && !after.starts_with(b" ");
         let is_mixed_case =

@@ -33,29 +33,37 @@ impl Words {
             key.push(VARIABLE);
             self.find_ranges(key);
         }
+
         self.hashes.clear();
-        let (mut shape, mut end) = (0, 0);
+        let mut shape = 0;
+        let mut end = 0;
         for (position, word) in self.ranges.iter().enumerate() {
             shape = hash(shape, &key[end..word.start]);
             let is_masked = is_variable(key, word, self.ranges.get(position + 1));
             self.hashes.push(if is_masked { MASKED } else { hash(0, &key[word.clone()]) });
             end = word.end;
         }
+
         self.shape = hash(shape, &key[end..]);
     }
 
     /// A word does not include its trailing punctuation.
     fn find_ranges(&mut self, key: &[u8]) {
         self.edges.resize(self.edges.len().max(key.len() + 1), 0);
+
         // Without a branch, which would be mispredicted twice for each word.
-        let (edges, mut count, mut was_delimiter) = (&mut self.edges[..], 0, true);
+        let edges = &mut self.edges[..];
+        let mut count = 0;
+        let mut was_delimiter = true;
         for (at, byte) in key.iter().enumerate() {
             edges[count] = at;
             count += usize::from(is_delimiter(*byte) != was_delimiter);
             was_delimiter = is_delimiter(*byte);
         }
+
         edges[count] = key.len();
         self.ranges.clear();
+
         for &[start, end] in edges[..=count].as_chunks::<2>().0 {
             if let Some(last) = key[start..end].iter().rposition(|byte| !matches!(byte, b':' | b'.')) {
                 self.ranges.push(start..start + last + 1);
@@ -66,8 +74,11 @@ impl Words {
 
 /// The pattern of a key whose words have these hashes.
 pub(super) fn pattern(key: &[u8], hashes: &[u64]) -> String {
-    let (mut words, mut masked, mut end) = (Words::default(), Vec::with_capacity(key.len()), 0);
+    let mut words = Words::default();
+    let mut masked = Vec::with_capacity(key.len());
+    let mut end = 0;
     words.find_ranges(key);
+
     for (word, hash) in words.ranges.into_iter().zip(hashes) {
         masked.extend_from_slice(&key[end..word.start]);
         // A pattern has no escape for a literal `<name>`.
@@ -79,13 +90,16 @@ pub(super) fn pattern(key: &[u8], hashes: &[u64]) -> String {
             masked.extend_from_slice(&key[word]);
         }
     }
+
     masked.extend_from_slice(&key[end..]);
+
     // Text without a delimiter could occur within the capture before it, so that capture takes the rest of the line.
     let last =
         masked.iter().rposition(|byte| is_delimiter(*byte) && *byte != DAY_TIME).map_or(0, |at| at + 1);
     if let Some(at) = masked[last..].iter().position(|byte| *byte >= DAY_TIME) {
         masked.truncate(last + at + 1);
     }
+
     let expand = |byte| match byte {
         &VARIABLE => b"<_>".as_slice(),
         &DAY_TIME => b"<_>:<_>".as_slice(),

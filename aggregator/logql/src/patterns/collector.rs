@@ -69,7 +69,8 @@ impl Default for Tally {
 impl PatternStats for Tally {
     fn merge(&mut self, other: Tally) {
         if other.last_ns > self.last_ns {
-            (self.last_ns, self.example) = (other.last_ns, other.example);
+            self.last_ns = other.last_ns;
+            self.example = other.example;
         }
         self.first_ns = self.first_ns.min(other.first_ns);
         self.count += other.count;
@@ -87,16 +88,20 @@ impl Tally {
         let in_step = self.counts.entry(scan.steps.number(at_ns)).or_default();
         bytes += if *in_step == 0 { STEP_BYTES } else { 0 };
         *in_step += 1;
+
         if at_ns < scan.range.start {
             self.previous_count += 1;
             return bytes;
         }
+
         if self.count == 0 {
             self.example.push_str(&line[..line.floor_char_boundary(EXAMPLE_BYTES_MAX)]);
             bytes += self.example.len();
         }
+
         self.count += 1;
-        (self.first_ns, self.last_ns) = (self.first_ns.min(at_ns), self.last_ns.max(at_ns));
+        self.first_ns = self.first_ns.min(at_ns);
+        self.last_ns = self.last_ns.max(at_ns);
         bytes
     }
 }
@@ -133,13 +138,16 @@ impl<'a, 'b> Collector<'a, 'b> {
     }
 
     fn add(&mut self, labels: &Labels, entry: Entry<'_>) -> Result<(), Error> {
-        let (at_ns, level) = (entry.at_ns, entry.level);
+        let at_ns = entry.at_ns;
+        let level = entry.level;
         self.lines += 1;
         self.scratch.prepare(self.budget)?;
         self.select_service(service_of(labels));
+
         if let Some((_, first_ns)) = self.services.get_mut(self.current) {
             *first_ns = at_ns.min(*first_ns);
         }
+
         let Some(record) = self.pipeline.run(labels, entry, &mut self.scratch) else { return Ok(()) };
         let (text, example) = trace::pattern_and_example(&record.line);
         let tally = self.miner.add(self.current as u32 * LEVELS + level as u32, &text);

@@ -76,6 +76,7 @@ impl History<'_> {
         if observed_ns <= startup_ns {
             return None;
         }
+
         let absent_ns = length(self.observed.start, *first_ns);
         if *previous_count == 0 && absent_ns >= startup_ns {
             // The share of the observed time in which it occurs. For a periodic pattern, that is more than half.
@@ -89,10 +90,12 @@ impl History<'_> {
             {
                 return Some(Trend::New);
             }
+
             if share <= 0.5 {
                 return None;
             }
         }
+
         Some(if self.is_surging() { Trend::Surging } else { Trend::Steady })
     }
 
@@ -137,11 +140,14 @@ impl<'a> Starts<'a> {
         if let Some(start_ns) = self.known.get(&service) {
             return Ok(*start_ns);
         }
+
         budget.check()?;
-        let (selector, services) = (self.selector, &self.found.services);
+        let selector = self.selector;
+        let services = &self.found.services;
         let own = service.and_then(|index| services.get(index));
         let seen_ns =
             own.or_else(|| services.iter().min_by_key(|(_, at_ns)| *at_ns)).map(|(_, at_ns)| *at_ns);
+
         let mut earliest = Earliest(seen_ns.unwrap_or(i64::MAX));
         let from_ns = self.found.complete_from_ns.unwrap_or(i64::MIN).max(self.scan.baseline_start_ns);
         let may_search = service.is_none() || (self.known.len() < SEARCHES_MAX && !(self.scan.is_enough)(0));
@@ -152,6 +158,7 @@ impl<'a> Starts<'a> {
             let scan = Scan { direction: Direction::Forward, ..Scan::new(&streams, from_ns..earliest.0) };
             self.source.scan(&scan, &mut earliest).map_err(|error| Error::Source(error.into()))?;
         }
+
         let start_ns = earliest.0.max(from_ns);
         self.known.insert(service, start_ns);
         Ok(start_ns)

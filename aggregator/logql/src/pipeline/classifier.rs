@@ -87,6 +87,7 @@ impl<T: Clone> Classifier<T> {
                 _ => {}
             }
         }
+
         let field = |name: &str| {
             let filters: Vec<_> = all.iter().filter(|filter| filter.names() == [name]).cloned().collect();
             // Only the pipeline knows which of two parsers provides an unwrapped label.
@@ -133,9 +134,11 @@ impl<T: Clone> Classifier<T> {
             let edge = trie.pairs(stream.iter().filter(|(name, _)| is_read(name)), &mut key);
             classes[run.clone()].fill(trie.child(0, STREAM, edge));
         }
+
         if is_read(LEVEL_LABEL) {
             trie.descend(rows, classes, LEVEL, |_, row| rows.levels[row] as Edge);
         }
+
         if !rows.metadata.is_empty() {
             trie.descend(rows, classes, METADATA, |trie, row| {
                 trie.pairs(rows.metadata[row].iter().filter(|(name, _)| is_read(name)), &mut key)
@@ -145,19 +148,23 @@ impl<T: Clone> Classifier<T> {
 
     fn add_field(&mut self, rows: &Rows<'_>, index: usize, column: &FieldColumn) {
         let Classifier { classes, numbers, fields, trie, .. } = self;
-        let (field, part) = (&fields[index], FIRST_FIELD + index as u32);
+        let field = &fields[index];
+        let part = FIRST_FIELD + index as u32;
+
         let mut record = |row: usize, (edge, number): (Edge, f64)| {
             if matches!(field.usage, Usage::Number(_)) {
                 numbers[row] = number;
             }
             edge
         };
+
         if column.digits.is_empty() {
             let of_texts = column.texts().map(|text| field.of_text(text, trie));
             let by_code: Vec<_> = [(ABSENT, 0.0)].into_iter().chain(of_texts).collect();
             return trie
                 .descend(rows, classes, part, |_, row| record(row, by_code[usize::from(column.codes[row])]));
         }
+
         let mut buffer = Vec::new();
         trie.descend(rows, classes, part, |trie, row| {
             let found = column.number(row).and_then(|number| field.of_number(number));
@@ -191,6 +198,7 @@ impl Field {
             Usage::Number(unit) => number(unit)?,
             Usage::Nothing => 0.0,
         };
+
         let mut outcomes = 0;
         for filter in &self.filters {
             let passes = match filter {
@@ -200,6 +208,7 @@ impl Field {
             };
             outcomes = outcomes << 1 | Edge::from(passes);
         }
+
         Some((outcomes << 1 | 1, unwrapped))
     }
 }
@@ -240,7 +249,9 @@ impl Trie {
 
     fn pairs<'a>(&mut self, pairs: impl Iterator<Item = (&'a str, &'a str)>, key: &mut String) -> Edge {
         key.clear();
-        pairs.for_each(|(name, value)| Metadata::append(key, name, value));
+        for (name, value) in pairs {
+            Metadata::append(key, name, value);
+        }
         if key.is_empty() { ABSENT } else { self.text(key) }
     }
 

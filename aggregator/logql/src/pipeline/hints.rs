@@ -44,6 +44,7 @@ pub(crate) fn levels(stages: &[Stage]) -> LevelSet {
         Stage::Keep(_) => false,
         _ => true,
     };
+
     let may_pass = |level: &Level| {
         stages.iter().take_while(keeps_level).all(|stage| match stage {
             Stage::LabelFilter(filter) => filter.may_pass(LEVEL_LABEL, level.name()),
@@ -91,10 +92,15 @@ fn of_regex(hir: &Hir) -> Vec<Clause> {
 
 /// Joins adjacent parts that have few spellings into longer needles.
 fn of_sequence(parts: &[Hir]) -> Vec<Clause> {
-    let (mut clauses, mut run) = (Vec::new(), vec![String::new()]);
+    let mut clauses = Vec::new();
+    let mut run = vec![String::new()];
     for part in parts {
         match spellings(part) {
-            Some(next) if next.len() == 1 => run.iter_mut().for_each(|start| start.push_str(&next[0])),
+            Some(next) if next.len() == 1 => {
+                for start in &mut run {
+                    start.push_str(&next[0]);
+                }
+            }
             Some(next) if run.len() * next.len() <= SPELLINGS_MAX => {
                 run = run
                     .iter()
@@ -108,6 +114,7 @@ fn of_sequence(parts: &[Hir]) -> Vec<Clause> {
             }
         }
     }
+
     clauses.push(run);
     clauses
 }

@@ -13,7 +13,8 @@ impl IpRange {
             return Some(IpRange(network.network()..=network.broadcast()));
         }
         let (first, last) = text.split_once('-').unwrap_or((text, text));
-        let (first, last): (IpAddr, IpAddr) = (first.parse().ok()?, last.parse().ok()?);
+        let first: IpAddr = first.parse().ok()?;
+        let last: IpAddr = last.parse().ok()?;
         (first <= last && first.is_ipv4() == last.is_ipv4()).then_some(IpRange(first..=last))
     }
 

@@ -48,6 +48,7 @@ impl Parameter {
                 rest = after;
             }
         }
+
         Some(Parameter { name, path })
     }
 }
@@ -76,9 +77,12 @@ pub(crate) fn flatten(
     if depth == DEPTH_MAX {
         return Err("objects are nested too deeply");
     }
-    let (mut members, prefix_bytes) = (Items::open(object, b'{')?, name.len());
+
+    let mut members = Items::open(object, b'{')?;
+    let prefix_bytes = name.len();
     while let Some((key, value)) = members.next()? {
-        let (kind, bare) = (value.as_bytes().first(), key.get(1..key.len() - 1).unwrap_or_default());
+        let kind = value.as_bytes().first();
+        let bare = key.get(1..key.len() - 1).unwrap_or_default();
         match kind {
             Some(b'[' | b'n') => continue,
             Some(b'{') => {}
@@ -88,15 +92,18 @@ pub(crate) fn flatten(
             }
             _ => {}
         }
+
         name.truncate(prefix_bytes);
         if prefix_bytes > 0 {
             name.push('_');
         }
+
         if is_sanitized(bare) {
             name.push_str(bare);
         } else {
             append_sanitized(name, &text_of(key));
         }
+
         if kind == Some(&b'{') { flatten(value, name, depth + 1, found)? } else { found(name, value) }
     }
     Ok(())
@@ -132,18 +139,25 @@ pub(crate) fn unpack(line: &str, labels: &mut EntryLabels<'_>) -> Option<String>
     let mut strings = Vec::new();
     let read = Items::open(line, b'{').and_then(|mut members| {
         while let Some((key, value)) = members.next()? {
-            strings.extend(value.starts_with('"').then(|| (text_of(key), text_of(value))));
+            if value.starts_with('"') {
+                strings.push((text_of(key), text_of(value)));
+            }
         }
         Ok(())
     });
+
     if let Err(cause) = read
         && !line.is_empty()
     {
         labels.fail(ERROR_KIND, cause);
         return None;
     }
+
     let (_, original) = strings.remove(strings.iter().position(|(key, _)| key == PACKED_LINE)?);
-    strings.iter().for_each(|(key, value)| labels.extract_key(key, value));
+    for (key, value) in &strings {
+        labels.extract_key(key, value);
+    }
+
     Some(original.into_owned())
 }
 
@@ -197,7 +211,8 @@ impl<'a> Items<'a> {
 
     #[inline(always)]
     fn value(&mut self) -> Outcome<&'a str> {
-        let (first, text) = (self.peek(), &self.text[self.at..]);
+        let first = self.peek();
+        let text = &self.text[self.at..];
         let length = match first {
             Some(b'"') => string_length(text).ok_or("unterminated string")?,
             Some(b'{' | b'[') => nested_length(text).ok_or("unterminated object or array")?,
@@ -211,7 +226,8 @@ impl<'a> Items<'a> {
 /// The length of the quoted string at the start of a text, with its quotes.
 #[inline(always)]
 pub(crate) fn string_length(text: &str) -> Option<usize> {
-    let (bytes, mut at) = (text.as_bytes(), 1);
+    let bytes = text.as_bytes();
+    let mut at = 1;
     loop {
         at += find_quote_or_escape(bytes.get(at..)?)?;
         if bytes.get(at) == Some(&b'"') {
@@ -230,7 +246,8 @@ fn find_quote_or_escape(bytes: &[u8]) -> Option<usize> {
 }
 
 fn nested_length(text: &str) -> Option<usize> {
-    let (mut at, mut depth) = (0, 0_usize);
+    let mut at = 0;
+    let mut depth = 0_usize;
     loop {
         match text.as_bytes().get(at)? {
             b'"' => at += string_length(text.get(at..)?)? - 1,

@@ -24,11 +24,13 @@ impl Logfmt {
         if self.is_plain() {
             return pairs(line).for_each(|(key, value)| labels.extract_key(key, &value));
         }
+
         for (name, _) in &self.parameters {
             if labels.get(name).is_none() {
                 labels.set(name, "");
             }
         }
+
         let mut rest = line;
         while let Some(pair) = next_pair(&mut rest) {
             match pair {
@@ -79,7 +81,8 @@ fn skip_word(rest: &mut &str) {
 #[inline(always)]
 fn next_pair<'a>(rest: &mut &'a str) -> Option<Result<(&'a str, Cow<'a, str>), &'static str>> {
     *rest = &rest[rest.bytes().position(|byte| byte > b' ')?..];
-    let (key, mut value) = (take_word(rest), "");
+    let key = take_word(rest);
+    let mut value = "";
     if let Some(after) = rest.strip_prefix('=').filter(|_| !key.is_empty()) {
         *rest = after;
         if rest.starts_with('"') {
@@ -87,6 +90,7 @@ fn next_pair<'a>(rest: &mut &'a str) -> Option<Result<(&'a str, Cow<'a, str>), &
         }
         value = take_word(rest);
     }
+
     Some(match rest.as_bytes().first() {
         Some(b'=') => Err("unexpected '='"),
         Some(b'"') => Err("unexpected '\"'"),

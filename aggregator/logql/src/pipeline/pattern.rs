@@ -13,9 +13,12 @@ pub(crate) struct Pattern {
 
 impl Pattern {
     pub(crate) fn parse(text: &str) -> Result<Pattern, String> {
-        let (mut names, mut literals, mut literal) = (Vec::new(), Vec::new(), String::new());
+        let mut names = Vec::new();
+        let mut literals = Vec::new();
+        let mut literal = String::new();
         let mut pieces = text.split('<');
         literal.extend(pieces.next());
+
         for piece in pieces {
             let Some((name, after)) = piece.split_once('>').filter(|(name, _)| is_name(name)) else {
                 literal.extend(["<", piece]);
@@ -30,6 +33,7 @@ impl Pattern {
             names.push(if name == "_" { "" } else { name });
             literals.push(std::mem::replace(&mut literal, after.to_owned()));
         }
+
         let mut literals = literals.into_iter().chain([literal]);
         let prefix = literals.next().unwrap_or_default();
         let captures = names.into_iter().zip(literals);

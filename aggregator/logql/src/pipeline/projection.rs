@@ -19,7 +19,11 @@ impl Pipeline {
         for stage in self.stages.iter().rev() {
             match stage {
                 _ if stage.has_templates() => return None,
-                Stage::LabelFilter(filter) => names.iter_mut().for_each(|names| names.extend(filter.names())),
+                Stage::LabelFilter(filter) => {
+                    for names in &mut names {
+                        names.extend(filter.names());
+                    }
+                }
                 Stage::Keep(choices) if names.is_none() => {
                     names = Some(choices.iter().map(LabelChoice::name).chain([ERROR_DETAILS]).collect());
                 }
@@ -30,6 +34,7 @@ impl Pipeline {
                 _ => {}
             }
         }
+
         let origins = |name| std::iter::successors(Some(name), |name: &&str| name.strip_suffix(CLASH_SUFFIX));
         let mut names: Vec<&str> =
             names?.into_iter().flat_map(origins).filter(|name| !name.is_empty()).collect();
@@ -66,6 +71,7 @@ impl Pipeline {
                 _ => return None,
             }
         }
+
         projection.metadata = names.map(<[String]>::to_vec);
         Some(projection)
     }
@@ -91,7 +97,8 @@ impl Pipeline {
         projection: &Projection,
         scratch: &'a mut Scratch,
     ) -> Option<Record<'a>> {
-        let (metadata, mut buffer) = (rows.metadata.get(row).copied().unwrap_or_default(), Vec::new());
+        let metadata = rows.metadata.get(row).copied().unwrap_or_default();
+        let mut buffer = Vec::new();
         let mut record = scratch.start(stream, Entry { metadata, ..Entry::new(0, rows.levels[row], "") });
         let mut apply = |stage: &Stage| {
             let Some(parser) = stage.parser() else { return stage.apply(&mut record) };
@@ -107,6 +114,7 @@ impl Pipeline {
             }
             true
         };
+
         self.stages.iter().all(&mut apply).then_some(record)
     }
 }

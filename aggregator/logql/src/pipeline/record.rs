@@ -24,7 +24,8 @@ const DETAILS_BYTES_MAX: usize = 300;
 const POLL_INTERVAL: u32 = 64;
 
 const IS_IN_NAME: [bool; 256] = {
-    let (mut table, mut byte) = ([false; 256], 0);
+    let mut table = [false; 256];
+    let mut byte = 0;
     while byte < 256 {
         table[byte] = (byte as u8).is_ascii_alphanumeric() || byte as u8 == b'_';
         byte += 1;
@@ -307,10 +308,12 @@ impl Record<'_> {
             true => labels.stream.clone(),
             false => Labels::new(labels.stream.iter().filter(is_in_stream)).unwrap_or_default(),
         };
+
         let metadata = labels.metadata().chain([(LEVEL_LABEL.into(), labels.level.name())]);
         let metadata = owned(metadata.filter(|(name, _)| is_visible(name)).collect());
         let parsed = owned(labels.buffers.parsed().map(|(name, value)| (name.into(), value)).collect());
-        let (at_ns, level) = (self.at_ns, labels.level);
+        let at_ns = self.at_ns;
+        let level = labels.level;
         Line { at_ns, order, labels: stream, level, metadata, parsed, line: self.line.into_owned() }
     }
 }

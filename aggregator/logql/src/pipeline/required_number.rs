@@ -53,7 +53,8 @@ impl RequiredNumber {
     }
 
     pub(super) fn may_pass(&self, stream: &Labels, entry: &Entry<'_>) -> bool {
-        let (line, mut from) = (entry.line.as_bytes(), 0);
+        let line = entry.line.as_bytes();
+        let mut from = 0;
         while let Some(at) = self.word.find(&line[from..]) {
             if entry.line.get(from + at + self.word.needle().len()..).is_none_or(|rest| self.may_follow(rest))
             {
@@ -71,6 +72,7 @@ impl RequiredNumber {
         fn until(text: &str, is_end: impl Fn(u8) -> bool) -> &str {
             &text[..text.bytes().position(is_end).unwrap_or(text.len())]
         }
+
         let value = if let Some(json) = rest.strip_prefix("\":").map(str::trim_ascii_start) {
             match json.strip_prefix('"') {
                 Some(inside) => until(inside, |byte| byte == b'"'),
@@ -81,6 +83,7 @@ impl RequiredNumber {
         } else {
             return !rest.starts_with(|next: char| next.is_ascii_alphanumeric() || next == '_');
         };
+
         // A text with a quote or an escape is invalid here, so the parser decides.
         self.unit.value(value).is_none_or(|value| (self.holds)(&value, &self.limit))
     }

@@ -34,21 +34,25 @@ pub(crate) struct Token<'a> {
 
 /// The tokens of a query. The last is `End`.
 pub(crate) fn tokens(query: &str) -> Result<Vec<Token<'_>>, SyntaxError> {
-    let (mut tokens, mut rest) = (Vec::new(), query);
+    let mut tokens = Vec::new();
+    let mut rest = query;
     loop {
         rest = rest.trim_start();
         if rest.starts_with('#') {
             rest = rest.trim_start_matches(|c| c != '\n');
             continue;
         }
+
         let at = query.len() - rest.len();
         if rest.starts_with(':') && tokens.iter().rev().take(2).any(|token: &Token<'_>| token.text == "[") {
             let message = "unexpected `:`; subqueries are not supported in LogQL".to_owned();
             return Err(SyntaxError { at, message });
         }
+
         let (kind, length) = token(rest).map_err(|message| SyntaxError { at, message })?;
         let (text, after) = rest.split_at(length);
         tokens.push(Token { kind, text, at, is_attached: false });
+
         if length == 0 {
             return Ok(tokens);
         }
@@ -100,7 +104,8 @@ fn number(text: &str) -> Result<(Kind, usize), String> {
 
 /// Reads a string with Go's escapes.
 fn quoted(text: &str) -> Result<(Kind, usize), String> {
-    let (mut value, mut rest) = (Vec::new(), &text[1..]);
+    let mut value = Vec::new();
+    let mut rest = &text[1..];
     loop {
         let end = rest.find(['"', '\\', '\n']).ok_or("literal not terminated")?;
         value.extend(rest[..end].bytes());
@@ -115,6 +120,7 @@ fn quoted(text: &str) -> Result<(Kind, usize), String> {
             _ => return Err("literal not terminated".to_owned()),
         }
     }
+
     let value = String::from_utf8(value).map_err(|_| "the string is not valid UTF-8")?;
     Ok((Kind::String(value), text.len() - rest.len()))
 }

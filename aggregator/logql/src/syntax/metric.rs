@@ -73,6 +73,7 @@ impl Parser<'_> {
                 message.split_once("parse error: ").map_or(&*message, |(_, cause)| cause).to_owned();
             SyntaxError { at: 0, message }
         })?;
+
         let aggregations = std::mem::take(&mut self.aggregations);
         Ok(MetricQuery {
             text: self.formatted(),
@@ -93,11 +94,13 @@ impl Parser<'_> {
             else {
                 return Ok(left);
             };
+
             let has_bool = self.take("bool");
             let matching = self.matching()?;
             let right = self.nested(|parser| parser.expr(precedence + usize::from(operator != "^")))?;
-            let (has_scalar, is_scalar) =
-                (left.is_scalar || right.is_scalar, left.is_scalar && right.is_scalar);
+            let has_scalar = left.is_scalar || right.is_scalar;
+            let is_scalar = left.is_scalar && right.is_scalar;
+
             let problem = match precedence {
                 ..COMPARISON if has_scalar => {
                     Some("needs series on both sides; write a number as vector(...)")
@@ -113,9 +116,11 @@ impl Parser<'_> {
                 }
                 _ => None,
             };
+
             if let Some(problem) = problem {
                 return Err(SyntaxError { at, message: format!("`{operator}` {problem}") });
             }
+
             let modifier = if has_bool || (is_scalar && precedence == COMPARISON) { " bool" } else { "" };
             left.text.extend([" ", operator, modifier, &matching, " ", &right.text]);
             left = Expr { text: left.text, is_scalar, aggregation: None };
@@ -161,6 +166,7 @@ impl Parser<'_> {
             let inner = self.expr(0)?;
             return self.expect(")").map(|()| Expr { text: format!("({})", inner.text), ..inner });
         }
+
         if let Some((name, operation)) = RANGE_FUNCTIONS.iter().find(|(name, _)| self.is(name)) {
             return self.range_aggregation(name, *operation);
         }
@@ -170,12 +176,14 @@ impl Parser<'_> {
         if let Some(function) = self.take_any(FUNCTIONS) {
             return self.call(function);
         }
+
         if matches!(self.peek().kind, Kind::Number(..)) || self.is("-") || self.is("+") {
             // The sign belongs to the number, so `-2 ^ 2` is 4.
             let value = self.number()?;
             let text = if value.is_sign_negative() { format!("({value:?})") } else { format!("{value:?}") };
             return Ok(Expr { text, is_scalar: true, aggregation: None });
         }
+
         Err(self.not_an_operand())
     }
 
@@ -219,6 +227,7 @@ impl Parser<'_> {
                 arguments.extend([", ", &quote(&text)]);
             }
         }
+
         self.expect(")").map(|()| Expr::vector(format!("{function}({arguments})")))
     }
 
@@ -227,6 +236,7 @@ impl Parser<'_> {
         if before.is_none() {
             self.attach();
         }
+
         self.expect("(")?;
         let mut parameter = String::new();
         if matches!(aggregator, "topk" | "bottomk" | "approx_topk") {
@@ -237,8 +247,10 @@ impl Parser<'_> {
             parameter = format!("{count:?}, ");
             self.expect(",")?;
         }
+
         let inner = self.series(aggregator)?;
         self.expect(")")?;
+
         let error = self.error("`approx_topk` does not allow grouping; use `topk`");
         let (aggregator, grouping) =
             match (aggregator, if before.is_some() { before } else { self.grouping()? }) {
@@ -247,13 +259,16 @@ impl Parser<'_> {
                 ("approx_topk", None) => ("topk", Grouping::By(Vec::new())),
                 (_, grouping) => (aggregator, grouping.unwrap_or(Grouping::By(Vec::new()))),
             };
+
         let clause = match &grouping {
             Grouping::By(names) => format!("by {}", name_list(names)),
             Grouping::Without(names) => format!("without {}", name_list(names)),
         };
+
         if let Some(aggregation) = inner.aggregation.and_then(|index| self.aggregations.get_mut(index)) {
             aggregation.push_down(aggregator, grouping);
         }
+
         Ok(Expr::vector(format!("{aggregator} {clause} ({parameter}{})", inner.text)))
     }
 
@@ -262,13 +277,16 @@ impl Parser<'_> {
         let at = self.peek().at;
         self.advance();
         self.attach().expect("(")?;
+
         if let Quantile(quantile) = &mut operation {
             *quantile = self.number()?;
             self.expect(",")?;
         }
+
         let LogRange { pipeline, unwrap, window_ns } = self.log_range()?;
         let (range_ns, offset_ns) = window_ns.ok_or_else(|| self.unexpected("a range such as [5m]"))?;
         self.expect(")")?;
+
         let grouping = self.grouping()?;
         let problem = match (operation, &unwrap) {
             (Count | Bytes | BytesRate, Some(_)) => Some("does not allow `unwrap`"),
@@ -281,6 +299,7 @@ impl Parser<'_> {
         if let Some(problem) = problem {
             return Err(SyntaxError { at, message: format!("`{name}` {problem}") });
         }
+
         let mut aggregation = RangeAggregation {
             operation,
             pipeline,
@@ -294,6 +313,7 @@ impl Parser<'_> {
         if operation == Absent {
             aggregation.group(Grouping::By(Vec::new()));
         }
+
         let index = self.aggregations.len();
         self.aggregations.push(aggregation);
         Ok(Expr { text: format!("{PLACEHOLDER}{index}"), is_scalar: false, aggregation: Some(index) })
@@ -311,10 +331,12 @@ impl Parser<'_> {
         if range.window_ns.is_none() {
             range.window_ns = self.window()?;
         }
+
         if range.unwrap.is_none() && range.pipeline.stages.is_empty() {
             range.pipeline.stages = self.stages()?;
             range.unwrap = self.unwrap_stage()?;
         }
+
         if range.window_ns.is_none() {
             range.window_ns = self.window()?;
         }
@@ -326,17 +348,21 @@ impl Parser<'_> {
         if !self.take("[") {
             return Ok(None);
         }
+
         let range_ns = parse_duration_ns(self.peek().text).filter(|ns| *ns > 0);
         let range_ns = range_ns.ok_or_else(|| self.unexpected("a positive duration such as 5m"))?;
         self.advance();
         self.expect("]")?;
+
         if !self.take("offset") {
             return Ok(Some((range_ns, 0)));
         }
+
         let is_negative = self.take("-");
         if is_negative {
             self.attach();
         }
+
         let offset_ns =
             parse_duration_ns(self.peek().text).ok_or_else(|| self.unexpected("a duration such as 1h"))?;
         self.advance();
@@ -347,6 +373,7 @@ impl Parser<'_> {
         if !self.take("|") {
             return Ok(None);
         }
+
         self.expect("unwrap")?;
         let (label, unit) = if self.ahead(1).text == "(" {
             let conversion = self.take_any(&["duration", "duration_seconds", "bytes"]);
@@ -359,6 +386,7 @@ impl Parser<'_> {
         } else {
             (self.name()?, Unit::Number)
         };
+
         let mut filters = Vec::new();
         while self.take("|") {
             if self.peek().kind == Kind::Word && !self.ahead(1).text.starts_with(['=', '!', '<', '>']) {
@@ -366,6 +394,7 @@ impl Parser<'_> {
             }
             filters.push(self.label_filter()?);
         }
+
         Ok(Some(Unwrap { label, unit, filters }))
     }
 }

@@ -78,6 +78,7 @@ impl Parser<'_> {
                 return Ok(stages);
             }
         }
+
         Err(self.error(format!("the pipeline has more than {STAGES_MAX} stages")))
     }
 
@@ -119,6 +120,7 @@ impl Parser<'_> {
         let operator = self.ahead(1).text;
         let is_filter =
             self.is("(") || COMPARISONS.contains(&operator) || MATCH_OPERATORS.contains(&operator);
+
         // In `| json != "a"`, a line filter follows a parser.
         let precedes_line_filter =
             operator.starts_with('!') && !["pattern", "regexp"].iter().any(|name| self.is(name));
@@ -214,14 +216,17 @@ impl Parser<'_> {
             if assigned.contains(&name) {
                 return Err(parser.error(format!("label_format sets `{}` twice", excerpt(name))));
             }
+
             assigned.push(name);
             let name = parser.name()?;
             parser.attach().expect("=")?;
+
             match parser.attach().peek().kind {
                 Kind::Word => Ok((name, LabelSource::Rename(parser.name()?))),
                 _ => Ok((name, LabelSource::Template(parser.template()?))),
             }
         });
+
         assignments.map(Stage::LabelFormat)
     }
 
@@ -256,20 +261,25 @@ impl Parser<'_> {
             let filter = self.nested(Self::label_filter)?;
             return self.expect(")").map(|()| filter);
         }
-        let (operator, is_string) = (self.ahead(1).text, matches!(self.ahead(2).kind, Kind::String(_)));
+
+        let operator = self.ahead(1).text;
+        let is_string = matches!(self.ahead(2).kind, Kind::String(_));
         if MATCH_OPERATORS.contains(&operator) && (is_string || operator.ends_with('~')) {
             return self.matcher().map(LabelFilter::Text);
         }
+
         let name = self.name()?;
         let operator = self.take_any(COMPARISONS).ok_or_else(|| self.unexpected("a comparison"))?;
         if self.is("ip") && matches!(operator, "=" | "!=") {
             return Ok(LabelFilter::Ip { name, range: self.ip()?, is_negated: operator == "!=" });
         }
+
         let expected = match operator {
             "=" | "!=" => "a quoted string, a number, a duration or a size",
             _ => "a number, a duration or a size; compare strings with = or =~",
         };
         let (unit, limit) = self.signed_number().ok_or_else(|| self.unexpected(expected))?;
+
         let holds: fn(&f64, &f64) -> bool = match operator {
             "!=" => f64::ne,
             ">" => f64::gt,

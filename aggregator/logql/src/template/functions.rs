@@ -34,7 +34,8 @@ pub(crate) const FUNCTIONS: &[Function] = &[
         replace(&text(values, 2)?, &text(values, 0)?, &text(values, 1)?, usize::MAX, budget)
     }),
     plain("trunc", (2, 2), |_, values| {
-        let (count, text) = (integer(values, 0)?, text(values, 1)?);
+        let count = integer(values, 0)?;
+        let text = text(values, 1)?;
         let length = text.chars().count() as i64;
         Ok(if count < 0 { substring(&text, length + count, -1) } else { substring(&text, 0, count) })
     }),
@@ -112,7 +113,8 @@ pub(crate) const FUNCTIONS: &[Function] = &[
     plain("floor", (1, 1), |_, values| Ok(Value::Float(to_float(&one(values)).floor()))),
     plain("round", (2, 3), |_, values| {
         let scale = 10_f64.powf(integer(values, 1)? as f64);
-        let (scaled, threshold) = (to_float(&one(values)) * scale, values.get(2).map_or(0.5, to_float));
+        let scaled = to_float(&one(values)) * scale;
+        let threshold = values.get(2).map_or(0.5, to_float);
         Ok(Value::Float(if scaled.fract() >= threshold { scaled.ceil() } else { scaled.floor() } / scale))
     }),
     plain("bytes", (1, 1), |_, values| Unit::Bytes.parse(&text(values, 0)?).map(Value::Float)),
@@ -183,7 +185,8 @@ fn indent(values: &[Value], start: &str, budget: &Budget) -> Outcome {
 
 /// Pads or cuts a string to a width.
 fn align(values: &[Value], is_left: bool, budget: &Budget) -> Outcome {
-    let (width, text) = (integer(values, 0)?, text(values, 1)?);
+    let width = integer(values, 0)?;
+    let text = text(values, 1)?;
     let length = text.chars().count() as i64;
     Ok(match (width > length, is_left) {
         _ if width < 0 => Value::Text(text),
@@ -196,7 +199,8 @@ fn align(values: &[Value], is_left: bool, budget: &Budget) -> Outcome {
 
 /// The characters from `start` to `end`. A negative bound is open.
 fn substring(text: &str, start: i64, end: i64) -> Value {
-    let (start, end) = (usize::try_from(start).unwrap_or(0), usize::try_from(end).unwrap_or(usize::MAX));
+    let start = usize::try_from(start).unwrap_or(0);
+    let end = usize::try_from(end).unwrap_or(usize::MAX);
     Value::text(text.chars().take(end).skip(start).collect::<String>())
 }
 

@@ -56,8 +56,10 @@ pub(crate) fn build(
             }
             rest = after;
         }
+
         labels.push(encode_labels(stream));
     }
+
     let min_ns = segments.iter().map(|segment| segment.min_ns).min().unwrap_or_default();
     let max_ns = segments.iter().map(|segment| segment.max_ns).max().unwrap_or_default();
     Ok((BlockName { number, min_ns, max_ns }, builder.finish(&labels)?))
@@ -66,7 +68,8 @@ pub(crate) fn build(
 /// Sorts streams by their labels, starting with the name that has the fewest values. Similar lines then compress
 /// together, and a selector reads few chunks.
 fn by_stream(segments: &[Arc<Segment>]) -> impl Iterator<Item = (&Labels, Entries<'_>)> {
-    let (mut numbers, mut entries) = (HashMap::new(), Vec::<Entries<'_>>::new());
+    let mut numbers = HashMap::new();
+    let mut entries = Vec::<Entries<'_>>::new();
     for segment in segments {
         let number = |labels| {
             let next = numbers.len();
@@ -78,17 +81,20 @@ fn by_stream(segments: &[Arc<Segment>]) -> impl Iterator<Item = (&Labels, Entrie
             entries[of_segment[stream]].push((order, entry));
         }
     }
+
     let mut numbers: Vec<(&Labels, usize)> = numbers.into_iter().collect();
     let mut values = HashMap::<&str, HashSet<&str>>::new();
     for (name, value) in numbers.iter().flat_map(|&(labels, _)| labels.iter()) {
         values.entry(name).or_default().insert(value);
     }
+
     numbers.sort_by_cached_key(|&(labels, _)| {
         let rank = |name: &str| (PLACE_LABELS.contains(&name), values.get(name).map(HashSet::len));
         let mut key: Vec<_> = labels.iter().map(|(name, value)| (rank(name), name, value)).collect();
         key.sort_unstable();
         key
     });
+
     numbers.into_iter().map(move |(labels, number)| (labels, std::mem::take(&mut entries[number])))
 }
 
@@ -116,9 +122,11 @@ struct Builder {
 
 impl Builder {
     fn new() -> io::Result<Builder> {
-        let (mut text_compressor, compressor) = (compressor(TEXT_LEVEL)?, compressor(COLUMN_LEVEL)?);
+        let mut text_compressor = compressor(TEXT_LEVEL)?;
+        let compressor = compressor(COLUMN_LEVEL)?;
         text_compressor.set_parameter(CParameter::HashLog(TEXT_HASH_BITS))?;
         text_compressor.set_parameter(CParameter::SearchLog(TEXT_SEARCH_BITS))?;
+
         let (frames, trailer, chunks, text, columns, runs, bytes) = Default::default();
         let fields = FieldBuilder::new();
         Ok(Builder {
@@ -147,6 +155,7 @@ impl Builder {
             run.min_ns = run.min_ns.min(entry.at_ns);
             run.max_ns = run.max_ns.max(entry.at_ns);
         }
+
         self.columns.push_run(entries, run.min_ns);
         self.runs.push(run);
     }
@@ -155,13 +164,16 @@ impl Builder {
         let frame = self.text_compressor.compress(&self.text)?;
         let text = (self.frames.len() as u64, frame.len());
         self.frames.extend_from_slice(&frame);
+
         let start = self.trailer.len();
         std::mem::take(&mut self.columns).write(&mut self.compressor, &mut self.trailer)?;
         append_checksum(&mut self.trailer, start);
+
         let columns = (start as u64, self.trailer.len() - start);
         let keys = keys::of(&self.text);
         let filter = Shape::of_text(keys.len(), frame.len());
         filter.write(&keys, &mut self.trailer);
+
         let fields = std::mem::replace(&mut self.fields, FieldBuilder::new());
         let fields = fields.write(frame.len(), &mut self.compressor, &mut self.trailer)?;
         let runs = std::mem::take(&mut self.runs);
@@ -173,6 +185,7 @@ impl Builder {
             runs,
             fields,
         });
+
         self.text.clear();
         self.bytes = 0;
         Ok(())
@@ -183,11 +196,14 @@ impl Builder {
         if !self.runs.is_empty() {
             self.end_chunk()?;
         }
+
         let length = |bytes: usize| u32::try_from(bytes).map(u32::to_le_bytes).map_err(io::Error::other);
         let Builder { mut compressor, mut frames, mut trailer, chunks, .. } = self;
         let streams = labels.iter().map(Vec::as_slice).collect();
         let index = Index { trailer_at: frames.len() as u64 + 8, streams, chunks }.encode();
-        let (start, compressed) = (trailer.len(), compressor.compress(&index)?);
+        let start = trailer.len();
+
+        let compressed = compressor.compress(&index)?;
         trailer.extend_from_slice(&compressed);
         trailer.extend(length(compressed.len())?);
         trailer.extend(length(index.len())?);

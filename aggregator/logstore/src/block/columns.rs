@@ -25,11 +25,13 @@ impl Columns {
     /// Appends the entries of one run, each with its order. `min_ns` is the time of the oldest.
     pub(crate) fn push_run(&mut self, entries: &[(u64, Entry<'_>)], min_ns: i64) {
         let [times, orders, shapes, metadata] = &mut self.0;
+
         // Timestamps that were parsed from text are often whole milliseconds or seconds.
         let divides =
             |unit: &i64| entries.iter().all(|(_, entry)| entry.at_ns.wrapping_sub(min_ns) % unit == 0);
         let unit = [1_000_000_000, 1_000_000, 1_000].into_iter().find(divides).unwrap_or(1);
         put_signed(times, unit);
+
         let mut previous = (0, 0);
         for (order, entry) in entries {
             let time = entry.at_ns.wrapping_sub(min_ns) / unit;
@@ -75,8 +77,8 @@ impl Columns {
     pub(crate) fn rows(&self, runs: &[Run]) -> Option<Rows<'_>> {
         let mut rows = Rows::default();
         rows.positions = self.positions(runs)?;
-        (rows.levels, rows.metadata) =
-            (self.levels(rows.positions.len())?, self.metadata(rows.positions.len())?);
+        rows.levels = self.levels(rows.positions.len())?;
+        rows.metadata = self.metadata(rows.positions.len())?;
         Some(rows)
     }
 
@@ -89,14 +91,20 @@ impl Columns {
         mut wanted: &[usize],
         mut visit: impl FnMut(usize, usize, &str),
     ) -> Option<()> {
-        let (mut shapes, mut rest, mut end_row) = (self.0[2].as_slice(), text, 0);
+        let mut shapes = self.0[2].as_slice();
+        let mut rest = text;
+        let mut end_row = 0;
         for (index, run) in runs.iter().enumerate() {
             if wanted.is_empty() {
                 break;
             }
-            let (text, first_row) = (rest.split_off(..run.text_bytes() as usize)?, end_row);
-            let (mut breaks, mut start) = (memchr::memchr_iter(b'\n', text), 0);
+
+            let text = rest.split_off(..run.text_bytes() as usize)?;
+            let first_row = end_row;
+            let mut breaks = memchr::memchr_iter(b'\n', text);
+            let mut start = 0;
             end_row += run.lines as usize;
+
             for row in first_row..end_row {
                 let shape: usize = take(&mut shapes)?;
                 let Some(next) = wanted.first().filter(|next| **next < end_row) else { continue };
@@ -113,10 +121,13 @@ impl Columns {
 
     /// The time and order of each entry. Like the other readers, it returns `None` if the parts do not fit together.
     fn positions(&self, runs: &[Run]) -> Option<Vec<(i64, u64)>> {
-        let (mut times, mut orders) = (self.0[0].as_slice(), self.0[1].as_slice());
+        let mut times = self.0[0].as_slice();
+        let mut orders = self.0[1].as_slice();
         let mut positions = Vec::with_capacity(self.0[2].len());
         for run in runs {
-            let (unit, mut at_ns, mut order) = (take_signed(&mut times)?, run.min_ns, 0_u64);
+            let unit = take_signed(&mut times)?;
+            let mut at_ns = run.min_ns;
+            let mut order = 0_u64;
             for _ in 0..run.lines {
                 at_ns = at_ns.wrapping_add(take_signed(&mut times)?.wrapping_mul(unit));
                 order = order.wrapping_add(take_wide(&mut orders)?);
@@ -127,8 +138,8 @@ impl Columns {
     }
 
     fn levels(&self, entries: usize) -> Option<Vec<Level>> {
-        let (mut shapes, level) =
-            (self.0[2].as_slice(), |shape: u64| Level::ALL[(shape % (1 << LEVEL_BITS)) as usize]);
+        let mut shapes = self.0[2].as_slice();
+        let level = |shape: u64| Level::ALL[(shape % (1 << LEVEL_BITS)) as usize];
         if shapes.len() == entries {
             return Some(shapes.iter().map(|shape| level((*shape).into())).collect());
         }
@@ -152,14 +163,20 @@ impl Columns {
         next_match: impl Fn(usize) -> usize,
         mut visit: impl FnMut(usize, u64, Entry<'_>),
     ) -> Option<()> {
-        let (mut shapes, mut metadata) = (self.0[2].as_slice(), self.0[3].as_slice());
-        let (mut breaks, mut start) = (memchr::memchr_iter(b'\n', text.as_bytes()), 0);
-        let (mut positions, mut found) = (self.positions(runs)?.into_iter(), next_match(0));
+        let mut shapes = self.0[2].as_slice();
+        let mut metadata = self.0[3].as_slice();
+        let mut breaks = memchr::memchr_iter(b'\n', text.as_bytes());
+        let mut start = 0;
+        let mut positions = self.positions(runs)?.into_iter();
+
+        let mut found = next_match(0);
         for (index, run) in runs.iter().enumerate() {
             for (at_ns, order) in positions.by_ref().take(run.lines as usize) {
                 let shape: usize = take(&mut shapes)?;
-                let (end, level) = (breaks.nth(shape >> LEVEL_BITS)?, Level::ALL[shape % (1 << LEVEL_BITS)]);
-                let (line, metadata) = (text.get(start..end)?, Metadata(take_text(&mut metadata)?));
+                let end = breaks.nth(shape >> LEVEL_BITS)?;
+                let level = Level::ALL[shape % (1 << LEVEL_BITS)];
+                let line = text.get(start..end)?;
+                let metadata = Metadata(take_text(&mut metadata)?);
                 if found <= end {
                     visit(index, order, Entry { at_ns, level, line, metadata });
                     found = next_match(end + 1);

@@ -43,7 +43,9 @@ impl Shape {
     }
 
     pub(crate) fn encode(self, out: &mut Vec<u8>) {
-        [self.pages, self.page_bytes, self.hashes].into_iter().for_each(|value| put(out, value as u64));
+        for value in [self.pages, self.page_bytes, self.hashes] {
+            put(out, value as u64);
+        }
     }
 
     pub(crate) fn decode(rest: &mut &[u8]) -> Option<Shape> {
@@ -63,7 +65,8 @@ impl Shape {
 
     /// Where a key's page and its checksum are in the filter.
     pub(crate) fn page_range(self, key: u32) -> Range<usize> {
-        let (page, stride) = (self.page(key), self.page_bytes + CHECKSUM_BYTES);
+        let page = self.page(key);
+        let stride = self.page_bytes + CHECKSUM_BYTES;
         page * stride..(page + 1) * stride
     }
 
@@ -81,7 +84,9 @@ impl Shape {
         let mut pages = vec![0_u8; self.pages * self.page_bytes];
         for key in keys {
             let start = self.page(*key) * self.page_bytes;
-            self.bits(*key).for_each(|(byte, mask)| pages[start + byte] |= mask);
+            for (byte, mask) in self.bits(*key) {
+                pages[start + byte] |= mask;
+            }
         }
         for page in pages.chunks(self.page_bytes) {
             let start = out.len();

@@ -68,14 +68,23 @@ impl Chunk {
 
     fn encode(&self, out: &mut Vec<u8>) {
         let Chunk { text, text_checksum, columns, filter, runs, .. } = self;
-        [text.0, columns.0, u64::from(*text_checksum)].into_iter().for_each(|value| put(out, value));
-        [text.1, columns.1].into_iter().for_each(|value| put(out, value as u64));
+        for value in [text.0, columns.0, u64::from(*text_checksum)] {
+            put(out, value);
+        }
+
+        for value in [text.1, columns.1] {
+            put(out, value as u64);
+        }
+
         filter.encode(out);
         put(out, runs.len() as u64);
+
         let mut previous = (0, 0);
         for run in runs {
             let counts = [(run.stream - previous.0) as u64, run.lines, run.bytes, run.levels.0.into()];
-            counts.into_iter().for_each(|value| put(out, value));
+            for value in counts {
+                put(out, value);
+            }
             put_signed(out, run.min_ns.wrapping_sub(previous.1));
             put_signed(out, run.max_ns.wrapping_sub(run.min_ns));
             previous = (run.stream, run.min_ns);
@@ -83,14 +92,21 @@ impl Chunk {
     }
 
     fn decode(rest: &mut &[u8], streams: usize) -> Option<Chunk> {
-        let (text_at, columns_at, text_checksum) = (take(rest)?, take(rest)?, take(rest)?);
-        let (text, columns) = ((text_at, take(rest)?), (columns_at, take(rest)?));
+        let text_at = take(rest)?;
+        let columns_at = take(rest)?;
+        let text_checksum = take(rest)?;
+        let text = (text_at, take(rest)?);
+        let columns = (columns_at, take(rest)?);
         let filter = Shape::decode(rest)?;
-        let (mut stream, mut min_ns) = (0_usize, 0_i64);
+        let mut stream = 0_usize;
+        let mut min_ns = 0_i64;
         let runs = take_list(rest, |rest| {
             stream = stream.checked_add(take(rest)?).filter(|stream| *stream < streams)?;
-            let (lines, bytes, levels) = (take(rest)?, take(rest)?, LevelSet(take(rest)?));
+            let lines = take(rest)?;
+            let bytes = take(rest)?;
+            let levels = LevelSet(take(rest)?);
             min_ns = min_ns.wrapping_add(take_signed(rest)?);
+
             Some(Run {
                 stream,
                 lines,
@@ -100,6 +116,7 @@ impl Chunk {
                 levels,
             })
         })?;
+
         Some(Chunk { text, text_checksum, columns, filter, runs, fields: None })
     }
 
@@ -133,17 +150,27 @@ impl<'a> Index<'a> {
         let mut out = Vec::new();
         put(&mut out, self.trailer_at);
         put(&mut out, self.streams.len() as u64);
-        self.streams.iter().for_each(|labels| put_bytes(&mut out, labels));
+
+        for labels in &self.streams {
+            put_bytes(&mut out, labels);
+        }
+
         put(&mut out, self.chunks.len() as u64);
-        self.chunks.iter().for_each(|chunk| chunk.encode(&mut out));
+        for chunk in &self.chunks {
+            chunk.encode(&mut out);
+        }
+
         put(&mut out, FIELDS_VERSION);
-        self.chunks.iter().for_each(|chunk| chunk.encode_fields(&mut out));
+        for chunk in &self.chunks {
+            chunk.encode_fields(&mut out);
+        }
         out
     }
 
     pub(crate) fn decode(mut encoded: &'a [u8]) -> Option<Index<'a>> {
         let rest = &mut encoded;
-        let (trailer_at, streams) = (take(rest)?, take_list(rest, take_bytes)?);
+        let trailer_at = take(rest)?;
+        let streams = take_list(rest, take_bytes)?;
         let mut chunks = take_list(rest, |rest| Chunk::decode(rest, streams.len()))?;
         if take(rest) == Some(FIELDS_VERSION) {
             // From a malformed entry on, chunks have no field index.

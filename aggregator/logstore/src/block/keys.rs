@@ -14,7 +14,8 @@ const SEPARATOR: u8 = 0;
 const HEX: u8 = 1;
 const OTHER: u8 = 2;
 const CLASSES: [u8; 256] = {
-    let (mut classes, mut byte) = ([SEPARATOR; 256], 0);
+    let mut classes = [SEPARATOR; 256];
+    let mut byte = 0;
     while byte < 256 {
         classes[byte] = match byte as u8 {
             b'0'..=b'9' | b'a'..=b'f' | b'A'..=b'F' | b'-' => HEX,
@@ -51,12 +52,14 @@ pub(crate) fn of_needle(needle: &str) -> Vec<u32> {
 
 /// The distinct keys of a text.
 pub(crate) fn of(text: &[u8]) -> Vec<u32> {
-    let (mut keys, mut hashes) = (Vec::new(), Vec::new());
+    let mut keys = Vec::new();
+    let mut hashes = Vec::new();
     let mut recent: Vec<&[u8]> = vec![&[]; 1 << RECENT_WORDS_BITS];
     for word in text.split(|byte| CLASSES[usize::from(*byte)] == SEPARATOR) {
         let (Some(first), Some(last)) = (word.first_chunk::<GRAM_BYTES>(), word.last_chunk()) else {
             continue;
         };
+
         let ends = u64::from(u32::from_le_bytes(*first)) << 32 | u64::from(u32::from_le_bytes(*last));
         let slot = &mut recent[(mix(ends ^ word.len() as u64) >> (64 - RECENT_WORDS_BITS)) as usize];
         if std::mem::replace(slot, word) == word {
@@ -69,13 +72,15 @@ pub(crate) fn of(text: &[u8]) -> Vec<u32> {
             add_minimizers(word, &mut hashes, &mut keys);
         }
     }
+
     keys.sort_unstable();
     keys.dedup();
     keys
 }
 
 fn add_grams(word: &[u8], keys: &mut Vec<u32>) {
-    let (mut gram, mut others) = (0_u32, 0_u8);
+    let mut gram = 0_u32;
+    let mut others = 0_u8;
     for (at, byte) in word.iter().enumerate() {
         gram = gram << 8 | u32::from(byte.to_ascii_lowercase());
         others = others << 1 | u8::from(CLASSES[usize::from(*byte)] == OTHER);
@@ -92,6 +97,7 @@ fn add_minimizers(word: &[u8], hashes: &mut Vec<u64>, keys: &mut Vec<u32>) {
         gram = gram << 8 | u64::from(byte.to_ascii_lowercase());
         (gram & ((1 << (8 * MINIMIZER_BYTES)) - 1)).wrapping_mul(MULTIPLIER)
     }));
+
     let mut previous = None;
     for window in hashes[MINIMIZER_BYTES - 1..].windows(WINDOW_BYTES - MINIMIZER_BYTES + 1) {
         let smallest = window.iter().copied().fold(u64::MAX, u64::min);

@@ -125,9 +125,11 @@ impl ChunkReader {
         self.text.clear();
         self.text.reserve(chunk.text_bytes().min(PLAIN_BYTES_MAX as u64) as usize);
         self.decompressor.decompress_to_buffer(&frame, &mut self.text)?;
+
         if !needles.matches(&self.text) {
             return Ok(());
         }
+
         let columns = self.read_columns(block, index, chunk)?;
         let parts = columns.zip(str::from_utf8(&self.text).ok());
         parts
@@ -139,7 +141,8 @@ impl ChunkReader {
 
     /// The first bytes of a chunk's text.
     pub(crate) fn text(&mut self, block: &BlockFile, chunk: &Chunk, bytes: u64) -> io::Result<&[u8]> {
-        let (frame, bytes) = (block.read_text(chunk)?, bytes.min(PLAIN_BYTES_MAX as u64) as usize);
+        let frame = block.read_text(chunk)?;
+        let bytes = bytes.min(PLAIN_BYTES_MAX as u64) as usize;
         let decoder = self.decoder.take().map_or_else(Decoder::new, Ok)?;
         let decoder = self.decoder.insert(decoder);
         decoder.reinit()?;

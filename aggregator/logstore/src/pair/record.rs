@@ -36,6 +36,7 @@ impl Record {
                 io::Error::from(error)
             })
         };
+
         shared.disk.read(&path, FILE_BYTES_MAX).and_then(parse).unwrap_or_else(|error| {
             let mut record = Record::default();
             if error.kind() != io::ErrorKind::NotFound {
@@ -66,8 +67,10 @@ impl TimeRanges {
         if new.is_empty() || self.0.iter().any(|range| range.start <= new.start && new.end <= range.end) {
             return false;
         }
+
         self.0.push(new);
         self.0.sort_by_key(|range| range.start);
+
         let mut excess = self.0.len().saturating_sub(RANGES_MAX);
         self.0.dedup_by(|later, earlier| {
             let is_merged = later.start <= earlier.end || std::mem::take(&mut excess) > 0;

@@ -52,6 +52,7 @@ impl Follower {
                 snapshot.head_pages(start.order).last().map_or(start, |page| page.end)
             }
         };
+
         self.commit(cursor).map(|()| cursor)
     }
 
@@ -81,7 +82,9 @@ impl Follower {
         if cursor.place() > 0 {
             for page in self.read(Cursor::after_block(cursor.block()))? {
                 let before = with_labels(&page.batch).zip(page.first_order..cursor.order);
-                before.for_each(|((labels, entry), _)| visit(labels, entry));
+                for ((labels, entry), _) in before {
+                    visit(labels, entry);
+                }
             }
         }
         Ok(())
@@ -144,11 +147,15 @@ impl Snapshot {
     fn block_pages(&self, block: &Block, order: u64) -> io::Result<(Vec<Page>, u64)> {
         let file = self.open(block)?;
         let index = file.index()?;
-        let (mut batch, mut orders, mut unreadable) = (Batch::default(), Vec::new(), 0);
+        let mut batch = Batch::default();
+        let mut orders = Vec::new();
+        let mut unreadable = 0;
         let streams = Selection::new(&|_| true).of(&index);
+
         let numbers: Vec<_> =
             streams.iter().map(|labels| labels.as_ref().map(|labels| batch.stream(labels))).collect();
-        let (mut reader, mut needles) = (ChunkReader::new()?, Needles::new(&[]));
+        let mut reader = ChunkReader::new()?;
+        let mut needles = Needles::new(&[]);
         for chunk in &index.chunks {
             let read = reader.read(&file, &index, chunk, &mut needles, |run, own, entry| {
                 if let Some(stream) = numbers[chunk.runs[run].stream].filter(|_| own >= order) {
@@ -163,6 +170,7 @@ impl Snapshot {
                 read => read?,
             }
         }
+
         let mut entries: Vec<_> = with_labels(&batch).zip(orders).collect();
         entries.sort_unstable_by_key(|(_, order)| *order);
         Ok((paginate(entries.into_iter()), unreadable))
@@ -184,12 +192,15 @@ fn with_labels(batch: &Batch) -> impl Iterator<Item = (&Labels, Entry<'_>)> {
 }
 
 fn paginate<'a>(entries: impl Iterator<Item = ((&'a Labels, Entry<'a>), u64)>) -> Vec<Page> {
-    let (mut pages, mut page, mut entries) = (Vec::new(), Page::default(), entries.peekable());
+    let mut pages = Vec::new();
+    let mut page = Page::default();
+    let mut entries = entries.peekable();
     while let Some(((labels, entry), order)) = entries.next() {
         if page.batch.is_empty() {
             page.first_order = order;
         }
-        let (known, stream) = (page.batch.streams().len(), page.batch.stream(labels));
+        let known = page.batch.streams().len();
+        let stream = page.batch.stream(labels);
         if stream == known {
             page.label_bytes += labels.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>();
         }

@@ -51,7 +51,8 @@ pub(super) struct Failure {
 
 impl Failure {
     pub(super) fn warning(&self) -> String {
-        let (from, to) = (WallTime(self.range.start), WallTime(self.range.end));
+        let from = WallTime(self.range.start);
+        let to = WallTime(self.range.end);
         format!(
             "log lines from {from} to {to} may be missing (takeover): another leader exported them to Loki, and {}",
             self.reason
@@ -68,15 +69,18 @@ impl Snapshot {
         visitor: &mut dyn Visitor,
         stats: &mut ScanStats,
     ) -> io::Result<()> {
-        let (mut ranges, visitor) = (self.remote_ranges(&scan.range), RefCell::new(visitor));
+        let mut ranges = self.remote_ranges(&scan.range);
+        let visitor = RefCell::new(visitor);
+
         if scan.direction == Direction::Backward {
             ranges.reverse();
         }
+
         for mut range in ranges {
             let flow = |range: &Range<i64>| visitor.borrow_mut().before(range.start, range.end - 1);
             while !range.is_empty() && flow(&range) == Flow::Read {
-                let (scan, is_cancelled) =
-                    (Scan { range: range.clone(), ..scan.clone() }, || flow(&range) == Flow::Stop);
+                let scan = Scan { range: range.clone(), ..scan.clone() };
+                let is_cancelled = || flow(&range) == Flow::Stop;
                 let page = self.ask_remote(&range, |remote| remote.page(matchers, &scan, &is_cancelled));
                 let RemotePage { batch, rest, warnings } = page.unwrap_or_else(|failure| RemotePage {
                     warnings: vec![failure.warning()],
@@ -137,10 +141,12 @@ impl Snapshot {
         for (at, (_, entry)) in copies.lines.iter().enumerate() {
             copies.by_time.entry(entry.at_ns).or_default().entry(entry.line).or_default().push(at);
         }
+
         // Not by level, because the remote store may have detected another one.
         let local =
             Scan { needles: scan.needles, ..Scan::new(scan.streams, min_ns..max_ns.saturating_add(1)) };
         self.scan(&local, &mut copies)?;
+
         let mut previous = (i64::MIN, FIRST_ORDER);
         for ((stream, entry), is_local) in page.entries().zip(copies.is_local) {
             // The order must not depend on where the page begins, because clients page by it.

@@ -52,8 +52,11 @@ pub(super) fn run(
     if scan.range.is_empty() {
         return Ok(ScanStats::default());
     }
-    let (selection, needles) = (Selection::new(scan.streams), Needles::new(scan.needles));
-    let (reader, stats) = (ChunkReader::new()?, ScanStats::default());
+
+    let selection = Selection::new(scan.streams);
+    let needles = Needles::new(scan.needles);
+    let reader = ChunkReader::new()?;
+    let stats = ScanStats::default();
     let hints = visitor.hints();
     let labels = hints.labels.iter().map(|(name, value)| LabelKeys::new(name, value)).collect();
     let mut scanner =
@@ -64,11 +67,13 @@ pub(super) fn run(
              free disk space"
         ));
     }
+
     let blocks = snapshot.blocks_in(&scan.range);
     let blocks = blocks.map(|block| ((block.name.min_ns, block.name.max_ns), Source::Block(block)));
     let segments = snapshot.segments_in(&scan.range).filter(|segment| segment.levels.0 & scan.levels.0 != 0);
     let segments = segments.map(|segment| ((segment.min_ns, segment.max_ns), Source::Segment(segment)));
     let whole = SHARED_BLOCKS + 1..=snapshot.blocks_in(&scan.range).count().saturating_sub(SHARED_BLOCKS);
+
     let sources = sorted(blocks.chain(segments), scan.direction).into_iter().enumerate();
     let mut blocks_seen = 0;
     for (number, (times, source)) in
@@ -120,8 +125,10 @@ impl Scanner<'_> {
         if !selected.contains(&true) {
             return;
         }
+
         self.stats.chunks += 1;
         self.stats.lines += batch.len() as u64;
+
         for ((stream, entry), order) in batch.entries().zip(*first_order..) {
             self.stats.bytes += entry.line.len() as u64;
             // A visitor's own filter costs less than testing each line for the needles.
@@ -136,9 +143,11 @@ impl Scanner<'_> {
         if scan.range.is_empty() {
             return Ok(Flow::Read);
         }
+
         let file = self.snapshot.open(block)?;
         let index = file.index()?;
         let selected = self.selection.of(&index);
+
         let is_relevant = |run: &&Run| {
             selected[run.stream].is_some() && run.overlaps(&scan.range) && run.levels.0 & scan.levels.0 != 0
         };
@@ -161,13 +170,16 @@ impl Scanner<'_> {
                         && self.labels.iter().all(may_have) => {}
                 Flow::Read | Flow::Skip => continue,
             }
+
             let mut ranges = self.hints.numbers.iter().filter(|range| !is_in_streams(&range.name));
             if ranges.any(|range| self.reader.rules_out(&file, &index, chunk, range) == Some(true)) {
                 continue;
             }
+
             self.stats.chunks += 1;
             self.stats.lines += chunk.lines();
             self.claims.count_read();
+
             let of_runs: Vec<Option<&Labels>> =
                 chunk.runs.iter().map(|run| selected[run.stream].as_ref()).collect();
             let read = self.rows(&file, &index, chunk, &of_runs, scan).unwrap_or_else(|| {
@@ -197,25 +209,32 @@ impl Scanner<'_> {
     ) -> Option<io::Result<()>> {
         let fields = self.reader.fields(file, index, chunk, self.hints.rows.as_ref()?)?;
         let columns = self.reader.columns(file, index, chunk)?;
-        let (mut rows, mut start) = (columns.rows(&chunk.runs)?, 0);
-        (rows.fields, rows.range) = (fields, scan.range.clone());
+        let mut rows = columns.rows(&chunk.runs)?;
+        let mut start = 0;
+        rows.fields = fields;
+        rows.range = scan.range.clone();
+
         for (run, labels) in chunk.runs.iter().zip(of_runs) {
             let end = start + run.lines as usize;
             rows.runs.extend(labels.map(|labels| (labels, start..end)));
             start = end;
         }
+
         let wanted = self.visitor.rows(&rows);
         let Some(last) = wanted.last() else { return Some(Ok(())) };
         let bytes = chunk.text_bytes_through(*last as u64);
         self.stats.bytes += bytes;
+
         let visit = |run: usize, row: usize, line: &str| {
-            let ((at_ns, order), metadata) = (rows.positions[row], rows.metadata.get(row).copied());
+            let (at_ns, order) = rows.positions[row];
+            let metadata = rows.metadata.get(row).copied();
             let entry =
                 Entry { at_ns, level: rows.levels[row], line, metadata: metadata.unwrap_or_default() };
             if let Some(labels) = of_runs[run].filter(|_| is_wanted(scan, &entry)) {
                 self.visitor.entry(labels, order, entry);
             }
         };
+
         let text = self.reader.text(file, chunk, bytes);
         Some(text.and_then(|text| {
             columns.lines(text, &chunk.runs, &wanted, visit).ok_or_else(|| corrupt("a chunk"))

@@ -53,7 +53,9 @@ impl Claims<'_> {
 
     /// Whether this thread is the first to reach a chunk of a block or segment.
     pub(super) fn take(&self, source: usize, chunk: usize) -> bool {
-        let (Progress { next, lead, unread }, place) = (self.progress, (source as u64) << 32 | chunk as u64);
+        let Progress { next, lead, unread } = self.progress;
+        let place = (source as u64) << 32 | chunk as u64;
+
         if !self.is_helper {
             lead.store(0, Ordering::Relaxed);
         }
@@ -66,6 +68,7 @@ impl Claims<'_> {
         if self.is_helper && self.has_block.get() {
             unread.store(place + 1, Ordering::Relaxed);
         }
+
         self.has_block.get() || next.fetch_max(place + 1, Ordering::Relaxed) <= place
     }
 
@@ -78,7 +81,8 @@ impl Claims<'_> {
 
     /// Whether a block has chunks for this thread. Both threads must agree on `is_whole`, which is false for source 0.
     pub(super) fn enter_block(&self, source: usize, is_whole: bool) -> bool {
-        let (Progress { next, unread, .. }, start) = (self.progress, (source as u64) << 32);
+        let Progress { next, unread, .. } = self.progress;
+        let start = (source as u64) << 32;
         let end = start + (1 << 32);
         if self.has_left.get() || !is_whole {
             return !self.has_left.get() && next.load(Ordering::Relaxed) < end;
@@ -105,11 +109,13 @@ pub(super) fn run(
     visitor: &mut dyn Visitor,
     helper: Helper<'_>,
 ) -> io::Result<ScanStats> {
-    let (progress, shared) = (&Progress::default(), &snapshot.shared);
+    let progress = &Progress::default();
+    let shared = &snapshot.shared;
     let claims = Claims::new(progress);
     let in_blocks = snapshot.blocks_in(&scan.range).map(|block| block.bytes as usize);
     let bytes: usize =
         in_blocks.chain(snapshot.segments_in(&scan.range).map(|segment| segment.bytes())).sum();
+
     let permit = shared.helpers.try_acquire().ok().filter(|_| bytes >= CHUNKS_MIN * shared.sizes.chunk_bytes);
     let Some(permit) = permit else { return scan::run(snapshot, scan, visitor, &claims) };
     let Scan { range, direction, needles, levels, .. } = scan.clone();
@@ -117,23 +123,26 @@ pub(super) fn run(
         // If this fails, the thread already has a lower priority.
         rustix::process::setpriority_process(None, HELPER_NICE).ok();
         let streams = |labels: &Labels| is_selected(matchers, labels);
-        let (scan, mut stats) =
-            (Scan { streams: &streams, range, direction, needles, levels }, ScanStats::default());
+        let scan = Scan { streams: &streams, range, direction, needles, levels };
+        let mut stats = ScanStats::default();
         let claims = Claims { is_helper: true, ..Claims::new(progress) };
         // A scan that fails has taken no chunk.
         helper(&mut |visitor| stats = scan::run(snapshot, &scan, visitor, &claims).unwrap_or_default());
         drop(permit);
         stats
     };
+
     thread::scope(|scope| {
         // Without the helper, this thread reads every chunk.
         let thread = thread::Builder::new().name("log-helper".to_owned()).spawn_scoped(scope, help).ok();
         let own = scan::run(snapshot, scan, visitor, &claims);
         progress.next.store(u64::MAX, Ordering::Relaxed);
+
         let helped =
             thread.map(|thread| thread.join().map_err(|_| io::Error::other("a helper thread panicked")));
         let mut stats = own?;
         stats.add(helped.transpose()?.unwrap_or_default());
+
         let unread = progress.unread.load(Ordering::Relaxed);
         if unread > 0 {
             progress.next.store(unread, Ordering::Relaxed);

@@ -24,6 +24,7 @@ impl Snapshot {
                 && pair.push_warnings(&range).is_empty()
                 && pair.resend_warning(&self.shared).is_none()
         });
+
         let is_complete = self.resets.is_empty()
             && self.evicted_ns.is_none_or(|until_ns| until_ns < range.start)
             && !self.blocks_in(&range).any(|block| block.is_damage_logged.load(Ordering::Relaxed));

@@ -30,6 +30,7 @@ impl Writer {
         let Some(origin) = &request.origin else { return 0 };
         let stored =
             self.deliveries.watermark(&origin.node, origin.spool_id).map(|mark| (mark.sequence, mark.digest));
+
         let staged = group.digests.iter().filter_map(|(id, digest)| match id {
             BatchId::Agent { node, spool_id, sequence }
                 if *spool_id == origin.spool_id && *node == origin.node =>
@@ -73,9 +74,11 @@ impl Writer {
         if origin.sequence > mark.sequence || age_ns <= AHEAD_NS_MAX.cast_unsigned() {
             return None;
         }
+
         let arrived_ns = limits.latest_now_ns.saturating_sub_unsigned(age_ns);
         let later =
             arrived_ns.saturating_add(AHEAD_NS_MAX)..limits.latest_now_ns.saturating_add(AHEAD_NS_MAX);
+
         let batch = Batch::decode(encoded).ok()?;
         let (oldest_ns, _) = batch.times()?;
         let is_new = batch.entries().any(|(_, entry)| later.contains(&entry.at_ns));

@@ -46,6 +46,7 @@ fn explains(source: &RoutedAlert, target: &RoutedAlert) -> bool {
 
 fn reports_same_problem(source: &RoutedAlert, target: &RoutedAlert) -> bool {
     let [own, other] = [source, target].map(|case| annotation(&case.alert, GROUP).split_whitespace());
+
     // A finding says more than a count of log lines.
     let [first, second] = [source, target].map(|RoutedAlert { alert, .. }| {
         let is_finding = !alert.labels.get("finding").is_empty();
@@ -58,7 +59,9 @@ fn reports_same_problem(source: &RoutedAlert, target: &RoutedAlert) -> bool {
             alert.labels.get("alertname"),
         )
     });
+
     let subject = source.alert.labels.get("subject");
+
     // This subject is a number of replicas, and names no part.
     let is_count = |case: &RoutedAlert| case.alert.labels.get("finding") == "replica_missing";
     let is_same_part = !["", "server"].contains(&subject) && subject == target.alert.labels.get("subject");

@@ -29,6 +29,7 @@ impl Dispatcher {
         if !drafts.iter().any(is_repeated) {
             return drafts;
         }
+
         let mut pending: BTreeMap<&Arc<str>, BTreeMap<&Arc<str>, &Arc<str>>> = BTreeMap::new();
         for (_, queued) in self.outbox.waiting().filter(|(_, queued)| queued.reports_firing()) {
             let Page { receiver, incident, .. } = &queued.page;
@@ -39,6 +40,7 @@ impl Dispatcher {
                 pending.entry(key).or_default().entry(receiver).or_insert(incident);
             }
         }
+
         let (repeated, mut drafts): (Vec<Draft>, Vec<Draft>) = drafts.into_iter().partition(is_repeated);
         let mut addressed: BTreeMap<(Kind, i64), BTreeMap<_, &Arc<str>>> = BTreeMap::new();
         for draft in &repeated {
@@ -52,9 +54,12 @@ impl Dispatcher {
                 }
             }
         }
+
         for ((kind, count), all) in addressed {
             let mut pages = Grouped::default();
-            all.into_iter().for_each(|((receiver, key), incident)| pages.add(receiver, incident, key));
+            for ((receiver, key), incident) in all {
+                pages.add(receiver, incident, key);
+            }
             drafts.extend(pages.drafts(kind, count));
         }
         drafts
@@ -67,6 +72,7 @@ impl Dispatcher {
         let begun =
             rows.iter().filter(|_| kind == Kind::Resolved).filter_map(|case| case.told.get(&receiver));
         let begun = begun.map(|delivery| &*delivery.page);
+
         // A case that moved to another incident counts its reminders from one again, and may rise more than once.
         let is_rise = kind == Kind::Firing && count != 0;
         let moved = rows.iter().filter(|case| is_rise || case.incident != incident);
@@ -90,6 +96,7 @@ impl Dispatcher {
             thread: None,
             is_possible_duplicate: false,
         };
+
         QueuedPage::new(page, cases)
     }
 
@@ -120,6 +127,7 @@ impl Dispatcher {
             is_durable: queued.is_kept,
             ..queued.page.clone()
         };
+
         let listed: BTreeSet<&Arc<str>> = queued.cases.iter().collect();
         let others = open.filter(|(key, ..)| !listed.contains(key));
         let others: Vec<Arc<Alert>> = others.map(|(_, case, _)| case.alert.clone()).collect();
@@ -142,6 +150,7 @@ impl Dispatcher {
                 page.alerts.splice(..0, self.superseded(queued));
             }
         }
+
         if queued.reports_firing() {
             self.state.lead_first(&page.incident, &mut page.alerts);
         }
@@ -178,7 +187,8 @@ impl Dispatcher {
             for labels in
                 delivery.into_iter().flat_map(DeliveryState::superseded).filter(|old| *old != alert.labels)
             {
-                let (state, resolved) = (AlertState::Resolved, Some((queued.page.at, Ending::RuleGone)));
+                let state = AlertState::Resolved;
+                let resolved = Some((queued.page.at, Ending::RuleGone));
                 ended.push(Arc::new(Alert { labels, state, resolved, ..(**alert).clone() }));
             }
         }
@@ -196,7 +206,9 @@ impl Dispatcher {
                 let stale = stale.filter(|(_, _, delivery)| delivery.thread.as_ref() != thread);
                 for key in stale.map(|(key, ..)| key.clone()).collect::<Vec<_>>() {
                     let delivery = self.state.cases.change(&key).and_then(|case| case.told.get_mut(receiver));
-                    delivery.into_iter().for_each(|delivery| delivery.thread = thread.cloned());
+                    if let Some(delivery) = delivery {
+                        delivery.thread = thread.cloned();
+                    }
                 }
             }
             // The severity may have risen while the page was queued.
@@ -205,7 +217,9 @@ impl Dispatcher {
                     if self.state.cases.get(key).is_some_and(|case| case.alert.labels != sent.labels) {
                         let delivery =
                             self.state.cases.change(key).and_then(|case| case.told.get_mut(receiver));
-                        delivery.into_iter().for_each(|delivery| delivery.supersede(&sent.labels));
+                        if let Some(delivery) = delivery {
+                            delivery.supersede(&sent.labels);
+                        }
                     }
                 }
             }

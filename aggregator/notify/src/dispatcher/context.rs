@@ -86,7 +86,8 @@ impl Dispatcher {
                 && let Some(current) = snapshot.get(&case.alert.id)
             {
                 let alert = Arc::make_mut(&mut case.alert);
-                (alert.annotations, alert.value) = (current.annotations.clone(), current.value);
+                alert.annotations = current.annotations.clone();
+                alert.value = current.value;
             }
         }
         self.set_lapsed(snapshot.lapsed.clone());

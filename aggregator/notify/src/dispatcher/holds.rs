@@ -24,12 +24,16 @@ impl Dispatcher {
                 _ => {}
             }
         }
+
         for (_, queued) in self.outbox.waiting().filter(|(_, queued)| queued.reports_firing()) {
             let policy = self.terms.receivers.get(&queued.page.receiver);
             let hold = policy.and_then(|policy| self.outbox.hold(queued, policy, now));
             holds.add_page(queued, hold, &self.holds, now);
         }
-        holds.new_since(&self.holds, now).for_each(|(subject, hold)| self.trail.hold(subject, hold));
+
+        for (subject, hold) in holds.new_since(&self.holds, now) {
+            self.trail.hold(subject, hold);
+        }
         self.holds = holds;
     }
 }

@@ -26,6 +26,7 @@ impl Dispatcher {
         if unstored.is_empty() {
             return Vec::new();
         }
+
         let mut ended = self.clone();
         for (number, queued) in self.outbox.waiting().filter(|(_, queued)| queued.reports_firing()) {
             let is_in_flight = self.outbox.in_flight().any(|flying| flying == *number);
@@ -34,6 +35,7 @@ impl Dispatcher {
                 ..queued.clone()
             });
         }
+
         let mut pages = Grouped::default();
         for key in &unstored {
             let Some(case) = ended.state.cases.change(key) else { continue };
@@ -44,6 +46,7 @@ impl Dispatcher {
                 pages.add(receiver, &delivery.incident, key);
             }
         }
+
         let queued = pages.drafts(Kind::Resolved, 0).into_iter().map(|draft| ended.write(draft, UNDATED));
         let complete = |queued: QueuedPage| {
             let mut page = ended.page(&queued);
@@ -76,7 +79,8 @@ impl Dispatcher {
 
 /// Ends an alert without claiming a recovery.
 fn withdraw(alert: &mut Alert) {
-    (alert.state, alert.resolved) = (AlertState::Resolved, Some((UNDATED, Ending::RuleGone)));
+    alert.state = AlertState::Resolved;
+    alert.resolved = Some((UNDATED, Ending::RuleGone));
     alert.annotations.retain(|(name, _)| !MESSAGES.contains(&&**name));
     alert.annotations.insert(0, ("summary".into(), WITHDRAWN.into()));
 }

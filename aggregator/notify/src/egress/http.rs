@@ -60,12 +60,14 @@ impl Egress {
             (CONTENT_LENGTH, HeaderValue::from(message.body.len())),
         ]);
         headers.extend(message.headers);
+
         let request = route.request(message.method, headers, message.body.into());
         let request = request.map_err(|source| EgressError::Request { host: host.clone(), source })?;
         let mut connection = route.connect(&mut EgressConnector(self)).await?;
         let response = within(self.timeout, ANSWERING, host, connection.send(request)).await?;
         let (head, incoming) =
             response.map_err(|error| EgressConnector::http_error(host, error))?.into_parts();
+
         // The body may break, stall or never end: the status has already decided the outcome.
         let mut body = Vec::new();
         tokio::time::timeout(BODY_TIMEOUT, connection.read_start(incoming, &mut body, BODY_BYTES_MAX))

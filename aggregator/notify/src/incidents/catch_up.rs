@@ -94,6 +94,7 @@ impl CatchUp {
                 {
                     continue;
                 }
+
                 let may_deliver = |name: &Arc<str>| *name == receiver || !deliveries.failing.contains(name);
                 if deliveries.with_stand_ins(&receiver).any(|name| queued.contains(name) && may_deliver(name))
                 {
@@ -101,6 +102,7 @@ impl CatchUp {
                     is_waiting = true;
                     continue;
                 }
+
                 if drafted.insert((id, receiver.clone())) {
                     let incident = case.told.get(&receiver).map_or(&case.incident, |told| &told.incident);
                     pages.add(&receiver, incident, key);

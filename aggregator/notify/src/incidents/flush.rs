@@ -31,15 +31,18 @@ impl Turn<'_> {
         let Some(incident) = self.incidents.incidents.get(key).cloned() else { return Vec::new() };
         let Some(route) = self.terms.route(&incident.route) else { return Vec::new() };
         let open = cases.iter().filter_map(|key| Some((key, self.incidents.cases.get(key)?)));
+
         // A self-alert is notified only once: the alert engine does not know it, so it cannot be acknowledged.
         let is_duplicate = |case: &RoutedAlert| case.is_called && self_alerts::about(&case.alert).is_some();
         let open = open.filter(|(_, case)| case.is_open() && !is_duplicate(case));
         let (called, mut new): (Vec<_>, Vec<_>) =
             open.partition(|(_, case)| case.is_called && !case.has_risen());
+
         // Between the failures of a flapping alert its timers keep running, and what falls due waits for the next one.
         let is_failing = |(_, case): &(&Arc<str>, &RoutedAlert)| !self.context.has_recovered(case);
         let failing: Vec<_> = called.iter().copied().filter(is_failing).collect();
         new.retain(is_failing);
+
         let mut clock = incident.clock.clone();
         clock.notified_early.retain(|key| {
             self.incidents
@@ -47,6 +50,7 @@ impl Turn<'_> {
                 .get(key)
                 .is_some_and(|case| case.is_open() && !self.context.has_recovered(case))
         });
+
         let mut drafts = Vec::new();
         if called.is_empty() {
             clock.rest();
@@ -61,12 +65,16 @@ impl Turn<'_> {
                 drafts.extend(self.again(key, &failing, route, due));
             }
         }
+
         let mut fresh = Vec::new();
+
         // The `due` of a notified case is the time of its notification.
         let last = called.iter().map(|(_, case)| case.due).max().filter(|_| !route.group_interval.is_zero());
         match new.iter().map(|(key, case)| release(route, key, case, last)).min() {
             Some((at, cause)) if at > self.now => {
-                new.iter().for_each(|(_, case)| holds.add(&case.alert.id, &route.name, cause, Some(at)));
+                for (_, case) in &new {
+                    holds.add(&case.alert.id, &route.name, cause, Some(at));
+                }
             }
             Some(_) => {
                 clock.start(route, self.now);
@@ -79,16 +87,19 @@ impl Turn<'_> {
             }
             None => {}
         }
+
         for key in &fresh {
             let case = self.incidents.cases.change(key);
-            case.into_iter().for_each(|case| (case.is_called, case.due) = (true, self.now));
+            if let Some(case) = case {
+                case.is_called = true;
+                case.due = self.now;
+            }
         }
+
         if clock != incident.clock {
-            self.incidents
-                .incidents
-                .change(key)
-                .into_iter()
-                .for_each(|incident| incident.clock = clock.clone());
+            if let Some(incident) = self.incidents.incidents.change(key) {
+                incident.clock = clock.clone();
+            }
         }
         drafts
     }
@@ -139,12 +150,16 @@ impl Turn<'_> {
         let mut pages = Grouped::default();
         for (key, case) in cases {
             let knowing = case.told.iter().filter(|(receiver, _)| is_there(receiver));
-            knowing.for_each(|(receiver, delivery)| pages.add(receiver, &delivery.incident, key));
+            for (receiver, delivery) in knowing {
+                pages.add(receiver, &delivery.incident, key);
+            }
             let is_lost = case.told.is_empty() || !case.told.keys().all(is_there);
             // The stored route that notified a receiver in place of this one may have been removed.
             if (is_lost || self.terms.stored.contains(&route.name)) && !self.waiting.contains(*key) {
                 let others = audience.iter().filter(|receiver| !case.told.contains_key(*receiver));
-                others.for_each(|receiver| pages.add(receiver, incident, key));
+                for receiver in others {
+                    pages.add(receiver, incident, key);
+                }
             }
         }
         pages
@@ -190,6 +205,7 @@ impl Incidents {
                 }
             }
         }
+
         pages.drafts(Kind::Reminder, now.as_millis())
     }
 }

@@ -47,6 +47,7 @@ impl Incidents {
                 && !context.has_recovered(case)
                 && !context.lapsed.contains(&case.alert.id)
         };
+
         let all = self.cases.all();
         let starts: BTreeSet<i64> =
             all.values().filter(|it| is_attended(it)).map(|it| it.alert.since.0).collect();
@@ -68,15 +69,18 @@ impl Incidents {
             });
             is_covered.then(|| (key.clone(), Latecomer { lead: lead.clone(), until: None }))
         });
+
         let mut held: BTreeMap<Key, BTreeMap<Key, Latecomer>> = BTreeMap::new();
         for (key, late) in self.recovering(context, now).into_iter().chain(covered) {
             if let Some(case) = self.cases.get(&key).filter(|case| case.is_open()) {
                 held.entry(case.incident.clone()).or_default().insert(key, late);
             }
         }
+
         for (key, _) in self.incidents.all().iter().filter(|(_, it)| !it.clock.latecomers.is_empty()) {
             held.entry(key.clone()).or_default();
         }
+
         for (incident, latecomers) in held {
             for (key, late) in &latecomers {
                 self.muted.entry(key.clone()).or_insert_with(|| MuteReason::Inhibited(late.lead.clone()));
@@ -120,6 +124,7 @@ impl Incidents {
         if due.is_empty() {
             return;
         }
+
         let new = failing.clone().filter(|(_, case)| !case.is_called && due.contains(&case.incident));
         let failures = self.failures(new.clone().map(|(_, case)| case), context);
         let is_storm = failures.is_none();
@@ -131,6 +136,7 @@ impl Incidents {
                 Some(((self.route_of(case)?.clone(), lead_of(case)?), case.incident.clone()))
             })
             .collect();
+
         let mut batches: BTreeMap<Key, BTreeMap<Option<Key>, Vec<Key>>> = BTreeMap::new();
         for (key, case) in new {
             batches
@@ -140,6 +146,7 @@ impl Incidents {
                 .or_default()
                 .push(key.clone());
         }
+
         let closed = self.closed();
         let mut moved = BTreeSet::new();
         for (source, mut batch) in batches {
@@ -147,6 +154,7 @@ impl Incidents {
             if is_mass {
                 batch = BTreeMap::from([(None, batch.into_values().flatten().collect())]);
             }
+
             for (lead, cases) in batch {
                 let (target, is_full) = self
                     .target(&cases, lead.as_ref(), &mut homes, &closed)
@@ -156,11 +164,13 @@ impl Incidents {
                 }
                 for key in cases {
                     let Some(case) = self.cases.change(&key) else { continue };
-                    (case.incident, case.due) = (target.clone(), case.due.min(now));
+                    case.incident = target.clone();
+                    case.due = case.due.min(now);
                 }
                 moved.extend(lead.map(|lead| (target, lead)));
             }
         }
+
         for (incident, lead) in &moved {
             self.note_followers(incident, lead, &failures);
         }
@@ -244,10 +254,12 @@ impl Incidents {
         if let Some(home) = failure.as_ref().and_then(|failure| homes.get(failure)) {
             return Some((home.clone(), false));
         }
+
         let service = case.alert.labels.get("service");
         let split = lead.and_then(|_| self.split_group(&route, &group, service));
         let known = self.of_same_problem(cases, closed);
         let is_full = lead.is_some() && !service.is_empty() && split.is_none() && known.is_none();
+
         let target = if let Some(known) = known {
             known
         } else if split.is_none() && !closed.contains(&case.incident) {
@@ -272,6 +284,7 @@ impl Incidents {
         if first.alert.labels.get("service").is_empty() || !cases.all(is_same) {
             return None;
         }
+
         let mut notified = self.cases.all().values().filter(|case| case.is_called && case.is_open());
         notified
             .find(|case| is_same(case) && !closed.contains(&case.incident))
@@ -304,6 +317,7 @@ impl Incidents {
                     .any(|name| case.alert.labels.get(name) != root.alert.labels.get(name))
         });
         let followers: Vec<(Key, Key)> = followers.map(|(key, _)| (key.clone(), lead.clone())).collect();
+
         let root_key = root_key.clone();
         if let Some(incident) = self.incidents.change(incident) {
             incident.clock.followers.remove(&root_key);
@@ -322,6 +336,7 @@ impl Incidents {
             let survivors: Vec<Key> = survivors.map(|(key, _)| key.clone()).collect();
             let due = clock.survivors_due.unwrap_or(later(now, RECOVERY));
             clock.survivors_due = (due > now && !survivors.is_empty()).then_some(due);
+
             for key in survivors.iter().filter(|_| due <= now) {
                 clock.followers.remove(key);
                 // The end of a mute or an acknowledgement has its own reminder.
@@ -335,6 +350,7 @@ impl Incidents {
                     clock.survivors.insert(key.clone());
                 }
             }
+
             if self.incidents.get(&incident).is_some_and(|it| it.clock != clock)
                 && let Some(incident) = self.incidents.change(&incident)
             {

@@ -53,23 +53,29 @@ impl Incidents {
                 self.cases.remove(key);
                 continue;
             }
+
             let incident = self.incidents.change(&case.incident);
             let is_notified = incident.is_some_and(|incident| incident.clock.notified_early.remove(key));
             if is_notified && case.is_open() && alert.severity <= case.alert.severity {
                 continue;
             }
+
             for (receiver, delivery) in &mut case.told {
                 if terms.protocol(receiver) == Protocol::Alertmanager {
                     delivery.supersede(&case.alert.labels);
                 }
             }
-            (case.alert, case.due) = (alert.clone(), RISEN);
+
+            case.alert = alert.clone();
+            case.due = RISEN;
         }
+
         let routes = terms.routes(alert);
         let route_of = |key: &Arc<str>| self.route_of(self.cases.get(key)?).cloned();
         let current: Vec<(&Arc<str>, Arc<str>)> =
             open.iter().filter_map(|key| Some((key, route_of(key)?))).collect();
         let misplaced = current.iter().filter(|(_, name)| routes.iter().all(|route| route.name != *name));
+
         // An alert that no route takes at its new severity stays where it is, and keeps its reminders.
         let is_vacant = |route: &&&Route| {
             !route.receivers.is_empty() && current.iter().all(|(_, name)| route.name != *name)
@@ -82,8 +88,11 @@ impl Incidents {
             let Some(route) = at.map(|at| vacant.remove(at)) else { continue };
             let seed = format!("{key}/{}/{}", transition.at.as_millis(), route.name);
             let incident = self.incident(&route.name, route.group(alert), &seed, &BTreeSet::new());
-            self.cases.change(key).into_iter().for_each(|case| case.incident = incident.clone());
+            if let Some(case) = self.cases.change(key) {
+                case.incident = incident.clone();
+            }
         }
+
         self.enter(transition, terms);
     }
 }

@@ -18,7 +18,9 @@ impl Incidents {
                 continue;
             };
             let incident = self.incident(&route, group, &key, &attended);
-            self.cases.change(&key).into_iter().for_each(|case| case.incident = incident.clone());
+            if let Some(case) = self.cases.change(&key) {
+                case.incident = incident.clone();
+            }
         }
     }
 

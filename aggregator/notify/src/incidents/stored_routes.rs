@@ -28,6 +28,7 @@ impl Incidents {
                 || self_alerts::about(&case.alert).is_some()
                 || self.of(&case.alert.id).any(|(_, other)| !other.is_over() && is_on_broken_route(other))
         };
+
         let mut drafted = HashSet::new();
         for draft in &mut drafts {
             let receiver = &draft.receiver;
@@ -43,6 +44,7 @@ impl Incidents {
                 _ => true,
             });
         }
+
         drafts.retain(|draft| !draft.cases.is_empty());
         drafts
     }

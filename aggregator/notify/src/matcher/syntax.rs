@@ -30,7 +30,9 @@ pub(super) fn items(text: &str, dialect: Dialect) -> Vec<&str> {
     let text = text.trim();
     let inner = text.strip_prefix('{').and_then(|rest| rest.strip_suffix('}'));
     let list = inner.unwrap_or(text);
-    let (mut items, mut start, mut quote) = (Vec::new(), 0, None);
+    let mut items = Vec::new();
+    let mut start = 0;
+    let mut quote = None;
     let mut chars = list.char_indices();
     while let Some((at, c)) = chars.next() {
         let (before, after) = list.split_at(at);
@@ -47,6 +49,7 @@ pub(super) fn items(text: &str, dialect: Dialect) -> Vec<&str> {
             _ => {}
         }
     }
+
     // A trailing comma and `{}` are allowed; an empty text is not.
     let is_optional = inner.is_some() || !items.is_empty();
     items.extend(list.get(start..).filter(|last| !(is_optional && last.trim().is_empty())));
@@ -89,7 +92,8 @@ pub(super) fn value(raw: &str, dialect: Dialect) -> Option<String> {
 /// Reads up to an unescaped `quote`, and returns what follows it, if there is one. A backslash that starts no escape is
 /// literal, so `\d` needs no doubling.
 fn unescape(text: &str, quote: char) -> Option<(String, Option<&str>)> {
-    let (mut value, mut chars) = (String::new(), text.chars());
+    let mut value = String::new();
+    let mut chars = text.chars();
     while let Some(c) = chars.next() {
         if c == quote {
             return Some((value, Some(chars.as_str())));

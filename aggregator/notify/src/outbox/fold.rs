@@ -18,17 +18,21 @@ impl QueuedPage {
     fn fold(&mut self, other: QueuedPage) {
         self.is_kept = false;
         let newer: BTreeSet<&Arc<str>> = other.cases.iter().collect();
+
         // The listed alerts are those of the first cases, in the same order.
         let mut cases = self.cases.iter();
         self.page.alerts.retain(|_| cases.next().is_none_or(|case| !newer.contains(case)));
         self.cases.retain(|case| !newer.contains(case));
+
         if self.page.alerts.len() == self.cases.len() {
             self.page.alerts.extend(other.page.alerts);
             self.page.alerts.truncate(LISTED_MAX);
         }
+
         self.cases.extend(other.cases);
         let unlisted = self.cases.len().saturating_sub(self.page.alerts.len());
         self.page.folded = u32::try_from(unlisted).unwrap_or(u32::MAX);
+
         if self.page.group != other.page.group {
             self.page.group = self.page.group.keep(&[]);
         }
@@ -58,22 +62,26 @@ impl Outbox {
 
     /// The newest waiting page that this one can be folded into, if the receiver has no room for another.
     fn fold_target(&self, queued: &QueuedPage, most: usize, folding: Folding) -> Option<u64> {
-        let (receiver, now) = (&queued.page.receiver, queued.page.at);
+        let receiver = &queued.page.receiver;
+        let now = queued.page.at;
         let queue: &Queue = self.queues.get(receiver)?;
         let waiting: Vec<_> = self.waiting().filter(|(_, other)| other.page.receiver == *receiver).collect();
         if waiting.len() < queue.room(most, now).max(1) {
             return None;
         }
+
         // A critical alert would be lost to view among another cluster's storm, so clusters are kept apart for as long
         // as the reserve can carry them.
         let urgent = waiting.iter().filter(|(_, other)| other.urgent_clusters().next().is_some());
         let is_crowded = urgent.count() >= queue.room_with_reserve(most, now).max(1);
         let cluster = queued.urgent_clusters().next();
+
         let is_alike = |other: &QueuedPage| {
             let theirs = other.urgent_clusters().next();
             theirs == cluster || (is_crowded && theirs.is_some() && cluster.is_some())
         };
         let may_mix = folding == Folding::AcrossIncidents && queued.reports_firing();
+
         let cases: BTreeSet<&Arc<str>> = queued.cases.iter().collect();
         for (&number, other) in waiting.into_iter().rev() {
             let is_open = other.is_fresh() && queue.in_flight != Some(number);

@@ -68,7 +68,8 @@ impl Outbox {
         (is_failing, is_held): (bool, &dyn Fn(&QueuedPage) -> bool),
         now: WallTime,
     ) -> Vec<u64> {
-        let (idle, mut best) = (Queue::default(), BTreeMap::new());
+        let idle = Queue::default();
+        let mut best = BTreeMap::new();
         for Head { number, queued, severity, clusters } in self.heads(is_held) {
             let receiver = &queued.page.receiver;
             let queue = self.queues.get(receiver).unwrap_or(&idle);
@@ -82,6 +83,7 @@ impl Outbox {
                 *chosen = rank.max(*chosen);
             }
         }
+
         best.into_values().map(|(_, _, Reverse(number))| number).collect()
     }
 
@@ -97,7 +99,8 @@ impl Outbox {
         if retry > now {
             return Some((HoldCause::Retry, retry));
         }
-        let (queue, most) = (queue.filter(|queue| queue.in_flight.is_none())?, policy.pages_per_minute_max);
+        let queue = queue.filter(|queue| queue.in_flight.is_none())?;
+        let most = policy.pages_per_minute_max;
         let (oldest, _) = queue.tried.iter().rev().nth(most.saturating_sub(1))?;
         let used = queued.urgent_clusters().map(|cluster| queue.used_by(cluster, now)).min();
         (!queue.is_within_limit(most, used, now)).then(|| (HoldCause::RateLimit, later(*oldest, MINUTE)))

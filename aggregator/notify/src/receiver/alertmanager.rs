@@ -79,7 +79,8 @@ pub fn open(config: &Config, link: &str, egress: &Arc<Egress>) -> super::Opened 
 /// As [`open`], with links to the web dashboard.
 pub(super) fn open_with_links(config: &Config, links: &Links, egress: &Arc<Egress>) -> super::Opened {
     let url = config.url.as_ref().ok_or_else(|| ("url", "is missing".to_owned()))?.join("/api/v2/alerts");
-    let (links, egress) = (links.clone(), egress.clone());
+    let links = links.clone();
+    let egress = egress.clone();
     let shared = Arc::new(Shared { url, config: config.clone(), links, egress, resends: Mutex::default() });
     Ok(Arc::new(Alertmanager { shared, repeats: AtomicBool::new(false) }))
 }
@@ -193,12 +194,14 @@ pub(super) fn one(alert: &Alert, links: &Links, now: WallTime) -> Value {
         "startsAt": alert.since.to_string(),
         "endsAt": end.to_string(),
     });
+
     // Alertmanager refuses the whole batch if one of these is empty or not a URL.
     let source = source(alert).filter(|source| is_link(source));
     let source = source.map_or_else(|| links.generator_url(alert), str::to_owned);
     if !source.is_empty() {
         body["generatorURL"] = source.into();
     }
+
     // Alertmanager drops unknown fields, and `generatorURL` may point elsewhere.
     if let Some(url) = links.alert(alert) {
         body["annotations"]["quorate_url"] = url.into();

@@ -15,6 +15,7 @@ impl ReceiverConfig {
             ("alertmanager.url", self.alertmanager.as_ref().and_then(|it| it.url.as_ref())),
             ("heartbeat.url", self.heartbeat.as_ref().and_then(|it| it.url.as_ref())),
         ];
+
         // A URL in a file is assumed to be public and to use HTTPS.
         let unknown = Url::https("example.org", "/");
         let target = urls.iter().find_map(|(_, url)| *url).unwrap_or(&unknown);

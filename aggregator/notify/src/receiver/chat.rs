@@ -60,7 +60,8 @@ struct Budget {
 
 /// The body for the fullest message that fits. `render` returns a body, and whether it is within the service's limits.
 pub(super) fn fit(page: &Page, links: &Links, render: impl Fn(&Message) -> (Value, bool)) -> Value {
-    let (alerts, shared) = (ranked(page), common_labels(page));
+    let alerts = ranked(page);
+    let shared = common_labels(page);
     let most = alerts.len().clamp(1, LISTED_MAX);
     let budget = |alerts, chars| Budget { alerts, chars, url_bytes: URL_BYTES_MAX };
     let shorter = [3000, 1500, 700, 400].map(|chars| budget(most, chars));
@@ -109,19 +110,24 @@ fn message(page: &Page, alerts: &[&Alert], shared: &LabelSet, links: &Links, bud
         .map(|alert| section(alert, shared, budget.url(links.alert(alert)).filter(|_| total > 1), budget))
         .collect();
     let unlisted = total.saturating_sub(sections.len());
+
     if alerts.is_empty() {
         sections.push(vec![Line::Heading(summary.message.to_string(), None)]);
     }
+
     let shared = labels_beyond_title(shared);
     let evidence =
         alerts.first().filter(|_| !is_over(page)).map_or("", |alert| annotation(alert, "evidence"));
+
     let state = match page.kind {
         Kind::Acknowledged => acknowledged(page),
         Kind::Resolved if !is_over(page) => format!("{} still firing", page.remaining),
         _ => String::new(),
     };
+
     let mut last =
         Vec::from_iter((unlisted > 0).then(|| Line::Field("Not listed", format!("{unlisted} more"))));
+
     let fields = [
         (if total > 1 { "Common labels" } else { "Labels" }, shared),
         ("Evidence", evidence.to_owned()),
@@ -129,15 +135,22 @@ fn message(page: &Page, alerts: &[&Alert], shared: &LabelSet, links: &Links, bud
         ("Note", caveats(page).join("; ")),
     ];
     last.extend(fields.iter().filter_map(|(name, text)| budget.field(name, text)));
+
     match sections.first_mut() {
         Some(only) if total <= 1 => only.extend(last),
-        _ => sections.extend((!last.is_empty()).then_some(last)),
+        _ => {
+            if !last.is_empty() {
+                sections.push(last);
+            }
+        }
     }
+
     let all = [
         ("View in Quorate", links.leading(page)),
         ("All alerts", links.list(page)),
         ("More", Some(links.custom.clone())),
     ];
+
     Message {
         title: title(page, &summary, total),
         severity: (!matches!(page.kind, Kind::Resolved | Kind::Acknowledged)).then_some(summary.severity),
@@ -153,7 +166,8 @@ fn labels_beyond_title(labels: &LabelSet) -> String {
 
 /// What a phone shows on its lock screen, such as `🚨 [critical] shop is down`.
 fn title(page: &Page, summary: &Summary<'_>, total: usize) -> String {
-    let (icon, severity) = (emoji(summary.severity), summary.severity.as_str());
+    let icon = emoji(summary.severity);
+    let severity = summary.severity.as_str();
     let state = match page.kind {
         Kind::Firing => format!("{icon} [{severity}]"),
         Kind::Reminder => format!("{icon} [{severity}, reminder]"),
@@ -172,14 +186,17 @@ fn section(alert: &Alert, shared: &LabelSet, url: Option<String>, budget: Budget
     let summary = Some(line(&page_summary.message)).filter(|text| !text.is_empty());
     let mut section = vec![Line::Heading(cut(summary.as_deref().unwrap_or("Alert"), budget.chars), url)];
     section.extend(budget.field("Labels", &line(&labels_beyond(alert, shared))));
+
     if let Some(lasted) = lasted(alert) {
         section.push(Line::Field("Resolved after", lasted));
         return section;
     }
+
     section.extend(
         CAUSE_FIELDS.iter().filter_map(|(name, heading)| budget.field(heading, annotation(alert, name))),
     );
     section.extend(budget.field("Description", page_summary.description));
+
     let runbook =
         budget.url(Some(page_summary.runbook.trim().to_owned())).map(|url| Line::Url("Runbook", url));
     section.extend(runbook.or_else(|| budget.field("Runbook", page_summary.runbook)));

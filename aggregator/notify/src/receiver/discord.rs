@@ -48,6 +48,7 @@ pub(super) fn open(config: &Config, links: &Links, egress: &Arc<Egress>) -> supe
     if config.url_file.as_os_str().is_empty() {
         return Err(("url_file", "is missing".to_owned()));
     }
+
     for (field, text, most) in
         [("content", &config.content, CONTENT_CHARS_MAX), ("username", &config.username, USERNAME_CHARS_MAX)]
     {
@@ -55,10 +56,14 @@ pub(super) fn open(config: &Config, links: &Links, egress: &Arc<Egress>) -> supe
             return Err((field, format!("is longer than {most} characters")));
         }
     }
+
     if !config.avatar_url.is_empty() && !is_link(&config.avatar_url) {
         return Err(("avatar_url", "is not an absolute HTTP or HTTPS URL".to_owned()));
     }
-    let (config, links, egress) = (config.clone(), links.clone(), egress.clone());
+
+    let config = config.clone();
+    let links = links.clone();
+    let egress = egress.clone();
     Ok(Arc::new(Discord { config, links, egress, pacer: Pacer::default() }))
 }
 
@@ -109,14 +114,17 @@ fn embed(message: &Message, texts: &Texts) -> (Value, bool) {
         Line::Field(name, text) => format!("{name}: {}", markdown(text)),
         Line::Url(name, url) => format!("{name}: <{}>", target(url)),
     });
+
     let links: Vec<String> =
         message.links.iter().map(|(label, url)| format!("[{label}]({})", target(url))).collect();
     let description = format!("{}\n\n{}", texts.text.as_ref().unwrap_or(&sections), links.join(" · "));
+
     // A title supports text styles, but no links, lists or mentions.
     let mut title = escape(&message.title, "\\*_~`|");
     if utf16_len(&title) > TITLE_CHARS_MAX {
         title = escape(&super::escape::cut(&message.title, TITLE_CHARS_MAX / 2), "\\*_~`|");
     }
+
     let title = texts.title.as_ref().unwrap_or(&title);
     let color = match message.severity {
         Some(Severity::Critical) => 0xd0_21_21,
@@ -125,6 +133,7 @@ fn embed(message: &Message, texts: &Texts) -> (Value, bool) {
         Some(Severity::Info) => 0x30_80_e0,
         None => 0x2e_a0_43,
     };
+
     let fits = utf16_len(&description) <= DESCRIPTION_CHARS_MAX;
     (json!({ "title": title, "description": description.trim_end(), "color": color }), fits)
 }

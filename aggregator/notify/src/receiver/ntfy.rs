@@ -76,6 +76,7 @@ impl Destination for Ntfy {
                 let file = topic_file.display();
                 return Err(DeliveryError::retry(format!("the topic in `{file}` is invalid, {TOPIC_FORM}")));
             }
+
             let token = bearer(&self.egress, token_file).await?;
             post(&self.egress, url, &page.key, token, &body(page, texts, &topic, &self.links)).await?;
             Ok(Receipt::default())
@@ -96,8 +97,10 @@ pub(super) fn body(page: &Page, texts: &Texts, topic: &str, links: &Links) -> Va
             Line::Heading(text, Some(url)) => format!("{text}\nView: {url}"),
             Line::Field(name, text) | Line::Url(name, text) => format!("{name}: {text}"),
         });
-        let (title, text) =
-            (texts.title.as_ref().unwrap_or(&message.title), texts.text.as_ref().unwrap_or(&text));
+
+        let title = texts.title.as_ref().unwrap_or(&message.title);
+        let text = texts.text.as_ref().unwrap_or(&text);
+
         // Priorities below 3 make no sound.
         let priority = match message.severity {
             _ if page.kind == Kind::Test => 3,
@@ -113,6 +116,7 @@ pub(super) fn body(page: &Page, texts: &Texts, topic: &str, links: &Links) -> Va
             body["click"] = url.as_str().into();
             body["actions"] = message.links.iter().map(button).collect();
         }
+
         let fits = text.len() <= MESSAGE_BYTES_MAX && body.to_string().len() <= BODY_BYTES_MAX;
         (body, fits)
     })

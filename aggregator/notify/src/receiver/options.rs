@@ -10,6 +10,7 @@ pub(super) fn apply(config: &ReceiverConfig, egress: &Egress) -> Result<Egress, 
     if let Some((key, problem)) = misplaced(config) {
         return Err(InvalidKey::new(key, problem));
     }
+
     let timeout = config.timeout.map(checked_timeout).transpose();
     let timeout = timeout.map_err(|problem| InvalidKey::new("timeout", problem))?;
     let default = if config.smtp.is_some() { smtp::COMMAND_TIMEOUT } else { egress.timeout() };
@@ -24,6 +25,7 @@ pub(super) fn apply(config: &ReceiverConfig, egress: &Egress) -> Result<Egress, 
     };
     tls.validate().map_err(|problem| InvalidKey::new("tls_config", format!("is invalid: {problem}")))?;
     let egress = egress.with_options(timeout.unwrap_or(default), tls, http);
+
     // Like `DATABASE_URL`, `REDIS_URL` comes from the host's administrator and names an internal server.
     let is_from_url = config.redis.as_ref().and_then(|redis| RedisUrl::usable_by(redis, &egress)).is_some();
     Ok(if is_from_url { egress.with_private_networks() } else { egress })
@@ -33,6 +35,7 @@ fn misplaced(config: &ReceiverConfig) -> Option<(&'static str, &'static str)> {
     let is_http = config.smtp.is_none() && config.redis.is_none() && config.log.is_none();
     let uses_tls = config.smtp.as_ref().is_some_and(|smtp| smtp.security != smtp::Security::None)
         || config.redis.as_ref().is_some_and(|redis| redis.tls);
+
     let token_files = [
         config.slack.as_ref().map(|it| &it.token_file),
         config.ntfy.as_ref().map(|it| &it.token_file),
@@ -40,7 +43,9 @@ fn misplaced(config: &ReceiverConfig) -> Option<(&'static str, &'static str)> {
         config.alertmanager.as_ref().map(|it| &it.token_file),
     ];
     let has_token = token_files.into_iter().flatten().any(|file| !file.as_os_str().is_empty());
-    let (http, has_tls) = (config.http_config.as_ref(), config.tls_config.is_some());
+
+    let http = config.http_config.as_ref();
+    let has_tls = config.tls_config.is_some();
     let rules = [
         (http.is_some() && !is_http, "http_config", "is only for receivers that use HTTP"),
         (
@@ -62,5 +67,6 @@ fn misplaced(config: &ReceiverConfig) -> Option<(&'static str, &'static str)> {
             "must be true for an Alertmanager, where alerts would keep firing",
         ),
     ];
+
     rules.into_iter().find(|(applies, ..)| *applies).map(|(_, key, problem)| (key, problem))
 }

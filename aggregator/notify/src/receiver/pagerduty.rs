@@ -79,9 +79,14 @@ impl Destination for PagerDuty {
             let routing_key = secret_text(&self.egress, &self.config.routing_key_file).await?;
             let (mut events, receipt) = events(page, &routing_key, &self.links);
             for payload in events.iter_mut().filter_map(|event| event.get_mut("payload")) {
-                texts.title.iter().for_each(|title| payload["summary"] = title.as_str().into());
-                texts.text.iter().for_each(|text| payload["custom_details"]["text"] = text.as_str().into());
+                for title in &texts.title {
+                    payload["summary"] = title.as_str().into();
+                }
+                for text in &texts.text {
+                    payload["custom_details"]["text"] = text.as_str().into();
+                }
             }
+
             for (sent, body) in events.iter().enumerate() {
                 let answer = post(&self.egress, &self.config.url, &page.key, None, body).await;
                 answer.map_err(|refused| DeliveryError {
@@ -114,7 +119,9 @@ pub(crate) fn events(page: &Page, routing_key: &str, links: &Links) -> (Vec<Valu
                 first["links"] = links.into();
             }
         }
+
         events.push(first);
+
         // Until a trigger is confirmed, a replaced key may be the only open one.
         if action == "acknowledge" {
             events.extend(keys.replaced.iter().map(|key| event(action, key, routing_key)));
@@ -122,6 +129,7 @@ pub(crate) fn events(page: &Page, routing_key: &str, links: &Links) -> (Vec<Valu
             events.extend(keys.replaced.drain(..).map(|key| event("resolve", &key, routing_key)));
         }
     }
+
     (events, Receipt { thread: keys.encode() })
 }
 
@@ -206,7 +214,8 @@ fn details(page: &Page, links: &Links) -> Value {
         });
         let mut bytes = 0;
         for (key, value) in essential.into_iter().chain(alert.labels.iter()).chain(optional) {
-            let (key, value) = (name(key), Value::from(escape::cut(&escape::lines(value), DETAIL_CHARS_MAX)));
+            let key = name(key);
+            let value = Value::from(escape::cut(&escape::lines(value), DETAIL_CHARS_MAX));
             bytes += 2 * key.len() + value.to_string().len() + 4;
             if bytes > DETAILS_BYTES_MAX {
                 details.insert("truncated".to_owned(), true.into());
@@ -214,10 +223,13 @@ fn details(page: &Page, links: &Links) -> Value {
             }
             details.entry(key).or_insert(value);
         }
+
         details.insert("value".to_owned(), alert.value.into());
         details.insert("since".to_owned(), alert.since.to_string().into());
     }
-    let ((named, _), shared) = (rest(page, OTHERS_MAX), common_labels(page));
+
+    let (named, _) = rest(page, OTHERS_MAX);
+    let shared = common_labels(page);
     if !named.is_empty() {
         details.insert(
             "others".to_owned(),
@@ -229,7 +241,8 @@ fn details(page: &Page, links: &Links) -> Value {
 
 fn other(alert: &Alert, shared: &LabelSet, links: &Links) -> String {
     let url = links.alert(alert).unwrap_or_default();
-    let (summary, labels) = (Summary::of_alert(alert), labels_beyond(alert, shared));
+    let summary = Summary::of_alert(alert);
+    let labels = labels_beyond(alert, shared);
     let fields = [
         ("", &*summary.message),
         ("Labels: ", &*labels),
@@ -237,6 +250,7 @@ fn other(alert: &Alert, shared: &LabelSet, links: &Links) -> String {
         ("Runbook: ", summary.runbook),
         ("View: ", &*url),
     ];
+
     let line =
         |(name, value): (&str, &str)| format!("{name}{}", escape::cut(&escape::line(value), OTHER_CHARS_MAX));
     fields.into_iter().filter(|(_, value)| !value.is_empty()).map(line).collect::<Vec<_>>().join("\n")

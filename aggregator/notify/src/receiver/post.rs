@@ -110,10 +110,12 @@ async fn ask(egress: &Egress, url: &Url, mut request: EgressRequest) -> Result<R
     let route = settings.route(url).map_err(invalid)?;
     let secrets = Secrets::of(&url.path, request.headers.values().chain(route.proxy_headers().values()));
     let secrets = if is_quotable(egress, url) { secrets } else { Secrets::everything() };
+
     let response = egress.send(&route, request).await.map_err(|error| {
         let text = without_secret_host(&chain(&error), egress, url).into();
         DeliveryError { text, ..DeliveryError::from(error) }
     })?;
+
     // Without a tunnel, an error page may be the proxy's own.
     let origin = format!(
         "`{}`{}",
@@ -172,6 +174,7 @@ impl Reply {
         if status.is_success() {
             return Ok(());
         }
+
         let is_from_proxy = *status == StatusCode::PROXY_AUTHENTICATION_REQUIRED;
         let class = if is_from_proxy || status.is_server_error() || [408, 425, 429].contains(&status.as_u16())
         {
@@ -180,6 +183,7 @@ impl Reply {
         } else {
             Class::Permanent
         };
+
         let body = self.secrets.redact(&String::from_utf8_lossy(body));
         let message = match escape::cut(&escape::line(&body), QUOTED_CHARS_MAX) {
             _ if status.is_redirection() => ": redirects are not followed".to_owned(),
@@ -187,6 +191,7 @@ impl Reply {
             message if message.is_empty() => String::new(),
             message => format!(": {message}"),
         };
+
         let status = status.as_u16();
         let text = Reason::new(Some(status), format!("{} answered {status}{message}", self.origin));
         Err(DeliveryError { class, may_have_arrived: false, text })
@@ -216,12 +221,14 @@ pub(crate) async fn secret(egress: &Egress, file: &Path) -> Result<Secret, Deliv
         let text = stored.get(&*file.to_string_lossy()).ok_or_else(|| fail("it is not stored".to_owned()))?;
         return Ok(Secret::new(text.as_bytes().to_vec()));
     }
+
     let read = tokio::time::timeout(FILE_TIMEOUT, tokio::fs::read(file)).await;
     let read = read.map_err(|_| fail(format!("timed out after {} s", FILE_TIMEOUT.as_secs())))?;
     let whole = Secret::new(read.map_err(|error| fail(error.to_string()))?);
     if is_utf16(whole.expose()) {
         return Err(fail("it is UTF-16, expected UTF-8".to_owned()));
     }
+
     let inner = strip_bom(whole.expose()).trim_ascii();
     if inner.is_empty() { Err(fail("it is empty".to_owned())) } else { Ok(Secret::new(inner.to_vec())) }
 }

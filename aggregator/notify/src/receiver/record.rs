@@ -45,15 +45,18 @@ fn of_alert(page: &Page, alert: &Alert) -> Value {
     record["alert_id"] = (*alert.id).into();
     record["rule"] = (*alert.rule).into();
     record["state"] = alert.state.as_str().into();
+
     // NaN and infinities become `null`.
     record["value"] = alert.value.into();
     record["since"] = alert.since.to_string().into();
     record["labels"] = object(&alert.labels);
     record["annotations"] = object(&LabelSet::new(alert.annotations.clone()));
+
     if let Some((at, ending)) = alert.resolved {
         record["resolved_at"] = at.to_string().into();
         record["resolved_by"] = ending.as_str().into();
     }
+
     if let Some(ack) = &alert.ack {
         record["acknowledged_by"] = (*ack.by).into();
         record["ack_message"] = (*ack.message).into();

@@ -179,11 +179,13 @@ impl Redis {
         if !self.config.user.is_empty() {
             login = login.set_username(&self.config.user);
         }
+
         if !self.config.password_file.as_os_str().is_empty() {
             login = login.set_password(secret_text(&self.egress, &self.config.password_file).await?.as_str());
         } else if let Some(password) = self.password.as_deref() {
             login = login.set_password(password);
         }
+
         // The library's default of 500 ms would override the receiver's timeout.
         let untimed = AsyncConnectionConfig::new().set_response_timeout(None);
         let connecting = MultiplexedConnection::new_with_config(&login, stream, untimed);
@@ -217,11 +219,13 @@ impl Redis {
 fn refused(host: &str, step: &str, error: &RedisError, is_quotable: bool) -> DeliveryError {
     // Every error is retryable: an operator can fix a password or an ACL.
     let class = Class::Retry { after: None };
+
     // The first refusal in a pipeline or transaction is the cause of the others.
     let refusals = error.clone().into_server_errors().unwrap_or_default();
     let first = refusals.first().map(|(_, refusal)| refusal);
     let is_cluster = first.is_some_and(|refusal| RedisError::from(refusal.clone()).is_cluster_error());
     let fix = if is_cluster { "; a Redis Cluster needs `keys = false`" } else { "" };
+
     let cause = match first {
         Some(refusal) if is_quotable => {
             format!("{}: {}", refusal.code(), refusal.details().unwrap_or_default())

@@ -131,6 +131,7 @@ impl Slack {
                 at("channel").zip(at("ts")).map(|(channel, stamp)| format!("{channel} {stamp}").into());
             return Ok(Receipt { thread });
         };
+
         let mut reported = message(page, texts, channel, &self.links);
         if is_over(page) {
             let mut over = reported.clone();
@@ -142,7 +143,9 @@ impl Slack {
                 Err(refused) => return Err(refused),
             }
         }
+
         reported["thread_ts"] = stamp.into();
+
         // Broadcast to the channel, because only users who work on the incident follow its thread.
         let is_for_all = matches!(page.kind, Kind::Firing | Kind::Reminder | Kind::Escalation);
         reported["reply_broadcast"] = is_for_all.into();
@@ -166,11 +169,14 @@ fn verdict(answer: &EgressResponse) -> Result<Value, DeliveryError> {
             ..DeliveryError::retry("Slack's response is not JSON")
         });
     };
+
     if body.get("ok").and_then(Value::as_bool) == Some(true) {
         return Ok(body);
     }
+
     let error = body.get("error").and_then(Value::as_str).unwrap_or("no reason");
     let text = format!("Slack answered `{}`", escape::cut(&escape::line(error), SHORT_CHARS_MAX));
+
     let passing = [
         "ratelimited",
         "rate_limited",
@@ -187,6 +193,7 @@ pub(super) fn message(page: &Page, texts: &Texts, channel: &str, links: &Links) 
     for caveat in caveats(page) {
         write!(default, "\n_{}_", escape::slack(&caveat)).ok();
     }
+
     let (title, rest) = default.split_at(default.find('\n').unwrap_or(default.len()));
     let mut text = match &texts.title {
         Some(own) if own.contains('*') => own.clone(),
@@ -194,6 +201,7 @@ pub(super) fn message(page: &Page, texts: &Texts, channel: &str, links: &Links) 
         None => title.to_owned(),
     };
     text += &texts.text.as_ref().map_or_else(|| rest.to_owned(), |own| format!("\n{own}"));
+
     let custom = Some(links.custom.clone()).filter(|link| !link.is_empty());
     let footer =
         [(links.leading(page), "View in Quorate"), (links.list(page), "All alerts"), (custom, "More")];
@@ -202,7 +210,9 @@ pub(super) fn message(page: &Page, texts: &Texts, channel: &str, links: &Links) 
     if !footer.is_empty() {
         write!(text, "\n{}", footer.join(" · ")).ok();
     }
+
     let mut body = json!({ "text": text });
+
     // The dashboard needs a login, so a preview would show nothing.
     if links.dashboard.is_some() {
         body["unfurl_links"] = false.into();
@@ -215,7 +225,8 @@ pub(super) fn message(page: &Page, texts: &Texts, channel: &str, links: &Links) 
 
 /// The end of an incident: a line for each alert, without instructions.
 fn over(page: &Page, links: &Links) -> String {
-    let (summary, alerts) = (Summary::of(page), ranked(page));
+    let summary = Summary::of(page);
+    let alerts = ranked(page);
     let after = alerts.iter().find_map(|alert| lasted(alert));
     let after = after.map_or_else(String::new, |lasted| format!(" (after {lasted})"));
     let labels =
@@ -234,10 +245,12 @@ fn alert(page: &Page, links: &Links) -> String {
         Kind::Acknowledged => ("👀", format!(" ({})", short(&acknowledged(page)))),
         Kind::Resolved => ("✅", format!(" (resolved, {} left)", page.remaining)),
     };
+
     // Slack collapses long messages, which hides the links at the end.
     let title = format!("*{}*", short(&summary.headline()));
     let mut text = format!("{emoji} {}{state}", linked(links.leading(page), &title));
-    let (message, at) = (escape::slack_within(&summary.message, LONG_CHARS_MAX), summary.at.to_string());
+    let message = escape::slack_within(&summary.message, LONG_CHARS_MAX);
+    let at = summary.at.to_string();
     for (name, value) in [
         ("Severity", summary.severity.as_str().to_owned()),
         ("Type", short(summary.name)),
@@ -249,6 +262,7 @@ fn alert(page: &Page, links: &Links) -> String {
             write!(text, "\n*{name}:* {value}").ok();
         }
     }
+
     let leading = ranked(page).first().copied();
     if let Some(alert) = leading {
         for (name, heading) in CAUSE_FIELDS {
@@ -257,18 +271,22 @@ fn alert(page: &Page, links: &Links) -> String {
         let shown = alert.labels.only(|name| ["alertname", "severity", "node"].contains(&name));
         text += &field("*Labels:*", &labels_beyond(alert, &shown), 2 * LABELS_CHARS_MAX);
     }
+
     text += &field("*Description:*", summary.description, LONG_CHARS_MAX);
     text += &runbook("*Runbook:*", summary.runbook);
+
     let evidence = leading.map_or("", |alert| annotation(alert, "evidence"));
     if !evidence.is_empty() {
         write!(text, "\n```\n{}\n```", escape::slack_within(evidence, LONG_CHARS_MAX)).ok();
     }
+
     text + &list(page, links)
 }
 
 /// The other alerts of the page, each with the labels that set it apart.
 fn list(page: &Page, links: &Links) -> String {
-    let ((named, left), shared) = (rest(page, NAMED_MAX), common_labels(page));
+    let (named, left) = rest(page, NAMED_MAX);
+    let shared = common_labels(page);
     let entry = |alert: &Alert| {
         let summary = Summary::of_alert(alert);
         let labels = field("    Labels:", &labels_beyond(alert, &shared), LABELS_CHARS_MAX);
@@ -281,6 +299,7 @@ fn list(page: &Page, links: &Links) -> String {
         let cause = field("    Probable cause:", annotation(alert, PROBABLE_CAUSE), SHORT_CHARS_MAX);
         format!("\n• {} {message}{cause}{labels}{description}{runbook}", emoji(alert.severity))
     };
+
     named.into_iter().map(entry).collect::<String>() + &more(left)
 }
 

@@ -131,10 +131,12 @@ pub(super) fn open_with_links(config: &Config, links: &Links, egress: &Arc<Egres
     if !config.user.is_empty() && config.security == Security::None {
         return Err(("user", "needs `security` to be `starttls` or `tls`".to_owned()));
     }
+
     let has_password = !config.password_file.as_os_str().is_empty();
     if !config.token_file.as_os_str().is_empty() && (config.user.is_empty() || has_password) {
         return Err(("token_file", "needs `user`, and cannot be combined with `password_file`".to_owned()));
     }
+
     let is_literal =
         config.hello.starts_with('[') && config.hello.bytes().all(|byte| byte.is_ascii_graphic());
     if !config.hello.is_empty() && !is_domain(&config.hello) && !is_literal {
@@ -143,6 +145,7 @@ pub(super) fn open_with_links(config: &Config, links: &Links, egress: &Arc<Egres
             format!("is {:?}, expected a host name such as `monitor.example.org`", config.hello),
         ));
     }
+
     checked_timeout(config.data_timeout).map_err(|wrong| ("data_timeout", wrong))?;
     let from = <[Mailbox; 1]>::try_from(mailboxes("from", &config.from)?);
     let [from] = from.map_err(|_| ("from", "has several addresses, expected one".to_owned()))?;
@@ -263,11 +266,13 @@ impl Smtp {
                 Err(refused) => rejected.push((to.to_string(), refused)),
             }
         }
+
         // If none was accepted, one temporary rejection is enough to retry.
         let mildest = rejected.iter().min_by_key(|(_, refused)| refused.class == Class::Permanent);
         if let Some((_, refused)) = mildest.filter(|_| rejected.len() == recipients.len()) {
             return Err(refused.clone());
         }
+
         self.step("DATA", server.command(Data)).await?;
         self.step(MAIL, server.message(mail)).await?;
         Ok(rejected)

@@ -56,8 +56,8 @@ impl<'a> Summary<'a> {
         let label = |names: &[&str]| first(names.iter().map(|name| alert.labels.get(name)));
         let name = label(&["alertname"]);
         let reported = MESSAGES.map(|name| annotation(alert, name));
-        let (message, description) =
-            (first(reported.into_iter().chain([name])), annotation(alert, "description"));
+        let message = first(reported.into_iter().chain([name]));
+        let description = annotation(alert, "description");
         Summary {
             severity: alert.severity,
             name,

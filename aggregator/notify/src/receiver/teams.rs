@@ -41,7 +41,9 @@ pub(super) fn open(config: &Config, links: &Links, egress: &Arc<Egress>) -> supe
     if config.url_file.as_os_str().is_empty() {
         return Err(("url_file", "is missing".to_owned()));
     }
-    let (config, links, egress) = (config.clone(), links.clone(), egress.clone());
+    let config = config.clone();
+    let links = links.clone();
+    let egress = egress.clone();
     Ok(Arc::new(Teams { config, links, egress, pacer: Pacer::default() }))
 }
 
@@ -86,6 +88,7 @@ pub(super) fn body(page: &Page, texts: &Texts, links: &Links) -> Value {
 fn card(message: &Message, texts: &Texts) -> Value {
     let mut title = bold(texts.title.as_ref().unwrap_or(&message.title));
     title["size"] = "Medium".into();
+
     title["color"] = match message.severity {
         Some(Severity::Critical | Severity::High) => "Attention",
         Some(Severity::Warning) => "Warning",
@@ -93,14 +96,17 @@ fn card(message: &Message, texts: &Texts) -> Value {
         None => "Good",
     }
     .into();
+
     let mut body = vec![json!({ "type": "RichTextBlock", "inlines": [title] })];
     body.extend(texts.text.iter().map(|text| json!({ "type": "TextBlock", "text": text, "wrap": true })));
+
     for section in message.sections.iter().filter(|_| texts.text.is_none()) {
         for (at, inlines) in section.iter().flat_map(paragraphs).enumerate() {
             let spacing = if at == 0 { "Medium" } else { "None" };
             body.push(json!({ "type": "RichTextBlock", "spacing": spacing, "inlines": inlines }));
         }
     }
+
     let button =
         |(label, url): &(&str, String)| json!({ "type": "Action.OpenUrl", "title": label, "url": url });
     json!({

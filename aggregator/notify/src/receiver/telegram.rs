@@ -67,6 +67,7 @@ pub(super) fn open(config: &Config, links: &Links, egress: &Arc<Egress>) -> supe
     if config.token_file.as_os_str().is_empty() {
         return Err(("token_file", "is missing".to_owned()));
     }
+
     match &config.chat_id {
         None | Some(ChatId::Number(0)) => return Err(("chat_id", "is missing".to_owned())),
         Some(ChatId::Name(name)) if !name.starts_with('@') && name.parse::<i64>().is_err() => {
@@ -74,7 +75,10 @@ pub(super) fn open(config: &Config, links: &Links, egress: &Arc<Egress>) -> supe
         }
         Some(_) => {}
     }
-    let (config, links, egress) = (config.clone(), links.clone(), egress.clone());
+
+    let config = config.clone();
+    let links = links.clone();
+    let egress = egress.clone();
     Ok(Arc::new(Telegram { config, links, egress, pacer: Pacer::default() }))
 }
 
@@ -93,6 +97,7 @@ impl Destination for Telegram {
             let body = body(page, texts, &self.config, &self.links);
             outcome(&try_post(&self.egress, &url, &page.key, None, &body).await?)
         };
+
         within(limit, self.pacer.run(PAUSE, sending)).await.map(Delivery::to_all)
     }
 }
@@ -116,6 +121,7 @@ pub(super) fn body(page: &Page, texts: &Texts, config: &Config, links: &Links) -
         let fits = utf16_len(&text) <= TEXT_CHARS_MAX;
         (text.into(), fits)
     });
+
     let mut body = json!({
         "chat_id": config.chat_id,
         "text": text,
@@ -137,13 +143,16 @@ fn html(message: &Message, texts: &Texts) -> String {
         Line::Url(name, url) if is_linkable(url) => format!("{name}: {}", link(url, url)),
         Line::Url(name, url) => format!("{name}: {}", plain(url)),
     });
+
     let links: Vec<String> = message.links.iter().map(|(label, url)| link(label, url)).collect();
+
     // Telegram has no titles, so a text from a template brings its own heading.
     let title = match (&texts.title, &texts.text) {
         (Some(title), _) => format!("<b>{title}</b>"),
         (None, Some(_)) => String::new(),
         (None, None) => bold(&message.title),
     };
+
     let text = texts.text.as_ref().unwrap_or(&sections);
     format!("{title}\n\n{text}\n\n{}", links.join(" · ")).trim().to_owned()
 }

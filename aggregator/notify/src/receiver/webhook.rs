@@ -111,6 +111,7 @@ pub(super) fn body(page: &Page, links: &Links) -> Value {
         "possibleDuplicate": page.is_possible_duplicate,
         "durable": page.is_durable,
     });
+
     if let Some(url) = links.page(page) {
         body["dashboardURL"] = url.into();
     }

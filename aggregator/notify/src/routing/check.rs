@@ -54,6 +54,7 @@ impl Check<'_> {
         self.names("window", config.window.iter().map(|window| &window.name));
         self.parents();
         self.intervals = config.time_interval.iter().filter_map(|one| self.time_interval(one)).collect();
+
         let receivers =
             config.receiver.iter().map(|(name, one)| (name.as_str().into(), self.addressee(name, one)));
         let receivers: BTreeMap<Arc<str>, ReceiverPolicy> = receivers.collect();
@@ -61,6 +62,7 @@ impl Check<'_> {
         let people: Vec<String> =
             config.receiver.keys().filter(|name| !self.is_heartbeat(name)).cloned().collect();
         let catch_all = Some(catch_all(&people));
+
         let automatic =
             config.route.iter().filter(|it| it.group_by.is_unset() && it.group_interval.duration().is_zero());
         let mut automatic: BTreeSet<Arc<str>> = automatic.map(|route| route.name.as_str().into()).collect();
@@ -73,11 +75,13 @@ impl Check<'_> {
             routes.push(self.route(&all));
             automatic.insert(all.name.into());
         }
+
         let beats = receivers.iter().filter(|(_, one)| one.is_heartbeat).map(|(name, _)| name.clone());
         let mut canaries: BTreeSet<Arc<str>> = beats.collect();
         if !config.canary.is_empty() {
             canaries.insert(self.defined("canary", "canary", &config.canary));
         }
+
         RoutingConfig {
             routes,
             automatic,
@@ -167,6 +171,7 @@ impl Check<'_> {
         let steps = self.steps(&what, &route.escalation);
         let reminders: Vec<Duration> =
             route.reminders.iter().map(|one| self.lasting(&what, "reminders", *one)).collect();
+
         let receivers = if route.receivers == config::missing_receivers() {
             self.add_error(
                 "route",
@@ -177,6 +182,7 @@ impl Check<'_> {
         } else {
             route.receivers.iter().map(|receiver| self.person("route", &what, receiver)).collect()
         };
+
         Route {
             name: route.name.as_str().into(),
             parent: (!route.parent.is_empty()).then(|| route.parent.as_str().into()),
@@ -212,6 +218,7 @@ impl Check<'_> {
                 }
                 Some(_) => {}
             }
+
             depths.insert(name, above.unwrap_or(0) + 1);
         }
     }
@@ -251,11 +258,13 @@ impl Check<'_> {
         if name.is_empty() {
             return Vec::new();
         }
+
         let Some(escalation) = self.config.escalation.iter().find(|escalation| escalation.name == name)
         else {
             self.add_error("route", what, format_args!("escalation \"{name}\" is not defined"));
             return Vec::new();
         };
+
         let what = format!("escalation {name}");
         let step = |step: &config::Step| Step {
             after: self.lasting(&what, "after", step.after),

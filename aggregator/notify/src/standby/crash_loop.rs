@@ -57,6 +57,7 @@ impl CrashLoopNotifier {
         let (file, stored) = StateFile::open(runs.with_file_name(FILE));
         let mut queue = StandbyQueue::new(stored, Vec::new());
         queue.kind = KIND;
+
         let entries = std::fs::read_dir(runs).into_iter().flatten().flatten();
         let markers: BTreeSet<String> = entries
             .filter_map(|entry| entry.file_name().into_string().ok())
@@ -65,14 +66,17 @@ impl CrashLoopNotifier {
         if crashes < CRASHES_MIN && queue.is_empty() && markers.is_empty() {
             return None;
         }
+
         let settings = settings()?;
         let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
         labels.set("aggregator", &host);
+
         let description = format!(
             "At least {CRASHES_MIN} recent runs of the aggregator on {host} failed or were killed. Run `journalctl \
              -e -u quorate-aggregator` there, and check its memory limit."
         );
         let looping = LeaderStatus::Missing { labels, description };
+
         let since_ns =
             markers.iter().filter_map(|name| name.strip_prefix(ALERT_PREFIX)?.parse::<i64>().ok()).max();
         if let Some(since_ns) = since_ns
@@ -80,6 +84,7 @@ impl CrashLoopNotifier {
         {
             queue.advance(&looping, &settings.terms, WallTime(since_ns));
         }
+
         let sent: Vec<u64> = queue
             .waiting()
             .filter(|(_, page)| markers.contains(&format!("{SENT_PREFIX}{}", page.key)))
@@ -88,6 +93,7 @@ impl CrashLoopNotifier {
         for number in sent {
             queue.answer(number, Ok(Receipt { thread: None }), &settings.terms, SystemClock.now().wall);
         }
+
         Some(CrashLoopNotifier {
             sender: PageSender::new(queue, file),
             status: if crashes < CRASHES_MIN { LeaderStatus::Unknown } else { looping },
@@ -115,10 +121,12 @@ impl CrashLoopNotifier {
         while SystemClock.now().boot < until {
             self.turn().await;
         }
+
         self.status = LeaderStatus::Present;
         while !self.sender.queue.is_empty() {
             self.turn().await;
         }
+
         // The alert's marker sorts first. Alone, it would fire again.
         for name in &self.markers {
             let path = self.runs.join(name);
@@ -143,6 +151,7 @@ impl CrashLoopNotifier {
                 self.unsent.insert(format!("{SENT_PREFIX}{}", page.key));
             }
         }
+
         for name in due {
             let path = self.runs.join(&name);
             if !self.unsent.contains(&name) && self.markers.insert(name) {

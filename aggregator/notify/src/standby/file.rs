@@ -29,6 +29,7 @@ impl StateFile {
                 (Some(bytes), value)
             }
         };
+
         let value = value.unwrap_or_else(|error| {
             let path = path.display();
             tracing::warn!(class = "failure", %path, %error, "failed to read pending notifications");
@@ -43,8 +44,10 @@ impl StateFile {
         if content == self.content && !self.has_failed {
             return true;
         }
+
         let had_failed = std::mem::take(&mut self.has_failed);
         self.content.clone_from(&content);
+
         let path = self.path.clone();
         let write = tokio::task::spawn_blocking(move || match content {
             Some(bytes) => atomic_file::replace(&path, &bytes, atomic_file::PRIVATE),
@@ -58,6 +61,7 @@ impl StateFile {
             let path = self.path.display();
             tracing::warn!(class = "failure", %path, %error, "failed to save pending notifications");
         }
+
         self.has_failed = written.is_err();
         written.is_ok()
     }

@@ -111,13 +111,17 @@ impl StandbyQueue {
             LeaderStatus::Missing { labels, description } => {
                 let pages = firing_pages(&firing_alert(self.kind, labels, description, now), routing, now);
                 self.is_stopped = !pages.is_empty();
-                pages.into_iter().for_each(|page| self.add(page));
+                for page in pages {
+                    self.add(page);
+                }
             }
             LeaderStatus::Present => {
                 self.is_stopped = false;
                 let resumed: Vec<_> =
                     self.resolutions.extract_if(.., |queued| queued.cases.is_empty()).collect();
-                resumed.into_iter().for_each(|queued| self.add_resolved(queued.page, routing, now));
+                for queued in resumed {
+                    self.add_resolved(queued.page, routing, now);
+                }
             }
         }
     }
@@ -126,7 +130,9 @@ impl StandbyQueue {
     pub(super) fn send(&mut self, routing: &RoutingConfig, now: WallTime) -> Vec<(u64, Page)> {
         self.outbox.end_future_waits(now);
         let numbers = self.outbox.next(&routing.receivers, (true, &|_| false), now);
-        numbers.iter().for_each(|number| self.outbox.leave(*number, now));
+        for number in &numbers {
+            self.outbox.leave(*number, now);
+        }
         let page = |number| {
             let queued = self.outbox.letters.get(&number)?;
             Some((number, Page { is_possible_duplicate: queued.may_have_arrived, ..queued.page.clone() }))
@@ -182,14 +188,16 @@ fn without_open(queued: &QueuedPage, leader: &LeaderAlerts, protocol: Protocol) 
             ids.extend(id);
         }
     }
+
     let labels: BTreeSet<&LabelSet> =
         leader.open.values().filter(|_| protocol == Protocol::Alertmanager).collect();
-    let (mut page, count) = (queued.page.clone(), u32::try_from(ids.len()).unwrap_or(u32::MAX));
+    let mut page = queued.page.clone();
+    let count = u32::try_from(ids.len()).unwrap_or(u32::MAX);
     page.alerts.retain(|alert| {
         alert.resolved.is_none() || !ids.contains(&*alert.id) && !labels.contains(&alert.labels)
     });
-    (page.remaining, page.unattended) =
-        (page.remaining.saturating_add(count), page.unattended.saturating_add(count));
+    page.remaining = page.remaining.saturating_add(count);
+    page.unattended = page.unattended.saturating_add(count);
     Some(page)
 }
 
@@ -208,10 +216,12 @@ fn firing_pages(alert: &Arc<Alert>, routing: &RoutingConfig, now: WallTime) -> V
     if Mutes::new(routing, &MuteInputs::default(), std::iter::empty(), now).why(alert).is_some() {
         return Vec::new();
     }
+
     let routes = routing.routes(alert).into_iter().filter(|route| route.muted(now).is_none());
     let groups: BTreeMap<Arc<str>, LabelSet> = routes
         .flat_map(|route| route.audience(0).into_iter().map(|receiver| (receiver, route.group(alert))))
         .collect();
+
     let page = |(receiver, group): (Arc<str>, LabelSet)| Page {
         key: digest([&*alert.id, &*receiver]),
         incident: digest([&*alert.id]),

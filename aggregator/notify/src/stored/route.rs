@@ -63,9 +63,11 @@ fn parse(
     } else if name == "*" || file.route.iter().any(|other| other.name == route.name) {
         return Err(format!("another route has the name `{}`", route.name));
     }
+
     let missing = route.receivers.iter().find(|name| !accepts_alerts(trial, name)).cloned();
     route.receivers.retain(|name| accepts_alerts(trial, name));
     trial.route = vec![route.clone()];
+
     match RoutingConfig::from_config(trial) {
         Ok(_) => Ok((route, missing)),
         Err(errors) => Err(errors.into_iter().map(|error| error.text).collect::<Vec<_>>().join("; ")),

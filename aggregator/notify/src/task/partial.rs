@@ -76,7 +76,9 @@ impl Partial {
             });
         }
         for (recipient, refused) in rejected {
-            let (page, recipient, error) = (page.clone(), recipient.clone(), Arc::default());
+            let page = page.clone();
+            let recipient = recipient.clone();
+            let error = Arc::default();
             let retry = Retry { page, recipient, attempts: 0, not_before: now, is_in_flight: false, error };
             self.next_id += 1;
             self.failed(self.next_id, retry, refused, now);
@@ -86,7 +88,8 @@ impl Partial {
     /// The retries to start, as id, page and recipient: each recipient's oldest, if it is due. Each must be answered
     /// with [`Partial::retried`].
     pub(super) fn due(&mut self, now: WallTime) -> Vec<(u64, Arc<Page>, String)> {
-        let (mut seen, mut due) = (BTreeSet::new(), Vec::new());
+        let mut seen = BTreeSet::new();
+        let mut due = Vec::new();
         for (id, retry) in &mut self.retries {
             let is_oldest = seen.insert((retry.page.receiver.clone(), retry.recipient.clone()));
             if is_oldest && !retry.is_in_flight && retry.not_before <= now {
@@ -122,6 +125,7 @@ impl Partial {
                 receiver.failing.get_or_insert_with(|| retry.error.clone());
             }
         }
+
         if !self.dead.is_empty() {
             status.dead.extend(self.dead.iter().cloned());
             status.dead.sort_by_key(|dead| dead.at);
@@ -130,21 +134,26 @@ impl Partial {
     }
 
     fn failed(&mut self, id: u64, retry: Retry, refused: &DeliveryError, now: WallTime) {
-        let (page, error) = (&retry.page, Arc::from(describe(&retry.recipient, refused)));
+        let page = &retry.page;
+        let error = Arc::from(describe(&retry.recipient, refused));
         let counts = self.counts.entry(page.receiver.clone()).or_default();
         *counts.refused.entry(refused.text.code).or_default() += 1;
+
         // The next canary follows within a minute.
         if page.kind == Kind::Test {
             return;
         }
+
         let waiting = self.retries.values().filter(|other| other.is_for(page, &retry.recipient)).count();
         if refused.class == Class::Permanent || later(page.at, LIFE) <= now || waiting >= WAITING_MAX {
             counts.dead += 1;
-            let (key, receiver) = (page.key.clone(), page.receiver.clone());
+            let key = page.key.clone();
+            let receiver = page.receiver.clone();
             self.dead.push_back(DeadLetter { key, receiver, kind: page.kind, at: page.at, reason: error });
             self.dead.drain(..self.dead.len().saturating_sub(DEAD_MAX));
             return;
         }
+
         let not_before = later(now, Duration::from_secs(1 << retry.attempts.min(16)).min(BACKOFF_MAX));
         let attempts = retry.attempts.saturating_add(1);
         self.retries.insert(id, Retry { attempts, not_before, is_in_flight: false, error, ..retry });

@@ -11,7 +11,9 @@ pub(super) fn removed(old: &Settings, new: &Settings) {
         return;
     }
     let removed = old.receivers.iter().filter(|(name, _)| !new.receivers.contains_key(*name));
-    removed.for_each(|(_, receiver)| receiver.retire());
+    for (_, receiver) in removed {
+        receiver.retire();
+    }
 }
 
 #[cfg(test)]

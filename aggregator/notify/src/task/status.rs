@@ -27,8 +27,10 @@ pub(super) fn status(pager: &Dispatcher, now: WallTime) -> Status {
         receivers.entry(&queued.page.receiver).or_default().waiting += 1;
     }
     let dead = outbox.letters.all().values().filter_map(|queued| {
-        let (page, reason) = (&queued.page, queued.dead.clone()?);
-        let (key, receiver) = (page.key.clone(), page.receiver.clone());
+        let page = &queued.page;
+        let reason = queued.dead.clone()?;
+        let key = page.key.clone();
+        let receiver = page.receiver.clone();
         Some(DeadLetter { key, receiver, kind: page.kind, at: page.at, reason })
     });
     Status {

@@ -34,6 +34,7 @@ impl Evaluator<'_, '_> {
         if label.is_empty() {
             return Error::data(format!("invalid label name {label:?}"));
         }
+
         let mut counts = Counts::default();
         for group in groups {
             for series in group.members.iter().filter_map(|at| matrix.get(*at)) {
@@ -64,6 +65,7 @@ impl Evaluator<'_, '_> {
                 }
             };
             last = Some((value.to_bits(), place));
+
             if let Some(own) = counts.series.get_mut(place).and_then(|series| series.values.get_mut(step)) {
                 *own = if is_absent(*own) { 1.0 } else { *own + 1.0 };
             }

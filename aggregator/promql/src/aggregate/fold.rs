@@ -151,7 +151,8 @@ impl Fold for Variance {
         self.squares += distance * (value - self.mean);
     }
     fn merge(&mut self, other: &Variance) {
-        let (distance, share) = (other.mean - self.mean, other.count / (self.count + other.count));
+        let distance = other.mean - self.mean;
+        let share = other.count / (self.count + other.count);
         self.squares += other.squares + distance * (distance * share) * self.count;
         self.mean += distance * share;
         self.count += other.count;

@@ -36,6 +36,7 @@ impl Evaluator<'_, '_> {
         let is_info = right.iter().flat_map(|it| &it.values).all(|value| is_absent(*value) || *value == 1.0);
         let folded = if is_info { self.folded(&binary.lhs, Some(partial), grid)? } else { None };
         let is_folded = folded.is_some();
+
         let left = folded.map_or_else(|| self.eval_vector(&binary.lhs, grid), Ok)?;
         match self.operate(binary, Value::Vector(left), Value::Vector(right), grid) {
             // Two groups can get the same labels although none of their series do.
@@ -57,13 +58,16 @@ fn partial(aggregate: &AggregateExpr, binary: &BinaryExpr) -> Option<AggregateEx
     else {
         return None;
     };
+
     let by = match &aggregate.modifier {
         Some(LabelModifier::Include(by)) => by.labels.as_slice(),
         Some(LabelModifier::Exclude(_)) => return None,
         None => &[],
     };
+
     let mut kept = on.clone();
     kept.labels.extend(by.iter().chain(&copied.labels).cloned().chain([NAME.to_owned()]));
+
     // With `on ()`, the parser also accepts a scalar operand.
     (!on.labels.is_empty())
         .then(|| AggregateExpr { modifier: Some(LabelModifier::Include(kept)), ..aggregate.clone() })

@@ -8,7 +8,8 @@ use crate::native::NativeHistogram;
 impl Evaluator<'_, '_> {
     /// The sum or mean at a step that has only histograms.
     pub(super) fn add_up(&mut self, members: &[&Series], step: usize, is_mean: bool, place: &str) -> f64 {
-        let (mut total, mut count): (Option<NativeHistogram>, _) = (None, 0.0);
+        let mut total: Option<NativeHistogram> = None;
+        let mut count = 0.0;
         for series in members {
             let Some(own) = self.pool.get(series.at(step)) else { continue };
             count += 1.0;
@@ -21,6 +22,7 @@ impl Evaluator<'_, '_> {
                 }
             }
         }
+
         let Some(mut total) = total else { return ABSENT };
         if is_mean {
             total.divide(count);

@@ -26,6 +26,7 @@ impl Evaluator<'_, '_> {
         if matrix.is_empty() {
             return Ok(matrix);
         }
+
         let mut result: Vec<Series> = Vec::with_capacity(matrix.len());
         for group in groups {
             self.budget.make(group.members.len(), parameter.len())?;
@@ -52,11 +53,13 @@ impl Evaluator<'_, '_> {
                 None => Ok(()),
             };
         }
+
         for ratio in parameter.iter().filter(|ratio| !(-1.0..=1.0).contains(*ratio)) {
             if ratio.is_nan() {
                 return Error::data("Ratio value is NaN");
             }
-            let (ratio, bound) = (text_of(*ratio), text_of(ratio.signum()));
+            let bound = text_of(ratio.signum());
+            let ratio = text_of(*ratio);
             let place = self.query.spans().argument(expr, 0);
             let text = format!("ratio value should be between -1 and 1, got {ratio}, capping to {bound}");
             self.notes.warn(text, place);
@@ -68,7 +71,8 @@ impl Evaluator<'_, '_> {
 /// The selected series of a group, with values only at the steps that select them, and whether histograms were ignored.
 fn choose(op: u16, members: &[&Series], parameter: &[f64]) -> (Vec<Series>, bool) {
     let mut chosen: Vec<Option<Series>> = vec![None; members.len()];
-    let (mut ranked, mut has_ignored) = (Vec::new(), false);
+    let mut ranked = Vec::new();
+    let mut has_ignored = false;
     each_step(members, parameter.len(), |step, order| {
         has_ignored |= rank(op, members, parameter[step], order);
         for &(at, value) in &*order {
@@ -77,6 +81,7 @@ fn choose(op: u16, members: &[&Series], parameter: &[f64]) -> (Vec<Series>, bool
             ranked.extend(chosen[at].take_if(|_| parameter.len() == 1));
         }
     });
+
     ranked.extend(chosen.into_iter().flatten());
     (ranked, has_ignored)
 }
@@ -87,7 +92,9 @@ fn rank(op: u16, members: &[&Series], parameter: f64, order: &mut Vec<(usize, f6
         order.retain(|(at, _)| is_drawn(&members[*at].labels, parameter));
         return false;
     }
-    let (count, mut has_ignored) = (if parameter >= 1.0 { parameter as usize } else { 0 }, false);
+
+    let count = if parameter >= 1.0 { parameter as usize } else { 0 };
+    let mut has_ignored = false;
     if matches!(op, T_TOPK | T_BOTTOMK) {
         let present = order.len();
         order.retain(|(_, value)| is_float(*value));
@@ -102,6 +109,7 @@ fn rank(op: u16, members: &[&Series], parameter: f64, order: &mut Vec<(usize, f6
         }
         order.sort_unstable_by(by_value);
     }
+
     order.truncate(count);
     has_ignored && parameter >= 1.0
 }
@@ -120,7 +128,9 @@ fn nan_last(left: f64, right: f64, is_descending: bool) -> Ordering {
 fn is_drawn(labels: &LabelSet, ratio: f64) -> bool {
     let mut hasher = DefaultHasher::new();
     // Hash the pairs, so that every process selects the same series.
-    labels.iter().for_each(|pair| pair.hash(&mut hasher));
+    for pair in labels.iter() {
+        pair.hash(&mut hasher);
+    }
     let place = hasher.finish() as f64 / u64::MAX as f64;
     if ratio >= 0.0 { place < ratio || ratio >= 1.0 } else { place >= 1.0 + ratio }
 }

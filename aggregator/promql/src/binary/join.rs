@@ -66,9 +66,11 @@ impl Evaluator<'_, '_> {
             Some(VectorMatchCardinality::OneToMany(labels)) => (true, Some(labels.labels.as_slice())),
             _ => (false, None),
         };
+
         if binary.modifier.as_ref().is_some_and(|modifier| modifier.fill_values != Default::default()) {
             return Err(Error::Unsupported("fill".to_owned()));
         }
+
         let (many, one) = if is_swapped { (right, left) } else { (left, right) };
         let mut groups: HashMap<LabelSet, Counterparts<'_>> = HashMap::with_capacity(one.len());
         for series in &one {
@@ -78,10 +80,13 @@ impl Evaluator<'_, '_> {
                 .series
                 .push((series, lifetime(series)));
         }
+
         check_unique(&groups, &many, grid, is_swapped)?;
-        let (places, result) = (HashMap::with_capacity(many.len()), Vec::with_capacity(many.len()));
+        let places = HashMap::with_capacity(many.len());
+        let result = Vec::with_capacity(many.len());
         let natives = Natives::new(&mut self.pool);
         let mut join = Join { binary, natives, operator, is_swapped, include, places, result, misfit: None };
+
         // Each input is freed at once, so that the next result reuses its memory.
         for series in many {
             self.budget.check()?;
@@ -90,10 +95,12 @@ impl Evaluator<'_, '_> {
                 self.budget.take(join.natives.pool.take_bytes())?;
             }
         }
+
         let Join { mut result, misfit, natives: Natives { joined, is_incompatible, .. }, .. } = join;
         if let Some((left, right)) = misfit {
             self.misfit(binary, left, right);
         }
+
         self.annotate_joined(binary, joined, is_incompatible);
         result.retain(Series::has_values);
         Ok(result)
@@ -144,16 +151,19 @@ impl Join<'_, '_> {
         if self.include.is_none() && used.is_empty() {
             used.resize(steps, false);
         }
+
         for (other, lifetime) in others.iter() {
             budget.check()?;
             let mut place = None;
             for step in lifetime.clone() {
-                let (own, one) = (series.at(step), other.at(step));
+                let own = series.at(step);
+                let one = other.at(step);
                 let (left, right) = if self.is_swapped { (one, own) } else { (own, one) };
                 let outcome = self.operator.apply(left, right, &mut self.natives);
                 if outcome == Outcome::Misfit {
                     self.misfit = Some((kind_of(left), kind_of(right)));
                 }
+
                 let is_once = self.include.is_none() && is_present(own) && is_present(one);
                 if let Some(used) = used.get_mut(step).filter(|_| is_once)
                     && std::mem::replace(used, true)
@@ -162,6 +172,7 @@ impl Join<'_, '_> {
                         "multiple matches for labels: many-to-one matching must be explicit (group_left/group_right)",
                     );
                 }
+
                 if !matches!(outcome, Outcome::Nothing | Outcome::Misfit) {
                     let place = match place {
                         Some(place) => place,
@@ -207,13 +218,18 @@ impl Join<'_, '_> {
             return match self.binary.modifier.as_ref().and_then(|modifier| modifier.matching.as_ref()) {
                 Some(LabelModifier::Include(names)) => labels.keep(&names.labels),
                 Some(LabelModifier::Exclude(names)) => {
-                    names.labels.iter().for_each(|name| labels.set(name, ""));
+                    for name in &names.labels {
+                        labels.set(name, "");
+                    }
                     labels
                 }
                 None => labels,
             };
         };
-        include.iter().for_each(|name| labels.set(name, one.get(name)));
+
+        for name in include {
+            labels.set(name, one.get(name));
+        }
         labels
     }
 }

@@ -21,7 +21,9 @@ impl Presence {
         for series in matrix {
             let own =
                 steps.entry(signature(&series.labels, binary)).or_insert_with(|| vec![false; grid.count]);
-            own.iter_mut().zip(&series.values).for_each(|(own, value)| *own |= is_present(*value));
+            for (own, value) in own.iter_mut().zip(&series.values) {
+                *own |= is_present(*value);
+            }
         }
         Presence(steps)
     }
@@ -50,13 +52,18 @@ impl Evaluator<'_, '_> {
         self.budget.make(left.len() + right.len(), grid.count)?;
         if binary.op.id() == T_LOR {
             let presence = Presence::of(&left, binary, grid);
-            right.iter_mut().for_each(|series| presence.keep(series, binary, false));
+            for series in &mut right {
+                presence.keep(series, binary, false);
+            }
             left.append(&mut right);
         } else {
             let presence = Presence::of(&right, binary, grid);
             let with_counterpart = binary.op.id() == T_LAND;
-            left.iter_mut().for_each(|series| presence.keep(series, binary, with_counterpart));
+            for series in &mut left {
+                presence.keep(series, binary, with_counterpart);
+            }
         }
+
         left.retain(Series::has_values);
         Ok(left)
     }

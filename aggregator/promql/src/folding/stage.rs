@@ -67,6 +67,7 @@ impl Evaluator<'_, '_> {
             Expr::Unary(_) | Expr::Binary(_) => "",
             _ => return Ok(None),
         };
+
         let (constants, inputs): (Vec<&Expr>, Vec<&Expr>) =
             children(expr).into_iter().partition(|it| is_constant(it));
         let [input] = inputs[..] else { return Ok(None) };
@@ -83,6 +84,7 @@ impl Evaluator<'_, '_> {
             }
             (pipeline, drops_name)
         };
+
         Ok(pipeline.map(|inner| Pipeline { drops_name: inner.drops_name || drops_name, ..inner }))
     }
 
@@ -118,6 +120,7 @@ impl Evaluator<'_, '_> {
         if !(2..=SUBQUERY_STEPS_MAX).contains(&inner.count) || inner.step_ms > SUBQUERY_STEP_MS_MAX {
             return Ok(None);
         }
+
         let Some(mut pipeline) = self.pipeline(&subquery.expr, inner)? else { return Ok(None) };
         pipeline.stages.push(Stage {
             operation,
@@ -143,9 +146,11 @@ impl Evaluator<'_, '_> {
             Expr::Call(call) => call.func.name,
             _ => return None,
         };
+
         if let Some(function) = with_scalars(name) {
             return Some((map(move |step, value| function(value, scalars_at(&scalars, step))), true));
         }
+
         let function = crate::number::function(name)?;
         Some((map(move |_, value| number(function(value))), true))
     }

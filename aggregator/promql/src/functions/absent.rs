@@ -27,7 +27,8 @@ impl Evaluator<'_, '_> {
     /// Returns 1 at the steps where the range is empty.
     pub(super) fn absent_over_time(&mut self, arg: &Expr, grid: Grid) -> Result<Matrix, Error> {
         let ranges = self.eval_ranges(arg, grid, "absent_over_time")?;
-        let (mut values, mut samples) = (vec![1.0; grid.count], Samples::default());
+        let mut values = vec![1.0; grid.count];
+        let mut samples = Samples::default();
         for series in &ranges.series {
             self.budget.check()?;
             ranges.sweep(samples.load(&series.run), grid, |window| {
@@ -37,6 +38,7 @@ impl Evaluator<'_, '_> {
                 Ok::<_, Error>(())
             })?;
         }
+
         Ok(vec![Series { labels: labels_of(arg), drops_name: false, values }])
     }
 }

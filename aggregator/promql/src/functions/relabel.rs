@@ -24,6 +24,7 @@ impl Evaluator<'_, '_> {
             _ => return Error::data(format!("{name}: expected string arguments")),
         };
         change.check(name)?;
+
         let mut matrix = self.eval_vector(arg, grid)?;
         for series in &mut matrix {
             // Nested calls multiply the length, so charge it before allocating.

@@ -27,6 +27,7 @@ impl Evaluator<'_, '_> {
             self.notes.warn(text, &place);
             return Ok(matrix);
         }
+
         let names: Vec<&str> = names.iter().filter_map(|name| text_of(name)).collect();
         match name {
             "sort" | "sort_desc" => {
@@ -50,7 +51,8 @@ pub(super) fn text_of(expr: &Expr) -> Option<&str> {
 
 /// Compares by value, with NaN last in both directions.
 fn by_value(left: &Series, right: &Series, is_descending: bool) -> Ordering {
-    let (left, right) = (left.at(0), right.at(0));
+    let left = left.at(0);
+    let right = right.at(0);
     match (left.is_nan(), right.is_nan()) {
         (true, true) => Ordering::Equal,
         (true, false) => Ordering::Greater,
@@ -69,14 +71,17 @@ fn by_labels(left: &LabelSet, right: &LabelSet, names: &[&str]) -> Ordering {
 /// Natural order: runs of digits compare as numbers.
 pub(super) fn natural(mut left: &str, mut right: &str) -> Ordering {
     loop {
-        let ((own, left_rest), (other, right_rest)) = (chunk(left), chunk(right));
+        let (own, left_rest) = chunk(left);
+        let (other, right_rest) = chunk(right);
         if own.is_empty() || other.is_empty() {
             return own.len().cmp(&other.len());
         }
+
         let is_number = |text: &str| text.starts_with(|c: char| c.is_ascii_digit());
         let order = match is_number(own) && is_number(other) {
             true => {
-                let (own, other) = (own.trim_start_matches('0'), other.trim_start_matches('0'));
+                let own = own.trim_start_matches('0');
+                let other = other.trim_start_matches('0');
                 own.len().cmp(&other.len()).then_with(|| own.cmp(other))
             }
             false => own.cmp(other),
@@ -84,7 +89,9 @@ pub(super) fn natural(mut left: &str, mut right: &str) -> Ordering {
         if order != Ordering::Equal {
             return order;
         }
-        (left, right) = (left_rest, right_rest);
+
+        left = left_rest;
+        right = right_rest;
     }
 }
 

@@ -65,15 +65,19 @@ pub(crate) fn quantile(quantile: f64, buckets: &mut Vec<Bucket>) -> (f64, bool) 
 fn of_straight(quantile: f64, buckets: &[Bucket]) -> f64 {
     let [finite @ .., last] = buckets else { return f64::NAN };
     let (Some(first), Some(largest)) = (finite.first(), finite.last()) else { return f64::NAN };
+
     if last.count == 0.0 || last.count.is_nan() {
         return f64::NAN;
     }
+
     let rank = quantile * last.count;
     let at = finite.partition_point(|bucket| bucket.count < rank);
     let Some(bucket) = finite.get(at) else { return largest.bound };
+
     if at == 0 && first.bound <= 0.0 {
         return first.bound;
     }
+
     let before =
         at.checked_sub(1).and_then(|at| finite.get(at)).copied().unwrap_or(Bucket { bound: 0.0, count: 0.0 });
     before.bound + (bucket.bound - before.bound) * ((rank - before.count) / (bucket.count - before.count))
@@ -104,6 +108,7 @@ fn rank(value: f64, buckets: &[Bucket], count: f64) -> f64 {
         if before.bound >= value {
             return before.count;
         }
+
         if bucket.bound > value {
             let share = (value - before.bound) / (bucket.bound - before.bound);
             // An unbounded bucket cannot be interpolated: its observations count at its finite end.

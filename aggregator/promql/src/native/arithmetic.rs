@@ -66,14 +66,17 @@ impl NativeHistogram {
         if self.has_own_bounds() != other.has_own_bounds() {
             return Err(Incompatible);
         }
+
         let mut other = other.clone();
         let is_reconciled = self.has_own_bounds() && reconcile_bounds(self, &mut other);
+
         if !self.has_own_bounds() {
             reconcile_zero(self, &mut other);
             let schema = self.schema.min(other.schema);
             self.coarsen(schema);
             other.coarsen(schema);
         }
+
         self.count += factor * other.count;
         self.sum += factor * other.sum;
         self.zero_count += factor * other.zero_count;
@@ -107,6 +110,7 @@ impl NativeHistogram {
                 !is_inside
             });
         }
+
         self.zero_threshold = threshold;
     }
 
@@ -160,7 +164,8 @@ fn moved(buckets: &[Bucket], place: impl Fn(i32) -> i32) -> Vec<Bucket> {
 
 /// Adds two bucket lists, and drops empty buckets.
 fn merge(left: &[Bucket], right: &[Bucket], factor: f64) -> Vec<Bucket> {
-    let (mut left, mut right) = (left.iter().peekable(), right.iter().peekable());
+    let mut left = left.iter().peekable();
+    let mut right = right.iter().peekable();
     let mut result = Vec::with_capacity(left.len().max(right.len()));
     while let Some(index) = left.peek().into_iter().chain(right.peek()).map(|bucket| bucket.index).min() {
         let own = left.next_if(|bucket| bucket.index == index).map_or(0.0, |bucket| bucket.count);

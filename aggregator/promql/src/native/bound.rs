@@ -45,7 +45,8 @@ impl NativeHistogram {
 
     /// The zero bucket, unless it is empty.
     pub fn around_zero(&self) -> Option<Span> {
-        let (lower, upper) = (-self.zero_threshold, self.zero_threshold);
+        let lower = -self.zero_threshold;
+        let upper = self.zero_threshold;
         (self.zero_count != 0.0).then_some(Span { lower, upper, count: self.zero_count })
     }
 

@@ -13,10 +13,12 @@ impl NativeHistogram {
             _ if quantile.is_nan() || self.count == 0.0 => return f64::NAN,
             _ => {}
         }
+
         // Sum from the nearer end. NaN observations are in no bucket, so with those, always start from below.
         let spans: Vec<Span> = self.spans().collect();
         let is_from_below = self.sum.is_nan() || quantile < 0.5;
         let rank = if is_from_below { quantile * self.count } else { (1.0 - quantile) * self.count };
+
         let found = match is_from_below {
             true => reach(spans.iter().copied(), rank),
             false => reach(spans.iter().rev().copied(), rank),
@@ -26,6 +28,7 @@ impl NativeHistogram {
         if reached < rank {
             return if self.sum.is_nan() { f64::NAN } else { span.upper };
         }
+
         let inside = if is_from_below { rank - (reached - span.count) } else { reached - rank };
         self.within(span, inside / span.count)
     }
@@ -40,10 +43,13 @@ impl NativeHistogram {
                 () => lower + (upper - lower) * share,
             };
         }
+
         if lower <= 0.0 && upper >= 0.0 {
             return lower + (upper - lower) * share;
         }
-        let (low, high) = (lower.abs().log2(), upper.abs().log2());
+
+        let low = lower.abs().log2();
+        let high = upper.abs().log2();
         if lower > 0.0 {
             (low + (high - low) * share).exp2()
         } else {
@@ -102,7 +108,9 @@ impl NativeHistogram {
                 _ => (value - lower) / (upper - lower),
             };
         }
-        let (low, high, own) = (lower.abs().log2(), upper.abs().log2(), value.abs().log2());
+        let low = lower.abs().log2();
+        let high = upper.abs().log2();
+        let own = value.abs().log2();
         (own - low) / (high - low)
     }
 
@@ -128,7 +136,8 @@ impl NativeHistogram {
 
 /// The first bucket at which the cumulative count reaches `rank`, or else the last, with that count.
 fn reach(spans: impl Iterator<Item = Span>, rank: f64) -> Option<(Span, f64)> {
-    let (mut count, mut last) = (0.0, None);
+    let mut count = 0.0;
+    let mut last = None;
     for span in spans {
         count += span.count;
         last = Some((span, count));

@@ -12,15 +12,18 @@ impl NativeHistogram {
         if self.has_own_bounds() != before.has_own_bounds() {
             return true;
         }
+
         let mut before = before.clone();
         if self.has_own_bounds() {
             let mut own = self.clone();
             reconcile_bounds(&mut own, &mut before);
             return falls(&before.positive, &own.positive);
         }
+
         if self.schema > before.schema || self.zero_threshold < before.zero_threshold {
             return true;
         }
+
         before.widen_zero(self.zero_threshold);
         before.coarsen(self.schema);
         before.zero_threshold != self.zero_threshold

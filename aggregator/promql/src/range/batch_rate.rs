@@ -46,8 +46,10 @@ impl Growth {
         if self.times.is_empty() || self.times != samples.times || self.windows.len() != grid.count {
             self.measure(ranges, samples, grid);
         }
+
         let value = |bounds: &Bounds| {
-            let (first, last) = (*samples.values.get(bounds.first)?, *samples.values.get(bounds.last)?);
+            let first = *samples.values.get(bounds.first)?;
+            let last = *samples.values.get(bounds.last)?;
             // Adding the empty reset correction turns -0 into 0.
             let growth = last - first + 0.0;
             Some(number(match bounds.usual_stretch {
@@ -60,12 +62,15 @@ impl Growth {
 
     fn measure(&mut self, ranges: &Ranges, samples: Columns<'_>, grid: Grid) {
         self.times.clear();
+
         // Comparing many timestamps per step would cost more than measuring again.
         if samples.times.len() <= COMPARED_PER_STEP_MAX * grid.count {
             self.times.extend_from_slice(samples.times);
         }
+
         self.windows.clear();
         self.windows.resize(grid.count, None);
+
         let Ok(()) = ranges.sweep(samples, grid, |window| {
             let last = window.from + window.values.len().saturating_sub(1);
             if let Some(own) = self.windows.get_mut(window.step) {

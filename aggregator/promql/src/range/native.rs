@@ -104,11 +104,13 @@ fn growth(
     if is_counter && is_reset(first, second) {
         before = (first.0, Arc::new(second.1.emptied()));
     }
+
     let mut grown = NativeHistogram::clone(last);
     let subtracted = grown.subtract(&before.1);
     if !context.joined(subtracted, "subtraction") {
         return None;
     }
+
     for after in all.iter().skip(1).filter(|_| is_counter) {
         if is_reset(&before, after) {
             let added = grown.add(&before.1);
@@ -140,6 +142,7 @@ fn between_last(window: &Window<'_>, context: &mut HistogramContext<'_, '_>, is_
     else {
         return ABSENT;
     };
+
     context.doubt_kind(&all, is_rate);
     let mut grown = NativeHistogram::clone(&after.1);
     if !(is_rate && is_reset(before, after)) {
@@ -148,9 +151,11 @@ fn between_last(window: &Window<'_>, context: &mut HistogramContext<'_, '_>, is_
             return ABSENT;
         }
     }
+
     if is_rate {
         grown.divide((to_ms - from_ms) as f64 / 1000.0);
     }
+
     grown.hint = Hint::Gauge;
     context.pool.put(grown)
 }

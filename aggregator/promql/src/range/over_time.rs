@@ -18,7 +18,9 @@ pub(crate) fn mean(window: &Window<'_>, _: &[f64]) -> f64 {
         return sum.value / count + sum.rest / count;
     }
     let mut mean = Mean::default();
-    window.values.iter().for_each(|value| mean.push(*value));
+    for value in window.values {
+        mean.push(*value);
+    }
     mean.value()
 }
 
@@ -44,10 +46,12 @@ pub(crate) fn time_of_max(window: &Window<'_>, _: &[f64]) -> f64 {
 
 /// The time in seconds and the value of the extreme sample. Any number beats NaN.
 fn extreme(window: &Window<'_>, is_better: impl Fn(f64, f64) -> bool) -> (f64, f64) {
-    let (mut time, mut best) = (window.times.first(), window.values.first().copied().unwrap_or(ABSENT));
+    let mut time = window.times.first();
+    let mut best = window.values.first().copied().unwrap_or(ABSENT);
     for (at, value) in window.times.iter().zip(window.values).skip(1) {
         if is_better(*value, best) || best.is_nan() {
-            (time, best) = (Some(at), *value);
+            time = Some(at);
+            best = *value;
         }
     }
     (seconds(time), best)
@@ -60,7 +64,9 @@ pub(crate) fn seconds(at_ms: Option<&i64>) -> f64 {
 
 /// The population variance.
 pub(crate) fn variance(window: &Window<'_>, _: &[f64]) -> f64 {
-    let (mut count, mut mean, mut squares) = (0.0, Sum::default(), Sum::default());
+    let mut count = 0.0;
+    let mut mean = Sum::default();
+    let mut squares = Sum::default();
     for value in window.values {
         count += 1.0;
         let distance = value - (mean.value + mean.rest);
@@ -83,7 +89,9 @@ pub(crate) fn absolute_deviation(window: &Window<'_>, _: &[f64]) -> f64 {
         return f64::NAN;
     }
     let median = statistic::quantile(0.5, &mut values);
-    values.iter_mut().for_each(|value| *value = (*value - median).abs());
+    for value in &mut values {
+        *value = (*value - median).abs();
+    }
     statistic::quantile(0.5, &mut values)
 }
 

@@ -106,7 +106,8 @@ fn lost_to_resets(values: &[f64]) -> f64 {
 /// The last two samples with their distance in seconds.
 fn last_two(window: &Window<'_>) -> Option<(f64, f64, f64)> {
     let at = window.values.len().checked_sub(2)?;
-    let (before, after) = (window.values.get(at)?, window.values.last()?);
+    let before = window.values.get(at)?;
+    let after = window.values.last()?;
     let seconds = (window.times.last()? - window.times.get(at)?) as f64 / 1000.0;
     (seconds > 0.0).then_some((*before, *after, seconds))
 }

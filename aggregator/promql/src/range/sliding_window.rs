@@ -57,13 +57,17 @@ impl Slide {
             }
             Slide::Sorted { values, from, to, .. } => {
                 values.clear();
-                (*from, *to) = (0, 0);
+                *from = 0;
+                *to = 0;
             }
             Slide::Resets { lost, seen, .. } => {
                 lost.clear();
                 *seen = 0;
             }
-            Slide::Pairs { from, to, .. } => (*from, *to) = (0, 0),
+            Slide::Pairs { from, to, .. } => {
+                *from = 0;
+                *to = 0;
+            }
             Slide::Summary(summary) => summary.clear(),
         }
     }
@@ -99,7 +103,8 @@ impl Slide {
                     true => count_pairs(window, *count, *from, *to, rate::is_reset),
                     false => count_pairs(window, *count, *from, *to, rate::is_change),
                 };
-                (*from, *to) = (window.from, window.from + window.values.len());
+                *from = window.from;
+                *to = window.from + window.values.len();
                 *count
             }
         }
@@ -135,7 +140,8 @@ fn extreme(
 /// Keeps a window's values sorted, incrementally if few have changed.
 fn sort(window: &Window<'_>, values: &mut Vec<f64>, from: &mut usize, to: &mut usize) {
     let end = window.from + window.values.len();
-    let (gone, come) = (window.from.saturating_sub(*from), end.saturating_sub(*to));
+    let gone = window.from.saturating_sub(*from);
+    let come = end.saturating_sub(*to);
     if (gone + come) * 4 > window.values.len() {
         values.clear();
         values.extend_from_slice(window.values);
@@ -151,16 +157,20 @@ fn sort(window: &Window<'_>, values: &mut Vec<f64>, from: &mut usize, to: &mut u
             values.insert(at, value);
         }
     }
-    (*from, *to) = (window.from, end);
+
+    *from = window.from;
+    *to = end;
 }
 
 /// The median absolute deviation of sorted values; `None` unless all their differences are finite.
 fn median_deviation(sorted: &[f64]) -> Option<f64> {
     (sorted.last()? - sorted.first()?).is_finite().then_some(())?;
     let median = statistic::of_sorted(0.5, sorted);
+
     // The `rank + 1` values nearest to the median are adjacent, so a binary search finds the first of them.
     let deviation = |rank: usize| {
-        let (mut low, mut high) = (0, sorted.len() - rank - 1);
+        let mut low = 0;
+        let mut high = sorted.len() - rank - 1;
         while low < high {
             let middle = (low + high) / 2;
             match median - sorted[middle] > sorted[middle + rank + 1] - median {
@@ -170,6 +180,7 @@ fn median_deviation(sorted: &[f64]) -> Option<f64> {
         }
         (sorted[low] - median).abs().max((sorted[low + rank] - median).abs())
     };
+
     Some(statistic::of_sorted(0.5, &[deviation((sorted.len() - 1) / 2), deviation(sorted.len() / 2)]))
 }
 
@@ -185,11 +196,14 @@ fn count_pairs(
     if to <= window.from + window.values.len() / 2 {
         return rate::count_pairs(window.values, is_counted);
     }
+
     let come = window.values.get(to - window.from - 1..).unwrap_or_default();
+
     // No pair can leave a window that has none, as is usual for resets.
     if count == 0.0 {
         return rate::count_pairs(come, is_counted);
     }
+
     let gone = window.before.get(from..).unwrap_or_default();
     let across =
         gone.last().zip(window.values.first()).is_some_and(|(last, first)| is_counted(*last, *first));
@@ -202,6 +216,7 @@ fn find_resets(window: &Window<'_>, lost: &mut VecDeque<(usize, f64)>, seen: &mu
     while lost.front().is_some_and(|(at, _)| *at <= window.from) {
         lost.pop_front();
     }
+
     let start = (*seen).max(window.from + 1) - window.from;
     let pairs = window.values.get(start - 1..).unwrap_or_default().windows(2);
     for (at, pair) in (window.from + start..).zip(pairs) {
@@ -211,6 +226,7 @@ fn find_resets(window: &Window<'_>, lost: &mut VecDeque<(usize, f64)>, seen: &mu
             lost.push_back((at, *before));
         }
     }
+
     *seen = window.from + window.values.len();
 }
 

@@ -96,7 +96,8 @@ impl Summary {
     }
 
     fn slide(&mut self, window: &Window<'_>, parameters: &[f64]) -> f64 {
-        let (Window { times, values, .. }, statistic) = (*window, self.statistic);
+        let Window { times, values, .. } = *window;
+        let statistic = self.statistic;
         let count = values.len() as f64;
         match statistic {
             Statistic::Sum | Statistic::Mean => {
@@ -135,14 +136,18 @@ impl Summary {
             _ => {
                 let pivot_ms = window.end_ms.saturating_sub(window.end_ms.rem_euclid(range_ms));
                 let split = window.times.partition_point(|at_ms| *at_ms <= pivot_ms);
-                (self.pivot, self.prefix) = (Some((pivot_ms, window.from + split)), Moments::default());
+                self.pivot = Some((pivot_ms, window.from + split));
+                self.prefix = Moments::default();
                 self.suffixes.clear();
                 split
             }
         };
+
         let is_sliding = !self.suffixes.is_empty();
         while self.suffixes.pop_if(|suffix| suffix.count > split).is_some() {}
-        let (mut suffix, mut prefix) = (self.suffixes.last().copied().unwrap_or_default(), self.prefix);
+        let mut suffix = self.suffixes.last().copied().unwrap_or_default();
+        let mut prefix = self.prefix;
+
         for at in (0..split - suffix.count).rev() {
             add(&mut suffix, at);
             suffix.count += 1;
@@ -150,10 +155,12 @@ impl Summary {
                 self.suffixes.push(suffix);
             }
         }
+
         for at in split + prefix.count..window.values.len() {
             add(&mut prefix, at);
             prefix.count += 1;
         }
+
         self.prefix = prefix;
         [suffix, prefix]
     }
@@ -165,18 +172,24 @@ impl Moments {
         if self.count == 0 {
             self.origin = (x, y);
         }
-        let (x, y) = (x - self.origin.0, y - self.origin.1);
-        (self.x, self.y) = (self.x.plus_finite(x), self.y.plus_finite(y));
-        (self.xy, self.xx) = (self.xy.plus_finite(x * y), self.xx + x * x);
+        let x = x - self.origin.0;
+        let y = y - self.origin.1;
+        self.x = self.x.plus_finite(x);
+        self.y = self.y.plus_finite(y);
+        self.xy = self.xy.plus_finite(x * y);
+        self.xx += x * x;
     }
 
     fn spread(&self, origin: (f64, f64)) -> Spread {
         if self.count == 0 {
             return Spread::default();
         }
-        let (count, sum) = (self.count as f64, self.x.total());
-        let (x, y) = (sum / count, self.y.total() / count);
-        let (xy, xx) = (self.xy.total() - sum * y, self.xx - sum * x);
+        let count = self.count as f64;
+        let sum = self.x.total();
+        let x = sum / count;
+        let y = self.y.total() / count;
+        let xy = self.xy.total() - sum * y;
+        let xx = self.xx - sum * x;
         let terms = self.xy.total().abs() + (sum * y).abs();
         Spread { x: self.origin.0 - origin.0 + x, y: self.origin.1 - origin.1 + y, xy, xx, terms }
     }
@@ -188,9 +201,12 @@ impl Spread {
         let origin = if left.count > 0 { left.origin } else { right.origin };
         let share = right.count as f64 / (left.count + right.count) as f64;
         let weight = left.count as f64 * share;
-        let (left, right) = (left.spread(origin), right.spread(origin));
-        let (dx, dy) = (right.x - left.x, right.y - left.y);
-        let (xy, xx) = (left.xy + right.xy + dx * dy * weight, left.xx + right.xx + dx * dx * weight);
+        let left = left.spread(origin);
+        let right = right.spread(origin);
+        let dx = right.x - left.x;
+        let dy = right.y - left.y;
+        let xy = left.xy + right.xy + dx * dy * weight;
+        let xx = left.xx + right.xx + dx * dx * weight;
         let terms = left.terms + right.terms + (dx * dy * weight).abs();
         (origin, Spread { x: left.x + dx * share, y: left.y + dy * share, xy, xx, terms })
     }

@@ -36,10 +36,12 @@ impl CachingSource<'_> {
         span_ms: (i64, i64),
         budget: &Budget<'_>,
     ) -> Result<bool, Overrun> {
-        let (store, (from_ms, to_ms)) = (self.stored.store, whole_hours(span_ms.0, span_ms.1));
+        let store = self.stored.store;
+        let (from_ms, to_ms) = whole_hours(span_ms.0, span_ms.1);
         let mut large = store.writers();
         large.retain(|id| store.has_many_ended(*id));
         large.sort_unstable();
+
         let editions: Option<Editions> = large.iter().map(|id| Some((*id, store.edition(*id)?))).collect();
         let key = format!("instant {from_ms} {to_ms} {:?}", selector.selection());
         let before =
@@ -47,8 +49,10 @@ impl CachingSource<'_> {
         if let Some(counted) = before.as_ref().filter(|read| read.width > 0) {
             return Ok(counted.width <= SERIES_MAX);
         }
+
         // Zero stands for not counted.
-        let (mut width, mut done) = (usize::from(before.is_some()), Ok::<(), Overrun>(()));
+        let mut width = usize::from(before.is_some());
+        let mut done = Ok::<(), Overrun>(());
         let scoped = selector.clone().within(scope_of((from_ms, to_ms)));
         for writer in large.into_iter().filter(|_| before.is_some()).map(Owner::Writer) {
             scoped.visit(store, (writer, None), None, &mut |_, spec| {
@@ -58,6 +62,7 @@ impl CachingSource<'_> {
             });
             done.clone()?;
         }
+
         let members = self.members.clone();
         self.held.put(key, Read { members, editions, from_ms, to_ms, samples: 0, width, series: None });
         Ok((1..=SERIES_MAX).contains(&width))

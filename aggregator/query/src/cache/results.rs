@@ -129,10 +129,13 @@ impl ResultCache {
                 // The whole range decides on rollups, warnings and errors.
                 _ => budget.check()?,
             }
+
             self.lock().remove(&key);
         }
+
         let (answer, is_cacheable) = compute(grid, budget)?;
         MISSES.fetch_add(grid.count as u64, Ordering::Relaxed);
+
         match answer.data {
             Data::Vector(series) if is_cacheable && answer.histograms.is_empty() => {
                 let steps = Steps::new(grid, series, answer.notes);
@@ -154,11 +157,13 @@ impl ResultCache {
         if bytes > self.bytes_max / 2 {
             return;
         }
+
         let entry = Arc::new(Entry { version, steps: steps(), bytes });
         let mut entries = self.lock();
         entries.remove(&key);
         entries.results.insert(key, entry);
         entries.bytes += bytes;
+
         while entries.bytes > self.bytes_max
             && let Some((_, oldest)) = entries.results.pop_front()
         {

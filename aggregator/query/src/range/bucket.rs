@@ -38,21 +38,27 @@ pub(super) fn read(
 ) -> Result<Vec<Vec<Point>>, RangeError> {
     let length = resolution.length_ns();
     let width = grid.step_ms.saturating_mul(1_000_000).max(length);
-    let (steps, slice) = (Steps { grid, aggregate, length, width }, length * SLICE);
+    let steps = Steps { grid, aggregate, length, width };
+    let slice = length * SLICE;
     let mut lines = vec![Line::default(); source.series.len()];
+
     // The start of the earliest bucket that belongs to the first step.
     let mut from = moment(grid, 0).0.saturating_sub(width).saturating_sub(length).saturating_add(1);
     let end = moment(grid, grid.count.saturating_sub(1)).0.saturating_sub(length);
     while from <= end {
         let to = from.saturating_add(slice - 1 - from.rem_euclid(slice)).min(end);
-        let (first, last) = (WallTime(from), WallTime(to));
+        let first = WallTime(from);
+        let last = WallTime(to);
         let buckets = source.store.rolled(source.node, source.series, resolution, first, last);
         source.take(buckets.iter().map(Vec::len).sum(), left)?;
         for (buckets, line) in buckets.iter().zip(&mut lines) {
-            buckets.iter().for_each(|bucket| line.add(bucket, steps));
+            for bucket in buckets {
+                line.add(bucket, steps);
+            }
         }
         from = to.saturating_add(1);
     }
+
     Ok(lines.into_iter().map(|line| line.points).collect())
 }
 
@@ -68,7 +74,9 @@ impl Line {
             self.points.reserve_exact(grid.count - self.first);
         }
         let has = |step: &usize| moment(grid, *step).0 < ended.saturating_add(width);
-        (self.first..grid.count).take_while(has).for_each(|step| self.put(number(step), bucket, aggregate));
+        for step in (self.first..grid.count).take_while(has) {
+            self.put(number(step), bucket, aggregate);
+        }
     }
 
     #[inline]

@@ -21,14 +21,16 @@ struct Slice {
 pub(super) fn read(source: &Source<'_>, grid: Grid, left: &mut usize) -> Result<Vec<Vec<Point>>, RangeError> {
     let mut points = vec![Vec::new(); source.series.len()];
     let mut newest: Vec<Option<Sample>> = vec![None; source.series.len()];
-    let (mut next, mut read_to) = (0, WallTime(i64::MIN));
+    let mut next = 0;
+    let mut read_to = WallTime(i64::MIN);
     while let Some(slice) = slice(grid, next, read_to) {
         let samples = source.store.samples(source.node, source.series, slice.from, slice.to);
         source.take(samples.iter().map(Vec::len).sum(), left)?;
         for ((samples, newest), points) in samples.iter().zip(&mut newest).zip(&mut points) {
             step(grid, &slice, samples, newest, points);
         }
-        (next, read_to) = (slice.end, slice.to);
+        next = slice.end;
+        read_to = slice.to;
     }
     Ok(points)
 }

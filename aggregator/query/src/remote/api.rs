@@ -159,15 +159,19 @@ impl RemoteStore {
         else {
             return Ok(StoreLabels::default());
         };
+
         let to_ms = span_ms.1.clamp(TIMES_MS.0, TIMES_MS.1);
         let cache = || cache.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = cache().get(&(to_ms / SLICE_MS)) {
             return Ok(known.clone());
         }
+
         let selection = self.selection(Some(reference.selection()), Extent::Missing);
-        let (text, length_ms) = (selection.texts().concat(), to_ms.saturating_sub(span_ms.0));
+        let text = selection.texts().concat();
+        let length_ms = to_ms.saturating_sub(span_ms.0);
         let recent = format!("{text}[{SLICE_MS}ms]");
         let earlier = format!("last_over_time({text}[{}ms])", length_ms.min(STORE_LABELS_AGE_MS_MAX));
+
         let at_end = |query| vec![("query", query), ("time", seconds(to_ms))];
         let earlier = (length_ms > SLICE_MS).then(|| at_end(earlier));
         for parameters in
@@ -185,6 +189,7 @@ impl RemoteStore {
                 return Ok(found);
             }
         }
+
         Ok(StoreLabels::default())
     }
 
@@ -196,10 +201,12 @@ impl RemoteStore {
         until_ms: i64,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<SourceSeries>, Error> {
-        let (mut all, mut slice_ms) = (SamplesBySeries::new(), SLICE_MS);
+        let mut all = SamplesBySeries::new();
+        let mut slice_ms = SLICE_MS;
         for text in selection.texts() {
             for (from_ms, to_ms) in need.stretches(APART_MS) {
-                let (from_ms, mut to_ms) = (from_ms.max(TIMES_MS.0), to_ms.min(until_ms).min(TIMES_MS.1));
+                let from_ms = from_ms.max(TIMES_MS.0);
+                let mut to_ms = to_ms.min(until_ms).min(TIMES_MS.1);
                 while from_ms <= to_ms {
                     let length_ms = slice_ms.min(to_ms - from_ms + 1);
                     let parameters =
@@ -211,21 +218,25 @@ impl RemoteStore {
                         }
                         body => body?,
                     };
+
                     let slice = (to_ms - length_ms + 1, to_ms);
                     let is_needed =
                         |at_ms, next_ms| (slice.0..=slice.1).contains(&at_ms) && need.has(at_ms, next_ms);
                     add(self.parse(&body)?, selection, is_needed, &mut all, budget)?;
+
                     let growth = (RESPONSE_BYTES / body.len().max(1)).clamp(1, 4);
                     slice_ms = slice_ms.max(length_ms * i64::try_from(growth).unwrap_or(1));
                     to_ms -= length_ms;
                 }
             }
         }
+
         for samples in all.values_mut() {
             samples.sort_by_key(|sample| sample.at_ms);
             // VictoriaMetrics keeps the duplicates that a repeated export sends.
             samples.dedup_by_key(|sample| sample.at_ms);
         }
+
         Ok(all.into_iter().collect())
     }
 
@@ -276,7 +287,8 @@ impl RemoteStore {
         budget: &Budget<'_>,
     ) -> Result<Vec<u8>, RemoteError> {
         budget.fetch()?;
-        let (is_post, path) = (path.len() == 1, path.iter().map(|&segment| segment.to_owned()).collect());
+        let is_post = path.len() == 1;
+        let path = path.iter().map(|&segment| segment.to_owned()).collect();
         let sent = self.transport.send(ApiRequest { path, parameters, is_post }, budget);
         if matches!(sent, Err(RemoteError::Failed(_) | RemoteError::TooLarge)) {
             self.failed.fetch_add(1, Ordering::Relaxed);

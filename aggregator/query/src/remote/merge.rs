@@ -32,7 +32,8 @@ pub fn merge(
 
 fn interleave(local: &[Sample], remote: &[Sample]) -> Vec<Sample> {
     let mut all = Vec::with_capacity(local.len() + remote.len());
-    let (mut local, mut before) = (local.iter().peekable(), None);
+    let mut local = local.iter().peekable();
+    let mut before = None;
     for sample in remote {
         while let Some(own) = local.next_if(|own| own.at_ms <= sample.at_ms) {
             all.push(*own);
@@ -47,6 +48,7 @@ fn interleave(local: &[Sample], remote: &[Sample]) -> Vec<Sample> {
             all.push(Sample { value, ..*sample });
         }
     }
+
     all.extend(local);
     all
 }

@@ -33,6 +33,7 @@ impl<'a> RemoteSelection<'a> {
                 matchers.flat_map(|all| all.matchers.iter().chain(all.or_matchers.iter().flatten()));
             all.any(|matcher| matcher.name == name)
         };
+
         let external = external.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         RemoteSelection {
             selection,
@@ -77,7 +78,11 @@ impl<'a> RemoteSelection<'a> {
                 parts.push(matcher_text(matcher));
             }
         }
-        parts.extend((!is_narrow).then(|| format!("{NAME}!=\"\"")));
+
+        if !is_narrow {
+            parts.push(format!("{NAME}!=\"\""));
+        }
+
         format!("{{{}}}", parts.join(","))
     }
 

@@ -77,6 +77,7 @@ impl LabelFilter {
                 }
             }
         }
+
         Ok(LabelFilter { added, own })
     }
 

@@ -48,16 +48,19 @@ impl ResolutionSource<'_> {
         if found_in.is_none() && !self.precedes_deletion(need) {
             return Ok(found);
         }
+
         for (finer, resolution) in [(None, Resolution::Minute), (Some(Resolution::Minute), Resolution::Hour)]
         {
             let kept_ms = self.stored().store.thinned(finer).as_millis();
             if self.asked != RequestedResolution::Auto || finer < found_in || need.from_ms() >= kept_ms {
                 continue;
             }
+
             budget.fetch()?;
             let begins: Begins = found.iter().filter_map(begin_of_run).collect();
             let groups = self.stored().groups(&selection.clone().into(), budget)?;
             let groups = late(groups, &begins, need, resolution);
+
             // Raw samples exist after that time. A range function must not get a mix of both.
             let wanted = match need.function {
                 Some(_) => *need,
@@ -65,6 +68,7 @@ impl ResolutionSource<'_> {
             };
             let mut older = self.draw(groups, &wanted, (taken, resolution), budget)?;
             older.retain(|series| is_older(series, &begins, need, resolution));
+
             if !older.is_empty() {
                 self.annotate(selection, resolution, "older raw samples are past retention");
                 self.fall_back(Fallback::RollupsRetention);
@@ -82,10 +86,12 @@ impl ResolutionSource<'_> {
         (taken, resolution): (RollupStatistic, Resolution),
         budget: &mut Budget<'_>,
     ) -> Result<Vec<SourceSeries>, Error> {
-        let (store, cut) = (self.stored().store, Cut::new(*need, taken, resolution));
+        let store = self.stored().store;
+        let cut = Cut::new(*need, taken, resolution);
         let slice = if resolution == Resolution::Minute { MINUTES_NS } else { HOURS_NS };
         let mut courses: Vec<Vec<SynthesisState>> =
             groups.iter().map(|group| vec![SynthesisState::default(); group.ids.len()]).collect();
+
         // The preceding bucket provides the start of the interpolation.
         let first = begin_of(need.from_ms()).0.saturating_sub(2 * resolution.length_ns());
         let mut next = first.max(store.thinned(Some(resolution)).0);
@@ -93,17 +99,22 @@ impl ResolutionSource<'_> {
         while next <= end && !groups.is_empty() {
             let last = (next - next.rem_euclid(slice)).saturating_add(slice - 1).min(end);
             for (group, courses) in groups.iter_mut().zip(&mut courses) {
-                let (from, to) = (WallTime(next), WallTime(last));
+                let from = WallTime(next);
+                let to = WallTime(last);
                 let read = store.rolled(group.owner.id(), &group.ids, resolution, from, to);
                 budget.read(read.iter().map(Vec::len).sum())?;
                 group.fill(budget, |lists| {
                     for ((list, course), buckets) in lists.iter_mut().zip(courses).zip(&read) {
-                        buckets.iter().for_each(|bucket| course.add(bucket, &cut, list));
+                        for bucket in buckets {
+                            course.add(bucket, &cut, list);
+                        }
                     }
                 })?;
             }
+
             next = last.saturating_add(1);
         }
+
         series_of(groups, budget)
     }
 }

@@ -24,11 +24,16 @@ impl ResolutionSource<'_> {
         if need.span_ms() <= LONG_MS {
             return Ok(0);
         }
+
         budget.fetch()?;
-        let (store, from_ms) = (self.stored().store, need.from_ms());
+        let store = self.stored().store;
+        let from_ms = need.from_ms();
         let selector = Selector::from(selection.clone()).within(scope_of((from_ms, need.to_ms())));
         let groups = self.stored().groups(&selector, &mut budget.clone())?;
-        let (mut series, mut samples, mut oldest_ms) = (0, 0, i64::MAX);
+
+        let mut series = 0;
+        let mut samples = 0;
+        let mut oldest_ms = i64::MAX;
         for group in groups.iter().step_by(groups.len() / PROBES + 1) {
             let owner = group.owner.id();
             // For an owner that stopped sending, probe its last minutes of data.
@@ -41,8 +46,10 @@ impl ResolutionSource<'_> {
             series += group.ids.len();
             oldest_ms = store.oldest(owner).as_millis().min(oldest_ms);
         }
+
         let all: usize = groups.iter().map(|group| group.ids.len()).sum();
         let each = samples as f64 / series.max(1) as f64 / PROBE_MS as f64;
+
         // The query may start before the oldest data.
         let there_ms = need.to_ms().saturating_sub(from_ms.max(oldest_ms)).max(0);
         let seen_ms = need.seen_ms() as f64 * (there_ms as f64 / need.span_ms() as f64).min(1.0);

@@ -13,7 +13,8 @@ impl ResolutionSource<'_> {
 
     /// The part of the range to read remotely. Warns if a part is missing and cannot be read.
     pub(super) fn remote_part(&self, selection: &Selection, need: &Need<'_>) -> Option<RemotePart<'_>> {
-        let (stored, has_rollups) = (self.stored(), RollupStatistic::of(need.function).is_some());
+        let stored = self.stored();
+        let has_rollups = RollupStatistic::of(need.function).is_some();
         let span_ms = (need.from_ms(), need.to_ms());
         let read = |rollups| stored.remote_part(Some(selection), span_ms, (Extent::Configured, rollups));
         let part = match self.asked {
@@ -59,9 +60,11 @@ impl ResolutionSource<'_> {
                 return Ok(None);
             }
         };
+
         *budget = trial;
         let local = self.stored().sweep(&selection.clone().into(), need, budget)?;
         let found = shared(merge(local, remote, budget)?);
+
         // Local rollups may go back further than the export.
         match RollupStatistic::of(need.function) {
             Some(taken) => self

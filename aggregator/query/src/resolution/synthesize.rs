@@ -86,7 +86,8 @@ pub struct SynthesisState {
 impl SynthesisState {
     /// Processes the next bucket, and appends the pieces that some window needs.
     pub fn add(&mut self, bucket: &Bucket, cut: &Cut<'_>, samples: &mut Vec<Sample>) {
-        let (begin_ms, length_ms) = (bucket.at.as_millis(), self.length_ms(bucket, cut));
+        let begin_ms = bucket.at.as_millis();
+        let length_ms = self.length_ms(bucket, cut);
         let (from, to) = self.line(bucket, cut);
         for piece in 1..=cut.pieces {
             let at_ms = begin_ms + length_ms * piece / cut.pieces - 1;
@@ -106,6 +107,7 @@ impl SynthesisState {
                 samples.push(Sample { at_ms, value });
             }
         }
+
         self.before = Some(*bucket);
     }
 

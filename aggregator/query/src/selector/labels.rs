@@ -87,6 +87,7 @@ pub fn seen<'a>(
         let is_moved = matches!(owner, Owner::Node(_)) && is_replaced(spec, name);
         (if is_moved { Cow::Owned(format!("{EXPORTED}{name}")) } else { Cow::Borrowed(name) }, value)
     });
+
     let given =
         ["cluster", COLLECTED_BY, "instance", "job", "node", "zone"].into_iter().filter_map(move |name| {
             let value = match is_relabelled {
@@ -97,6 +98,7 @@ pub fn seen<'a>(
             };
             Some((Cow::Borrowed(name), value))
         });
+
     let custom = match owner {
         Owner::Node(member) => Some(member.labels().iter()),
         Owner::Writer(_) => None,

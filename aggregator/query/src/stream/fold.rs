@@ -21,11 +21,16 @@ impl Stream<'_> {
         budget: &mut Budget<'_>,
     ) -> Result<(Groups, usize), Error> {
         budget.take(self.found.len() * SERIES_BYTES)?;
-        let (windows, duplicates) = (folding.windows(), self.duplicates(budget)?);
+        let windows = folding.windows();
+        let duplicates = self.duplicates(budget)?;
         let mut is_duplicate = vec![false; self.found.len()];
-        duplicates.values().flatten().for_each(|number| is_duplicate[*number] = true);
+        for number in duplicates.values().flatten() {
+            is_duplicate[*number] = true;
+        }
+
         let work = |task: Task<'_>, buffers: &mut ReadBuffers, budget: &Budget<'_>| {
-            let (mut folder, mut computed) = (folding.folder(task.steps.clone()), 0);
+            let mut folder = folding.folder(task.steps.clone());
+            let mut computed = 0;
             let count = task.read(&windows, buffers, budget, |number, times, values| {
                 let (owner, (_, spec)) = &self.found[number];
                 if !is_duplicate[number] {
@@ -36,7 +41,9 @@ impl Stream<'_> {
             })?;
             Ok((folder.finish(), count, computed))
         };
-        let (mut all, mut samples) = (Groups::default(), 0);
+
+        let mut all = Groups::default();
+        let mut samples = 0;
         let bytes_of = |(part, ..): &(Groups, usize, usize)| part.bytes();
         self.run(&slices(&windows), budget, work, bytes_of, |(part, count, computed), budget| {
             samples += count;
@@ -44,6 +51,7 @@ impl Stream<'_> {
             budget.read(count.max(computed).div_ceil(STREAMED_PER_SAMPLE))?;
             folding.merge(&mut all, part, budget)
         })?;
+
         for (labels, numbers) in duplicates {
             let (times, values) = self.read_merged(numbers.into_iter(), need, budget)?;
             let mut folder = folding.folder(0..windows.ends.count);
@@ -55,7 +63,9 @@ impl Stream<'_> {
 
     /// The numbers of the series that share their labels. Builds label sets only for series with equal hashes.
     fn duplicates(&self, budget: &mut Budget<'_>) -> Result<BTreeMap<LabelSet, Vec<usize>>, Error> {
-        let (hasher, mut hashes) = (DefaultHashBuilder::default(), Vec::with_capacity(self.found.len()));
+        let hasher = DefaultHashBuilder::default();
+        let mut hashes = Vec::with_capacity(self.found.len());
+
         let hash = |number: usize| {
             let (owner, (_, spec)) = &self.found[number];
             // A label set may drop these: a renamed label can clash with a stored one.
@@ -75,12 +85,14 @@ impl Stream<'_> {
                 Ok(budget.check()?)
             },
         )?;
+
         hashes.sort_unstable();
         let mut duplicates = BTreeMap::<LabelSet, Vec<usize>>::new();
         for (_, number) in hashes.chunk_by(|one, next| one.0 == next.0).filter(|run| run.len() > 1).flatten()
         {
             duplicates.entry(self.labels(*number)).or_default().push(*number);
         }
+
         duplicates.retain(|_, numbers| numbers.len() > 1);
         Ok(duplicates)
     }

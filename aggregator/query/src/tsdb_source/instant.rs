@@ -16,7 +16,8 @@ impl TsdbSource<'_> {
     /// Limits a search of writers for an instant query at the end of the span. It skips ended series unless several
     /// owners match. `has_nodes` says whether a node does.
     pub(crate) fn at_end(&self, selector: &Selector, span_ms: (i64, i64), has_nodes: bool) -> Selector {
-        let (all, writers) = (scope_of(span_ms), self.store.writers().into_iter().map(Owner::Writer));
+        let all = scope_of(span_ms);
+        let writers = self.store.writers().into_iter().map(Owner::Writer);
         let (large, small): (Vec<_>, Vec<_>) = writers.partition(|it| self.store.has_many_ended(it.id()));
         let matches = |writer: &Owner<'_>| selector.has_any_within(self.store, *writer, all);
         let reads_ended = has_nodes
@@ -39,6 +40,7 @@ impl TsdbSource<'_> {
         self.may_search(selector, budget)?;
         let has_nodes = !all.is_empty() || !unread.is_empty();
         let written = self.of_writers(&self.at_end(selector, span_ms, has_nodes), budget)?;
+
         // The time and position of each dropped marker. At equal times the first series wins, as in `merged`.
         let mut markers = HashMap::new();
         for (owner, found) in unread.into_iter().chain(written).filter(|(_, found)| !found.is_empty()) {
@@ -58,6 +60,7 @@ impl TsdbSource<'_> {
                 }
             }
         }
+
         let live = all.into_iter().enumerate().filter(|(at, (labels, samples))| {
             markers.get(labels).copied() < samples.last().map(|last| (last.at_ms, Reverse(*at)))
         });

@@ -39,7 +39,9 @@ impl Comparison {
         let found = std::mem::replace(place, Expr::VectorSelector(VectorSelector::from(PLACEHOLDER)));
         let Expr::Binary(binary) = found else { return None };
         let operator = operator(&binary).filter(|operator| operator.starts_with(['<', '>']))?;
-        let (value, number) = (bare(&binary.lhs).clone(), constant(&binary.rhs)?);
+
+        let value = bare(&binary.lhs).clone();
+        let number = constant(&binary.rhs)?;
         Some(Comparison {
             value_text: value.to_string(),
             value,
@@ -81,6 +83,7 @@ impl Comparison {
                 text = format!("({text})");
             }
         }
+
         if outline == PLACEHOLDER { text } else { outline.replacen(PLACEHOLDER, &format!("({text})"), 1) }
     }
 

@@ -48,7 +48,8 @@ impl Scale {
 impl Measure {
     /// The threshold for recovery: a margin past the condition's, at most half way to the end of the range.
     fn recovery(&self, threshold: &Threshold) -> f64 {
-        let (range, value) = (self.scale.range(), threshold.value);
+        let range = self.scale.range();
+        let value = threshold.value;
         let margin = |room: f64| self.scale.margin(value).min(room / 2.0).max(0.0);
         let number = match threshold.operator {
             ">" | ">=" => value - margin(value - range.start()),
@@ -215,17 +216,21 @@ impl MetricCondition<'_> {
         let MetricCondition { measure, program, minutes, threshold: Threshold { operator, over, value } } =
             self;
         let recovered = measure.recovery(&self.threshold);
+
         // `python` also matches `python3` and `python3.11`.
         let pattern = quoted(&format!("{}[0-9.]*", regex::escape(program)));
         let fill = |text: &str| text.replace("$w", &format!("{minutes}m")).replace("$p", &pattern);
-        let (number, witness) = (fill(&for_any_interval(measure.value, *minutes)), fill(measure.witness));
+        let number = fill(&for_any_interval(measure.value, *minutes));
+        let witness = fill(measure.witness);
         let of = if program.is_empty() { "" } else { " of {{ $labels.groupname }}" };
         let shown = "{{ $value | printf \"%.1f\" }}";
+
         let (witness, exempt) = match measure.name {
             // A read-only filesystem cannot fill up, and nothing can be deleted from it.
             "disk_usage_percent" => (format!("({witness} unless {READ_ONLY})"), format!(" or {READ_ONLY}")),
             _ => (witness, String::new()),
         };
+
         CompiledCondition {
             expr: format!("{number} {operator} {value} and {witness}"),
             recover: format!("{number} {over} {recovered}{exempt}"),
@@ -244,6 +249,7 @@ fn for_any_interval(expr: &str, minutes: u64) -> String {
     if minutes >= SAMPLED_MINUTES {
         return expr.to_owned();
     }
+
     let rewrite = |part: &str| {
         let (before, selector) = part.strip_suffix("[$w])")?.rsplit_once('(')?;
         let head = before.trim_end_matches(|c: char| c.is_ascii_lowercase() || c == '_');

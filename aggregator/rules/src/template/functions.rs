@@ -45,7 +45,8 @@ pub(crate) const FUNCTIONS: &[Function] = &[
         pattern::is_match(&text(values, 0)?, &text(values, 1)?, budget).map(Value::Bool)
     }),
     plain("reReplaceAll", (3, 3), |(_, budget), values| {
-        let (with, within) = (text(values, 1)?, text(values, 2)?);
+        let with = text(values, 1)?;
+        let within = text(values, 2)?;
         pattern::replace_all(&text(values, 0)?, (&with, &within), budget).map(Value::text)
     }),
     plain("parseDuration", (1, 1), |_, values| {
@@ -113,6 +114,7 @@ fn args(values: &[Value], budget: &mut Budget) -> Result<Value, String> {
             return Err(format!("nests deeper than {ARGS_DEPTH_MAX}"));
         }
     }
+
     Ok(Value::Map(Arc::new(
         values.iter().enumerate().map(|(at, value)| (format!("arg{at}"), value.clone())).collect(),
     )))

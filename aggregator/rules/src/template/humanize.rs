@@ -29,7 +29,8 @@ fn large(mut value: f64, step: f64, prefixes: [&str; 8]) -> String {
         if value.abs() < step {
             break;
         }
-        (prefix, value) = (next, value / step);
+        prefix = next;
+        value /= step;
     }
     format!("{}{prefix}", significant(value, 4))
 }
@@ -40,7 +41,8 @@ fn small(mut value: f64) -> String {
         if value.abs() >= 1.0 {
             break;
         }
-        (prefix, value) = (next, value * 1000.0);
+        prefix = next;
+        value *= 1000.0;
     }
     format!("{}{prefix}", significant(value, 4))
 }

@@ -79,10 +79,13 @@ pub(crate) async fn follow_logs(
     shutdown: &Shutdown,
 ) {
     let (disk, directory) = store.location();
-    let (resumed, observer) = (logs.clone(), logs.observer());
+    let resumed = logs.clone();
+    let observer = logs.observer();
     tokio::task::spawn_blocking(move || resumed.resume(outage, disk, &directory)).await.ok();
     store.observe(move |batches, is_readable| observer(batches, is_readable, clock.now().wall));
-    let (logs, stop) = (logs.clone(), shutdown.clone());
+
+    let logs = logs.clone();
+    let stop = shutdown.clone();
     shutdown.spawn("late log lines", async move {
         while tokio::time::timeout(SAVE_EVERY, stop.asked()).await.is_err() {
             let logs = logs.clone();

@@ -45,7 +45,9 @@ pub(crate) fn start(
     let causes = services.causes.causes().clone();
     shutdown.spawn("change events", causes.events().clone().run(stopped, is_leader, shutdown.clone()));
     shutdown.spawn("causes", causes.run(pages.clone(), shutdown.clone()));
-    let (follow_ups, grouping) = (pages.follow_ups(), pages.grouping());
+
+    let follow_ups = pages.follow_ups();
+    let grouping = pages.grouping();
     periodic_series::spawn("follow-ups", services, shutdown, move || {
         let values = follow_ups.dropped().into_iter().filter_map(|(reason, count)| {
             let labels = Labels::new([("reason", reason)]).ok()?;

@@ -16,8 +16,11 @@ use tokio::sync::watch;
 
 /// Builds the collector of node snapshots.
 pub(crate) fn inquiry(services: &Services) -> Inquiry {
-    let (queries, error_lines) = (&services.queries, ErrorLines::new(services.rules.alerts.logs().clone()));
-    let (agents, store, clock) = (queries.agents.clone(), queries.store.clone(), queries.clock.clone());
+    let queries = &services.queries;
+    let error_lines = ErrorLines::new(services.rules.alerts.logs().clone());
+    let agents = queries.agents.clone();
+    let store = queries.store.clone();
+    let clock = queries.clock.clone();
     Inquiry { agents, store, error_lines, clock }
 }
 
@@ -35,7 +38,8 @@ pub(crate) fn inputs(
 
 /// Builds the debug tracer of the named aggregator. `/metrics` exports the same queues.
 pub(crate) fn tracer(name: Arc<str>, services: &Services) -> Tracer {
-    let (agents, alerts) = (services.queries.agents.clone(), services.alerts.board.alerts.clone());
+    let agents = services.queries.agents.clone();
+    let alerts = services.alerts.board.alerts.clone();
     let shown = alerts.shown();
     let agents: Queue = Arc::new(move || agents.queue());
     let alerts: Queue = Arc::new(move || alerts.queue());

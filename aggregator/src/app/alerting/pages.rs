@@ -46,12 +46,16 @@ pub(crate) fn settings(
     loaded: &Loaded<AggregatorConfig>,
     dashboard: Option<&DashboardUrl>,
 ) -> Result<Settings, ConfigError> {
-    let (config, mut problems) = (&loaded.value.notify, Vec::new());
+    let config = &loaded.value.notify;
+    let mut problems = Vec::new();
     let mut report = |key: &str, text: &str| problems.push(loaded.problem("aggregator", key, text));
     let terms = RoutingConfig::from_config(config).unwrap_or_else(|errors| {
-        errors.iter().for_each(|wrong| report(&key(wrong), &wrong.to_string()));
+        for wrong in &errors {
+            report(&key(wrong), &wrong.to_string());
+        }
         RoutingConfig::default()
     });
+
     let egress = Egress::new(&config.egress)
         .map_err(|error| report("notify.egress", &format!("`notify.egress`: {}", chain(&error))));
     let egress = egress.ok().map(Arc::new);
@@ -171,7 +175,8 @@ pub(in crate::app) async fn open(
     alerts: &Alerts,
     Sources { rules, evidence, registry }: Sources,
 ) -> Result<(NotifyHandles, NotifyTasks), Failure> {
-    let (transitions, clock) = (alerts.transitions(), evidence.inquiry.clock.clone());
+    let transitions = alerts.transitions();
+    let clock = evidence.inquiry.clock.clone();
     let pool = transitions.database().read_pool().clone();
     let opened = evidence::open(transitions.database().clone(), evidence).await;
     let (witness, evidence) = opened.map_err(|error| Failure::failed(&error))?;
@@ -181,9 +186,11 @@ pub(in crate::app) async fn open(
     let stored = StoredSettings::open(registry.clone(), clock.clone(), reloadable.pages.clone(), copy).await;
     let rule_status = (rules, alerts.shown());
     let inputs = Inputs { transitions, nodes: nodes.subscribe(), judged: rule_status, clock };
-    let (gate, removed) = (NotifyGate::new(leader), RemovedChecks::default());
+    let gate = NotifyGate::new(leader);
+    let removed = RemovedChecks::default();
     let causes = Notifications::default();
-    let (own_causes, own_removed) = (causes.clone(), removed.clone());
+    let own_causes = causes.clone();
+    let own_removed = removed.clone();
     let wrap = move |merged: &MergedSettings| {
         own_causes.set_config(&merged.config);
         // Causes are added after the wait for evidence, which gives their ranking that time too.
@@ -219,10 +226,13 @@ impl NotifyTasks {
         if let Some(departed) = DepartedNodes::start(&registry, pool, shutdown) {
             owner = owner.with_moved_nodes(departed);
         }
+
         shutdown.spawn("evidence", evidence.run(shutdown.clone()));
         shutdown.spawn("pages", owner.run(shutdown.clone()));
         shutdown.spawn("removed checks", removed.end_flapping(alerts, shutdown.clone()));
-        let (mut auth_cache, stop) = (registry.auth_cache(), shutdown.clone());
+
+        let mut auth_cache = registry.auth_cache();
+        let stop = shutdown.clone();
         shutdown.spawn("maintenance", async move {
             loop {
                 tokio::select! {

@@ -49,7 +49,8 @@ pub(crate) fn add_to(
 
 /// Keeps a leader's copy up to date.
 pub(crate) fn start(dir: &Path, stored: StoredSettings, shutdown: &Shutdown) {
-    let (mut writer, stop) = (CopyWriter::new(dir), shutdown.clone());
+    let mut writer = CopyWriter::new(dir);
+    let stop = shutdown.clone();
     // `check-config` may follow a change at once.
     let changed = Arc::new(Notify::new());
     let signal = changed.clone();
@@ -70,7 +71,8 @@ pub(crate) fn start(dir: &Path, stored: StoredSettings, shutdown: &Shutdown) {
 
 /// Keeps a standby's copy up to date. The election reports an outage of the database.
 pub(crate) async fn follow(dir: &Path, postgres: Postgres) -> Infallible {
-    let (mut writer, pool) = (CopyWriter::new(dir), Pool::for_postgres(&postgres, 1).await);
+    let mut writer = CopyWriter::new(dir);
+    let pool = Pool::for_postgres(&postgres, 1).await;
     loop {
         if let Ok(Ok(definitions)) = timeout(STANDBY_EVERY, read_definitions(&pool)).await {
             writer.write(definitions).await;
@@ -94,6 +96,7 @@ impl CopyWriter {
         if self.written.as_ref() == Some(&definitions) {
             return;
         }
+
         let dir = self.dir.clone();
         let write = move || -> io::Result<Definitions> {
             if try_read(&dir).ok().as_ref() != Some(&definitions) {
@@ -109,6 +112,8 @@ impl CopyWriter {
         if let (Err(error), false) = (&written, self.is_failing) {
             tracing::warn!(class = "failure", file = FILE, %error, "failed to copy the stored receivers");
         }
-        (self.is_failing, self.written) = (written.is_err(), written.ok());
+
+        self.is_failing = written.is_err();
+        self.written = written.ok();
     }
 }

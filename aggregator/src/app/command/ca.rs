@@ -22,16 +22,19 @@ pub(crate) fn change(change: &Ca) -> Result<(), Failure> {
     let (Ca::Roll { common } | Ca::Retire { common, .. }) = change;
     let config = configure(&common.into())?.value;
     telemetry::start(config.log, &Environment::capture()).map_err(|error| Failure::failed(&error))?;
-    let (postgres, paths) = (config.postgres()?, StatePaths::below(&config.state_dir));
+    let postgres = config.postgres()?;
+    let paths = StatePaths::below(&config.state_dir);
     Service::AGGREGATOR.with_state(&config.state_dir, || apply(change, (postgres.as_ref(), &paths)))
 }
 
 fn apply(change: &Ca, state: (Option<&Postgres>, &StatePaths)) -> Result<(), Failure> {
-    let (now, paths) = (SystemClock.now().wall, state.1);
+    let now = SystemClock.now().wall;
+    let paths = state.1;
     if paths.authority.is_dir() {
         // First, so that the CA does not change unless the registry can record it.
         with_registry(state, async |_| Ok(()))?;
     }
+
     match change {
         Ca::Roll { .. } => {
             roll(paths, now).map_err(|error| Failure::failed(&error))?;

@@ -26,6 +26,7 @@ pub(crate) fn export(flags: &CaExport) -> Result<(), Failure> {
     if flags.file == Path::new("-") {
         return io::stdout().write_all(&bytes).and_then(|()| io::stdout().flush()).map_err(failed);
     }
+
     let file = flags.file.display();
     atomic_file::create(&flags.file, &bytes, atomic_file::PRIVATE)
         .map_err(|error| Failure::Failed(format!("failed to create `{file}`: {error}")))?;
@@ -37,19 +38,24 @@ pub(crate) fn export(flags: &CaExport) -> Result<(), Failure> {
 
 /// Runs `ca import`.
 pub(crate) fn import(flags: &CaImport, now: WallTime) -> Result<(), Failure> {
-    let (config, bundle) = (configure(&(&flags.common).into())?.value, read(&flags.file)?);
-    let (dir, paths) = (&config.state_dir, StatePaths::below(&config.state_dir));
+    let config = configure(&(&flags.common).into())?.value;
+    let bundle = read(&flags.file)?;
+    let dir = &config.state_dir;
+    let paths = StatePaths::below(&config.state_dir);
     if !paths.authority.try_exists().map_err(failed)? {
         return provision(&bundle, flags, &config, now);
     }
+
     if !flags.address.is_empty() {
         let hosts = paths.hosts.display();
         return Err(Failure::Failed(format!(
             "this host is set up already: omit --address, or edit `{hosts}`"
         )));
     }
+
     SERVICE.with_state(dir, || bundle.update(&paths, now).map_err(failed))?;
     print(&format!("Updated the CA and the admin credential in {}.", dir.display()));
+
     if !SERVICE.if_running(dir, "reload")? {
         print("If the aggregator is running, reload it (SIGHUP).");
     }
@@ -62,7 +68,8 @@ fn provision(
     config: &AggregatorConfig,
     now: WallTime,
 ) -> Result<(), Failure> {
-    let (dir, paths) = (&config.state_dir, StatePaths::below(&config.state_dir));
+    let dir = &config.state_dir;
+    let paths = StatePaths::below(&config.state_dir);
     let hosts = match flags.address.is_empty() {
         true => runtime()?.block_on(host_addresses::find(config.listen.grpc.ip())),
         false => flags.address.clone(),
@@ -76,6 +83,7 @@ fn provision(
         );
         Ok(())
     })?;
+
     print(&format!("Set up {} with a server certificate for {}.", dir.display(), hosts.join(", ")));
     print("\nUse the other host's configuration; for a new shard, change only `[ha] shard`. Then start it:");
     print(&format!("\n  {}", SERVICE.start_command(dir, flags.common.config.as_deref())));

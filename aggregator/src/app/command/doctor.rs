@@ -31,6 +31,7 @@ use std::path::Path;
 pub(crate) fn run(common: &Common, json: bool, now: WallTime) -> Result<(), Failure> {
     let configured =
         configure(&common.into()).map_or_else(|_| AggregatorConfig::default(), |loaded| loaded.value);
+
     let dir = common.dir.clone().unwrap_or_else(|| configured.state_dir.clone());
     let account = Service::AGGREGATOR.account(&dir);
     let clock = || Vec::from_iter(diagnosis::finding(&configured, &dir, now));
@@ -45,13 +46,17 @@ pub(crate) fn run(common: &Common, json: bool, now: WallTime) -> Result<(), Fail
         .concat())
     };
     let findings = run_as(account.as_ref(), all)?;
-    let (report, environment) = (Report { findings }, Environment::capture());
+    let report = Report { findings };
+    let environment = Environment::capture();
     if json {
         print(&serde_json::to_string(&report).map_err(|error| Failure::failed(&error))?);
     } else {
         let color = colour_choice(Colour::Auto, &environment, std::io::stdout().is_terminal());
-        report.lines(Marks::of_locale(&environment)).iter().for_each(|line| print(&line.paint(color)));
+        for line in &report.lines(Marks::of_locale(&environment)) {
+            print(&line.paint(color));
+        }
     }
+
     match report.exit_code() {
         0 => Ok(()),
         code => Err(Failure::Verdict(code)),
@@ -70,6 +75,7 @@ fn configuration(common: &Common) -> Vec<Finding> {
             Err(Failure::configuration(&quorate_common::config::ConfigError { problems }))
         }
     });
+
     match checked {
         Ok((files, jobs, stored)) => files
             .into_iter()
@@ -91,6 +97,7 @@ fn state(dir: &Path, now: WallTime) -> Vec<Finding> {
         let text = format!("`{}` contains no CA", dir.display());
         return vec![Finding::failed("state files", text).advise(missing_ca_fix(&paths))];
     }
+
     let authority = Authority::load(&paths.authority).map(|ca| format!("trust domain {}", ca.trust_domain()));
     let hosts = read_hosts(&paths).map(|hosts| hosts.join(", "));
     let mut findings = vec![check_access(dir), finding("CA", authority), finding("hosts", hosts)];
@@ -115,6 +122,7 @@ fn damage(config: &AggregatorConfig, dir: &Path, now: WallTime) -> Vec<Finding> 
     let mut findings = damaged::findings(dir);
     let root_key = quorate_identity::ca::Paths::below(&paths.authority).root_key;
     let new_admin = "run `quorate-aggregator init --recover`";
+
     // These files may be absent.
     for (error, advice) in [
         (tls::load_key(&root_key).err(), RESTORE_CA),
@@ -126,6 +134,7 @@ fn damage(config: &AggregatorConfig, dir: &Path, now: WallTime) -> Vec<Finding> 
             findings.push(Finding::failed("state files", chain(&error)).advise(advice));
         }
     }
+
     findings.extend(http_certificate::problem(config, now).map(|text| Finding::failed("certificate", text)));
     if database::moved_to(&paths).is_none()
         && let Ok(runtime) = runtime()
@@ -153,6 +162,7 @@ fn backend(config: &AggregatorConfig, dir: &Path) -> Vec<Finding> {
         runtime()?.block_on(check)?;
         Ok(postgres)
     });
+
     match checked {
         Ok(postgres) => {
             postgres.iter().map(|it| Finding::ok("database", format!("PostgreSQL {it}"))).collect()

@@ -34,24 +34,28 @@ fn choose(
     if listen.is_loopback() {
         return vec![listen.to_string()];
     }
+
     interfaces.retain(|(_, ip)| match ip {
         IpAddr::V4(ip) => !ip.is_loopback() && !ip.is_link_local(),
         IpAddr::V6(ip) => listen.is_ipv6() && !ip.is_loopback() && !ip.is_unicast_link_local(),
     });
     let is_virtual = |name: &str| VIRTUAL.iter().any(|prefix| name.starts_with(prefix));
     interfaces.sort_by_key(|&(name, ip)| (Some(name) != default, is_virtual(name), ip));
+
     let ips = interfaces.into_iter().map(|(_, ip)| ip).take(IPS_MAX);
     let ips = if listen.is_unspecified() { ips.collect() } else { vec![listen] };
     let names = names.into_iter().map(|name| name.to_ascii_lowercase()).filter(|name| {
         name.split('.').next() != Some("localhost")
             && Authority::check("quorate", std::slice::from_ref(name)).is_ok()
     });
+
     let mut hosts = Vec::new();
     for host in ips.iter().map(IpAddr::to_string).chain(names) {
         if !hosts.contains(&host) {
             hosts.push(host);
         }
     }
+
     if hosts.is_empty() { vec!["127.0.0.1".to_owned()] } else { hosts }
 }
 

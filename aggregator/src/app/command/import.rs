@@ -37,7 +37,10 @@ pub(crate) fn alertmanager(flags: &ImportAlertmanager) -> Result<(), Failure> {
     let file = if config.is_dir() { config.join(FILE_IN_DIRECTORY) } else { config.clone() };
     let target = Target { secrets: file.with_file_name(SECRETS_DIRECTORY), config, file };
     let mut conversion = convert(&flags.file, &target)?;
-    conversion.findings.iter().for_each(|finding| note(&format!("{}:{finding}", flags.file.display())));
+    for finding in &conversion.findings {
+        note(&format!("{}:{finding}", flags.file.display()));
+    }
+
     let mut actions = conversion.findings.iter().filter(|finding| finding.level() == Level::Action).count();
     if flags.write {
         actions += install(&mut conversion, &target)?;
@@ -50,9 +53,11 @@ pub(crate) fn alertmanager(flags: &ImportAlertmanager) -> Result<(), Failure> {
             target.secrets.display()
         ));
     }
+
     if actions == 0 {
         return Ok(());
     }
+
     note(&format!("Findings that need action: {actions}."));
     Err(Failure::Verdict(1))
 }
@@ -66,6 +71,7 @@ fn convert(file: &Path, target: &Target) -> Result<Conversion, Failure> {
             file.display()
         )));
     }
+
     let absolute = std::path::absolute(file).map_err(failed("find", file))?;
     let directories =
         Directories { source: absolute.parent().unwrap_or(&absolute), secrets: &target.secrets };
@@ -113,7 +119,9 @@ fn install(conversion: &mut Conversion, target: &Target) -> Result<usize, Failur
         .and_then(|()| atomic_file::rename(&draft, &file).map_err(failed("write", &file)));
     written.inspect_err(|_| drop(fs::remove_file(&draft)))?;
 
-    actions.iter().for_each(|action| note(&format!("{}: action needed: {action}", target.file.display())));
+    for action in &actions {
+        note(&format!("{}: action needed: {action}", target.file.display()));
+    }
     print(&format!("Added to {}: {}.", target.file.display(), conversion.summary()));
     if !conversion.secrets.is_empty() {
         print(&format!("The secrets are in {}.", target.secrets.display()));
@@ -145,12 +153,14 @@ fn refuse_conflicts(
         ("time_interval", notify.time_interval.len()),
     ];
     let lists = lists.into_iter().filter(|(_, count)| *count > 0).map(|(key, _)| format!("[[notify.{key}]]"));
+
     let receivers = conversion.receivers().filter(|name| notify.receiver.contains_key(*name));
     let conflicts: Vec<String> =
         lists.chain(receivers.map(|name| format!("the receiver {name:?}"))).collect();
     if conflicts.is_empty() {
         return Ok(());
     }
+
     Err(Failure::Configuration(format!(
         "{} already has {}. Nothing was written: remove them, or give --config a new file and merge the two by hand",
         target.config.display(),
@@ -166,6 +176,7 @@ fn write_draft(draft: &Path, text: &str, replaced: &Path) -> Result<(), Failure>
         .and_then(|()| fs::set_permissions(draft, fs::Permissions::from_mode(mode)))
         .and_then(|()| give(draft, old.as_ref()))
         .map_err(failed("write", draft))?;
+
     let (loaded, problems) =
         quorate_common::config::survey("aggregator", Some(draft), &Environment::default());
     let loaded = loaded.filter(|_| problems.is_empty()).ok_or(ConfigError { problems });
@@ -180,12 +191,15 @@ fn write_secrets(conversion: &Conversion, directory: &Path, state_dir: &Path) ->
     if conversion.secrets.is_empty() {
         return Ok(());
     }
+
     if directory.starts_with("/etc/quorate") {
         // Before `init`, this gives the state directory to the service user.
         Service::AGGREGATOR.with_state(state_dir, || Ok(()))?;
     }
+
     let owner = Service::AGGREGATOR.account(state_dir).and_then(|_| state_dir.metadata().ok());
     atomic_file::create_directory(directory).map_err(failed("create", directory))?;
+
     for (path, secret) in &conversion.secrets {
         match fs::read(path) {
             Ok(old) if secret.matches(old.trim_ascii_end()) || secret.matches(&old) => {}
@@ -200,6 +214,7 @@ fn write_secrets(conversion: &Conversion, directory: &Path, state_dir: &Path) ->
                 .map_err(failed("write", path))?,
         }
     }
+
     give(directory, owner.as_ref()).map_err(failed("change the owner of", directory))
 }
 

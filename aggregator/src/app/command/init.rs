@@ -26,28 +26,34 @@ const SERVICE: Service = Service::AGGREGATOR;
 pub(crate) fn run(flags: &Init, now: WallTime) -> Result<(), Failure> {
     let config = configuration::configure(&(&flags.common).into())?.value;
     telemetry::start_quietly(config.log, &Environment::capture()).map_err(|error| Failure::failed(&error))?;
+
     let postgres = config.postgres()?;
     let postgres = postgres.as_ref();
     if flags.recover {
         return recover(&config, postgres, now);
     }
+
     let dir = &config.state_dir;
     let created = SERVICE.with_state(dir, || runtime()?.block_on(create(&config, postgres, flags, now)))?;
     let (hosts, enroll) = created.ok_or_else(|| already_initialised(&config, flags))?;
     print(&format!("Created the CA and the admin credential in {}.", dir.display()));
+
     if let Some(postgres) = postgres {
         print(&format!(
             "Created the registry in PostgreSQL ({postgres}). The aggregator needs the same URL."
         ));
     }
+
     let hosts_file = StatePaths::below(dir).hosts;
     print(&format!("Nodes will connect to {} (listed in {}).", hosts.join(", "), hosts_file.display()));
+
     let started = if flags.no_start { Ok(false) } else { SERVICE.start(dir, true) };
     match started {
         Ok(true) => print("Started quorate-aggregator and enabled it at boot."),
         Ok(false) => print(&format!("\nStart the aggregator:\n\n  {}", start_command(&config, flags))),
         Err(_) => {}
     }
+
     // Even if the start failed: the token is shown only once.
     if let Some(enroll) = enroll {
         print(&format!(
@@ -55,6 +61,7 @@ pub(crate) fn run(flags: &Init, now: WallTime) -> Result<(), Failure> {
              The token is valid for 24 hours, for any number of non-voting nodes. Keep it secret."
         ));
     }
+
     let cli = cli_command(&config);
     print(&format!("To create a token: {cli} token create --join (with --role voter for quorum members)"));
     print(&format!("To see the nodes:  {cli} status"));
@@ -72,17 +79,21 @@ async fn create(
         true => host_addresses::find(config.listen.grpc.ip()).await,
         false => flags.address.clone(),
     };
-    let (dir, name, trust_domain) =
-        (config.state_dir.clone(), flags.name.clone(), flags.trust_domain.clone());
+
+    let dir = config.state_dir.clone();
+    let name = flags.name.clone();
+    let trust_domain = flags.trust_domain.clone();
     let options = init::Options { dir, name, hosts, trust_domain };
     if let Some(postgres) = postgres.filter(|_| !StatePaths::below(&options.dir).authority.is_dir()) {
         prepare_empty(postgres).await?;
     }
+
     let made = match init::init_with(&options, postgres, now).await {
         Err(InitError::Present(_)) => return Ok(None),
         made => made.map_err(|error| Failure::failed(&error))?,
     };
     finish(&made, config, postgres)?;
+
     let enroll =
         if flags.no_token { None } else { enroll_command(config, postgres, &options, &made, now).await? };
     Ok(Some((options.hosts, enroll)))
@@ -137,11 +148,14 @@ fn recover(config: &AggregatorConfig, postgres: Option<&Postgres>, now: WallTime
             finish(&made, config, postgres)
         })
     };
+
     SERVICE.with_state(dir, recovered)?;
     print(&format!("Created a new admin credential in {}.", dir.join("admin").display()));
+
     if postgres.is_none() && !SERVICE.if_running(dir, "reload")? {
         print("If the aggregator is running, reload it (SIGHUP) so that it accepts the credential.");
     }
+
     print(&format!("Next: {} status", cli_command(config)));
     Ok(())
 }
@@ -163,10 +177,12 @@ fn finish(made: &Initialised, config: &AggregatorConfig, postgres: Option<&Postg
     if let Some(postgres) = postgres {
         database::mark(postgres, &made.paths)?;
     }
+
     // An existing file has the port that the aggregator really bound.
     if !local_admin::config_path(&made.paths).is_file() {
         local_admin::write_config(&made.paths, config.listen.grpc);
     }
+
     tracing::info!(
         class = "success",
         certificate = %made.paths.admin_chain.display(),

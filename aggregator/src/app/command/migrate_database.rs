@@ -17,14 +17,20 @@ use quorate_identity::init::StatePaths;
 pub(crate) fn run(common: &Common) -> Result<(), Failure> {
     let config = configure(&common.into())?.value;
     telemetry::start_quietly(config.log, &Environment::capture()).map_err(failed)?;
-    let (postgres, dir) = (database::required(&config, "migrate-database")?, &config.state_dir);
+
+    let postgres = database::required(&config, "migrate-database")?;
+    let dir = &config.state_dir;
     let copied = Service::AGGREGATOR.with_state(dir, || runtime()?.block_on(migrate(&config, &postgres)))?;
     let Some(counts) = copied else {
         print(&format!("The state is already in PostgreSQL ({postgres}). Nothing was changed."));
         return Ok(());
     };
+
     print(&format!("{:<18}{:>10}", "TABLE", "ROWS"));
-    counts.iter().for_each(|(table, rows)| print(&format!("{table:<18}{rows:>10}")));
+    for (table, rows) in &counts {
+        print(&format!("{table:<18}{rows:>10}"));
+    }
+
     let rows: u64 = counts.iter().map(|(_, rows)| rows).sum();
     print(&format!("\nVerified {rows} rows of {} tables in PostgreSQL ({postgres}).", counts.len()));
     print("registry.db and alerts.db are no longer used, and can be deleted.");
@@ -35,8 +41,10 @@ pub(crate) fn run(common: &Common) -> Result<(), Failure> {
 
 /// `None` if an earlier run has completed.
 async fn migrate(config: &AggregatorConfig, postgres: &Postgres) -> Result<Option<Counts>, Failure> {
-    let (_lock, paths) = (State::lock(config)?, StatePaths::below(&config.state_dir));
+    let _lock = State::lock(config)?;
+    let paths = StatePaths::below(&config.state_dir);
     let is_initialised = database::belongs(postgres, &database::inspect(postgres).await?, &paths)?;
+
     // The migration removes the automatic copies.
     if database::moved_to(&paths).is_none() {
         recover::registry(&paths.registry).await?;
@@ -49,10 +57,12 @@ async fn migrate(config: &AggregatorConfig, postgres: &Postgres) -> Result<Optio
             )));
         }
     }
+
     if database::moved_to(&paths).is_some() || !paths.registry.is_file() {
         // The files are stale or missing, so an empty database is an error.
         return database::diagnose(Some(postgres), &paths).await.map(|()| None);
     }
+
     // Copies, so that the release that wrote the files can still open them.
     let registry = Scratch::copy_of(&paths.registry).await.map_err(failed)?;
     let alerts = match paths.alerts.is_file() {
@@ -67,6 +77,7 @@ async fn migrate(config: &AggregatorConfig, postgres: &Postgres) -> Result<Optio
         database::prepare(postgres).await?;
         transfer::import(postgres, files, &database::roots(&paths)?, Existing::Refuse).await
     };
+
     let counts = counts.map_err(|error| match error {
         TransferError::Differs(_) if is_initialised => database::both_have_state(postgres, &paths),
         error => failed(error),

@@ -36,6 +36,7 @@ pub(crate) fn run(flags: &Restore) -> Result<(), Failure> {
     let config = configure(&(&flags.common).into()).map(|loaded| loaded.value);
     let log = config.as_ref().map(|config| config.log).unwrap_or_default();
     telemetry::start(log, &Environment::capture()).map_err(|error| Failure::failed(&error))?;
+
     // A check needs no configuration.
     if flags.check {
         let summary =
@@ -43,7 +44,9 @@ pub(crate) fn run(flags: &Restore) -> Result<(), Failure> {
         log_summary(&summary, "the backup is intact");
         return Ok(());
     }
+
     let config = config?;
+
     // Opened first, because a backup that root took is not readable by the service user.
     let file = open(&flags.from)?;
     let dir = &config.state_dir;
@@ -53,12 +56,14 @@ pub(crate) fn run(flags: &Restore) -> Result<(), Failure> {
     };
     let summary = Service::AGGREGATOR.with_state(dir, || unpack(flags, file, dir, postgres.as_ref()))?;
     log_summary(&summary, "restored");
+
     if !summary.about.has_keys {
         tracing::warn!(
             class = "action",
             "the backup has no keys: copy ca/*.key and server.key into the state directory before starting the aggregator"
         );
     }
+
     let command = Service::AGGREGATOR.start_command(dir, flags.common.config.as_deref());
     tracing::info!(class = "action", command, "next, start the aggregator");
     Ok(())
@@ -148,6 +153,7 @@ async fn check_database(flags: &Restore, postgres: &Postgres) -> Result<Vec<Stri
              contents with the backup's"
         }
     };
+
     Err(Failure::Failed(format!("the PostgreSQL database {postgres} {problem}")))
 }
 
@@ -178,10 +184,12 @@ async fn load(
         let rows: u64 = counts.map_err(|error| Failure::failed(&error))?.iter().map(|(_, rows)| rows).sum();
         tracing::info!(class = "success", %postgres, rows, "loaded and verified the database");
     }
+
     for file in [&staged.registry, &staged.alerts] {
         // A file that stays does no harm: the marker says that it is stale.
         std::fs::remove_file(file).ok();
     }
+
     database::mark(postgres, staged)?;
     Ok(effects)
 }
@@ -199,10 +207,12 @@ async fn keep_revocations(revocations: Option<Revocations>, staged: &Path) -> Re
         let advice = "revoke again the nodes, users and tokens that were revoked since then";
         tracing::warn!(class = "action", error, advice, "revocations after the backup may be missing");
     }
+
     let Some(revocations) = revocations.filter(|found| !found.is_empty()) else { return Ok(()) };
     let registry = Registry::open(staged, "local").await.map_err(|error| Failure::failed(&error))?;
     let kept = registry.keep_revocations(&revocations, SystemClock.now().wall).await;
     registry.close().await;
+
     for what in kept.map_err(|error| Failure::failed(&error))? {
         tracing::warn!(class = "action", what, "lost its access after the backup, and stays revoked");
     }
@@ -225,7 +235,9 @@ async fn save_database(postgres: &Postgres, dir: &Path) -> Result<PathBuf, Failu
 fn log_summary(summary: &Summary, what: &str) {
     let Summary { about, files, bytes } = summary;
     let created = created(summary);
-    let (of, version, keys) = (&about.aggregator, &about.version, about.has_keys);
+    let of = &about.aggregator;
+    let version = &about.version;
+    let keys = about.has_keys;
     tracing::info!(class = "success", %of, %version, %created, files, bytes, keys, "{what}");
 }
 
@@ -247,7 +259,8 @@ impl Progress {
             return;
         }
         self.shown = Some(now);
-        let (done, all) = (bytes >> 20, self.all >> 20);
+        let done = bytes >> 20;
+        let all = self.all >> 20;
         // A failure to write to stderr cannot be reported.
         write!(io::stderr(), "\r\x1b[K{done} of {all} MiB").ok();
     }

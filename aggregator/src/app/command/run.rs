@@ -29,6 +29,7 @@ pub(crate) fn start(run: &Run, wall: Arc<dyn Clock>) -> Result<(), Failure> {
         common: run.common.clone(),
         listen: [run.listen_grpc, run.listen_enrol, run.listen_http],
     };
+
     // Before an upgrade can move the file. A restart reports any failure.
     crate::app::process::program().ok();
     let loaded = configure(&loading)?;
@@ -36,12 +37,15 @@ pub(crate) fn start(run: &Run, wall: Arc<dyn Clock>) -> Result<(), Failure> {
     let environment = Environment::capture();
     let log_level =
         telemetry::start(loaded.value.log, &environment).map_err(|error| Failure::failed(&error))?;
+
     // Before any other thread starts, so that all of them inherit the user.
     if let Some(owner) = Service::AGGREGATOR.account(&loaded.value.state_dir) {
         owner.enter()?;
     }
+
     telemetry::write_in_background(loaded.value.log, &environment)
         .map_err(|error| Failure::failed(&error))?;
+
     // Each agent connection needs a file descriptor.
     let descriptors = raise_descriptors();
     tracing::info!(descriptors, "open file limit");
@@ -65,11 +69,14 @@ async fn serve(
 ) -> Result<(), Failure> {
     // By default, SIGHUP terminates the process. After a clock reset, a reload can arrive during startup.
     let mut hangups = signal(SignalKind::hangup()).map_err(|error| Failure::failed(&error))?;
-    let (shutdown, dir) = (Shutdown::new(), loaded.value.state_dir.clone());
+    let shutdown = Shutdown::new();
+    let dir = loaded.value.state_dir.clone();
     let explain = |failure| account::explain(recover::explain(failure, &dir), &dir);
-    let (mut promotion, postgres) = (Promotion::default(), loaded.value.postgres()?);
+    let mut promotion = Promotion::default();
+    let postgres = loaded.value.postgres()?;
     let mut warning = crash_loop::start(&loaded, wall.now().wall, &shutdown).await;
     let stands_by = postgres.is_some();
+
     if let Some(postgres) = postgres {
         handle_stop_requests(run, &shutdown)?;
         let standby = Standby {
@@ -85,6 +92,7 @@ async fn serve(
         let Some(promoted) = warning.before_exit(promoted).await? else { return Ok(()) };
         promotion = promoted;
     }
+
     let leader = promotion.leader.clone();
     let lead = async {
         let built = notifier.starting(build(loaded, log_level, wall, promotion, &shutdown)).await;
@@ -95,6 +103,7 @@ async fn serve(
         aggregator.run(run, source, notifier.clone(), hangups, shutdown.clone()).await
     };
     let outcome = lead.await;
+
     // After a failed start too, so that a standby takes over at once.
     if let Some(leader) = leader {
         // A request to stop would record a failed run as a clean one.
@@ -105,6 +114,7 @@ async fn serve(
         }
         leader.release().await;
     }
+
     warning.before_exit(outcome).await
 }
 
@@ -130,6 +140,7 @@ pub(crate) async fn open_listeners(
             "failed to repair `hosts`"
         );
     }
+
     certificate::prepare(paths, now);
     let is_new = standby.is_none();
     let listeners = Listeners::open(config, paths, standby, now).await;

@@ -50,11 +50,13 @@ pub(crate) fn run(flags: &TestRoutes, now: WallTime) -> Result<(), Failure> {
     let names: Vec<&str> = routes.iter().flat_map(|route| &route.receivers).map(|name| &**name).collect();
     let found = if names.is_empty() { "nobody".to_owned() } else { clean(&names.join(",")) };
     print(&found);
+
     let inputs = MuteInputs::default();
     let window = Mutes::new(&terms, &inputs, std::iter::empty(), now).why(&alert);
     for route in &routes {
         print(&format!("  {}", clean(&describe(&terms, route, &alert, window.clone().or(route.muted(now))))));
     }
+
     if flags.preview {
         let config = &loaded.value;
         let url =
@@ -62,6 +64,7 @@ pub(crate) fn run(flags: &TestRoutes, now: WallTime) -> Result<(), Failure> {
         let url = url.or_else(|| DashboardUrl::parse(&format!("http://{}", config.listen.http)));
         preview(&Templates::from_config(&config.notify, url.as_ref()), &routes, alert, flags)?;
     }
+
     let set = |list: &str| list.split(',').map(|name| name.trim().to_owned()).collect::<BTreeSet<_>>();
     match &flags.expect {
         Some(expected) if set(expected) != set(&found) => {
@@ -82,11 +85,13 @@ fn preview(
     alert.annotations =
         flags.annotation.iter().map(|(name, text)| (name.as_str().into(), text.as_str().into())).collect();
     alert.resolved = flags.resolved.then_some((alert.since, Ending::Recovered));
+
     let (kind, remaining) = if flags.resolved { (Kind::Resolved, 0) } else { (Kind::Firing, 1) };
     let mut failures: BTreeSet<String> = templates.problems().iter().map(|(_, text)| text.clone()).collect();
     for route in routes {
         for receiver in route.audience(u32::MAX) {
-            let (alerts, group) = (vec![Arc::new(alert.clone())], route.group(&alert));
+            let alerts = vec![Arc::new(alert.clone())];
+            let group = route.group(&alert);
             let results = templates.preview(&Page {
                 kind,
                 remaining,
@@ -97,11 +102,14 @@ fn preview(
             if results.is_empty() {
                 print(&format!("\n{}: no template", clean(&receiver)));
             }
+
             for (key, result) in results {
                 match result {
                     Ok(text) => {
                         print(&format!("\n{}, {key}:", clean(&receiver)));
-                        text.lines().for_each(|line| print(&format!("  {}", clean(line))));
+                        for line in text.lines() {
+                            print(&format!("  {}", clean(line)));
+                        }
                     }
                     Err(cause) => {
                         failures.insert(format!("`notify.receiver.{receiver}.template.{key}` {cause}"));
@@ -110,6 +118,7 @@ fn preview(
             }
         }
     }
+
     let lines: Vec<String> = failures.iter().map(|failure| clean(failure)).collect();
     if lines.is_empty() { Ok(()) } else { Err(Failure::Failed(lines.join("\n"))) }
 }
@@ -118,10 +127,12 @@ fn describe(terms: &RoutingConfig, route: &Route, alert: &Alert, muted: Option<M
     if route.name.is_empty() {
         return "no route matches".to_owned();
     }
+
     let ancestors = std::iter::successors(Some(route), |route| terms.route(route.parent.as_ref()?));
     let mut path: Vec<&str> = ancestors.map(|route| &*route.name).collect();
     path.reverse();
     let receivers = if route.receivers.is_empty() { "nobody".to_owned() } else { route.receivers.join(", ") };
+
     let muted = match muted {
         Some(MuteReason::TimeInterval(name)) => format!("; muted by the time interval {name}"),
         Some(MuteReason::Window(name)) => format!("; muted by the window {name}"),

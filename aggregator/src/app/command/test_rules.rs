@@ -8,12 +8,14 @@ use std::path::PathBuf;
 
 /// Runs all test files, continuing after failures.
 pub(crate) fn run(files: &[PathBuf]) -> Result<(), Failure> {
-    let (mut broken, mut failures) = (Vec::new(), Vec::new());
+    let mut broken = Vec::new();
+    let mut failures = Vec::new();
     let mut out = std::io::stdout().lock();
     for file in files {
         match rule_test::run(file) {
             Ok(outcome) => {
-                let (failed, name) = (outcome.failures.len(), file.display());
+                let failed = outcome.failures.len();
+                let name = file.display();
                 writeln!(out, "{name}: {} checks, {failed} failed", outcome.checks)
                     .map_err(|error| Failure::failed(&error))?;
                 failures.extend(outcome.failures);
@@ -21,9 +23,11 @@ pub(crate) fn run(files: &[PathBuf]) -> Result<(), Failure> {
             Err(error) => broken.extend(error.problems),
         }
     }
+
     if !broken.is_empty() {
         broken.extend(failures);
         return Err(Failure::configuration(&ConfigError { problems: broken }));
     }
+
     if failures.is_empty() { Ok(()) } else { Err(Failure::failed(&ConfigError { problems: failures })) }
 }

@@ -30,15 +30,18 @@ pub(crate) fn changes(old: &Leaves, new: &Leaves) -> String {
 /// A value as the log may show it: without inline credentials, or the path of a receiver's URL.
 fn shown(key: &str, value: Option<&Value>) -> String {
     let Some(value) = value else { return "unset".to_owned() };
+
     // URLs, credentials and headers are all strings, or lists of them.
     if (key.starts_with("export.") || key.starts_with("remote_read"))
         && (value.is_string() || value.is_array())
     {
         return "<secret>".to_owned();
     }
+
     if !key.starts_with("notify.receiver.") && !key.starts_with("login.") || value.is_null() || *value == "" {
         return value.to_string();
     }
+
     let is_header = [".http_headers.", ".proxy_connect_header."].iter().any(|part| key.contains(part));
     let secrets = [
         ".client_secret",
@@ -52,6 +55,7 @@ fn shown(key: &str, value: Option<&Value>) -> String {
     if is_header || secrets.iter().any(|name| key.ends_with(name)) {
         return "<secret>".to_owned();
     }
+
     let url = value.as_str().filter(|_| key.ends_with(".url") || key.ends_with(".api_url"));
     url.and_then(|url| url.parse::<Url>().ok()).map_or_else(|| value.to_string(), |url| format!("\"{url}\""))
 }

@@ -135,11 +135,13 @@ impl Reload {
         let common = &mut self.loading.common;
         common.config = Service::AGGREGATOR.config(common.config.as_deref(), common.dir.as_deref());
         let mut loaded = configure(&self.loading).map_err(|failure| ("configuration", text(failure)))?;
+
         // As `check-config` does, whose verdict `systemctl reload` reports.
         let problems = file_problems(&loaded);
         if !problems.is_empty() {
             return Err(("configuration", ConfigError { problems }.to_string()));
         }
+
         let dashboard = self.live.public_url.url.complete(&mut loaded.value);
         let (rules, pages) =
             made(&loaded, dashboard.as_ref()).map_err(|error| ("configuration", error.to_string()))?;
@@ -147,11 +149,13 @@ impl Reload {
         let now = self.clock.now().wall;
         let hosts = self.certificate.follow_hosts(now).map_err(|error| ("certificate", chain(&error)))?;
         let certificate = self.certificate.read(now).map_err(|error| ("certificate", chain(&error)))?;
+
         // From here on nothing fails.
         let needs_restart = self.config.needs_restart(&config);
         self.config = self.config.merged(config);
         self.live.thresholds.send_replace(self.config.rules.threshold.clone());
         self.live.rules.send_replace(rules);
+
         let file = FileSettings::new(pages, &self.config.notify, &self.config.status_page, dashboard);
         self.live.stored.configure(file);
         self.live.advertised.hosts = hosts;
@@ -161,7 +165,9 @@ impl Reload {
     }
 
     fn put(&self, files: &[PathBuf]) {
-        let (config, live, now) = (&self.config, &self.live, self.clock.now().wall);
+        let config = &self.config;
+        let live = &self.live;
+        let now = self.clock.now().wall;
         live.log_level.set_level(config.log.level);
         live.limits.send_if_modified(|limits| replace(limits, Arc::new(config.scaled_limits())));
         live.quorums.configure(crate::app::ha::shards::own_evaluate(config), &config.api_checks);
@@ -172,6 +178,7 @@ impl Reload {
         live.web_pages.configure(config);
         live.scrape.send_replace(config.scrape.clone());
         live.logs.configure(config.logs);
+
         self.shown.send_modify(|shown| {
             shown.revision += 1;
             shown.since = now;
@@ -225,10 +232,12 @@ impl Reload {
                         "reloaded"
                     );
                 }
+
                 if !needs_restart.is_empty() {
                     let changed = needs_restart.join(", ");
                     tracing::warn!(class = "action", changed, "needs a restart");
                 }
+
                 ReloadOutcome {
                     at,
                     ok: true,
@@ -240,6 +249,7 @@ impl Reload {
                 ReloadOutcome { at, ok: false, text: format!("{what}: {text}") }
             }
         };
+
         self.shown.send_modify(|shown| {
             shown.last_reload = Some(last);
             if let Ok(needs_restart) = taken {

@@ -37,21 +37,30 @@ impl Settings {
         let edit = |what: &str, name: &str| {
             Event::new(at, Event::CONFIG, format!("{what} {name} was changed by a reload"))
         };
-        let (checks, rules) = (changed(&self.checks, &new.checks), changed(&self.rules, &new.rules));
+        let checks = changed(&self.checks, &new.checks);
+        let rules = changed(&self.rules, &new.rules);
+
         let mut sections: BTreeSet<&str> =
             changed(&self.leaves, &new.leaves).into_iter().filter_map(|key| key.split('.').next()).collect();
-        sections.extend((!checks.is_empty()).then_some("check"));
-        sections.extend((!rules.is_empty()).then_some("rules"));
+        if !checks.is_empty() {
+            sections.insert("check");
+        }
+        if !rules.is_empty() {
+            sections.insert("rules");
+        }
+
         let checks = checks.into_iter().take(EDITS_MAX).map(|name| {
             let mut event = edit("check", name);
             event.service.clone_from(name);
             event
         });
+
         let rules = rules.into_iter().take(EDITS_MAX).map(|(name, _)| {
             let mut event = edit("rule", name);
             event.rule = name.to_string();
             event
         });
+
         let list = Vec::from_iter(sections).join(", ");
         let detail = if list.is_empty() { list } else { format!(", with changes in {list}") };
         let reload =

@@ -21,6 +21,7 @@ pub(crate) fn find(
                 format!("route {name} gets no alert, because route {other} takes them first: {fix}"),
             ));
         }
+
         let mut labels = route.matchers.iter().map(|matcher| matcher.parts().0);
         if let Some(label) = labels.find(|label| external_labels.contains_key(*label)) {
             let fix = "set it on the nodes and rule groups, or remove the matcher";

@@ -64,11 +64,16 @@ pub(crate) async fn resume(
         let advice = "set [export.samples] and [remote_read] to keep history across failovers";
         tracing::warn!(class = "action", advice, "earlier samples remain on the former leader's disk");
     }
+
     let export = export.map(|export| export.handle.clone());
     let promotion = Promotion { term, held, is_takeover, exports: export.is_some() };
-    let (checkpointer, store) = (Checkpointer::resume(checkpoint, store, promotion), store.clone());
-    let (replicated_at, written_at) = (now(), watch::Sender::new(now()));
-    let (connection, pending, is_failing) = (None, None, false);
+    let checkpointer = Checkpointer::resume(checkpoint, store, promotion);
+    let store = store.clone();
+    let replicated_at = now();
+    let written_at = watch::Sender::new(now());
+    let connection = None;
+    let pending = None;
+    let is_failing = false;
     Ok(Some(CheckpointTask {
         checkpointer,
         store,
@@ -105,11 +110,14 @@ impl CheckpointTask {
                 self.round(DEADLINE).await;
             }
         };
+
         tokio::select! {
             () = rounds => {}
             () = shutdown.asked() => {}
         }
-        let (ticket, mut commits) = (self.store.ticket(), self.store.commits());
+
+        let ticket = self.store.ticket();
+        let mut commits = self.store.commits();
         self.store.hurry();
         timeout(STOP_DEADLINE / 4, commits.wait_for(|commits| commits.has(ticket))).await.ok();
         self.round(STOP_DEADLINE).await;
@@ -137,7 +145,8 @@ impl CheckpointTask {
     }
 
     fn update(&mut self) {
-        let (at, current) = (now(), self.store.export_ledgers());
+        let at = now();
+        let current = self.store.export_ledgers();
         let replicated = match &self.export {
             Some(_) => self
                 .pending
@@ -148,6 +157,7 @@ impl CheckpointTask {
         };
         self.replicated_at = replicated.as_ref().map_or(self.replicated_at, |(_, at)| *at);
         self.checkpointer.update(&current, replicated.map(|(ledgers, _)| ledgers));
+
         if let Some(export) = self.export.clone().filter(|_| self.pending.is_none()) {
             let mut wait = async move { export.replicated().await }.boxed();
             // The wait covers what was stored before its first poll.
@@ -160,7 +170,9 @@ impl CheckpointTask {
 
     /// Writes the changed checkpoints. The connection is kept only after a success.
     async fn write(&mut self) -> Result<(), OpenError> {
-        let (mut nodes, mut bodies, mut forgotten) = (Vec::new(), Vec::new(), Vec::new());
+        let mut nodes = Vec::new();
+        let mut bodies = Vec::new();
+        let mut forgotten = Vec::new();
         for (node, checkpoint) in self.checkpointer.changed() {
             match checkpoint {
                 Some(checkpoint) => {
@@ -170,6 +182,7 @@ impl CheckpointTask {
                 None => forgotten.push(node.0),
             }
         }
+
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => self.postgres.connect(Schema::Leases).await?,
@@ -180,10 +193,12 @@ impl CheckpointTask {
                        ON CONFLICT (shard, node) DO UPDATE SET body = excluded.body";
             sqlx::query(sql).bind(shard).bind(nodes).bind(bodies).execute(&mut connection).await?;
         }
+
         if !forgotten.is_empty() {
             let sql = "DELETE FROM checkpoints WHERE shard = $1 AND node = ANY($2)";
             sqlx::query(sql).bind(shard).bind(forgotten).execute(&mut connection).await?;
         }
+
         self.connection = Some(connection);
         Ok(())
     }

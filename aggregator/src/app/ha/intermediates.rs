@@ -40,6 +40,7 @@ pub(super) async fn exchange(postgres: &Postgres, paths: &StatePaths, now: WallT
         atomic_file::reserve(&file).ok();
         std::fs::read_to_string(file)
     };
+
     // Loading the CA reports an unreadable file.
     let Ok(Ok(own)) = blocking(read).await else { return };
     let others = match timeout(ANSWER_WITHIN, publish(postgres, &own)).await {
@@ -50,6 +51,7 @@ pub(super) async fn exchange(postgres: &Postgres, paths: &StatePaths, now: WallT
             return;
         }
     };
+
     let paths = paths.clone();
     blocking(move || others.iter().for_each(|pem| adopt(&paths, pem, now))).await.ok();
 }

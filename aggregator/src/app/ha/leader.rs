@@ -97,8 +97,10 @@ impl Leader {
         if let Err(error) = atomic_file::replace(&term_file(dir), text.as_bytes(), atomic_file::PRIVATE) {
             tracing::warn!(class = "failure", %error, "failed to record the term: the next start counts as a takeover");
         }
+
         self.leader_status.send_replace(LeaderStatus::Present);
         self.watch_for_successor(services, shutdown);
+
         let leader = self.clone();
         periodic_series::spawn("ha", services, shutdown, move || {
             let value = |def: &MetricDef, value: u64| Value {
@@ -114,7 +116,9 @@ impl Leader {
     }
 
     fn watch_for_successor(&self, services: &Services, shutdown: &Shutdown) {
-        let (term, restart) = (self.term, self.restart.clone());
+        let term = self.term;
+        let restart = self.restart.clone();
+
         let watch = successor::SuccessorWatch {
             term,
             held: self.held.clone(),
@@ -123,6 +127,7 @@ impl Leader {
             departures: services.ingest.agents.departures().clone(),
             members: services.registry.auth_cache(),
         };
+
         shutdown.watch("successor", async move {
             if let Some(source) = watch.found().await {
                 restart.step_down(term, source);
@@ -132,7 +137,9 @@ impl Leader {
 
     /// Describes the lease for the status.
     pub(crate) fn status(&self) -> LeaseSource {
-        let (term, held, state) = (self.term, self.held.clone(), self.state.clone());
+        let term = self.term;
+        let held = self.held.clone();
+        let state = self.state.clone();
         Arc::new(move || {
             let state = state.borrow().clone();
             let standbys = state.standbys().cloned().collect();

@@ -65,6 +65,7 @@ pub(crate) fn rule_warnings(config: &AggregatorConfig, rules: &RuleSet) -> Vec<S
         .iter()
         .flat_map(|group| &group.rules)
         .filter(|rule| config.remote_read.read_recent && aggregates_health_state(rule));
+
     let warning = |rule: &Arc<Rule>| {
         format!(
             "rule `{}` aggregates health state, so it sees only this shard despite `read_recent`: for all shards, \
@@ -108,11 +109,14 @@ pub(crate) fn start(
 ) -> Option<Arc<Shards>> {
     let paths = services.admin.backups.paths.clone();
     let tls: TlsSource = Arc::new(move || client_tls(&paths, &authority.borrow()).map_err(|it| chain(&it)));
-    let (clock, writer) = (services.clusters.clock.clone(), services.internal_writer.clone());
+    let clock = services.clusters.clock.clone();
+    let writer = services.internal_writer.clone();
     let parts = (&services.registry, &services.notify.notify, services.checks.checks());
+
     let reads_fleet = reads_recent(&*services.queries.store);
     let shards = Shards::start(parts, reads_fleet, &tls, &clock, shutdown)?;
     shutdown.spawn("moved nodes", release_nodes(services.clusters.clone(), connections, shutdown.clone()));
+
     let pool = services.alerts.board.alerts.transitions().database().read_pool().clone();
     let arrivals =
         arrivals::report(services.clusters.clone(), pool.clone(), writer.clone(), shutdown.clone());
@@ -121,7 +125,9 @@ pub(crate) fn start(
         "moved outages",
         moved_nodes::adopt_outages(services.clusters.clone(), pool, shutdown.clone()),
     );
-    let (peers, stop) = (shards.clone(), shutdown.clone());
+
+    let peers = shards.clone();
+    let stop = shutdown.clone();
     shutdown.spawn("shard metrics", async move {
         while tokio::time::timeout(METRIC_EVERY, stop.asked()).await.is_err() {
             let values = peers.peers().flat_map(|peer| shard_up(&peer)).collect();
@@ -163,6 +169,7 @@ async fn release_nodes(clusters: Clusters, connections: Arc<Connections>, shutdo
             () = shutdown.asked() => return,
             changed = auth_cache.changed() => if changed.is_err() { return },
         }
+
         let now = auth_cache.borrow_and_update().clone();
         let kept: HashSet<NodeId> = now.members().iter().map(|member| member.id).collect();
         for member in before.members().iter().filter(|member| !kept.contains(&member.id)) {
@@ -177,6 +184,7 @@ async fn release_nodes(clusters: Clusters, connections: Arc<Connections>, shutdo
                     }
                 }
             }
+
             clusters.agents.end(member.id, true).await;
             clusters.live.forget(member.id);
         }

@@ -41,9 +41,10 @@ impl Advertised {
 
     /// Spawns a task that keeps this shard's agents and the CLI on this host informed of the standbys' addresses.
     pub(crate) fn assign(&self, services: &Services, listen: SocketAddr, shutdown: &Shutdown) {
-        let (mut listed, mut auth_cache) = (self.listed.subscribe(), services.registry.auth_cache());
-        let (records, paths) =
-            (services.ingest.agents.records().clone(), services.admin.backups.paths.clone());
+        let mut listed = self.listed.subscribe();
+        let mut auth_cache = services.registry.auth_cache();
+        let records = services.ingest.agents.records().clone();
+        let paths = services.admin.backups.paths.clone();
         let stop = shutdown.clone();
         shutdown.spawn("addresses", async move {
             loop {
@@ -53,10 +54,12 @@ impl Advertised {
                     nodes.placement().and_then(|all| all.shards().find(|shard| shard.name == all.own()));
                 let aggregators = shard.map_or(grpc, |shard| shard.addresses.clone());
                 write_config_with(&paths, listen, &aggregators);
+
                 let addresses = AssignedAddresses { aggregators, enrolment: enrol };
                 for member in nodes.members() {
                     records.node(member.id).assigned.set("", &addresses);
                 }
+
                 tokio::select! {
                     () = stop.asked() => return,
                     Ok(()) = listed.changed() => {}

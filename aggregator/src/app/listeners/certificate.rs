@@ -65,7 +65,8 @@ enum Web {
 
 impl Web {
     fn of(config: &AggregatorConfig) -> Result<Web, ListenError> {
-        let (chain, key) = (&config.http.certificate, &config.http.key);
+        let chain = &config.http.certificate;
+        let key = &config.http.key;
         match (chain.as_os_str().is_empty(), key.as_os_str().is_empty()) {
             (false, false) => Ok(Web::Files(chain.clone(), key.clone())),
             (true, true) if config.listen.http.ip().is_loopback() => Ok(Web::Plain),
@@ -103,12 +104,14 @@ impl Certificate {
         config: &AggregatorConfig,
         now: WallTime,
     ) -> Result<Certificate, ListenError> {
-        let (lives, web) = (config.identity, Web::of(config)?);
+        let lives = config.identity;
+        let web = Web::of(config)?;
         let LoadedCertificates { name, authority, grpc, enrol, http, validities, fingerprint, configured } =
             read(paths, lives, &web, now)?;
         if let Some(error) = &configured.problem {
             report_http(paths, &configured, error);
         }
+
         Ok(Certificate {
             name,
             paths: paths.clone(),
@@ -172,7 +175,9 @@ impl Certificate {
         if (0..RENEW_EVERY_MS).contains(&elapsed_ms) {
             return;
         }
+
         self.attempt_ms.store(now.as_millis(), Ordering::Relaxed);
+
         // Other roots take effect only with a reload.
         if let Ok(stored) = Authority::load(&self.paths.authority)
             && stored.root_pem() != self.authority.borrow().root_pem()
@@ -182,10 +187,12 @@ impl Certificate {
             tracing::warn!(class = "action", "the CA has changed: reload the aggregator");
             return;
         }
+
         self.is_pending.fetch_or(renew_files(&self.paths, now), Ordering::Relaxed);
         if !self.is_pending.load(Ordering::Relaxed) {
             return;
         }
+
         match self.read(now) {
             Ok(shown) => {
                 self.show(shown);
@@ -319,7 +326,8 @@ fn read(
     let all = own.chain.iter().chain(&roots).map(tls::validity);
     let mut validities = all.collect::<Result<Vec<_>, _>>().map_err(ListenError::Name)?;
     if let Some(expired) = validities.iter().find(|validity| validity.not_after <= now) {
-        let (subject, at) = (expired.subject.clone(), expired.not_after);
+        let subject = expired.subject.clone();
+        let at = expired.not_after;
         let is_ca = subject.strip_prefix("spiffe://") == Some(authority.trust_domain());
         return Err(if is_ca {
             ListenError::CaExpired { subject, at }
@@ -327,8 +335,10 @@ fn read(
             ListenError::Expired { subject, at }
         });
     }
+
     let configured = web.read(now);
     validities.extend(configured.loaded.iter().map(|(_, validity)| validity.clone()));
+
     let http = match (web, &configured.loaded) {
         (Web::Plain, _) => None,
         (_, Some((credential, _))) => Some(credential.clone()),
@@ -337,6 +347,7 @@ fn read(
     let shown = http.iter().flat_map(|own| &own.chain);
     let all: Vec<&[u8]> = own.chain.iter().chain(&roots).chain(shown).map(AsRef::as_ref).collect();
     let fingerprint = tls::sha256(&all.concat());
+
     let http = http.map(tls::web_config).transpose()?.map(Arc::new);
     let grpc = Arc::new(tls::server_config(own.clone(), &roots)?);
     let enrol = Arc::new(tls::enrolment_config(own, &roots)?);

@@ -66,47 +66,55 @@ pub(super) fn api(
     let (health, health_service) = tonic_health::server::health_reporter();
     let shutdown = services.ingest.shutdown.clone();
     shutdown.spawn("health", report(health, shutdown.clone()));
+
     let new = reflection().build_v1().map_err(ListenError::Reflection)?;
     let old = reflection().build_v1alpha().map_err(ListenError::Reflection)?;
     let calls = Calls::default();
-    let (login, refusals) = (services.web_pages.login.clone(), services.refusals.clone());
+    let login = services.web_pages.login.clone();
+    let refusals = services.refusals.clone();
     let passwords = PasswordHandler::new(services.admin.clone(), login, refusals, gate.refusals.clone());
     Ok(move |limits: &Limits| {
         let small = limits.call.request_bytes_max as usize;
         let Services { ingest, clusters, queries, admin, alerts, rules, notify, checks, .. } = &services;
         let maintenance = services.maintenance.clone();
         let notices = NoticeHandler::new(services.web_pages.status_page.clone());
-        let routes = super::ingest_routes::new(ingest, &services.logs, &limits.agent)
-            .add_service(RenewalServiceServer::from_arc(renewal.clone()).max_decoding_message_size(small))
-            .add_service(ClusterServiceServer::new(clusters.clone()).max_decoding_message_size(small))
-            .add_service(QuorumServiceServer::new(services.quorums.clone()).max_decoding_message_size(small))
-            .add_service(QueryServiceServer::new(queries.clone()).max_decoding_message_size(small))
-            .add_service(TargetServiceServer::new(queries.clone()).max_decoding_message_size(small))
-            .add_service(AdminServiceServer::new(admin.clone()).max_decoding_message_size(small))
-            .add_service(UserServiceServer::new(admin.clone()).max_decoding_message_size(small))
-            .add_service(dashboard::server(services.web_pages.dashboards.clone()))
-            .add_service(NoticeServiceServer::new(notices).max_decoding_message_size(small))
-            .add_service(MaintenanceServiceServer::new(maintenance).max_decoding_message_size(small))
-            .add_service(
-                MaintenanceWindowServiceServer::new(windows(&services)).max_decoding_message_size(small),
-            )
-            .add_service(AlertServiceServer::new(alerts.clone()).max_decoding_message_size(small))
-            .add_service(RuleServiceServer::new(rules.clone()).max_decoding_message_size(small))
-            .add_service(SilenceServiceServer::new(notify.clone()).max_decoding_message_size(small))
-            .add_service(NotifyServiceServer::new(notify.clone()).max_decoding_message_size(small))
-            .add_service(SettingServiceServer::new(services.stored.clone()).max_decoding_message_size(small))
-            .add_service(PasswordServiceServer::new(passwords.clone()).max_decoding_message_size(small))
-            .add_service(CheckServiceServer::new(checks.clone()).max_decoding_message_size(small))
-            .add_service(LiveServiceServer::new(updates.clone()).max_decoding_message_size(small))
-            .add_service(LogServiceServer::new(logs.clone()).max_decoding_message_size(small))
-            .add_service(EventServiceServer::new(services.causes.clone()).max_decoding_message_size(small))
-            .add_service(CauseServiceServer::new(services.causes.clone()).max_decoding_message_size(small))
-            .add_service(IncidentServiceServer::new(services.causes.clone()).max_decoding_message_size(small))
-            .add_service(MapServiceServer::new(services.causes.clone()).max_decoding_message_size(small))
-            .add_service(DiagnosticServiceServer::new(diagnostics.clone()).max_decoding_message_size(small))
-            .add_service(health_service.clone().max_decoding_message_size(small))
-            .add_service(new.clone().max_decoding_message_size(small))
-            .add_service(old.clone().max_decoding_message_size(small));
+
+        let mut routes = super::ingest_routes::new(ingest, &services.logs, &limits.agent)
+            .add_service(dashboard::server(services.web_pages.dashboards.clone()));
+        // Each server has its own type, and no trait has the method for the limit.
+        macro_rules! add_limited {
+            ($($server:expr,)*) => { $(routes = routes.add_service($server.max_decoding_message_size(small));)* };
+        }
+        add_limited![
+            RenewalServiceServer::from_arc(renewal.clone()),
+            ClusterServiceServer::new(clusters.clone()),
+            QuorumServiceServer::new(services.quorums.clone()),
+            QueryServiceServer::new(queries.clone()),
+            TargetServiceServer::new(queries.clone()),
+            AdminServiceServer::new(admin.clone()),
+            UserServiceServer::new(admin.clone()),
+            NoticeServiceServer::new(notices),
+            MaintenanceServiceServer::new(maintenance),
+            MaintenanceWindowServiceServer::new(windows(&services)),
+            AlertServiceServer::new(alerts.clone()),
+            RuleServiceServer::new(rules.clone()),
+            SilenceServiceServer::new(notify.clone()),
+            NotifyServiceServer::new(notify.clone()),
+            SettingServiceServer::new(services.stored.clone()),
+            PasswordServiceServer::new(passwords.clone()),
+            CheckServiceServer::new(checks.clone()),
+            LiveServiceServer::new(updates.clone()),
+            LogServiceServer::new(logs.clone()),
+            EventServiceServer::new(services.causes.clone()),
+            CauseServiceServer::new(services.causes.clone()),
+            IncidentServiceServer::new(services.causes.clone()),
+            MapServiceServer::new(services.causes.clone()),
+            DiagnosticServiceServer::new(diagnostics.clone()),
+            health_service.clone(),
+            new.clone(),
+            old.clone(),
+        ];
+
         let routes = with_aliases(routes).into_axum_router();
         let routes = Routes::from(routes.layer(axum::Extension(Arc::new(notify.clone()))));
         let routes = crate::app::storage::logs::include_in_backups(routes, &services.logs);

@@ -20,6 +20,7 @@ pub(crate) fn updates(services: &Services, shutdown: &Shutdown) -> Updates {
         clock: queries.clock.clone(),
     };
     shutdown.spawn("live", reporter.run(shutdown.clone()));
+
     let performance = Performance {
         feed: feed.clone(),
         snapshots: queries.snapshots.clone(),
@@ -29,21 +30,29 @@ pub(crate) fn updates(services: &Services, shutdown: &Shutdown) -> Updates {
     };
     shutdown.spawn("live resources", performance.clone().resources(shutdown.clone()));
     shutdown.spawn("live analyses", performance.analyses(shutdown.clone()));
-    let (snapshots, records) = (queries.snapshots.clone(), queries.agents.records());
+
+    let snapshots = queries.snapshots.clone();
+    let records = queries.agents.records();
     let components =
         quorate_api::live::ComponentReporter::new(feed.clone(), snapshots, records, queries.clock.clone());
     shutdown.spawn("live components", components.run(shutdown.clone()));
-    let (shown, clock) = (services.alerts.board.alerts.shown(), queries.clock.clone());
+
+    let shown = services.alerts.board.alerts.shown();
+    let clock = queries.clock.clone();
     let alerts = AlertReporter { feed: feed.clone(), shown, clock };
     shutdown.spawn("live alerts", alerts.run(shutdown.clone()));
+
     let escalations = EscalationReporter { feed: feed.clone(), pages: services.pages.clone() };
     shutdown.spawn("live escalations", escalations.run(shutdown.clone()));
-    let (checks, clock) = (services.checks.checks().clone(), queries.clock.clone());
+    let checks = services.checks.checks().clone();
+    let clock = queries.clock.clone();
     shutdown.spawn("live services", publish_services(feed.clone(), checks, clock, shutdown.clone()));
+
     if let Some(lease) = services.lease.clone() {
         let task = publish_database(feed.clone(), lease, queries.clock.clone(), shutdown.clone());
         shutdown.spawn("live database", task);
     }
+
     Updates {
         feed,
         limits: services.limits.clone(),

@@ -24,6 +24,7 @@ pub(crate) fn write_config_with(paths: &StatePaths, listen: SocketAddr, others: 
     let text = format!(
         "# Written by quorate-aggregator.\naddress = \"{address}\"\nca = \"ca.crt\"\ncert = \"admin.crt\"\nkey = \"admin.key\"\n"
     );
+
     let path = config_path(paths);
     if paths.admin_key.is_file()
         && std::fs::read_to_string(&path).ok().as_ref() != Some(&text)

@@ -35,15 +35,18 @@ pub(crate) fn router(
 ) -> (Router, Logs, ResponseMemory) {
     let prometheus = prometheus(services);
     services.queries.ranges = services.queries.ranges.clone().with_promql(prometheus.clone());
+
     let logs = Logs::new(
         (services.logs.clone(), prometheus.clone()),
         services.clock.clone(),
         (services.limits.clone(), services.refusals.clone()),
         shutdown.clone(),
     );
+
     let memory = prometheus.response_memory();
     let metrics = metrics(services, own);
     shutdown.spawn("own metrics", metrics.clone().keep(services.internal_writer.clone(), shutdown.clone()));
+
     let rest = rest(services, own);
     let renewed = quorate_api::state_export::redis_keys::run_with_services(
         rest.clone(),
@@ -52,6 +55,7 @@ pub(crate) fn router(
         shutdown.clone(),
     );
     shutdown.spawn("newest values", renewed);
+
     let rest = rest
         .router()
         .layer(Extension(services.checks.clone()))
@@ -65,6 +69,7 @@ pub(crate) fn router(
         .layer(Extension(Arc::new(logs.clone())))
         .layer(Extension(Arc::new(services.admin.clone())))
         .layer(Extension(Arc::new(services.notify.clone())));
+
     let mut durations = Durations::default();
     let all = Router::new()
         .merge(for_browsers(services, refused))
@@ -75,6 +80,7 @@ pub(crate) fn router(
         .merge(metrics.router().layer(Extension(services.checks.clone())))
         .merge(durations.measure("remote_write", writes(services).router()))
         .merge(updates.clone().router());
+
     durations.export(services, shutdown);
     (rest::close(all), logs, memory)
 }
@@ -86,7 +92,9 @@ fn for_browsers(services: &Services, refused: &denial_audit::Refusals) -> Router
         limits: services.limits.clone(),
         clock: services.clock.clone(),
     };
-    let (pages, refusals) = (services.web_pages.clone(), services.refusals.clone());
+
+    let pages = services.web_pages.clone();
+    let refusals = services.refusals.clone();
     ui::router()
         .merge(web_login::router(
             login.clone(),

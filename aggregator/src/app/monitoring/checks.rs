@@ -25,6 +25,7 @@ pub(crate) fn complete(loaded: &mut Loaded<AggregatorConfig>, environment: &Envi
         Ok(checks) => loaded.value.check.extend(checks),
         Err(error) => problems = error.problems,
     }
+
     let mut names = BTreeSet::new();
     for check in &loaded.value.check {
         let valid = check.validate().and_then(|()| quorate_checks::validate_central(check));
@@ -33,6 +34,7 @@ pub(crate) fn complete(loaded: &mut Loaded<AggregatorConfig>, environment: &Envi
         let key = format!("check.{}", check.name);
         problems.extend(error.map(|error| loaded.problem("aggregator", &key, &error.to_string())));
     }
+
     let allow =
         loaded.value.api_checks.allow_list().err().map(|error| format!("`api_checks.allow`: {error}"));
     problems.extend(allow.map(|message| loaded.problem("aggregator", "api_checks.allow", &message)));
@@ -47,7 +49,8 @@ pub(crate) fn file_problems(loaded: &Loaded<AggregatorConfig>) -> impl Iterator<
 
 /// Finds the open maintenance window that would mute an alert.
 fn open_window(parts: &Parts, checks: Checks) -> OpenWindow {
-    let (settings, snapshots) = (parts.notify.settings(), parts.verdicts.subscribe());
+    let settings = parts.notify.settings();
+    let snapshots = parts.verdicts.subscribe();
     Box::new(move |labels, now| {
         let snapshot = snapshots.borrow().clone();
         let alert = firing_alert(node_labels::completed(&labels, &snapshot), now);
@@ -75,22 +78,28 @@ pub(crate) async fn wire(
         parts.written.0.clone(),
         parts.own.clone(),
     );
+
     let config = &reloadable.config;
     let (checks, task) =
         ServiceTask::start(dependencies, config.check.clone(), config.api_checks.clone(), stopped)
             .await
             .map_err(|error| Failure::failed(&error))?;
     let task = task.with_maintenance_windows(open_window(&parts, checks.clone()));
-    let (windows, snapshots) = (checks.clone(), parts.verdicts.subscribe());
+
+    let windows = checks.clone();
+    let snapshots = parts.verdicts.subscribe();
     parts.notify.windows().connect(move |alert, now| {
         let snapshot = snapshots.borrow().clone();
         windows.muting_window(&alert.labels, &snapshot, now)
     });
     shutdown.spawn("services", task.run(shutdown.clone()));
-    let (required_down, url) = (checks.required_down(), listeners.page.clone());
+
+    let required_down = checks.required_down();
+    let url = listeners.page.clone();
     let handler = CheckHandler::new(checks, parts.store.clone(), parts.own.clone(), url);
     let quorums = super::health::open_quorums(&parts, reloadable, shutdown).await?;
     let (services, (inputs, publish)) = parts.wire(listeners, reloadable, handler, quorums, shutdown);
+
     // The health evaluator's snapshots are published with the required services applied.
     let (evaluator, evaluated) = watch::channel(Arc::new(Snapshot::empty()));
     let task = quorate_health::apply_required_services(evaluated, required_down, publish, shutdown.clone());

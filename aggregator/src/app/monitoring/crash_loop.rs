@@ -77,30 +77,37 @@ fn record_run(
     now: WallTime,
     shutdown: &Shutdown,
 ) -> Option<CrashLoopNotifier> {
-    let (config, dir) = (&loaded.value, &loaded.value.state_dir);
+    let config = &loaded.value;
+    let dir = &loaded.value.state_dir;
+
     // The start goes on to report a directory that is not initialised, or is in use.
     if !StatePaths::below(dir).authority.is_dir() {
         return None;
     }
+
     let _lock = StateLock::take(dir).ok()?;
     let runs = dir.join("runs");
     let crashed = crashed_runs(&runs, now.as_millis(), Environment::capture().get(REPLACED_RUN));
     let own = runs.join(RUN.get_or_init(|| now.as_millis().to_string()));
+
     // The second call fails too if the directory is missing.
     atomic_file::create_directory(&runs).ok();
     if let Err(error) = atomic_file::create(&own, &[], atomic_file::PRIVATE) {
         tracing::warn!(class = "failure", file = %own.display(), %error, "failed to record this run");
     }
+
     let mut labels = LabelSet::new(&config.rules.external_labels);
     if !config.shard.is_empty() {
         labels.set("shard", &config.ha.shard);
     }
+
     let settings = || {
         let url = DashboardUrl::parse(&config.http.url);
         let settings = pages::settings(loaded, url.as_ref()).ok()?;
         let settings = pages::templates(loaded, url.as_ref()).apply(settings);
         Some(settings_copy::add_to(settings, config, url.as_ref()))
     };
+
     // A disk that cannot record the run cannot record a delivery either, so every start would notify.
     let may_fire = own.is_file() && !config.rules.off.iter().any(|name| name == CrashLoopNotifier::ALERT);
     let crashes = if may_fire { crashed.len() } else { 0 };
@@ -114,6 +121,7 @@ fn record_run(
             remove(vec![own]).await;
         }
     });
+
     CrashLoopNotifier::open(&runs, crashes, labels, settings)
 }
 

@@ -54,6 +54,7 @@ pub(crate) async fn open(
         });
         Gaps::new(run, restored)
     };
+
     // Reads files, so keep it off the async runtime.
     tokio::task::spawn_blocking(restore).await.map_err(|error| Failure::failed(&error))
 }
@@ -105,13 +106,16 @@ impl GapTask {
     async fn sweep_until(&self, shutdown: Shutdown) {
         let mut every = tokio::time::interval(SWEEP_EVERY);
         every.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut waiting, mut is_failing) = (PendingGapWrites::default(), false);
+
+        let mut waiting = PendingGapWrites::default();
+        let mut is_failing = false;
         for number in 0_u64.. {
             let is_last = tokio::select! {
                 () = shutdown.asked() => true,
                 _ = every.tick() => false,
             };
             self.sweep(&mut waiting);
+
             let is_due = number % SWEEPS_PER_NOTE == 0 || is_last;
             if is_due || !waiting.parts.is_empty() {
                 let written = self.write(&mut waiting, is_due).await;
@@ -120,6 +124,7 @@ impl GapTask {
                     log_failure(written);
                 }
             }
+
             if number % SWEEPS_PER_TRIM == 0 {
                 let since = before(self.clock.now().wall, self.clock.retention(KEPT));
                 let kept = GapRetention { since, per_node: PER_NODE };
@@ -129,6 +134,7 @@ impl GapTask {
                     }
                 }));
             }
+
             if is_last {
                 return;
             }
@@ -139,6 +145,7 @@ impl GapTask {
         let auth_cache = self.registry.auth_cache().borrow().clone();
         let declared: HashSet<NodeId> = auth_cache.members().iter().map(|member| member.id).collect();
         self.gaps.retain(|node| declared.contains(&node));
+
         let now = self.clock.now().wall;
         for (id, Node { line, delivery }) in self.gaps.nodes() {
             let failing = self.live.get(id).map(|row| row.facts().failing).unwrap_or_default();
@@ -158,7 +165,9 @@ impl GapTask {
             .iter()
             .map(|((node, part), gaps)| GapPart { node: *node, part: *part, gaps: gaps.clone() })
             .collect();
+
         let changed = waiting.last_frames.iter().filter(|(node, last)| waiting.noted.get(node) != Some(last));
+
         // Also with each gap of a node: after a crash, an older time would reopen that gap.
         let has_gap = |node: NodeId| waiting.parts.range((node, 0)..=(node, u64::MAX)).next().is_some();
         let last_frames: Vec<_> = changed

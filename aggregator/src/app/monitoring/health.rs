@@ -42,13 +42,15 @@ pub(crate) fn start(
     services: &Services,
     shutdown: &Shutdown,
 ) {
-    let (agents, stored) = (&services.ingest.agents, alerting.stored());
+    let agents = &services.ingest.agents;
+    let stored = alerting.stored();
     let is_expected = |node: &&NodeVerdict| {
         !matches!(node.liveness, Liveness::Down | Liveness::Left) && !node.never_connected()
     };
     let expected = stored.nodes.iter().filter(is_expected).map(|node| {
         (alerting.agent_version(node.member.name.as_str()), agents.gaps().interval_ms(node.member.id))
     });
+
     let mut options = task::Options::default();
     options.reconnect = leader.and_then(|leader| leader.reconnect_time(fleet(expected)));
     options.previous = previous_states(&stored, agents.gaps().last_frames());

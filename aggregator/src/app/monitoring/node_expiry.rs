@@ -31,17 +31,20 @@ pub(crate) struct NodeExpiry {
 impl NodeExpiry {
     /// History is kept as long as the raw host samples of other nodes.
     pub(crate) fn new(services: &Services, history: &quorate_tsdb::db::Config) -> NodeExpiry {
-        let (clusters, store) = (services.clusters.clone(), services.admin.store.clone());
+        let clusters = services.clusters.clone();
+        let store = services.admin.store.clone();
         NodeExpiry { clusters, store, retention: history.system.duration() }
     }
 
     /// Runs until shutdown.
     pub(crate) async fn run(self, shutdown: Shutdown) {
         let mut expiry = Expiry::default();
-        let (mut check, mut trim) = (tokio::time::interval(CHECK_EVERY), tokio::time::interval(TRIM_EVERY));
+        let mut check = tokio::time::interval(CHECK_EVERY);
+        let mut trim = tokio::time::interval(TRIM_EVERY);
         let mut auth_cache = self.clusters.registry.auth_cache();
-        let (mut known, is_shared) =
-            (auth_cache.borrow_and_update().clone(), self.clusters.registry.postgres().is_some());
+        let mut known = auth_cache.borrow_and_update().clone();
+
+        let is_shared = self.clusters.registry.postgres().is_some();
         loop {
             let done = tokio::select! {
                 biased;
@@ -90,6 +93,7 @@ impl NodeExpiry {
                 self.store.forget(member.id);
             }
         }
+
         *known = current;
         Ok(())
     }
@@ -99,7 +103,9 @@ impl NodeExpiry {
         let kept_ns = i64::try_from(clock.retention(self.retention).as_nanos()).unwrap_or(i64::MAX);
         let deleted =
             registry.trim_expired_nodes(WallTime(clock.now().wall.0.saturating_sub(kept_ns))).await?;
-        deleted.into_iter().for_each(|node| self.store.forget(node));
+        for node in deleted {
+            self.store.forget(node);
+        }
         Ok(())
     }
 }

@@ -17,10 +17,12 @@ const THREADS_MAX: usize = 8;
 
 /// Returns the sender that takes the section after a reload.
 pub(crate) fn start(services: &Services, config: &Config, shutdown: &Shutdown) -> watch::Sender<Config> {
-    let (clock, quota) = (services.queries.clock.clone(), Arc::new(SeriesQuota::new(0, QUOTA_SETTING)));
+    let clock = services.queries.clock.clone();
+    let quota = Arc::new(SeriesQuota::new(0, QUOTA_SETTING));
     let current = quota.clone();
     let sink =
         Arc::new(Store { intake: services.intake.clone(), quota: quota.clone(), clock: clock.clone() });
+
     let destination = Destination {
         samples: Arc::new(LocalAppendable::new(
             Writer::SCRAPE,
@@ -33,6 +35,7 @@ pub(crate) fn start(services: &Services, config: &Config, shutdown: &Shutdown) -
         clock,
         shutdown: shutdown.clone(),
     };
+
     let threads = std::thread::available_parallelism().map_or(1, usize::from).min(THREADS_MAX);
     let (sender, configs) = watch::channel(config.clone());
     let apply = move |config: &Config| {
@@ -59,7 +62,8 @@ impl TimestampedSink for Store {
         let incoming = samples
             .into_iter()
             .map(|(spec, at, value)| Incoming { spec, samples: vec![Sample { at, value }] });
-        let (writer, now) = (Writer::local(Writer::SCRAPE), self.clock.now().wall);
+        let writer = Writer::local(Writer::SCRAPE);
+        let now = self.clock.now().wall;
         // `quota` has already limited the series.
         let settings = WriteSettings { series_max: usize::MAX, now };
         self.intake.log_refused(

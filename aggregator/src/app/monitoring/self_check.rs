@@ -68,6 +68,7 @@ pub(crate) fn start(services: &Services, store: Arc<Db>, shutdown: &Shutdown) {
         clock: services.clusters.clock.clone(),
         shared: services.notify.notify.self_check().clone(),
     };
+
     let stop = shutdown.clone();
     shutdown.spawn("self-check", async move {
         tokio::select! {
@@ -85,6 +86,7 @@ impl Checker {
         tokio::time::sleep(EVERY).await;
         let mut rounds = tokio::time::interval(EVERY);
         rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         loop {
             rounds.tick().await;
             tokio::join!(
@@ -95,8 +97,10 @@ impl Checker {
             self.logs.set_stalled(logs.is_hung());
             rules.record(if self.shared.take_rules_on_time() { Ok(()) } else { Err(Miss::RulesLate) });
             clock.record(self.check_clock());
+
             let mut reasons: Vec<String> =
                 [samples.reason(), logs.reason(), rules.reason()].into_iter().flatten().collect();
+
             // While samples and rules work, `AggregatorClockWrong` pages for the clock.
             let needs_page = !reasons.is_empty();
             reasons.extend(clock.reason());

@@ -26,7 +26,8 @@ pub(crate) async fn run(
     clock: Arc<dyn Clock>,
     shutdown: Shutdown,
 ) {
-    let (auth_cache, mut period) = (registry.auth_cache(), tokio::time::interval(EVERY));
+    let auth_cache = registry.auth_cache();
+    let mut period = tokio::time::interval(EVERY);
     period.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         tokio::select! {

@@ -20,9 +20,11 @@ type Names<'a> = HashMap<NodeId, &'a str>;
 
 /// Spawns a task that writes the series regularly.
 pub(crate) fn start(services: &Services, store: Arc<Db>, shutdown: &Shutdown) {
-    let (writer, clock) = (services.internal_writer.clone(), services.clusters.clock.clone());
-    let (agents, roster, stop) =
-        (services.ingest.agents.clone(), services.registry.auth_cache(), shutdown.clone());
+    let writer = services.internal_writer.clone();
+    let clock = services.clusters.clock.clone();
+    let agents = services.ingest.agents.clone();
+    let roster = services.registry.auth_cache();
+    let stop = shutdown.clone();
     shutdown.spawn("churn series", async move {
         let mut previous: Vec<Value> = Vec::new();
         loop {
@@ -30,11 +32,13 @@ pub(crate) fn start(services: &Services, store: Arc<Db>, shutdown: &Shutdown) {
                 () = stop.asked() => return,
                 () = tokio::time::sleep(EVERY) => {}
             }
+
             let known = agents.roll().await;
             let nodes = roster.borrow().clone();
             let names: Names<'_> = nodes.members().iter().map(|it| (it.id, it.name.as_str())).collect();
             let mut values = refused(&known, &names, &previous);
             values.extend(ended(&store.ended_series(), store.ended_series_bytes(), &names));
+
             if !(values.is_empty() && previous.is_empty()) {
                 previous.clone_from(&values);
                 writer.keep(InternalBatch { source: "churn".into(), at: clock.now().wall, values });

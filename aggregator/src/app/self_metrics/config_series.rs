@@ -21,7 +21,8 @@ pub(crate) fn start(
     config: watch::Receiver<quorate_health::Config>,
     shutdown: &Shutdown,
 ) {
-    let (writer, clock) = (services.internal_writer.clone(), services.clusters.clock.clone());
+    let writer = services.internal_writer.clone();
+    let clock = services.clusters.clock.clone();
     shutdown
         .spawn("config series", run(config, services.registry.auth_cache(), writer, clock, shutdown.clone()));
 }
@@ -56,6 +57,7 @@ fn values(config: &quorate_health::Config, roster: &AuthCache) -> Vec<Value> {
     let components =
         components.into_iter().map(|name| value(&catalog::COMPONENT_REQUIRED, ("component", name)));
     let exists = |node: &String| roster.members().iter().any(|member| member.name.as_str() == node);
+
     // A check with `nodes` needs no voters. If none of them exists, it gets a series that matches no cluster.
     let labels = config.quorum.iter().filter_map(|(name, check)| match check.cluster(name) {
         Some(cluster) => Some(("cluster", cluster)),

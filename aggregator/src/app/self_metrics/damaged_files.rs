@@ -21,8 +21,10 @@ type Damage = BTreeMap<String, String>;
 /// Spawns the task. It lists the directory on another thread, because the disk may hang.
 pub(crate) fn start(state_dir: &Path, services: &Services, shutdown: &Shutdown) {
     standby::follow(services, shutdown);
-    let (writer, clock) = (services.internal_writer.clone(), services.clusters.clock.clone());
-    let (state_dir, stop) = (state_dir.to_owned(), shutdown.clone());
+    let writer = services.internal_writer.clone();
+    let clock = services.clusters.clock.clone();
+    let state_dir = state_dir.to_owned();
+    let stop = shutdown.clone();
     shutdown.spawn(SOURCE, async move {
         while !stop.is_asked() {
             let dir = state_dir.clone();

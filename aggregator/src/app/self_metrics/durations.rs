@@ -29,6 +29,7 @@ impl Durations {
     pub(crate) fn measure(&mut self, api: &'static str, router: Router) -> Router {
         let totals = Arc::<Totals>::default();
         self.0.push((api, totals.clone()));
+
         router.route_layer(from_fn(move |request: Request, next: Next| {
             let totals = totals.clone();
             async move {

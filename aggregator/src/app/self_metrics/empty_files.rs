@@ -15,9 +15,11 @@ const SOURCE: &str = "empty files";
 
 /// Spawns the tasks. The files are examined on another thread, because the disk may hang.
 pub(crate) fn start(services: &Services, shutdown: &Shutdown) {
-    let (mut configuration, mut rules) = (services.configuration.clone(), services.rules.book.in_force());
+    let mut configuration = services.configuration.clone();
+    let mut rules = services.rules.book.in_force();
     let (found, values) = watch::channel(Vec::<Value>::new());
     periodic_series::spawn(SOURCE, services, shutdown, move || values.borrow().clone());
+
     shutdown.watch(SOURCE, async move {
         loop {
             let files = configuration.borrow_and_update().files.clone();

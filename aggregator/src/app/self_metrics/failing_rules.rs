@@ -39,14 +39,16 @@ struct Score {
 }
 
 pub(crate) fn start(services: &Services, shutdown: &Shutdown) {
-    let (rules, alerts) = (services.rules.book.in_force(), services.rules.alerts.shown());
+    let rules = services.rules.book.in_force();
+    let alerts = services.rules.alerts.shown();
     let mut causes =
         [("error", Scores::default()), ("skipped", Scores { counts_skips: true, ..Scores::default() })];
     periodic_series::spawn("failing rules", services, shutdown, move || {
         let set = rules.borrow().clone();
         let snapshot = alerts.borrow().clone();
         let labels = causes.iter_mut().flat_map(|(cause, scores)| {
-            let (cause, names) = (*cause, scores.update(&set, &snapshot));
+            let cause = *cause;
+            let names = scores.update(&set, &snapshot);
             names
                 .into_iter()
                 .filter_map(move |name| Labels::new([("cause", cause), ("rule", name.as_str())]).ok())
@@ -58,7 +60,9 @@ pub(crate) fn start(services: &Services, shutdown: &Shutdown) {
 impl Scores {
     /// Returns the names of the rules to report.
     fn update(&mut self, set: &RuleSet, snapshot: &AlertSnapshot) -> BTreeSet<String> {
-        let (before, mut own, mut built_in) = (std::mem::take(&mut self.by_id), Vec::new(), Vec::new());
+        let before = std::mem::take(&mut self.by_id);
+        let mut own = Vec::new();
+        let mut built_in = Vec::new();
         for group in &set.groups {
             let is_built_in = matches!(group.origin, Origin::Shipped);
             let names = if is_built_in { &mut built_in } else { &mut own };
@@ -75,12 +79,16 @@ impl Scores {
                     // A reload clears the statuses.
                     _ => {}
                 }
+
                 if score.points > 0 {
                     self.by_id.insert(rule.id.clone(), score);
-                    names.extend(score.is_reported.then(|| rule.name.to_string()));
+                    if score.is_reported {
+                        names.push(rule.name.to_string());
+                    }
                 }
             }
         }
+
         own.into_iter().take(OWN_MAX).chain(built_in.into_iter().take(BUILT_IN_MAX)).collect()
     }
 }

@@ -15,8 +15,9 @@ pub(crate) fn spawn(
     shutdown: &Shutdown,
     mut values: impl FnMut() -> Vec<Value> + Send + 'static,
 ) {
-    let (writer, clock, stop) =
-        (services.internal_writer.clone(), services.clusters.clock.clone(), shutdown.clone());
+    let writer = services.internal_writer.clone();
+    let clock = services.clusters.clock.clone();
+    let stop = shutdown.clone();
     shutdown.spawn(source, async move {
         loop {
             let values = values();

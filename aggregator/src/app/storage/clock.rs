@@ -45,14 +45,17 @@ pub(crate) async fn resume(
         tracing::error!(class = "failure", ?error, "failed to finish the reset of the clock");
         damaged::mark(&paths.registry.with_file_name("clock-reset"));
     }
+
     let last = registry.last_time().await.map_err(failed)?;
     let clock = SlewedClock::new(wall, last.unwrap_or_default());
     clock.skip(registry.clock_jumps().await.map_err(failed)?);
+
     // Downtime is indistinguishable from a clock change while stopped.
     clock.skip(last.map(|last| last..clock.now().wall));
     if last.is_some() && leader.is_some_and(|leader| leader.is_takeover) {
         // Another leader may have reset the clock. The limit is not the system time, which may be behind.
-        let (now, reset) = (clock.now().wall, newest_entry(registry, RESET_ACTION).await?);
+        let now = clock.now().wall;
+        let reset = newest_entry(registry, RESET_ACTION).await?;
         let is_recent =
             reset.is_some_and(|reset| reset.at.as_millis().abs_diff(now.as_millis()) < RECENT_RESET_MS);
         let margin_ms = if is_recent { 0 } else { verdict::AHEAD_MS_MIN };
@@ -65,6 +68,7 @@ pub(crate) async fn resume(
             }
         }
     }
+
     Ok((Arc::new(clock), last))
 }
 
@@ -110,6 +114,7 @@ async fn reset_stopped(state: &State, last: WallTime, now: WallTime, force: bool
              correct the system time, or use --force if it is right"
         )));
     }
+
     let alerts = match registry.postgres() {
         Some(_) => None,
         None => Some(Database::open(&paths.alerts).await.map_err(failed)?),
@@ -142,13 +147,16 @@ async fn set_back(
     let mut rewind = Rewind::new(jump, last, now);
     rewind.is_sharded = registry.auth_cache().borrow().placement().is_some();
     rewind.read_earlier_silences(registry.write_pool()).await.map_err(failed)?;
+
     if alerts.is_some() {
         pending::record(registry, last, now).await?;
     }
+
     let files = set_aside(paths, rewind.history_end(), true).await?;
     if let Some(alerts) = alerts {
         rewind.alerts(alerts).await.map_err(failed)?;
     }
+
     // Last, so that an interrupted reset can be run again.
     rewind.registry(registry.write_pool()).await.map_err(failed)?;
     let detail = format!("from {last}, {files} files moved to history/future");
@@ -160,14 +168,17 @@ async fn set_aside(paths: &StatePaths, after: WallTime, trims: bool) -> Result<u
     let move_files = move || -> Result<usize, Failure> {
         let mut files = set_aside_future(&history, after).map_err(failed)?;
         let Some(state_dir) = history.parent().filter(|_| trims || files > 0) else { return Ok(files) };
+
         // Drops the entries of the moved files now, because `future` may be deleted before the next start.
         let manifest = Manifest::load(state_dir);
         if trims {
-            let (lower, report) =
-                (|name: &str| manifest.lower(name, 0), |name: &str| manifest.report(name, &[name]));
+            let lower = |name: &str| manifest.lower(name, 0);
+            let report = |name: &str| manifest.report(name, &[name]);
             files += trim_future(&history, after, &lower, &report).map_err(failed)?;
         }
+
         let logs = state_dir.join(quorate_logstore::DIRECTORY);
+
         // Unusable logs must not keep the clock wrong.
         if let Err(error) = quorate_logstore::record_clock_reset(&manifest, &logs, after) {
             tracing::error!(class = "failure", %error, "failed to hide future log lines from rules");
@@ -175,6 +186,7 @@ async fn set_aside(paths: &StatePaths, after: WallTime, trims: bool) -> Result<u
         }
         Ok(files)
     };
+
     blocking(move_files).await?
 }
 

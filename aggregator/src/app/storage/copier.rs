@@ -40,6 +40,7 @@ pub(crate) fn start(services: &Services, shutdown: &Shutdown) {
     if services.registry.postgres().is_some() {
         return;
     }
+
     let registry = Copier::new(services.registry.write_pool(), REGISTRY_VERSION);
     let alerts =
         Copier::new(services.alerts.board.alerts.transitions().database().write_pool(), SILENCES_DIGEST);
@@ -47,7 +48,8 @@ pub(crate) fn start(services: &Services, shutdown: &Shutdown) {
     for (name, copier) in [("registry copy", registry), ("alerts copy", alerts)] {
         let stop = shutdown.clone();
         let failures = Arc::new(AtomicU32::new(0));
-        let (writer, clock) = (services.internal_writer.clone(), services.clusters.clock.clone());
+        let writer = services.internal_writer.clone();
+        let clock = services.clusters.clock.clone();
         let watch = watchdog::run(name, copier.file.clone(), failures.clone(), writer, clock);
         shutdown.spawn(name, async move {
             tokio::select! {
@@ -98,7 +100,9 @@ impl Copier {
 
     /// Keeps the number of consecutive failures in `failures`.
     async fn run(self, failures: &AtomicU32) {
-        let (mut copied, mut copied_activity, mut budget) = (None, None, Budget::default());
+        let mut copied = None;
+        let mut copied_activity = None;
+        let mut budget = Budget::default();
         let mut due = SystemClock.now().boot;
         loop {
             tokio::time::sleep(POLL).await;
@@ -106,19 +110,23 @@ impl Copier {
             let revision = self.read_revision().await.ok();
             let began = SystemClock.now().boot;
             let is_optional = bytes.is_ok() && began < due && revision == copied;
+
             let bytes = bytes.unwrap_or(0);
             if is_optional && !budget.allows(bytes, began) {
                 continue;
             }
+
             let activity = self.read_activity().await;
             if is_optional && activity == copied_activity {
                 continue;
             }
+
             let outcome = self.copy().await;
             let rest = match &outcome {
                 Ok(revision) => {
                     failures.store(0, Relaxed);
-                    (copied, copied_activity) = (*revision, activity);
+                    copied = *revision;
+                    copied_activity = activity;
                     if is_optional {
                         budget.spend(bytes, began);
                     }
@@ -131,6 +139,7 @@ impl Copier {
                     RETRY
                 }
             };
+
             // A pause of the process must not postpone the next copy for days.
             tokio::time::sleep(rest.min(RETRY)).await;
         }
@@ -159,11 +168,13 @@ impl Copier {
         if examine(&unfinished(&self.file), self.revision).await != Integrity::Sound(revision) {
             return Ok(false);
         }
+
         // The write lock also excludes changes by commands in other processes.
         let mut lock = self.writer.sqlite().begin_with("BEGIN IMMEDIATE").await?;
         if db::query_scalar::<i64>(self.revision).fetch_one(&mut *lock).await? != revision {
             return Ok(false);
         }
+
         // The closure owns the lock, so that cancellation cannot release it before the rename.
         let rename = move |file: &Path| fs::rename(unfinished(file), copies::current(file)).map(|()| lock);
         self.on_disk(rename).await?.rollback().await?;
@@ -196,6 +207,7 @@ impl Copier {
         if !is_repeated {
             tracing::warn!(file = %self.file.display(), error = chain(error), "failed to copy a database, retrying");
         }
+
         let is_damaged = matches!(error, RegistryError::Database(error) if is_damage(error));
         let clean_up = move |file: &Path| {
             if is_damaged {
@@ -204,6 +216,7 @@ impl Copier {
             fs::remove_file(unfinished(file))
         };
         self.on_disk(clean_up).await.ok();
+
         if !is_damaged {
             self.outdate_if_stale().await;
         }

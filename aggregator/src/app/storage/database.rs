@@ -28,6 +28,7 @@ pub(crate) async fn diagnose(postgres: Option<&Postgres>, paths: &StatePaths) ->
     if check_or_empty(postgres, paths).await? {
         return Ok(());
     }
+
     let fix = "restore a backup, or run `quorate-aggregator init --recover` to start without nodes and users";
     Err(Failure::Failed(match (postgres, moved_to(paths)) {
         (None, _) => format!(
@@ -47,7 +48,8 @@ pub(crate) async fn diagnose(postgres: Option<&Postgres>, paths: &StatePaths) ->
 
 /// As [`diagnose`], but returns false if there is no registry anywhere.
 pub(crate) async fn check_or_empty(postgres: Option<&Postgres>, paths: &StatePaths) -> Result<bool, Failure> {
-    let (moved, has_file) = (moved_to(paths), !is_missing_or_empty(&paths.registry));
+    let moved = moved_to(paths);
+    let has_file = !is_missing_or_empty(&paths.registry);
     let Some(postgres) = postgres else {
         let Some(moved) = moved else { return Ok(has_file) };
         return Err(Failure::Failed(format!(
@@ -56,8 +58,9 @@ pub(crate) async fn check_or_empty(postgres: Option<&Postgres>, paths: &StatePat
             marker(paths).display()
         )));
     };
-    let (is_initialised, file) =
-        (belongs(postgres, &inspect(postgres).await?, paths)?, paths.registry.display());
+
+    let is_initialised = belongs(postgres, &inspect(postgres).await?, paths)?;
+    let file = paths.registry.display();
     match (has_file && moved.is_none(), is_initialised) {
         (false, _) => Ok(is_initialised),
         (true, false) => Err(Failure::Failed(format!(
@@ -187,6 +190,7 @@ fn explain(postgres: &Postgres, error: &OpenError) -> Failure {
         (_, OpenError::OtherAuthority, _) => return Failure::Failed(format!("{postgres}: {error}")),
         _ => return Failure::failed(error),
     };
+
     // The driver's errors repeat their source.
     let reason = match cause {
         Some(sqlx::Error::Database(cause)) => format!("{error}: {}", cause.message()),

@@ -37,22 +37,30 @@ pub(in crate::app) async fn start(
     let mut destination = config.export.samples.clone();
     destination.external_labels = crate::app::ha::shards::external_labels(config);
     destination.external_labels.retain(|_, value| !value.is_empty());
+
     if !destination.is_enabled() {
         return Ok(None);
     }
+
     tracing::info!(url = destination.redacted_url(), "exporting samples");
-    let (auth_cache, expired) = (registry.auth_cache(), registry.expired_nodes());
+    let auth_cache = registry.auth_cache();
+    let expired = registry.expired_nodes();
     let members: Members = Arc::new(move |wanted| {
-        let (auth_cache, expired) = (auth_cache.borrow().clone(), expired.borrow().clone());
+        let auth_cache = auth_cache.borrow().clone();
+        let expired = expired.borrow().clone();
         // A node that has moved to another shard may have left unsent samples here.
         let all = expired.iter().chain(auth_cache.foreign_members()).chain(auth_cache.members());
         all.filter(|member| wanted.contains(&member.id)).cloned().collect()
     });
+
     let stats = Arc::new(Stats::new(Signal::Samples));
-    let (source, clock, counters) = (Source::new(store.clone(), members), clock.clone(), stats.clone());
+    let source = Source::new(store.clone(), members);
+    let clock = clock.clone();
+    let counters = stats.clone();
     let exporter = blocking(move || Exporter::from_config(&destination, source, clock, counters)).await?;
     let exporter = exporter.map_err(Failure::Failed)?;
     let handle = exporter.handle();
+
     // It outlives the other tasks, so that it can send their last samples.
     shutdown.watch("sample export", exporter.run());
     Ok(Some(Export { handle, stats }))

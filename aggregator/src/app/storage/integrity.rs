@@ -32,6 +32,7 @@ pub(crate) async fn examine(file: &Path, version: &'static str) -> Integrity {
     if is_missing_or_empty(file) {
         return Integrity::Absent;
     }
+
     let examined = match SqliteConnectOptions::new().filename(file).read_only(true).connect().await {
         Ok(mut connection) => {
             let checked = check(&mut connection, version).await;
@@ -40,6 +41,7 @@ pub(crate) async fn examine(file: &Path, version: &'static str) -> Integrity {
         }
         Err(error) => Err(error),
     };
+
     examined.unwrap_or_else(|error| match is_damage(&error) {
         true => Integrity::Damaged(error.to_string()),
         false => Integrity::Unknown(error.to_string()),
@@ -52,6 +54,7 @@ pub(super) async fn can_page(file: &Path) -> bool {
     let Ok(mut connection) = options.connect().await else { return false };
     let sql = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name <> 'evidence'";
     let tables = db::query_scalar::<String>(sql).fetch_all(&mut connection).await.unwrap_or_default();
+
     // A start reads only the evidence of open alerts.
     let evidence = "SELECT alert, occasion, key, lines FROM alert_evidence \
                     JOIN evidence ON key = evidence JOIN alerts ON id = alert WHERE resolved_ms IS NULL";
@@ -60,6 +63,7 @@ pub(super) async fn can_page(file: &Path) -> bool {
         let verdict = db::query_scalar::<String>(format!("PRAGMA quick_check('{table}')"));
         is_intact &= verdict.fetch_one(&mut connection).await.is_ok_and(|verdict| verdict == "ok");
     }
+
     connection.close().await.ok();
     is_intact
 }

@@ -42,14 +42,18 @@ pub(in crate::app) async fn begin(
 ) -> Result<Logs, Failure> {
     let Some(leader) = leader else { return Ok(alert::logs(store)) };
     let mut term = Term::default();
-    (term.shard, term.is_takeover) =
-        (settings.config.ha.shard.clone(), leader.is_takeover && leader.term > 1);
+    term.shard = settings.config.ha.shard.clone();
+    term.is_takeover = leader.is_takeover && leader.term > 1;
     term.reconnect_time = leader.reconnect_time(Fleet::Slow).unwrap_or(RECONNECT_DEFAULT) + LOG_CONNECT;
     term.exports = settings.config.export.logs.destination().is_enabled();
     term.remote = connect(settings)?;
+
     let installed = timeout(QUERY_DEADLINE, installed_ns(leader, registry, outage.end));
     term.installed_ns = installed.await.ok().flatten().unwrap_or(i64::MIN);
-    let (has_remote, (own, for_rules)) = (term.remote.is_some(), (store.clone(), store.clone()));
+
+    let has_remote = term.remote.is_some();
+    let own = store.clone();
+    let for_rules = store.clone();
     let is_takeover = blocking(move || own.begin_term(term)).await?;
     let logs = alert::logs(store);
     Ok(if is_takeover {
@@ -61,7 +65,8 @@ pub(in crate::app) async fn begin(
 
 /// Spawns the tasks that keep the store informed.
 pub(in crate::app) fn start(leader: &Leader, services: &Services, shutdown: &Shutdown) {
-    let (store, mut rules) = (services.logs.clone(), services.rules.book.in_force());
+    let store = services.logs.clone();
+    let mut rules = services.rules.book.in_force();
     spawn("log hold-back", shutdown, async move {
         loop {
             store.set_rule_range(longest_range(&rules.borrow_and_update()));
@@ -70,18 +75,24 @@ pub(in crate::app) fn start(leader: &Leader, services: &Services, shutdown: &Shu
             }
         }
     });
-    let (store, clock, held) = (services.logs.clone(), services.clusters.clock.clone(), leader.held.clone());
+
+    let store = services.logs.clone();
+    let clock = services.clusters.clock.clone();
+    let held = leader.held.clone();
     spawn("log term", shutdown, async move {
         loop {
             // The time before the pause, because a process that was frozen has not noticed its lost lease yet.
-            let (store, at) = (store.clone(), clock.now().wall);
+            let store = store.clone();
+            let at = clock.now().wall;
             sleep(RECORD_INTERVAL).await;
             if *held.borrow() {
                 blocking(move || store.record_leading(at.0)).await.ok();
             }
         }
     });
-    let (store, snapshots) = (services.logs.clone(), services.clusters.snapshots.clone());
+
+    let store = services.logs.clone();
+    let snapshots = services.clusters.snapshots.clone();
     let began = services.clusters.clock.now().wall;
     if leader.is_takeover {
         spawn("log takeover", shutdown, async move {
@@ -98,7 +109,8 @@ pub(in crate::app) fn start(leader: &Leader, services: &Services, shutdown: &Shu
 
 /// `[export.logs]` with the shard's label. An empty value selects the streams without it.
 pub(super) fn destination(config: &AggregatorConfig) -> LogDestinationConfig {
-    let (mut destination, mut labelled) = (config.export.logs.clone(), config.clone());
+    let mut destination = config.export.logs.clone();
+    let mut labelled = config.clone();
     labelled.export.samples.external_labels = destination.external_labels;
     destination.external_labels = shards::external_labels(&labelled);
     destination
@@ -125,6 +137,7 @@ fn connect(settings: &Settings) -> Result<Option<Arc<dyn RemoteLogs>>, Failure> 
         }
         return Ok(None);
     };
+
     let reader = LokiReader::from_config(&export, &url, config.remote_read_logs.remote_timeout);
     Ok(Some(Arc::new(reader.map_err(Failure::Configuration)?)))
 }

@@ -21,7 +21,8 @@ pub(crate) async fn open(
     config: &AggregatorConfig,
     clock: Arc<dyn Clock>,
 ) -> Result<Arc<LogStore>, Failure> {
-    let (directory, config) = (config.state_dir.join(DIRECTORY), config.logs);
+    let directory = config.state_dir.join(DIRECTORY);
+    let config = config.logs;
     let opened = blocking(move || LogStore::open(disk, &directory, config, clock)).await?;
     opened.map(Arc::new).map_err(|error| Failure::failed(&error))
 }
@@ -47,6 +48,7 @@ fn values(stats: &Stats) -> Vec<Value> {
         value(&catalog::LOG_STORE_BYTES, None, stats.bytes),
         value(&catalog::LOG_STORE_FAILING, None, stats.failure.is_some().into()),
     ];
+
     // Counters start at 0, so that `increase` sees the first rejection.
     let rejected = REJECTION_REASONS.map(|reason| {
         let lines = stats.rejected.get(reason).copied().unwrap_or_default();

@@ -43,10 +43,12 @@ impl Manifest {
         if let Err(error) = atomic_file::create_directory(&state_dir.join(DIRECTORY)) {
             tracing::warn!(class = "failure", %error, "failed to create `manifest`: lost files are not detected");
         }
+
         let (manifest, duplicates) = Manifest::scan(state_dir);
         for entry in duplicates {
             fs::remove_file(entry).ok();
         }
+
         manifest.check(true);
         let entries = manifest.entries().clone();
         for (name, bytes) in entries {
@@ -54,6 +56,7 @@ impl Manifest {
                 manifest.forget(&name);
             }
         }
+
         manifest.flush();
         manifest
     }
@@ -117,7 +120,9 @@ impl Manifest {
             if lost.len() > ALERTS_MAX {
                 self.report(store, &lost);
             } else {
-                lost.into_iter().for_each(|name| self.report(name, &[name]));
+                for name in lost {
+                    self.report(name, &[name]);
+                }
             }
         }
     }
@@ -143,13 +148,18 @@ impl Manifest {
             let affects = describe(&[*name]);
             tracing::error!(class = "failure", file = *name, affects, "a data file is missing or incomplete");
         }
+
         let subject = self.state_dir.join(subject);
-        let (marker, text) = (damaged::kept_path(&subject), format!("{AFFECTS}{}\n", describe(names)));
+        let marker = damaged::kept_path(&subject);
+        let text = format!("{AFFECTS}{}\n", describe(names));
         if SystemDisk.write_atomic(&marker, text.as_bytes()).is_err() {
             damaged::mark(&subject);
         }
+
         if marker.is_file() {
-            names.iter().for_each(|name| self.lower(name, 0));
+            for name in names {
+                self.lower(name, 0);
+            }
         }
     }
 
@@ -164,7 +174,8 @@ impl Manifest {
     }
 
     fn set(&self, name: &str, bytes: u64) -> io::Result<()> {
-        let (mut entries, entry) = (self.entries(), self.entry(name, bytes));
+        let mut entries = self.entries();
+        let entry = self.entry(name, bytes);
         match entries.get(name) {
             Some(known) => fs::rename(self.entry(name, *known), entry)?,
             None => {

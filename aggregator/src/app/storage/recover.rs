@@ -61,6 +61,7 @@ impl Fault {
             Integrity::Sound(copied) => Some(copied),
             _ => None,
         };
+
         let integrity = examine(file, version).await;
         let is_absent = integrity == Integrity::Absent;
         let is_behind = matches!(integrity, Integrity::Sound(own) if Some(own) < copied);
@@ -73,6 +74,7 @@ impl Fault {
                 return Err(format!("failed to check `{}`: {error}", file.display()));
             }
         };
+
         Ok(Some(Fault {
             reason: format!("`{}` {problem}", file.display()),
             is_absent,
@@ -93,14 +95,17 @@ pub(crate) async fn registry(file: &Path) -> Result<(), Failure> {
         mark_lost_change(file).await;
         return Ok(());
     };
+
     if fault.is_behind {
         mark_behind(file, &fault);
         return Ok(());
     }
+
     // `database::diagnose` reports this, because the state may be in PostgreSQL.
     if fault.is_new(file) && !file.is_file() {
         return Ok(());
     }
+
     if !fault.has_copy {
         let message = format!("{}: {}", fault.reason, manual_fix(file));
         if fault.is_absent {
@@ -111,9 +116,11 @@ pub(crate) async fn registry(file: &Path) -> Result<(), Failure> {
         damaged::mark(file);
         return Ok(());
     }
+
     // For an outdated copy that was renamed by hand.
     let revocations = if fault.is_absent { Revocations::default() } else { Revocations::read(file).await };
     replace(file, &fault)?;
+
     if let Err(error) = audit(file, &revocations, fault.reason).await {
         tracing::warn!(class = "failure", error = chain(&error), "failed to record the recovery");
     }
@@ -126,6 +133,7 @@ pub(crate) async fn alerts(file: &Path) -> Result<(), Failure> {
     if fault.is_new(file) && !is_lost_after_run(file).await {
         return Ok(());
     }
+
     if fault.is_behind {
         mark_behind(file, &fault);
         if let Err(error) = skip_used_numbers(file).await {
@@ -133,11 +141,13 @@ pub(crate) async fn alerts(file: &Path) -> Result<(), Failure> {
         }
         return Ok(());
     }
+
     if !fault.has_copy && !fault.is_absent && can_page(file).await {
         tracing::error!(class = "failure", "{}, and stays in use: {ALERTS_FIX}", fault.reason);
         damaged::mark(file);
         return Ok(());
     }
+
     let copy = copies::current(file);
     if fault.has_copy
         && let Err(error) = edit(&copy, PAGE_AGAIN).await
@@ -147,6 +157,7 @@ pub(crate) async fn alerts(file: &Path) -> Result<(), Failure> {
             tracing::error!(class = "failure", file = %copy.display(), %error, "failed to drop open alerts");
         }
     }
+
     replace(file, &fault)?;
     declare_loss(file).await;
     Ok(())
@@ -163,6 +174,7 @@ async fn declare_loss(file: &Path) {
     };
     let affects = format!("alerts posted and notifications queued {range}, which may be lost");
     tracing::error!(class = "failure", affects, "the recovered alerts database may lack recent changes");
+
     if let Err(error) =
         atomic_file::replace(&file.with_file_name(LOSS_FILE), affects.as_bytes(), atomic_file::PRIVATE)
     {
@@ -286,7 +298,8 @@ async fn mark_lost_change(file: &Path) {
 fn manual_fix(registry: &Path) -> String {
     let fix = "restore a backup, or move it away and run `quorate-aggregator init --recover` to start without nodes \
                and users";
-    let (outdated, current) = (copies::outdated(registry), copies::current(registry));
+    let outdated = copies::outdated(registry);
+    let current = copies::current(registry);
     if !outdated.is_file() {
         return fix.to_owned();
     }
@@ -313,6 +326,7 @@ fn replace(file: &Path, fault: &Fault) -> Result<(), Failure> {
         fs::remove_file(file.with_extension("db-shm")).ok();
         if fault.has_copy { atomic_file::rename(&copies::current(file), file) } else { Ok(()) }
     };
+
     rename()
         .map_err(|error| Failure::Failed(format!("{}, and replacing it failed: {error}", fault.reason)))?;
     let replacement = if fault.has_copy { "its automatic copy" } else { "an empty database" };
@@ -321,7 +335,8 @@ fn replace(file: &Path, fault: &Fault) -> Result<(), Failure> {
 }
 
 async fn audit(file: &Path, revocations: &Revocations, reason: String) -> Result<(), RegistryError> {
-    let (registry, now) = (Registry::open(file, "local").await?, SystemClock.now().wall);
+    let registry = Registry::open(file, "local").await?;
+    let now = SystemClock.now().wall;
     let kept = registry.keep_revocations(revocations, now).await;
     let noted =
         registry.note_local("restore", ("aggregator", format!("automatic copy: {reason}")), now).await;

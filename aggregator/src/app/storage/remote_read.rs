@@ -62,12 +62,16 @@ pub(in crate::app) fn attach(
     if remote.is_none() && leader.is_none() {
         return Ok(());
     }
+
     let path = config.state_dir.join(SINCE_FILE);
     let stored = std::fs::read_to_string(&path).ok().and_then(|text| text.trim().parse().ok()).map(WallTime);
+
     // The first term has no earlier leader.
     let later_term = leader.filter(|leader| leader.term > 1);
+
     // The aggregator writes its own series all the time.
-    let (own, recently) = (Writer::own().id(), WallTime(now.0.saturating_sub(RESTART_NS)));
+    let own = Writer::own().id();
+    let recently = WallTime(now.0.saturating_sub(RESTART_NS));
     let oldest = Some(store.oldest(own)).filter(|oldest| *oldest <= now);
     let since = Start {
         now,
@@ -78,6 +82,7 @@ pub(in crate::app) fn attach(
         is_current: stored.is_none() && store.present(own, recently, now).is_some_and(|ids| !ids.is_empty()),
     }
     .complete_since();
+
     if let Some(since) = since.filter(|since| stored != Some(*since)) {
         tracing::info!(%since, "local history is complete from this time");
         if let Err(error) =
@@ -86,6 +91,7 @@ pub(in crate::app) fn attach(
             tracing::error!(class = "failure", file = %path.display(), %error, "failed to record the start of the history");
         }
     }
+
     if since.is_some() {
         store.attach(Coverage { since, remote });
     }

@@ -37,7 +37,8 @@ impl Reserves {
     pub(crate) async fn begin(pools: [&Pool; 2], shutdown: &Shutdown) -> Reserves {
         let files = pools.into_iter().filter(|pool| pool.postgres().is_none());
         let pools: Vec<SqlitePool> = files.map(|pool| pool.sqlite().clone()).collect();
-        let (reserves, stop) = (Reserves(pools.clone()), shutdown.clone());
+        let reserves = Reserves(pools.clone());
+        let stop = shutdown.clone();
         reserves.refill().await;
         shutdown.spawn("database reserves", async move {
             while tokio::time::timeout(REFILL_EVERY, stop.asked()).await.is_err() {

@@ -37,8 +37,10 @@ impl State {
             let dir = config.state_dir.display();
             return Err(Failure::Failed(format!("`{dir}` contains no CA: {} first", missing_ca_fix(&paths))));
         }
+
         let lock = StateLock::take(&config.state_dir).map_err(|error| Failure::failed(&error))?;
         recover::remove_leftovers(&config.state_dir);
+
         match Authority::load(&paths.authority) {
             Ok(_) => Ok(lock),
             Err(error) => Err(Failure::Failed(format!(
@@ -54,10 +56,11 @@ impl State {
         postgres: Option<&Postgres>,
         lock: Option<StateLock>,
     ) -> Result<State, Failure> {
-        let (paths, lock) =
-            (StatePaths::below(&config.state_dir), lock.map_or_else(|| State::lock(config), Ok)?);
+        let paths = StatePaths::below(&config.state_dir);
+        let lock = lock.map_or_else(|| State::lock(config), Ok)?;
         let authority = Authority::load(&paths.authority).map_err(|error| Failure::failed(&error))?;
         let grace = grace(Duration::from_secs(config.identity.node_leaf_s.into()));
+
         if postgres.is_none() {
             if database::moved_to(&paths).is_none() {
                 recover::registry(&paths.registry).await?;
@@ -66,6 +69,7 @@ impl State {
             recover::alerts(&paths.alerts).await?;
             reserve::pin(&paths).await?;
         }
+
         let registry = database::open_registry(postgres, &paths, authority.trust_domain()).await?;
         let registry = registry.with_grace(grace).await.map_err(|error| Failure::failed(&error))?;
         let registry = registry.with_placement(shards::placement(config)).await;

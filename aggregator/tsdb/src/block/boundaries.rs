@@ -87,12 +87,15 @@ impl BlockStore {
     /// Restores the boundaries, once all blocks are added.
     pub(crate) fn load_boundaries(&self, now: WallTime) {
         let content = self.disk.read(&self.directory.join(NAME), FILE_BYTES_MAX).ok();
-        let (saved, oldest) = (content.as_deref().and_then(decode), self.oldest_blocks());
+        let saved = content.as_deref().and_then(decode);
+        let oldest = self.oldest_blocks();
+
         // A boundary in the future dates from before a clock reset.
         let saved = |tier: usize| saved.map(|all| all[tier]).filter(|(boundary, _)| *boundary <= now);
         let is_stale = |tier: &usize| saved(*tier).is_none_or(|(_, then)| then != oldest[*tier]);
         let mut current: [WallTime; TIERS] =
             std::array::from_fn(|tier| saved(tier).map_or(NEVER, |(boundary, _)| boundary));
+
         // A late block that awaits its rollup may be older than deleted ones.
         let all = BlockSet::new(self.all());
         let settled = |wanted: usize| {
@@ -100,6 +103,7 @@ impl BlockStore {
             own.filter(|block| rolled_into(block.contents).is_some_and(|period| !all.is_fresh(block, period)))
         };
         let start = |tier: usize| settled(tier).map(|block| block.contents.start()).min();
+
         let end = |tier: usize| settled(tier).map(|block| block.contents.end()).min();
         for (tiers, finer) in [(0..MINUTES, None), (MINUTES..TIERS, Some(Resolution::Minute))] {
             let may_lack =
@@ -114,18 +118,21 @@ impl BlockStore {
                 current[tier] = end(tier).map_or(lacking, |end| end.min(lacking)).max(current[tier]);
             }
         }
+
         *self.boundary_state() =
             BoundaryState { current: Boundaries(current), saved: content, has_warned: false };
     }
 
     /// Writes the file if it is outdated. The next call retries a failure.
     pub(crate) fn save_boundaries(&self) {
-        let (current, oldest) = (self.boundaries(), self.oldest_blocks());
+        let current = self.boundaries();
+        let oldest = self.oldest_blocks();
         let is_empty = current == Boundaries::default() && oldest == [None; TIERS];
         let content = encode(current, oldest);
         if self.boundary_state().saved.as_ref().map_or(is_empty, |saved| *saved == content) {
             return;
         }
+
         let path = self.directory.join(NAME);
         match self.disk.write_atomic(&path, &content) {
             Ok(()) => self.boundary_state().saved = Some(content),

@@ -71,8 +71,10 @@ impl Chunk {
     /// [`ChunkError`].
     pub fn read_header(payload: &[u8]) -> Result<(Chunk, &[u8]), ChunkError> {
         let mut reader = Reader(payload);
-        let (node, count) = (reader.node()?, reader.count()?);
-        let (mut series, mut before) = (Vec::with_capacity(count.min(COLUMNS_MAX)), 0);
+        let node = reader.node()?;
+        let count = reader.count()?;
+        let mut series = Vec::with_capacity(count.min(COLUMNS_MAX));
+        let mut before = 0;
         for _ in 0..count {
             series.push((take_id(&mut reader, &mut before)?, reader.form()?));
         }
@@ -100,9 +102,15 @@ impl Chunk {
         (from, to): (WallTime, WallTime),
         samples: &mut [Vec<Sample>],
     ) -> Result<(), ChunkError> {
-        let (reader, mut times, mut values) = (ChunkReader::open(self)?, Vec::new(), Vec::new());
+        let reader = ChunkReader::open(self)?;
+        let mut times = Vec::new();
+        let mut values = Vec::new();
         reader.times(&mut times)?;
-        times.iter_mut().for_each(|time| *time = time.saturating_mul(TICK_NS));
+
+        for time in &mut times {
+            *time = time.saturating_mul(TICK_NS);
+        }
+
         let rows = times.iter().filter(|time| (from.0..=to.0).contains(time)).count();
         for (column, (id, _)) in reader.series.iter().enumerate() {
             let Some(list) = wanted.list(*id).and_then(|list| samples.get_mut(list)) else { continue };

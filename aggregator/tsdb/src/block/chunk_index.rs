@@ -96,16 +96,21 @@ impl Chunks {
     pub fn new(mut entries: Vec<Entry>) -> Chunks {
         let least = |entry: &Entry| entry.series.iter().min().copied().unwrap_or_default();
         entries.sort_by_cached_key(|entry| (entry.node, least(entry)));
-        let (mut bounds, mut extents) = (Vec::with_capacity(entries.len()), Vec::new());
+
+        let mut bounds = Vec::with_capacity(entries.len());
+        let mut extents = Vec::new();
         for own in entries.chunk_by(|one, next| one.node == next.node) {
             let Some(head) = own.first() else { continue };
-            let (begin, mut reach, mut times) = (bounds.len(), least(head), (head.first, head.last));
+            let begin = bounds.len();
+            let mut reach = least(head);
+            let mut times = (head.first, head.last);
             for entry in own {
                 let greatest = entry.series.iter().max().copied().unwrap_or_default();
                 reach = reach.max(greatest);
                 times = (times.0.min(entry.first), times.1.max(entry.last));
                 bounds.push(Bounds { least: least(entry), greatest, reach });
             }
+
             extents.push(Extent {
                 node: head.node,
                 place: begin..bounds.len(),
@@ -113,6 +118,7 @@ impl Chunks {
                 times,
             });
         }
+
         Chunks { entries, bounds, extents, is_partial: false }
     }
 
@@ -139,6 +145,7 @@ impl Chunks {
         let place = self.extent(node).filter(is_near).map_or(0..0, |extent| extent.place.clone());
         let bounds = self.bounds.get(place.clone()).unwrap_or_default();
         let [first, last] = [wanted.first(), wanted.last()].map(|id| id.copied().unwrap_or_default());
+
         // Earlier chunks end before the first wanted ID; later ones start after the last.
         let begin = bounds.partition_point(|own| own.reach < first);
         let near = bounds.iter().zip(place).skip(begin).take_while(move |(own, _)| own.least <= last);
@@ -166,13 +173,19 @@ fn has_any(ids: &[SeriesId], (least, greatest): (SeriesId, SeriesId)) -> bool {
 pub(crate) fn write_index(cover: &Cover, entries: &[Entry]) -> Vec<u8> {
     let mut out = write_cover(cover);
     put(&mut out, entries.len() as u64);
+
     for Entry { node, at, bytes, first, last, series, .. } in entries {
         let numbers = [zigzag(node.0), *at, *bytes, zigzag(first.0), zigzag(last.0), series.len() as u64];
         put_numbers(&mut out, numbers);
         let mut before = 0;
-        series.iter().for_each(|id| put_id(&mut out, &mut before, *id));
+        for id in series {
+            put_id(&mut out, &mut before, *id);
+        }
     }
-    entries.iter().for_each(|entry| put(&mut out, entry.rows));
+
+    for entry in entries {
+        put(&mut out, entry.rows);
+    }
     out
 }
 
@@ -186,16 +199,22 @@ pub(crate) fn read_index(payload: &[u8]) -> Result<(Cover, Vec<Entry>), RecordEr
     let count = reader.count()?;
     let mut entries = Vec::with_capacity(count);
     for _ in 0..count {
-        let (node, at, bytes) = (reader.node()?, reader.number()?, reader.number()?);
-        let (first, last, length) = (reader.time()?, reader.time()?, reader.count()?);
+        let node = reader.node()?;
+        let at = reader.number()?;
+        let bytes = reader.number()?;
+        let first = reader.time()?;
+        let last = reader.time()?;
+        let length = reader.count()?;
         let mut before = 0;
         let mut series = Vec::with_capacity(length);
         (0..length).try_for_each(|_| take_id(&mut reader, &mut before).map(|id| series.push(id)))?;
         entries.push(Entry { node, at, bytes, first, last, rows: 0, series });
     }
+
     if !reader.0.is_empty() {
         entries.iter_mut().try_for_each(|entry| reader.number().map(|rows| entry.rows = rows))?;
     }
+
     if reader.0.is_empty() { Ok((cover, entries)) } else { Err(RecordError::Long) }
 }
 
@@ -204,7 +223,9 @@ pub(crate) fn write_cover(cover: &Cover) -> Vec<u8> {
     let mut out = Vec::new();
     for names in [&cover.logs, &cover.files] {
         put(&mut out, names.len() as u64);
-        names.iter().for_each(|name| put_bytes(&mut out, name.as_bytes()));
+        for name in names {
+            put_bytes(&mut out, name.as_bytes());
+        }
     }
     out
 }

@@ -68,6 +68,7 @@ impl ChunkWriter {
             if open.times != times {
                 self.done.extend(std::mem::replace(open, Open::new(times)?).finish(self.node)?);
             }
+
             self.buffered += if times.len() < LONG_ROWS_MIN { times.len() } else { 0 };
             if open.push(series, cells)? {
                 self.buffered -=

@@ -42,13 +42,16 @@ impl Cache {
         if bytes > self.bytes_max {
             return;
         }
+
         let mut kept = self.kept();
         kept.drop_list(&volume.key());
+
         while kept.bytes + bytes > self.bytes_max
             && let Some((_, oldest)) = kept.lists.pop_front()
         {
             kept.bytes -= oldest.bytes();
         }
+
         kept.bytes += bytes;
         kept.lists.insert(volume.key(), entries);
     }

@@ -14,7 +14,8 @@ pub(crate) fn chunk_in(mut content: Vec<u8>, volume: &BlockMeta, entry: &Entry) 
     let (kind, payload) = record_at(&content, volume.salt, entry.at)?;
     let (chunk, block) = Chunk::read_header(payload).ok()?;
     // The samples stay in this buffer, which is in the processor's cache.
-    let (start, length) = (block.as_ptr().addr() - content.as_ptr().addr(), block.len());
+    let start = block.as_ptr().addr() - content.as_ptr().addr();
+    let length = block.len();
     content.truncate(start + length);
     content.drain(..start);
     (kind == kind_of(volume.contents) && chunk.node == entry.node)

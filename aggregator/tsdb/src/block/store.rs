@@ -66,7 +66,8 @@ impl BlockStore {
     pub fn new(disk: Arc<dyn Disk>, directory: &Path) -> BlockStore {
         let (replaced, boundaries, generation) = Default::default();
         let (volumes, next, recent, damaged, unread, corrupt) = Default::default();
-        let (directory, cache) = (directory.to_owned(), Cache::new(memory::share(64, CACHE_BYTES_MAX)));
+        let directory = directory.to_owned();
+        let cache = Cache::new(memory::share(64, CACHE_BYTES_MAX));
         BlockStore {
             disk,
             directory,
@@ -102,7 +103,9 @@ impl BlockStore {
     /// Removes some blocks and adds another in one step, so that a reader sees either.
     pub fn replace(&self, old: Vec<Arc<BlockMeta>>, new: Option<BlockMeta>) {
         let mut volumes = self.volumes.write().unwrap_or_else(PoisonError::into_inner);
-        old.iter().for_each(|old| volumes.retain(|other| !Arc::ptr_eq(other, old)));
+        for old in &old {
+            volumes.retain(|other| !Arc::ptr_eq(other, old));
+        }
         if let Some(new) = new {
             self.pass(new.order);
             let at = volumes.partition_point(|other| other.key() <= new.key());
@@ -168,7 +171,9 @@ impl BlockStore {
         for volume in self.of(from, to, is_wanted) {
             let Ok(entries) = self.entries(&volume) else { continue };
             let touching = entries.of(node).iter().filter(|entry| entry.touches(from, to));
-            touching.flat_map(|entry| &entry.series).for_each(|id| visit(*id));
+            for id in touching.flat_map(|entry| &entry.series) {
+                visit(*id);
+            }
         }
     }
 
@@ -297,6 +302,7 @@ impl BlockStore {
             self.report_corrupt(volume, entry.at, entry.bytes);
             return Ok(None);
         };
+
         let content = match self.disk.read_part(&volume.path, entry.at, bytes) {
             Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => return Err(error),
             content => content.unwrap_or_default(),

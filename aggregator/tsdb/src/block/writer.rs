@@ -78,7 +78,9 @@ impl BlockStore {
             }
             Err(error) => {
                 self.discard(&writings);
-                indices.iter().for_each(|index| drop(self.disk.remove(index.path())));
+                for index in &indices {
+                    drop(self.disk.remove(index.path()));
+                }
                 Err(error)
             }
         }
@@ -95,6 +97,7 @@ impl BlockStore {
             writing.chunks.push(END, &write_cover(cover))?;
             writing.chunks.sync()?;
         }
+
         for Writing { chunks, contents, order, entries } in writings {
             let stem = contents.index_stem(*order, chunks.bytes());
             let mut index = Journal::begin(self.disk.clone(), &self.directory, &stem, rng);
@@ -111,7 +114,9 @@ impl BlockStore {
     /// Deletes blocks that were not published.
     pub fn discard(&self, writings: &[Writing]) {
         // The next startup removes any leftovers as unfinished or as part of an interrupted seal.
-        writings.iter().for_each(|writing| drop(self.disk.remove(writing.chunks.path())));
+        for writing in writings {
+            drop(self.disk.remove(writing.chunks.path()));
+        }
     }
 }
 

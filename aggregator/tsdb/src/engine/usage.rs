@@ -25,6 +25,7 @@ impl Engine {
     pub(crate) fn usage(&self) -> Usage {
         let wal = lock_soon(&self.writer)
             .map(|writer| (writer.bytes(), writer.quarantined(), writer.damaged.clone()));
+
         let scratch_bytes = lock_soon(&self.scratch).map(|scratch| scratch.bytes());
         let verified = lock_soon(&self.verify).map(|verify| verify.verified);
         let mut last = self.last_usage.lock().unwrap_or_else(PoisonError::into_inner);
@@ -33,6 +34,7 @@ impl Engine {
             last.wal_bytes = bytes;
             last.quarantined = quarantined;
         }
+
         last.scratch_bytes = scratch_bytes.unwrap_or(last.scratch_bytes);
         last.verified = verified.unwrap_or(last.verified);
         last.clone()

@@ -43,7 +43,9 @@ impl TimeRanges {
 
     /// Adds all of `other`.
     pub fn merge(&mut self, other: &TimeRanges) {
-        other.iter().for_each(|range| self.add(range));
+        for range in other.iter() {
+            self.add(range);
+        }
     }
 
     /// Removes and returns everything up to and including `last`.

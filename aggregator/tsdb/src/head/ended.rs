@@ -35,6 +35,7 @@ impl Head {
             }
             (head.ended_batch(now, if is_periodic { 0 } else { BURST_MIN }), head.pool.clone())
         };
+
         if let Some(batch) = batch {
             let archive = batch.compress();
             let is_installed = lock().dictionary.install(&batch, archive);
@@ -46,6 +47,7 @@ impl Head {
                 lock().archive_ended(now);
             }
         }
+
         if is_periodic {
             files::load_outdated(head);
             lock().dictionary.compact();
@@ -58,11 +60,14 @@ impl Head {
     }
 
     fn ended_batch(&mut self, now: WallTime, least: usize) -> Option<EndedBatch> {
-        let (least, layout) = (self.batch_min().max(least), &self.live.layout);
+        let least = self.batch_min().max(least);
+        let layout = &self.live.layout;
         self.piles.ended = 0;
+
         if self.dictionary.live() < least + layout.columns.len().saturating_sub(layout.retired.len()) {
             return None;
         }
+
         if self.node.0 < 0 {
             let has_ended = |id, seen: WallTime| {
                 self.piles.has_ended(id).unwrap_or(now.0.saturating_sub(seen.0) >= IDLE_NS)

@@ -71,14 +71,17 @@ impl Layout {
         for (group, Group { window, .. }) in (0..).zip(&self.groups) {
             decoder.register(group, *window, 0, &[])?;
         }
+
         for (first, group, forms) in self.spans() {
             decoder.register(group, self.window_of(group)?, first, &forms)?;
         }
+
         self.retired.iter().try_for_each(|index| decoder.retire(*index))?;
         let mut bitmap = vec![0_u8; self.groups.len().div_ceil(8)];
         for group in self.groups_of(window) {
             bitmap[group as usize / 8] |= 1 << (group % 8);
         }
+
         let used = bitmap.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
         let head = FrameHead { seq, predecessor: 0, window };
         decoder.decode(head, &bitmap[..used], cells)?;

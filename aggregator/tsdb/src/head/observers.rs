@@ -18,11 +18,15 @@ impl Head {
             self.listeners.retain(|other| other.strong_count() > 0);
             self.listeners.push(listener);
         }
+
         let layout = &self.live.layout;
         let mut columns: Vec<Column> = layout.columns.clone();
         for index in layout.retired.iter().take(self.live.marked) {
-            columns.get_mut(*index as usize).into_iter().for_each(|column| column.id = None);
+            if let Some(column) = columns.get_mut(*index as usize) {
+                column.id = None;
+            }
         }
+
         SessionLayout { shape: self.shape(), columns }
     }
 
@@ -31,7 +35,8 @@ impl Head {
         if self.listeners.is_empty() || record.again {
             return;
         }
-        let (at, sampled) = (whole_ms(record.at), record.groups);
+        let at = whole_ms(record.at);
+        let sampled = record.groups;
         let arrival = Arrival { lane, at, shape: self.shape(), sampled, decoder };
         self.notify(|observer| observer.hear(&arrival));
     }

@@ -34,7 +34,8 @@ impl Engine {
                 if self.log.is_over() {
                     return;
                 }
-                let (mut packed, pool) = (segment.pack().into_owned(), lock(&head).pool.clone());
+                let mut packed = segment.pack().into_owned();
+                let pool = lock(&head).pool.clone();
                 let trimmed = segment.trim(&mut packed, &pool);
                 let has_room = self.reserve.state() == ReserveState::Held;
                 self.scratch().place(segment.span, &mut packed, has_room, rng);
@@ -52,8 +53,10 @@ impl Engine {
             let own = lock(&head).dictionary.resident_pages();
             pages.extend(own.into_iter().map(|page| (head.clone(), page)));
         }
+
         let mut bytes: usize = pages.iter().map(|(_, page)| page.bytes()).sum();
         pages.sort_by_cached_key(|(_, page)| page.spill_order());
+
         for (head, page) in pages {
             if bytes <= bytes_max || self.log.is_over() || self.reserve.state() != ReserveState::Held {
                 return;
@@ -69,10 +72,12 @@ impl Engine {
         self.scratch().abandon(span);
         for (number, name) in logs {
             let read = salvage(&*self.blocks.disk, &self.blocks.directory.join(name));
+
             // The next attempt to seal reads it again.
             let Some((_, salt)) = parse_name(name.as_ref()).filter(|_| read.is_whole) else { continue };
             let mut replay = Replay::new(Share::ALL, Arc::default());
             replay.read(name, &Arc::new(read.content), salt, Some((span, *number)));
+
             let (_, _, replayed) = replay.finish();
             for head in all(nodes) {
                 let node = lock(&head).node();
@@ -83,7 +88,8 @@ impl Engine {
                     let originals = originals.filter(|original| original.has_base_of(segment));
                     let original = originals.min_by_key(|original| original.newest.abs_diff(segment.newest));
                     if original.is_none() {
-                        let (from, to) = (segment.first, segment.last);
+                        let from = segment.first;
+                        let to = segment.last;
                         tracing::error!(class = "failure", file = name, %from, %to, "lost corrupt samples");
                     }
                     lock(&head).replace(segment, original.cloned());

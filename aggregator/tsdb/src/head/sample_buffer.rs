@@ -57,7 +57,9 @@ impl SampleBuffer {
     /// Encodes time-ordered points.
     pub(crate) fn of(points: impl IntoIterator<Item = Point>) -> SampleBuffer {
         let mut buffer = SampleBuffer::default();
-        points.into_iter().for_each(|(time, value)| buffer.push(time, value));
+        for (time, value) in points {
+            buffer.push(time, value);
+        }
         buffer
     }
 
@@ -102,7 +104,9 @@ impl SampleBuffer {
     /// the buffer.
     pub(crate) fn merge(&mut self, new: &[Point]) {
         if self.last().zip(new.first()).is_none_or(|((newest, _), (first, _))| newest < *first) {
-            new.iter().for_each(|(time, value)| self.push(*time, *value));
+            for (time, value) in new {
+                self.push(*time, *value);
+            }
             return;
         }
         let mut all: Vec<Point> = self.points().chain(new.iter().copied()).collect();
@@ -114,17 +118,21 @@ impl SampleBuffer {
     /// Appends a sample that is newer than all others.
     #[inline]
     pub(crate) fn push(&mut self, time: u32, value: f64) {
-        let (interval, bits) = (time.wrapping_sub(self.last.time), value.to_bits());
+        let interval = time.wrapping_sub(self.last.time);
+        let bits = value.to_bits();
         self.count += 1;
         self.last.time = time;
+
         if interval == self.last.interval && bits == self.last.bits {
             self.repeats += 1;
             return;
         }
+
         // Grow by only a quarter: there are many buffers, and each wastes its spare capacity.
         if self.bytes.capacity() - self.bytes.len() < SAMPLE_BYTES_MAX {
             self.bytes.reserve_exact(SAMPLE_BYTES_MAX.max(self.bytes.len() / 4) + 16);
         }
+
         self.write_repeats();
         let change = i64::from(interval) - i64::from(self.last.interval);
         let flag = if change == 0 { 0 } else { INTERVAL_CHANGED };
@@ -132,10 +140,13 @@ impl SampleBuffer {
             Some(mantissa) => self.write_decimal(mantissa, flag),
             None => self.write_other(value, flag),
         }
+
         if change != 0 {
             put(&mut self.bytes, zigzag(change));
         }
-        (self.last.interval, self.last.bits) = (interval, bits);
+
+        self.last.interval = interval;
+        self.last.bits = bits;
     }
 
     #[inline]
@@ -154,20 +165,24 @@ impl SampleBuffer {
         let word = zigzag(mantissa - self.last.mantissa) << 4 | u64::from(flag);
         let extra = (word | 1).ilog2() / 8;
         self.write_word(word | u64::from(extra), extra + 1);
-        (self.last.mantissa, self.last.is_decimal) = (mantissa, true);
+        self.last.mantissa = mantissa;
+        self.last.is_decimal = true;
     }
 
     /// Writes a value that does not fit the current scale.
     fn write_other(&mut self, value: f64, flag: u8) {
         if let Some((scale, mantissa)) = shortest_decimal(value) {
             self.bytes.extend_from_slice(&[SCALE << 4 | ESCAPE, scale]);
-            (self.last.scale, self.last.mantissa) = (scale, 0);
+            self.last.scale = scale;
+            self.last.mantissa = 0;
             return self.write_decimal(mantissa, flag);
         }
+
         self.last.is_decimal = false;
         if value.to_bits() == STALE_BITS {
             return self.bytes.push(MARKER << 4 | flag | ESCAPE);
         }
+
         let changed = (value.to_bits() ^ self.last.bits).swap_bytes();
         let length = 8 - changed.leading_zeros() / 8;
         self.bytes.push((length as u8) << 4 | flag | ESCAPE);
@@ -202,7 +217,8 @@ fn shortest_decimal(value: f64) -> Option<(u8, i64)> {
 
 /// The `count` points in what [`SampleBuffer::encoded`] returned.
 pub(crate) fn points(bytes: &[u8], count: usize) -> impl Iterator<Item = Point> + use<> {
-    let (mut times, mut values) = (Vec::new(), Vec::new());
+    let mut times = Vec::new();
+    let mut values = Vec::new();
     let decoded = decode(bytes, count, 0, &mut times, &mut values).map_or(0, |()| count);
     times.into_iter().map(|time| time as u32).zip(values).take(decoded)
 }
@@ -216,7 +232,11 @@ pub(crate) fn decode(
     values: &mut Vec<f64>,
 ) -> Option<()> {
     let mut out = grown(times, count).iter_mut().zip(grown(values, count));
-    let (mut time, mut interval, mut mantissa, mut power, mut value) = (start, 0_i64, 0_i64, 1.0, 0.0_f64);
+    let mut time = start;
+    let mut interval = 0_i64;
+    let mut mantissa = 0_i64;
+    let mut power = 1.0;
+    let mut value = 0.0_f64;
     while let Some((&head, rest)) = bytes.split_first() {
         let extra = head & ESCAPE;
         if extra == ESCAPE {
@@ -232,12 +252,14 @@ pub(crate) fn decode(
                     for _ in 0..varint(&mut bytes)? {
                         time = time.wrapping_add(interval);
                         let slot = out.next()?;
-                        (*slot.0, *slot.1) = (time, value);
+                        *slot.0 = time;
+                        *slot.1 = value;
                     }
                     continue;
                 }
                 SCALE => {
-                    (power, mantissa) = (*POWERS.get(varint(&mut bytes)? as usize)?, 0);
+                    power = *POWERS.get(varint(&mut bytes)? as usize)?;
+                    mantissa = 0;
                     continue;
                 }
                 _ => return None,
@@ -248,16 +270,21 @@ pub(crate) fn decode(
             value = mantissa as f64 / power;
             bytes = rest.get(usize::from(extra)..)?;
         }
+
         if head & INTERVAL_CHANGED != 0 {
             interval = interval.wrapping_add(unzigzag(varint(&mut bytes)?));
         }
+
         time = time.wrapping_add(interval);
         let slot = out.next()?;
-        (*slot.0, *slot.1) = (time, value);
+        *slot.0 = time;
+        *slot.1 = value;
     }
+
     for slot in out {
         time = time.wrapping_add(interval);
-        (*slot.0, *slot.1) = (time, value);
+        *slot.0 = time;
+        *slot.1 = value;
     }
     Some(())
 }

@@ -78,7 +78,8 @@ impl Scratch {
                 disk.remove(&directory.join(name)).ok();
             }
         }
-        let (directory, windows) = (directory.to_owned(), BTreeMap::new());
+        let directory = directory.to_owned();
+        let windows = BTreeMap::new();
         Scratch { disk, directory, memory_bytes_max: MEMORY_BYTES_MAX, windows, failed_reads }
     }
 
@@ -93,12 +94,15 @@ impl Scratch {
             .transpose();
         if let Err(error) = &written {
             tracing::warn!(error = chain(error), "failed to write a scratch file; keeping samples in memory");
-            (window.open, window.has_failed) = (None, true);
+            window.open = None;
+            window.has_failed = true;
         }
+
         match written {
             Ok(Some(extent)) => packed.pages = Pages::File(extent),
             _ => window.memory_bytes += buffer.bytes.len(),
         }
+
         self.windows.insert(span, window);
     }
 
@@ -114,13 +118,16 @@ impl Scratch {
             window.path = Some(journal.path().to_owned());
             (journal, None)
         });
-        let (at, mut bounds) = (journal.bytes(), vec![0]);
+        let at = journal.bytes();
+        let mut bounds = vec![0];
         for page in buffer.iter() {
             journal.push(PAGE, page).map_err(io::Error::other)?;
             bounds.push(u32::try_from(journal.bytes() - at).map_err(io::Error::other)?);
         }
+
         journal.write().map_err(io::Error::other)?;
         window.file_bytes += journal.bytes() - at;
+
         // `Disk` does not promise that an open file shows later appends.
         let opened: Arc<dyn Opened> = self.disk.open(journal.path())?.into();
         let reader = reader.get_or_insert_with(|| {
@@ -134,14 +141,17 @@ impl Scratch {
     /// Stops writing a window's file, because it cannot be read back.
     pub(crate) fn abandon(&mut self, span: Span) {
         let window = self.windows.entry(span).or_default();
-        (window.open, window.has_failed) = (None, true);
+        window.open = None;
+        window.has_failed = true;
     }
 
     /// Deletes the file of a sealed window.
     pub(crate) fn release(&mut self, span: Span) {
         let path = self.windows.remove(&span).and_then(|window| window.path);
         // On failure, the next startup deletes it.
-        path.iter().for_each(|path| drop(self.disk.remove(path)));
+        for path in &path {
+            drop(self.disk.remove(path));
+        }
     }
 
     /// Disk usage.
@@ -180,7 +190,8 @@ impl Extent {
         let bounds = self.bounds.get(pages.start..=pages.end).unwrap_or_default();
         let (&first, &last) = bounds.first().zip(bounds.last()).ok_or(io::ErrorKind::InvalidInput)?;
         let opened = self.reader.opened.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let (at, length) = (self.at + u64::from(first), (last - first) as usize);
+        let at = self.at + u64::from(first);
+        let length = (last - first) as usize;
         let bytes = match wait {
             Wait::Allowed => opened.read_part(at, length)?,
             Wait::Never => opened.read_cached(at, length).ok_or(io::ErrorKind::WouldBlock)?,

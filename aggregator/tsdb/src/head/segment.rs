@@ -174,7 +174,8 @@ impl Segment {
         };
         let Some(from) = from else { return false };
         let Frame { at, head, again, .. } = *frame;
-        let (seq, is_key) = (head.seq, head.predecessor == 0);
+        let seq = head.seq;
+        let is_key = head.predecessor == 0;
         self.entries.push(Entry::Frame { at, seq, from, batch, is_key, again });
         self.first = self.first.min(at);
         self.last = self.last.max(at);
@@ -185,11 +186,13 @@ impl Segment {
 
     /// A copy that hides the samples from `batch` onwards; `None` if there are none.
     pub(crate) fn before(&self, batch: CommitId) -> Option<Segment> {
-        let (mut before, mut is_less) = (self.clone(), false);
+        let mut before = self.clone();
+        let mut is_less = false;
         if !before.base_groups.is_empty() && before.base_batch >= batch {
             before.base_groups.clear();
             is_less = true;
         }
+
         for entry in &mut before.entries {
             if let Entry::Frame { again, batch: own, .. } = entry
                 && !*again
@@ -199,6 +202,7 @@ impl Segment {
                 is_less = true;
             }
         }
+
         is_less.then_some(before)
     }
 
@@ -310,7 +314,9 @@ impl Segment {
     fn replay(&self, mut visit: impl FnMut(WallTime, &[u8], &Decoder)) -> Result<(), SegmentError> {
         let mut decoder = self.layout.decoder(self.span.window, self.base_seq, &self.base_cells)?;
         visit(self.base_at, &self.base_groups, &decoder);
-        let (window, mut before) = (self.span.window, self.base_seq);
+
+        let window = self.span.window;
+        let mut before = self.base_seq;
         for entry in &self.entries {
             match entry {
                 Entry::Register(new) => {

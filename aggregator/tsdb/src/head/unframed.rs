@@ -105,9 +105,12 @@ impl UnframedBuffers {
     ) -> Vec<(usize, UnframedSample)> {
         let mut sorted: Vec<(usize, UnframedSample)> = samples.iter().copied().enumerate().collect();
         let ms = |one: &UnframedSample| one.sample.at.0.div_euclid(TICK_NS);
+
         // The sort is stable, so the first of two values wins.
         sorted.sort_by_key(|(_, one)| (one.id, ms(one)));
-        let (mut place, mut held, mut before) = (None, Vec::new(), None);
+        let mut place = None;
+        let mut held = Vec::new();
+        let mut before = None;
         sorted.retain(|(at, one)| {
             let span = Span::of(WINDOW, one.sample.at);
             let time = (ms(one) - span.start().0.div_euclid(TICK_NS)) as u32;
@@ -122,12 +125,14 @@ impl UnframedBuffers {
                 held.sort_by_key(|(time, _): &Point| *time);
                 before = None;
             }
+
             let stored = held.get(held.partition_point(|(other, _)| *other < time)).copied();
             let Some((_, value)) = [stored, before].into_iter().flatten().find(|(other, _)| *other == time)
             else {
                 before = Some((time, one.sample.value));
                 return true;
             };
+
             let is_known = value.to_bits() == one.sample.value.to_bits();
             outcomes[*at] = if is_known { AppendOutcome::Known } else { AppendOutcome::Conflict };
             false
@@ -140,7 +145,9 @@ impl UnframedBuffers {
         let mut outcomes = vec![AppendOutcome::Kept; all.runs.iter().map(|run| run.range.len()).sum()];
         for runs in all.records() {
             if !self.append_record(owner, all, runs, log) {
-                runs.iter().for_each(|run| outcomes[run.range.clone()].fill(AppendOutcome::Full));
+                for run in runs {
+                    outcomes[run.range.clone()].fill(AppendOutcome::Full);
+                }
             }
         }
         outcomes
@@ -156,13 +163,16 @@ impl UnframedBuffers {
     ) -> bool {
         let Some(span) = runs.first().map(|run| run.span) else { return true };
         let is_backfill = self.now.0.saturating_sub(span.end().0) >= BACKFILL_NS;
-        let (mut number, mut unsure) = (0, None);
+        let mut number = 0;
+        let mut unsure = None;
         if let Some(log) = log {
             let mut samples = all.encode(runs);
+
             // Backfill is sealed soon, and until then the size of its WAL files must reflect its memory use.
             if !is_backfill {
                 samples.compress();
             }
+
             let record = Record::Loose { node, class, samples };
             let batch = loop {
                 number = log.number(span);
@@ -177,14 +187,20 @@ impl UnframedBuffers {
                 unsure = Some((batch, samples));
             }
         }
+
         let pile = self.pile((span, number), class);
         pile.has_backfill |= is_backfill;
+
         if let Some((batch, samples)) = unsure {
             // At most one batch is in flight, so earlier batches are settled.
             pile.unsure.retain(|(of, _)| of.0.saturating_add(1) >= batch.0);
             pile.unsure.push((batch, samples));
         }
-        runs.iter().for_each(|run| pile.merge(run.id, all.points(run)));
+
+        for run in runs {
+            pile.merge(run.id, all.points(run));
+        }
+
         self.ended +=
             runs.iter().filter(|run| all.points(run).last().copied().is_some_and(is_marker)).count();
         true
@@ -196,12 +212,14 @@ impl UnframedBuffers {
         let place = place.unwrap_or_else(|| {
             let (series, last, count, has_backfill, unsure) = Default::default();
             // Insert before buffers that are not in the WAL, because readers take the first of two values.
-            let (place, first) = (self.piles.partition_point(|pile| pile.is_logged()), u32::MAX);
+            let place = self.piles.partition_point(|pile| pile.is_logged());
+            let first = u32::MAX;
             let pile =
                 UnframedBuffer { span, number, class, series, first, last, count, has_backfill, unsure };
             self.piles.insert(place, Arc::new(pile));
             place
         });
+
         // A buffer that still grows is never shared, so this does not copy.
         Arc::make_mut(&mut self.piles[place])
     }
@@ -307,7 +325,9 @@ impl UnframedBuffers {
             hit.map(|pile| (pile.span, pile.class, Arc::make_mut(pile).fail(batch))).collect();
         for (span, class, samples) in failed {
             let pile = self.pile((span, 0), class);
-            samples.iter().for_each(|(id, points)| pile.merge(*id, points));
+            for (id, points) in &samples {
+                pile.merge(*id, points);
+            }
         }
         self.piles.retain(|pile| pile.count > 0);
     }
@@ -359,7 +379,8 @@ impl UnframedBuffer {
     fn merge(&mut self, id: SeriesId, points: &[Point]) {
         let Some(((first, _), (last, _))) = points.first().zip(points.last()) else { return };
         self.count += self.series.merge(id, points);
-        (self.first, self.last) = (self.first.min(*first), self.last.max(*last));
+        self.first = self.first.min(*first);
+        self.last = self.last.max(*last);
     }
 
     /// Removes and returns the samples from `batch` onwards.

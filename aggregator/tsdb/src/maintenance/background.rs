@@ -46,10 +46,13 @@ impl Running {
     }
 
     fn spawn(&mut self, name: &str, work: fn(&Db, &Engine, &StopFlag)) -> io::Result<()> {
-        let (store, over) = (self.store.clone(), self.is_over.clone());
+        let store = self.store.clone();
+        let over = self.is_over.clone();
         let run = move || {
             quorate_common::telemetry::exit_on_panic();
-            store.engine.iter().for_each(|engine| work(&store, engine, &over));
+            for engine in &store.engine {
+                work(&store, engine, &over);
+            }
         };
         self.threads.push(thread::Builder::new().name(name.to_owned()).spawn(run)?);
         Ok(())
@@ -59,13 +62,20 @@ impl Running {
     pub fn stop(self) {
         *self.is_over.is_over.lock().unwrap_or_else(PoisonError::into_inner) = true;
         self.is_over.changed.notify_all();
-        self.store.engine.iter().for_each(|engine| engine.log.end());
+
+        for engine in &self.store.engine {
+            engine.log.end();
+        }
+
         for thread in self.threads {
             // A panic was reported where it happened.
             thread.join().ok();
         }
+
         // A remote write may be committing on its own thread.
-        self.store.engine.iter().for_each(|engine| drop(engine.writer()));
+        for engine in &self.store.engine {
+            drop(engine.writer());
+        }
     }
 }
 

@@ -61,6 +61,7 @@ impl Schedule {
                 hours.entry((hour, is_fresh)).or_default().push(block.clone());
             }
         }
+
         self.waiting.retain(|hour, _| hours.contains_key(hour));
         let mut due = None;
         for (hour, blocks) in hours {
@@ -72,11 +73,13 @@ impl Schedule {
                 due = Some((hour, blocks));
             }
         }
+
         match &due {
             // Success removes the blocks, and with them this entry.
             Some((hour, blocks)) => drop(self.waiting.insert(*hour, (blocks.len(), now.boot + RETRY_AFTER))),
             None => self.next_check = now.boot + CHECK_EVERY,
         }
+
         due.map(|((hour, _), blocks)| (hour, blocks))
     }
 }
@@ -98,13 +101,16 @@ impl Engine {
         if blocks.len() == 1 || self.blocks.all().iter().any(|block| block.key() == (hour, order)) {
             return Ok(());
         }
+
         let free = self.blocks.disk.free(&self.blocks.directory).unwrap_or(u64::MAX);
         let bytes_max = (self.config.size_max.bytes() / SIZE_SHARE).min(free / 4).min(BYTES_MAX);
         if blocks.iter().map(|block| block.size()).sum::<u64>() > bytes_max {
             return Ok(());
         }
+
         self.delete_attempts((hour, order)).map_err(SealError::Read)?;
         let mut writing = self.blocks.begin(hour, order, self.upkeep().rng());
+
         // The sync may take long, so it is done before the lock stops seals and backups.
         let written = self.merge(&blocks, &mut writing).and_then(|()| Ok(writing.sync()?));
         written.inspect_err(|_| self.blocks.discard(std::slice::from_ref(&writing)))?;
@@ -132,6 +138,7 @@ impl Engine {
                 replaced.extend(files);
             }
         }
+
         let is_replaced =
             |block: &Arc<BlockMeta>| name_of(&block.path).is_some_and(|it| replaced.contains(&it));
         let (gone, left) = blocks.into_iter().partition(is_replaced);
@@ -141,7 +148,8 @@ impl Engine {
 
     /// Deletes what failed attempts left, because a block and its index are matched by this key.
     fn delete_attempts(&self, key: Key) -> io::Result<()> {
-        let (disk, directory) = (&self.blocks.disk, &self.blocks.directory);
+        let disk = &self.blocks.disk;
+        let directory = &self.blocks.directory;
         let key_of = |name: &OsStr| parse_chunks(name).or_else(|| parse_index(name)).map(|it| (it.0, it.1));
         let mut left = disk.list(directory)?.into_iter().filter(|name| key_of(name) == Some(key));
         left.try_for_each(|name| disk.remove(&directory.join(name)))
@@ -161,6 +169,7 @@ impl Engine {
                 nodes.entry(entry.node).or_default().push((block, Entry { series: Vec::new(), ..entry }));
             }
         }
+
         for (node, entries) in nodes {
             self.go_on()?;
             let read = |(block, entry): &(&BlockMeta, Entry)| {
@@ -186,9 +195,12 @@ fn merged(node: NodeId, blocks: &[Vec<Chunk>]) -> Result<Vec<Chunk>, BlockError>
     for (number, chunk) in (0..).zip(&chunks) {
         places.extend((0..).zip(&chunk.series).map(|(column, (id, _))| (*id, number, column)));
     }
+
     places.sort_unstable();
     let mut readers: Vec<Option<(ChunkReader, Vec<i64>)>> = chunks.iter().map(|_| None).collect();
-    let (mut writer, mut times, mut cells) = (ChunkWriter::new(node), Vec::new(), Vec::new());
+    let mut writer = ChunkWriter::new(node);
+    let mut times = Vec::new();
+    let mut cells = Vec::new();
     let mut numbers = 0..;
     for block in blocks {
         for (chunk, number) in block.iter().zip(&mut numbers) {
@@ -202,8 +214,10 @@ fn merged(node: NodeId, blocks: &[Vec<Chunk>]) -> Result<Vec<Chunk>, BlockError>
                 if columns.peek() != Some(&(number, column)) {
                     continue;
                 }
+
                 times.clear();
                 cells.clear();
+
                 for (number, column) in columns {
                     let (reader, rows) = match &mut readers[number] {
                         Some(open) => open,
@@ -214,9 +228,11 @@ fn merged(node: NodeId, blocks: &[Vec<Chunk>]) -> Result<Vec<Chunk>, BlockError>
                         is_present => times.extend(present(rows, is_present)),
                     }
                 }
+
                 if !is_ascending(&times) {
                     sort_samples(&mut times, &mut cells);
                 }
+
                 writer.push(*own, &times, &cells)?;
             }
             readers[number] = None;
@@ -229,7 +245,8 @@ fn merged(node: NodeId, blocks: &[Vec<Chunk>]) -> Result<Vec<Chunk>, BlockError>
 
 /// A chunk's reader, and the time of each row.
 fn open(chunk: &Chunk) -> Result<(ChunkReader, Vec<i64>), BlockError> {
-    let (reader, mut rows) = (ChunkReader::open(chunk.clone())?, Vec::new());
+    let reader = ChunkReader::open(chunk.clone())?;
+    let mut rows = Vec::new();
     reader.times(&mut rows)?;
     Ok((reader, rows))
 }

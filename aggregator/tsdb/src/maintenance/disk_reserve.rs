@@ -44,7 +44,8 @@ pub(crate) struct Reserve {
 impl Reserve {
     /// Adopts a directory's existing reserve, or creates one if there is space.
     pub(crate) fn new(disk: Arc<dyn Disk>, directory: &Path, size: u64, rng: &mut dyn Rng) -> Reserve {
-        let (path, turn) = (directory.join(NAME), Mutex::default());
+        let path = directory.join(NAME);
+        let turn = Mutex::default();
         let reserve = Reserve { disk, path, size, state: AtomicU8::new(code(ReserveState::Missing)), turn };
         if reserve.disk.length(&reserve.path).is_ok_and(|bytes| bytes == size) {
             reserve.put(ReserveState::Held);
@@ -91,6 +92,7 @@ impl Reserve {
         if self.state() == ReserveState::Held || !self.has_room(2) {
             return;
         }
+
         match self.fill(rng) {
             Ok(()) => {
                 if self.state() == ReserveState::Spent {

@@ -110,11 +110,13 @@ pub(crate) fn doomed(
     now: WallTime,
 ) -> Vec<(Arc<BlockMeta>, Reason)> {
     let mut volumes = sealed.volumes.clone();
+
     // Blocks awaiting rollup are exempt from the age limit, but not from the size limit.
     let pending = sealed.pending(config, now);
     let is_pending =
         |volume: &BlockMeta| rolled_into(volume.contents).is_some_and(|period| pending.contains_key(&period));
     volumes.sort_by_key(|volume| (rank(volume.contents, now), volume.contents.end(), volume.order));
+
     let is_aged = |volume: &Arc<BlockMeta>| is_old(config, volume.contents, now) && !is_pending(volume);
     let (old, rest): (Vec<_>, Vec<_>) = volumes.into_iter().partition(is_aged);
     let mut bytes = rest.iter().fold(beside, |bytes, volume| bytes.saturating_add(volume.size()));

@@ -31,6 +31,7 @@ pub(crate) fn chunks(
         let place = place(series.id);
         (series.class, Reverse(series.samples), place.is_none(), place, series.id)
     });
+
     let (long, series): (Vec<Series>, Vec<Series>) =
         series.into_iter().partition(|series| series.samples >= LONG_ROWS_MIN);
     let mut chunks = Vec::new();
@@ -46,6 +47,7 @@ pub(crate) fn chunks(
         }
         chunks.extend(writer.finish()?.into_iter().map(|chunk| (alike[0].class, chunk)));
     }
+
     // Series with few samples are many and short-lived, so they share chunks even if their times differ.
     let alike = series.chunk_by(|a, b| a.class == b.class);
     for group in alike.flat_map(|series| series.chunks(COLUMNS_MAX)) {

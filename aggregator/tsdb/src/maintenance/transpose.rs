@@ -42,33 +42,43 @@ impl Columns {
     pub(crate) fn of(segments: &[Arc<Segment>]) -> Columns {
         let mut columns = Columns::default();
         let rows = segments.iter().map(|segment| segment.frames).sum();
-        segments.iter().for_each(|segment| columns.add(segment, rows));
+        for segment in segments {
+            columns.add(segment, rows);
+        }
         columns
     }
 
     /// Adds a segment. All segments together have at most `rows` rows.
     fn add(&mut self, segment: &Segment, rows: usize) {
-        let (packed, classes) = (segment.pack(), segment.classes());
-        let (first, mut buffer) = (self.times.len(), [0; ROWS_MAX]);
+        let packed = segment.pack();
+        let classes = segment.classes();
+        let first = self.times.len();
+        let mut buffer = [0; ROWS_MAX];
         for (column, encoded) in segment.columns().zip(packed.columns()) {
             let class = classes.get(column.group as usize).copied();
             let slot = class.and_then(|class| self.slot(&column, class));
             let Some(series) = slot.and_then(|slot| self.series.get_mut(slot)) else { continue };
             let cells = encoded.cells(&mut buffer);
+
             if series.cells.is_empty() {
                 series.start = first;
             }
+
             if series.start + series.cells.len() == first && encoded.present == first_rows(cells.len()) {
                 series.extend(cells, rows);
             } else {
-                rows_of(encoded.present).zip(cells).for_each(|(row, cell)| series.put(first + row, *cell));
+                for (row, cell) in rows_of(encoded.present).zip(cells) {
+                    series.put(first + row, *cell);
+                }
             }
         }
+
         self.times.extend(packed.times.iter().map(|at| at.0.div_euclid(TICK_NS)));
     }
 
     fn slot(&mut self, column: &Column, class: SeriesClass) -> Option<usize> {
-        let (id, form) = (column.id?, column.form);
+        let id = column.id?;
+        let form = column.form;
         let slot = *self.slots.entry(id).or_insert(self.series.len());
         if slot == self.series.len() {
             let (cells, present) = Default::default();
@@ -106,14 +116,17 @@ impl Series {
             self.present.splice(..0, std::iter::repeat_n(false, self.start - row));
             self.start = row;
         }
+
         let row = row - self.start;
         if row < self.cells.len() {
             return self.fill(row, cell);
         }
+
         if row > self.cells.len() {
             self.cells.resize(row, self.cells.last().copied().unwrap_or(cell));
             self.present.resize(row, false);
         }
+
         self.cells.push(cell);
         self.present.push(true);
         self.samples += 1;
@@ -122,7 +135,8 @@ impl Series {
     /// Fills an earlier row, for a series that was registered at a new index before its old one was retired.
     fn fill(&mut self, row: usize, cell: i64) {
         if let (Some(old), Some(present @ false)) = (self.cells.get_mut(row), self.present.get_mut(row)) {
-            (*old, *present) = (cell, true);
+            *old = cell;
+            *present = true;
             self.samples += 1;
         }
     }

@@ -35,7 +35,9 @@ struct Salt(u64);
 
 impl Rng for Salt {
     fn fill(&mut self, buffer: &mut [u8]) {
-        buffer.iter_mut().zip(self.0.to_le_bytes()).for_each(|(byte, own)| *byte = own);
+        for (byte, own) in buffer.iter_mut().zip(self.0.to_le_bytes()) {
+            *byte = own;
+        }
     }
 }
 
@@ -54,12 +56,15 @@ pub fn trim_future(
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
         listed => listed.map_err(|error| failed("list", directory, error))?,
     };
-    let (trim, mut count) = (Trim { directory, names: &names, now, before_change }, 0);
+    let trim = Trim { directory, names: &names, now, before_change };
+
+    let mut count = 0;
     for name in &names {
         let span = parse_chunks(name).and_then(|(contents, ..)| contents.span()).or_else(|| log_span(name));
         let Some(span) = span.filter(|span| (span.start()..span.end()).contains(&now)) else { continue };
         let trimmed = trim.file(name, span);
         fs::remove_dir_all(directory.join(STAGING)).ok();
+
         let changed = trimmed.or_else(|error| {
             tracing::error!(class = "failure", file = ?name, %error, "failed to remove future samples");
             before_loss(&name.to_string_lossy());
@@ -86,20 +91,24 @@ struct Trim<'a> {
 impl Trim<'_> {
     fn file(&self, name: &OsStr, span: Span) -> io::Result<bool> {
         let Some((stem, salt)) = parse_name(name) else { return Ok(false) };
+
         // The next start deletes the output of an interrupted compaction.
         if self.input(name).is_some() && self.indexes(name).is_empty() {
             return Ok(false);
         }
+
         let content = match fs::read(self.directory.join(name)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
             read => read?,
         };
+
         let is_block = parse_chunks(name).is_some();
         let replace = |kind: u8, payload: &[u8]| match (is_block, kind) {
             (true, END) => Ok(None),
             (true, _) => trim_chunk(kind, payload, self.now).map_err(io::Error::other),
             (false, _) => trim_record(kind, payload, span, self.now).map_err(io::Error::other),
         };
+
         let stays = |piece: Piece<'_>| match piece {
             Piece::Record { kind, payload, .. } => matches!(replace(kind, payload), Ok(None)),
             Piece::Damage { .. } => true,
@@ -107,11 +116,13 @@ impl Trim<'_> {
         if pieces(&content, salt).all(stays) {
             return Ok(false);
         }
+
         let staging = self.directory.join(STAGING);
         atomic_file::create_directory(&self.directory.join(ASIDE))?;
         atomic_file::create_directory(&staging)?;
-        let (mut journal, mut written) =
-            (Journal::begin(Arc::new(SystemDisk), &staging, stem, &mut Salt(salt)), 0);
+        let mut journal = Journal::begin(Arc::new(SystemDisk), &staging, stem, &mut Salt(salt));
+        let mut written = 0;
+
         // An interrupted attempt may have left a part.
         atomic_file::replace(journal.path(), &[], atomic_file::PRIVATE)?;
         for piece in pieces(&content, salt) {
@@ -124,27 +135,33 @@ impl Trim<'_> {
             for (kind, payload) in replace(kind, payload)?.unwrap_or_else(|| vec![(kind, payload.to_vec())]) {
                 journal.push(kind, &payload).map_err(io::Error::other)?;
             }
+
             if journal.bytes() - written >= WRITE_BYTES {
                 journal.write().map_err(io::Error::other)?;
                 written = journal.bytes();
             }
         }
+
         journal.sync().map_err(io::Error::other)?;
         self.install(name, journal.path()).map(|()| true)
     }
 
     /// A crash at any step leaves the old or the new file, and never the old index with the new block.
     fn install(&self, name: &OsStr, staged: &Path) -> io::Result<()> {
-        let (path, aside) = (self.directory.join(name), self.directory.join(ASIDE));
+        let path = self.directory.join(name);
+        let aside = self.directory.join(ASIDE);
+
         // Under its own name, the original would excuse a later loss of the new file.
         match fs::hard_link(&path, aside.join(format!("{}.untrimmed", name.display()))) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
             _ => fs::File::open(&aside)?.sync_all()?,
         }
+
         if let Some(input) = self.input(name) {
             (self.before_change)(&input.to_string_lossy());
             self.move_with_index(input)?;
         }
+
         self.move_aside(self.indexes(name))?;
         (self.before_change)(&name.to_string_lossy());
         atomic_file::rename(staged, &path)
@@ -197,13 +214,16 @@ fn trim_record(kind: u8, payload: &[u8], span: Span, now: WallTime) -> Result<Re
                     all.push(UnframedSample { id, sample: Sample { at, value } });
                 }
             })?;
+
             let count = all.len();
             all.retain(|one| one.sample.at <= now);
+
             if all.len() == count {
                 return Ok(None);
             }
-            let (record, mut payload) =
-                (Record::Loose { node, class, samples: EncodedRuns::of(&all) }, Vec::new());
+
+            let record = Record::Loose { node, class, samples: EncodedRuns::of(&all) };
+            let mut payload = Vec::new();
             record.write(&mut payload);
             Ok(Some(if all.is_empty() { Vec::new() } else { vec![(record.kind(), payload)] }))
         }
@@ -216,9 +236,12 @@ fn trim_chunk(kind: u8, payload: &[u8], now: WallTime) -> Result<Replacement, Ch
     if chunk.bounds()?.1 <= now {
         return Ok(None);
     }
-    let (mut writer, mut rows) = (ChunkWriter::new(chunk.node), Vec::new());
+
+    let mut writer = ChunkWriter::new(chunk.node);
+    let mut rows = Vec::new();
     let reader = ChunkReader::open(chunk)?;
     reader.times(&mut rows)?;
+
     for (column, series) in reader.series.iter().enumerate() {
         let mut cells = Vec::new();
         let is_present = reader.cells(column, &mut cells)?;
@@ -226,5 +249,6 @@ fn trim_chunk(kind: u8, payload: &[u8], now: WallTime) -> Result<Replacement, Ch
             present(&rows, &is_present).zip(cells).filter(|(time, _)| *time <= now.as_millis()).unzip();
         writer.push(*series, &times, &cells)?;
     }
+
     Ok(Some(writer.finish()?.iter().map(|chunk| (kind, chunk.write())).collect()))
 }

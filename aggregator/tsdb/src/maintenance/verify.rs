@@ -62,7 +62,9 @@ impl Verify {
         if !std::mem::replace(&mut self.is_begun, true) {
             self.after = recall(blocks);
         }
-        let (volumes, mut left) = (blocks.all(), STEP_BYTES);
+
+        let volumes = blocks.all();
+        let mut left = STEP_BYTES;
         while left > 0 {
             let current = self.current.take().or_else(|| {
                 left = left.saturating_sub(FILE_BYTES);
@@ -96,6 +98,7 @@ impl Verify {
             }
             None => return None,
         };
+
         self.round_begun.get_or_insert(now);
         self.after = Some(place(next));
         self.unnoted = name_of(&next.path);

@@ -71,18 +71,23 @@ impl<'a> ReadPlan<'a> {
         ranges: &[Range],
         max: u64,
     ) -> ReadPlan<'a> {
-        let (mut owners, mut first, mut samples) = (Vec::with_capacity(wanted.len()), 0, 0);
+        let mut owners = Vec::with_capacity(wanted.len());
+        let mut first = 0;
+        let mut samples = 0;
         for (node, ids) in wanted {
             let mut owner = OwnerPlan::new(*node, first, ids);
             samples += owner.count_head(db, ranges);
             owners.push(owner);
             first += ids.len();
         }
+
         let generation = db.engine.as_ref().map_or(0, |engine| engine.blocks.generation());
         if let Some(engine) = db.engine.as_ref().filter(|_| samples <= max) {
             samples += locate(&engine.blocks, &mut owners, ranges, max - samples);
         }
+
         let target = (samples / BATCHES).clamp(BATCH_SAMPLES_MIN, BATCH_SAMPLES_MAX);
+
         // A compaction meanwhile may have hidden chunks, which the read then locates again.
         let is_complete = db.engine.as_ref().is_none_or(|engine| engine.blocks.generation() == generation);
         let own = |(at, owner): (usize, &OwnerPlan)| {
@@ -122,10 +127,12 @@ impl<'a> ReadPlan<'a> {
         if from >= boundaries.samples() {
             return Some(true);
         }
+
         let mut chunks = self.owners.iter().flat_map(|owner| &owner.chunks);
         if chunks.any(|(block, _)| from < boundaries.of(block.contents)) {
             return Some(false);
         }
+
         // The class of a series without chunks is unknown. It has lost samples if it has buckets in the range.
         let unknown = self.owners.iter().map(|owner| (owner.node, owner.without_chunks()));
         let unknown: Vec<_> = unknown.filter(|(_, series)| !series.ids().is_empty()).collect();
@@ -142,10 +149,12 @@ impl<'a> ReadPlan<'a> {
                     lists.iter().any(|list| !list.is_empty())
                 })
         };
+
         let rollups = blocks.of(from, last, |contents| !contents.is_raw());
         if rollups.iter().any(has_buckets) {
             return Some(false);
         }
+
         (unknown.is_empty() || rollups.iter().any(|block| block.contents.end() > last)).then_some(true)
     }
 
@@ -173,6 +182,7 @@ fn locate(blocks: &BlockStore, owners: &mut [OwnerPlan], ranges: &[Range], max: 
         if samples > max || overlap(ranges, (block.contents.start(), end)) == 0 {
             continue;
         }
+
         let Ok(index) = blocks.entries(&block) else { continue };
         for OwnerPlan { node, wanted, series, chunks, .. } in &mut *owners {
             for entry in index.with(*node, wanted.ids(), (*from, *to)) {
@@ -180,6 +190,7 @@ fn locate(blocks: &BlockStore, owners: &mut [OwnerPlan], ranges: &[Range], max: 
                 if rows == 0 {
                     continue;
                 }
+
                 for (column, at) in wanted.among(&entry.series) {
                     let (Ok(column), Some(own)) = (u8::try_from(column), series.get_mut(at)) else {
                         continue;
@@ -188,6 +199,7 @@ fn locate(blocks: &BlockStore, owners: &mut [OwnerPlan], ranges: &[Range], max: 
                     own.samples += rows;
                     samples += rows;
                 }
+
                 chunks.push((block.clone(), Entry { series: Vec::new(), ..*entry }));
             }
         }
@@ -227,6 +239,7 @@ impl OwnerPlan {
         let head = head.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         let span = ranges.first().zip(ranges.last());
         self.has_frames = span.is_some_and(|(first, last)| !head.segments(first.0, last.1).is_empty());
+
         let mut samples = 0;
         for (span, buffer) in head.piles.buffers().filter(|(span, _)| overlap(ranges, *span) > 0) {
             for series in &mut self.series {
@@ -252,10 +265,12 @@ impl OwnerPlan {
         let mut order: Vec<usize> = (0..self.series.len()).collect();
         order.retain(|at| self.series[*at].samples > 0 || self.has_frames || !is_complete);
         order.sort_by_cached_key(middle);
+
         // In a short range, opening the chunks is the cost that threads must share.
         let least = if self.has_frames { BATCH_SERIES_MAX } else { BATCH_SERIES_MIN };
         let series_max = (order.len() / BATCHES as usize).clamp(least, BATCH_SERIES_MAX);
-        let (mut batches, mut samples) = (Vec::<Vec<usize>>::new(), 0);
+        let mut batches = Vec::<Vec<usize>>::new();
+        let mut samples = 0;
         for at in order {
             let continues = |batch: &&mut Vec<usize>| {
                 let chunks = batch.last().and_then(middle).zip(middle(&at));
@@ -269,6 +284,7 @@ impl OwnerPlan {
                     samples = 0;
                 }
             }
+
             samples += self.series[at].samples;
         }
         batches

@@ -27,7 +27,8 @@ impl Projection {
 
     /// The index and the output position of each selected series among some. Ascending IDs need hardly any search.
     pub(crate) fn among(&self, series: &[SeriesId]) -> impl Iterator<Item = (usize, usize)> {
-        let (ids, mut at) = (self.ids.as_slice(), 0);
+        let ids = self.ids.as_slice();
+        let mut at = 0;
         series.iter().enumerate().filter_map(move |(index, id)| {
             if at > 0 && ids[at - 1] >= *id || ids.get(at).is_some_and(|next| next < id) {
                 at = ids.partition_point(|other| other < id);

@@ -250,6 +250,7 @@ impl Db {
         let mut samples: Vec<Vec<Sample>> = vec![Vec::new(); series.len()];
         let places: Projection = series.iter().copied().collect();
         let Some(history) = self.get(node) else { return Some(samples) };
+
         // Segments are shared, so the lock is held for the copying of a list and not for the decoding.
         let (segments, loose) = {
             let history = history.lock().unwrap_or_else(PoisonError::into_inner);
@@ -261,11 +262,16 @@ impl Db {
                 Wait::Never => segment.read_cached(&places, (from, to), &mut samples)?,
             }
         }
+
         if let Some(engine) = &self.engine {
             sealed(&engine.blocks, &places, &mut samples)?;
         }
+
         // Append after sealed samples, so that the earlier of two writes to a timestamp wins.
-        samples.iter_mut().zip(loose).for_each(|(list, loose)| list.extend(loose));
+        for (list, loose) in samples.iter_mut().zip(loose) {
+            list.extend(loose);
+        }
+
         Some(samples.into_iter().map(in_order).collect())
     }
 
@@ -280,6 +286,7 @@ impl Db {
     fn buckets(&self, asked: &SeriesRequest<'_>, resolution: Resolution, range: Range) -> Vec<Vec<Bucket>> {
         let mut lists = vec![Vec::new(); asked.series.len()];
         let mut fresh = self.held(asked.node, range);
+
         // Read blocks after the head, so that concurrently sealed data is seen twice rather than missed.
         if let Some(engine) = &self.engine {
             let sealed = BlockSet::new(engine.blocks.of(range.0, range.1, |_| true));
@@ -287,12 +294,14 @@ impl Db {
             let rolled = sealed.rolled(resolution, range.0, range.1);
             engine.blocks.read_rolled(rolled, asked.node, &asked.places, range, &mut lists);
         }
+
         for stretch in merged(resolution, fresh, range) {
             let parts = self.parts(asked, resolution, stretch);
             for ((list, parts), form) in lists.iter_mut().zip(parts).zip(&asked.forms) {
                 list.extend(roll(resolution, *form, parts.into_iter()));
             }
         }
+
         lists.into_iter().map(superseded).collect()
     }
 

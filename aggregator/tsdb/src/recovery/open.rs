@@ -132,22 +132,26 @@ impl Db {
         opening.volumes(&names)?;
         opening.journals(&names)?;
         opening.blocks.load_boundaries(clock.now().wall);
+
         let Opening { blocks, mut replay, left, next, pool, .. } = opening;
         let left = left.without(&std::mem::take(&mut replay.unread));
         replay
             .boots
             .retain(|(_, boot)| !crate::maintenance::future_samples::is_ahead(boot, clock.now().wall));
+
         let (mut report, ledgers, mut found) = replay.finish();
         let in_blocks = used_ids::in_blocks(&blocks, false);
         for node in in_blocks.keys() {
             found.entry(*node).or_default();
         }
+
         // The aggregator's clock had reached these times.
         let sealed = blocks.all().into_iter().map(|volume| match volume.contents.span() {
             Some(span) if span.may_seal_early() => span.start(),
             _ => volume.contents.end(),
         });
         report.newest = sealed.fold(report.newest, WallTime::max);
+
         let damaged = report.damaged.iter().map(|(name, _)| directory.join(name)).collect();
         let left = ExistingFiles { damaged, ..left };
         let [for_writer, mut for_upkeep] = dice;
@@ -156,13 +160,16 @@ impl Db {
         let writer = Writer::new(disk, directory, for_writer, durable.clone(), left);
         let parts =
             Parts { log: Log::new(next), blocks, durable, writer, clock, rng: for_upkeep, reserve, spill };
+
         let engine = Engine::new(config, parts).fitted();
         let nodes = histories(found, &pool);
         let mut has_lost_series = used_ids::skip(&nodes, &in_blocks);
         if has_lost_series || !report.damaged.is_empty() {
             has_lost_series |= used_ids::skip(&nodes, &used_ids::in_blocks(&engine.blocks, true));
         }
-        let (engine, corrupt_at_start) = (Some(engine), report.damaged.clone());
+
+        let engine = Some(engine);
+        let corrupt_at_start = report.damaged.clone();
         Ok((Db { nodes, pool, engine, has_lost_series, corrupt_at_start, ..Db::default() }, report))
     }
 }
@@ -172,7 +179,9 @@ fn histories(found: HashMap<NodeId, ReplayedNode>, pool: &Arc<Pool>) -> Nodes {
     let history = |(node, ReplayedNode { segments, piles, names, floor })| {
         let mut history = Head::new(node, pool.clone());
         history.dictionary = Dictionary::restore(floor, names, pool);
-        segments.into_iter().for_each(|segment| history.restore(segment));
+        for segment in segments {
+            history.restore(segment);
+        }
         history.piles = piles;
         (node, Arc::new(Mutex::new(history)))
     };
@@ -226,8 +235,12 @@ impl<'a> Opening<'a> {
             .iter()
             .filter_map(|name| parse_index(name).map(|(of, order, bytes)| ((of, order), (bytes, name))))
             .collect();
+
         // Never reuse the order of a leftover index, or it would be matched to a new block.
-        indices.keys().for_each(|(_, order)| self.blocks.pass(*order));
+        for (_, order) in indices.keys() {
+            self.blocks.pass(*order);
+        }
+
         let short = names.iter().filter_map(|name| parse_chunks(name));
         let uncompacted: HashSet<Key> =
             short.filter_map(|(of, order, _)| Some((of.compacted()?, order))).collect();
@@ -236,6 +249,7 @@ impl<'a> Opening<'a> {
             let Some((contents, order, salt)) = parse_chunks(name) else { continue };
             let block = BlockName { contents, order, salt };
             self.blocks.pass(order);
+
             // A block can cover WAL files only if its window still has some.
             let is_logged = contents.span().is_some_and(|span| spans.contains(&span));
             let path = self.directory.join(name);
@@ -249,6 +263,7 @@ impl<'a> Opening<'a> {
                 None => self.unlisted(block, path, is_logged)?,
             });
         }
+
         let logs = logged.keys().map(|name| name.to_string_lossy().into_owned()).collect();
         self.shelve(found, &logs);
         Ok(())
@@ -260,7 +275,9 @@ impl<'a> Opening<'a> {
         for (volume, cover) in found {
             if cover.is_half(&files, logs) {
                 self.delete(&volume.path);
-                volume.index.iter().for_each(|index| self.delete(index));
+                for index in &volume.index {
+                    self.delete(index);
+                }
             } else {
                 self.covered.extend(cover.logs);
                 self.blocks.add(volume);
@@ -310,6 +327,7 @@ impl<'a> Opening<'a> {
             let volume = BlockMeta { contents, order, bytes, index_bytes: 0, salt, index: None, path };
             return Ok(Some((volume, cover)));
         }
+
         // A rollup can be rebuilt.
         let is_only = !is_logged && contents.span().is_some();
         if !read.is_whole {
@@ -336,14 +354,18 @@ impl<'a> Opening<'a> {
     /// Replays the WAL and checkpoints on one thread per core, and the dictionary on another.
     fn journals(&mut self, names: &[OsString]) -> Result<(), StoreError> {
         let (dictionary, others) = self.sort(names);
-        let (disk, pool) = (&*self.disk, &self.pool);
+        let disk = &*self.disk;
+        let pool = &self.pool;
         let (named, replayed) = thread::scope(|scope| {
             let named = scope.spawn(|| read_names(disk, &dictionary, pool));
             let replayed = read_logs(disk, &others, pool);
             (named.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), replayed)
         });
         self.replay.join(named?);
-        replayed?.into_iter().for_each(|part| self.replay.join(part));
+
+        for part in replayed? {
+            self.replay.join(part);
+        }
         Ok(())
     }
 

@@ -46,16 +46,20 @@ impl Quarantine {
     /// Copies the readable part of an obsolete corrupt file. Returns whether the original may be deleted: false if the
     /// copy failed, true if it succeeded or the quarantine is full.
     pub(crate) fn take(&self, path: &Path) -> bool {
-        let (file, salvaged) = (path.display(), salvage(&*self.disk, path));
+        let file = path.display();
+        let salvaged = salvage(&*self.disk, path);
         let held: u64 = self.files().iter().map(|(_, bytes)| bytes).sum();
+
         if salvaged.content.is_empty() {
             tracing::error!(class = "failure", %file, "corrupt history file is unreadable; left in place");
             return false;
         }
+
         if held.saturating_add(salvaged.content.len() as u64) > BYTES_MAX {
             tracing::error!(class = "failure", %file, "`quarantine` is full; deleting corrupt history file");
             return true;
         }
+
         let copied = self.put(path, &salvaged.content);
         match &copied {
             Ok(()) => tracing::warn!(%file, "moved corrupt history file to `quarantine`"),

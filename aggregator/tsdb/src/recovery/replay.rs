@@ -117,7 +117,8 @@ impl Replay {
     ) {
         let (open, broken, is_damaged) = Default::default();
         let mut file = File { place, content: content.clone(), open, broken, is_damaged };
-        let (mut damaged, mut torn) = (0, 0);
+        let mut damaged = 0;
+        let mut torn = 0;
         for piece in pieces(content, salt) {
             match piece {
                 journal::Piece::Damage { at, bytes } if at + bytes == content.len() => torn += bytes as u64,
@@ -126,8 +127,11 @@ impl Replay {
                     damaged += self.nobodys(bytes);
                 }
                 journal::Piece::Record { kind: PACKED, payload, .. } => match unpacked(payload) {
-                    Ok(records) => each(&records)
-                        .for_each(|(kind, payload)| damaged += self.record(&mut file, kind, payload)),
+                    Ok(records) => {
+                        for (kind, payload) in each(&records) {
+                            damaged += self.record(&mut file, kind, payload);
+                        }
+                    }
                     Err(_) => damaged += self.nobodys(payload.len()),
                 },
                 journal::Piece::Record { kind, payload, .. } => {
@@ -135,14 +139,19 @@ impl Replay {
                 }
             }
         }
+
         if damaged > 0 {
             self.report.damaged.push((name.to_owned(), damaged));
         }
+
         if self.share.is_first() {
             self.report.files += 1;
             self.report.torn_bytes += torn;
         }
-        file.open.into_iter().for_each(|((node, _), segment)| self.keep(node, segment));
+
+        for ((node, _), segment) in file.open {
+            self.keep(node, segment);
+        }
     }
 
     /// Counts corrupt bytes that belong to no known node. Only the first shard reports them.
@@ -205,7 +214,9 @@ impl Replay {
             }
             Record::Ledger { node, epoch, pieces } => {
                 let found = self.entries.entry((node, epoch)).or_default();
-                pieces.into_iter().for_each(|piece| found.piece(piece));
+                for piece in pieces {
+                    found.piece(piece);
+                }
             }
             Record::Ended { node, epoch } => drop(self.ended.insert((node, epoch))),
             Record::Unreadable { node, epoch, range } => self.unreadable.push((node, epoch, range)),
@@ -217,7 +228,9 @@ impl Replay {
             Record::Forgotten { node, next } => self.floor(node, next),
             Record::Loose { node, class, samples } => {
                 let piles = file.place.map(|place| (place, self.piles.entry(node).or_default()));
-                piles.into_iter().for_each(|(place, piles)| piles.restore(place, class, &samples));
+                if let Some((place, piles)) = piles {
+                    piles.restore(place, class, &samples);
+                }
             }
         }
     }
@@ -227,15 +240,19 @@ impl Replay {
         self.learn(&base.frame);
         let Some((span, number)) = file.place else { return };
         self.report.frames += 1;
+
         let last = file.open.get(&(node, lane)).map(|open| open.newest);
         let last = last.or(file.broken.remove(&(node, lane)));
         if let Some(last) = last.filter(|_| file.is_damaged) {
             // The previous segment's last records are missing.
             self.mark_unreadable(&base.frame, last, base.frame.head.predecessor);
         }
+
         let begun = Segment::begin_read(span, number, base, &file.content);
         let before = file.open.insert((node, lane), begun);
-        before.into_iter().for_each(|before| self.keep(node, before));
+        if let Some(before) = before {
+            self.keep(node, before);
+        }
     }
 
     fn frame(&mut self, file: &mut File, place: u64, frame: &Frame<'_>) {
@@ -250,7 +267,8 @@ impl Replay {
         } else {
             // Left out of the ledger, so the agent resends it if it still can.
             *self.report.lost.entry(frame.node).or_default() += 1;
-            let (stream, seq) = ((frame.node, frame.lane), frame.head.seq);
+            let stream = (frame.node, frame.lane);
+            let seq = frame.head.seq;
             let last = file.broken.insert(stream, seq).unwrap_or_else(|| seq.saturating_sub(1));
             self.mark_unreadable(frame, last, seq);
         }
@@ -304,19 +322,34 @@ impl Replay {
         self.unreadable.extend(other.unreadable);
         self.unread.extend(other.unread);
         self.report.join(report);
-        segments.into_iter().for_each(|(node, more)| self.segments.entry(node).or_default().extend(more));
-        piles.into_iter().for_each(|(node, more)| self.piles.entry(node).or_default().join(more));
-        entries.into_iter().for_each(|(epoch, more)| self.entries.entry(epoch).or_default().join(more));
+
+        for (node, more) in segments {
+            self.segments.entry(node).or_default().extend(more);
+        }
+
+        for (node, more) in piles {
+            self.piles.entry(node).or_default().join(more);
+        }
+
+        for (epoch, more) in entries {
+            self.entries.entry(epoch).or_default().join(more);
+        }
+
         self.boots.extend(boots);
         for (node, boot) in other.last_frames.records() {
             self.last_frames.absorb(node, boot);
         }
+
         self.ended.extend(ended);
-        floors.into_iter().for_each(|(node, floor)| self.floor(node, floor));
+        for (node, floor) in floors {
+            self.floor(node, floor);
+        }
+
         if self.names.is_empty() {
             self.names = names;
             return;
         }
+
         for (node, names) in names {
             self.names.entry(node).or_default().extend(names);
         }
@@ -333,11 +366,16 @@ impl Replay {
         for ((node, epoch), entries) in self.entries {
             ledgers.restore(node, epoch, entries);
         }
-        self.unreadable
-            .iter()
-            .for_each(|(node, epoch, range)| ledgers.mark_unreadable(*node, *epoch, *range));
+
+        for (node, epoch, range) in &self.unreadable {
+            ledgers.mark_unreadable(*node, *epoch, *range);
+        }
+
         ledgers.last_frames = self.last_frames;
-        self.boots.iter().for_each(|(node, boot)| ledgers.learn(LedgerUpdate::Boot(*node, *boot)));
+        for (node, boot) in &self.boots {
+            ledgers.learn(LedgerUpdate::Boot(*node, *boot));
+        }
+
         for (node, epoch) in self.ended {
             // A removed node's epochs were ended by its removal.
             if self.floors.contains_key(&node) {
@@ -346,25 +384,31 @@ impl Replay {
                 ledgers.learn(LedgerUpdate::Ended(node, epoch));
             }
         }
+
         let mut found: HashMap<NodeId, ReplayedNode> = HashMap::new();
         for (node, mut segments) in self.segments {
             segments.sort_by_key(|segment| segment.first);
             found.entry(node).or_default().segments = segments;
         }
+
         for (node, piles) in self.piles {
             found.entry(node).or_default().piles = piles;
         }
+
         for (node, names) in self.names {
             found.entry(node).or_default().names = names;
         }
+
         for (node, floor) in self.floors {
             found.entry(node).or_default().floor = floor;
         }
+
         // Several shards may have reported the same file.
         let mut damaged: BTreeMap<String, u64> = BTreeMap::new();
         for (name, bytes) in self.report.damaged.drain(..) {
             *damaged.entry(name).or_default() += bytes;
         }
+
         self.report.damaged.extend(damaged);
         (self.report, ledgers, found)
     }

@@ -29,6 +29,7 @@ pub(crate) fn salvage(disk: &dyn Disk, path: &Path) -> Salvaged {
     };
     let file = path.display();
     tracing::error!(class = "failure", %file, %error, "failed to read history file; salvaging it");
+
     let is_ours = error.kind() != io::ErrorKind::FileTooLarge;
     let opened = if is_ours { disk.open(path) } else { Err(error) };
     let read = opened.and_then(|opened| in_parts(&*opened));
@@ -40,7 +41,9 @@ pub(crate) fn salvage(disk: &dyn Disk, path: &Path) -> Salvaged {
 
 fn in_parts(opened: &dyn Opened) -> io::Result<Salvaged> {
     let bytes = opened.bytes()?;
-    let (mut content, mut at, mut failures) = (Vec::new(), 0, 0);
+    let mut content = Vec::new();
+    let mut at = 0;
+    let mut failures = 0;
     while at < bytes && failures < FAILURES_MAX {
         let length = PART_BYTES.min(bytes - at);
         match opened.read_part(at, length as usize) {
@@ -52,6 +55,7 @@ fn in_parts(opened: &dyn Opened) -> io::Result<Salvaged> {
         }
         at += length;
     }
+
     let missing = bytes - content.len() as u64;
     Ok(Salvaged { content, missing, is_whole: failures == 0 })
 }

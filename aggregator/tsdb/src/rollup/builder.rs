@@ -65,6 +65,7 @@ impl Engine {
                 listing.entry(entry.node).or_default().push((volume.clone(), entry));
             }
         }
+
         listing.retain(|node, _| late.contains(node));
         Ok(listing)
     }
@@ -85,11 +86,13 @@ impl Engine {
             entry.series.sort_unstable();
             forms.extend(chunk.series);
         }
+
         self.fill_forms(nodes, node, &mut forms);
         let forms: Vec<(SeriesId, CellForm)> = forms.into_iter().collect();
         let mut spans = chunks.iter().filter_map(|(block, _)| block.contents.span());
         let is_dense = spans.any(|span| span.is_compacted || span.window == Window::Short);
         let size = if is_dense { DENSE_BATCH } else { BATCH };
+
         let mut highest_written = None;
         for (batch, own) in forms.chunks(size).zip(dealt(&chunks, &forms, size)) {
             self.go_on()?;
@@ -101,6 +104,7 @@ impl Engine {
             }
             highest_written = highest_written.max(series.last().map(|(id, ..)| *id));
         }
+
         // A start takes the highest used ID from the rollup, and a series that has only NaN gets no bucket.
         let highest = chunks.iter().filter_map(|(_, entry)| Some((*entry.series.last()?, entry.first))).max();
         if let Some((id, at)) = highest.filter(|(id, _)| Some(*id) > highest_written) {
@@ -158,7 +162,8 @@ impl Engine {
         (from, to): (WallTime, WallTime),
     ) -> Result<(Lists<Sample>, Lists<Bucket>), SealError> {
         let count = wanted.ids().len();
-        let (mut samples, mut buckets) = (vec![Vec::new(); count], vec![Vec::new(); count]);
+        let mut samples = vec![Vec::new(); count];
+        let mut buckets = vec![Vec::new(); count];
         for (volume, entry) in chunks.iter().filter(|(_, entry)| entry.touches(from, to)) {
             let Some(chunk) = self.blocks.chunk(volume, entry).map_err(SealError::Read)? else { continue };
             let read = match volume.contents {
@@ -182,7 +187,9 @@ fn dealt<'a>(chunks: &'a [Listed], series: &[(SeriesId, CellForm)], size: usize)
         let mut places: Vec<usize> = chunk.1.series.iter().map(batch_of).collect();
         places.dedup();
         for place in places {
-            batches.get_mut(place).into_iter().for_each(|batch| batch.push(chunk));
+            if let Some(batch) = batches.get_mut(place) {
+                batch.push(chunk);
+            }
         }
     }
     batches

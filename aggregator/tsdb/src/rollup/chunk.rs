@@ -36,6 +36,7 @@ pub(crate) type Buckets = (SeriesId, CellForm, Vec<Bucket>);
 pub(crate) fn chunk(node: NodeId, series: &[Buckets]) -> Result<Chunk, BlockError> {
     let times: BTreeSet<WallTime> =
         series.iter().flat_map(|(_, _, buckets)| buckets).map(|bucket| bucket.at).collect();
+
     let mut heads = Vec::with_capacity(series.len());
     for (id, form, buckets) in series {
         let fits_all = |form: &CellForm| buckets.iter().all(|bucket| fits(*form, bucket));
@@ -45,6 +46,7 @@ pub(crate) fn chunk(node: NodeId, series: &[Buckets]) -> Result<Chunk, BlockErro
         };
         heads.push((*id, form.unwrap_or(CellForm::Float)));
     }
+
     let ticks: Vec<i64> = times.iter().map(|at| at.0.div_euclid(TICK_NS)).collect();
     let all = heads.iter().zip(series).map(|((_, form), (.., buckets))| (*form, buckets.as_slice()));
     let block = if ticks.len() >= CODED_ROWS_MIN && all.clone().all(|(_, own)| own.len() == ticks.len()) {
@@ -57,7 +59,9 @@ pub(crate) fn chunk(node: NodeId, series: &[Buckets]) -> Result<Chunk, BlockErro
 
 /// Divides series among chunks. A run that shares its times, such as one target's series, gets its own.
 pub(super) fn divide(series: &[Buckets]) -> Vec<&[Buckets]> {
-    let (mut parts, mut begin, mut end) = (Vec::new(), 0, 0);
+    let mut parts = Vec::new();
+    let mut begin = 0;
+    let mut end = 0;
     for run in series.chunk_by(|a, b| a.2.iter().map(|it| it.at).eq(b.2.iter().map(|it| it.at))) {
         if run.len() >= SERIES_MAX {
             parts.extend(series[begin..end].chunks(SERIES_MAX).chain(run.chunks(SERIES_MAX)));
@@ -92,6 +96,7 @@ pub(crate) fn buckets(
     if quorate_columns::is_columnar(&chunk.block) {
         return Ok(dense::read(chunk, wanted, (from, to), lists)?);
     }
+
     let block = Block::open(&chunk.block)?;
     let times: Vec<WallTime> =
         block.times()?.into_iter().map(|time| WallTime(time.saturating_mul(TICK_NS))).collect();
@@ -131,11 +136,15 @@ fn spread(form: CellForm, buckets: &[Bucket], times: &BTreeSet<WallTime>) -> [Co
             at += 1;
         }
         present.push(found.is_some());
-        cells.iter_mut().zip(row).for_each(|(column, cell)| column.push(cell));
+        for (column, cell) in cells.iter_mut().zip(row) {
+            column.push(cell);
+        }
     }
+
     if present.iter().all(|present| *present) {
         present.clear();
     }
+
     let mut position = 0;
     cells.map(|cells| {
         position += 1;
@@ -163,15 +172,27 @@ fn cells_of(form: CellForm, bucket: &Bucket) -> [i64; WIDTH] {
 /// The inverse of [`cells_of`].
 #[inline]
 fn bucket(form: CellForm, at: WallTime, cell: impl Fn(usize) -> i64) -> Bucket {
-    let (first, count) = (cell(0), cell(COUNT));
-    let (mut last, mut min, mut max, mut sum, mut increase) = (cell(1), cell(2), cell(3), cell(4), cell(6));
+    let first = cell(0);
+    let count = cell(COUNT);
+    let mut last = cell(1);
+    let mut min = cell(2);
+    let mut max = cell(3);
+    let mut sum = cell(4);
+    let mut increase = cell(6);
     if form != CellForm::Float {
-        (increase, last) = (increase.wrapping_add(last), last.wrapping_add(first));
-        (min, max) = (min.wrapping_add(first), max.wrapping_add(last));
+        increase = increase.wrapping_add(last);
+        last = last.wrapping_add(first);
+        min = min.wrapping_add(first);
+        max = max.wrapping_add(last);
         sum = sum.wrapping_add(count.wrapping_mul(first));
     }
-    let (min, max, sum) = (form.value(min), form.value(max), form.value(sum));
-    let (first, last, increase) = (form.value(first), form.value(last), form.value(increase));
+
+    let min = form.value(min);
+    let max = form.value(max);
+    let sum = form.value(sum);
+    let first = form.value(first);
+    let last = form.value(last);
+    let increase = form.value(increase);
     Bucket { at, min, max, sum, count: count.cast_unsigned(), first, last, increase }
 }
 

@@ -31,10 +31,13 @@ pub(super) fn encode<'a>(
             let (total, growth) = estimates(form, first, last, count);
             let row = [first, last, min, max, sum, count, increase];
             let bases = [previous, first, first, last, total, 0, growth];
-            (0..WIDTH).for_each(|at| fields[at].push(row[at].wrapping_sub(bases[at])));
+            for at in 0..WIDTH {
+                fields[at].push(row[at].wrapping_sub(bases[at]));
+            }
             previous = last;
         }
     }
+
     let mut writer = Writer::new(times)?;
     for column in fields.iter().flat_map(|field| field.chunks(times.len())) {
         writer.push(CellForm::COUNT, column)?;
@@ -49,8 +52,10 @@ pub(super) fn read(
     (from, to): (WallTime, WallTime),
     lists: &mut [Vec<Bucket>],
 ) -> Result<(), BlockError> {
-    let (reader, mut times) = (Reader::open(&chunk.block)?, Vec::new());
+    let reader = Reader::open(&chunk.block)?;
+    let mut times = Vec::new();
     reader.times(&mut times)?;
+
     let series = chunk.series.iter().enumerate();
     let series: Vec<_> = series.filter_map(|(at, (id, form))| Some((at, *form, wanted.list(*id)?))).collect();
     let mut fields: [Vec<i64>; WIDTH] = Default::default();
@@ -60,12 +65,15 @@ pub(super) fn read(
             reader.cells(field * chunk.series.len() + position, CellForm::COUNT, cells)?;
         }
     }
+
     for (number, (_, form, list)) in series.into_iter().enumerate() {
         let Some(list) = lists.get_mut(list) else { continue };
         let mut last = 0;
         for (row, time) in (number * times.len()..).zip(&times) {
             let cell = |field: usize, base: i64| fields[field][row].wrapping_add(base);
-            let (at, first, count) = (WallTime(time.saturating_mul(TICK_NS)), cell(0, last), cell(5, 0));
+            let at = WallTime(time.saturating_mul(TICK_NS));
+            let first = cell(0, last);
+            let count = cell(5, 0);
             last = cell(1, first);
             if from <= at && at <= to {
                 let (total, growth) = estimates(form, first, last, count);
@@ -86,6 +94,7 @@ fn estimates(form: CellForm, first: i64, last: i64, count: i64) -> (i64, i64) {
     }
     // The bits of a computed NaN depend on the processor.
     let cell = |value: f64| if value.is_nan() { 0 } else { form.cell(value) };
-    let (first, last) = (form.value(first), form.value(last));
+    let first = form.value(first);
+    let last = form.value(last);
     (cell((first + last) / 2.0 * count as f64), cell(last - first))
 }

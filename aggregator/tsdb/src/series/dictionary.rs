@@ -211,7 +211,8 @@ impl Dictionary {
     /// The records that restore the dictionary as it is now. They are decoded lazily, a few at a time.
     pub(crate) fn records(&self, node: NodeId) -> impl Iterator<Item = Vec<Record<'static>>> + use<> {
         let floor = (self.floor > 0).then(|| vec![Record::Forgotten { node, next: SeriesId(self.floor) }]);
-        let (table, seen) = (self.table.clone(), self.seen.clone());
+        let table = self.table.clone();
+        let seen = self.seen.clone();
         let live = batch_ranges(seen.len()).map(move |places| {
             let series = table.series()[places.clone()].iter().zip(&seen[places]);
             series.map(|((id, spec), seen)| (*id, (**spec).clone(), *seen)).collect()
@@ -253,7 +254,8 @@ impl Dictionary {
 
     fn keep_only(&mut self, keeps: &[bool]) {
         self.seen = self.seen.iter().zip(keeps).filter(|(_, keeps)| **keeps).map(|(seen, _)| *seen).collect();
-        (self.table, self.is_shared) = (Arc::new(self.table.only(keeps)), false);
+        self.table = Arc::new(self.table.only(keeps));
+        self.is_shared = false;
     }
 }
 
@@ -339,7 +341,9 @@ impl View {
     ) -> Vec<(SeriesId, SeriesSpec)> {
         let mut found = Vec::new();
         self.each(Search { name, exact, ..Search::default() }, &mut |_| true, &mut |id, spec| {
-            found.extend(matches(spec).then(|| (id, spec.clone())));
+            if matches(spec) {
+                found.push((id, spec.clone()));
+            }
             true
         });
         found.sort_unstable_by_key(|(id, _)| *id);

@@ -53,7 +53,8 @@ impl LazyPostings {
         let entry = |entry: &u64| Some(entry >> 32 << 32 | u64::from((*moved.get(*entry as u32 as usize)?)?));
         let entries: Vec<u64> = known.entries.iter().filter_map(entry).collect();
         let signs = entries.iter().step_by(STRIDE).copied().collect();
-        let (keys, count) = (known.keys.clone(), moved.iter().take(known.count).flatten().count());
+        let keys = known.keys.clone();
+        let count = moved.iter().take(known.count).flatten().count();
         let known = Mutex::new(Arc::new(Lookup { entries, signs, keys, count }));
         LazyPostings { known, learning: Mutex::default() }
     }
@@ -84,7 +85,9 @@ pub(crate) struct Lookup {
 impl Lookup {
     /// A copy extended to all of `specs`, of which `self` covers a prefix.
     fn grown<'a>(&self, specs: impl ExactSizeIterator<Item = &'a SeriesSpec>) -> Lookup {
-        let (keys, count, mut new) = (self.keys.clone(), specs.len(), Vec::new());
+        let keys = self.keys.clone();
+        let count = specs.len();
+        let mut new = Vec::new();
         for (spec, place) in specs.zip(0_u32..).skip(self.count) {
             new.extend(spec.labels.iter().map(|pair| first(&keys, pair) | u64::from(place)));
         }
@@ -105,6 +108,7 @@ impl Lookup {
         };
         let mut labels: Vec<Vec<&[u64]>> = exact.iter().map(of).collect();
         labels.sort_by_key(|lists| lists.iter().map(|list| list.len()).sum::<usize>());
+
         let mut labels = labels.into_iter();
         let mut rarest = labels.next().unwrap_or_default();
         let others: Vec<Vec<&[u64]>> = labels.collect();

@@ -67,7 +67,9 @@ impl IdSet {
     }
 
     fn insert(&mut self, id: SeriesId) {
-        self.0.get_mut(id.0 as usize / 64).into_iter().for_each(|word| *word |= 1 << (id.0 % 64));
+        if let Some(word) = self.0.get_mut(id.0 as usize / 64) {
+            *word |= 1 << (id.0 % 64);
+        }
     }
 
     /// Whether it shares an ID with some words of another bitmap.
@@ -107,12 +109,15 @@ impl Db {
             present
         });
         let is_present = |id| present.as_ref().is_none_or(|present| present.contains(id));
-        let (known, mut count) = (OnceCell::<Option<Needed>>::new(), 0);
+
+        let known = OnceCell::<Option<Needed>>::new();
+        let mut count = 0;
         let needed = || known.get_or_init(|| self.needed(node, search.scope?)).as_ref();
         let has_wanted = |ids: &[(u32, u64)]| {
             present.as_ref().is_none_or(|present| present.intersects(ids))
                 && (search.distinct.is_some() || needed().is_none_or(|needed| needed.live.intersects(ids)))
         };
+
         let mut is_needed = |id| {
             if let Some(distinct) = search.distinct {
                 return distinct.among.is_none_or(|among| among.contains(&id));
@@ -120,15 +125,21 @@ impl Db {
             count += 1;
             count <= UNFILTERED_MAX || needed().is_none_or(|needed| needed.live.contains(id))
         };
+
         let skips_marked = search.scope.is_some_and(|scope| scope.live_at.0 > i64::MIN);
-        let (mut visited, mut goes_on) = (Vec::<(SeriesId, SeriesSpec)>::new(), true);
+        let mut visited = Vec::<(SeriesId, SeriesSpec)>::new();
+        let mut goes_on = true;
         view.each_narrowed(search, has_wanted, &mut |id| is_present(id) && is_needed(id), &mut |id, spec| {
-            visited.extend(skips_marked.then(|| (id, spec.clone())));
+            if skips_marked {
+                visited.push((id, spec.clone()));
+            }
             goes_on = !is_present(id) || visit(id, spec);
             goes_on
         });
+
         let Some(Some(Needed { live, marked })) = known.get().filter(|_| goes_on) else { return };
-        let (mut specs, mut ended) = (Vec::new(), HashSet::new());
+        let mut specs = Vec::new();
+        let mut ended = HashSet::new();
         for (id, spec) in visited {
             if live.contains(id) {
                 specs.push(spec);
@@ -136,6 +147,7 @@ impl Db {
                 ended.insert(id);
             }
         }
+
         if !specs.is_empty() && marked.0.iter().any(|word| *word != 0) {
             let was_skipped =
                 |id| marked.contains(id) && !live.contains(id) && !ended.contains(&id) && is_present(id);
@@ -148,17 +160,22 @@ impl Db {
         if let Some(head) = self.get(node) {
             let head = head.lock().unwrap_or_else(PoisonError::into_inner);
             let touching = head.piles.buffers().filter(|((first, last), _)| *first <= to && *last >= from);
-            touching.for_each(|(_, buffer)| buffer.series().for_each(&mut visit));
+            for (_, buffer) in touching {
+                buffer.series().for_each(&mut visit);
+            }
             let segments = head.segments(from, to);
             drop(head);
             let columns = segments.iter().flat_map(|segment| segment.columns());
             columns.filter_map(|column| column.id).for_each(&mut visit);
         }
+
         // Read blocks after the head, so that a concurrent seal hides nothing.
         let Some(engine) = &self.engine else { return };
         engine.blocks.each_present(node, (from, to), Contents::is_raw, &mut visit);
+
         // Older data may exist only as buckets, which are indexed by their start time.
-        let (from, until) = (Resolution::Hour.floor(from), self.deleted_until());
+        let from = Resolution::Hour.floor(from);
+        let until = self.deleted_until();
         if from < until {
             engine.blocks.each_present(node, (from, until.min(to)), |contents| !contents.is_raw(), visit);
         }
@@ -170,6 +187,7 @@ impl Db {
         if from < self.deleted_until() {
             return None;
         }
+
         let head = self.get(node)?;
         let head = head.lock().unwrap_or_else(PoisonError::into_inner);
         let mut needed = IdSet::below(head.dictionary.next());
@@ -177,17 +195,25 @@ impl Db {
         head.piles.each_in_range(from, to, live_at, |id, is_marked| {
             if is_marked { marked.insert(id) } else { needed.insert(id) }
         });
+
         let segments = head.segments(from, to);
         drop(head);
+
         let columns = segments.iter().flat_map(|segment| segment.columns());
-        columns.filter_map(|column| column.id).for_each(|id| needed.insert(id));
+        for id in columns.filter_map(|column| column.id) {
+            needed.insert(id);
+        }
+
         // Read blocks after the head, so that a concurrent seal hides nothing.
         let Some(engine) = &self.engine else { return Some(Needed { live: needed, marked }) };
         for block in engine.blocks.of(from, to, Contents::is_raw) {
             let entries = engine.blocks.entries(&block).ok()?;
             let touching = entries.of(node).iter().filter(|entry| entry.touches(from, to));
-            touching.flat_map(|entry| &entry.series).for_each(|id| needed.insert(*id));
+            for id in touching.flat_map(|entry| &entry.series) {
+                needed.insert(*id);
+            }
         }
+
         Some(Needed { live: needed, marked })
     }
 }

@@ -37,6 +37,7 @@ pub(crate) fn markers(
             ended.remove(&id);
         }
     }
+
     let sample = Sample { at, value: f64::from_bits(STALE_BITS) };
     ended.into_iter().map(|id| UnframedSample { id, sample }).collect()
 }
@@ -52,6 +53,7 @@ pub(crate) fn unended(store: &dyn Select, writer: NodeId, from: WallTime, to: Wa
             true
         },
     );
+
     found.sort_unstable_by_key(|(id, _)| *id);
     let ids: Vec<SeriesId> = found.iter().map(|(id, _)| *id).collect();
     let is_unended = |samples: &[Sample]| samples.last().is_some_and(|it| it.value.to_bits() != STALE_BITS);

@@ -177,7 +177,8 @@ impl Log {
     /// Buffers a dictionary record. Never rejected, because a series without one could not be found.
     pub(crate) fn name(&self, record: &Record<'_>) {
         let mut gathered = self.lock();
-        let (before, names) = (gathered.bytes, gathered.names.len());
+        let before = gathered.bytes;
+        let names = gathered.names.len();
         frame(&mut gathered.names, record);
         gathered.bytes += gathered.names.len() - names;
         self.wake(before, &gathered);
@@ -189,10 +190,12 @@ impl Log {
         if gathered.is_empty() {
             return None;
         }
-        (gathered.bytes, gathered.is_awaited) = (0, false);
+        gathered.bytes = 0;
+        gathered.is_awaited = false;
         gathered.taken += 1;
         gathered.flying = Arc::new(std::mem::take(&mut gathered.lesson));
-        let (names, parts) = (std::mem::take(&mut gathered.names), std::mem::take(&mut gathered.parts));
+        let names = std::mem::take(&mut gathered.names);
+        let parts = std::mem::take(&mut gathered.parts);
         gathered.part_bytes = parts.values().map(|part| part.records.len()).max().unwrap_or(0);
         Some(Batch { ticket: CommitId(gathered.taken), names, parts, lesson: gathered.flying.clone() })
     }

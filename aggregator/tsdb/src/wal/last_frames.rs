@@ -65,7 +65,9 @@ impl LastFrames {
             Some(_) => {}
             None => frames.push((boot.at, new)),
         }
+
         frames.sort_by_key(|(at, frame)| (*at, frame.seq));
+
         // The clock can step back, so it decides only among other epochs.
         let own = frames.iter().enumerate().filter(|(_, (_, frame))| is_own(frame));
         let evicted = if own.clone().count() > ReceivedFrame::KEPT {

@@ -88,6 +88,7 @@ impl ReplayedEpoch {
             top = top.max(piece.range.last);
             is_new
         });
+
         self.frames.sort_by_key(|frame| frame.seq);
         let mut wide = self.arrived.iter().map(|piece| piece.range).peekable();
         let mut own: Vec<Piece> = Vec::new();
@@ -97,6 +98,7 @@ impl ReplayedEpoch {
                 frame.follow(&mut own);
             }
         }
+
         self.arrived.extend(own);
         self.arrived.sort_by_key(|piece| piece.range.first);
     }
@@ -115,6 +117,7 @@ impl ReplayedEpoch {
             }
             steps.push((next, Step::Lost(SeqRange { first: next, last: range.last }, cause, total)));
         }
+
         steps.extend(self.arrived.into_iter().map(|piece| (piece.range.first, Step::Arrived(piece))));
         steps.sort_by_key(|(first, step)| (*first, matches!(step, Step::Arrived(_))));
         steps.into_iter().map(|(_, step)| step).collect()
@@ -131,7 +134,8 @@ impl StoredFrame {
             Some(Piece { range, totals: Some(all), tally: sum, .. })
                 if range.last.checked_add(1) == Some(seq) && all.after == totals.before =>
             {
-                (range.last, all.after) = (seq, totals.after);
+                range.last = seq;
+                all.after = totals.after;
                 sum.add(&tally);
             }
             _ => pieces.push(Piece::arrived(SeqRange { first: seq, last: seq }, totals, tally)),
@@ -151,8 +155,12 @@ impl Ledgers {
         for ((node, epoch), ledger) in &self.ledgers {
             all.entry(*node).or_default().ledgers.insert(*epoch, ledger.clone());
         }
-        self.boots.iter().for_each(|(node, boots)| all.entry(*node).or_default().boots.clone_from(boots));
-        self.last_frames.records().for_each(|(node, boot)| all.entry(node).or_default().boots.push(boot));
+        for (node, boots) in &self.boots {
+            all.entry(*node).or_default().boots.clone_from(boots);
+        }
+        for (node, boot) in self.last_frames.records() {
+            all.entry(node).or_default().boots.push(boot);
+        }
         all
     }
 
@@ -255,7 +263,9 @@ impl Ledgers {
         let closed = self.of(node).filter(|(_, ledger)| ledger.is_closed()).map(|(epoch, _)| epoch);
         let mut closed: Vec<Epoch> = closed.collect();
         closed.truncate(closed.len().saturating_sub(ENDED_MAX));
-        closed.into_iter().for_each(|epoch| drop(self.ledgers.remove(&(node, epoch))));
+        for epoch in closed {
+            drop(self.ledgers.remove(&(node, epoch)));
+        }
     }
 
     /// Rebuilds a ledger from replayed records, in any order and with duplicates.

@@ -127,7 +127,9 @@ impl Writer {
         match written {
             Ok(()) => {
                 let mut durable = self.durable.lock().unwrap_or_else(PoisonError::into_inner);
-                batch.lesson.iter().for_each(|(_, learned)| durable.learn(*learned));
+                for (_, learned) in batch.lesson.iter() {
+                    durable.learn(*learned);
+                }
                 Ok(())
             }
             Err(source) => Err(self.over(&batch, source)),
@@ -142,13 +144,16 @@ impl Writer {
     /// Fails a batch because the disk is full, and abandons its files.
     pub(crate) fn refuse(&mut self, mut batch: Batch) -> CommitError {
         self.owe(std::mem::take(&mut batch.names));
-        let (path, source) = (self.directory.clone(), io::ErrorKind::StorageFull.into());
+        let path = self.directory.clone();
+        let source = io::ErrorKind::StorageFull.into();
         self.over(&batch, JournalError::Disk { what: "write in", path, source })
     }
 
     fn over(&mut self, batch: &Batch, source: JournalError) -> CommitError {
         let files: Vec<FileNumber> = batch.parts.keys().copied().collect();
-        files.iter().for_each(|number| self.abandon(*number));
+        for number in &files {
+            self.abandon(*number);
+        }
         CommitError { files, source }
     }
 
@@ -199,14 +204,18 @@ impl Writer {
     pub(crate) fn release(&mut self, numbers: &[FileNumber]) -> Result<(), JournalError> {
         let mut journal = self.begin(CHECKPOINT);
         journal.sync()?;
+
         let mut old = std::mem::replace(&mut self.checkpoints, begun(&journal).collect());
         for number in numbers {
             self.open.remove(number);
             self.synced.remove(number);
             old.extend(self.paths.remove(number).map(|(_, path)| path));
         }
+
         // A file that cannot be deleted is covered, so the next process deletes it.
-        old.iter().for_each(|path| self.discard(path));
+        for path in &old {
+            self.discard(path);
+        }
         Ok(())
     }
 
@@ -217,7 +226,8 @@ impl Writer {
         mut parts: impl Iterator<Item = Vec<u8>>,
         is_complete: impl FnOnce() -> bool,
     ) -> Result<(), JournalError> {
-        let (mut journals, mut records) = (self.begin_names(), Vec::new());
+        let mut journals = self.begin_names();
+        let mut records = Vec::new();
         let pushed = parts.try_for_each(|mut part| -> Result<(), JournalError> {
             if records.len() + part.len() > PIECE_BYTES {
                 push_names(&mut journals, &records)?;
@@ -227,16 +237,23 @@ impl Writer {
             records.append(&mut part);
             Ok(())
         });
+
         // The old files have the series that could not be read.
         let is_whole = pushed.is_ok() && is_complete();
         let synced = if is_whole { sync_names(&mut journals, &records) } else { pushed };
         if !is_whole || synced.is_err() {
-            journals.iter().for_each(|journal| drop(self.disk.remove(journal.path())));
+            for journal in &journals {
+                drop(self.disk.remove(journal.path()));
+            }
             return synced;
         }
+
         let old = std::mem::take(&mut self.old_names);
         self.use_names(journals);
-        old.iter().for_each(|path| self.discard(path));
+
+        for path in &old {
+            self.discard(path);
+        }
         Ok(())
     }
 
@@ -258,17 +275,22 @@ impl Writer {
         if self.unnamed.is_empty() {
             return Ok(());
         }
+
         let mut journals = match self.names.take() {
             Some(journals) => journals,
             None => self.begin_names(),
         };
         let known = self.old_names.contains(&journals[0].path().to_owned());
+
         // Failed journals are dropped here, and their records go to the next ones.
         sync_names(&mut journals, &self.unnamed).inspect_err(|_| {
             if !known {
-                journals.iter().for_each(|journal| drop(self.disk.remove(journal.path())));
+                for journal in &journals {
+                    drop(self.disk.remove(journal.path()));
+                }
             }
         })?;
+
         self.unnamed = Vec::new();
         if known {
             self.names = Some(journals)
@@ -291,6 +313,7 @@ impl Writer {
         for (number, part) in &batch.parts {
             self.write_part(*number, part)?;
         }
+
         // Write all files before syncing any.
         for number in batch.parts.keys() {
             let Some(journal) = self.open.get_mut(number) else { continue };
@@ -301,6 +324,7 @@ impl Writer {
             }
             self.has_removed = false;
         }
+
         // Mark files durable only after all are synced, since a failed batch is resent in full.
         for (number, part) in &batch.parts {
             let Some(journal) = self.open.get(number) else { continue };
@@ -385,7 +409,9 @@ fn sync_names(journals: &mut [Journal; 2], records: &[u8]) -> Result<(), Journal
 /// Encodes records for [`Writer::rewrite_names`].
 pub(crate) fn framed<'a>(records: impl Iterator<Item = Record<'a>>) -> Vec<u8> {
     let mut out = Vec::new();
-    records.for_each(|record| frame(&mut out, &record));
+    for record in records {
+        frame(&mut out, &record);
+    }
     out
 }
 

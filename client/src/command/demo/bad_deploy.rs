@@ -84,15 +84,19 @@ async fn break_and_explain(
     output.lines(&step(&format!("Deployed {NAME} {BAD_VERSION}, which has a bug. Waiting for alerts.")))?;
     sleep(timing.rollout).await;
     service.set_fault(service.fault().or(Some(Fault::MissingColumn)));
+
     let ranking = ask_why(conn, timing.poll).await?;
     output.lines(&step(&format!("$ quorate map {OUTERMOST}")))?;
+
     match conn.dependency_map("", OUTERMOST, None).await {
         Ok(found) => output.lines(&map::draw(&found, output.marks()))?,
         Err(error) => output.message(&format!("warning: failed to show the map: {error:#}")),
     }
+
     output.lines(&step(&format!("$ quorate why {OUTERMOST}")))?;
     output.lines(&why::draw::ranking(&ranking))?;
     output.warn(&ranking.warnings);
+
     let outage = span(timing.outage);
     output.lines(&step(&format!(
         "`quorate top` and the web dashboard show it too. Rolling back in {outage}."
@@ -117,6 +121,7 @@ async fn ask_why(conn: &Connection, poll: Duration) -> anyhow::Result<CauseRanki
             last = Some(ranking);
         }
     }
+
     last.with_context(|| format!("no alert of {OUTERMOST} fired"))
 }
 

@@ -36,6 +36,7 @@ impl Callers {
                  [[check]]\nname = \"{name}\"\nurl = \"http://{address}/health\"\ninterval = \"2s\"\nfor = \"4s\"",
                 address.port()
             )?;
+
             tasks.spawn(async move {
                 while let Ok((stream, _)) = listener.accept().await {
                     _ = tokio::time::timeout(REQUEST_TIME_MAX, serve(stream, upstream)).await;
@@ -43,6 +44,7 @@ impl Callers {
             });
             upstream = address;
         }
+
         Ok(Callers { agent_config, _tasks: tasks })
     }
 }
@@ -55,7 +57,8 @@ async fn serve(mut stream: TcpStream, upstream: SocketAddr) -> io::Result<()> {
 }
 
 async fn is_healthy(address: SocketAddr) -> io::Result<bool> {
-    let (mut stream, mut response) = (TcpStream::connect(address).await?, String::new());
+    let mut stream = TcpStream::connect(address).await?;
+    let mut response = String::new();
     stream.write_all(b"GET /health HTTP/1.0\r\n\r\n").await?;
     stream.read_to_string(&mut response).await?;
     Ok(response.starts_with("HTTP/1.1 200 "))

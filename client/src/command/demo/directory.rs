@@ -33,6 +33,7 @@ impl Directory {
                 temporary.context("failed to create a temporary directory")?,
             )));
         };
+
         let path =
             std::path::absolute(given).with_context(|| format!("failed to resolve `{}`", given.display()))?;
         let made = match DirBuilder::new().mode(OWNER_ONLY).create(&path) {
@@ -45,6 +46,7 @@ impl Directory {
         if !made {
             take(&path).with_context(|| format!("failed to use `{}`", path.display()))?;
         }
+
         Ok(Directory(Kind::Given { path, made }))
     }
 

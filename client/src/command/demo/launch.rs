@@ -100,22 +100,30 @@ pub(crate) async fn start(plan: &Plan, programs: &mut Programs) -> anyhow::Resul
     let config = write_config(plan, &target)?;
     let conn = Connection::open(&target).await?;
     let http = http(&conn, &listening).await?;
+
     for (index, name) in plan.nodes().into_iter().enumerate() {
         programs.agents.push(start_agent(plan, &conn, &name, index).await?);
     }
+
     let up = async {
         let health = until_healthy(&conn, plan.agents).await?;
         until_read_back(&conn, &plan.nodes()).await?;
         anyhow::Ok(health)
     };
+
     let health = tokio::select! {
         up = up => up?,
         died = programs.died() => return Err(died),
     };
+
     // Created last, because it is valid for only a minute.
     let web = conn.web_link().await?.url;
-    let (agent, nodes, service) = (plan.agent.clone(), plan.nodes(), plan.service.address);
-    let (aggregator, enrol) = (plan.aggregator.clone(), listening.enrol);
+    let agent = plan.agent.clone();
+    let nodes = plan.nodes();
+    let service = plan.service.address;
+    let aggregator = plan.aggregator.clone();
+    let enrol = listening.enrol;
+
     let service_handle = plan.service.handle.clone();
     Ok(Running {
         conn,
@@ -134,15 +142,18 @@ pub(crate) async fn start(plan: &Plan, programs: &mut Programs) -> anyhow::Resul
 }
 
 async fn start_aggregator(plan: &Plan, programs: &mut Programs) -> anyhow::Result<Listening> {
-    let (dir, ready) = (plan.dir.join("aggregator"), plan.dir.join("ready.json"));
+    let dir = plan.dir.join("aggregator");
+    let ready = plan.dir.join("ready.json");
     let init =
         words(&["init", "--dir"], &dir, &["--name", "aggregator", "--address", "127.0.0.1", "--no-token"]);
     Program::once("aggregator init", &plan.aggregator, &init, &plan.log("init")).await?;
+
     let listen = ["--listen-grpc", LISTEN, "--listen-enrol", LISTEN, "--listen-http", LISTEN, "--ready-file"];
     let config = write_aggregator_config(plan)?;
     let mut run = words(&["run", "--dir"], &dir, &listen);
     run.extend([ready.as_os_str(), OsStr::new("--stop-on-stdin-eof")]);
     run.extend([OsStr::new("--config"), config.as_os_str()]);
+
     let aggregator = Program::start("aggregator", &plan.aggregator, &run, &plan.log("aggregator"))?;
     programs.aggregator = Some(aggregator);
     tokio::select! {
@@ -153,7 +164,8 @@ async fn start_aggregator(plan: &Plan, programs: &mut Programs) -> anyhow::Resul
 
 /// Configures the rules, the check, the status page, and a receiver that logs pages to a file for the user to inspect.
 fn write_aggregator_config(plan: &Plan) -> anyhow::Result<PathBuf> {
-    let (path, pages) = (plan.dir.join("aggregator.toml"), plan.dir.join("pages.log"));
+    let path = plan.dir.join("aggregator.toml");
+    let pages = plan.dir.join("pages.log");
     let log = toml::Table::from_iter([("path".to_owned(), toml::Value::from(pages.display().to_string()))]);
     let rules = super::prometheus_files::write(&plan.dir)?;
     let status_page = format!(
@@ -185,6 +197,7 @@ async fn until_ready(path: &Path) -> anyhow::Result<Listening> {
             }
         }
     };
+
     let late = || anyhow!("the aggregator did not listen within {} s", LISTEN_MAX.as_secs());
     let bytes = tokio::time::timeout(LISTEN_MAX, appear).await.map_err(|_| late())?;
     let failed = || format!("failed to read the ready file `{}`", path.display());
@@ -220,17 +233,21 @@ fn write_config(plan: &Plan, target: &Target) -> anyhow::Result<PathBuf> {
 }
 
 async fn start_agent(plan: &Plan, conn: &Connection, name: &str, index: usize) -> anyhow::Result<Program> {
-    let (cluster, zone) = (Some(CLUSTER.to_owned()), Some(ZONES[index % ZONES.len()].to_owned()));
+    let cluster = Some(CLUSTER.to_owned());
+    let zone = Some(ZONES[index % ZONES.len()].to_owned());
     let settings = NodeSettings { cluster, zone, role: Some(plan.role(index)), ..Default::default() };
     let subject = Subject::Node { name: name.to_owned(), settings, replace: false };
     let token = conn.create_token(NewToken { subject, lifetime: None }).await?;
+
     let dir = plan.dir.join(name);
     let before = ["enroll", "--token", &token.token, "--dir"];
     let enroll = words(&before, &dir, &[]);
     Program::once(&format!("{name} enroll"), &plan.agent, &enroll, &plan.log(&format!("{name}-enroll")))
         .await?;
+
     let config = plan.dir.join(format!("{name}.toml"));
     let mut text = plan.service.agent_config() + &plan.logs.agent_config(index);
+
     // All agents see the sockets of one host.
     text += "\n[map]\ninstances_only = true\n";
     if index == 0 {
@@ -248,6 +265,7 @@ async fn start_agent(plan: &Plan, conn: &Connection, name: &str, index: usize) -
         // The map warns about a node without a service.
         text += &format!("\n[instance.reports]\ndepends_on = [\"{}\"]\n", super::service::NAME);
     }
+
     write_private(&config, &text)?;
     let mut run = words(&["run", "--dir"], &dir, &["--stop-on-stdin-eof", "--config"]);
     run.push(config.as_os_str());
@@ -272,8 +290,10 @@ async fn until_healthy(conn: &Connection, agents: u32) -> anyhow::Result<Cluster
                 last = Some(cluster);
             }
         }
+
         bail!("the aggregator ended the watch")
     };
+
     match tokio::time::timeout(HEALTHY_MAX, well).await {
         Ok(outcome) => outcome,
         Err(_) => Err(unwell(last.as_ref())),
@@ -343,6 +363,7 @@ impl Running {
             nodes: Vec::new(),
             samples_stored: 0,
         };
+
         for name in &self.nodes {
             let detail = self.conn.node(name).await.ok();
             let status = detail.as_ref().map_or(Health::Unknown, |detail| detail.node.health);

@@ -30,17 +30,21 @@ pub(crate) struct LogFiles {
 impl LogFiles {
     /// Writes the history of `nodes` nodes below `dir`, and then keeps writing.
     pub(crate) fn start(dir: &Path, nodes: usize) -> anyhow::Result<LogFiles> {
-        let (dir, mut traffic) = (dir.join("logs"), Traffic::new(nodes, SystemRng.u64()));
+        let dir = dir.join("logs");
+        let mut traffic = Traffic::new(nodes, SystemRng.u64());
         let now = SystemClock.now().wall.0;
         let mut history =
             (1..=HISTORY_REQUESTS).rev().map(|back| WallTime(now - back * INTERVAL.as_nanos() as i64));
+
         let create =
             |node| Source::ALL.iter().try_for_each(|it| File::create(path(&dir, node, *it)).map(drop));
         fs::create_dir(&dir)
             .and_then(|()| (0..nodes).try_for_each(create))
             .and_then(|()| history.try_for_each(|at| write(&dir, &mut traffic, at)))
             .with_context(|| format!("failed to write the sample logs in `{}`", dir.display()))?;
-        let (mut task, own_dir) = (JoinSet::new(), dir.clone());
+
+        let mut task = JoinSet::new();
+        let own_dir = dir.clone();
         task.spawn(async move {
             let mut ticks = tokio::time::interval(INTERVAL);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -50,6 +54,7 @@ impl LogFiles {
                 write(&own_dir, &mut traffic, SystemClock.now().wall).ok();
             }
         });
+
         Ok(LogFiles { dir, _task: task })
     }
 

@@ -43,6 +43,7 @@ impl Program {
         for variable in OWN_VARIABLES {
             command.env_remove(variable);
         }
+
         let mut child = command
             .args(args)
             .stdin(Stdio::piped())
@@ -85,15 +86,19 @@ impl Program {
         if let Some(status) = self.child.try_wait()? {
             return Err(self.ended(status));
         }
+
         let pid = i32::try_from(self.pid).ok().and_then(Pid::from_raw).context("process ID out of range")?;
+
         // The user may have left it suspended with SIGSTOP.
         for signal in [Signal::TERM, Signal::CONT] {
             kill_process(pid, signal).with_context(|| format!("failed to stop {}", self.name))?;
         }
+
         let Ok(ended) = tokio::time::timeout(STOP_MAX, self.child.wait()).await else {
             self.child.kill().await?;
             bail!("{} did not stop within {} s and was killed", self.name, STOP_MAX.as_secs());
         };
+
         let status = ended?;
         if status.success() { Ok(()) } else { Err(self.ended(status)) }
     }

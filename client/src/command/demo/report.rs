@@ -137,23 +137,28 @@ impl Ready {
         let votes = self.health.quorum.as_ref().map(votes).unwrap_or_default();
         let mut nodes: Vec<&str> = self.agents.iter().map(|agent| &*agent.node).collect();
         let count = count(nodes.len() as u64, "agent");
+
         if let [first, _, _, _, .., last] = nodes[..] {
             nodes = vec![first, "...", last];
         }
+
         let heading = Text::new()
             .then(marks.word(self.health.status))
             .with(Style::Plain, "  one aggregator, ")
             .with(Style::Plain, format!("{count} with this host's data: "))
             .with(Style::Bold, nodes.join(", "));
+
         let quorum = Text::new()
             .with(Style::Dim, "  quorum  ")
             .then(marks.word(self.health.quorum_status))
             .with(Style::Plain, format!("  {votes}"));
         let dim = |text: &str| Text::new().with(Style::Dim, text);
+
         let alias = format!("alias quorate={}", quoted(Path::new(&self.program())));
         let mut lines = vec![heading, quorum, Text::new(), dim("In another terminal:"), Text::plain(alias)];
         lines.extend(HINTS.map(|(command, what)| Text::plain(format!("  {command:<18}")).then(dim(what))));
         let deploy = span(super::bad_deploy::TIMING.normal);
+
         lines.extend([
             Text::new(),
             dim("Take the tour of outages, logs, queries and the APIs:"),
@@ -163,11 +168,13 @@ impl Ready {
             Text::plain(self.web.clone()),
             Text::new(),
         ]);
+
         if has_deploy {
             let text =
                 format!("In {deploy}, a bad deploy breaks the sample service. Its cause appears here.");
             lines.push(Text::plain(text));
         }
+
         lines.push(Text::plain("Ctrl-C stops everything."));
         lines
     }
@@ -193,13 +200,16 @@ impl Ready {
 
     /// What to try, each with its command.
     fn commands(&self) -> Vec<(&'static str, String)> {
-        let (GrpcEndpoint { address, ca, cert, key }, Http { url, token }) = (&self.grpc, &self.http);
+        let GrpcEndpoint { address, ca, cert, key } = &self.grpc;
+        let Http { url, token } = &self.http;
         let files = format!("-cacert {} -cert {} -key {}", quoted(ca), quoted(cert), quoted(key));
         let program = self.program();
         let service = format!("http://{}", self.service);
+
         let pids: Vec<String> = self.agents.iter().map(|agent| agent.pid.to_string()).collect();
         let freeze = |pids: &str| format!("kill -STOP {pids}; sleep 8; {program} alerts; kill -CONT {pids}");
-        let (agent, dir) = (quoted(&self.agent), quoted(&self.config.with_file_name("web-1")));
+        let agent = quoted(&self.agent);
+        let dir = quoted(&self.config.with_file_name("web-1"));
         let join = format!(
             "{program} token create --join --ephemeral --expire-after 30s --label env=prod \
              | {agent} enroll --token-file - --name web-1 --dir {dir} && timeout 10 {agent} run --dir {dir}"
@@ -275,7 +285,8 @@ impl Ready {
 
     /// Commands for dashboards, colleagues and customers.
     fn sharing_commands(&self) -> [(&'static str, String); 4] {
-        let (program, url) = (self.program(), &self.http.url);
+        let program = self.program();
+        let url = &self.http.url;
         [
             (
                 "Open a built-in dashboard, of which you can edit a copy",
@@ -295,7 +306,8 @@ impl Ready {
 
     /// Commands that find the cause of the bad deploy.
     fn cause_commands(&self) -> [(&'static str, String); 3] {
-        let (program, name) = (self.program(), super::service::NAME);
+        let program = self.program();
+        let name = super::service::NAME;
         [
             ("Ask for the cause of the sample service's latest alert", format!("{program} why {name}")),
             (
@@ -308,8 +320,8 @@ impl Ready {
 
     /// Commands for the files of a Prometheus user.
     fn migration_commands(&self) -> [(&'static str, String); 2] {
-        let (aggregator, file) =
-            (quoted(&self.aggregator_program), quoted(&self.config.with_file_name(ALERTMANAGER_FILE)));
+        let aggregator = quoted(&self.aggregator_program);
+        let file = quoted(&self.config.with_file_name(ALERTMANAGER_FILE));
         [
             (
                 r#"Query a recording rule of a Prometheus rule file that selects job="node""#,
@@ -328,6 +340,7 @@ impl Ready {
                  {url}/api/v1/query_range -d \"start=$((now - 3600))&end=$now&step=1\" --data-urlencode 'query={query}'"
             )
         };
+
         [
             (
                 "Time a query over every one-second sample of the last hour",

@@ -70,6 +70,7 @@ impl Service {
         let log = dir.join(format!("{NAME}.log"));
         let state = State { address: address.to_string(), log, version: VERSION, ..State::default() };
         state.write_log("info", "service started");
+
         let handle = ServiceHandle(Arc::new(Mutex::new(state)));
         let state = handle.clone();
         let task = tokio::spawn(async move {
@@ -211,14 +212,17 @@ impl State {
         let mut text = format!("# TYPE {NAME}_build_info gauge\n");
         writeln!(text, "{NAME}_build_info{{version=\"{}\"}} 1", self.version).ok();
         text += "# TYPE http_requests_total counter\n";
+
         for (status, count) in &self.requests {
             writeln!(text, "http_requests_total{{status=\"{status}\"}} {count}").ok();
         }
+
         writeln!(text, "# TYPE {LATENCY} histogram").ok();
         for (count, bound) in self.buckets.iter().zip(BUCKETS) {
             let bound = if bound.is_finite() { bound.to_string() } else { "+Inf".to_owned() };
             writeln!(text, "{LATENCY}_bucket{{le=\"{bound}\"}} {count}").ok();
         }
+
         let count: u64 = self.requests.values().sum();
         text + &format!("{LATENCY}_sum {}\n{LATENCY}_count {count}\n", self.seconds)
     }

@@ -73,6 +73,7 @@ impl Traffic {
         let mut request =
             Request { at, trace_id, nodes: [first, (first + 1) % self.nodes], records: Vec::new() };
         self.requests += 1;
+
         let (path, status) = match self.requests % CYCLE {
             step if step % 10 == 3 => ("/api/login", self.login(&mut request)),
             step => ("/api/messages", self.message(&mut request, step)),
@@ -80,7 +81,9 @@ impl Traffic {
         let time = jiff::Timestamp::from_nanosecond(request.at.0.into()).unwrap_or_default();
         let time =
             time.to_zoned_datetime(jiff::tz::TimeZone::UTC).strftime("%d/%b/%Y:%H:%M:%S %z").to_string();
-        let (host, bytes) = (1 + self.rng.below(250), 80 + self.rng.below(900));
+
+        let host = 1 + self.rng.below(250);
+        let bytes = 80 + self.rng.below(900);
         let text = format!(
             r#"192.0.2.{host} - - [{time}] "POST {path} HTTP/1.1" {status} {bytes} "-" "chat-client/2.4" trace_id={}"#,
             request.trace_id
@@ -91,7 +94,8 @@ impl Traffic {
 
     fn login(&mut self, request: &mut Request) -> u16 {
         // The agent redacts the header's value.
-        let (user, header) = (self.user(), format!("Bearer {:016x}{:016x}", self.rng.u64(), self.rng.u64()));
+        let user = self.user();
+        let header = format!("Bearer {:016x}{:016x}", self.rng.u64(), self.rng.u64());
         request.log(
             0,
             "info",
@@ -107,13 +111,16 @@ impl Traffic {
         let id = format!("m-{}", 100_000 + self.requests);
         let ids = json!({"message_id": id, "sender_id": self.user(), "recipient_id": self.user()});
         request.log(0, "info", "message_sent", "message accepted", ids.clone());
+
         if step == 31 {
             request.log(1, "error", "delivery_error", "database error: statement timed out", ids);
-            let (at, trace_id) = (request.at, &request.trace_id);
+            let at = request.at;
+            let trace_id = &request.trace_id;
             let text = format!("{at} ERROR delivery of {id} failed trace_id={trace_id}\n{STACK}");
             request.records.push(Record { node: request.nodes[1], source: Source::Worker, text });
             return 500;
         }
+
         let is_slow = step % 20 == 7;
         let (level, base_ms) = if is_slow { ("warn", 1100) } else { ("info", 2) };
         let seconds = |extra_ms: u64| (base_ms + extra_ms) as f64 / 1000.0;
@@ -128,6 +135,7 @@ impl Traffic {
                 query,
             );
         }
+
         request.log(1, "info", "message_delivered", "message delivered", ids);
         if is_slow || step.is_multiple_of(5) {
             let metric = json!({"metric": "delivery_seconds", "value": seconds(query_ms + 15)});
@@ -156,6 +164,7 @@ impl Request {
         if let (Value::Object(line), Value::Object(more)) = (&mut line, more) {
             line.extend(more);
         }
+
         self.records.push(Record { node: self.nodes[hop], source: Source::App, text: line.to_string() });
     }
 }

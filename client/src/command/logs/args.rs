@@ -99,6 +99,7 @@ impl Args {
         } else {
             return Ok(());
         };
+
         Err(UsageError(problem.to_owned()))
     }
 

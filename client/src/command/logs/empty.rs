@@ -14,12 +14,15 @@ pub(super) fn selector_problem(search: &LogSearch, stored: &LogStreamList) -> Op
     if stored.omitted > 0 {
         return None;
     }
+
     let streams = || stored.streams.iter().map(|stream| &stream.labels);
     let typed = if search.kind() == Kind::Text { Vec::new() } else { required_labels(&search.input) };
+
     // Each label with its allowed values; none for a regex.
     let mut wanted: Vec<(&str, Vec<String>)> =
         typed.into_iter().map(|(name, value)| (name, Vec::from_iter(value))).collect();
     wanted.extend(search.labels.iter().filter(|(_, values)| !values.is_empty()).cloned());
+
     let allows = |values: &[String], value: &String| values.is_empty() || values.contains(value);
     let has_match = streams().any(|labels| {
         wanted.iter().all(|(name, values)| labels.get(*name).is_some_and(|value| allows(values, value)))
@@ -29,6 +32,7 @@ pub(super) fn selector_problem(search: &LogSearch, stored: &LogStreamList) -> Op
             "the level is not a stream label: use --level, or | {LEVEL_LABEL}=\"error\" after the selector"
         ));
     }
+
     wanted.iter().filter(|(_, values)| *values != [GAP_JOB]).find_map(|(name, values)| {
         let known: BTreeSet<&String> = streams().filter_map(|labels| labels.get(*name)).collect();
         if known.is_empty() {

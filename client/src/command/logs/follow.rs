@@ -33,9 +33,11 @@ pub(super) async fn run(
     };
     let mut tail = conn.tail_logs(&follower.query.query, follower.query.range.start).await?;
     follower.print_history(&conn, output).await?;
+
     if follower.printer.is_empty() && !report_no_logs(stored_streams(&conn, 1).await.as_ref(), output) {
         output.message("waiting for new lines");
     }
+
     loop {
         let reason = match follower.print_tail(&mut tail, output).await {
             Ok(()) => "stream closed".to_owned(),
@@ -49,18 +51,21 @@ pub(super) async fn run(
 
 impl Follower {
     async fn print_history(&mut self, conn: &Connection, output: &mut Output) -> anyhow::Result<()> {
-        let (start, now) = (self.query.range.start, self.query.range.end);
+        let start = self.query.range.start;
+        let now = self.query.range.end;
         let Some(limit) = self.query.limit else { return self.print_stored(conn, output).await };
         let mut page = LogPage { is_incomplete: true, ..LogPage::default() };
         if limit > 0 {
             page =
                 conn.logs(LogQuery { range: start..now.after(CLOCK_SKEW_MAX), ..self.query.clone() }).await?;
         }
+
         if page.is_incomplete {
             // A reconnect must not print the lines that the limit excluded.
             self.seen =
                 Seen::new(page.lines.first().map_or(now, |line| line.timestamp.min(now)), SEEN_LINES_MAX);
         }
+
         page.lines.retain(|line| self.seen.queried(line));
         self.printer.print(&page, output)?;
         self.printer.report_errors(output);
@@ -103,7 +108,8 @@ impl Follower {
         connect: &impl AsyncFn() -> anyhow::Result<Connection>,
         output: &mut Output,
     ) -> anyhow::Result<LogTail> {
-        let (mut attempt, mut reported) = (0_u32, String::new());
+        let mut attempt = 0_u32;
+        let mut reported = String::new();
         loop {
             tokio::time::sleep(pause(attempt, RandomState::new().hash_one(attempt))).await;
             let resume = async {
@@ -114,6 +120,7 @@ impl Follower {
                 self.print_stored(&conn, output).await?;
                 anyhow::Ok(tail)
             };
+
             let message = match resume.await {
                 Err(error) if is_passing(&error) => format!("{error:#}, retrying"),
                 result => return result,
@@ -121,7 +128,9 @@ impl Follower {
             if message != reported {
                 output.message(&message);
             }
-            (attempt, reported) = (attempt.saturating_add(1), message);
+
+            attempt = attempt.saturating_add(1);
+            reported = message;
         }
     }
 }

@@ -53,11 +53,13 @@ pub(super) async fn gaps(
         .partition(|it| it.0 == "node");
     labels.push(("job", vec![GAP_JOB.to_owned()]));
     let selector = LogSearch { labels, ..LogSearch::default() }.logql();
+
     // A gap is stored at its end, which may be after the range.
     let end = crate::command::range::aggregator_time(conn).await?.max(query.range.end);
     let range = query.range.start..end;
     let page =
         conn.logs(LogQuery { query: selector, range, limit: Some(ITEMS_MAX.into()), step: None }).await?;
+
     let may_affect = |gap: &LogGap| {
         let allows =
             |(name, values): &(&str, Vec<String>)| gap.stream.get(*name).is_none_or(|it| values.contains(it));
@@ -66,15 +68,18 @@ pub(super) async fn gaps(
     let mut gaps: Vec<LogGap> = page.lines.iter().filter_map(LogLine::gap).filter(may_affect).collect();
     let omitted = gaps.len().saturating_sub(query.limit.map_or(usize::MAX, |limit| limit as usize));
     gaps.drain(..omitted);
+
     let none = Text::plain(format!("No gaps {}.", describe(&query.range)));
     output.show(&GapList { gaps }, |list, marks| match &*list.gaps {
         [] => vec![none],
         gaps => draw_gaps(gaps, marks),
     })?;
+
     // The other warnings describe the listed gaps.
     for warning in page.warnings.iter().filter(|warning| warning.kind == LogWarningKind::ShardsOmitted) {
         output.message(&warning.text);
     }
+
     if omitted > 0 || page.is_incomplete {
         output.message("older gaps omitted: raise -n or add filters");
     }
@@ -103,6 +108,7 @@ fn draw_gaps(gaps: &[LogGap], marks: Marks) -> Vec<Text> {
         left("CAUSE"),
         left("STREAM"),
     ]);
+
     for gap in gaps {
         table.row([
             gap.start.to_string().into(),
@@ -113,6 +119,7 @@ fn draw_gaps(gaps: &[LogGap], marks: Marks) -> Vec<Text> {
             if gap.stream.is_empty() { "all".into() } else { series_name(&gap.stream).into() },
         ]);
     }
+
     let mut rows = table.lines(marks).into_iter();
     let heading = rows.next();
     let with_detail =

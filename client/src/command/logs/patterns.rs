@@ -29,6 +29,7 @@ pub(super) async fn run(
         Format::Csv if list.patterns.is_empty() => output.raw(CSV_HEADER)?,
         _ => output.show(&list, draw)?,
     }
+
     output.warn(&list.warnings);
     if list.patterns.is_empty() {
         report_empty("lines", args, &query, conn, output).await;
@@ -48,11 +49,13 @@ fn draw(list: &LogPatternList, marks: Marks) -> Vec<Text> {
         left("OVER TIME").extra(),
         left("PATTERN"),
     ]);
+
     for pattern in &list.patterns {
         let (style, level) = level_label(Level::from_word(&pattern.level).unwrap_or_default());
         let counts: Vec<Option<f64>> =
             pattern.counts.iter().map(|it| (*it > 0).then_some(*it as f64)).collect();
         let highest = pattern.counts.iter().copied().max().unwrap_or(0) as f64;
+
         // Without a trend there was nothing to compare with, which differs from no lines.
         let before =
             if pattern.trend.is_empty() { "-".to_owned() } else { pattern.previous_count.to_string() };
@@ -65,5 +68,6 @@ fn draw(list: &LogPatternList, marks: Marks) -> Vec<Text> {
             Text::plain(&pattern.pattern),
         ]);
     }
+
     if list.patterns.is_empty() { Vec::new() } else { table.lines(marks) }
 }

@@ -53,6 +53,7 @@ impl Printer {
             self.print_lines(&page.lines, output)?;
             self.is_empty = false;
         }
+
         for line in &page.lines {
             let field = |name| line.fields.get(name).or_else(|| line.labels.get(name));
             let Some(error) = field("__error__") else { continue };
@@ -62,9 +63,11 @@ impl Printer {
             }
             self.errors += 1;
         }
+
         if self.warnings.len() > WARNINGS_MAX {
             self.warnings.clear();
         }
+
         for warning in
             shorten_gaps(&page.warnings).iter().filter(|warning| self.warnings.insert((*warning).clone()))
         {
@@ -104,7 +107,8 @@ impl Printer {
 
     /// `2026-11-20T19:06:05.000Z ERROR n1 chat-app  text`. Further rows are indented, so none can pass for an entry.
     fn entry(&self, line: &LogLine, color: bool) -> String {
-        let ((style, level), [node_width, service_width]) = (level_label(line.level), self.widths);
+        let (style, level) = level_label(line.level);
+        let [node_width, service_width] = self.widths;
         let [node, service] =
             [line.node(), line.service()].map(|name| if name.is_empty() { "-" } else { name });
         let mut text = Text::new()
@@ -113,6 +117,7 @@ impl Printer {
             .with(Style::Bold, format!("{node:<node_width$} "))
             .with(Style::Dim, format!("{service:<service_width$}  "))
             .paint(color);
+
         for (index, row) in rows(&readable(line)).enumerate() {
             text += if index == 0 { "" } else { "    " };
             let mut done = 0;
@@ -125,6 +130,7 @@ impl Printer {
                 );
                 done = found.end();
             }
+
             text += &clean(&row[done..]);
             text.push('\n');
         }
@@ -142,6 +148,7 @@ pub(super) fn shorten_gaps(warnings: &[LogWarning]) -> Vec<String> {
             _ => others.push(warning.text.clone()),
         }
     }
+
     if let Some(summary) = gaps.first() {
         let more = if gaps.len() > 1 { ", and there are other gaps" } else { "" };
         others.push(format!("{summary}{more}; see `quorate logs --gaps`"));

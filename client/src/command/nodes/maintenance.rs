@@ -106,6 +106,7 @@ pub(super) async fn run(
         }
         (Switch::Off, false, None) => connect().await?.end_maintenance(&args.name, &args.reason).await?,
     }
+
     output.message(&args.done());
     Ok(SUCCESS)
 }
@@ -116,8 +117,8 @@ async fn reserve(
     output: &mut Output,
 ) -> anyhow::Result<u8> {
     let holder = args.holder.clone().unwrap_or_else(|| format!("{:016x}", RandomState::new().hash_one(0)));
-    let (by, mut attempts) =
-        (Reservation { node: &args.name, holder: &holder, reason: &args.reason }, Attempts::default());
+    let by = Reservation { node: &args.name, holder: &holder, reason: &args.reason };
+    let mut attempts = Attempts::default();
     let mut is_held = false;
     let attempt = async |conn: &Connection| {
         let (safety, held) = conn.reserve_node(by, args.lasts).await?;
@@ -126,11 +127,13 @@ async fn reserve(
     };
     let result = attempts.repeat(args, connect, attempt, output).await;
     if (is_held && !result.as_ref().is_ok_and(|it| it.safe)) || (attempts.is_in_doubt && result.is_err()) {
-        let (node, state) = (&args.name, if is_held { "is still" } else { "may be" });
+        let node = &args.name;
+        let state = if is_held { "is still" } else { "may be" };
         output.message(&format!(
             "node {node} {state} reserved; to release it: quorate nodes maintenance {node} off --holder {holder}"
         ));
     }
+
     let mut safety = result?;
     let headline = match safety.safe {
         true => format!("Safe to stop: {}, with holder {holder}", args.done()),
@@ -150,25 +153,32 @@ async fn release(
         holder: args.holder.as_deref().unwrap_or_default(),
         reason: &args.reason,
     };
-    let (mut attempts, mut is_released, mut other) = (Attempts::default(), false, None);
+
+    let mut attempts = Attempts::default();
+    let mut is_released = false;
+    let mut other = None;
     let attempt = async |conn: &Connection| {
         let release = conn.release_node(by, args.is_checked()).await?;
-        (is_released, other) = (release.is_released, release.other);
+        is_released = release.is_released;
+        other = release.other;
         Ok(release.safety)
     };
     let mut safety = attempts.repeat(args, connect, attempt, output).await?;
+
     let other = other.map(|other| format!("{} is in another caller's {other}", args.name));
     let headline = match other {
         // The next caller may have reserved the node after a release whose response was lost.
         Some(other) if attempts.is_in_doubt => format!("Released: {other}"),
         Some(other) => {
-            (safety.safe, safety.reasons) = (false, vec![other]);
+            safety.safe = false;
+            safety.reasons = vec![other];
             "Not released".to_owned()
         }
         None if !safety.safe => format!("Not released: {} is not back", args.name),
         None if is_released || attempts.is_in_doubt => format!("Released: {}", args.done()),
         None => format!("Nothing to release: {} is not in maintenance", args.name),
     };
+
     report(&safety, &headline, output)
 }
 
@@ -181,7 +191,8 @@ impl Attempts {
         mut attempt: impl AsyncFnMut(&Connection) -> Result<Safety, CallError>,
         output: &mut Output,
     ) -> anyhow::Result<Safety> {
-        let (began, mut shown) = (SystemClock.now().boot, String::new());
+        let began = SystemClock.now().boot;
+        let mut shown = String::new();
         loop {
             let result = self.once(connect, &mut attempt).await;
             let why = match &result {
@@ -189,16 +200,19 @@ impl Attempts {
                 Err(error) if is_passing(error) && args.wait => format!("{error:#}"),
                 _ => return result,
             };
+
             if let Some(limit) =
                 args.wait_timeout.filter(|limit| SystemClock.now().boot.since(began) >= *limit)
             {
                 output.message(&format!("gave up after {}", span(limit)));
                 return result;
             }
+
             if why != shown {
                 output.message(&format!("waiting: {why}"));
                 shown = why;
             }
+
             tokio::time::sleep(PAUSE).await;
         }
     }

@@ -64,8 +64,14 @@ pub(crate) fn show(result: &PromqlResult, output: &mut Output) -> std::io::Resul
         (Format::Csv, None) => output.show(&result.series, |_, _| Vec::new())?,
         _ => output.show(result, draw)?,
     }
-    result.warnings.iter().for_each(|warning| output.message(&format!("warning: {warning}")));
-    result.infos.iter().for_each(|info| output.message(&format!("info: {info}")));
+
+    for warning in &result.warnings {
+        output.message(&format!("warning: {warning}"));
+    }
+
+    for info in &result.infos {
+        output.message(&format!("info: {info}"));
+    }
     Ok(())
 }
 
@@ -109,7 +115,8 @@ fn sample_lists(all: &[PromqlSeries], marks: Marks) -> Vec<Text> {
 fn charts(all: &[PromqlSeries], PromqlRange { start, end, step_ms }: PromqlRange, marks: Marks) -> Vec<Text> {
     let series =
         all.iter().cloned().map(|PromqlSeries { labels, samples, .. }| RangeSeries { labels, samples });
-    let (series, (left_out, warnings, infos, gaps)) = (series.collect(), Default::default());
+    let series = series.collect();
+    let (left_out, warnings, infos, gaps) = Default::default();
     let resolution = "unknown";
     range::draw(
         &RangeResult { start, end, step_ms, resolution, series, left_out, warnings, infos, gaps },

@@ -50,15 +50,18 @@ pub(crate) fn summary(quorum: &ServiceQuorum, marks: Marks) -> Vec<Text> {
     if more > 0 {
         members.sort_by_key(|member| (member.name != quorum.leader, member.detail.is_empty()));
     }
+
     let mut table = Table::new(&[left(""), left(""), left(""), left("")]);
     for member in members.into_iter().take(MEMBERS_MAX) {
         let lag = lag(quorum, member).map(|lag| format!("lag {lag}")).unwrap_or_default();
         table.row([state(member, marks), Text::plain(&member.name), role(quorum, member), Text::plain(lag)]);
     }
+
     let mut lines: Vec<Text> = table.lines(marks).into_iter().skip(1).collect();
-    lines.extend(
-        (more > 0).then(|| Text::plain(format!("and {more} more: quorate quorum show {}", quorum.name))),
-    );
+    if more > 0 {
+        lines.push(Text::plain(format!("and {more} more: quorate quorum show {}", quorum.name)));
+    }
+
     lines.extend(remarks(quorum));
     let rest = lines.into_iter().map(|line| field("").then(line));
     std::iter::once(field("quorum").then(headline(quorum, marks))).chain(rest).collect()
@@ -75,6 +78,7 @@ pub(super) fn detail(quorum: &ServiceQuorum, marks: Marks) -> Vec<Text> {
         left("LAG"),
         left("VERSION").extra(),
     ]);
+
     for member in &quorum.members {
         table.row([
             Text::new().with(Style::Bold, &member.name),
@@ -86,6 +90,7 @@ pub(super) fn detail(quorum: &ServiceQuorum, marks: Marks) -> Vec<Text> {
             cell(&member.version),
         ]);
     }
+
     let mut lines = vec![headline(quorum, marks)];
     lines.extend(problems(quorum).map(|problem| Text::plain(format!("{} {problem}", marks.bullet()))));
     lines.extend(remarks(quorum));
@@ -112,6 +117,7 @@ pub(super) fn rows<'a>(list: &'a QuorumList, health: &'a HealthReport) -> Vec<Ro
             basis: "",
             origin: &check.origin,
         };
+
         let cluster = health
             .clusters
             .iter()
@@ -132,6 +138,7 @@ pub(super) fn rows<'a>(list: &'a QuorumList, health: &'a HealthReport) -> Vec<Ro
         }
         rows.push(row);
     }
+
     rows.sort_by_key(|row| row.name);
     rows
 }
@@ -140,6 +147,7 @@ pub(super) fn list(rows: &[Row<'_>], marks: Marks) -> Vec<Text> {
     if rows.is_empty() {
         return vec![Text::plain("No quorum checks. To add one: quorate quorum add KIND HOST")];
     }
+
     let mut table = Table::new(&[
         left("NAME"),
         left("KIND"),
@@ -149,6 +157,7 @@ pub(super) fn list(rows: &[Row<'_>], marks: Marks) -> Vec<Text> {
         left("BASIS"),
         left("ORIGIN").extra(),
     ]);
+
     for row in rows {
         table.row([
             Text::new().with(Style::Bold, row.name),

@@ -28,6 +28,7 @@ pub(crate) fn list(list: &ServiceList, marks: Marks) -> Vec<Text> {
     if list.services.is_empty() {
         return vec![Text::plain(NO_SERVICES)];
     }
+
     let mut table = Table::new(&[
         left("SERVICE"),
         left("STATUS"),
@@ -38,6 +39,7 @@ pub(crate) fn list(list: &ServiceList, marks: Marks) -> Vec<Text> {
         right("UP 30D").extra(),
         left("REASON"),
     ]);
+
     for service in WORST_FIRST.iter().flat_map(|(status, _)| with_status(list, status)) {
         let [day, week, month] = uptime_cells(service).map(Text::plain);
         table.row([
@@ -51,6 +53,7 @@ pub(crate) fn list(list: &ServiceList, marks: Marks) -> Vec<Text> {
             Text::plain(cause_first(&service.reason)),
         ]);
     }
+
     let mut lines = table.lines(marks);
     if list.services.iter().any(Service::has_partial_uptime) {
         let note = format!("{PARTIAL_NOTE}; `quorate services NAME` says since when");
@@ -109,7 +112,8 @@ pub(crate) fn seconds(seconds: f64) -> String {
 
 /// `services  ✖ 1 DOWN (web), ✔ 4 UP`, after an empty line; nothing without services.
 pub(crate) fn summary(list: &ServiceList, marks: Marks) -> Vec<Text> {
-    let (mut line, mut separator) = (Text::new().with(Style::Bold, "services"), "    ");
+    let mut line = Text::new().with(Style::Bold, "services");
+    let mut separator = "    ";
     for (status, style) in WORST_FIRST {
         let names: Vec<&str> = with_status(list, status).map(|service| &*service.name).collect();
         if names.is_empty() {
@@ -122,6 +126,7 @@ pub(crate) fn summary(list: &ServiceList, marks: Marks) -> Vec<Text> {
         }
         separator = ", ";
     }
+
     if list.services.is_empty() { Vec::new() } else { vec![Text::new(), line] }
 }
 
@@ -130,6 +135,7 @@ pub(crate) fn detail(detail: &ServiceDetail, history: Duration, marks: Marks) ->
     let ServiceDetail { service, timestamp: now, .. } = detail;
     let heading =
         Text::new().with(Style::Bold, format!("{}  ", service.name)).then(status(service.status, marks));
+
     let mut lines = vec![heading.with(Style::Dim, format!(" for {}", elapsed(*now, service.since)))];
     let uptimes = uptime_lines(service).into_iter().zip(["uptime", "", ""]).map(|(text, name)| (name, text));
     let labels: Vec<String> = service.labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
@@ -142,15 +148,19 @@ pub(crate) fn detail(detail: &ServiceDetail, history: Duration, marks: Marks) ->
     let fields = [("why", service.reason.clone())].into_iter().chain(uptimes).chain(fields);
     let fields = fields.filter(|(_, text)| !text.is_empty());
     lines.extend(fields.map(|(name, text)| field(name).with(Style::Plain, text)));
+
     if !detail.results.is_empty() {
         lines.push(Text::new());
         lines.extend(results(detail, marks));
     }
+
     if let Some((end, first)) = now.zip(detail.history.first()) {
         let points: Vec<_> = detail.history.iter().map(|it| (it.timestamp, it.seconds * 1000.0)).collect();
-        let (start, width) = (first.timestamp, marks.width.unwrap_or(CHART_WIDTH));
+        let start = first.timestamp;
+        let width = marks.width.unwrap_or(CHART_WIDTH);
         let frame =
             Frame { start, end, step: detail.step, width, height: CHART_HEIGHT, unicode: marks.unicode };
+
         let title = match start > end.before(history).after(detail.step * 2) {
             true => {
                 format!("Response time in ms since {start}; no earlier data in the last {}", span(history))
@@ -198,6 +208,7 @@ pub(crate) fn results(detail: &ServiceDetail, marks: Marks) -> Vec<Text> {
         right("AGE").extra(),
         left("REASON"),
     ]);
+
     for result in &detail.results {
         table.row([
             Text::plain(&result.location),

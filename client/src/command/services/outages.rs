@@ -81,7 +81,8 @@ pub(super) fn csv_rows(
     let listed = list.downtimes().into_iter().filter(move |(_, is_planned)| with_planned || !*is_planned);
     listed.map(move |(outage, is_planned)| {
         let mut row = service.map_or_else(|| json!({}), |name| json!({"service": name}));
-        (row["start"], row["end"]) = (json!(outage.start), json!(outage.end));
+        row["start"] = json!(outage.start);
+        row["end"] = json!(outage.end);
         row["down_seconds"] = json!(outage.down_seconds);
         if with_planned {
             row["planned"] = json!(is_planned);
@@ -101,6 +102,7 @@ pub(super) fn draw(list: &OutageList, rows_max: usize, marks: Marks) -> Vec<Text
         lines
             .push(Text::plain(format!("Down in maintenance windows: {}", seconds(list.maintenance_seconds))));
     }
+
     let shown = &list.outages[list.outages.len().saturating_sub(rows_max)..];
     let mut table = Table::new(&[left("START"), left("END"), right("DOWN FOR")]);
     for outage in shown {
@@ -112,10 +114,12 @@ pub(super) fn draw(list: &OutageList, rows_max: usize, marks: Marks) -> Vec<Text
             Text::plain(seconds(outage.down_seconds)),
         ]);
     }
+
     if total > 0 {
         lines.push(Text::new());
         lines.extend(table.lines(marks));
     }
+
     if total > shown.len() as u64 {
         let note = format!("{} left out", count(total - shown.len() as u64, "older outage"));
         let fix =

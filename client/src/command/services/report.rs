@@ -32,18 +32,23 @@ pub(crate) struct Args {
 
 /// Shows the report. A service that is unknown or unreadable is left out with a message, and makes the exit code 1.
 pub(super) async fn run(args: Args, conn: &Connection, output: &mut Output) -> anyhow::Result<u8> {
-    let ((start, end), mut names) = (args.period.resolve(conn).await?, args.names);
+    let (start, end) = args.period.resolve(conn).await?;
+    let mut names = args.names;
     anyhow::ensure!(start < end, "the period must start before its end");
+
     if names.is_empty() {
         names = conn.services(false).await?.services.into_iter().map(|service| service.name).collect();
     }
-    let (lists, mut warnings) = (read(&names, (start, end), conn, output).await?, Vec::new());
+
+    let lists = read(&names, (start, end), conn, output).await?;
+    let mut warnings = Vec::new();
     for list in &lists {
         warnings.extend(list.warnings.iter().cloned());
         if list.left_out > 0 {
             warnings.push(format!("{} older outages of {} are not listed", list.left_out, list.service));
         }
     }
+
     match output.format() {
         Format::Csv if args.outages => {
             let rows =
@@ -64,6 +69,7 @@ pub(super) async fn run(args: Args, conn: &Connection, output: &mut Output) -> a
             }
         })?,
     }
+
     warnings.sort();
     warnings.dedup();
     output.warn(&warnings);
@@ -76,7 +82,8 @@ async fn read(
     conn: &Connection,
     output: &mut Output,
 ) -> anyhow::Result<Vec<OutageList>> {
-    let (mut lists, mut failures) = (Vec::new(), 0);
+    let mut lists = Vec::new();
+    let mut failures = 0;
     for name in names {
         let result = conn.outages(name, start, end).await;
         failures = if matches!(&result, Err(error) if error.is_passing()) { failures + 1 } else { 0 };
@@ -123,6 +130,7 @@ fn draw(lists: &[OutageList], with_outages: bool, marks: Marks) -> Vec<Text> {
             .collect::<Vec<_>>()
             .join(&Text::new());
     }
+
     let mut table = Table::new(&[
         left("SERVICE"),
         right("OUTAGES"),
@@ -130,6 +138,7 @@ fn draw(lists: &[OutageList], with_outages: bool, marks: Marks) -> Vec<Text> {
         right("MAINTENANCE"),
         left("UPTIME"),
     ]);
+
     for list in lists {
         // The downtime has a column of its own.
         let share = list.uptime.map(|it| uptime(&crate::view::Uptime { down_seconds: 0.0, ..it }, ""));
@@ -141,6 +150,7 @@ fn draw(lists: &[OutageList], with_outages: bool, marks: Marks) -> Vec<Text> {
             Text::plain(share.as_deref().map_or("not observed", str::trim_end)),
         ]);
     }
+
     let heading = Text::new().with(Style::Bold, format!("Uptime from {} to {}", first.from, first.to));
     [vec![heading, Text::new()], table.lines(marks)].concat()
 }

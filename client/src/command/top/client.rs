@@ -23,18 +23,21 @@ pub(crate) enum LinkEvent {
 
 /// Connects and reconnects until an error is permanent, and returns that error.
 pub(crate) async fn follow(target: &Targets, events: Sender<LinkEvent>) -> anyhow::Error {
-    let (mut was_open, mut attempt) = (false, 0);
+    let mut was_open = false;
+    let mut attempt = 0;
     loop {
         let session = async {
             let conn = Connection::open_any(target).await?;
             let mut watch = conn.watch("").await?;
-            (was_open, attempt) = (true, 0);
+            was_open = true;
+            attempt = 0;
             events.send(LinkEvent::Opened(conn)).await.ok();
             while let Some(event) = watch.next().await? {
                 events.send(LinkEvent::Message(event)).await.ok();
             }
             anyhow::Ok(())
         };
+
         let reason = match session.await {
             Ok(()) => "the aggregator closed the connection".to_owned(),
             Err(error) if !was_open && is_wrong_protocol(&error) => {

@@ -43,27 +43,33 @@ pub(crate) fn draw(frame: &mut Frame, state: &State, theme: &Theme) -> (usize, u
         canvas.message(area, &format!("The terminal is too small: {sizes} Enlarge it, or press q to quit."));
         return (state.ui.scroll, 0);
     }
+
     let banners = header::banners(state, theme);
     let heights = [3, banners.len() as u16].map(Constraint::Length);
     let [top, middle, body, bottom] =
         Layout::vertical([heights[0], heights[1], Constraint::Fill(1), Constraint::Length(1)]).areas(area);
     header::draw(canvas, top, state);
+
     for (row, banner) in middle.rows().zip(&banners) {
         canvas.bar(row, banner);
     }
+
     let page = match (state.ui.overlay, state.view) {
         (Some(Overlay::Help), _) => Some(("Help", help::lines(state))),
         (Some(Overlay::Detail), View::Alerts) => Some(("Alert", alerts::detail(state, theme))),
         (Some(Overlay::Detail), _) => Some(("Service", services::page(state, theme, body))),
         (None, _) => None,
     };
+
     let measured = match page {
         Some((title, lines)) => (canvas.page(body, title, &lines, state.ui.scroll), 0),
         None => (0, view(canvas, body, state)),
     };
+
     if state.outage().is_some() {
         canvas.fade(body);
     }
+
     footer::draw(canvas, bottom, state);
     measured
 }

@@ -42,16 +42,23 @@ pub(crate) async fn run(mut state: State, target: &Targets, theme: &Theme) -> an
     let [terminate, hangup, interrupt, quit, resume] =
         [Signal::TERM, Signal::HUP, Signal::INT, Signal::QUIT, Signal::CONT]
             .map(|it| signal(SignalKind::from_raw(it.as_raw())));
-    let (mut terminate, mut hangup, mut interrupt, mut quit, mut resume) =
-        (terminate?, hangup?, interrupt?, quit?, resume?);
+    let mut terminate = terminate?;
+    let mut hangup = hangup?;
+    let mut interrupt = interrupt?;
+    let mut quit = quit?;
+    let mut resume = resume?;
+
     let mut screen = Screen::open().context("failed to set up the terminal")?;
     let mut keys = terminal::events()?;
     let (sender, mut link) = mpsc::channel(LINK_EVENTS_MAX);
     let mut connection = pin!(client::follow(target, sender));
     let mut ticks = interval(tick_period(state.options.refresh));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-    let (mut calls, mut frame_due) = (Calls::default(), pin!(sleep(FRAME_DELAY)));
-    let (mut is_dirty, mut has_drawn) = (false, false);
+
+    let mut calls = Calls::default();
+    let mut frame_due = pin!(sleep(FRAME_DELAY));
+    let mut is_dirty = false;
+    let mut has_drawn = false;
     while !state.should_quit {
         // No input means that only the screen needs attention.
         let input = tokio::select! {
@@ -77,12 +84,17 @@ pub(crate) async fn run(mut state: State, target: &Targets, theme: &Theme) -> an
             _ = ticks.tick() => Some(Input::Tick),
             () = &mut frame_due, if is_dirty => None,
         };
+
         let is_key = matches!(input, Some(Input::Key(_)));
         let is_urgent = input.is_none() || is_key && keys.is_empty();
+
         if let Some(input) = input {
-            state.update(input, SystemClock.now()).into_iter().for_each(|request| calls.start(request));
+            for request in state.update(input, SystemClock.now()) {
+                calls.start(request);
+            }
             calls.update_feed(&state);
         }
+
         if is_urgent {
             is_dirty = false;
             if has_drawn || is_key || state.is_ready() {
@@ -126,6 +138,7 @@ impl Calls {
         };
         let (call, handle) = abortable(call.boxed_local());
         self.running.push(call);
+
         if slot != Slot::Action
             && let Some(replaced) = self.by_slot.insert(slot, handle)
         {

@@ -33,7 +33,8 @@ pub(crate) struct FeedTask {
 impl FeedTask {
     /// `now` is the aggregator's time.
     pub(crate) fn start(conn: Connection, feed: Feed, now: Stamp) -> FeedTask {
-        let ((sender, events), mut task) = (mpsc::channel(1), JoinSet::new());
+        let (sender, events) = mpsc::channel(1);
+        let mut task = JoinSet::new();
         task.spawn(run(conn, feed.clone(), now, sender));
         FeedTask { feed, events, _task: task }
     }
@@ -67,14 +68,17 @@ async fn fetch(
     events: &Sender<FeedEvent>,
 ) -> Result<(), CallError> {
     let start = feed.at.unwrap_or(now).before(feed.range);
+
     // The time shown is a whole second, and includes its lines.
     let end = feed.at.map_or(now.after(CLOCK_SKEW_MAX), |at| at.after(Duration::from_secs(1)));
     let tail = if feed.at.is_none() { Some(conn.tail_logs(&feed.query, start).await?) } else { None };
     let query =
         LogQuery { query: feed.query.clone(), range: start..end, limit: Some(PAGE_LINES), step: None };
-    let (mut stored, mut seen) = (conn.logs(query).await?, Seen::new(start, SEEN_LINES_MAX));
+    let mut stored = conn.logs(query).await?;
+    let mut seen = Seen::new(start, SEEN_LINES_MAX);
     stored.lines.retain(|line| seen.queried(line));
     events.send(FeedEvent::Stored(stored)).await.ok();
+
     let Some(mut tail) = tail else { return Ok(()) };
     while let Some(mut batch) = next_batch(&mut tail).await? {
         batch.lines.retain(|line| seen.tailed(line));

@@ -90,7 +90,8 @@ impl State {
     }
 
     fn view_command(&mut self, code: KeyCode) {
-        let (metrics, orders) = (self.options.metrics.len(), sort_orders(self.view).len());
+        let metrics = self.options.metrics.len();
+        let orders = sort_orders(self.view).len();
         match (self.view, code) {
             (View::Dashboard, KeyCode::Right | KeyCode::Char('l')) => {
                 self.ui.metric = (self.ui.metric + 1) % metrics
@@ -129,11 +130,14 @@ impl State {
             }
             (_, KeyCode::Char('s')) if orders > 0 => {
                 let list = self.list_mut();
-                (list.sort, list.is_reversed, list.selected) = ((list.sort + 1) % orders, false, None);
+                list.sort = (list.sort + 1) % orders;
+                list.is_reversed = false;
+                list.selected = None;
             }
             (_, KeyCode::Char('S')) if orders > 0 => {
                 let list = self.list_mut();
-                (list.is_reversed, list.selected) = (!list.is_reversed, None);
+                list.is_reversed = !list.is_reversed;
+                list.selected = None;
             }
             _ => {}
         }
@@ -153,10 +157,13 @@ impl State {
     fn show(&mut self, view: View) {
         // Data that is only fetched for one view is old by the time the user returns.
         if view != self.view && self.outage().is_none() {
-            (self.processes, self.service) = (None, None);
+            self.processes = None;
+            self.service = None;
             self.sent.retain(|slot, _| !matches!(slot, Slot::Processes | Slot::Service));
         }
-        (self.view, self.ui.overlay, self.ui.log_end) = (view, None, None);
+        self.view = view;
+        self.ui.overlay = None;
+        self.ui.log_end = None;
     }
 
     fn toggle(&mut self, overlay: Overlay) {
@@ -218,7 +225,8 @@ impl State {
         if let Some(refusal) = self.refusal(action) {
             self.notify(refusal, true);
         } else if let Some(alert) = self.selected_alert() {
-            let (id, title) = (alert.id.clone(), format!("{} on {}", alert.name, alert.subject()));
+            let id = alert.id.clone();
+            let title = format!("{} on {}", alert.name, alert.subject());
             self.ask(Purpose::Act { action, id, title }, String::new());
         }
     }
@@ -237,9 +245,11 @@ impl State {
             Key::Plain(KeyCode::Char(c)) if prompt.text.len() < PROMPT_BYTES_MAX => prompt.text.push(c),
             _ => {}
         }
+
         if prompt.purpose == Purpose::Search {
             self.list_mut().filter.clone_from(&prompt.text);
         }
+
         self.ui.prompt = Some(prompt).filter(|_| key != Key::Plain(KeyCode::Esc));
         None
     }
@@ -264,6 +274,7 @@ impl State {
                 return Some(Request { slot: Slot::Action, scope: Scope::default(), call });
             }
         };
+
         // Keep what was typed.
         self.ui.prompt = Some(prompt);
         self.notify(error, true);

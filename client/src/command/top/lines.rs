@@ -65,16 +65,20 @@ impl Lines {
             FeedEvent::New(page) => page,
             FeedEvent::Stored(page) => {
                 self.entries.clear();
-                (self.is_loaded, self.has_older, self.error, self.warning) =
-                    (true, page.is_incomplete, None, None);
+                self.is_loaded = true;
+                self.has_older = page.is_incomplete;
+                self.error = None;
+                self.warning = None;
                 page
             }
         };
+
         // A late line before the first entry would hide the stored lines between them.
         let first = self.oldest().filter(|_| self.has_older);
         for line in page.lines.iter().filter(|line| Some(line.timestamp) >= first) {
             self.insert(FIRST_NUMBER + self.added, line);
         }
+
         self.warning = page.warnings.pop().map(|warning| warning.text).or(self.warning.take());
         while self.entries.len() > LINES_MAX {
             self.entries.pop_first();
@@ -101,7 +105,9 @@ impl Lines {
     /// Adds the result of [`Lines::older_query`]. The newest entries make room; they return when following resumes.
     pub(crate) fn prepend(&mut self, page: &LogPage) {
         let older = page.lines.iter().rev().skip(self.count_oldest());
-        older.for_each(|line| self.insert(FIRST_NUMBER - 1 - self.added, line));
+        for line in older {
+            self.insert(FIRST_NUMBER - 1 - self.added, line);
+        }
         self.has_older = page.is_incomplete;
         while self.entries.len() > LINES_MAX {
             self.entries.pop_last();
@@ -129,7 +135,10 @@ impl Lines {
 fn flatten(line: &LogLine) -> Option<String> {
     let fields: Map<String, Value> =
         serde_json::from_str(&line.line).ok().filter(|_| line.gap().is_none())?;
-    let (mut message, mut pairs, mut blocks) = (String::new(), String::new(), String::new());
+
+    let mut message = String::new();
+    let mut pairs = String::new();
+    let mut blocks = String::new();
     for (name, value) in &fields {
         match (name.as_str(), value.as_str()) {
             ("timestamp" | "@timestamp" | "time" | "ts", _) => {}
@@ -141,5 +150,6 @@ fn flatten(line: &LogLine) -> Option<String> {
             _ => pairs += &format!(" {name}={value}"),
         }
     }
+
     Some(format!("{message}{pairs}{blocks}").trim_start().to_owned()).filter(|text| !text.is_empty())
 }

@@ -58,12 +58,14 @@ impl Log {
             Some(Severity::Warning) => Level::Warn,
             Some(Severity::Info) | None => Level::Info,
         };
+
         let mut add = |at: Option<Stamp>, level, change: &str, detail: &str| {
             let separator = if detail.is_empty() { "" } else { ": " };
             let text = format!("alert {} on {} {change}{separator}{detail}", alert.name, alert.subject());
             at.inspect(|at| self.add((*at, format!("{} {change}", alert.id)), level, &text));
         };
         add(alert.fired, level, "firing", alert.summary());
+
         if let Some(ack) = &alert.ack {
             add(
                 ack.timestamp,
@@ -72,6 +74,7 @@ impl Log {
                 &ack.ack_message,
             );
         }
+
         add(alert.resolved, Level::Info, "resolved", "");
     }
 

@@ -16,12 +16,14 @@ const LABEL_WORDS: [(&str, &str); 4] =
 impl State {
     /// The search of the logs view. The dashboard's panel shows all lines.
     pub(crate) fn log_search(&self) -> LogSearch {
-        let (input, level) = (self.ui.log_search.trim(), self.ui.level_min);
+        let input = self.ui.log_search.trim();
+        let level = self.ui.level_min;
         if self.view != View::Logs {
             return LogSearch::default();
         } else if Kind::of(input) != Kind::Text {
             return LogSearch { input: input.to_owned(), level, ..LogSearch::default() };
         }
+
         let labels = LABEL_WORDS.iter().map(|(_, label)| (*label, Vec::new())).collect();
         let mut search = LogSearch { labels, level, ..LogSearch::default() };
         for word in input.split_whitespace() {
@@ -39,6 +41,7 @@ impl State {
         if self.ui.prompt.is_none() {
             self.ui.log_search.clone_from(&self.ui.lists[View::Logs as usize].filter);
         }
+
         let search = self.log_search();
         let feed = Feed {
             query: search.logql(),
@@ -49,7 +52,8 @@ impl State {
         if (&feed.query, feed.at) == (&self.lines.feed.query, self.lines.feed.at) {
             self.lines.feed = feed;
         } else {
-            (self.lines, self.ui.log_end) = (Lines::new(feed), None);
+            self.lines = Lines::new(feed);
+            self.ui.log_end = None;
             if search.kind() == Kind::Metric {
                 self.lines.error =
                     Some("top shows only lines; run a metric query with `quorate logs`".to_owned());
@@ -114,7 +118,9 @@ impl State {
             }
             _ => (self.node.as_ref().map(|name| format!("node={name}")).unwrap_or_default(), None),
         };
-        (self.ui.lists[View::Logs as usize].filter, self.ui.level_min) = (search, Level::Unknown);
+        self.ui.lists[View::Logs as usize].filter = search;
+        self.ui.level_min = Level::Unknown;
+
         if resolved.is_some() {
             self.set_time(resolved);
         }

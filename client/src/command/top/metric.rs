@@ -90,7 +90,8 @@ pub(crate) fn all(settings: &Settings) -> Vec<Metric> {
         let old = index.map_or(&own, |index| &metrics[index]).clone();
         own.unit = row.unit.clone().unwrap_or(old.unit);
         own.threshold = row.threshold.or(old.threshold);
-        (own.hint, own.is_built_in) = ("the query returns nothing", false);
+        own.hint = "the query returns nothing";
+        own.is_built_in = false;
         match index {
             Some(index) => metrics[index] = own,
             None => metrics.push(own),
@@ -144,6 +145,7 @@ fn host(settings: &Settings) -> Vec<Metric> {
     let memory = format!("clamp_min(max by (node) (100 * (1 - {available} / {total})), 0)");
     let [avail, size, free] =
         ["avail", "size", "free"].map(|it| format!("node_filesystem_{it}_bytes{{{NODE}}}"));
+
     let disk = format!(
         "max by (node) (100 * (1 - {avail} / ({size} - {free} + {avail})) \
          unless node_filesystem_readonly{{{NODE}}} == 1)"
@@ -172,6 +174,7 @@ fn application(settings: &Settings) -> Vec<Metric> {
     let rates = |series: String| format!("rate({series}[1m]) or {}", latest_rate(&series));
     let rate =
         |name: &str, filter: &str| format!("sum by (node) ({})", rates(format!("{name}{{{NODE}{filter}}}")));
+
     let detail = |name: &str| format!(r#"quorate_component_detail{{{NODE},detail=~"{name}"}}"#);
     let p95 = |name: &str| {
         let buckets = rates(format!("{name}_bucket{{{NODE}}}"));
@@ -183,6 +186,7 @@ fn application(settings: &Settings) -> Vec<Metric> {
         format!("1000 * max by (node) (quorate_operation_latency_seconds{{{NODE}}})"),
         format!("max by (node) ({})", detail("response_time_ms")),
     ];
+
     let active = |what: &str| {
         let reported = detail(&format!("{what}|active_{what}"));
         format!("{} or sum by (node) ({reported})", sum(&format!("active_{what}")))
@@ -190,15 +194,19 @@ fn application(settings: &Settings) -> Vec<Metric> {
     let connections = format!("{} or {}", active("connections"), sum(catalog::NETSTAT_TCP_CURR_ESTAB.name));
     let requests = format!("{OTEL}_count");
     let counters = ["messages_total", catalog::OPERATIONS.name, "http_requests_total", &requests];
+
     let errors = |name: &str, label: &str| {
-        let (failed, all) = (rate(name, &format!(r#",{label}=~"5..""#)), rate(name, ""));
+        let failed = rate(name, &format!(r#",{label}=~"5..""#));
+        let all = rate(name, "");
         format!("100 * ({failed} or 0 * {all}) / ({all} > 0)")
     };
+
     let errors = [
         errors("http_requests_total", "status") + " > 0",
         errors("http_requests_total", "code"),
         errors(&requests, "http_response_status_code"),
     ];
+
     let hinted = |hint, metric| Metric { hint, ..metric };
     let rates = counters.map(|name| rate(name, "")).join(" or ");
     vec![
@@ -273,7 +281,8 @@ impl History {
     pub(crate) fn merge(&mut self, start: Stamp, end: Stamp, points: impl Iterator<Item = (Stamp, f64)>) {
         self.points.retain(|(at, _)| (end.before(WINDOW)..start).contains(at));
         self.points.extend(points.filter(|(_, value)| value.is_finite()));
-        (self.until, self.is_complete) = (Some(end), true);
+        self.until = Some(end);
+        self.is_complete = true;
     }
 
     /// The value at the end of the last query. An older point is not a current value.
@@ -289,17 +298,21 @@ impl History {
             let (sum, count) = points.fold((0.0, 0.0), |(sum, count), (_, value)| (sum + value, count + 1.0));
             (count > 0.0).then(|| sum / count)
         };
-        let (recent, earlier) = (mean(0..10)?, mean(10..60)?);
+        let recent = mean(0..10)?;
+        let earlier = mean(10..60)?;
+
         // After a burst, the mean would point away from the value that is shown.
         if (self.value()? - earlier) * (recent - earlier) < 0.0 {
             return Some(Trend::Flat);
         }
+
         let scale = match unit {
             // A change from 1 % to 1.5 % is noise.
             Unit::Percent => earlier.abs().max(20.0),
             Unit::Total if recent > earlier => return Some(Trend::Rising),
             _ => earlier.abs().max(f64::MIN_POSITIVE),
         };
+
         Some(match (recent - earlier) / scale {
             0.5.. => Trend::Up,
             0.1.. => Trend::Rising,

@@ -44,7 +44,9 @@ pub(crate) fn snapshot_call(at: Stamp) -> Call {
 
 /// Fills a snapshot from the result of [`snapshot_call`].
 pub(crate) fn fill(snapshot: &mut Snapshot, result: &PromqlResult) {
-    let (mut nodes, mut clusters, mut services) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    let mut nodes = BTreeMap::new();
+    let mut clusters = BTreeMap::new();
+    let mut services = BTreeMap::new();
     for series in &result.series {
         let Some(value) = series.sample.map(|sample| sample.value.0) else { continue };
         let name = label(series, "__name__");
@@ -60,7 +62,10 @@ pub(crate) fn fill(snapshot: &mut Snapshot, result: &PromqlResult) {
             set_cluster(clusters.entry(key("cluster")).or_insert_with(|| new_cluster(series)), series, value);
         }
     }
-    (snapshot.nodes, snapshot.clusters, snapshot.services) = (nodes, clusters, Some(services));
+
+    snapshot.nodes = nodes;
+    snapshot.clusters = clusters;
+    snapshot.services = Some(services);
     snapshot.is_loaded = true;
 }
 
@@ -113,7 +118,8 @@ pub(crate) fn processes_call(node: &str, at: Stamp) -> Call {
 pub(crate) fn processes(result: &PromqlResult) -> Vec<Process> {
     let mut groups: BTreeMap<&str, Process> = BTreeMap::new();
     for series in &result.series {
-        let (name, value) = (label(series, "groupname"), series.sample.map_or(0.0, |sample| sample.value.0));
+        let name = label(series, "groupname");
+        let value = series.sample.map_or(0.0, |sample| sample.value.0);
         let group =
             groups.entry(name).or_insert_with(|| Process { name: name.to_owned(), ..Process::default() });
         match label(series, "field") {
@@ -123,6 +129,7 @@ pub(crate) fn processes(result: &PromqlResult) -> Vec<Process> {
             _ => group.threads = value as u32,
         }
     }
+
     groups.into_values().collect()
 }
 
@@ -149,6 +156,7 @@ fn new_node(series: &PromqlSeries) -> Node {
     const NOT_OWN: [&str; 8] = ["__name__", "node", "cluster", "zone", "health", "state", "job", "instance"];
     let mut labels = series.labels.clone();
     labels.retain(|name, _| !NOT_OWN.contains(&name.as_str()));
+
     Node {
         name: label(series, "node").to_owned(),
         cluster: label(series, "cluster").to_owned(),
@@ -176,10 +184,13 @@ fn new_node(series: &PromqlSeries) -> Node {
 fn set_node(node: &mut Node, series: &PromqlSeries, value: f64) {
     match (label(series, "__name__"), value > 0.0) {
         (NODE_HEALTH, true) => node.health = label(series, "health").parse().unwrap_or(node.health),
-        (NODE_LEFT, true) => (node.liveness, node.liveness_detail) = (Liveness::Left, Liveness::Left),
+        (NODE_LEFT, true) => {
+            node.liveness = Liveness::Left;
+            node.liveness_detail = Liveness::Left;
+        }
         (NODE_DOWN_INFO, true) => {
-            (node.liveness, node.liveness_detail) =
-                (Liveness::Down, label(series, "state").parse().unwrap_or(Liveness::Down));
+            node.liveness = Liveness::Down;
+            node.liveness_detail = label(series, "state").parse().unwrap_or(Liveness::Down);
         }
         // The other series are more specific, in whichever order they arrive.
         (NODE_UP, is_up) if node.liveness == Liveness::Unknown => {
@@ -214,7 +225,8 @@ fn new_cluster(series: &PromqlSeries) -> ClusterHealth {
 }
 
 fn set_cluster(cluster: &mut ClusterHealth, series: &PromqlSeries, value: f64) {
-    let (count, status) = (value as u32, label(series, "status").parse().unwrap_or(QuorumStatus::Unknown));
+    let count = value as u32;
+    let status = label(series, "status").parse().unwrap_or(QuorumStatus::Unknown);
     let Some(quorum) = &mut cluster.quorum else { return };
     match label(series, "__name__") {
         CLUSTER_HEALTH if count > 0 => {

@@ -18,7 +18,8 @@ const RESOLVED_MAX: usize = 500;
 
 impl State {
     pub(crate) fn connected(&mut self) {
-        (self.link.is_open, self.link.lacks_causes) = (true, false);
+        self.link.is_open = true;
+        self.link.lacks_causes = false;
         self.sent.clear();
         self.reload();
     }
@@ -27,7 +28,8 @@ impl State {
         if self.link.error.is_none() && self.live.is_loaded {
             self.live.log.note(self.clock(), Level::Error, format!("aggregator unreachable: {error}"));
         }
-        (self.link.is_open, self.link.error) = (false, Some(error));
+        self.link.is_open = false;
+        self.link.error = Some(error);
     }
 
     pub(crate) fn watched(&mut self, event: WatchEvent) {
@@ -62,14 +64,17 @@ impl State {
         if request.slot == Slot::Action {
             return self.acted(result);
         }
+
         let is_wanted = self.scope(request.slot).as_ref() == Some(&request.scope);
         let Some(sent) = self.sent.get_mut(&request.slot).filter(|sent| sent.scope == request.scope) else {
             return;
         };
+
         if !is_wanted {
             self.sent.remove(&request.slot);
             return;
         }
+
         sent.finish(request.slot, result.as_ref().err().cloned(), self.now.boot);
         match (result, request.slot) {
             (Ok(response), _) => self.store(request, response),
@@ -95,7 +100,10 @@ impl State {
             Response::Services(list) => self.set_services(list),
             Response::Service(detail) => self.service = Some(detail),
             Response::Alert(detail) => self.alert = Some(detail),
-            Response::Cause(ranking) => (self.link.lacks_causes, self.ranking) = (ranking.is_none(), ranking),
+            Response::Cause(ranking) => {
+                self.link.lacks_causes = ranking.is_none();
+                self.ranking = ranking;
+            }
             Response::Alerts(list) => self.add_alert_history(list),
             Response::Silences(list) => self.silences = ActiveSilences::new(&list.silences),
             Response::Logs(page) => self.lines.prepend(&page),
@@ -138,6 +146,7 @@ impl State {
             }
             return;
         }
+
         for row in rows {
             let samples = of_row(result, *row, rows).take(1).flat_map(|series| &series.samples);
             self.histories[*row].merge(
@@ -163,21 +172,26 @@ impl State {
     fn replace_nodes(&mut self, full: FullState) {
         let now = self.clock();
         let live = &mut self.live;
+
         // Transitions were missed, so the log gets the differences.
         for node in &full.nodes {
             if let Some(old) = live.nodes.get(&node.name).filter(|old| old.liveness != node.liveness) {
-                let (from, to) = (old.liveness.as_str(), node.liveness.as_str());
+                let from = old.liveness.as_str();
+                let to = node.liveness.as_str();
                 live.log.change(now, &format!("node {}", node.name), from, to, &node.reasons.join("; "));
             }
         }
+
         for cluster in &full.clusters {
             if let Some(old) =
                 live.clusters.get(&cluster.cluster).filter(|old| old.quorum_status != cluster.quorum_status)
             {
-                let (from, to) = (old.quorum_status.as_str(), cluster.quorum_status.as_str());
+                let from = old.quorum_status.as_str();
+                let to = cluster.quorum_status.as_str();
                 live.log.change(now, &format!("quorum {}", cluster.cluster), from, to, "");
             }
         }
+
         live.nodes = full.nodes.into_iter().map(|node| (node.name.clone(), node)).collect();
         live.clusters = full.clusters.into_iter().map(|cluster| (cluster.cluster.clone(), cluster)).collect();
         live.is_loaded = true;
@@ -191,12 +205,15 @@ impl State {
             let subject = format!("{} {}", step.kind, step.subject);
             live.log.change(step.at.unwrap_or(now), &subject, &step.from, &step.to, &step.reason);
         }
+
         live.clusters.extend(changes.clusters.into_iter().map(|cluster| (cluster.cluster.clone(), cluster)));
         live.nodes.extend(changes.nodes.into_iter().map(|node| (node.name.clone(), node)));
+
         for name in &changes.removed_nodes {
             live.nodes.remove(name);
             live.log.note(now, Level::Info, format!("node {name} was removed"));
         }
+
         live.clusters.retain(|name, _| live.nodes.values().any(|node| node.cluster == *name));
     }
 
@@ -220,12 +237,18 @@ impl State {
             let resolved = list.alerts.into_iter().filter(|alert| alert.state == Some(AlertState::Resolved));
             return self.add_alerts(resolved.collect());
         };
+
         // An alert that has been firing for long may be older than the fetched ones.
         let all = self.live.alerts.values().cloned().chain(list.alerts);
         let then: BTreeMap<_, _> =
             all.filter_map(|it| it.rewound_to(at)).map(|it| (it.id.clone(), it)).collect();
-        then.values().for_each(|alert| self.past.log.alert(alert));
-        (self.past.alerts, self.past.are_alerts_loaded, self.past.has_more_alerts) = (then, true, list.more);
+        for alert in then.values() {
+            self.past.log.alert(alert);
+        }
+
+        self.past.alerts = then;
+        self.past.are_alerts_loaded = true;
+        self.past.has_more_alerts = list.more;
     }
 
     fn add_alerts(&mut self, alerts: Vec<Alert>) {
@@ -262,6 +285,7 @@ fn of_row<'a>(
     row: usize,
     rows: &[usize],
 ) -> impl Iterator<Item = &'a PromqlSeries> + use<'a> {
-    let (is_alone, label) = (rows.len() == 1, row.to_string());
+    let is_alone = rows.len() == 1;
+    let label = row.to_string();
     result.series.iter().filter(move |series| is_alone || series.labels.get(ROW_LABEL) == Some(&label))
 }

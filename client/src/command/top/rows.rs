@@ -102,11 +102,14 @@ impl State {
         let mut nodes = self.matching_nodes(View::Dashboard);
         let clusters: BTreeMap<&str, usize> =
             self.clusters().iter().map(|it| it.cluster.as_str()).zip(0..).collect();
-        let (mut zones, firing) = (BTreeMap::new(), self.firing());
+
+        let mut zones = BTreeMap::new();
+        let firing = self.firing();
         for node in &nodes {
             let worst = zones.entry((&node.cluster, &node.zone)).or_insert(u8::MAX);
             *worst = rank(node_status(node, &firing).0).min(*worst);
         }
+
         nodes.sort_by_cached_key(|&node| {
             let zone = (zones.get(&(&node.cluster, &node.zone)).copied(), &node.zone);
             (
@@ -120,7 +123,8 @@ impl State {
     }
 
     pub(crate) fn table_nodes(&self) -> Vec<&Node> {
-        let (list, mut nodes) = (&self.ui.lists[View::Cluster as usize], self.matching_nodes(View::Cluster));
+        let list = &self.ui.lists[View::Cluster as usize];
+        let mut nodes = self.matching_nodes(View::Cluster);
         match list.sort {
             0 => {
                 let firing = self.firing();
@@ -169,8 +173,8 @@ impl State {
     /// Firing, acknowledged and pending alerts by severity, then resolved ones, newest first.
     pub(crate) fn alert_rows(&self, search: &Search) -> Vec<&Alert> {
         let matches = |alert: &&Alert| {
-            let (state, severity) =
-                (alert.state.map_or("", AlertState::as_str), alert.severity.map_or("", |it| it.as_str()));
+            let state = alert.state.map_or("", AlertState::as_str);
+            let severity = alert.severity.map_or("", |it| it.as_str());
             let is_cleared = self.at.is_none() && self.ui.cleared.contains(&alert.id);
             let silenced = if self.is_silenced(alert) { "silenced" } else { "" };
             let fields = [&alert.name, state, silenced, severity, alert.summary(), &alert.id];
@@ -219,12 +223,14 @@ impl State {
 
     /// By name.
     fn matching_nodes(&self, view: View) -> Vec<&Node> {
-        let ((_, search), firing) = (self.list_of(view), self.firing());
+        let (_, search) = self.list_of(view);
+        let firing = self.firing();
         let matches = |node: &&Node| {
             let zone = node.zone.as_deref().unwrap_or_default();
             let role = node.role.map_or("", |role| role.as_str());
             // `down` also finds the more specific `agent_dead` and `isolated`.
-            let (status, liveness) = (node_status(node, &firing).1, node.liveness.as_str());
+            let status = node_status(node, &firing).1;
+            let liveness = node.liveness.as_str();
             let place = format!("node={} cluster={} zone={zone} status={status}", node.name, node.cluster);
             search.matches(&[&place, role, liveness], &node.labels)
         };

@@ -35,7 +35,8 @@ impl Sent {
     /// Records the response. A slow query over many nodes is followed by a pause, so that top does not keep an
     /// overloaded aggregator busy.
     pub(crate) fn finish(&mut self, slot: Slot, error: Option<String>, now: BootTime) {
-        (self.is_pending, self.error) = (false, error);
+        self.is_pending = false;
+        self.error = error;
         let took = now.since(self.at);
         if matches!(slot, Slot::Columns(_)) && took >= SLOW {
             self.at = BootTime(now.0.saturating_add(took.as_nanos() as u64));
@@ -90,12 +91,15 @@ impl State {
         if self.link.clock_offset.is_none() || self.outage().is_some() {
             return vec![Slot::Status];
         }
+
         // Services are polled in every view, because the log records their transitions.
         let mut slots = vec![Slot::Status, Slot::Services, Slot::AlertHistory, Slot::Cause];
         slots.extend(self.at.map(|_| Slot::Past));
-        slots.extend(
-            self.live.alerts.values().any(|alert| alert.resolved.is_none()).then_some(Slot::Silences),
-        );
+
+        if self.live.alerts.values().any(|alert| alert.resolved.is_none()) {
+            slots.push(Slot::Silences);
+        }
+
         let groups = 0..self.groups.len();
         let columns = groups.clone().map(Slot::Columns);
         match self.view {
@@ -115,10 +119,12 @@ impl State {
         if others >= PENDING_MAX && slot != Slot::Status {
             return false;
         }
+
         // A ranking is costly, so moving through a list of alerts must not start one for each row.
         if slot == Slot::Cause && self.sent.get(&slot).is_some_and(|sent| sent.is_pending) {
             return false;
         }
+
         let Some(sent) = self.sent.get(&slot).filter(|sent| sent.scope == *scope) else { return true };
         let retry = if slot == Slot::Cause { CAUSE_RETRY } else { RETRY };
         let interval =
@@ -129,6 +135,7 @@ impl State {
     /// `None` for data that is fetched once.
     fn interval(&self, slot: Slot) -> Option<Duration> {
         let refresh = self.options.refresh;
+
         // Lists cost in proportion to their length.
         let for_list = |length: usize| refresh.max(Duration::from_secs((length as u64 / 50).min(10)));
         match slot {
@@ -149,7 +156,8 @@ impl State {
     }
 
     fn call(&self, slot: Slot, subject: &str) -> Option<Call> {
-        let (end, is_past) = (self.time(), self.at.is_some());
+        let end = self.time();
+        let is_past = self.at.is_some();
         Some(match slot {
             Slot::Status => Call::Status,
             Slot::Metrics(group) => self.history_call(&self.groups[group], subject),

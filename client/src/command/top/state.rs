@@ -241,6 +241,7 @@ impl State {
     pub(crate) fn update(&mut self, input: Input, now: Now) -> Vec<Request> {
         self.now = now;
         self.ui.notice.take_if(|notice| now.boot.since(notice.at) > NOTICE_TIME);
+
         let mut action = None;
         match input {
             Input::Tick => {}
@@ -254,6 +255,7 @@ impl State {
             }
             Input::Response(request, result) => self.responded(request, result),
         }
+
         self.choose_node();
         self.update_feed();
         action.into_iter().chain(self.due_requests()).collect()
@@ -333,8 +335,14 @@ impl State {
         if at == self.at {
             return;
         }
-        (self.at, self.past, self.ui.log_end) = (at, Snapshot::default(), None);
-        (self.processes, self.service, self.alert, self.ranking) = (None, None, None, None);
+
+        self.at = at;
+        self.past = Snapshot::default();
+        self.ui.log_end = None;
+        self.processes = None;
+        self.service = None;
+        self.alert = None;
+        self.ranking = None;
         self.histories.fill(History::default());
         self.columns.clear();
         self.reload();
@@ -343,7 +351,9 @@ impl State {
     /// Fetches everything again, keeping the old data on screen meanwhile.
     pub(crate) fn reload(&mut self) {
         self.reloads += 1;
-        self.histories.iter_mut().for_each(|history| history.is_complete = false);
+        for history in &mut self.histories {
+            history.is_complete = false;
+        }
     }
 
     /// Makes a node current at the start, and when the current one is forgotten.
@@ -351,6 +361,7 @@ impl State {
         if !self.live.is_loaded || self.options.at.is_some() || !self.shown().is_loaded {
             return;
         }
+
         if let Some(name) = self.options.node.take() {
             if self.shown().nodes.contains_key(&name) {
                 self.set_node(&name);
@@ -358,6 +369,7 @@ impl State {
                 self.notify(format!("There is no node `{name}`"), true);
             }
         }
+
         let is_known =
             |name: &String| self.live.nodes.contains_key(name) || self.shown().nodes.contains_key(name);
         if !self.node.as_ref().is_some_and(is_known) {

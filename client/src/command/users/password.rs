@@ -6,7 +6,8 @@ use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use std::io::{self, IsTerminal};
 
 pub(super) async fn change(name: &str, conn: &Connection, output: &mut Output) -> anyhow::Result<()> {
-    let (current, new) = (read("current password:", output).await?, read("new password:", output).await?);
+    let current = read("current password:", output).await?;
+    let new = read("new password:", output).await?;
     if io::stdin().is_terminal() {
         let again = read("repeat it:", output).await?;
         anyhow::ensure!(again == new, "the two passwords differ");

@@ -12,6 +12,7 @@ pub(crate) fn ranking(ranking: &CauseRanking) -> Vec<Text> {
     if ranking.ended {
         lines.insert(0, Text::new().with(Style::Warn, "This alert has ended."));
     }
+
     let others = if ranking.cause().is_some() { "Other candidates" } else { "Too weak to be the cause" };
     let body = rows(&ranking.response_body).filter(|row| !row.trim().is_empty());
     let ids = ranking.other_alert_ids.iter();
@@ -56,6 +57,7 @@ fn heading(ranking: &CauseRanking) -> Vec<Text> {
         ),
         None => (Text::new().with(Style::Bold, "No convincing cause was found."), Vec::new()),
     };
+
     let alert = format!("{} {}  {}", ranking.alert_name, ranking.alert_id, ranking.alert_summary);
     fields.push(("alert", alert.trim_end().to_owned()));
     fields.push(("began", ranking.onset.map(|at| at.to_string()).unwrap_or_default()));

@@ -19,6 +19,7 @@ pub(super) fn parse(
     if !is_name(&name) {
         return Err(ReportError::Name(kind.key()));
     }
+
     let component: Option<String> = match kind {
         ObservationKind::HealthCheck | ObservationKind::ResourceUsage => fields.take("component")?,
         ObservationKind::DebugTrace | ObservationKind::PerformanceAnalysis => {
@@ -26,11 +27,13 @@ pub(super) fn parse(
         }
     };
     component.as_deref().map(check_component_name).transpose()?;
+
     if kind == ObservationKind::PerformanceAnalysis && component.as_deref() == Some("host") {
         return Err(ReportError::Fields(
             "`host` names the built-in analysis: use another `component`".to_owned(),
         ));
     }
+
     let rest = match kind {
         ObservationKind::HealthCheck => check(fields),
         ObservationKind::ResourceUsage => resource(&name, fields),
@@ -38,6 +41,7 @@ pub(super) fn parse(
         ObservationKind::PerformanceAnalysis => analysis(fields),
     }?;
     let observation = Observation { kind, component, name, fields: without_nulls(rest), at };
+
     // Numbers can grow when they are written again.
     match observation.bytes() {
         0..=REPORT_BYTES_MAX => Ok(observation),
@@ -58,7 +62,8 @@ fn check(fields: &mut Fields) -> Result<Value, ReportError> {
 
 fn resource(name: &str, fields: &mut Fields) -> Result<Value, ReportError> {
     one_of("resource_type", name, &["cpu", "memory", "disk", "network"])?;
-    let (used, total) = (fields.amount("current_used")?, fields.amount("total_available")?);
+    let used = fields.amount("current_used")?;
+    let total = fields.amount("total_available")?;
     let derived = used.zip(total).map(|(used, total)| 100.0 * used / total).filter(|it| it.is_finite());
     let percent = fields.amount("usage_percent")?.or(derived);
     if percent.or(used).is_none() {

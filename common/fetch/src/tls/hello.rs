@@ -109,7 +109,8 @@ pub(super) async fn ask(
 impl Choice {
     /// Reads the server's handshake messages; `None` if more are needed.
     pub(crate) fn parse(messages: &[u8]) -> Option<Choice> {
-        let (mut messages, mut choice) = (Reader(messages), Choice::default());
+        let mut messages = Reader(messages);
+        let mut choice = Choice::default();
         while choice.version != TLS13 {
             match (messages.take(1)?[0], messages.vector(3)?) {
                 (SERVER_HELLO, hello) => choice.read_hello(hello)?,
@@ -140,7 +141,8 @@ impl Choice {
             Some((format!("{kind}{}", others.iter().find(|(other, _)| other == code)?.1), *fix))
         });
         let (names, fixes): (Vec<_>, Vec<_>) = named.unzip();
-        let (names, fixes) = (names.join(" and "), fixes.join(" and "));
+        let names = names.join(" and ");
+        let fixes = fixes.join(" and ");
         (!names.is_empty()).then(|| {
             format!("the server is running, but chooses {names}, which Quorate does not support: enable {fixes} on it")
         })
@@ -148,10 +150,12 @@ impl Choice {
 
     fn read_hello(&mut self, mut hello: Reader<'_>) -> Option<()> {
         self.version = hello.number()?;
+
         // The random bytes and the session ID.
         hello.take(32).and(hello.vector(1))?;
         self.suite = hello.number()?;
         hello.take(1)?;
+
         let mut extensions = hello.vector(2).unwrap_or(Reader(&[]));
         while let Some((kind, mut value)) = extensions.number().zip(extensions.vector(2)) {
             match kind {
@@ -196,14 +200,17 @@ fn client_hello(name: &ServerName<'_>, offers_others: bool) -> Vec<u8> {
         // Without a key share, a TLS 1.3 server names its group in a retry request.
         extension(KEY_SHARE, vector(2, &[])),
     ];
+
     if let ServerName::DnsName(name) = name {
         let host = vector(2, name.as_ref().trim_end_matches('.').as_bytes());
         extensions.insert(0, extension(0, vector(2, &[vec![0], host].concat())));
     }
+
     let mut random = vec![0; 32];
     SystemRng.fill(&mut random);
-    let (session, suites, compression) =
-        (vector(1, &[]), vector(2, &list(&SUITES, &OTHER_SUITES)), vector(1, &[0]));
+    let session = vector(1, &[]);
+    let suites = vector(2, &list(&SUITES, &OTHER_SUITES));
+    let compression = vector(1, &[0]);
     let hello = [vec![3, 3], random, session, suites, compression, vector(2, &extensions.concat())];
     [vec![HANDSHAKE, 3, 1], vector(2, &[vec![1], vector(3, &hello.concat())].concat())].concat()
 }

@@ -96,7 +96,8 @@ fn verified_expiry(
     others: &[CertificateDer<'_>],
     verifier: &Verifier,
 ) -> Option<i64> {
-    let (roots, latest) = (&verifier.roots, Cell::new(None));
+    let roots = &verifier.roots;
+    let latest = Cell::new(None);
     let record = |path: &VerifiedPath<'_>| {
         let mut anchors = roots.store.roots.iter().zip(&roots.expiries);
         let root = anchors.find(|(anchor, _)| std::ptr::eq(*anchor, path.anchor())).and_then(|(_, end)| *end);
@@ -105,8 +106,11 @@ fn verified_expiry(
         // Refusing the path continues the search, within webpki's limits.
         Err(webpki::Error::UnknownIssuer)
     };
-    let (parsed, anchors) = (EndEntityCert::try_from(leaf).ok()?, &roots.store.roots);
-    let (algorithms, usage) = (verifier.algorithms.all, KeyUsage::server_auth());
+
+    let parsed = EndEntityCert::try_from(leaf).ok()?;
+    let anchors = &roots.store.roots;
+    let algorithms = verifier.algorithms.all;
+    let usage = KeyUsage::server_auth();
     parsed.verify_for_usage(algorithms, anchors, others, UnixTime::now(), usage, None, Some(&record)).ok();
     latest.get()
 }
@@ -126,7 +130,8 @@ fn named_minimum(
     others: &[CertificateDer<'_>],
     score: fn(&Validity) -> i64,
 ) -> Option<i64> {
-    let (leaf, others): (_, Vec<_>) = (parse(leaf)?, others.iter().filter_map(parse).collect());
+    let leaf = parse(leaf)?;
+    let others: Vec<_> = others.iter().filter_map(parse).collect();
     let path = std::iter::successors(Some(&leaf), |last| {
         let issuers = others.iter().filter(|other| other.subject().as_raw() == last.issuer().as_raw());
         let is_root = last.subject().as_raw() == last.issuer().as_raw();

@@ -41,6 +41,7 @@ impl Issuers<'_> {
         let roots: Vec<_> = self.roots.iter().filter_map(parse).collect();
         let sent: Vec<_> = self.intermediates.iter().take(INTERMEDIATES_MAX).filter_map(parse).collect();
         self.verify_use(leaf, None)?;
+
         let mut subject = leaf;
         for depth in 0..=sent.len() {
             let has_signed = |issuer: &&X509Certificate<'_>| self.has_signed(issuer, subject);
@@ -53,6 +54,7 @@ impl Issuers<'_> {
             self.verify_use(issuer, Some(depth))?;
             subject = issuer;
         }
+
         Err(CertificateError::UnknownIssuer)
     }
 
@@ -97,7 +99,8 @@ impl Issuers<'_> {
             id.is_some_and(|(id, _)| *algorithm.signature_alg_id() == *id)
         };
         let named: Vec<_> = self.algorithms.iter().copied().filter(is_named).collect();
-        let (message, signature) = (subject.tbs_certificate.as_ref(), &subject.signature_value.data);
+        let message = subject.tbs_certificate.as_ref();
+        let signature = &subject.signature_value.data;
         issuer.subject().as_raw() == subject.issuer().as_raw()
             && is_signature(issuer.public_key(), &named, message, signature)
     }
@@ -120,7 +123,8 @@ pub(super) fn is_signature(
 /// Matches a host as libpq does: the common name counts unless there is an alternative name of the host's kind.
 pub(super) fn verify_name(leaf: &X509Certificate<'_>, host: &ServerName<'_>) -> Result<(), CertificateError> {
     let alternatives = leaf.subject_alternative_name().map_err(|_| CertificateError::BadEncoding)?;
-    let (is_address, mut has_own_kind) = (matches!(host, ServerName::IpAddress(_)), false);
+    let is_address = matches!(host, ServerName::IpAddress(_));
+    let mut has_own_kind = false;
     let mut presented = Vec::new();
     for name in alternatives.iter().flat_map(|extension| &extension.value.general_names) {
         match name {
@@ -130,10 +134,12 @@ pub(super) fn verify_name(leaf: &X509Certificate<'_>, host: &ServerName<'_>) -> 
         }
         has_own_kind |= is_address == matches!(name, GeneralName::IPAddress(_));
     }
+
     if !has_own_kind {
         let common = leaf.subject().iter_common_name().next().and_then(|name| name.as_str().ok());
         presented.extend(common.map(str::to_owned));
     }
+
     let text = host.to_str();
     let parent = text.split_once('.').map(|(_, parent)| parent).filter(|_| !is_address);
     let is_match = |name: &String| match name.strip_prefix("*.") {
@@ -143,6 +149,7 @@ pub(super) fn verify_name(leaf: &X509Certificate<'_>, host: &ServerName<'_>) -> 
     if presented.iter().any(is_match) {
         return Ok(());
     }
+
     Err(CertificateError::NotValidForNameContext { expected: host.to_owned(), presented })
 }
 

@@ -30,10 +30,15 @@ pub(super) fn find(line: &str) -> Option<Marker> {
     if let Some(level) = level_by_layout(bytes) {
         return Some(Marker { level, is_certain: true });
     }
+
     let is_word = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'/' | 0x80..);
-    let (mut start, mut is_certain, mut fallback) = (0, true, None);
+    let mut start = 0;
+    let mut is_certain = true;
+    let mut fallback = None;
+
     // The words since the start, the time or a syslog tag.
-    let (mut words, mut has_header) = (usize::from(line.starts_with([' ', '\t'])), false);
+    let mut words = usize::from(line.starts_with([' ', '\t']));
+    let mut has_header = false;
     while start < bytes.len().min(PREFIX_BYTES) {
         match &bytes[start..] {
             rest @ [first, ..] if is_word(first) => {
@@ -41,10 +46,12 @@ pub(super) fn find(line: &str) -> Option<Marker> {
                 let word =
                     Word { before: &bytes[..start], text: line.get(start..end)?, after: &bytes[end..] };
                 start = end;
+
                 if first.is_ascii_digit() || word.is_part_of_time() {
                     (words, has_header) = if word.ends_clock() { (0, true) } else { (words, has_header) };
                     continue;
                 }
+
                 words += 1;
                 if let Some(level) = word.marked().or_else(|| (words == 1).then(|| word.column())?) {
                     // `LOG-01` may be a host.
@@ -53,6 +60,7 @@ pub(super) fn find(line: &str) -> Option<Marker> {
                         is_certain: is_certain && !matches!(word.after, [b'-' | b'.', ..]),
                     });
                 }
+
                 fallback = fallback.or_else(|| (words == 1 && has_header).then(|| word.opening())?);
             }
             // A colour sequence ends in a letter, which is not part of the next word.
@@ -68,12 +76,21 @@ pub(super) fn find(line: &str) -> Option<Marker> {
                 }
                 start = line.len() - json_value(line.get(start..)?).map_or(0, |(_, after)| after.len());
             }
-            [b']', b':', b' ', ..] => (start, words, has_header) = (start + 3, 0, true),
-            [b'=', ..] => (start, is_certain, words) = (start + 1, false, words + 1),
+            [b']', b':', b' ', ..] => {
+                start += 3;
+                words = 0;
+                has_header = true;
+            }
+            [b'=', ..] => {
+                start += 1;
+                is_certain = false;
+                words += 1;
+            }
             [b'%', rest @ ..] if let Some(level) = cisco(rest) => return Some(Marker { level, is_certain }),
             _ => start += 1,
         }
     }
+
     fallback.map(|level| Marker { level, is_certain: false })
 }
 
@@ -94,9 +111,11 @@ impl Word<'_> {
         {
             return Level::from_word(name);
         }
+
         if !(3..=13).contains(&self.text.len()) {
             return None;
         }
+
         let word = || Level::from_word(self.text).or_else(|| abbreviation(self.text));
         match (self.before.last(), self.after.first()) {
             (Some(b'=' | b'?' | b'&'), _) | (_, Some(b'=')) => None,
@@ -183,6 +202,7 @@ fn level_by_layout(line: &[u8]) -> Option<Level> {
     {
         return initial(str::from_utf8(&[*letter]).ok()?);
     }
+
     if let [b':', b'M' | b'S' | b'C' | b'X', b' ', after_role @ ..] = &line[digits(line)..] {
         return match after_role.get("02 Jan 2006 15:04:05.000".len()..)? {
             [b' ', b'#', b' ', ..] => Some(Level::Warn),
@@ -191,12 +211,14 @@ fn level_by_layout(line: &[u8]) -> Option<Level> {
             _ => None,
         };
     }
+
     let crashes = [
         &b"Traceback (most recent call last)"[..],
         b"Exception in thread \"",
         b"=ERROR REPORT",
         b"=CRASH REPORT",
     ];
+
     let is_panic = || line.starts_with(b"thread '") && memchr::memmem::find(line, b" panicked at ").is_some();
     (crashes.iter().any(|start| line.starts_with(start)) || is_panic()).then_some(Level::Error)
 }

@@ -101,6 +101,7 @@ impl Assessment {
                 problem: view.and_then(|view| view.problem.clone()),
             }
         };
+
         let votes = Requirement::majority("votes", survey.members.iter().map(|peer| (&*peer.id, peer.votes)));
         Assessment {
             writes: if serving.is_some() { Writes::Accepted } else { Writes::Refused("no leader".into()) },
@@ -120,6 +121,7 @@ impl Assessment {
     /// under which it would count votes after an election.
     pub(super) fn raft(survey: &Survey<'_>) -> Assessment {
         let mut assessment = Assessment::majority(survey);
+
         // A member whose disk is full may still answer heartbeats and forward reads.
         let head = assessment.leader.as_ref().and_then(|id| survey.view(id)?.earlier_position);
         for view in survey
@@ -131,10 +133,12 @@ impl Assessment {
                 assessment.fail(&view.id, "it applies no new entries: check its disk");
             }
         }
+
         for standing in assessment.members.iter_mut().filter(|standing| standing.peer.votes > 0) {
             let is_leader = assessment.leader.as_ref() == Some(&standing.peer.id);
             standing.peer.role = if is_leader { "leader" } else { "follower" }.into();
         }
+
         for view in survey.views.iter().filter(|view| view.side.is_some() && !view.members.is_empty()) {
             assessment.require_majority_of(view);
         }

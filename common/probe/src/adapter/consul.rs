@@ -50,14 +50,17 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     for peer in survey.members.iter().filter(|peer| peer.votes == 0) {
         assessment.fail(&peer.id, "it has no vote until autopilot promotes it");
     }
+
     let leader = assessment.leader.as_ref().and_then(|id| survey.view(id));
     if let Some(problem) = leader.filter(|view| view.side.is_some()).and_then(|view| view.problem.clone()) {
         assessment.writes = Writes::Refused(problem);
     }
+
     let mut all = survey.details::<Option<Details>>()?;
     let autopilot = leader.and_then(|view| all.get_mut(&*view.id)?.as_mut()?.autopilot.take());
     let configured = survey.members.iter().filter_map(|peer| Some((peer, all.remove(&*peer.id)??.settings)));
     settings::apply(&configured.collect::<Vec<_>>(), &mut assessment);
+
     let Some(autopilot) = autopilot else {
         assessment.requirements.push(Requirement::count(
             "autopilot's health cannot be read from the leader",
@@ -66,6 +69,7 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
         ));
         return Ok(assessment);
     };
+
     let servers = autopilot.servers.unwrap_or_default();
     for server in servers.iter().filter(|server| !server.healthy) {
         let cause = match server.serf_status.as_str() {
@@ -74,6 +78,7 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
         };
         assessment.fail(&server.id, format!("autopilot calls it unhealthy: {cause}"));
     }
+
     let healthy = || servers.iter().filter(|server| server.healthy && server.voter).map(|server| &*server.id);
     let need =
         u32::try_from(healthy().count()).unwrap_or(u32::MAX).saturating_sub(autopilot.failure_tolerance);

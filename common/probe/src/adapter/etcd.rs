@@ -37,24 +37,29 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     assessment.require_electors("votes with an --election-timeout of at most 5 s", |id| {
         all.get(id).is_some_and(|details| details.flags.elects_slowly)
     });
+
     // A member without a leader may keep an alarm that has been disarmed.
     for view in survey.views.iter().filter(|view| view.side.is_some()) {
         let details = &all[&*view.id];
         if let Some(alarm) = &details.alarm {
             assessment.writes = Writes::Refused(alarm.clone());
         }
+
         if details.is_nearly_full {
             assessment
                 .fail(&view.id, "its database is nearly full: compact it, or raise --quota-backend-bytes");
         }
+
         if details.flags.limits_requests {
             assessment.fail(&view.id, "its --max-request-bytes is too low for ordinary writes");
         }
+
         if details.flags.forces_new_cluster && survey.members.len() > 1 {
             let reason =
                 "a member runs with --force-new-cluster, and splits off if it restarts with that flag";
             assessment.requirements.push(Requirement::keep(&view.id, reason));
         }
+
         if details.lacks_metrics {
             assessment.notes =
                 vec!["its peer links and quota are not checked, because the port has no /metrics".into()];

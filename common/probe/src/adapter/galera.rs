@@ -70,8 +70,10 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     for view in survey.members.iter().filter_map(|peer| survey.view(&peer.id)) {
         members.push(Member { view, details: view.details()? });
     }
+
     let mut assessment = Assessment::majority(survey);
     assessment.writes = writes(&members);
+
     for standing in &mut assessment.members {
         let Some(Member { details, .. }) = members.iter().find(|member| member.view.id == standing.peer.id)
         else {
@@ -82,15 +84,18 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
         standing.peer.role = details.role().into();
         standing.lag = Some(details.receive_queue);
     }
+
     let modes: BTreeSet<&String> = members.iter().flat_map(|member| &member.details.modes).collect();
     assessment.modes.extend(modes.into_iter().cloned());
     let serving = members.iter().filter(|member| member.view.side.is_some());
+
     // A server that is missing from an outdated list would pass for garbd.
     if let Some(heaviest) = serving.max_by_key(|member| {
         (member.details.cluster_weight, !member.view.has_doubtful_members, member.view.members.len())
     }) {
         require_weight(&heaviest.details, &members, survey, &mut assessment);
     }
+
     let is_writable = |Member { details, .. }: &&Member<'_>| {
         details.state == State::Synced && details.refusal.is_none() && !details.is_in_maintenance
     };
@@ -98,10 +103,12 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     let what =
         if writable.is_empty() { "no member is synced and writable" } else { "synced, writable members" };
     assessment.requirements.push(Requirement::count(what, 1, writable));
+
     for donor in members.iter().filter(|member| member.details.state == State::Donor) {
         let reason = "a donor must finish its state transfer or backup";
         assessment.requirements.push(Requirement::keep(&donor.view.id, reason));
     }
+
     for peer in survey.members {
         if let Some(slow) =
             members.iter().find(|other| other.details.suspects_slowly && other.view.id != peer.id)
@@ -113,6 +120,7 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
             assessment.requirements.push(Requirement::keep(&peer.id, &reason));
         }
     }
+
     if members.iter().any(|member| member.details.link_port.is_none()) {
         assessment
             .notes
@@ -130,6 +138,7 @@ fn require_weight(
     let weights = assessment.members.iter().map(|standing| (&*standing.peer.id, standing.peer.votes));
     let mut votes = Requirement::majority("votes", weights);
     let known = members.iter().fold(0_u32, |sum, member| sum.saturating_add(member.details.weight));
+
     // The members' answers disagree for a moment when a weight changes.
     let total = component.cluster_weight.max(known);
     let mut assumed = 0;
@@ -147,12 +156,15 @@ fn require_weight(
         let vote = if assumed > 0 { "is assumed to remain" } else { "is not counted" };
         assessment.notes.push(format!("garbd's host and links are not known: its vote {vote}"));
     }
+
     let need = |total: u32| (total / 2 + 1).saturating_sub(assumed).max(1);
+
     // A starting member gets its vote before it opens its SQL port, so one that looks dead may vote at any moment.
     let joiner_weight = members.iter().map(|member| member.details.weight).fold(survey.weight_max, u32::max);
     let totals = (1..).map(|joiners| total.saturating_add(joiner_weight.saturating_mul(joiners)));
     votes.needs_with_joiners = totals.take(survey.declared.max(1)).map(need).collect();
     votes.need = need(total);
+
     let size = assessment.members.len().saturating_add(component.arbitrators as usize);
     if size < component.configured_size {
         assessment.warnings.push(format!(
@@ -160,6 +172,7 @@ fn require_weight(
             component.configured_size
         ));
     }
+
     // A dropped member adds its weight again when it returns.
     votes.is_fixed = size >= component.configured_size;
     assessment.need = votes.need;
@@ -185,6 +198,7 @@ fn writes(members: &[Member<'_>]) -> Writes {
     } else {
         "replication is stalled: no member of the primary component completes a causal read"
     };
+
     Writes::Refused(refusal.into())
 }
 

@@ -33,11 +33,13 @@ impl HttpApi {
         let invalid = |cause: String| FetchError::new(reason::CONFIG, cause);
         let url = Url::parse(&access.http_url(path)).map_err(|error| invalid(error.to_string()))?;
         let path = url.path().to_owned();
+
         let request = Request {
             headers: headers(&access.check.http).map_err(invalid)?,
             auth: access.endpoint.auth(&access.check),
             ..Request::get(url)
         };
+
         let client = self.0.get_or_insert_with(|| {
             let options = HttpOptions {
                 tls: access.check.tls.clone(),
@@ -75,6 +77,7 @@ impl Answer {
             500.. => reason::SERVER_ERROR,
             _ => reason::PROTOCOL,
         };
+
         Err(FetchError::new(reason, format!("{path} answers HTTP {status}: {}", excerpt(&self.body))))
     }
 

@@ -33,9 +33,11 @@ impl MemberProbe {
     pub(crate) fn new(url: &str, check: &CheckConfig, dialer: &Dialer) -> Result<MemberProbe, String> {
         let adapter = Adapter::of_url(url).ok_or("the scheme is not that of a clustered service")?;
         let endpoint = Endpoint::parse(url, Some(adapter.port))?;
+
         if check.http != (HttpOptions { headers: check.http.headers.clone(), ..HttpOptions::default() }) {
             return Err(format!("`http`: only `headers` applies to {}", adapter.kind));
         }
+
         let tls = endpoint.url.scheme().ends_with(TLS_SUFFIX).then(|| check.tls.clone());
         let access =
             Access { endpoint, check: check.clone(), tls, dialer: dialer.clone(), refreshed_at: now() };
@@ -66,6 +68,7 @@ impl MemberProbe {
         {
             return Err(failure.clone());
         }
+
         let mut view = self.read(&mut run.trace).await.inspect_err(|failure| {
             self.rejection = REJECTIONS.contains(&failure.reason).then(|| (now(), failure.clone()));
         })?;
@@ -77,6 +80,7 @@ impl MemberProbe {
             );
             return Err(Failure::new(reason::CONFIG, message));
         }
+
         view.earlier_position = view.position.and_then(|position| self.positions.earlier(position));
         let failure = view.problem.as_ref().map(|problem| Failure::new(reason::NOT_SERVING, problem));
         run.view = Some(Box::new(view));

@@ -76,6 +76,7 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     let election_timeout_ms =
         details.values().map(|member| member.election_timeout_ms).max().unwrap_or_default();
     assessment.failover_time = Duration::from_millis(election_timeout_ms).saturating_mul(3);
+
     let leader = assessment.leader.clone().unwrap_or_default();
     let Some(primary) = details.get(&*leader).and_then(|details| details.primary.as_ref()) else {
         let mut named = survey.views.iter().filter_map(|view| view.leader.as_ref());
@@ -85,15 +86,18 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
         };
         return Ok(assessment);
     };
+
     let set = ReplicaSet { survey, details: &details, leader: &leader, primary };
     set.describe_members(&mut assessment);
     set.require_election(&mut assessment);
     set.require_write_concern(&mut assessment);
+
     if details.values().any(|member| member.is_partly_denied) {
         assessment
             .notes
             .push("freezes and write blocks are not checked: give the user the role clusterMonitor".into());
     }
+
     if let Some(why) = details.get(&*leader).and_then(|details| details.refusal.as_ref()) {
         assessment.writes = Writes::Refused(format!("the primary refuses writes: {why}"));
     }
@@ -116,6 +120,7 @@ impl ReplicaSet<'_> {
                 *role = "primary".into();
                 continue;
             }
+
             let is_behind = role != DELAYED && standing.lag.is_some_and(|lag| lag > LAG_SECONDS_MAX);
             let problem = match self.primary.states.get(id).map(String::as_str) {
                 // It may replicate through another secondary.
@@ -133,6 +138,7 @@ impl ReplicaSet<'_> {
 
     fn require_election(&self, assessment: &mut Assessment) {
         let Survey { members, views, .. } = self.survey;
+
         // A member with an older configuration counts votes by that.
         for view in
             views.iter().filter(|view| !view.members.is_empty() && self.primary.states.contains_key(&view.id))
@@ -141,6 +147,7 @@ impl ReplicaSet<'_> {
                 votes.is_fixed = false;
             }
         }
+
         if members.iter().filter(|peer| peer.votes > 0).count() != self.primary.voters {
             assessment.requirements.push(Requirement::count(
                 "a new member has no vote until its initial sync ends",
@@ -148,12 +155,14 @@ impl ReplicaSet<'_> {
                 [],
             ));
         }
+
         let works = |id: &String| {
             let mut standings = assessment.members.iter();
             self.survey.view(id).is_some()
                 && standings.any(|member| member.peer.id == *id && member.problem.is_none())
         };
         let is_ready = |view: &View| self.replicates(&view.id) && !view.unreachable.iter().any(works);
+
         let electable = || members.iter().filter(|peer| peer.role == SECONDARY).map(|peer| &*peer.id);
         let is_frozen = |id: &str| self.details.get(id).is_some_and(|member| member.is_frozen);
         let ready: Vec<&str> =
@@ -165,6 +174,7 @@ impl ReplicaSet<'_> {
                     .push(Requirement::keep(self.leader, &format!("{id} could be elected, but {why}")));
             }
         }
+
         let what = if ready.is_empty() {
             "no electable member reaches all others"
         } else if electable().any(is_frozen) {
@@ -181,6 +191,7 @@ impl ReplicaSet<'_> {
         let Primary { write_concern, write_majority, commit_lag_seconds, states, .. } = self.primary;
         let holders =
             assessment.members.iter().filter(|member| ![ARBITER, DELAYED].contains(&&*member.peer.role));
+
         let voters = holders.clone().filter(|member| member.peer.votes > 0);
         let acknowledges = |member: &&Standing| {
             member.problem.is_none()
@@ -210,10 +221,12 @@ impl ReplicaSet<'_> {
                 (count.to_string(), *count, holders.collect(), is_met)
             }
         };
+
         if !is_met {
             assessment.writes =
                 Writes::Refused(format!("too few members replicate for the write concern w:{name}"));
         }
+
         let ready = providers.iter().map(|member| &*member.peer.id).filter(|id| self.replicates(id));
         let mut requirement = Requirement::count(&format!("members that acknowledge w:{name}"), need, ready);
         requirement.needs_links = true;

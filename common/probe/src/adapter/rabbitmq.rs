@@ -64,14 +64,17 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     for view in survey.views {
         nodes.push((*view, view.details::<Details>()?));
     }
+
     let mut assessment = Assessment::majority(survey);
     assessment.writes = writes(&nodes);
     assessment.failover_time = FAILOVER_TIME;
     assessment.notes.push("how far the replicas of its queues lag is not known".into());
+
     let mut groups = BTreeSet::new();
     for (view, details) in nodes.iter().filter(|(view, _)| view.side.is_some()) {
         let Some(queues) = &details.queues else { continue };
         groups.extend(&queues.groups);
+
         if queues.is_critical && view.problem.is_none() {
             let reason = format!("RabbitMQ reports {} as quorum critical", view.id);
             assessment.requirements.push(Requirement::keep(&view.id, &reason));
@@ -86,26 +89,31 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
             }
         }
     }
+
     assessment.requirements.extend(groups.into_iter().map(Group::requirement));
     let all = || nodes.iter().map(|(_, details)| details);
     if all().any(|details| (details.queues.is_none() || details.is_outdated) && details.accepts_clients) {
         assessment.requirements.push(Requirement::count(STALLED, 1, []));
     }
+
     if all().any(|details| details.is_partitioned) {
         assessment
             .warnings
             .push("Mnesia reports a network partition: restart the nodes of the smaller side".into());
     }
+
     if all().filter_map(|details| details.queues.as_ref()).any(|queues| queues.has_classic) {
         assessment
             .notes
             .push("its durable classic queues are not checked, and may stop with their node".into());
     }
+
     if all().filter_map(|details| details.queues.as_ref()).any(|queues| queues.lacks_leader_check) {
         assessment
             .notes
             .push("a node has no health check for leaders, so a queue may have lost its own".into());
     }
+
     if all().filter_map(|details| details.queues.as_ref()).any(|queues| queues.has_unread_limits) {
         assessment
             .notes
@@ -121,10 +129,12 @@ fn writes(nodes: &[(&View, Details)]) -> Writes {
     if let Some(alarm) = deciding().find_map(|details| details.alarm.clone()) {
         return Writes::Refused(alarm);
     }
+
     if !has_majority && deciding().any(|details| details.is_partitioned) {
         // Queues and streams reconnect without Mnesia, which the API relies on.
         return Writes::Unknown("no side of the partition has a majority of the nodes".into());
     }
+
     // A node without a replica has only the stored record of the leader, so a member must confirm it.
     let of_group = |group: &Group| {
         let members = nodes.iter().filter(|(view, _)| group.online.contains(&view.id));
@@ -134,6 +144,7 @@ fn writes(nodes: &[(&View, Details)]) -> Writes {
         });
         std::cmp::min_by_key(group.writes(), reports.max_by_key(rank).unwrap_or(Writes::Accepted), rank)
     };
+
     let through_node = |details: &Details| {
         let Some(queues) = &details.queues else { return Writes::Unknown(STALLED.into()) };
         if let Some(why) = &queues.refusal {
@@ -146,6 +157,7 @@ fn writes(nodes: &[(&View, Details)]) -> Writes {
             writes => writes,
         }
     };
+
     let best = deciding().filter(|details| details.accepts_clients).map(through_node).max_by_key(rank);
     best.unwrap_or_else(|| Writes::Refused("no node accepts clients".into()))
 }

@@ -47,8 +47,10 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     assessment.writes = writes(survey, &masters, &details);
     assessment.requirements =
         vec![Requirement::majority("masters", masters.iter().map(|peer| (&*peer.id, 1)))];
+
     let node_timeout_ms = details.values().map(|member| member.node_timeout_ms).max().unwrap_or_default();
     assessment.failover_time = Duration::from_millis(node_timeout_ms).saturating_mul(2);
+
     let quickest_ms =
         details.values().map(|member| member.node_timeout_ms).filter(|ms| *ms > 0).min().unwrap_or_default();
     for master in &masters {
@@ -65,6 +67,7 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
         });
         assess_replicas(&mut assessment, master, &own.server, &replicas.collect::<Vec<_>>());
     }
+
     // Masters do not move back after a failover, so a rolling restart gathers them on one host.
     let is_crowded = |master: &&&Peer| {
         let neighbours = masters.iter().filter(|other| other.host == master.host).count();
@@ -90,7 +93,9 @@ fn writes(survey: &Survey<'_>, masters: &[&Peer], details: &AllDetails<'_>) -> W
     if masters.is_empty() || masters.iter().any(has_gap) {
         return Writes::Refused("some slots are unassigned: run `redis-cli --cluster fix`".into());
     }
+
     let mut writes = Writes::Accepted;
+
     // A side covers only the first slot, so it does not show a rival for the others.
     let working = survey.views.iter().filter(|view| view.problem.is_none());
     let mut claims =
@@ -101,6 +106,7 @@ fn writes(survey: &Survey<'_>, masters: &[&Peer], details: &AllDetails<'_>) -> W
             rival.name
         ));
     }
+
     for master in masters.iter().filter(|master| survey.view(&master.id).is_none()) {
         let doubters = survey.views.iter().filter(|view| view.unreachable.contains(&master.id)).count();
         if doubters * 2 >= survey.views.len() {
@@ -111,6 +117,7 @@ fn writes(survey: &Survey<'_>, masters: &[&Peer], details: &AllDetails<'_>) -> W
         }
         writes = Writes::Unknown(format!("the master {} cannot be read", master.name));
     }
+
     for master in masters {
         if let Some(problem) = survey.view(&master.id).and_then(|view| view.problem.as_ref()) {
             return Writes::Refused(format!("the master {} refuses writes: {problem}", master.name));
@@ -119,6 +126,7 @@ fn writes(survey: &Survey<'_>, masters: &[&Peer], details: &AllDetails<'_>) -> W
             writes = Writes::Unknown(format!("the members disagree on whether {} is a master", master.name));
         }
     }
+
     if writes == Writes::Accepted { coverage(survey, masters, details) } else { writes }
 }
 
@@ -132,6 +140,7 @@ fn coverage(survey: &Survey<'_>, masters: &[&Peer], details: &AllDetails<'_>) ->
     if claims.is_empty() || Slots::union(claims.iter().map(|claim| &claim.slots)).is_complete() {
         return Writes::Accepted;
     }
+
     // The former owner may have left before the new one was read again.
     let lists_unread_owner =
         |view: &View| view.members.iter().any(|peer| peer.votes > 0 && survey.view(&peer.id).is_none());
@@ -140,6 +149,7 @@ fn coverage(survey: &Survey<'_>, masters: &[&Peer], details: &AllDetails<'_>) ->
     {
         return Writes::Unknown("a slot is claimed by no master, but it may just have moved".into());
     }
+
     Writes::Refused("the masters redirect a slot to each other: run `redis-cli --cluster fix`".into())
 }
 

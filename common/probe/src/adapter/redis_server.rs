@@ -223,10 +223,12 @@ pub(super) async fn read_server(
         let server = Server { is_master, refusal: Some(LOADING.into()), ..Server::default() };
         return Ok((View { version, problem: Some(LOADING.into()), ..View::default() }, server));
     }
+
     let is_silent = |replica: &&Fields| {
         replica.text("state") != "online" || replica.number("lag").is_ok_and(|lag: u64| lag > ACK_AGE_S_MAX)
     };
     history.latent.refresh(connection, info, access).await?;
+
     let mut server = Server {
         is_master,
         may_restart_empty: is_master
@@ -238,6 +240,7 @@ pub(super) async fn read_server(
         silent_replicas: info.numbered("slave").iter().filter(is_silent).map(Fields::address).collect(),
         ..Server::default()
     };
+
     // The field exists only while the setting is in effect.
     if let Ok(good) = info.number::<u32>("min_slaves_good_slaves") {
         server.min_replicas = read_setting(connection, "min-replicas-to-write").await?;
@@ -246,26 +249,31 @@ pub(super) async fn read_server(
                 Some("it has fewer good replicas than min-replicas-to-write (NOREPLICAS)".into());
         }
     }
+
     // A write's own buffers count towards the limit, so a full server can report a little less than that.
     if history.oom.is_rising(info.text("errorstat_OOM"), now()) || is_full(info)? {
         server.refusal = Some("its memory is full (OOM): raise maxmemory, or delete keys".into());
     }
+
     let clients = ["connected_clients", "connected_slaves", "cluster_connections"];
     let clients = clients.iter().flat_map(|name| info.number(name)).fold(0, u64::saturating_add);
     if info.number("maxclients").is_ok_and(|limit: u64| clients >= limit) {
         server.refusal = Some("it accepts no more clients: raise maxclients".into());
     }
+
     // Clients may write with other commands than `SET`.
     if history.denials.is_rising(info.text("errorstat_NOPERM"), now())
         && server.settings.writers.as_ref().is_some_and(BTreeSet::is_empty)
     {
         server.refusal = Some("its ACL lets no user write (NOPERM)".into());
     }
+
     if info.text("master_failover_state") == "waiting-for-sync"
         || history.latent.is_paused(connection, info, access).await?
     {
         server.refusal = Some("its writes are paused".into());
     }
+
     // `PING` fails exactly if a disk error stops writes.
     let pong = connection.ask(&["PING"]).await?;
     if pong.starts_with(b"-MISCONF") {
@@ -273,6 +281,7 @@ pub(super) async fn read_server(
     } else {
         connection.verify(&pong, "+PONG")?;
     }
+
     let problem = if server.is_master || info.text("master_link_status") == "up" {
         server.refusal.clone()
     } else if info.text("master_sync_in_progress") == "1" {
@@ -313,6 +322,7 @@ pub(super) fn assess_replicas(
             standing.lag = Some(master.offset.saturating_sub(replica.server.offset));
         }
     }
+
     let unread =
         replicas.iter().map(|replica| replica.server).chain([master]).map(|server| &server.settings.unread);
     let notes = unread.filter(|commands| !commands.is_empty()).map(|commands| {
@@ -327,6 +337,7 @@ pub(super) fn assess_replicas(
             assessment.notes.push(note);
         }
     }
+
     let name = &peer.name;
     let requirements = &mut assessment.requirements;
     let candidates = || replicas.iter().filter(|replica| !replica.server.is_barred);
@@ -340,16 +351,19 @@ pub(super) fn assess_replicas(
     let mut failover = Requirement::count(&what, 1, electable).when_stopping(&peer.id);
     failover.is_fixed = candidates().next().is_none();
     requirements.push(failover);
+
     for replica in candidates() {
         let Some(why) = replica.server.why_unfit(master) else { continue };
         let why = format!("{} could be chosen as the master, but {why}", replica.peer.name);
         requirements.push(Requirement::keep(&peer.id, &why));
     }
+
     let what = format!("replicas of {name} for min-replicas-to-write");
     let enough = |need| Requirement::count(&what, need, replicas.iter().map(|replica| &*replica.peer.id));
     if master.min_replicas > 0 {
         requirements.push(enough(master.min_replicas));
     }
+
     // The promoted replica applies its own setting, and no longer counts for it.
     if let Some(need @ 1..) = candidates().map(|replica| replica.server.min_replicas).max() {
         let mut after_failover = enough(need.saturating_add(1)).when_stopping(&peer.id);

@@ -122,12 +122,14 @@ fn assess_sentinels(assessment: &mut Assessment, sentinels: &[(&View, Sentinel)]
     votes.need = sentinels.iter().map(|(_, sentinel)| sentinel.need).fold(votes.need, u32::max);
     assessment.need = votes.need;
     requirements.push(votes);
+
     let quickest_ms = sentinels.iter().map(|(_, sentinel)| sentinel.down_after_ms).min().unwrap_or_default();
     for (view, sentinel) in sentinels {
         if sentinel.down_after_ms - quickest_ms > DETECTION_SPREAD_MS_MAX {
             assessment.fail(&view.id, "its down-after-milliseconds is far above that of another Sentinel");
             continue;
         }
+
         if view.leader.as_ref() != Some(&master.id) {
             assessment.fail(&view.id, "it names an outdated master");
         } else if view.problem.is_none() {
@@ -137,9 +139,11 @@ fn assess_sentinels(assessment: &mut Assessment, sentinels: &[(&View, Sentinel)]
                 requirements.push(known);
             }
         }
+
         let failover_time = Duration::from_millis(sentinel.down_after_ms) + PROMOTION_TIME;
         assessment.failover_time = assessment.failover_time.max(failover_time);
     }
+
     if let Some(name) = sentinels.iter().find_map(|(_, sentinel)| sentinel.duplicate.as_ref()) {
         let why = format!(
             "Sentinel knows {name} at two addresses, and could make it its own replica: run SENTINEL RESET"
@@ -148,6 +152,7 @@ fn assess_sentinels(assessment: &mut Assessment, sentinels: &[(&View, Sentinel)]
         requirements.push(Requirement::count(&why, 1, []));
         assessment.warnings.push(why);
     }
+
     if sentinels.iter().any(|(_, sentinel)| sentinel.is_failing_over) {
         assessment.modes.push("failover in progress".into());
         requirements.push(Requirement::count("a failover is in progress", 1, []));
@@ -156,5 +161,6 @@ fn assess_sentinels(assessment: &mut Assessment, sentinels: &[(&View, Sentinel)]
         let why = "a failover was aborted, and the Sentinels start no other for twice the failover-timeout";
         requirements.push(Requirement::keep(&master.id, why));
     }
+
     assessment.requirements = requirements;
 }

@@ -45,9 +45,11 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     } else if working().next().is_some() {
         assessment.writes = Writes::Accepted;
     }
+
     assessment.leader = leaders.first().map(|view| view.id.clone());
     let head = leaders.first().and_then(|view| view.position);
     assessment.has_closed_link_ports = true;
+
     for standing in &mut assessment.members {
         let peer = &mut standing.peer;
         standing.lag = survey.view(&peer.id).and_then(|view| Some(head?.saturating_sub(view.position?)));
@@ -61,6 +63,7 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
                 if assessment.leader.as_ref() == Some(&peer.id) { "leader" } else { "follower" }.into();
         }
     }
+
     // Without dynamic reconfiguration, each server counts votes by its own file.
     let mut requirements = Vec::new();
     for view in working() {
@@ -74,9 +77,11 @@ fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
             }
         }
     }
+
     if !requirements.is_empty() {
         assessment.requirements = requirements;
     }
+
     election::require(survey, &mut assessment)?;
     if survey.members.len() > 2 {
         assessment.notes.push(
@@ -97,12 +102,14 @@ fn quorum_of(view: &View, groups: &[Vec<String>]) -> Vec<Requirement> {
     let mut groups: Vec<Requirement> =
         groups.iter().map(|ids| majority("votes of a group", Some(ids))).collect();
     groups.retain(|group| !group.providers.is_empty());
+
     if groups.len() <= 1 {
         return vec![majority("votes", None)];
     }
     if groups.len() > COMBINED_GROUPS_MAX {
         return groups;
     }
+
     let half = groups.len().div_ceil(2);
     let combine = |selection: u32| {
         let mut combined = Requirement::majority(&format!("votes in {half} of the groups"), []);
@@ -112,6 +119,7 @@ fn quorum_of(view: &View, groups: &[Vec<String>]) -> Vec<Requirement> {
         }
         combined
     };
+
     (0..1_u32 << groups.len())
         .filter(|selection| selection.count_ones() as usize == half)
         .map(combine)

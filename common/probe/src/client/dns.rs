@@ -43,7 +43,8 @@ impl DnsType {
 /// The name may exist, but no server said so.
 pub async fn look_up(name: &str, kind: DnsType) -> Result<Vec<DnsRecord>, Failure> {
     let settings = std::fs::read_to_string(RESOLV_CONF).unwrap_or_default();
-    let (servers, mut failure) = (name_servers(&settings), None);
+    let servers = name_servers(&settings);
+    let mut failure = None;
     for name in search_list(&settings, name) {
         match ask_any(&servers, &name, kind).await {
             Ok(Some(records)) => return Ok(records),
@@ -58,6 +59,7 @@ pub async fn look_up(name: &str, kind: DnsType) -> Result<Vec<DnsRecord>, Failur
 async fn ask_any(servers: &[IpAddr], name: &str, kind: DnsType) -> Result<Option<Vec<DnsRecord>>, Failure> {
     let mut packet = Packet::new_query(0);
     packet.set_flags(PacketFlag::RECURSION_DESIRED);
+
     let invalid = |error| Failure::new(reason::CONFIG, format!("invalid name: {error}"));
     packet.questions.push(Question::new(
         Name::new(name).map_err(invalid)?,
@@ -65,6 +67,7 @@ async fn ask_any(servers: &[IpAddr], name: &str, kind: DnsType) -> Result<Option
         CLASS::IN.into(),
         false,
     ));
+
     let mut query = packet.build_bytes_vec().map_err(invalid)?;
     let mut failure = Failure::new(reason::CONFIG, format!("{RESOLV_CONF} lists no name server"));
     for server in servers {
@@ -88,6 +91,7 @@ fn records(answer: &[u8], kind: DnsType) -> Result<Option<Vec<DnsRecord>>, Failu
         RCODE::NameError => return Ok(None),
         other => return Err(Failure::new(reason::DNS_RCODE, format!("the name server answered {other:?}"))),
     }
+
     let record = |data: &RData<'_>| {
         let (host, port) = match data {
             RData::SRV(srv) => (srv.target.to_string(), Some(srv.port)),
@@ -100,6 +104,7 @@ fn records(answer: &[u8], kind: DnsType) -> Result<Option<Vec<DnsRecord>>, Failu
         // The root as the target says that there is no such service.
         (!host.is_empty()).then_some(DnsRecord { host, port })
     };
+
     let wanted = packet.answers.iter().map(|answer| &answer.rdata).filter(|data| data.type_code() == kind.0);
     Ok(Some(wanted.filter_map(record).collect()))
 }
@@ -109,7 +114,9 @@ fn search_list(settings: &str, name: &str) -> Vec<String> {
     if let Some(absolute) = name.strip_suffix('.') {
         return vec![absolute.to_owned()];
     }
-    let (mut names, mut dots_min) = (Vec::new(), 1);
+
+    let mut names = Vec::new();
+    let mut dots_min = 1;
     for mut words in settings.lines().map(str::split_whitespace) {
         match words.next() {
             Some("search" | "domain") => {
@@ -123,6 +130,7 @@ fn search_list(settings: &str, name: &str) -> Vec<String> {
             _ => {}
         }
     }
+
     names.insert(if name.matches('.').count() >= dots_min { 0 } else { names.len() }, name.to_owned());
     names
 }

@@ -44,6 +44,7 @@ impl PostgresClient {
         if let Some(session) = self.idle.take_if(|session| !session.is_reusable()) {
             session.close().await;
         }
+
         // The server may have closed an idle connection, so a failure is retried on a new one.
         if let Some(mut connection) = self.idle.take()
             && let Ok(result) = connection.query(sql).await
@@ -51,6 +52,7 @@ impl PostgresClient {
             self.idle = Some(connection);
             return Ok(result);
         }
+
         let mut connection = self.connect(self.probe.login()?, trace).await?;
         let result = connection.query(sql).await?;
         self.idle = Some(connection);

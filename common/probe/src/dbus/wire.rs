@@ -115,7 +115,8 @@ impl<'a> Reply<'a> {
 /// The object and `ActiveExitTimestamp` in a service's `PropertiesChanged` signal.
 pub(super) fn service_exit(message: Vec<u8>) -> Option<(String, u64)> {
     let message = Message::from_parts(message, &mut Vec::new()).ok()?;
-    let (header, body) = (message.header(), message.body());
+    let header = message.header();
+    let body = message.body();
     // Any user can address a signal to a connection, past its match rule.
     let path = header.path().filter(|it| it.ends_with("_2eservice") && header.destination().is_none())?;
     let (_, changed, _): (&str, BTreeMap<&str, Variant<'_>>, Vec<&str>) = body.deserialize().ok()?;

@@ -52,10 +52,12 @@ impl DnsProbe {
         let parsed = Name::new(&name).ok().filter(|_| is_name);
         let parsed = parsed
             .ok_or("expected a name to look up, as in dns:example.com or dns://10.0.0.53/example.com")?;
+
         let record_type = record_type(&url, check)?;
         let mut packet = Packet::new_query(0);
         packet.set_flags(PacketFlag::RECURSION_DESIRED);
         packet.questions.push(Question::new(parsed, record_type.1.into(), CLASS::IN.into(), false));
+
         let query = packet.build_bytes_vec().map_err(|error| error.to_string())?;
         Ok(DnsProbe {
             server,
@@ -70,6 +72,7 @@ impl DnsProbe {
     pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
         run.gauges.set("probe_dns_query_succeeded", 0.0);
         SystemRng.fill(&mut self.query[..2]);
+
         let mut servers = self.servers(run).await?.into_iter().peekable();
         while let Some(server) = servers.next() {
             // The last server gets the rest of the check's timeout.
@@ -82,12 +85,15 @@ impl DnsProbe {
                 Ok(Err(_)) | Err(_) => {}
             }
         }
+
         Err(Failure::new(reason::CONFIG, format!("{RESOLV_CONF} lists no name server: put one in the URL")))
     }
 
     /// Evaluates an answer.
     pub(crate) fn verify(&self, packet: &Packet<'_>) -> Result<(), Failure> {
-        let (name, (type_name, wanted)) = (&self.name, self.record_type);
+        let name = &self.name;
+        let (type_name, wanted) = self.record_type;
+
         let code = match packet.rcode() {
             RCODE::NoError => None,
             RCODE::NameError => Some("NXDOMAIN".to_owned()),
@@ -97,11 +103,13 @@ impl DnsProbe {
         if let Some(code) = code {
             return Err(Failure::new(reason::DNS_RCODE, format!("the server answered {code} for `{name}`")));
         }
+
         let records = packet.answers.iter().filter(|record| record.rdata.type_code() == wanted);
         let found: Vec<String> = records.filter_map(|record| present(&record.rdata)).collect();
         if found.is_empty() {
             return Err(Failure::new(reason::DNS_ANSWER, format!("`{name}` has no {type_name} record")));
         }
+
         match self
             .expected
             .iter()
@@ -135,7 +143,8 @@ impl DnsProbe {
         if let Some((host, port)) = &self.server {
             return run.dialer.resolve(host, *port, &mut run.trace).await;
         }
-        let (mut allowed, mut refusal) = (Vec::new(), None);
+        let mut allowed = Vec::new();
+        let mut refusal = None;
         for ip in name_servers(&std::fs::read_to_string(RESOLV_CONF).unwrap_or_default()) {
             match run.dialer.resolve(&ip.to_string(), PORT, &mut run.trace).await {
                 Ok(addresses) => allowed.extend(addresses),
@@ -205,8 +214,10 @@ fn is_match(kind: TYPE, value: &str, expected: &str) -> bool {
 
 /// The fields of a value as in a zone file, without their quotes and escapes.
 fn zone_fields(text: &str) -> Vec<String> {
-    let (mut fields, mut field, mut is_quoted, mut rest) =
-        (Vec::new(), Vec::new(), false, text.trim().as_bytes());
+    let mut fields = Vec::new();
+    let mut field = Vec::new();
+    let mut is_quoted = false;
+    let mut rest = text.trim().as_bytes();
     while let Some(byte) = rest.split_off_first() {
         match byte {
             b'"' => is_quoted = !is_quoted,
@@ -224,6 +235,7 @@ fn zone_fields(text: &str) -> Vec<String> {
             _ => field.push(*byte),
         }
     }
+
     fields.iter().chain([&field]).map(|field| String::from_utf8_lossy(field).into_owned()).collect()
 }
 

@@ -42,10 +42,8 @@ impl GrpcProbe {
     pub(crate) fn new(url: &str, check: &CheckConfig) -> Result<GrpcProbe, String> {
         let is_secure = url.get(..6).is_some_and(|start| start.eq_ignore_ascii_case("grpcs:"));
         let endpoint = Endpoint::parse(url, is_secure.then_some(443))?;
-        let (scheme, authority) = (
-            if is_secure { "https" } else { "http" },
-            &endpoint.url[Position::BeforeHost..Position::AfterPort],
-        );
+        let scheme = if is_secure { "https" } else { "http" };
+        let authority = &endpoint.url[Position::BeforeHost..Position::AfterPort];
         let uri = format!("{scheme}://{authority}/grpc.health.v1.Health/Check");
         Ok(GrpcProbe {
             tls: is_secure.then(|| check.tls.clone()),
@@ -63,8 +61,10 @@ impl GrpcProbe {
         if let Some(value) = self.auth.header(&self.endpoint.url)? {
             request = request.header(AUTHORIZATION, value);
         }
+
         let request = request.body(()).map_err(|error| Failure::new(reason::CONFIG, error.to_string()))?;
         let stream = run.connect(&self.endpoint, self.tls.as_ref(), Some("h2")).await?;
+
         let opening = h2::client::Builder::new()
             .max_header_list_size(HEADER_BYTES_MAX)
             .enable_push(false)
@@ -82,6 +82,7 @@ impl GrpcProbe {
         let code = code.ok_or_else(|| Failure::new(reason::PROTOCOL, "the response has no gRPC status"))?;
         run.gauges.set("probe_grpc_status_code", f64::from(code));
         verify_code(code, &trailers)?;
+
         let status = serving_status(&body)?;
         for name in STATUSES {
             run.gauges.set_labelled(
@@ -90,6 +91,7 @@ impl GrpcProbe {
                 f64::from(name == status),
             );
         }
+
         match status {
             "SERVING" => Ok(()),
             _ => Err(Failure::new(reason::NOT_SERVING, format!("the health service reports {status}"))),
@@ -131,14 +133,17 @@ pub(crate) async fn call(
     let mut sender = sender.ready().await.map_err(failure)?;
     let (response, mut upload) = sender.send_request(request, false).map_err(failure)?;
     upload.send_data(body, true).map_err(failure)?;
+
     let (head, mut download) = response.await.map_err(failure)?.into_parts();
     if head.headers.contains_key("grpc-status") {
         return Ok((head.headers, Vec::new()));
     }
+
     if head.status != StatusCode::OK {
         *refused_status = Some(head.status.as_u16());
         return Err(Failure::new(reason::STATUS, format!("HTTP {} instead of a gRPC response", head.status)));
     }
+
     let mut body = Vec::new();
     while let Some(chunk) = download.data().await {
         let chunk = chunk.map_err(failure)?;
@@ -152,6 +157,7 @@ pub(crate) async fn call(
             ));
         }
     }
+
     Ok((download.trailers().await.map_err(failure)?.unwrap_or_default(), body))
 }
 
@@ -164,6 +170,7 @@ fn verify_code(code: u8, trailers: &HeaderMap) -> Result<(), Failure> {
         14 => (reason::NOT_READY, "the server is unavailable"),
         _ => (reason::SERVER_ERROR, "the call failed"),
     };
+
     // A denial may quote the token.
     let detail =
         trailers.get("grpc-message").and_then(|text| text.to_str().ok()).filter(|_| reason != reason::AUTH);

@@ -65,7 +65,8 @@ impl HttpProbe {
         config: &HttpConfig,
         dialer: &Dialer,
     ) -> Result<HttpProbe, String> {
-        let (endpoint, options) = (Endpoint::parse(url, None)?, &check.http);
+        let endpoint = Endpoint::parse(url, None)?;
+        let options = &check.http;
         let request = Request {
             method: method(options)?,
             headers: headers(options)?,
@@ -73,14 +74,17 @@ impl HttpProbe {
             auth: endpoint.auth(check),
             url: endpoint.url,
         };
+
         let conditions = Conditions::new(options)?;
         if request.method == Method::HEAD && conditions.needs_body() {
             return Err("`http.method` is HEAD, so there is no body for the conditions on it".to_owned());
         }
+
         let mut tls = check.tls.clone();
         let host = request.headers.get(HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
         tls.server_name =
             tls.server_name.or(host.map(|host| host.host().trim_matches(['[', ']']).to_owned()));
+
         let expects_redirect = REDIRECTS.iter().any(|status| conditions.accepts(*status));
         let body_bytes_max = body_limit(options)?;
         let client = quorate_fetch::HttpOptions {
@@ -90,6 +94,7 @@ impl HttpProbe {
             body_limit_setting: "`http.body_size_max`",
             ..quorate_fetch::HttpOptions::default()
         };
+
         let settings = config.settings().map_err(|(key, problem)| format!("`{key}` {problem}"))?;
         let client = HttpClient::new(dialer.clone(), client).with_settings(settings.into()).with_cookies();
         Ok(HttpProbe { client, request, conditions, body_bytes_max })
@@ -100,6 +105,7 @@ impl HttpProbe {
         for name in ["probe_http_status_code", "probe_http_version", "probe_http_content_length"] {
             gauges.set(name, 0.0);
         }
+
         gauges.set("probe_failed_due_to_regex", 0.0);
         let mut response = self.client.send(&self.request, trace).await?;
         let length =
@@ -107,6 +113,7 @@ impl HttpProbe {
         gauges.set("probe_http_status_code", f64::from(response.status.as_u16()));
         gauges.set("probe_http_version", if response.version == Version::HTTP_10 { 1.0 } else { 1.1 });
         gauges.set("probe_http_content_length", length.map_or(-1.0, |length| length as f64));
+
         if let Err(mut failure) = self.conditions.verify_status(response.status) {
             if response.status.is_redirection() {
                 failure.message.extend(redirect_note(&self.request, &response.headers));
@@ -118,25 +125,32 @@ impl HttpProbe {
             }
             return Err(failure);
         }
+
         let mut mismatch = |_: &Failure| gauges.set("probe_failed_due_to_regex", 1.0);
         self.conditions.verify_headers(&response.headers).inspect_err(&mut mismatch)?;
         let codings =
             if response.is_decompressed() { Ok(Vec::new()) } else { Coding::list(&response.headers) };
+
         // An unknown coding matters only to conditions on the body.
         if !self.conditions.needs_body() && !codings.as_ref().is_ok_and(|all| !all.is_empty()) {
             while response.chunk().await?.is_some() {}
             return Ok(());
         }
-        let (codings, content_type) = (codings?, response.headers.remove(CONTENT_TYPE));
+
+        let codings = codings?;
+        let content_type = response.headers.remove(CONTENT_TYPE);
         let mut body = response.bytes().await?;
         drop(response);
+
         if !codings.is_empty() {
             body = coding::decode(&codings, &body, self.body_bytes_max).await?;
             trace.body_bytes = body.len() as u64;
         }
+
         if !self.conditions.needs_body() {
             return Ok(());
         }
+
         let readings = charset::readings(&body, content_type.as_ref().map_or(&[][..], HeaderValue::as_bytes));
         self.conditions.verify_body(&readings, detail).inspect_err(mismatch)
     }
@@ -148,6 +162,7 @@ fn redirect_note(request: &Request, headers: &HeaderMap) -> Option<String> {
     if let Some(host) = request.headers.get(HOST).and_then(|it| Authority::try_from(it.as_bytes()).ok()) {
         from.set_host(Some(host.host())).ok()?;
     }
+
     let to = from.join(headers.get(LOCATION)?.to_str().ok()?).ok().filter(|it| it.has_host())?;
     let is_same = to.host() == from.host() && to.path() == from.path() && to.query() == from.query();
     let remark = match (is_same, to.origin() == from.origin()) {
@@ -155,6 +170,7 @@ fn redirect_note(request: &Request, headers: &HeaderMap) -> Option<String> {
         (true, false) => ", which is a loop if that address leads back here",
         (false, _) => "",
     };
+
     let origin = if to.origin() == from.origin() { String::new() } else { to.origin().ascii_serialization() };
     let shown = format!("{origin}{}", to.path().split(';').next()?);
     Some(format!("; redirects to {}{remark}", excerpt(shown.as_bytes())))
@@ -178,6 +194,7 @@ impl Conditions {
             ("http.body_matches", &options.body_matches, false, true, "does not match"),
             ("http.body_not_matches", &options.body_not_matches, false, false, "matches"),
         ];
+
         let mut body = Vec::new();
         for (key, texts, is_literal, must_match, verb) in lists {
             for text in texts {
@@ -186,6 +203,7 @@ impl Conditions {
                 body.push(BodyCondition { pattern, must_match, failure });
             }
         }
+
         let key = "http.response_headers";
         let header =
             |(name, pattern): (&String, &String)| Ok((header_name(key, name)?, compile(key, pattern)?));
@@ -243,6 +261,7 @@ impl Conditions {
         if self.json.is_empty() {
             return Ok(());
         }
+
         let not_json = |error| Failure::new(reason::JSON, format!("the body is not JSON: {error}"));
         let text = readings.iter().find(|text| str::from_utf8(text).is_ok());
         let document = serde_json::from_slice(text.map_or(&[][..], |text| &text[..])).map_err(not_json)?;

@@ -35,6 +35,7 @@ impl IcmpProbe {
         if url.port().is_some() || url.path().len() > 1 || url.authority().contains('@') {
             return Err("ICMP has no port, path or user: write icmp://db.example.com".to_owned());
         }
+
         let is_ipv4 = match url.query() {
             None => None,
             Some("ip=4") => Some(true),
@@ -52,6 +53,7 @@ impl IcmpProbe {
         set_duration(run, "rtt", Duration::ZERO);
         let mut sockets = self.sockets(run).await?.into_iter().peekable();
         run.trace.enter(Phase::Processing);
+
         let mut outcome = Err(run.trace.timed_out(RESEND_AFTER));
         while outcome.is_err()
             && let Some((address, socket)) = sockets.next()
@@ -63,6 +65,7 @@ impl IcmpProbe {
                 outcome = ended.map_err(|error| failed(address, &error));
             }
         }
+
         outcome.map(|round_trip| set_duration(run, "rtt", round_trip))
     }
 
@@ -71,24 +74,29 @@ impl IcmpProbe {
         let addresses = run.dialer.resolve(&self.host, 0, &mut run.trace).await?;
         let addresses = addresses.into_iter().map(|address| SocketAddr::new(address.ip().to_canonical(), 0));
         run.trace.enter(Phase::Connect);
-        let (mut sockets, mut failure) = (Vec::new(), None);
+
+        let mut sockets = Vec::new();
+        let mut failure = None;
         for address in addresses.filter(|it| self.uses(it.ip())).take(ADDRESSES_MAX) {
             match connect(address).await {
                 Ok(socket) => sockets.push((address, socket)),
                 Err(error) => failure = failure.or(Some(error)),
             }
         }
+
         if !sockets.is_empty() {
             return Ok(sockets);
         }
         if let Some(failure) = failure {
             return Err(failure);
         }
+
         // If the allow list has removed the family, its refusal says nothing about the host.
         let all = Dialer::default().resolve(&self.host, 0, &mut Trace::default()).await?;
         if let Some(address) = all.iter().find(|it| self.uses(it.ip())) {
             run.dialer.resolve(&address.ip().to_string(), 0, &mut run.trace).await?;
         }
+
         Err(Failure::new(reason::DNS, format!("`{}` has no IPv{} address", self.host, self.version())))
     }
 
@@ -118,8 +126,11 @@ pub(crate) fn sequence(packet: &[u8], is_ipv4: bool, token: &Token) -> Option<us
 
 /// The round-trip time of the first reply.
 async fn ping(socket: &UdpSocket, is_ipv4: bool) -> io::Result<Duration> {
-    let (mut token, mut sent, mut packet) = (Token::default(), Vec::new(), [0; 128]);
+    let mut token = Token::default();
+    let mut sent = Vec::new();
+    let mut packet = [0; 128];
     SystemRng.fill(&mut token);
+
     let mut resend = tokio::time::interval(RESEND_AFTER);
     loop {
         tokio::select! {
@@ -169,6 +180,7 @@ fn open(address: SocketAddr) -> Result<UdpSocket, Failure> {
         }
         Err(error) => return Err(failed(error.into())),
     };
+
     Err(Failure::new(reason::UNSUPPORTED, message))
 }
 

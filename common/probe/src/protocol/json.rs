@@ -27,19 +27,22 @@ impl JsonMatcher {
         if text.len() > PATH_BYTES_MAX || limits.iter().any(|(mark, max)| text.matches(mark).count() > *max) {
             return Err(invalid("is too complex: split it into several conditions"));
         }
+
         let path = JsonPath::parse(text)
             .map_err(|error| invalid(&format!("is not a JSONPath such as $.status: {error}")))?;
         let bare = JsonCondition { path: text.clone(), exists: Some(false), ..JsonCondition::default() };
         if condition.exists == Some(false) && *condition != bare {
             return Err(invalid("has `exists = false`, so there is no value to compare"));
         }
+
         let pattern =
             condition.matches.as_deref().map(|pattern| compile("http.json", pattern)).transpose()?;
         Ok(JsonMatcher { condition: condition.clone(), path, pattern })
     }
 
     pub(crate) fn verify(&self, document: &Value) -> Result<(), String> {
-        let (path, values) = (&self.condition.path, self.path.query(document).all());
+        let path = &self.condition.path;
+        let values = self.path.query(document).all();
         match (self.condition.exists.unwrap_or(true), values.is_empty()) {
             (true, true) => Err(format!("`{path}` is missing")),
             (false, false) => Err(format!("`{path}` exists, expected it to be absent")),
@@ -59,11 +62,13 @@ impl JsonMatcher {
         if not_equals.as_ref().is_some_and(|other| is_equal(value, other)) {
             return Some("another value".to_owned());
         }
+
         if let Some(pattern) =
             self.pattern.as_ref().filter(|pattern| !pattern.is_match(text(value).as_bytes()))
         {
             return Some(format!("a match of `{pattern}`"));
         }
+
         let number = text(value).parse::<f64>().ok();
         let bounds = [
             (gt, ">", f64::gt as fn(&f64, &f64) -> bool),
@@ -71,6 +76,7 @@ impl JsonMatcher {
             (lt, "<", f64::lt),
             (le, "<=", f64::le),
         ];
+
         bounds.into_iter().find_map(|(bound, sign, holds)| {
             let bound = bound.as_ref()?;
             let is_met = number.zip(bound.as_f64()).is_some_and(|(number, bound)| holds(&number, &bound));

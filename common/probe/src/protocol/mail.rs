@@ -53,11 +53,13 @@ impl MailProbe {
         if endpoint.url.authority().contains('@') || !endpoint.path().is_empty() {
             return Err("a mail check does not log in: remove the user, password and path".to_owned());
         }
+
         match (endpoint.url.query(), security) {
             (None, _) | (Some("starttls=true"), Security::StartTls) => {}
             (Some("starttls=false"), Security::StartTls) => security = Security::Plain,
             _ => return Err("the only parameter is `starttls=false`, for smtp, imap and pop3".to_owned()),
         }
+
         let has_tls_options =
             !is_default(&check.tls) || check.cert_validity_min.is_some() || check.cert_name.is_some();
         if has_tls_options && check.all_urls().all(|url| url.ends_with("?starttls=false")) {
@@ -65,12 +67,14 @@ impl MailProbe {
                 "`cert_name`, `tls` and `cert_validity_min` do not apply with `starttls=false`".to_owned()
             );
         }
+
         Ok(MailProbe { endpoint, dialect, security, tls: check.tls.clone() })
     }
 
     pub(crate) async fn run(&mut self, run: &mut Run<'_>) -> Result<(), Failure> {
         let Endpoint { host, port, .. } = &self.endpoint;
         let stream = run.dialer.connect(host, *port, &mut run.trace).await?;
+
         // Mail servers may refuse a name that does not resolve, but must accept an address.
         let ehlo = match stream.local_addr().map_err(|error| Failure::io("connect", &error))?.ip() {
             IpAddr::V4(ip) => format!("EHLO [{ip}]"),
@@ -80,6 +84,7 @@ impl MailProbe {
         if self.security != Security::StartTls {
             self.dialect.ask(&mut stream, "").await?;
         }
+
         let (command, goodbye) = match self.dialect {
             Dialect::Smtp => (Some(&*ehlo), "QUIT"),
             Dialect::Imap => (Some("CAPABILITY"), "LOGOUT"),
@@ -89,6 +94,7 @@ impl MailProbe {
         if let Some(command) = command {
             self.dialect.ask(&mut stream, command).await?;
         }
+
         drop(tokio::time::timeout(GOODBYE_WITHIN, self.dialect.ask(&mut stream, goodbye)).await);
         stream.shutdown().await.ok();
         Ok(())
@@ -133,12 +139,14 @@ impl Dialect {
                 (Dialect::Pop3, _, [b"-ERR", ..]) => reason::SERVER_ERROR,
                 _ => return Some(Err(self.foreign(line))),
             };
+
             let step = command.split(' ').next().filter(|verb| !verb.is_empty()).unwrap_or("the connection");
             return Some(Err(Failure::new(
                 reason,
                 format!("the server answered {step} with `{}`", excerpt(line)),
             )));
         }
+
         (reply.len() > REPLY_BYTES_MAX).then(|| Err(self.foreign(reply)))
     }
 
@@ -153,6 +161,7 @@ impl Dialect {
                 return Err(Failure::new(reason::TLS, format!("the server does not offer STARTTLS: {fix}")));
             }
         }
+
         match self.ask(stream, if self == Dialect::Pop3 { "STLS" } else { "STARTTLS" }).await {
             Err(failure) if [reason::NOT_READY, reason::SERVER_ERROR].contains(&failure.reason) => {
                 Err(Failure { reason: reason::TLS, ..failure })

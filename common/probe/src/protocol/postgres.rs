@@ -45,6 +45,7 @@ impl PostgresProbe {
                 );
             }
         }
+
         // As in libpq, these modes verify the certificate only if a CA is given.
         let has_ca = check.tls.ca.is_some() || check.tls.ca_file.is_some();
         let lenient = TlsOptions {
@@ -60,6 +61,7 @@ impl PostgresProbe {
                 return Err("`sslmode` must be disable, prefer, require, verify-ca or verify-full".to_owned());
             }
         };
+
         Ok(PostgresProbe {
             tls,
             is_tls_required,
@@ -91,9 +93,11 @@ impl PostgresProbe {
         let Endpoint { host, port, .. } = &self.endpoint;
         let mut stream = dialer.connect(host, *port, trace).await?;
         let Some(tls) = &self.tls else { return Ok(Box::new(stream)) };
+
         if !self.request_tls(&mut stream).await? {
             return Ok(Box::new(stream));
         }
+
         // The first connection has already asked. Further ones only find out why a handshake was refused.
         let first = stream.local_addr().ok();
         let prepare = |mut stream: TcpStream| async move {
@@ -107,10 +111,11 @@ impl PostgresProbe {
 
     /// Returns whether the server agrees to TLS.
     async fn request_tls(&self, stream: &mut TcpStream) -> Result<bool, Failure> {
-        let (mut request, failed) =
-            (BytesMut::new(), |error: io::Error| Failure::io("negotiate TLS", &error));
+        let mut request = BytesMut::new();
+        let failed = |error: io::Error| Failure::io("negotiate TLS", &error);
         frontend::ssl_request(&mut request);
         stream.write_all(&request).await.map_err(failed)?;
+
         match stream.read_u8().await.map_err(failed)? {
             b'S' => Ok(true),
             b'N' if self.is_tls_required => Err(Failure::new(reason::TLS, "the server does not offer TLS")),

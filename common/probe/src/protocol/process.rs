@@ -66,7 +66,8 @@ impl ProcessOptions {
 
 /// Leaves out what changes with each release.
 fn hash_directory(hash: &mut Sha256, directory: &str) {
-    let (directory, mut parent) = (directory.replace("/nix/store/", "/releases/"), "");
+    let directory = directory.replace("/nix/store/", "/releases/");
+    let mut parent = "";
     for part in directory.split('/') {
         if std::mem::replace(&mut parent, part) != "releases" {
             for token in part.split(['-', '_', '.']).filter(|it| !is_release(it)) {
@@ -126,7 +127,8 @@ impl ProcessProbe {
     pub(crate) fn new(name: &str, options: &ProcessOptions) -> Result<ProcessProbe, String> {
         let (name, parent) = name.split_once("?parent=").map_or((name, None), |(name, it)| (name, Some(it)));
         let learning = parent.and_then(|it| it.strip_suffix("&learn"));
-        let (parent, usual) = (learning.or(parent), learning.map(|_| UsualCount::default()));
+        let parent = learning.or(parent);
+        let usual = learning.map(|_| UsualCount::default());
         let both = parent.and_then(|it| it.split_once("&command="));
         let (parent, command) = both.map_or((parent, None), |(parent, it)| (Some(parent), Some(it)));
         if let Some(command) =
@@ -134,9 +136,11 @@ impl ProcessProbe {
         {
             return Err(format!("`command` must be 4 hexadecimal digits, not {command:?}"));
         }
+
         if let Some(parent) = parent.filter(|it| it.is_empty() || it.contains(['/', '&', '?'])) {
             return Err(format!("`parent` must be a program name without a path, not {parent:?}"));
         }
+
         let is_narrowed = parent.is_some()
             || options.cmdline.is_some()
             || options.pid_file.is_some()
@@ -146,13 +150,16 @@ impl ProcessProbe {
                         `process.cmdline`, `process.pid_file` or `process.user`"
                 .into());
         }
+
         if options.pid_file.as_ref().is_some_and(|path| !path.is_absolute()) {
             return Err("`process.pid_file` must be an absolute path".into());
         }
+
         let min = options.min.unwrap_or(u32::from(options.max != Some(0)));
         if let Some(max) = options.max.filter(|max| *max < min) {
             return Err(format!("`process.max` is {max}, which is less than `process.min` ({min})"));
         }
+
         let cmdline =
             options.cmdline.as_deref().map(|pattern| compile("process.cmdline", pattern)).transpose()?;
         let matcher = Matcher {
@@ -178,20 +185,26 @@ impl ProcessProbe {
         if let Some(earlier) = &mut self.scan {
             earlier.await.ok();
         }
-        let (matcher, paths) = (self.matcher.clone(), run.paths.clone());
+
+        let matcher = self.matcher.clone();
+        let paths = run.paths.clone();
         let scanned = self.scan.insert(tokio::task::spawn_blocking(move || matcher.scan(&paths))).await;
         self.scan = None;
+
         let scan = scanned.map_err(|error| Failure::new(reason::LOCAL_RESOURCES, error.to_string()))??;
         let count = scan.len() as u32;
         run.gauges.set("probe_process_count", f64::from(count));
+
         let (workers, usual) = match &mut self.usual {
             Some(usual) => usual.update(&scan, self.matcher.min, SystemClock.now().boot).await,
             None => (count, 0),
         };
         self.matcher.evaluate(count)?;
+
         if workers >= usual {
             return Ok(());
         }
+
         let others = match count - workers {
             0 => String::new(),
             others => format!(", and {others} with another command"),
@@ -207,9 +220,11 @@ impl ProcessProbe {
 impl Matcher {
     fn scan(&self, paths: &HostPaths) -> Result<Scan, Failure> {
         let procfs = &paths.procfs;
+
         // With `hidepid`, the processes of other users would seem to be missing.
         read(&procfs.join("1/stat")).map_err(|error| unreadable(&procfs.join("1/stat"), &error))?;
         let uid = self.options.user.as_deref().map(|user| uid_of(user, &paths.rootfs)).transpose()?;
+
         let pids: Vec<u32> = match &self.options.pid_file {
             Some(path) => pid_in(path, &paths.rootfs)?.into_iter().collect(),
             None => {
@@ -217,6 +232,7 @@ impl Matcher {
                 entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok()).collect()
             }
         };
+
         // The command line of `quorate check` can contain the pattern.
         let own = self.cmdline.as_ref().and_then(|_| std::fs::read_link(procfs.join("self")).ok());
         let own: Option<u32> = own.and_then(|it| it.to_str()?.parse().ok());
@@ -241,19 +257,26 @@ impl Matcher {
         {
             return Ok(None);
         }
+
         if let Some(wanted) = &self.parent
             && !has_parent(process, &stat, wanted)?
         {
             return Ok(None);
         }
+
         let start = stat_number(&stat, 22);
         if self.cmdline.is_none() && self.command.is_none() {
             return Ok(Some((start, 0)));
         }
+
         let mut line = read(&process.join("cmdline"))?;
-        line.iter_mut().filter(|byte| **byte == 0).for_each(|byte| *byte = b' ');
+        for byte in line.iter_mut().filter(|byte| **byte == 0) {
+            *byte = b' ';
+        }
+
         let matches = self.cmdline.as_ref().map(|it| move |word: &str| it.is_match(word.as_bytes()));
-        let (text, name) = (String::from_utf8_lossy(&line), self.name.as_deref().unwrap_or("*"));
+        let text = String::from_utf8_lossy(&line);
+        let name = self.name.as_deref().unwrap_or("*");
         let is_match = self.cmdline.as_ref().is_none_or(|it| it.is_match(line.trim_ascii_end()))
             && self
                 .command
@@ -269,6 +292,7 @@ impl Matcher {
             _ if count == 0 => (reason::NOT_RUNNING, format!("at least {}", self.min)),
             _ => (reason::PROCESS_COUNT, format!("at least {}", self.min)),
         };
+
         let conditions = [
             self.name.as_ref().map(|name| format!(" named `{name}`")),
             self.parent.as_ref().map(|parent| format!(" with parent `{parent}`")),
@@ -302,9 +326,11 @@ fn has_parent(process: &Path, stat: &[u8], wanted: &str) -> std::io::Result<bool
 
 /// The name in `/proc/PID/stat`; `None` for a zombie.
 fn live_name(stat: &[u8]) -> Option<&[u8]> {
-    let (open, close) = (stat.iter().position(|b| *b == b'(')?, stat.iter().rposition(|b| *b == b')')?);
+    let open = stat.iter().position(|b| *b == b'(')?;
+    let close = stat.iter().rposition(|b| *b == b')')?;
     let mut fields = stat[close + 1..].trim_ascii().split(|b| *b == b' ');
-    let (state, threads) = (fields.next()?, fields.nth(16)?);
+    let state = fields.next()?;
+    let threads = fields.nth(16)?;
     // A process whose main thread has exited is shown as a zombie while its other threads run.
     let is_dead = matches!(state, b"Z" | b"X") && matches!(threads, b"0" | b"1");
     stat.get(open + 1..close).filter(|_| !is_dead)
@@ -325,6 +351,7 @@ fn uid_of(user: &str, rootfs: &Path) -> Result<u32, Failure> {
 /// The PID in a file; `None` if the file is missing or has none, as after a clean stop.
 fn pid_in(path: &Path, rootfs: &Path) -> Result<Option<u32>, Failure> {
     let on_host = rootfs.join(path.strip_prefix("/").unwrap_or(path));
+
     // Opening a FIFO would block.
     let regular = |file: std::fs::Metadata| match file.is_file() {
         true => read(&on_host),

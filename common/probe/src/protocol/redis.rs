@@ -76,10 +76,12 @@ impl RedisProbe {
         if self.lacks_hello {
             return false;
         }
+
         let hello = connection.rows(&["HELLO", "2"]).await;
         self.lacks_hello = hello
             .as_ref()
             .is_err_and(|error| [reason::SERVER_ERROR, reason::CONNECTION_CLOSED].contains(&error.reason));
+
         hello.unwrap_or_default().concat().windows(2).any(|pair| pair == ["mode", "cluster"])
             && self
                 .optional
@@ -115,9 +117,11 @@ impl OptionalCommands {
     ) -> Result<Option<Vec<String>>, Failure> {
         let now = SystemClock.now().boot;
         self.0.retain(|_, refused_at| now.since(*refused_at) < REFUSAL_PAUSE);
+
         if self.0.contains_key(command) {
             return Ok(None);
         }
+
         let words: Vec<&str> = command.split(' ').chain(arguments.iter().copied()).collect();
         match connection.rows(&words).await {
             Err(error) if [reason::AUTH, reason::SERVER_ERROR].contains(&error.reason) => {
@@ -199,12 +203,14 @@ impl Connection {
                     break;
                 }
             }
+
             pending -= 1;
             if pending == 0 {
                 rows.push(row);
                 rows.retain(|row| !row.is_empty());
                 return Ok(rows);
             }
+
             line.clear();
             (&mut self.stream)
                 .take(LINE_BYTES_MAX as u64)
@@ -212,6 +218,7 @@ impl Connection {
                 .await
                 .map_err(broken)?;
         }
+
         Err(Failure::new(reason::PROTOCOL, "the reply is too long, or not from a Redis server"))
     }
 
@@ -243,11 +250,13 @@ pub(crate) fn verify_reply(line: &[u8], expected: &str, password: &str) -> Resul
     if line == expected {
         return Ok(());
     }
+
     let Some(error) = line.strip_prefix('-') else {
         let shown =
             if password.is_empty() { format!(": `{}`", excerpt(line.as_bytes())) } else { String::new() };
         return Err(Failure::new(reason::PROTOCOL, format!("the reply is not from a Redis server{shown}")));
     };
+
     let reason = match error.split(' ').next().unwrap_or_default() {
         "NOAUTH" => return Err(Failure::new(reason::AUTH, "the server requires a password: set `password`")),
         "LOADING" | "MASTERDOWN" | "CLUSTERDOWN" | "BUSY" | "TRYAGAIN" => reason::NOT_READY,
@@ -256,6 +265,7 @@ pub(crate) fn verify_reply(line: &[u8], expected: &str, password: &str) -> Resul
         _ if error.contains("AUTH") || error.contains("password") => reason::AUTH,
         _ => reason::SERVER_ERROR,
     };
+
     // A server without the AUTH command quotes its arguments.
     let error = error.split(", with args").next().unwrap_or_default();
     let error = if password.is_empty() { error.to_owned() } else { error.replace(password, "xxxxx") };

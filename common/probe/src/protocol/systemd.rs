@@ -66,12 +66,14 @@ impl SystemdProbe {
             (self.interface, "Result"),
         ];
         let wanted = wanted.map(|(interface, name)| (path.as_str(), interface, name));
+
         let mut bus = Bus::connect(&run.paths.rootfs.join(SYSTEM_BUS)).await.map_err(bus_failure)?;
         let values = bus.properties(&wanted).await.map_err(bus_failure)?;
         let status = [0, 1, 2, 3].map(|at| values[at].as_ref().and_then(Property::text).unwrap_or_default());
         if !self.is_between_runs(status) {
             return self.evaluate(status);
         }
+
         let wanted = ["ExecMainStartTimestampMonotonic", "ExecMainExitTimestampMonotonic"];
         let wanted = wanted.map(|name| (path.as_str(), self.interface, name));
         let times = bus.properties(&wanted).await.map_err(bus_failure)?;

@@ -37,10 +37,12 @@ impl TcpProbe {
             let sent = stream.write_all(text.expose().as_bytes()).await.and(stream.flush().await);
             sent.map_err(|error| Failure::io("send", &error))?;
         }
+
         if let Some(pattern) = &self.expect {
             self.read_until(pattern, &mut *stream, run).await?;
             run.gauges.set("probe_failed_due_to_regex", 0.0);
         }
+
         // Servers log a TLS connection that ends without `close_notify`.
         stream.shutdown().await.ok();
         Ok(())
@@ -63,12 +65,15 @@ impl TcpProbe {
                 }
                 Err(error) => return Err(Failure::io("read the reply", &error)),
             }
+
             // A timeout from here on means a reply that does not match.
             run.gauges.set("probe_failed_due_to_regex", 1.0);
             run.trace.enter(Phase::Transfer);
             run.trace.body_bytes = reply.len() as u64;
         }
+
         run.gauges.set("probe_failed_due_to_regex", 1.0);
+
         // A server may echo what was sent, which may hold a password.
         let shown = if self.send.is_some() {
             format!("of {} bytes", reply.len())

@@ -42,16 +42,19 @@ impl Config {
                 node.invalid("set only one of `postgresql`, `mysql`, `redis`, `nginx` and `json_metrics`")
             );
         }
+
         let mut fields = Fields::of(node, &format!("`{name}`"))?;
         let findings_only = fields.flag("findings_only")?.unwrap_or(false);
         if name == "nginx" {
             let connections_max = fields.count("connections_max")?.filter(|max| *max > 0);
             return fields.finish().map(|()| Some((Config::Nginx { connections_max }, findings_only)));
         }
+
         if client.has_request_options || HTTP_KEYS.into_iter().any(|key| job.get(key).is_some()) {
             let fix = "remove the job's HTTP options, and put `username` and `password_file` in this table";
             return Err(node.invalid(format!("`{name}` does not use HTTP: {fix}")));
         }
+
         let login = login(&mut fields, dir, client)?;
         let config = match name {
             "mysql" => {
@@ -66,6 +69,7 @@ impl Config {
             }
             _ => Config::Postgres(Box::new(PostgresOptions::read(&mut fields, dir, login)?)),
         };
+
         fields.finish().map(|()| Some((config, findings_only)))
     }
 
@@ -109,8 +113,12 @@ impl PostgresOptions {
 
     pub(super) fn client(&self, target: &Url) -> Result<PostgresClient, String> {
         let mut url = target.clone();
-        url.path_segments_mut().iter_mut().for_each(|segments| _ = segments.push(&self.database));
-        self.sslmode.iter().for_each(|mode| _ = url.query_pairs_mut().append_pair("sslmode", mode));
+        for segments in &mut url.path_segments_mut() {
+            segments.push(&self.database);
+        }
+        for mode in &self.sslmode {
+            url.query_pairs_mut().append_pair("sslmode", mode);
+        }
         let file = format!(".s.PGSQL.{}", url.port().unwrap_or(POSTGRESQL_PORT));
         let socket = self.socket_directory.as_ref().map(|directory| directory.join(file));
         let mut check = self.login.clone();

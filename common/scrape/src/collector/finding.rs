@@ -46,7 +46,10 @@ impl Recurring {
     /// A finding with one of `names` that was in 3 of 6 runs stays until 4 runs in a row lack it. The 3 must span
     /// at least 5 runs, so that one burst is not prolonged.
     pub(super) fn fill(&mut self, names: &[&str], found: &mut Vec<Finding>) {
-        self.0.values_mut().for_each(|(_, runs, _)| *runs <<= 1);
+        for (_, runs, _) in self.0.values_mut() {
+            *runs <<= 1;
+        }
+
         for finding in found.iter().filter(|it| names.contains(&it.name)) {
             let key = (finding.name, finding.subject.clone());
             let (runs, recurs) = self.0.get(&key).map_or((1, false), |it| (it.1 | 1, it.2));
@@ -56,6 +59,7 @@ impl Recurring {
                 (held, runs, recurs || ((runs & 0b11_1111).count_ones() >= 3 && runs & 0b11_0000 != 0)),
             );
         }
+
         self.0.retain(|_, (_, runs, _)| runs.trailing_zeros() < 4);
         found.extend(
             self.0.values().filter(|(_, runs, recurs)| *recurs && runs & 1 == 0).map(|it| it.0.clone()),
@@ -71,7 +75,8 @@ impl Findings {
     /// Applies a run. If the server did not answer, a repeated refusal remains for one run, because a full server
     /// answers only sometimes. Other findings end, so that old data fires no alert.
     pub(super) fn update(&mut self, found: Vec<Finding>, has_answered: bool, interval: Duration) {
-        let (earlier, mut counts) = (std::mem::take(&mut self.0), BTreeMap::<&str, usize>::new());
+        let earlier = std::mem::take(&mut self.0);
+        let mut counts = BTreeMap::<&str, usize>::new();
         for finding in found {
             let key = (finding.name, finding.subject.clone());
             let age = earlier.get(&key).map_or(Duration::ZERO, |(_, age)| age.saturating_add(interval));
@@ -81,6 +86,7 @@ impl Findings {
                 self.0.insert(key, (finding, age));
             }
         }
+
         for (key, held) in earlier
             .into_iter()
             .filter(|(_, (old, age))| !has_answered && old.refuses_clients && !age.is_zero())

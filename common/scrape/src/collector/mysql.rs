@@ -71,9 +71,12 @@ pub(super) async fn collect(
         }
         return Err(failure);
     }
+
     history.answers.variables = Record::of_pairs(&client.query(VARIABLES).await??);
     history.answers.status = Record::of_pairs(&client.query("SHOW GLOBAL STATUS").await??);
-    let (now, limit) = (SystemClock.now().boot, timeout / 4);
+
+    let now = SystemClock.now().boot;
+    let limit = timeout / 4;
     let settings = if history.answers.is_mariadb() {
         format!("max_statement_time = {:.3}", limit.as_secs_f64())
     } else {
@@ -82,12 +85,14 @@ pub(super) async fn collect(
             limit.as_millis()
         )
     };
+
     // InnoDB reports times in the system's zone.
     let common = "lock_wait_timeout = 1, autocommit = 1, sql_mode = '', time_zone = 'SYSTEM'";
     client.query(&format!("SET {common}, {settings}")).await??;
     history.ask(client, start, timeout / 2).await?;
     out.findings.extend(assessment::of_state(&history.answers));
     history.dumps.excuse(&history.answers, now, &mut out.findings);
+
     // The next run compares with these counters, so the collector's own queries do not count.
     let status = Record::of_pairs(&client.query("SHOW GLOBAL STATUS").await??);
     if let Some((then, earlier)) =
@@ -95,14 +100,17 @@ pub(super) async fn collect(
     {
         out.findings.extend(assessment::of_counters(&earlier, &history.answers, now.since(then)));
     }
+
     let errors = ["logins_failing", "access_denied", "statements_failing", "account_over_limit"];
     history.recurring.fill(&errors, &mut out.findings);
+
     for (name, (finding, message)) in &history.failures {
         if finding.name != "optional_grant" {
             out.warning.get_or_insert(format!("the query on {name} failed: {message}"));
         }
         out.findings.push(finding.clone());
     }
+
     history.convert(out);
     Ok(())
 }
@@ -116,25 +124,30 @@ impl History {
     ) -> Result<(), FetchError> {
         let is_full = self.runs.is_multiple_of(TABLES_RUNS);
         self.runs = self.runs.wrapping_add(1);
+
         for (name, sql, grant) in queries(&self.answers) {
             let Some(sql) = sql else {
                 self.answers.results.remove(name);
                 self.failures.remove(name);
                 continue;
             };
+
             if !is_full && name.starts_with("table") {
                 continue;
             }
+
             // A busy server must not exceed the run's timeout, and so count as down.
             if SystemClock.now().boot.since(start) > budget {
                 let message = format!("earlier queries took over {budget:?}");
                 self.fail(name, Finding::new("query_failing", name, 1.0), message);
                 continue;
             }
+
             // On MySQL, denials in every run would look like those of a client.
             if !is_full && self.failures.get(name).is_some_and(|(it, _)| it.subject == grant) {
                 continue;
             }
+
             match client.query(&sql.replace("{batch}", &self.batch())).await? {
                 Ok(rows) => {
                     self.answers.results.insert(name, Record::of_rows(&rows));
@@ -168,7 +181,8 @@ impl History {
 
     /// The condition for the next tables and those with a finding. The server tests it before it opens a table.
     fn batch(&self) -> String {
-        let (id, count) = ("crc32(concat(table_schema, '.', table_name))", self.batches());
+        let id = "crc32(concat(table_schema, '.', table_name))";
+        let count = self.batches();
         let tables = self.answers.rows("tables").iter();
         let found = tables.filter(|it| it.is_on("broken") || it.value("used") >= assessment::PERCENT_MIN);
         let mut terms = vec![format!("{id} % {count} = {}", (self.runs / TABLES_RUNS) % count)];
@@ -182,17 +196,21 @@ impl History {
 
     fn convert(&self, out: &mut Collected) {
         let answers = &self.answers;
+
         // Holds the alerts on tables after a restart of the agent.
         if self.batches_unvisited() > 0 {
             out.add("mysql_table_batches_unvisited", &[], f64::from(self.batches_unvisited()));
         }
+
         for &query in self.failures.keys() {
             out.add("mysql_queries_failing", &[("query", query)], 1.0);
         }
+
         out.add("mysql_version_info", &[("version", answers.variables.text("version"))], 1.0);
         for (name, value) in numbers(&answers.variables) {
             out.add(&format!("mysql_global_variables_{name}"), &[], value);
         }
+
         for (name, value) in
             numbers(&answers.status).filter(|(name, value)| *value > 0.0 || !name.starts_with("com_"))
         {
@@ -202,6 +220,7 @@ impl History {
                 out.add(&format!("mysql_global_status_{name}"), &[], value);
             }
         }
+
         for channel in answers.rows("channels") {
             let labels = ["channel_name", "connection_name", "master_host", "master_uuid"]
                 .map(|it| (it, channel.text(it)));
@@ -209,6 +228,7 @@ impl History {
                 out.add(&format!("mysql_slave_status_{name}"), &labels, value);
             }
         }
+
         // Without PROCESS, which the query on transactions needs, other sessions are hidden.
         if !["sessions", "transactions", "channels"].iter().any(|name| self.failures.contains_key(name)) {
             let count = answers.sum("sessions", "replicas");
@@ -227,6 +247,7 @@ fn queries(answers: &Answers) -> [(&'static str, Option<&'static str>, &'static 
     let is_old = !answers.is_mariadb() && answers.variables.text("version").starts_with("5.");
     let is_member = !answers.variables.text("group_replication_group_name").is_empty();
     let has_schema = answers.variables.is_on("performance_schema");
+
     let patch =
         answers.variables.text("version").strip_prefix("8.0.").and_then(|it| number(it.split('-').next()?));
     let (channels, grant) = if answers.is_mariadb() {
@@ -236,6 +257,7 @@ fn queries(answers: &Answers) -> [(&'static str, Option<&'static str>, &'static 
     } else {
         ("SHOW REPLICA STATUS", "REPLICATION CLIENT")
     };
+
     let errors = (has_schema && !is_old && !answers.is_mariadb()).then_some(include_str!("mysql/errors.sql"));
     [
         ("sessions", Some(include_str!("mysql/sessions.sql")), "PROCESS"),

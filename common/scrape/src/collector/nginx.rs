@@ -55,17 +55,22 @@ pub(super) async fn collect(
             out.findings.push(dropping(1));
         }
     });
-    let (mut response, mut page) = (response?, Vec::new());
+    let mut response = response?;
+    let mut page = Vec::new();
+
     if response.status != http::StatusCode::OK {
         let message = format!("server returned HTTP status {}: {ADVICE}", response.status);
         return Err(FetchError::new(quorate_probe::reason::STATUS, message));
     }
+
     while page.len() <= PAGE_BYTES_MAX
         && let Some(chunk) = response.chunk().await?
     {
         page.extend_from_slice(&chunk);
     }
+
     let page = String::from_utf8_lossy(&page);
+
     // Some builds add columns to the counters.
     let numbers = |line: &str| {
         line.split_whitespace().filter_map(|word| word.parse().ok()).take(3).collect::<Vec<u64>>()
@@ -77,9 +82,13 @@ pub(super) async fn collect(
             format!("the response is not nginx's status page: {ADVICE}"),
         ));
     }
+
     out.findings = history.assess(&numbers);
     history.recurring.fill(&["connections_exhausted"], &mut out.findings);
-    METRICS.into_iter().zip(numbers).for_each(|(name, number)| out.add(name, &[], number as f64));
+
+    for (name, number) in METRICS.into_iter().zip(numbers) {
+        out.add(name, &[], number as f64);
+    }
     Ok(())
 }
 

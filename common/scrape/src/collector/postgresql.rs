@@ -194,19 +194,23 @@ pub(super) async fn collect(
     let mut session = Session { client, trace, left: timeout * 3 / 4, warning: None };
     let access = session.access().await;
     out.findings.extend(session.trace.server_error.as_ref().and_then(assessment::of_refusal));
+
     let access = access?;
     match &access {
         Some(access) => history.ask(&mut session, access, out).await?,
         None => out.findings.push(Finding::new("query_failing", "grants", 1.0)),
     }
+
     let Access { version, reads_stats, .. } = access.unwrap_or_default();
     convert_settings(&session.ask("pg_settings_*", SETTINGS).await?.unwrap_or_default(), out);
+
     for query in QUERIES {
         if (reads_stats || !query.needs_grant) && version >= query.version_min {
             let rows = session.ask(&format!("{}*", query.prefix), query.sql).await?;
             convert(query, &rows.unwrap_or_default(), out);
         }
     }
+
     history.visit_databases(&mut session).await;
     history.report(out);
     let ungranted = "sessions and replicas are missing: grant `pg_monitor` to the role in `username`";
@@ -219,6 +223,7 @@ fn convert(query: &Query, result: &Rows, out: &mut Collected) {
     for row in &result.rows {
         let cells = result.columns.iter().zip(row).map(|(column, text)| (column.as_str(), text.as_str()));
         let (labels, values): (Vec<_>, Vec<_>) = cells.partition(|(column, _)| query.labels.contains(column));
+
         // Labels are a key of each query, but names can be equal once invalid UTF-8 is replaced.
         if !seen.insert(labels.clone()) {
             let pairs: Vec<String> = labels.iter().map(|(name, value)| format!("{name}={value:?}")).collect();
@@ -227,6 +232,7 @@ fn convert(query: &Query, result: &Rows, out: &mut Collected) {
                 .get_or_insert(format!("a duplicate of {series} is skipped: use names that are valid UTF-8"));
             continue;
         }
+
         for (column, value) in values.into_iter().filter_map(|(column, text)| Some((column, number(text)?))) {
             out.add(&format!("{}{column}{}", query.prefix, query.suffix), &labels, value);
         }

@@ -109,27 +109,34 @@ pub(super) async fn collect(
     let reply = client.info(trace).await;
     let text = reply.inspect_err(|error| out.findings.extend(refusal(error, trace)))?;
     convert(&text, out);
-    let (mut info, wait) = (Info::parse(&text), target.timeout / 4);
+    let mut info = Info::parse(&text);
+    let wait = target.timeout / 4;
+
     // A backup also counts in `connected_slaves`, but has no port.
     let replicas = info.rows("slave").filter(|(_, row)| info::figure(row, "port") > 0.0).count();
     out.add("redis_replicas", &[], replicas as f64);
+
     // A cluster moves spare replicas between its masters.
     let needed = if info.text("cluster_enabled") == "1" { replicas.min(1) } else { replicas };
     out.replicas = Some((needed, info.text("role") == "master"));
+
     // A Sentinel has no data, and no CONFIG.
     if info.text("loading") == "0" {
         let reply = tokio::time::timeout(wait, client.try_command("CONFIG GET save")).await;
         info.save_points = reply.ok().flatten().and_then(|mut reply| reply.pop());
     }
+
     if !info.text("min_slaves_good_slaves").is_empty() {
         let reply = tokio::time::timeout(wait, client.try_command("CONFIG GET min-replicas-to-write")).await;
         info.replicas_min = reply.ok().flatten().and_then(|reply| number(reply.last()?));
     }
+
     if history.may_be_paused(&info) {
         // Only Valkey reports a pause. This command writes nothing, but waits like a write.
         info.is_paused =
             tokio::time::timeout(wait, client.try_command("PFCOUNT quorate:pause-probe")).await.is_err();
     }
+
     out.findings = history.assess(info, target.interval.as_secs_f64());
     out.findings
         .extend(client.refused().into_iter().map(|command| Finding::new("optional_grant", command, 1.0)));
@@ -149,6 +156,7 @@ fn convert(info: &str, out: &mut Collected) {
     if let Some(mode) = fields.remove("server_mode") {
         fields.insert("redis_mode", mode);
     }
+
     let label = |name: &'static str| (name, fields.get(name).copied().unwrap_or_default());
     let master = [label("master_host"), label("master_port")];
     for (table, labels) in [(FIELDS, &[][..]), (REPLICA_FIELDS, &master)] {
@@ -158,7 +166,9 @@ fn convert(info: &str, out: &mut Collected) {
             }
         }
     }
+
     out.add("redis_instance_info", &INSTANCE_LABELS.map(label), 1.0);
+
     // An empty database is not listed, and a sum over none would have no value.
     let empty = (!fields.contains_key("db0")).then_some(("db0", "keys=0,expires=0"));
     for (field, text) in pairs().filter(|(_, text)| text.contains('=')).chain(empty) {
@@ -189,6 +199,7 @@ fn convert_members(field: &str, text: &str, out: &mut Collected) {
         }
         _ => return,
     };
+
     for (name, metric, per_unit) in members {
         if let Some(value) = member(name).and_then(number) {
             out.add(&format!("redis_{metric}"), &labels, value / per_unit);

@@ -43,11 +43,15 @@ impl Replicas {
         self.seconds_in_role = if is_new_role { 0.0 } else { self.seconds_in_role + seconds };
         self.initial = if self.seconds_in_role <= STARTING_SECONDS { count } else { self.initial.min(count) };
         self.places.resize(count.max(self.places.len()), Place::default());
-        let (mut found, mut has_lost_new) = (Vec::new(), false);
+
+        let mut found = Vec::new();
+        let mut has_lost_new = false;
         for (Place { value, age, is_settled, was_held }, number) in self.places.iter_mut().zip(1..) {
             let absent = if is_new_role || *value < 0.0 { -1.0 } else { 1.0 };
             let new = if number <= count { 0.0 } else { absent };
-            (*value, *age) = (new, if new == *value { *age + seconds } else { 0.0 });
+            *age = if new == *value { *age + seconds } else { 0.0 };
+            *value = new;
+
             let may_be_tool =
                 self.counts_tools && number > self.initial.max(self.settled_max) && *age < TOOL_SECONDS;
             let has_stayed = number <= count && *age >= SETTLED_SECONDS;
@@ -56,16 +60,21 @@ impl Replicas {
             } else {
                 *is_settled && *age < LOSS_SECONDS
             };
+
             *was_held = has_stayed || *was_held && *age < LOSS_SECONDS;
             if *is_settled {
                 self.settled_max = self.settled_max.max(number);
             } else if *was_held && new > 0.0 {
                 has_lost_new = true;
             }
+
             let reported = if *is_settled { Some(new) } else { has_stayed.then_some(-1.0) };
             found.extend(reported.map(|it| Finding::new("replica_missing", &number.to_string(), it)));
         }
-        found.extend(has_lost_new.then(|| Finding::new("new_replica_missing", "", 1.0)));
+
+        if has_lost_new {
+            found.push(Finding::new("new_replica_missing", "", 1.0));
+        }
         found
     }
 }

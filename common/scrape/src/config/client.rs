@@ -41,19 +41,23 @@ impl ClientConfig {
         fields.flag("enable_http2")?;
         let mut http = HttpConfig::default();
         credentials(&mut http, fields, dir)?;
+
         for (name, node) in &fields.pairs("http_headers")? {
             http.http_headers.insert(name.clone(), header(Fields::of(node, "a header")?, dir)?);
         }
+
         for (name, node) in &fields.pairs("proxy_connect_header")? {
             let values = list(node, name)?.iter().map(|value| text(value, name).map(SecretText::from));
             http.proxy_connect_header.insert(name.clone(), values.collect::<Result<_, _>>()?);
         }
+
         http.proxy_url = fields.text("proxy_url")?.unwrap_or_default().into();
         http.proxy_password_file = file(fields, "proxy_password_file", dir)?;
         http.no_proxy = fields.text("no_proxy")?.unwrap_or_default().into();
         http.proxy_from_environment = fields.flag("proxy_from_environment")?.unwrap_or(false);
         http.tls_config =
             fields.table("tls_config")?.map(|table| tls(table, dir)).transpose()?.unwrap_or_default();
+
         let settings =
             http.settings().map_err(|(key, problem)| fields.node.invalid(format!("`{key}` {problem}")))?;
         Ok(ClientConfig {
@@ -86,6 +90,7 @@ fn files(http: &HttpConfig) -> Vec<PathBuf> {
 fn credentials(http: &mut HttpConfig, fields: &mut Fields, dir: &Path) -> Result<(), Invalid> {
     http.bearer_token = fields.nonempty("bearer_token")?.map(Into::into);
     http.bearer_token_file = file(fields, "bearer_token_file", dir)?;
+
     if let Some(mut table) = fields.table("basic_auth")? {
         let basic = http.basic_auth.insert(BasicAuth::default());
         basic.username = table.text("username")?.unwrap_or_default().into();
@@ -94,6 +99,7 @@ fn credentials(http: &mut HttpConfig, fields: &mut Fields, dir: &Path) -> Result
         basic.password_file = file(&mut table, "password_file", dir)?;
         table.finish()?;
     }
+
     if let Some(mut table) = fields.table("authorization")? {
         let header = http.authorization.insert(Authorization::default());
         header.r#type = table.text("type")?.unwrap_or_default().into();
@@ -123,6 +129,7 @@ fn header(mut fields: Fields, dir: &Path) -> Result<Header, Invalid> {
 fn tls(mut fields: Fields, dir: &Path) -> Result<TlsOptions, Invalid> {
     let version =
         |text: &str| TLS_VERSIONS.iter().find(|(name, _)| *name == text).map(|(_, version)| *version);
+
     let mut options = TlsOptions::default();
     let files = [
         ("ca_file", &mut options.ca_file),
@@ -132,6 +139,7 @@ fn tls(mut fields: Fields, dir: &Path) -> Result<TlsOptions, Invalid> {
     for (key, path) in files {
         *path = fields.nonempty(key)?.map(|file| dir.join(file));
     }
+
     options.ca = fields.nonempty("ca")?.map(String::from);
     options.cert = fields.nonempty("cert")?.map(String::from);
     options.key = fields.nonempty("key")?.map(Into::into);

@@ -100,7 +100,8 @@ impl<'a> Fields<'a> {
     pub(crate) fn size(&mut self, key: &'static str) -> Result<Option<u64>, Invalid> {
         let size = self.parsed(key, "a size such as 100MB", |text| {
             let digits = text.find(|c: char| c.is_ascii_alphabetic()).unwrap_or(text.len());
-            let (number, unit) = (text[..digits].parse::<f64>().ok()?, text[digits..].replace("iB", "B"));
+            let number = text[..digits].parse::<f64>().ok()?;
+            let unit = text[digits..].replace("iB", "B");
             let power = ["B", "KB", "MB", "GB", "TB"].iter().position(|known| *known == unit);
             let power = power.or((number == 0.0).then_some(0)).filter(|_| number >= 0.0)?;
             Some((number * (1u64 << (10 * power)) as f64) as u64)

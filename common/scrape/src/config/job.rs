@@ -111,13 +111,16 @@ impl Defaults {
         let interval = fields.duration("scrape_interval")?.unwrap_or(self.interval);
         let timeout = fields.duration("scrape_timeout")?.unwrap_or(self.timeout.min(interval));
         check_timing(interval, timeout).map_err(|message| fields.node.invalid(message))?;
+
         for key in WITHOUT_EFFECT {
             fields.get(key);
         }
+
         let expected = format!("one of {}", ESCAPING_SCHEMES.join(", "));
         let escaping = fields.parsed("metric_name_escaping_scheme", &expected, |text| {
             ESCAPING_SCHEMES.into_iter().find(|scheme| *scheme == text)
         })?;
+
         let is_legacy = fields.parsed("metric_name_validation_scheme", "`utf8` or `legacy`", |text| {
             ["utf8", "legacy"].contains(&text).then_some(text == "legacy")
         })?;
@@ -129,6 +132,7 @@ impl Defaults {
             label_value_bytes: fields.count("label_value_length_limit")?.or(self.limits.label_value_bytes),
             needs_legacy_names: is_legacy.unwrap_or(self.limits.needs_legacy_names),
         };
+
         Ok(Defaults {
             interval,
             timeout,
@@ -152,11 +156,13 @@ impl Defaults {
         } else {
             "allow-utf-8"
         });
+
         let types = self.media_types.clone().unwrap_or_else(|| {
             let text = PROTOCOLS[..4].iter().map(|(_, media_type)| *media_type);
             self.native_histograms.then_some(protobuf::MEDIA_TYPE).into_iter().chain(text).collect()
         });
         let all = types.iter().chain(&["*/*"]).zip((1..=types.len() + 1).rev());
+
         let range = |(media_type, weight): (&&str, usize)| match media_type.ends_with("version=1.0.0") {
             true => format!("{media_type};escaping={escaping};q=0.{weight}"),
             false => format!("{media_type};q=0.{weight}"),
@@ -173,12 +179,14 @@ impl Job {
         if name == RESERVED_JOB {
             return Err(node.invalid("this name is reserved for host metrics: choose another `job_name`"));
         }
+
         fields.parsed("fallback_scrape_protocol", "a PrometheusText protocol", |text| {
             text.starts_with("PrometheusText").then_some(())
         })?;
         let scheme = fields.parsed("scheme", "`http` or `https`", |text| {
             ["http", "https"].contains(&text).then_some(text)
         })?;
+
         let mut client = ClientConfig::read(&mut fields, dir)?;
         let (collector, findings_only) = collector::Config::read(&mut fields, dir, &mut client)?.unzip();
         let default_path = collector.as_ref().map_or("/metrics", collector::Config::default_path);
@@ -200,6 +208,7 @@ impl Job {
             json: each(&mut fields, "json_metrics", JsonMetric::read)?,
             source: (JobTable(node.clone()), dir.to_owned()),
         };
+
         fields.finish().map(|()| job)
     }
 }
@@ -241,7 +250,8 @@ fn param((name, node): &(String, Node)) -> Result<(String, Vec<String>), Invalid
 
 /// The media types of `scrape_protocols`.
 fn protocols(fields: &mut Fields) -> Result<Option<Vec<&'static str>>, Invalid> {
-    let (names, mut types) = (fields.list("scrape_protocols")?, Vec::new());
+    let names = fields.list("scrape_protocols")?;
+    let mut types = Vec::new();
     for node in names {
         let name = text(node, "scrape_protocols")?;
         let known = PROTOCOLS.iter().find(|(known, _)| *known == name);

@@ -45,12 +45,18 @@ impl Config {
         for (key, parameter) in [("datacenter", "dc"), ("namespace", "ns"), ("partition", "partition")] {
             query.extend(fields.nonempty(key)?.map(|value| (parameter, value.to_owned())));
         }
-        query.extend(fields.flag("allow_stale")?.unwrap_or(true).then(|| ("stale", "true".to_owned())));
+
+        if fields.flag("allow_stale")?.unwrap_or(true) {
+            query.push(("stale", "true".to_owned()));
+        }
+
         for (name, node) in fields.pairs("node_meta")? {
             query.push(("node-meta", format!("{name}:{}", fields::text(&node, &name)?)));
         }
+
         let mut list = |key| Ok(fields.texts(key)?.into_iter().map(String::from).collect());
-        let (services, tags): (Result<_, Invalid>, _) = (list("services"), list("tags"));
+        let services: Result<_, Invalid> = list("services");
+        let tags = list("tags");
         Ok(Config {
             url: url(fields)?,
             client: ClientConfig::read_for_api(fields, dir)?,
@@ -76,9 +82,11 @@ impl Config {
     }
 
     fn group(&self, name: &str, instance: &Value) -> TargetGroup {
-        let (node, service, mut meta) =
-            (&instance["Node"], &instance["Service"], Meta::new("__meta_consul_"));
-        let (tags, separator) = (items(&service["Tags"]).map(text).collect::<Vec<_>>(), &self.tag_separator);
+        let node = &instance["Node"];
+        let service = &instance["Service"];
+        let mut meta = Meta::new("__meta_consul_");
+        let tags = items(&service["Tags"]).map(text).collect::<Vec<_>>();
+        let separator = &self.tag_separator;
         meta.set("service", name);
         meta.set("tags", format!("{separator}{}{separator}", tags.join(separator)));
         meta.set("health", health(&instance["Checks"]));
@@ -88,6 +96,7 @@ impl Config {
         meta.copy(service, &[("service_address", "Address"), ("service_port", "Port"), ("service_id", "ID")]);
         meta.copy(service, &[("namespace", "Namespace"), ("partition", "Partition")]);
         meta.copy_all("service_metadata_", &service["Meta"]);
+
         let host = [service, node].map(|it| text(&it["Address"])).into_iter().find(|host| !host.is_empty());
         meta.at(address(&host.unwrap_or_default(), &text(&service["Port"])))
     }
@@ -121,23 +130,32 @@ impl Catalog<'_> {
 
 impl Poller for Catalog<'_> {
     async fn poll(&mut self) -> Result<Parts, FetchError> {
-        let (config, mut parts) = (self.config, Parts::new());
+        let config = self.config;
+        let mut parts = Parts::new();
         let mut query = config.query(&config.health_filter);
         query.extend(config.tags.iter().map(|tag| ("tag", tag.as_str())));
-        let (mut names, mut timeout) = (self.service_names().await?, None::<String>);
+
+        let mut names = self.service_names().await?;
+        let mut timeout = None::<String>;
         self.slow.retain(|name| names.contains(name));
         names.sort_by_cached_key(|name| self.slow.iter().position(|slow| slow == name));
+
         for name in names {
             // If Consul hangs, each further service would take as long.
             if let Some(message) = &timeout {
                 parts.push((name, Err(FetchError::new(reason::TIMEOUT, message))));
                 continue;
             }
+
             let instances = self.api.get::<Value>(&["v1", "health", "service", &name], &query).await;
             timeout =
                 instances.as_ref().err().filter(|it| it.reason == reason::TIMEOUT).map(ToString::to_string);
             self.slow.retain(|slow| *slow != name);
-            self.slow.extend(timeout.is_some().then(|| name.clone()));
+
+            if timeout.is_some() {
+                self.slow.push(name.clone());
+            }
+
             let groups =
                 instances.map(|all| items(&all).map(|instance| config.group(&name, instance)).collect());
             parts.push((name, groups.and_then(|groups| self.unless_hidden(groups))));
@@ -147,8 +165,8 @@ impl Poller for Catalog<'_> {
 }
 
 fn url(fields: &mut Fields) -> Result<Url, Invalid> {
-    let (scheme, server) =
-        (fields.nonempty("scheme")?, fields.nonempty("server")?.unwrap_or("localhost:8500"));
+    let scheme = fields.nonempty("scheme")?;
+    let server = fields.nonempty("server")?.unwrap_or("localhost:8500");
     let text = if server.contains("://") {
         server.to_owned()
     } else {
@@ -157,11 +175,19 @@ fn url(fields: &mut Fields) -> Result<Url, Invalid> {
     let url = Url::parse(&text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
     let mut url =
         url.ok_or_else(|| fields.node.invalid("`server` must be `host:port`, and `scheme` http or https"))?;
-    fields.nonempty("path_prefix")?.into_iter().for_each(|prefix| url.set_path(prefix));
+    if let Some(prefix) = fields.nonempty("path_prefix")? {
+        url.set_path(prefix);
+    }
+
     // `Url` escapes everything else.
     let escaped = |text: &str| text.replace('%', "%25");
-    fields.nonempty("username")?.into_iter().for_each(|name| _ = url.set_username(&escaped(name)));
-    fields.nonempty("password")?.into_iter().for_each(|text| _ = url.set_password(Some(&escaped(text))));
+    if let Some(name) = fields.nonempty("username")? {
+        _ = url.set_username(&escaped(name));
+    }
+
+    if let Some(text) = fields.nonempty("password")? {
+        _ = url.set_password(Some(&escaped(text)));
+    }
     Ok(url)
 }
 

@@ -58,7 +58,10 @@ impl Discoverer {
             };
             self.running.push(running);
         }
-        old.iter().for_each(|running| running.task.abort());
+
+        for running in &old {
+            running.task.abort();
+        }
     }
 
     /// Waits until the groups or errors may have changed. Cancel safe.
@@ -103,6 +106,7 @@ impl Found {
     /// Returns whether anything has changed.
     fn apply(&mut self, update: Option<Update>, error: Option<String>) -> bool {
         let is_new_error = std::mem::replace(&mut self.error, error) != self.error;
+
         // If a reload has replaced all parts, the old targets stay until a new part has succeeded.
         let has_result = |parts: &Update| {
             parts.is_empty()

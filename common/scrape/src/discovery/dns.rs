@@ -29,12 +29,14 @@ impl Config {
         let record_type =
             record_type.ok_or_else(|| fields.node.invalid("`type` must be SRV, A, AAAA, MX or NS"))?;
         let port = fields.port("port")?.unwrap_or(0);
+
         if names.is_empty() {
             return Err(fields.node.invalid("`names` must list at least one DNS name"));
         }
         if port == 0 && type_name != "SRV" {
             return Err(fields.node.invalid(format!("`port` is missing: {type_name} records have none")));
         }
+
         Ok(Config {
             names,
             type_name,
@@ -58,6 +60,7 @@ impl Config {
 impl Poller for &Config {
     async fn poll(&mut self) -> Result<Parts, FetchError> {
         let mut parts = Parts::new();
+
         // Together, because a silent server takes seconds for each name.
         for names in self.names.chunks(CONCURRENT_NAMES) {
             let answers = join_all(names.iter().map(|name| look_up(name, self.record_type))).await;

@@ -36,6 +36,7 @@ impl Config {
             let is_socket = url.scheme() == "unix" && !url.has_host() && url.path().starts_with('/');
             (is_socket || matches!(url.scheme(), "http" | "https")).then_some(url)
         })?;
+
         let mut filters: BTreeMap<&str, BTreeMap<&str, bool>> = BTreeMap::new();
         for node in fields.list("filters")? {
             let mut filter = Fields::of(node, "an entry of `filters`")?;
@@ -43,6 +44,7 @@ impl Config {
             values.extend(filter.texts("values")?.into_iter().map(|value| (value, true)));
             filter.finish()?;
         }
+
         Ok(Config {
             host: host.ok_or_else(|| fields.node.invalid("`host` is missing"))?,
             client: ClientConfig::read_for_api(fields, dir)?,
@@ -90,6 +92,7 @@ impl Config {
         meta.copy(network, &[("network_id", "Id"), ("network_name", "Name"), ("network_scope", "Scope")]);
         meta.copy(network, &[("network_internal", "Internal"), ("network_ingress", "Ingress")]);
         meta.copy_all("network_label_", &network["Labels"]);
+
         let of_port = |port: &Value| {
             let mut meta = meta.clone();
             meta.copy(port, &[("port_private", "PrivatePort")]);

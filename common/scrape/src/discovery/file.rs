@@ -54,6 +54,7 @@ fn missing(dir: &Path, pattern: &str) -> Option<String> {
 pub(crate) fn file_warnings(sources: &[FileDiscovery]) -> Vec<String> {
     let mut files = TargetFiles::default();
     files.refresh(sources);
+
     let mut warnings: Vec<String> = files.errors().map(String::from).collect();
     for FileDiscovery { dir, patterns, .. } in sources {
         let is_unmatched = |pattern: &&String| {
@@ -63,6 +64,7 @@ pub(crate) fn file_warnings(sources: &[FileDiscovery]) -> Vec<String> {
         let unmatched = patterns.iter().filter(is_unmatched);
         warnings.extend(unmatched.map(|pattern| no_match(&dir.join(pattern))));
     }
+
     warnings.dedup();
     warnings
 }
@@ -91,7 +93,8 @@ impl FileDiscovery {
 impl TargetFiles {
     /// Reads the files that changed, and returns whether the targets or errors did. Blocks.
     pub(crate) fn refresh(&mut self, sources: &[FileDiscovery]) -> bool {
-        let (mut old, mut is_changed) = (std::mem::take(&mut self.0), false);
+        let mut old = std::mem::take(&mut self.0);
+        let mut is_changed = false;
         for (dir, pattern) in
             sources.iter().flat_map(|source| source.patterns.iter().map(|p| (&source.dir, p)))
         {
@@ -100,21 +103,25 @@ impl TargetFiles {
             for (path, error) in unreadable {
                 is_changed |= self.keep(&path, format!("{}: {error}", path.display()), &mut old);
             }
+
             if error.is_some() && !self.0.contains_key(&dir.join(pattern)) {
                 is_changed |= self.fail(dir.join(pattern), error, &mut old);
             }
+
             for path in paths {
                 let file =
                     self.0.entry(path.clone()).or_insert_with(|| old.remove(&path).unwrap_or_default());
                 is_changed |= file.refresh(&path);
             }
         }
+
         if self.0.is_empty()
             && let Some(pattern) = sources.iter().find_map(|it| Some(it.dir.join(it.patterns.first()?)))
         {
             let error = no_match(&pattern);
             is_changed |= self.fail(pattern, Some(error), &mut old);
         }
+
         is_changed || !old.is_empty()
     }
 
@@ -160,6 +167,7 @@ impl TargetFile {
         if version.is_some() && version == self.version {
             return false;
         }
+
         let name = path.display().to_string();
         let read = node::read_text(path).and_then(|text| match text.trim() {
             // A writer that does not rename has just truncated it, or has found the disk full.
@@ -168,6 +176,7 @@ impl TargetFile {
             }
             _ => groups(&text),
         });
+
         match read {
             Ok(mut groups) => {
                 for group in &mut groups {

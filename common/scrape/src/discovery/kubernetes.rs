@@ -38,19 +38,23 @@ pub(super) struct Config {
 
 impl Config {
     pub(super) fn read(fields: &mut Fields, dir: &Path) -> Result<Config, Invalid> {
-        let (role, access) = (read_role(fields)?, Access::read(fields, dir)?);
-        let (kinds, namespaces) = (kinds(fields, role)?, namespaces(fields, &access)?);
+        let role = read_role(fields)?;
+        let access = Access::read(fields, dir)?;
+        let kinds = kinds(fields, role)?;
+        let namespaces = namespaces(fields, &access)?;
         let mut resources = Vec::new();
         for kind in kinds {
             let all = [String::new()];
             let scopes = if kind.is_namespaced() && !namespaces.is_empty() { &namespaces[..] } else { &all };
             resources.extend(scopes.iter().map(|namespace| Resource::new(kind, namespace.clone())));
         }
+
         for node in fields.list("selectors")? {
             let mut selector = Fields::of(node, "an entry of `selectors`")?;
             let kind = read_role(&mut selector)?;
             let texts = [selector.text("label")?, selector.text("field")?];
             selector.finish()?;
+
             let mut selected =
                 resources.iter_mut().filter(|it| it.kind == kind && it.selectors.is_none()).peekable();
             if selected.peek().is_none() {
@@ -59,10 +63,12 @@ impl Config {
                     "this role reads no `{name}` objects, or they have a selector already"
                 )));
             }
-            selected.for_each(|resource| {
+
+            for resource in selected {
                 resource.selectors = Some(texts.map(|it| it.unwrap_or_default().to_owned()))
-            });
+            }
         }
+
         Ok(Config { role, access: Arc::new(access), resources })
     }
 }
@@ -73,6 +79,7 @@ pub(super) async fn run(config: &Config, publisher: Publisher) {
     for (at, resource) in config.resources.iter().enumerate() {
         watches.spawn(watch::run(resource.clone(), config.access.clone(), sender.clone(), at));
     }
+
     loop {
         tokio::select! {
             _ = stores.changed() => {}
@@ -99,6 +106,7 @@ fn kinds(fields: &mut Fields, role: Kind) -> Result<Vec<Kind>, Invalid> {
     if matches!(role, Kind::Endpoints | Kind::EndpointSlice) {
         kinds.extend([Kind::Service, Kind::Pod]);
     }
+
     if let Some(mut attached) = fields.table("attach_metadata")? {
         let has_node = attached.flag("node")? == Some(true) && kinds.contains(&Kind::Pod);
         let has_namespace = attached.flag("namespace")? == Some(true) && role.is_namespaced();

@@ -22,12 +22,16 @@ impl Meta {
 
     /// Sets labels from members of an object, given as pairs of label and member.
     pub(super) fn copy(&mut self, object: &Value, pairs: &[(&str, &str)]) {
-        pairs.iter().for_each(|(name, member)| self.set(name, text(&object[member])));
+        for (name, member) in pairs {
+            self.set(name, text(&object[member]));
+        }
     }
 
     /// Sets one label for each member of an object.
     pub(super) fn copy_all(&mut self, infix: &str, object: &Value) {
-        members(object).for_each(|(name, value)| self.set(&format!("{infix}{name}"), text(value)));
+        for (name, value) in members(object) {
+            self.set(&format!("{infix}{name}"), text(value));
+        }
     }
 
     pub(super) fn at(self, address: String) -> TargetGroup {

@@ -33,6 +33,7 @@ pub(super) async fn run(mut poller: impl Poller, interval: Duration, publisher: 
             Err(error) => Some(error.message.clone()),
         };
         let wait = if error.is_some() { interval.min(RETRY_AFTER) } else { interval };
+
         let shared = |groups: Vec<TargetGroup>| groups.into_iter().map(Arc::new).collect();
         let update =
             polled.ok().map(|parts| parts.into_iter().map(|(name, part)| (name, part.ok().map(shared))));

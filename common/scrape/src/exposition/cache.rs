@@ -93,11 +93,15 @@ impl SeriesCache {
 
     /// Replaces the lines, whose slots refer to the current list, and returns the number of new series.
     pub(super) fn replace(&mut self, mut lines: Lines, labeller: &Labeller) -> Result<usize, ScrapeError> {
-        let (count, previous) = (lines.slots.len(), self.series.list());
+        let count = lines.slots.len();
+        let previous = self.series.list();
         let mut slots: HashMap<SeriesSpec, u32> = HashMap::with_capacity(count + self.reserved);
         let mut series = previous[..self.reserved].to_vec();
         slots.extend(series.iter().cloned().zip(0..));
-        let (mut interner, mut added, mut warning) = (Interner::default(), 0, None);
+
+        let mut interner = Interner::default();
+        let mut added = 0;
+        let mut warning = None;
         for at in 0..count {
             let Some((text, old)) = lines.get(at).filter(|(_, slot)| *slot != DROPPED) else { continue };
             let spec = match previous.get(old as usize) {
@@ -118,8 +122,12 @@ impl SeriesCache {
             };
             lines.slots[at] = slot;
         }
+
         lines.shrink_to_fit();
-        (self.lines, self.packed_lines, self.warning) = (lines.into(), None, warning);
+        self.lines = lines.into();
+        self.packed_lines = None;
+        self.warning = warning;
+
         if *previous != *series {
             self.series = SeriesList::from(series).into();
         }

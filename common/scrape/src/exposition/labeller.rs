@@ -31,7 +31,9 @@ pub(super) struct Interner(HashSet<Arc<str>>);
 impl Labeller<'_> {
     /// The labels of a series, with its name; `None` if relabelling drops it.
     pub(super) fn labels(&self, text: &str) -> Result<Option<LabelMap>, ScrapeError> {
-        let (mut labels, mut duplicate) = (LabelMap::new(), None);
+        let mut labels = LabelMap::new();
+        let mut duplicate = None;
+
         // The line was already parsed, so this cannot fail.
         line::series(text, |name, value| {
             if labels.insert(unescape(name).into_owned(), unescape(value).into_owned()).is_some() {
@@ -39,21 +41,26 @@ impl Labeller<'_> {
             }
         })
         .ok();
+
         if let Some(name) = duplicate {
             return Err(ScrapeError::series(text, format!("label name {name:?} is not unique")));
         }
+
         // With `honor_labels`, the `instance=""` of /federate and the Pushgateway keeps the target's label off.
         let may_be_empty =
             |name: &str| self.honor_labels && !(self.needs_identity && ["job", "instance"].contains(&name));
         labels.retain(|name, value| !value.is_empty() || may_be_empty(name));
         self.add_target_labels(&mut labels);
         labels.retain(|_, value| !value.is_empty());
+
         // A scraped label that starts with `__` tells series apart. One that a rule adds is temporary.
         let is_internal = |name: &str| name.starts_with("__") && name != NAME;
         let scraped: Vec<String> = labels.keys().filter(|name| is_internal(name)).cloned().collect();
+
         if !relabel::apply(self.rules, &mut labels) || labels.is_empty() {
             return Ok(None);
         }
+
         labels.retain(|name, _| !is_internal(name) || scraped.contains(name));
         self.check(&labels).map_err(|cause| ScrapeError::series(text, cause))?;
         Ok(Some(labels))
@@ -69,6 +76,7 @@ impl Labeller<'_> {
                 labels.insert(name.clone(), value.clone());
             }
         }
+
         clashes.sort_by_key(|(name, _)| name.len());
         for (mut name, value) in clashes {
             name.insert_str(0, "exported_");
@@ -83,6 +91,7 @@ impl Labeller<'_> {
         if !labels.contains_key(NAME) {
             return Err("relabelling removed the metric name".to_owned());
         }
+
         let is_legacy = |(name, value): (&String, &String)| match name.as_str() {
             NAME => is_legacy_metric_name(value),
             name => is_legacy_name(name),
@@ -90,6 +99,7 @@ impl Labeller<'_> {
         if self.limits.needs_legacy_names && !labels.iter().all(is_legacy) {
             return Err("a name needs quotes, and `metric_name_validation_scheme` is `legacy`".to_owned());
         }
+
         let measured = [
             ("label_limit", self.limits.labels, Some(labels.len())),
             ("label_name_length_limit", self.limits.label_name_bytes, labels.keys().map(String::len).max()),
@@ -99,6 +109,7 @@ impl Labeller<'_> {
                 labels.values().map(String::len).max(),
             ),
         ];
+
         measured.into_iter().try_for_each(|(key, limit, found)| match limit.zip(found) {
             Some((limit, found)) if found > limit => Err(format!("{key} exceeded ({found}, limit {limit})")),
             _ => Ok(()),

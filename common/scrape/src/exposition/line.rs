@@ -62,6 +62,7 @@ pub(super) fn series<'a>(line: &'a str, mut label: impl FnMut(&'a str, &'a str))
     if has_name {
         label(NAME, name);
     }
+
     let Some(mut rest) = skip(after_name).strip_prefix('{') else {
         return match after_name.bytes().next() {
             _ if !has_name => Err("expected a metric name"),
@@ -72,11 +73,13 @@ pub(super) fn series<'a>(line: &'a str, mut label: impl FnMut(&'a str, &'a str))
             _ => Ok(name.len()),
         };
     };
+
     loop {
         rest = skip(rest);
         if let Some(after) = rest.strip_prefix('}') {
             return if has_name { Ok(line.len() - after.len()) } else { Err("expected a metric name") };
         }
+
         let is_quoted = rest.starts_with('"');
         let (name, after) = if is_quoted { quoted(rest)? } else { identifier(rest, false) };
         rest = match skip(after).strip_prefix('=') {
@@ -93,6 +96,7 @@ pub(super) fn series<'a>(line: &'a str, mut label: impl FnMut(&'a str, &'a str))
             }
             None => return Err("expected `=` after the label name"),
         };
+
         rest = rest.strip_prefix(',').unwrap_or(rest);
     }
 }
@@ -107,6 +111,7 @@ pub(super) fn value(rest: &[u8], format: Format) -> Parsed<(f64, Option<i64>)> {
     {
         return Ok((digits.iter().fold(0, |sum, digit| sum * 10 + u64::from(digit - b'0')) as f64, None));
     }
+
     let (text, mut rest) = word(rest);
     let value = number::<f64>(text).ok_or("expected a number as the value")?;
     let mut at_ms = None;
@@ -122,6 +127,7 @@ pub(super) fn value(rest: &[u8], format: Format) -> Parsed<(f64, Option<i64>)> {
         };
         at_ms = Some(parsed.ok_or("invalid timestamp")?);
     }
+
     match rest.is_empty() || format == Format::OpenMetrics && rest.starts_with(b"# {") {
         true => Ok((value, at_ms)),
         false => Err("unexpected text after the value"),
@@ -133,7 +139,8 @@ pub(super) fn unescape(text: &str) -> Cow<'_, str> {
     if !text.contains('\\') {
         return text.into();
     }
-    let (mut out, mut chars) = (String::with_capacity(text.len()), text.chars().peekable());
+    let mut out = String::with_capacity(text.len());
+    let mut chars = text.chars().peekable();
     while let Some(next) = chars.next() {
         let escaped = chars.next_if(|after| next == '\\' && matches!(after, '\\' | '"' | 'n'));
         out.push(escaped.map_or(next, |escaped| if escaped == 'n' { '\n' } else { escaped }));

@@ -47,7 +47,8 @@ impl Lines {
 
     /// The first `count` lines.
     pub(super) fn prefix(&self, count: usize) -> Lines {
-        let (ends, slots) = (self.ends[..count].to_vec(), self.slots[..count].to_vec());
+        let ends = self.ends[..count].to_vec();
+        let slots = self.slots[..count].to_vec();
         Lines { text: self.text[..ends.last().map_or(0, |end| *end)].to_owned(), ends, slots }
     }
 
@@ -58,7 +59,8 @@ impl Lines {
     }
 
     pub(super) fn pack(&self) -> PackedLines {
-        let (mut bytes, mut previous) = (Vec::new(), "");
+        let mut bytes = Vec::new();
+        let mut previous = "";
         for (text, _) in self.iter() {
             let shared = previous.bytes().zip(text.bytes()).take_while(|(one, other)| one == other).count();
             varint::put(&mut bytes, shared as u64);
@@ -80,7 +82,8 @@ impl PackedLines {
     }
 
     pub(super) fn unpack(&self) -> Lines {
-        let (mut lines, mut reader) = (Lines::default(), self.reader());
+        let mut lines = Lines::default();
+        let mut reader = self.reader();
         for slot in &self.slots {
             lines.push(str::from_utf8(&reader.text).unwrap_or_default(), *slot);
             reader.advance();

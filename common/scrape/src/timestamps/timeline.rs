@@ -100,21 +100,25 @@ impl Timeline {
     ) -> Update {
         let mut update = Update::default();
         self.follow(series);
+
         self.missing.retain(|spec, latest| {
             if latest.is_tracked {
                 update.samples.push((spec.clone(), wall(settings.now_ms), f64::from_bits(STALE_BITS)));
             }
             !latest.is_tracked && latest.at_ms > settings.now_ms - LOOKBACK_MS
         });
+
         for sample in samples.iter().filter(|sample| sample.at_ms.is_some()) {
             self.states[sample.slot].get_or_insert(NO_SAMPLE);
         }
+
         // A target may repeat its history, so only a series without its latest sample has lost any.
         let mut has_latest = vec![false; series.len()];
         for &LineSample { slot, value, at_ms: own } in samples {
             let (Some(latest), at_ms) = (&mut self.states[slot], own.unwrap_or(settings.now_ms)) else {
                 continue;
             };
+
             // A timestamp from a clock that was ahead must not hold back the samples that no longer have one.
             if own.map_or(at_ms != latest.at_ms, |_| problem(at_ms, latest, settings).is_none()) {
                 *latest = Latest {
@@ -125,8 +129,10 @@ impl Timeline {
                 };
                 update.samples.push((series[slot].clone(), wall(at_ms), value));
             }
+
             has_latest[slot] |= (at_ms, value.to_bits()) == (latest.at_ms, latest.value.to_bits());
         }
+
         update.lost = self.count_lost(samples.iter().filter(|sample| !has_latest[sample.slot]), settings);
         update.warning = samples.iter().filter(|sample| !has_latest[sample.slot]).find_map(|sample| {
             let problem = problem(sample.at_ms?, self.states[sample.slot].as_ref()?, settings)?;
@@ -137,6 +143,7 @@ impl Timeline {
                 sample.at_ms?
             ))
         });
+
         update.warning = update.warning.take().or_else(|| skew_warning(samples, settings.now_ms));
         if self.states.iter().all(Option::is_none) {
             (self.series, self.states) = Default::default();
@@ -153,6 +160,7 @@ impl Timeline {
                 newest.entry(sample.slot).and_modify(|known| *known = own.max(*known)).or_insert(own);
             }
         }
+
         let mut lost = Lost::default();
         for (slot, (at_ms, bits)) in newest {
             let Some(latest) = &mut self.states[slot] else { continue };
@@ -201,7 +209,8 @@ fn problem(
 /// Samples with a wrong clock's timestamps are stored, but queries miss them or return them late.
 fn skew_warning(samples: &[LineSample], now_ms: i64) -> Option<String> {
     let times = || samples.iter().filter_map(|sample| sample.at_ms);
-    let (oldest, newest) = (times().min()?, times().max()?);
+    let oldest = times().min()?;
+    let newest = times().max()?;
     let problem = match () {
         () if newest <= now_ms - LOOKBACK_MS => "over 5m old, so instant queries miss their samples",
         () if oldest > now_ms + SKEW_MS_MAX => "over 1m in the future",

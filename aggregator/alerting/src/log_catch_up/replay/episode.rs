@@ -43,6 +43,7 @@ impl Replay {
                 self.find(progress, series, slice, false);
             }
         }
+
         for series in &all {
             self.find(progress, series, slice, is_uncertain);
         }
@@ -63,21 +64,26 @@ impl Replay {
 
     fn find(&self, progress: &mut Progress, series: &Series, slice: &Slice<'_>, is_uncertain: bool) {
         let context = slice.context;
-        let ((step_ms, for_steps), key) = (self.steps(), node_labels::key(&series.labels, context.nodes));
+        let (step_ms, for_steps) = self.steps();
+        let key = node_labels::key(&series.labels, context.nodes);
         let is_of_node = context.nodes.node(key.get("node")).is_some();
         let until_ms = context.at_ms + self.condition.lookback_ms().min(HOLD_MS_MAX);
+
         let mut next_ms = slice.first_ms;
         for run in series.values.chunk_by(|a, b| is_absent(*a) == is_absent(*b)) {
             let start_ms = next_ms;
             next_ms += step_ms * run.len() as i64;
+
             let Some(&value) = run.get(for_steps as usize).filter(|value| !is_absent(**value)) else {
                 continue;
             };
+
             let fired_ms = start_ms + for_steps * step_ms;
             let is_missed = slice.missed.iter().any(|(node, range)| {
                 (!is_of_node || node.is_empty() || node.as_str() == key.get("node"))
                     && (range.start + 1..range.end + step_ms).contains(&fired_ms)
             });
+
             let report = Report {
                 episode: start_ms..next_ms - step_ms,
                 shown: context.at_ms..until_ms + i64::from(context.offset_ms) + 2 * self.interval_ms,
@@ -87,6 +93,7 @@ impl Replay {
             if !is_missed || self.is_known(progress, &key, &report, context) {
                 continue;
             }
+
             lock(&self.record).reports.entry(fingerprint(key.iter())).or_default().push(report);
             let mut fired = fired_ms..fired_ms;
             match progress.late.get(&key) {
@@ -94,6 +101,7 @@ impl Replay {
                 Some(_) if is_uncertain => continue,
                 _ => {}
             }
+
             progress.late.insert(key.clone(), LateResult { value, fired, until_ms, is_uncertain });
         }
     }
@@ -106,14 +114,17 @@ impl Replay {
         report: &Report,
         context: &ReplayContext<'_>,
     ) -> bool {
-        let (step_ms, offset_ms) = (self.steps().0, i64::from(context.offset_ms));
+        let step_ms = self.steps().0;
+        let offset_ms = i64::from(context.offset_ms);
         let times = report.episode.start - step_ms..report.episode.end + step_ms;
         let due = times.start + offset_ms..times.end + offset_ms;
         let covers = |timely: &Range<i64>| {
             overlaps(timely, &times)
                 && (self.has_fired(timely) || report.is_uncertain && timely.end == context.at_ms)
         };
-        let (past, record) = (progress.past.during(key, &due), lock(&self.record));
+
+        let past = progress.past.during(key, &due);
+        let record = lock(&self.record);
         progress.episodes.get(key).into_iter().flatten().any(covers)
             || record.has_reported(key, &times, report.is_uncertain, &progress.past)
             || past.into_iter().filter_map(|open| record.timely(key, open)).any(|open| overlaps(&open, &due))

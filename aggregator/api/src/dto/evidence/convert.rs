@@ -40,6 +40,7 @@ fn state(state: SystemState, at: Option<prost_types::Timestamp>) -> v1::SystemSt
         process_count: data.process_count,
         largest_processes: data.largest_processes.into_iter().map(large).collect(),
     };
+
     v1::SystemState {
         node: state.node,
         timestamp: at,
@@ -57,12 +58,14 @@ fn analysis(analysis: PerformanceAnalysis, at: Option<prost_types::Timestamp>) -
         threshold: one.threshold,
         points: one.points,
     };
+
     let results = analysis.results;
     let results = v1::PerformanceResults {
         bottlenecks: results.bottlenecks.into_iter().map(bottleneck).collect(),
         recommendations: results.recommendations,
         performance_score: results.performance_score,
     };
+
     v1::PerformanceAnalysis {
         node: analysis.node,
         timestamp: at,
@@ -84,6 +87,7 @@ pub fn trace(trace: DebugTrace) -> v1::DebugTrace {
         busy_ms,
         count,
     } = trace.data;
+
     let data = v1::TraceData {
         function_calls,
         memory_allocations,
@@ -93,6 +97,7 @@ pub fn trace(trace: DebugTrace) -> v1::DebugTrace {
         busy_ms,
         count,
     };
+
     v1::DebugTrace {
         node: trace.node,
         timestamp: Some(timestamp(trace.at)),

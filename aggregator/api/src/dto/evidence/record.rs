@@ -196,9 +196,12 @@ pub struct BottleneckRecord {
 impl SnapshotRecord {
     /// Converts a snapshot. `occasion` is the state of the alert that it belongs to, if any.
     pub fn new(snapshot: EvidenceSnapshot, occasion: Option<Occasion>) -> SnapshotRecord {
-        let (summary, system_state) = (summary::lines(&snapshot), SystemState::of(&snapshot));
+        let summary = summary::lines(&snapshot);
+        let system_state = SystemState::of(&snapshot);
         let performance_analysis = PerformanceAnalysis::of(&snapshot);
-        let (snapshot_type, timestamp) = (snapshot.kind(), snapshot.at.to_string());
+        let snapshot_type = snapshot.kind();
+        let timestamp = snapshot.at.to_string();
+
         let EvidenceSnapshot { node, reason, evidence, error_lines, .. } = snapshot;
         let curves = evidence.curves.iter().map(|curve| (curve.vital.as_str(), curve.values.clone()));
         SnapshotRecord {
@@ -231,6 +234,7 @@ impl SystemState {
         let mut largest_processes: Vec<LargeProcess> = evidence.programs.iter().filter_map(large).collect();
         largest_processes.sort_by_key(|one| Reverse(one.memory));
         largest_processes.truncate(LARGEST);
+
         SystemState {
             node: snapshot.node.to_string(),
             timestamp: snapshot.at.to_string(),
@@ -264,7 +268,8 @@ impl PerformanceAnalysis {
 impl From<&Bottleneck> for BottleneckRecord {
     fn from(bottleneck: &Bottleneck) -> BottleneckRecord {
         let Bottleneck { resource, symptom, measure, value, threshold, points } = *bottleneck;
-        let (resource, kind) = (resource.as_str(), symptom.as_str());
+        let resource = resource.as_str();
+        let kind = symptom.as_str();
         BottleneckRecord { resource, kind, measure, value, threshold, points }
     }
 }

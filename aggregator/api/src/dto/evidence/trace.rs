@@ -74,16 +74,20 @@ impl Tracer {
     /// Traces all components. Must be called within a Tokio runtime, which is one of them.
     pub fn look(&self, at: WallTime) -> Vec<DebugTrace> {
         let trace = |component: &str, trace_type, data| {
-            let (node, component) = (self.name.to_string(), component.to_owned());
+            let node = self.name.to_string();
+            let component = component.to_owned();
             DebugTrace { node, at, component, trace_type, data }
         };
+
         let queues = self.queues.iter().map(|(name, queue)| {
             let (length, room) = queue();
-            let (length, room) = (Some(length as u64), Some(room as u64));
+            let length = Some(length as u64);
+            let room = Some(room as u64);
             let data =
                 TraceData { message_queue_length: length, message_queue_room: room, ..TraceData::default() };
             trace(name, "queue", data)
         });
+
         let threads = threads(Path::new("/proc/self/task"));
         let threads = threads.iter().map(|(name, (count, busy_ms))| {
             let data = TraceData { busy_ms: Some(*busy_ms), count: Some(*count), ..TraceData::default() };
@@ -112,7 +116,8 @@ fn threads(directory: &Path) -> BTreeMap<String, (u64, u64)> {
     let texts = entries.filter_map(|entry| std::fs::read_to_string(entry.path().join("stat")).ok());
     for (name, busy_ms) in texts.filter_map(|text| thread(&text)) {
         let (count, sum_ms) = threads.entry(name).or_default();
-        (*count, *sum_ms) = (*count + 1, *sum_ms + busy_ms);
+        *count += 1;
+        *sum_ms += busy_ms;
     }
     threads
 }

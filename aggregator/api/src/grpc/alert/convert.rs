@@ -69,6 +69,7 @@ pub fn system(system: SystemAlert) -> v1::SystemAlert {
         quorum_status: context.quorum_status.map(v1::QuorumStatus::from).unwrap_or_default().into(),
         estimated_recovery_time: recovery.and_then(duration),
     };
+
     v1::SystemAlert {
         alert_type: system.alert_type,
         severity: v1::Severity::from(system.severity).into(),
@@ -115,6 +116,7 @@ pub fn explanation(explanation: Explanation) -> v1::ExplainAlertResponse {
         text: reason.text,
         change: reason.change,
     };
+
     v1::ExplainAlertResponse {
         rule: rule.to_string(),
         labels: labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),

@@ -32,8 +32,10 @@ impl CheckHandler {
         let period = (request.start.as_ref().map(wall_time), request.end.as_ref().map(wall_time));
         let report = self.outages(&request.name, period).await.map_err(refused)?;
         let mut response = current::ListOutagesResponse::default();
-        (response.start, response.end) = (Some(timestamp(report.start)), Some(timestamp(report.end)));
-        (response.uptime, response.left_out) = (report.uptime.map(uptime), report.left_out);
+        response.start = Some(timestamp(report.start));
+        response.end = Some(timestamp(report.end));
+        response.uptime = report.uptime.map(uptime);
+        response.left_out = report.left_out;
         response.warnings.extend(report.warning);
         response.outages = report.outages.iter().map(outage).collect();
         response.maintenance = report.maintenance.iter().map(outage).collect();
@@ -44,15 +46,18 @@ impl CheckHandler {
 
 fn uptime(uptime: Uptime) -> v1::Uptime {
     let mut message = v1::Uptime::default();
-    (message.percent, message.partial) = (uptime.percent, uptime.is_partial);
-    (message.observed_seconds, message.down_seconds) = (uptime.observed_seconds, uptime.down_seconds);
+    message.percent = uptime.percent;
+    message.partial = uptime.is_partial;
+    message.observed_seconds = uptime.observed_seconds;
+    message.down_seconds = uptime.down_seconds;
     message.since = Some(timestamp(uptime.since));
     message
 }
 
 fn outage(outage: &Outage) -> v1::Outage {
     let mut message = v1::Outage::default();
-    (message.start, message.end) = (Some(timestamp(outage.start)), outage.end.map(timestamp));
+    message.start = Some(timestamp(outage.start));
+    message.end = outage.end.map(timestamp);
     message.down_seconds = outage.down_seconds;
     message
 }

@@ -14,20 +14,26 @@ pub(super) struct Tries(Mutex<HashMap<IpAddr, (BootTime, u32)>>);
 impl Tries {
     /// Counts a failure and returns whether it is within the limit.
     pub(super) fn count(&self, address: IpAddr, now: BootTime, limits: &EnrolLimits) -> bool {
-        let (window, addresses_max) = (millis(limits.tries_window_ms), limits.addresses_max as usize);
+        let window = millis(limits.tries_window_ms);
+        let addresses_max = limits.addresses_max as usize;
         let mut map = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if map.len() >= addresses_max {
             map.retain(|_, (since, _)| now.since(*since) < window);
         }
+
         let address = network(address);
+
         // A map full of recent failures indicates an attack, so treat new addresses as over the limit.
         if map.len() >= addresses_max && !map.contains_key(&address) {
             return false;
         }
+
         let (since, tries) = map.entry(address).or_insert((now, 0));
         if now.since(*since) >= window {
-            (*since, *tries) = (now, 0);
+            *since = now;
+            *tries = 0;
         }
+
         *tries += 1;
         *tries <= limits.tries_max
     }

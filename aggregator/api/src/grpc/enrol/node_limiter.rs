@@ -12,7 +12,8 @@ pub(super) struct Attempts(Mutex<HashMap<Arc<str>, (BootTime, u32)>>);
 impl Attempts {
     /// Counts an attempt and returns whether it is within the limit.
     pub(super) fn count(&self, name: &Arc<str>, now: BootTime, limits: &RejoinLimits) -> bool {
-        let (window, nodes_max) = (millis(limits.attempts_window_ms), limits.nodes_max as usize);
+        let window = millis(limits.attempts_window_ms);
+        let nodes_max = limits.nodes_max as usize;
         let mut map = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if map.len() >= nodes_max {
             map.retain(|_, (since, _)| now.since(*since) < window);
@@ -20,10 +21,13 @@ impl Attempts {
         if map.len() >= nodes_max && !map.contains_key(name) {
             return false;
         }
+
         let (since, attempts) = map.entry(name.clone()).or_insert((now, 0));
         if now.since(*since) >= window {
-            (*since, *attempts) = (now, 0);
+            *since = now;
+            *attempts = 0;
         }
+
         *attempts += 1;
         *attempts <= limits.attempts_max
     }

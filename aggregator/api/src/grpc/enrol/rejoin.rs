@@ -80,6 +80,7 @@ impl Rejoin {
             Status::unauthenticated("the old certificate or its signature was not accepted")
         })?;
         self.authorize(&certificate, limits, now)?;
+
         let name = &certificate.identity.name;
         let generation = certificate.generation;
         let generation =
@@ -102,9 +103,11 @@ impl Rejoin {
     ) -> Result<(v1::EnrolmentState, Option<Arc<str>>), Status> {
         self.check_nonce(&asked.nonce, limits, now.boot)?;
         let v1::CheckEnrolmentRequest { certificate_chain_pem, nonce, signature, .. } = asked.clone();
+
         // An empty CSR is invalid in a rejoin, so the signature cannot be replayed there.
         let proof = v1::RejoinRequest { certificate_chain_pem, nonce, csr: Vec::new(), signature };
         let seen = ConnectionTimes { opened: now.wall, now: now.wall };
+
         let certificate = match self.prove(&proof, limits) {
             Ok(certificate) => certificate,
             Err(OTHER_CA) => return Ok((v1::EnrolmentState::OtherCa, None)),
@@ -149,13 +152,16 @@ impl Rejoin {
         let chain = certificates_from_pem(asked.certificate_chain_pem.as_bytes(), "request");
         let chain = chain.map_err(|_| "unreadable certificate")?;
         let (leaf, above) = chain.split_first().ok_or("no certificate")?;
+
         if chain.len() > limits.chain_certificates_max as usize {
             return Err("certificate chain too long");
         }
+
         let certificate = peer_identity(&chain).map_err(|_| "expected exactly one SPIFFE ID")?;
         if certificate.identity.role != Role::Agent {
             return Err("not a node certificate");
         }
+
         is_ours(self.issuer.authority.borrow().root_pem(), leaf, above, &certificate)?;
         let key = public_key(leaf).map_err(|_| "unreadable public key")?;
         let text = signed_bytes(&asked.nonce, &asked.csr);
@@ -178,6 +184,7 @@ impl Rejoin {
                 format!("too many attempts by this node, wait {:?}", millis(limits.attempts_window_ms));
             return Err(counted(Reason::RejoinAttempts, Status::resource_exhausted(text)));
         }
+
         check_age(certificate.not_after, limits, now.wall)?;
         let auth_cache = self.registry.auth_cache().borrow().clone();
         match auth_cache.authorize(certificate, ConnectionTimes { opened: now.wall, now: now.wall }) {

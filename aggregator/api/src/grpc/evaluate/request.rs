@@ -20,6 +20,7 @@ pub(super) fn parse(request: v1::EvaluateRequest, now_ms: i64) -> Result<PromQue
         let text = r#"field `query` is missing: send a PromQL expression, such as {"query": "up"}"#;
         return Err(status::field("query", text));
     }
+
     let resolution = match v1::Resolution::try_from(request.resolution) {
         Ok(v1::Resolution::Unspecified) => RequestedResolution::Auto,
         Ok(v1::Resolution::Raw) => RequestedResolution::Samples,
@@ -27,6 +28,7 @@ pub(super) fn parse(request: v1::EvaluateRequest, now_ms: i64) -> Result<PromQue
         Ok(v1::Resolution::Hour) => RequestedResolution::Buckets(Resolution::Hour),
         Err(_) => return Err(invalid("resolution", "unknown value")),
     };
+
     let limit = if request.limit == 0 { usize::MAX } else { request.limit as usize };
     let options = options(&request, now_ms)?;
     Ok(PromQueryRequest { text: request.query, options, limit, resolution, timeout: None, uses_cache: true })
@@ -52,6 +54,7 @@ fn grid(request: &v1::EvaluateRequest, now_ms: i64) -> Result<Grid, Status> {
     if !TIMES_MS.contains(&start_ms) {
         return Err(invalid("last", "the range starts before the year 1"));
     }
+
     let span_ms = end_ms.abs_diff(start_ms);
     let default_ms = span_ms.div_ceil(STEPS_DEFAULT * 1000).max(1).cast_signed() * 1000;
     let step_ms = duration_ms("step", request.step)?.unwrap_or(default_ms);

@@ -24,13 +24,15 @@ struct Builder {
 
 pub(super) fn encode(result: QueryResult, bytes_max: usize) -> Result<v1::EvaluateResponse, Failure> {
     let QueryResult { values, warnings, infos } = result;
-    let (grid, is_instant) = (values.grid, values.is_instant);
+    let grid = values.grid;
+    let is_instant = values.is_instant;
     let kind = match values.data {
         Data::Scalar(_) if is_instant => ResultType::Scalar,
         Data::Vector(_) if is_instant => ResultType::Vector,
         Data::Text(_) => ResultType::String,
         _ => ResultType::Matrix,
     };
+
     let range = if is_instant { v1::EvaluateResponse::default() } else { range(grid) };
     let response = v1::EvaluateResponse { result_type: kind.into(), warnings, infos, ..range };
     let mut builder = Builder { response, bytes: 0, bytes_max, is_single: kind != ResultType::Matrix };
@@ -45,6 +47,7 @@ pub(super) fn encode(result: QueryResult, bytes_max: usize) -> Result<v1::Evalua
             builder.add(labels, samples.iter().map(|sample| (sample.at_ms, sample.value)))
         })?,
     }
+
     check_size(builder.response.encoded_len(), bytes_max).map(|()| builder.response)
 }
 
@@ -54,6 +57,7 @@ impl Builder {
         let mut series = v1::ResultSeries { labels, ..v1::ResultSeries::default() };
         let sample =
             |(at_ms, value)| v1::ResultSample { timestamp: Some(timestamp(at_ms)), value: Some(value) };
+
         // A series that is cut short here always fails the size check.
         let mut samples = points.take(self.bytes_max / SAMPLE_BYTES_MIN + 1).map(sample);
         if self.is_single {
@@ -62,6 +66,7 @@ impl Builder {
         } else {
             series.samples = samples.collect();
         }
+
         self.bytes += series.encoded_len();
         self.response.series.push(series);
         check_size(self.bytes, self.bytes_max)

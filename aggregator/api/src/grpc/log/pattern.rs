@@ -24,7 +24,8 @@ impl Logs {
         let range = self.range(request.start, request.end)?;
         let limit = within("limit", request.limit, PATTERNS_DEFAULT, PATTERNS_MAX)? as usize;
         let listed = self.patterns(request.query, range, Counting::WithTrends, move |found, steps, _| {
-            let (total, mut bytes) = (found.patterns.len(), 0);
+            let total = found.patterns.len();
+            let mut bytes = 0;
             let fits = |pattern: &v1::LogPattern| {
                 bytes += pattern.encoded_len();
                 bytes <= LIST_BYTES_MAX
@@ -36,6 +37,7 @@ impl Logs {
             response.warnings = found.warnings;
             Ok(response)
         });
+
         listed.await.map(Response::new).map_err(status_of)
     }
 }
@@ -43,8 +45,10 @@ impl Logs {
 fn message(found: LogPattern, steps: Range<i64>) -> v1::LogPattern {
     let mut message = v1::LogPattern::default();
     message.counts = steps.map(|step| found.counts.get(&step).copied().unwrap_or_default()).collect();
-    (message.pattern, message.example) = (found.pattern, found.example);
-    (message.count, message.previous_count) = (found.count, found.previous_count);
+    message.pattern = found.pattern;
+    message.example = found.example;
+    message.count = found.count;
+    message.previous_count = found.previous_count;
     message.level = found.level.name().to_owned();
     message.trend = found.trend.map_or("", Trend::as_str).to_owned();
     message.first_time = Some(timestamp(WallTime(found.first_ns)));

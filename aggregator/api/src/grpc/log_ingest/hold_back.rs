@@ -84,6 +84,7 @@ impl Reporter {
             true => timeout(REPORT_INTERVAL, self.replies.next()).await.ok(),
             false => Some(self.replies.next().await),
         };
+
         let mut response = ShipHeldLogsResponse::default();
         if let Some(reply) = reply {
             match reply? {
@@ -95,10 +96,14 @@ impl Reporter {
                 Err(status) => return Some(Err(status)),
             }
         }
+
         if let Some(HoldBack { now_ns, released_ns, exported_ns, .. }) = self.store.hold_back() {
-            (self.stored_ns, self.released_ns) = (self.stored_ns.or(Some(now_ns)), released_ns);
+            self.stored_ns = self.stored_ns.or(Some(now_ns));
+            self.released_ns = released_ns;
             let report: &mut LogHoldBack = response.hold_back.get_or_insert_default();
-            (report.now_ns, report.released_ns, report.exported_ns) = (now_ns, released_ns, exported_ns);
+            report.now_ns = now_ns;
+            report.released_ns = released_ns;
+            report.exported_ns = exported_ns;
         }
         Some(Ok(response))
     }
@@ -109,16 +114,19 @@ fn split(request: ShipHeldLogsRequest) -> Result<(ShipLogsRequest, SpoolState), 
         return Err(Status::invalid_argument(format!("field `deleted` has more than {DELETED_MAX} entries")));
     }
     let mut spool = SpoolState::default();
-    (spool.deleted, spool.is_backlog) =
-        (request.deleted.into_iter().map(deleted).collect(), request.is_backlog);
+    spool.deleted = request.deleted.into_iter().map(deleted).collect();
+    spool.is_backlog = request.is_backlog;
     spool.detects_rollback = request.detects_rollback;
     Ok((request.batch.unwrap_or_default(), spool))
 }
 
 fn deleted(wire: DeletedLogBatches) -> DeletedBatches {
     let mut batches = DeletedBatches::default();
-    (batches.first, batches.last, batches.from_ns, batches.to_ns) =
-        (wire.first, wire.last, wire.from_ns, wire.to_ns);
-    (batches.is_exported, batches.shard) = (wire.is_exported, wire.shard);
+    batches.first = wire.first;
+    batches.last = wire.last;
+    batches.from_ns = wire.from_ns;
+    batches.to_ns = wire.to_ns;
+    batches.is_exported = wire.is_exported;
+    batches.shard = wire.shard;
     batches
 }

@@ -30,12 +30,15 @@ pub(crate) async fn read(
     store: &dyn Select,
     members: &[Member],
 ) -> Result<Answer, Status> {
-    let (selector, grid, reading) = (question.selector.clone(), question.grid, question.reading);
+    let selector = question.selector.clone();
+    let grid = question.grid;
+    let reading = question.reading;
     let range = RemoteRange { stored: TsdbSource { members, store }, selector: &selector, grid, reading };
     let is_needed = (question.is_free || reading == Reading::Samples) && range.is_needed();
     let Some(engine) = engine.filter(|_| is_needed) else {
         return Ok(Answer { series: None, warning: takeover_warning(store, grid.start_ms) });
     };
+
     let weight = Weight::of(grid.end_ms().saturating_sub(grid.start_ms));
     let answer = engine.work(weight, None, move |work| {
         let range = RemoteRange { stored: work.stored, selector: &selector, grid, reading };

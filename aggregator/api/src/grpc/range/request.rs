@@ -38,6 +38,7 @@ impl Question {
         let end_ms = request.end.as_ref().map_or(now.as_millis(), moment);
         let start_ms = request.start.as_ref().map_or(end_ms.saturating_sub(SPAN_DEFAULT_MS), moment);
         let grid = grid(start_ms, end_ms, request.step.as_ref())?;
+
         let resolution = v1::Resolution::try_from(request.resolution)
             .map_err(|_| status::field("resolution", "field `resolution`: unknown value"))?;
         let aggregate = v1::Aggregate::try_from(request.aggregate)
@@ -90,6 +91,7 @@ fn grid(start_ms: i64, end_ms: i64, step: Option<&prost_types::Duration>) -> Res
             format!("field `end`: {} is before `start` {}", at(end_ms), at(start_ms)),
         ));
     }
+
     let whole_seconds = (span_ms / STEPS_DEFAULT).div_euclid(1000).saturating_add(1).saturating_mul(1000);
     let step_ms = match step {
         None => whole_seconds,
@@ -98,6 +100,7 @@ fn grid(start_ms: i64, end_ms: i64, step: Option<&prost_types::Duration>) -> Res
     if step_ms <= 0 {
         return Err(status::field("step", "field `step`: must be at least 1 ms"));
     }
+
     let grid = Grid::range(start_ms, end_ms, step_ms)
         .ok_or_else(|| status::field("start", "field `start`: too long before `end`"))?;
     if grid.count > STEPS_MAX {
@@ -114,12 +117,14 @@ fn reading(resolution: v1::Resolution, aggregate: v1::Aggregate, step_ms: i64) -
         v1::Resolution::Minute => Some(Resolution::Minute),
         v1::Resolution::Hour => Some(Resolution::Hour),
     };
+
     let taken = match aggregate {
         v1::Aggregate::Unspecified | v1::Aggregate::Avg => Aggregate::Avg,
         v1::Aggregate::Min => Aggregate::Min,
         v1::Aggregate::Max => Aggregate::Max,
         v1::Aggregate::Last => Aggregate::Last,
     };
+
     match resolution {
         Some(resolution) => Ok(Reading::Buckets(resolution, taken)),
         None if aggregate == v1::Aggregate::Unspecified => Ok(Reading::Samples),

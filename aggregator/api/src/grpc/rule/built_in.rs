@@ -12,8 +12,9 @@ use tonic::Status;
 impl RuleHandler {
     /// All thresholds by label. One that matches no series has a note, because a label may be misspelt.
     pub(crate) async fn thresholds(&self) -> Vec<ListedThreshold> {
-        let (store, now, manager) =
-            (self.planner.store.clone(), self.planner.clock.now().wall, self.book.clone());
+        let store = self.planner.store.clone();
+        let now = self.planner.clock.now().wall;
+        let manager = self.book.clone();
         let listed = self.book.thresholds().await;
         let mut checked = listed.clone();
         let check = move || {
@@ -30,6 +31,7 @@ impl RuleHandler {
             }
             checked
         };
+
         tokio::task::spawn_blocking(check).await.unwrap_or(listed)
     }
 

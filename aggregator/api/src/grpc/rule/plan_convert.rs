@@ -24,6 +24,7 @@ pub async fn answer(planner: &Planner, request: v1::PlanRulesRequest) -> Result<
         from: start.map(|start| wall_time(&start)),
         to: end.map(|end| wall_time(&end)),
     };
+
     let response = |event| Ok(v1::PlanRulesResponse { event: Some(event) });
     match planner.begin(request).await {
         Ok(news) => Ok(ReceiverStream::new(news).map(move |news| response(event(news))).boxed()),
@@ -52,6 +53,7 @@ fn message(plan: &Plan) -> v1::RulePlan {
         before: Some(totals(rule.before, days)),
         after: Some(totals(rule.after, days)),
     };
+
     let is_other = |change: Change| change != Change::Same;
     let alerts = difference.alerts.iter().filter(|alert| is_other(alert.change)).take(LISTED_MAX);
     let pages = difference.pages.iter().filter(|page| is_other(page.change)).take(LISTED_MAX);

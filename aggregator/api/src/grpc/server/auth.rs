@@ -315,10 +315,12 @@ impl Gate {
             _ => Status::unauthenticated(denied.to_string()),
         })?;
         let principal = crate::shard::on_behalf(principal, headers)?;
+
         let Some((_, roles)) = METHODS.iter().find(|(method, _)| *method == path) else {
             let shown: String = path.chars().take(200).collect();
             return Err(Status::unimplemented(format!("no method `{shown}`")));
         };
+
         if !roles.contains(&principal.role) {
             let advice = match roles.first() {
                 Some(lowest) => format!("it requires the {lowest} role"),
@@ -348,9 +350,11 @@ impl Gate {
         if is_news && let Some(generation) = certificate.generation {
             let ConnectionTimes { opened, now } = seen;
             let shown = PresentedKey { generation, key: certificate.spki_sha256, opened, now };
-            let (name, address) = (certificate.identity.name.clone(), peer.address);
+            let name = certificate.identity.name.clone();
+            let address = peer.address;
             self.sightings.report(KeyUse { name, shown, address });
         }
+
         looked.map(|admitted| admitted.principal)
     }
 }

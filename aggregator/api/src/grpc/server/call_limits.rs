@@ -104,6 +104,7 @@ where
             let turn = self.calls.enter(caller(&request), &self.limits);
             Ok((allowed, turn.map_err(|(reason, limit)| crowded(reason, limit))?))
         });
+
         let (allowed, turn) = match admitted {
             Ok(admitted) => admitted,
             Err(answer) => return Box::pin(std::future::ready(Ok(*answer))),
@@ -171,6 +172,7 @@ fn timeout(text: &str) -> Option<Duration> {
     if !(1..=8).contains(&digits.len()) || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
         return None;
     }
+
     let number = digits.parse().ok()?;
     Some(match unit {
         "H" => Duration::from_secs(number * 3600),

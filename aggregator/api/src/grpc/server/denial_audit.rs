@@ -77,6 +77,7 @@ struct Writer {
 impl Writer {
     async fn run(mut self, mut inbox: mpsc::Receiver<DeniedCall>, shutdown: Shutdown) {
         let mut every = tokio::time::interval(WINDOW);
+
         // Skip the immediate first tick, when there is nothing to write.
         every.reset();
         loop {
@@ -86,6 +87,7 @@ impl Writer {
                 Some(refused) = inbox.recv() => self.take(refused).await,
             }
         }
+
         while let Ok(refused) = inbox.try_recv() {
             self.take(refused).await;
         }
@@ -149,6 +151,7 @@ impl Window {
             })
             .collect();
         lines.sort_by(|a, b| (&a.actor, &a.subject).cmp(&(&b.actor, &b.subject)));
+
         let others = std::mem::take(&mut self.others).saturating_add(unreported);
         if others > 0 {
             let detail = format!("{others} more for other callers or subjects within {minutes} min");

@@ -162,7 +162,9 @@ impl Shared {
         let Some(slot) = self.all.take(limits.door.connections_max) else {
             return self.refuse(address, &Refusal::Connections(limits.door.connections_max));
         };
-        let (shared, ready) = (self.clone(), ready.clone());
+
+        let shared = self.clone();
+        let ready = ready.clone();
         handshakes.spawn(async move {
             match shared.open(stream, address, slot, limits).await {
                 // An error here means that the server has ended.
@@ -187,9 +189,11 @@ impl Shared {
         let certificate = peer_identity(stream.get_ref().1.peer_certificates().unwrap_or_default()).ok();
         let phases = Phases::new(&limits, slot, certificate.is_none().then_some(place));
         self.counters.count_opened();
+
         let peer = self.connections.add(address, certificate);
         stream.get_mut().0.attach(peer.clone(), self.poller.clone());
-        let (connections, counters) = (self.connections.clone(), self.counters.clone());
+        let connections = self.connections.clone();
+        let counters = self.counters.clone();
         Ok(Connection::new(stream, phases, ConnectionContext { peer, connections, counters, limits }))
     }
 

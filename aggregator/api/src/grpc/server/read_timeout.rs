@@ -60,16 +60,20 @@ impl Reader {
             self.missing -= taken;
             data.advance(taken);
             ended |= taken > 0 && self.missing == 0;
+
             let wanted = (HEAD_BYTES - self.filled).min(data.len());
             if self.missing > 0 || wanted == 0 {
                 continue;
             }
+
             self.head[self.filled..self.filled + wanted].copy_from_slice(&data[..wanted]);
             self.filled += wanted;
             data.advance(wanted);
+
             if self.filled == HEAD_BYTES {
                 let [_, length @ ..] = self.head;
-                (self.filled, self.missing) = (0, u32::from_be_bytes(length) as usize);
+                self.filled = 0;
+                self.missing = u32::from_be_bytes(length) as usize;
                 ended |= self.missing == 0;
             }
         }
@@ -95,9 +99,11 @@ impl http_body::Body for TimedBody {
         {
             self.follow(data);
         }
+
         if polled.is_ready() {
             return polled;
         }
+
         let Some(timer) = &mut self.timer else { return Poll::Pending };
         std::task::ready!(timer.as_mut().poll(cx));
         self.timer = None;

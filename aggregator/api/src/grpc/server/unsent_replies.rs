@@ -59,6 +59,7 @@ impl UnsentReplies {
         if data.len() < FRAME_BYTES_MIN {
             return Frame::data(data);
         }
+
         let bytes = data.len() * MEMORY_PER_BYTE;
         let reserved = Reservation::new(self.shared.share(0), bytes).or_else(|overrun| {
             if is_query && data.len() >= COUNTED_BYTES_MIN {

@@ -33,8 +33,10 @@ impl UserService for Admin {
         &self,
         request: Request<v1::InviteUserRequest>,
     ) -> Result<Response<v1::InviteUserResponse>, Status> {
-        let (actor, now) = (actor(&request)?, self.clock.now().wall);
+        let actor = actor(&request)?;
+        let now = self.clock.now().wall;
         let v1::InviteUserRequest { name, role, lifetime: wanted, .. } = request.into_inner();
+
         // Other methods take the enum, so its names work here too.
         let role: Role =
             role.strip_prefix("ROLE_")
@@ -45,10 +47,12 @@ impl UserService for Admin {
             self.registry.create_invitation(&actor, (&name, role), wanted.map(lifetime).transpose()?, now);
         let token = created.await.map_err(|error| refused(&error))?;
         let mut response = v1::InviteUserResponse::default();
+
         // The name only labels the page. Browsers do not send the fragment, so the secret appears in no log.
         let label = name.replace('+', "%2B");
         response.url = format!("{}/#invite={}&name={label}", self.links.base_url(), invitation_text(&token));
-        (response.token_id, response.expires) = (token.id, Some(timestamp(token.expires)));
+        response.token_id = token.id;
+        response.expires = Some(timestamp(token.expires));
         response.warnings = enrolment_warnings(&self.auth_cache(), &Subject::User(name, role), now);
         Ok(Response::new(response))
     }
@@ -57,7 +61,8 @@ impl UserService for Admin {
         &self,
         request: Request<v1::RestoreUserRequest>,
     ) -> Result<Response<v1::RestoreUserResponse>, Status> {
-        let (actor, now) = (actor(&request)?, self.clock.now().wall);
+        let actor = actor(&request)?;
+        let now = self.clock.now().wall;
         self.registry
             .restore_oidc_user(&actor, &request.get_ref().name, now)
             .await

@@ -73,26 +73,31 @@ impl WatchSource for HealthWatch {
     }
 
     fn changes(&self) -> Option<current::WatchResponse> {
-        let (last, next) = (&self.last, &self.next);
+        let last = &self.last;
+        let next = &self.next;
         let affected = clusters_with_changed_votes(last, next);
         let clusters = next.clusters.iter().filter(|cluster| {
             self.wants(cluster)
                 && (last.cluster(&cluster.name) != Some(*cluster) || affected.contains(&*cluster.name))
         });
+
         let mine = |node: &&NodeVerdict| in_cluster(node, &self.cluster);
         let changed =
             |node: &&NodeVerdict| last.node(node.member.name.as_str()).is_none_or(|old| differs(old, node));
         let gone = |node: &&NodeVerdict| next.node(node.member.name.as_str()).is_none();
         let transitions = next.transitions.iter().filter(|transition| self.concerns(transition, last, next));
+
         let mut changes = current::Changes::default();
         changes.clusters = clusters.map(|cluster| current::ClusterHealth::of(cluster, next)).collect();
         changes.nodes = next.nodes.iter().filter(mine).filter(changed).map(Into::into).collect();
         changes.removed_nodes =
             last.nodes.iter().filter(mine).filter(gone).map(|node| node.member.name.to_string()).collect();
         changes.transitions = transitions.map(|transition| v1::Transition::of(transition, next.at)).collect();
+
         if changes == current::Changes::default() {
             return None;
         }
+
         changes.revision = next.revision;
         Some(response(Event::Changes(changes)))
     }

@@ -54,7 +54,9 @@ pub(super) async fn run(tcp: TcpListener, server: Arc<HttpServer>) {
             Some(_) = open.join_next() => {}
         }
     }
+
     drop(tcp);
+
     // Dropping the set aborts the rest: a client that stays connected must not delay shutdown.
     tokio::time::timeout(2 * LAST_WORDS, async { while open.join_next().await.is_some() {} }).await.ok();
 }
@@ -63,11 +65,13 @@ fn admit(server: &Arc<HttpServer>, stream: TcpStream, address: SocketAddr, open:
     server.counters.count_accepted();
     let limits = server.gate.limits.borrow().clone();
     let max = limits.http.connections_max;
+
     // An evicted connection holds its slot until it has closed, so its replacement briefly exceeds the limit.
     let replace_idle = || server.slots.take(max.saturating_mul(2)).filter(|_| server.activities.evict(None));
     let Some(slot) = server.slots.take(max).or_else(replace_idle) else {
         return server.refuse(address, &Refusal::Connections(max));
     };
+
     let server = server.clone();
     open.spawn(async move {
         match server.open(stream, address, slot, limits.clone()).await {
@@ -106,6 +110,7 @@ impl HttpServer {
     ) -> Result<HttpStream, Refusal> {
         let activity = Activity::new(address.ip(), self.address_permit(address.ip(), &limits).await?);
         set_options(&stream).map_err(Refusal::Socket)?;
+
         let local = stream.local_addr().map_err(Refusal::Socket)?.ip();
         let config = self.tls.as_ref().map(|tls| tls.borrow().clone());
         let stream: Box<dyn super::connection::Stream> = match config {
@@ -116,15 +121,18 @@ impl HttpServer {
                 shaken.await.map_err(|_| Refusal::Slow(deadline))??
             }
         };
+
         self.counters.count_opened();
         let peer = self.connections.add(address, None);
-        let (connections, counters) = (self.connections.clone(), self.counters.clone());
+        let connections = self.connections.clone();
+        let counters = self.counters.clone();
         let beginning = HttpConnectionLimits::new(peer.clone(), local, &limits, slot, activity);
         Ok(HttpStream::new(stream, beginning, ConnectionContext { peer, connections, counters, limits }))
     }
 
     async fn carry(self: Arc<Self>, wire: HttpStream, limits: &Limits) {
-        let (line, builder) = (wire.rules().line(), builder(&limits.http, &limits.http2));
+        let line = wire.rules().line();
+        let builder = builder(&limits.http, &limits.http2);
         let caller = (self.clone(), line.clone());
         let (wire, long_query) =
             LongUrlStream::new(wire, line.activity.clone(), limits.http.header_bytes_max as usize);
@@ -136,12 +144,14 @@ impl HttpServer {
         let mut served = std::pin::pin!(builder.serve_connection_with_upgrades(TokioIo::new(wire), service));
         let idle_timeout = millis(limits.http.idle_timeout_ms);
         self.activities.insert(line.peer.number(), line.activity.clone());
+
         let outcome = tokio::select! {
             ended = &mut served => ControlFlow::Break(ended),
             () = self.shutdown.asked() => ControlFlow::Continue(LAST_WORDS),
             // A request that has just arrived may still finish.
             () = line.activity.expired(idle_timeout) => ControlFlow::Continue(millis(limits.query.deadline_ms_max)),
         };
+
         self.activities.remove(line.peer.number());
         let ended = match outcome {
             ControlFlow::Break(ended) => ended,
@@ -150,6 +160,7 @@ impl HttpServer {
                 tokio::time::timeout(grace, served).await.unwrap_or(Ok(()))
             }
         };
+
         if let Err(error) = ended
             && !line.peer.close.is_cancelled()
         {
@@ -184,6 +195,7 @@ fn builder(http: &HttpLimits, http2: &Http2Limits) -> Builder<TokioExecutor> {
         // This timeout would include idle time. `HttpConnectionLimits` enforces the header deadline instead.
         .header_read_timeout(None)
         .max_buf_size(http.header_bytes_max as usize);
+
     builder
         .http2()
         .timer(TokioTimer::new())

@@ -108,14 +108,17 @@ impl http_body::Body for LimitedBody {
             ready!(self.timer.as_mut().poll(cx));
             return self.watched.broken(BodyLimitError::Slow(self.deadline));
         };
+
         let bytes = frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref().map(Bytes::len));
         match self.left.checked_sub(bytes.unwrap_or_default() as u64) {
             Some(left) => self.left = left,
             None => return self.watched.broken(BodyLimitError::Large(self.max)),
         }
+
         if !self.watched.fits((self.max - self.left) as usize) {
             return self.watched.broken(BodyLimitError::Crowded);
         }
+
         Poll::Ready(frame.map(|frame| frame.map_err(BodyError::Inner)))
     }
 

@@ -123,6 +123,7 @@ impl ConnectionPolicy for HttpConnectionLimits {
 
     fn look(&mut self, bytes: &[u8], kept: &ConnectionContext) -> Result<(), Refusal> {
         let rest = self.meet(bytes, kept);
+
         // Clients may send an empty line after a request.
         if matches!(self.frames, Frames::None)
             && !bytes.trim_ascii().is_empty()
@@ -131,6 +132,7 @@ impl ConnectionPolicy for HttpConnectionLimits {
             let before = self.line.activity.requests_begun();
             self.headers.get_or_insert_with(|| (header_deadline(&kept.limits), before));
         }
+
         let is_fine = match &mut self.frames {
             Frames::Http2(meter) => meter.read(rest, || SystemClock.now().boot),
             _ => true,
@@ -138,6 +140,7 @@ impl ConnectionPolicy for HttpConnectionLimits {
         if is_fine {
             return Ok(());
         }
+
         Err(Refusal::ControlFrames(kept.limits.http2.control_frames_per_s_max))
     }
 }

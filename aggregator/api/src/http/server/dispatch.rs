@@ -82,6 +82,7 @@ pub(super) async fn answer(
             }))
         })
     };
+
     header::set(response.headers_mut(), server.tls.is_some());
     if let Some(EmbedOrigins(origins)) = response.extensions_mut().remove::<EmbedOrigins>() {
         header::allow_framing(response.headers_mut(), &origins);
@@ -106,18 +107,21 @@ impl HttpServer {
         if let Some(answer) = probe::answer(request.method(), path, self.shutdown.is_asked()) {
             return Ok(answer);
         }
+
         let least = access::least(request.method(), path);
         let is_open = least == Ok(RequiredAccess::Nobody) && request.method() != Method::POST;
         match self.gate.hosts.check(request.uri(), request.headers(), (line.local, is_open)) {
             Err(HostError::Host(_)) if probe::is_health(path) => {}
             checked => checked.map_err(|foreign| RejectedRequest::foreign(&foreign))?,
         }
+
         let passed = match self.authorize(least, &request) {
             Err(turned) if turned.status == StatusCode::METHOD_NOT_ALLOWED => {
                 return Err(RejectedRequest { allow: self.allowed(request.uri().clone()).await, ..turned });
             }
             passed => passed?,
         };
+
         let request = long_url::into_form(request).ok_or_else(RejectedRequest::long_url)?;
         let (mut request, watched) = self.bound(request, &passed)?;
         let response = match passed {
@@ -135,6 +139,7 @@ impl HttpServer {
                 self.call(line, credential, principal, call, request).await
             }
         };
+
         match watched.breach() {
             Some(breach) if response.status().is_client_error() => Err(RejectedRequest::breach(breach)),
             _ => Ok(response),
@@ -150,6 +155,7 @@ impl HttpServer {
         if least == Ok(RequiredAccess::Nobody) || probe::is_anonymous(request) {
             return Ok(AuthorizedAs::Nobody);
         }
+
         let now = self.gate.clock.now();
         let shown = credential::shown(request.uri(), request.headers(), (&self.gate.sessions, now.boot));
         let credential = shown.map_err(|error| RejectedRequest::stranger(&error.to_string()))?;
@@ -185,10 +191,12 @@ impl HttpServer {
             AuthorizedAs::Nobody => limits.body_bytes_max.min(STRANGER_BYTES_MAX).into(),
             AuthorizedAs::Caller(..) => limits.body_bytes_max.into(),
         };
+
         let announced = http_body::Body::size_hint(request.body()).lower();
         if announced > max {
             return Err(RejectedRequest::breach(BodyLimitError::Large(max)));
         }
+
         let (parts, body) = request.into_parts();
         let memory = match passed {
             AuthorizedAs::Nobody => None,
@@ -197,6 +205,7 @@ impl HttpServer {
         };
         let (body, watched) = LimitedBody::new(body, max, millis(limits.body_deadline_ms), memory);
         let mut request = Request::from_parts(parts, Body::new(body));
+
         // Axum's default body limit would conflict with the configured one.
         DefaultBodyLimit::disable().apply(&mut request);
         Ok((request, watched))
@@ -229,6 +238,7 @@ impl HttpServer {
         extensions.insert(credential);
         extensions.insert(call.ending.clone());
         extensions.insert(ConnectInfo(line.peer.address));
+
         let response = tokio::select! {
             response = self.hand_on(request) => response,
             () = call.cut.cancelled() => return RejectedRequest::stranger("the token is no longer valid").into_response(),
@@ -237,6 +247,7 @@ impl HttpServer {
             drop(tokio::spawn(hold(line.clone(), call)));
             return response;
         }
+
         response.map(|body| Body::new(GuardedBody::new(body, call)))
     }
 }
@@ -323,6 +334,7 @@ impl IntoResponse for RejectedRequest {
         let mut response = (self.status, Json(self.failure)).into_response();
         let headers = response.headers_mut();
         headers.extend(self.allow.map(|methods| (headers::header::ALLOW, methods)));
+
         match self.status {
             // Basic is not offered: a browser would prompt for it and then attach it to cross-site requests.
             StatusCode::UNAUTHORIZED => {

@@ -58,11 +58,14 @@ impl InFlightRequests {
         if state.open.len() >= limits.at_once_max as usize {
             return Err((Reason::Calls, limits.at_once_max));
         }
+
         let own = state.open.values().filter(|open| open.credential == credential).count();
         if own >= limits.per_caller_max as usize {
             return Err((Reason::Caller, limits.per_caller_max));
         }
-        let (ending, cut) = (Ending::default(), CancellationToken::new());
+
+        let ending = Ending::default();
+        let cut = CancellationToken::new();
         let number = state.next;
         state.next += 1;
         state.open.insert(number, Open { credential, ending: ending.clone(), cut: cut.clone() });
@@ -109,6 +112,7 @@ pub(super) async fn enforce(server: Arc<HttpServer>) {
             }
         }
     }
+
     for open in server.calls.open() {
         open.ending.set_reason("the aggregator is shutting down");
     }

@@ -91,7 +91,9 @@ enum State {
 impl<S> LongUrlStream<S> {
     /// A longer line than `line_bytes_max` is left for hyper to reject.
     pub(super) fn new(stream: S, activity: Arc<Activity>, line_bytes_max: usize) -> (Self, RemovedQuery) {
-        let (removed, inspected, state) = (RemovedQuery::default(), None, State::Passing);
+        let removed = RemovedQuery::default();
+        let inspected = None;
+        let state = State::Passing;
         (
             LongUrlStream { stream, activity, removed: removed.clone(), line_bytes_max, inspected, state },
             removed,
@@ -118,8 +120,10 @@ fn remove_query(bytes: &mut [u8]) -> Option<Bytes> {
     if target.len() <= URL_BYTES_MAX || !matches!(version, "HTTP/1.0" | "HTTP/1.1") {
         return None;
     }
+
     let (path, query) = target.split_once('?')?;
-    let (head, query) = (format!("GET {path} {version}\r\n{PADDING_HEADER}:"), query.to_owned());
+    let head = format!("GET {path} {version}\r\n{PADDING_HEADER}:");
+    let query = query.to_owned();
     let (start, padding) = line.split_at_mut_checked(head.len())?;
     start.copy_from_slice(head.as_bytes());
     padding.fill(b' ');
@@ -139,17 +143,21 @@ impl<S: AsyncRead + Unpin> AsyncRead for LongUrlStream<S> {
                 State::Passing => {
                     let before = buffer.filled().len();
                     ready!(Pin::new(&mut this.stream).poll_read(cx, buffer))?;
+
                     let new = buffer.filled().get(before..).unwrap_or_default();
                     let is_start = this.is_request_start();
                     if is_start && new.starts_with(b"PRI ") {
                         this.state = State::Http2;
                     }
+
                     let is_short = || new.iter().take(URL_BYTES_MAX).any(|byte| *byte == b'\n');
                     if !is_start || !new.starts_with(b"GET /") || is_short() {
                         return Poll::Ready(Ok(()));
                     }
+
                     let held = new.to_vec();
                     buffer.set_filled(before);
+
                     if held.contains(&b'\n') {
                         this.release(held)
                     } else {

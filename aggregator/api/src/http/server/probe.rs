@@ -10,8 +10,10 @@ pub(super) fn answer(method: &Method, path: &str, is_stopping: bool) -> Option<R
     if !matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS) {
         return None;
     }
+
     // Clients of the Prometheus and Alertmanager APIs probe below their base URL.
     let alias = ["/prometheus/-/", "/alertmanager/-/", "/-/"].iter().find_map(|base| path.strip_prefix(base));
+
     // `OPTIONS /` is HAProxy's default HTTP check.
     let is_default_check = method == Method::OPTIONS && matches!(path, "/" | "*");
     let is_ready_check = is_default_check || is_stopping && path == "/ready";

@@ -33,20 +33,24 @@ pub async fn serve_standby(
     tls: Option<watch::Receiver<Arc<ServerConfig>>>,
     status: impl Fn() -> String,
 ) -> Infallible {
-    let (mut tasks, mut newest) = (JoinSet::new(), VecDeque::new());
+    let mut tasks = JoinSet::new();
+    let mut newest = VecDeque::new();
     loop {
         let Ok((stream, _)) = tcp.accept().await else {
             tokio::time::sleep(BACK_OFF).await;
             continue;
         };
+
         while tasks.try_join_next().is_some() {}
-        let (tls, status) = (tls.as_ref().map(|tls| TlsAcceptor::from(tls.borrow().clone())), status());
+        let tls = tls.as_ref().map(|tls| TlsAcceptor::from(tls.borrow().clone()));
+        let status = status();
         newest.push_back(tasks.spawn(tokio::time::timeout(CONNECTION_TIME_MAX, async move {
             match tls {
                 Some(tls) => serve(tls.accept(stream).await.ok()?, status).await,
                 None => serve(stream, status).await,
             }
         })));
+
         if newest.len() > CONNECTIONS_MAX
             && let Some(oldest) = newest.pop_front()
         {

@@ -67,9 +67,11 @@ impl SessionDirectory {
 
     /// Makes the files match `sessions`. Removes first, which frees space for the new files.
     pub(super) fn update(&mut self, sessions: &[(Hash, SessionRecord)]) -> Saved {
-        let (removed, written) = (self.remove_others(sessions), self.write_new(sessions));
+        let removed = self.remove_others(sessions);
+        let written = self.write_new(sessions);
         let saved = Saved { logins: written.is_ok(), logouts: removed.is_ok() };
-        let (last, path) = (std::mem::replace(&mut self.last, saved), self.path.display());
+        let last = std::mem::replace(&mut self.last, saved);
+        let path = self.path.display();
         if let (Err(error), true) = (removed, last.logouts) {
             tracing::error!(class = "failure", %path, %error, "failed to remove an ended web session: a restart could revive it");
         }
@@ -108,7 +110,8 @@ impl SessionDirectory {
     fn write_new(&mut self, sessions: &[(Hash, SessionRecord)]) -> io::Result<()> {
         for (hash, record) in sessions {
             if !self.stored.contains(hash) {
-                let (path, contents) = (self.file(hash), serde_json::to_vec(record)?);
+                let path = self.file(hash);
+                let contents = serde_json::to_vec(record)?;
                 atomic_file::create_directory(&self.path)?;
                 let written = atomic_file::create(&path, &contents, atomic_file::PRIVATE);
                 // A partial file that cannot be removed must still be tracked, so that a logout retries.

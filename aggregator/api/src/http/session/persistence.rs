@@ -79,12 +79,14 @@ impl Sessions {
 
     /// The valid sessions, as they are stored.
     fn records(&self, now: Now) -> Vec<(Hash, SessionRecord)> {
-        let (lifetime_ms, state) = (millis(self.lifetime()), self.state());
+        let lifetime_ms = millis(self.lifetime());
+        let state = self.state();
         let all = state.sessions.0.iter();
         let valid = all.filter(|(hash, (_, until))| now.boot < *until && !state.revoked.contains(*hash));
         let record = |(hash, (owner, until)): (&Hash, &(Owner, BootTime))| {
             let expires_ms = now.wall.as_millis().saturating_add(millis(until.since(now.boot)));
-            let (name, created_ms) = (owner.name.to_string(), expires_ms.saturating_sub(lifetime_ms));
+            let name = owner.name.to_string();
+            let created_ms = expires_ms.saturating_sub(lifetime_ms);
             (*hash, SessionRecord { name, role: owner.role, key: owner.key, created_ms, expires_ms })
         };
         valid.map(record).collect()

@@ -63,6 +63,7 @@ impl WebLogin {
             .in_progress
             .take(CONCURRENT_MAX)
             .ok_or_else(|| refuse("too many logins at once: try again".to_owned()))?;
+
         let begun = limits.attempts().begin(network(client.ip()), name, self.login.clock.now().boot);
         begun.map_err(|wait| {
             if let Some(user) = name.filter(|name| self.admin.auth_cache().web_login(name).is_some()) {
@@ -74,6 +75,7 @@ impl WebLogin {
             }
             refuse(format!("too many failed logins: try again in {} s", wait.as_secs() + 1))
         })?;
+
         Ok(Attempt { client, name, state: self, limits, _slot: slot })
     }
 }

@@ -20,7 +20,8 @@ pub(super) async fn begin(
     State(state): State<Arc<WebLogin>>,
     client: Client,
 ) -> Result<Success<Value>, Failure> {
-    let (provider, redirect_uri) = (state.provider()?, state.redirect_uri());
+    let provider = state.provider()?;
+    let redirect_uri = state.redirect_uri();
     let attempt = state.attempt(client, None, &state.oidc_limits)?;
     // This step proves nothing, and the provider's metadata is cached.
     attempt.forgive();
@@ -34,8 +35,10 @@ pub(super) async fn finish(
     client: Client,
     body: String,
 ) -> Result<Success<NewWebSession>, Failure> {
-    let (provider, callback) = (state.provider()?, parse(&body, "`flow`, `state` and `code`")?);
-    let (attempt, now) = (state.attempt(client, None, &state.oidc_limits)?, state.login.clock.now());
+    let provider = state.provider()?;
+    let callback = parse(&body, "`flow`, `state` and `code`")?;
+    let attempt = state.attempt(client, None, &state.oidc_limits)?;
+    let now = state.login.clock.now();
     let account = match provider.finish(&callback, &state.redirect_uri(), now).await {
         Ok(account) => account,
         Err(error) => {
@@ -50,6 +53,7 @@ pub(super) async fn finish(
             return Err(attempt.refuse(user.as_deref(), refusal(&error)));
         }
     };
+
     let user = state.admin.registry.put_oidc_user(account.id, (&account.name, account.role), now.wall).await;
     let name = user.map_err(|error| failure(refused(&error)))?;
     state.admit(&attempt, &name, &state.admin.auth_cache()).await
@@ -65,7 +69,8 @@ impl WebLogin {
     /// The name of an account's user. Without the database there is none, and no audit log either.
     async fn user_of(&self, account: [u8; 32]) -> Option<String> {
         let users = self.admin.registry.list_users().await.ok()?;
-        let (auth_cache, login) = (self.admin.auth_cache(), registry::WebLogin::Oidc(account));
+        let auth_cache = self.admin.auth_cache();
+        let login = registry::WebLogin::Oidc(account);
         users.into_iter().map(|user| user.name).find(|name| auth_cache.web_login(name) == Some(&login))
     }
 

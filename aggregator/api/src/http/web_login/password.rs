@@ -64,10 +64,12 @@ pub(super) async fn accept(
     if let Some(problem) = password::problem(&password) {
         return Err(Failure::bad(problem));
     }
+
     let attempt = state.attempt(client, None, &state.password_limits)?;
     let refuse = |user: Option<&str>, problem: &str| {
         attempt.refuse(user, Failure::new(FailureKind::Unauthorized, format!("the invitation {problem}")))
     };
+
     let unknown = || refuse(None, "is not known: check that the link is complete");
     let parts = invitation.strip_prefix(INVITATION_PREFIX).and_then(|rest| rest.split_once('_'));
     let (id, secret) = parts.ok_or_else(unknown)?;

@@ -68,7 +68,8 @@ pub(super) async fn change(
     client: Client,
     body: String,
 ) -> Result<Success<NewWebSession>, Failure> {
-    let (name, change) = (&*caller.name, parse(&body, "`password` and `new_password`")?);
+    let name = &*caller.name;
+    let change = parse(&body, "`password` and `new_password`")?;
     if state.password_hash(name).is_none() {
         return Err(Failure::new(FailureKind::Conflict, format!("{name} does not log in with a password")));
     }
@@ -87,6 +88,7 @@ impl WebLogin {
         if let Some(problem) = password::problem(&change.new_password) {
             return Err(Failure::bad(problem));
         }
+
         let attempt = self.attempt(client, Some(name), &self.password_limits)?;
         let old = self.password_hash(name);
         let user = old.is_some().then_some(name);
@@ -97,6 +99,7 @@ impl WebLogin {
         let Some((old, new)) = hashes.await? else {
             return Err(attempt.refuse(user, Failure::bad("the current password is wrong")));
         };
+
         let new = new.map_err(|error| Failure::new(FailureKind::Internal, error.to_string()))?;
         let now = self.login.clock.now().wall;
         if let Err(error) = self.admin.registry.change_password(actor, name, &old, new, now).await {

@@ -129,6 +129,7 @@ impl Collector {
         if self.bytes() > DECODED_BYTES_MAX {
             return;
         }
+
         let labels = match &stream.labels {
             Ok(labels) => labels,
             Err(cause) => return self.rejected.add(1, || cause.clone()),
@@ -137,13 +138,17 @@ impl Collector {
             Ok(entry) => entry,
             Err(cause) => return self.rejected.add(1, || format!("{cause}, in stream {labels}")),
         };
+
         if self.batch.bytes() + self.label_bytes >= BATCH_BYTES {
             self.full_bytes = self.bytes();
             self.full.push(std::mem::take(&mut self.batch));
-            (self.label_bytes, stream.number) = (0, None);
+            self.label_bytes = 0;
+            stream.number = None;
         }
+
         let number = *stream.number.get_or_insert_with(|| {
-            let (known, number) = (self.batch.streams().len(), self.batch.stream(labels));
+            let known = self.batch.streams().len();
+            let number = self.batch.stream(labels);
             if number == known {
                 let sizes =
                     labels.iter().map(|(name, value)| name.len() + value.len() + LABEL_OVERHEAD_BYTES);
@@ -151,6 +156,7 @@ impl Collector {
             }
             number
         });
+
         let level = stated_level(&entry.metadata).or(stream.level);
         let level = level.unwrap_or_else(|| quorate_logs::detect_level(&entry.line));
         let metadata = Metadata(&self.metadata);
@@ -193,11 +199,13 @@ fn labels(mut pairs: Vec<Pair<'_>>) -> Result<Labels, String> {
     if pairs.is_empty() {
         return Err("at least one label is required".to_owned());
     }
+
     let value = |wanted: &str| pairs.iter().find(|(name, _)| name == wanted).map(|(_, value)| value.clone());
     if value("service_name").is_none() {
         let service = SERVICE_LABELS.into_iter().find_map(value).unwrap_or("unknown_service".into());
         pairs.push(("service_name".into(), service));
     }
+
     let labels = Labels::legacy(pairs).map_err(|error| error.to_string())?;
     if Gap::is_stream(&labels) {
         return Err(format!("job=\"{GAP_JOB}\" is reserved for declared gaps"));

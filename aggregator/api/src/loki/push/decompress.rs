@@ -22,9 +22,11 @@ pub(super) fn content<'a>(encoding: &str, body: &'a [u8]) -> Result<Cow<'a, [u8]
             return Err(LokiError::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, text));
         }
     };
+
     let mut plain = Vec::new();
     let read = decoder.take(BYTES_MAX as u64 + 1).read_to_end(&mut plain);
     read.map_err(|error| LokiError::bad(format!("the body is not valid {encoding}: {error}")))?;
+
     if plain.len() > BYTES_MAX {
         let text = format!("the body decompresses to more than {BYTES_MAX} bytes: send smaller batches");
         return Err(LokiError::new(StatusCode::PAYLOAD_TOO_LARGE, text));

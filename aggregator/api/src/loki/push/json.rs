@@ -65,6 +65,7 @@ fn decode_stream(stream: &RawValue, collector: &mut Collector) -> serde_json::Re
         Some(labels) => pairs(labels),
         None => Ok(Vec::new()),
     });
+
     for_each(values, |value| {
         if collector.count_item() {
             collector.add(&mut stream, entry(value));

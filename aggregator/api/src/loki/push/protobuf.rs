@@ -44,6 +44,7 @@ fn decode_stream(message: &[u8], collector: &mut Collector) -> Result<(), ReadEr
         0..=LABELS_BYTES_MAX => label_text::parse(&String::from_utf8_lossy(labels)),
         _ => Err(format!("over {LABELS_BYTES_MAX} bytes")),
     });
+
     let mut rest = message;
     while let Some((tag, field)) = next(&mut rest)? {
         if !collector.count_item() {
@@ -57,7 +58,10 @@ fn decode_stream(message: &[u8], collector: &mut Collector) -> Result<(), ReadEr
 
 fn entry(mut rest: &[u8]) -> Result<PushedEntry<'_>, String> {
     const MALFORMED: &str = "an entry is malformed";
-    let (mut time, mut line, mut metadata, mut metadata_bytes) = (None, &[][..], Vec::new(), 0);
+    let mut time = None;
+    let mut line = &[][..];
+    let mut metadata = Vec::new();
+    let mut metadata_bytes = 0;
     while let Some((tag, field)) = next(&mut rest).map_err(|_| MALFORMED)? {
         match tag {
             1 => time = Timestamp::decode(field).ok(),
@@ -73,7 +77,9 @@ fn entry(mut rest: &[u8]) -> Result<PushedEntry<'_>, String> {
             _ => {}
         }
     }
+
     let at_ns = wall_time(&time.ok_or("an entry has no valid timestamp")?).0;
+
     // Validating alone is several times faster than the lossy conversion.
     let line = str::from_utf8(line).map_or_else(|_| String::from_utf8_lossy(line), Into::into);
     Ok(PushedEntry { at_ns, line, metadata })

@@ -26,6 +26,7 @@ pub(crate) fn families(metrics: &Metrics, known: &[KnownNode]) -> Vec<Family> {
     families.extend(commits(metrics));
     families.extend(history(&metrics.own));
     families.extend([query_fallbacks(), query_cache_steps()]);
+
     let database = [&catalog::DATABASE_QUERIES, &catalog::DATABASE_QUERY_SECONDS];
     families.extend(calls(database.map(Family::of), "database", &quorate_db::statement_timings()));
     let redis = [&catalog::REDIS_OPERATIONS, &catalog::REDIS_OPERATION_SECONDS];
@@ -157,6 +158,7 @@ fn history(own: &Diagnostics) -> Vec<Family> {
         files.push(&[("reason", reason)], tally.files as f64);
         bytes.push(&[("reason", reason)], tally.bytes as f64);
     }
+
     vec![
         Family::single(&catalog::HISTORY_BYTES, condition.bytes as f64),
         Family::single(&catalog::HISTORY_FILES, condition.files as f64),

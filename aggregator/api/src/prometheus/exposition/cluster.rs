@@ -17,8 +17,9 @@ const QUORUM_LABELS: [&str; 9] =
 pub(crate) fn families(snapshot: &Snapshot) -> Vec<Family> {
     let mut families: Vec<Family> =
         NUMBERS.iter().map(|(def, value)| number(snapshot, def, *value)).collect();
-    let (mut health, mut quorum) =
-        (Family::of(&catalog::CLUSTER_HEALTH), Family::of(&catalog::QUORUM_STATUS));
+
+    let mut health = Family::of(&catalog::CLUSTER_HEALTH);
+    let mut quorum = Family::of(&catalog::QUORUM_STATUS);
     for cluster in &snapshot.clusters {
         for word in Health::ALL {
             let labels = [("cluster", &*cluster.name), ("health", word.as_str())];
@@ -29,6 +30,7 @@ pub(crate) fn families(snapshot: &Snapshot) -> Vec<Family> {
             quorum.push(&labels, yes(cluster.quorum.status == *word));
         }
     }
+
     families.extend([health, quorum]);
     families
         .extend(health_series::OUTAGE.iter().chain(health_series::PROBES).map(|def| derived(snapshot, def)));

@@ -45,8 +45,12 @@ impl Escaping {
         if escaped.iter().all(|name| matches!(name, Cow::Borrowed(_))) {
             return escaped;
         }
+
         let mut uses: HashMap<&str, usize> = HashMap::new();
-        escaped.iter().for_each(|name| *uses.entry(name).or_default() += 1);
+        for name in &escaped {
+            *uses.entry(name).or_default() += 1;
+        }
+
         let distinct = |(name, escaped): (&'a str, &Cow<'a, str>)| match uses.get(&**escaped) {
             Some(1) => escaped.clone(),
             _ => Escaping::Values.name(name, is_metric),
@@ -58,6 +62,7 @@ impl Escaping {
         if self == Escaping::AllowUtf8 || is_legacy(name, is_metric) {
             return name.into();
         }
+
         let mut out = String::from(if self == Escaping::Values { "U__" } else { "" });
         for (at, next) in name.char_indices() {
             let is_valid =

@@ -29,6 +29,7 @@ pub(crate) fn selectors(query: &str) -> Result<Vec<Selector>, Failure> {
         }
         _ => {}
     }
+
     let mut budget = PatternBudget::default();
     let parse = |text: &String| {
         Selector::parse_within(text, &mut budget)
@@ -45,6 +46,7 @@ fn uri(query: &str) -> Result<axum::http::Uri, Failure> {
 pub(crate) fn families(metrics: &Metrics, selectors: &[Selector]) -> Result<Vec<Family>, Failure> {
     let members: Vec<Member> =
         metrics.snapshots.borrow().nodes.iter().map(|node| node.member.clone()).collect();
+
     let now = metrics.clock.now().wall;
     let source = Source { members: &members, live: &metrics.live, store: &*metrics.store, now };
     let mut found = BTreeMap::new();
@@ -54,16 +56,19 @@ pub(crate) fn families(metrics: &Metrics, selectors: &[Selector]) -> Result<Vec<
             let text = format!("more than {SERIES_MAX} series match");
             return Err(Failure::new(FailureKind::Execution, text));
         }
+
         let one = |one: &Found<'_>| {
             let labels = one.labels().into_iter().map(|(name, value)| (name.into_owned(), value.to_owned()));
             Some((labels.collect::<Vec<_>>(), *one.samples.last()?))
         };
+
         // Two writers can write the same series, for example during failover.
         for (labels, sample) in answer.series.iter().filter_map(one) {
             let kept = found.entry(labels).or_insert(sample);
             *kept = std::cmp::max_by_key(*kept, sample, |sample| sample.at);
         }
     }
+
     let mut families: Vec<Family> = Vec::new();
     for (labels, sample) in found {
         let mut labels = labels.into_iter();

@@ -45,13 +45,17 @@ impl Format {
     /// Renders all non-empty families. Values are not validated against the metric type. A scraper that asks for no
     /// escaping scheme gets underscores, as from Prometheus.
     pub(crate) fn text(self, families: &[Family], escaping: Option<Escaping>) -> String {
-        let (mut text, escaping) = (String::new(), escaping.unwrap_or(Escaping::Underscores));
+        let mut text = String::new();
+        let escaping = escaping.unwrap_or(Escaping::Underscores);
         let families = families.iter().filter(|family| !family.points.is_empty());
         let names = escaping.names(families.clone().map(|family| &*family.name), true);
         for (family, name) in families.zip(names) {
             self.head(&mut text, &name, family);
-            family.points.iter().for_each(|point| self.point(&mut text, &name, point, escaping));
+            for point in &family.points {
+                self.point(&mut text, &name, point, escaping);
+            }
         }
+
         if self == Format::OpenMetrics {
             text.push_str("# EOF\n");
         }
@@ -79,20 +83,26 @@ impl Format {
             (None, Format::Prometheus) => "untyped",
             (None, Format::OpenMetrics) => "unknown",
         };
+
         // OpenMetrics names a counter family without the `_total` suffix.
         let is_trimmed = self == Format::OpenMetrics && kind == "counter";
         let mut written = String::new();
         push_name(&mut written, if is_trimmed { name.trim_end_matches("_total") } else { name }, true);
+
         if !family.help.is_empty() {
             writeln!(text, "# HELP {written} {}", family.help).ok();
         }
+
         writeln!(text, "# TYPE {written} {kind}").ok();
     }
 
     fn point(self, text: &mut String, name: &str, point: &Point, escaping: Escaping) {
         // A quoted metric name goes inside the braces.
         let mut is_open = !is_legacy(name, true);
-        text.extend(is_open.then_some('{'));
+        if is_open {
+            text.push('{');
+        }
+
         push_name(text, name, true);
         let labels = escaping.names(point.labels.iter().map(|(label, _)| &**label), false);
         for (label, (_, value)) in labels.iter().zip(&point.labels) {
@@ -101,7 +111,11 @@ impl Format {
             text.push('=');
             push_quoted(text, value);
         }
-        text.extend(is_open.then_some('}'));
+
+        if is_open {
+            text.push('}');
+        }
+
         write!(text, " {}", text_of(point.value)).ok();
         if let Some(at) = point.at {
             let ms = at.0.div_euclid(1_000_000);

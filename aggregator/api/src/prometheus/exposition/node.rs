@@ -13,7 +13,8 @@ use std::collections::HashMap;
 /// Collects all node metric families except performance scores.
 pub(crate) fn families(metrics: &Metrics, snapshot: &Snapshot, known: &[KnownNode]) -> Vec<Family> {
     let known: HashMap<NodeId, &KnownNode> = known.iter().map(|known| (known.node, known)).collect();
-    let (mut law, mut state) = (SampleAccounting::new(), State::new());
+    let mut law = SampleAccounting::new();
+    let mut state = State::new();
     let mut cloned = Family::of(&catalog::NODE_CLONED);
     let now = metrics.clock.now().boot;
     for node in &snapshot.nodes {
@@ -26,6 +27,7 @@ pub(crate) fn families(metrics: &Metrics, snapshot: &Snapshot, known: &[KnownNod
         }
         state.add(metrics, node);
     }
+
     let SampleAccounting { collected, stored, dropped, open } = law;
     let State { up, health, series, frames, skew } = state;
     vec![collected, stored, dropped, open, up, health, series, frames, skew, cloned]
@@ -34,7 +36,9 @@ pub(crate) fn families(metrics: &Metrics, snapshot: &Snapshot, known: &[KnownNod
 /// Collects performance scores. Reads recent history for each node.
 pub(crate) fn performance(metrics: &Metrics, snapshot: &Snapshot) -> Family {
     let mut family = Family::of(&catalog::PERFORMANCE);
-    snapshot.nodes.iter().for_each(|node| perform(metrics, node, &mut family));
+    for node in &snapshot.nodes {
+        perform(metrics, node, &mut family);
+    }
     family
 }
 
@@ -61,7 +65,8 @@ impl SampleAccounting {
     }
 
     fn add(&mut self, node: &NodeVerdict, known: &KnownNode) {
-        let ([cluster, name], counts) = (labels(node), known.delivery.durable_counts());
+        let [cluster, name] = labels(node);
+        let counts = known.delivery.durable_counts();
         self.collected.push(&[cluster, name], counts.collected as f64);
         self.stored.push(&[cluster, name], counts.stored as f64);
         // Samples that could not be written to disk also count as open.
@@ -95,14 +100,17 @@ impl State {
     fn add(&mut self, metrics: &Metrics, node: &NodeVerdict) {
         let [cluster, name] = labels(node);
         self.up.push(&[cluster, name], yes(node.liveness == Liveness::Up));
+
         for word in Health::ALL {
             let labels = [cluster, name, ("health", word.as_str())];
             self.health.push(&labels, yes(node.health == *word));
         }
+
         let Some(row) = metrics.live.get(node.member.id) else { return };
         let activity = row.facts();
         self.series.push(&[cluster, name], row.series_count() as f64);
         self.frames.push(&[cluster, name], activity.frames as f64);
+
         if activity.last_frame.is_some() {
             self.skew.push(&[cluster, name], activity.skew_ms as f64 / 1000.0);
         }
@@ -114,6 +122,7 @@ fn perform(metrics: &Metrics, node: &NodeVerdict, family: &mut Family) {
     if !matches!(node.liveness, Liveness::Up | Liveness::Suspect) {
         return;
     }
+
     let members = std::slice::from_ref(&node.member);
     let now = metrics.clock.now().wall;
     let source = Source { members, live: &metrics.live, store: &*metrics.store, now };
@@ -121,6 +130,7 @@ fn perform(metrics: &Metrics, node: &NodeVerdict, family: &mut Family) {
     for score in performance::scores(source, &node.member) {
         family.push(&[cluster, ("component", score.component.as_str()), name], score.score);
     }
+
     for component in crate::dto::component::reported(metrics.agents.records(), node) {
         let score = component.details.get("performance_score").and_then(|text| text.parse::<f64>().ok());
         let is_host = component.component.parse::<performance::Component>().is_ok();

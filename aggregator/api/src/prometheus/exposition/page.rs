@@ -23,5 +23,6 @@ pub(crate) fn families(status: &Status) -> [Family; 4] {
         waiting.push(&[name], receiver.waiting as f64);
         failing.push(&[name], yes(receiver.failing.is_some()));
     }
+
     [pages, waiting, failing, Family::single(&catalog::INCIDENTS, status.incidents as f64)]
 }

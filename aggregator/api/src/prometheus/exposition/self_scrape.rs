@@ -37,6 +37,7 @@ impl Metrics {
     pub async fn keep(self, writer: InternalWriter, shutdown: Shutdown) {
         let mut period = tokio::time::interval(EVERY);
         period.set_missed_tick_behavior(MissedTickBehavior::Skip);
+
         let rounds = Slots::default();
         let leftovers = Arc::new(Mutex::new(None));
         let mut snapshots = self.snapshots.clone();
@@ -60,8 +61,10 @@ impl Metrics {
             };
 
             let known = self.agents.roll().await;
-            let (metrics, writer) = (self.clone(), writer.clone());
-            let (leftovers, snapshot) = (leftovers.clone(), scraped.clone());
+            let metrics = self.clone();
+            let writer = writer.clone();
+            let leftovers = leftovers.clone();
+            let snapshot = scraped.clone();
             let gather = move || {
                 let mut round = metrics.round(&known);
                 let mut leftovers = leftovers.lock().unwrap_or_else(PoisonError::into_inner);
@@ -88,13 +91,18 @@ impl Metrics {
     pub(crate) fn round(&self, known: &[KnownNode]) -> InternalBatch {
         let snapshot = self.snapshots.borrow().clone();
         let mut values: Vec<Value> = self.families(known).into_iter().flat_map(values).collect();
+
         // A 0 for a node whose state is not known would look like an outage after each restart of the aggregator.
         let is_known = |value: &Value| {
             let node = value.labels.get("node").and_then(|name| snapshot.node(name));
             node.is_none_or(|node| node.health != Health::Unknown)
         };
         values.retain(|value| *value.metric != *catalog::NODE_UP.name || is_known(value));
-        values.iter_mut().for_each(|value| add_node_labels(value, &snapshot));
+
+        for value in &mut values {
+            add_node_labels(value, &snapshot);
+        }
+
         values.extend(health_series::series(&snapshot, health_series::UP).into_iter().filter_map(
             |(labels, value)| {
                 // Reads apply the configured job.
@@ -104,6 +112,7 @@ impl Metrics {
                 Some(Value { metric: health_series::UP.into(), labels, value })
             },
         ));
+
         InternalBatch { source: SOURCE.into(), at: self.clock.now().wall, values }
     }
 }

@@ -20,6 +20,7 @@ pub(crate) fn families(stats: &[WriterStats], lagging: &BTreeSet<[String; 3]>) -
             refused.push(&[("reason", reason.as_str()), ("writer", name)], count as f64);
         }
     }
+
     let mut targets = Family::of(&catalog::TARGET_LAGGING);
     for [writer, job, instance] in lagging {
         let mut labels =
@@ -27,5 +28,6 @@ pub(crate) fn families(stats: &[WriterStats], lagging: &BTreeSet<[String; 3]>) -
         labels.retain(|(_, value)| !value.is_empty());
         targets.push(&labels, 1.0);
     }
+
     [series, written, refused, targets]
 }

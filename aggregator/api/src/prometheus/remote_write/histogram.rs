@@ -83,7 +83,8 @@ impl ClassicHistogram<'_> {
         message: &[u8],
     ) -> Result<ClassicHistogram<'a>, ConvertError> {
         let histogram = Histogram::decode(message).map_err(|_| ConvertError::Malformed)?;
-        let (name, sum) = (&native.metric.name, histogram.sum);
+        let name = &native.metric.name;
+        let sum = histogram.sum;
         let is_stale = sum.to_bits() == STALE_BITS;
         let count = if is_stale { sum } else { histogram.float_count.max(histogram.count as f64) };
         let buckets = match is_stale {
@@ -99,8 +100,12 @@ impl ClassicHistogram<'_> {
 
     /// The samples, with the keys that the same series have when they are sent as floats.
     pub(super) fn batch(&self) -> Batch {
-        let (mut batch, mut shared) = (Batch::default(), SeriesKey::default());
-        self.native.labels.iter().for_each(|(name, value)| shared.add(name.as_bytes(), value.as_bytes()));
+        let mut batch = Batch::default();
+        let mut shared = SeriesKey::default();
+        for (name, value) in self.native.labels.iter() {
+            shared.add(name.as_bytes(), value.as_bytes());
+        }
+
         for (suffix, le, value) in &self.samples {
             let mut key = shared;
             key.add(b"__name__", [&*self.native.metric.name, suffix].concat().as_bytes());
@@ -146,7 +151,9 @@ fn custom_buckets(bounds: &[f64], buckets: Buckets, count: f64) -> Result<Vec<(f
     if !is_valid {
         return Err(ConvertError::Bounds);
     }
-    let (mut buckets, mut total) = (buckets.into_iter().peekable(), 0.0);
+
+    let mut buckets = buckets.into_iter().peekable();
+    let mut total = 0.0;
     let cumulative = bounds.iter().zip(0..).map(|(bound, at)| {
         total += buckets.next_if(|(index, _)| *index == at).map_or(0.0, |(_, count)| count);
         (*bound, total)

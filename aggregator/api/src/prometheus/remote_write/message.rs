@@ -97,8 +97,10 @@ pub(crate) fn read(
         Ok(bytes) => bytes,
         Err(error) => return (Outcome::default(), Written::default(), Some(error)),
     };
+
     let expected = (bytes.len() / SERIES_BYTES_USUAL).min(TOGETHER);
-    let (batch, waiting) = (Batch::with_capacity(expected), Vec::with_capacity(expected));
+    let batch = Batch::with_capacity(expected);
+    let waiting = Vec::with_capacity(expected);
     let (label_bytes, (series, histograms), taken, refused, written) = Default::default();
     let mut decoder = RequestDecoder {
         take,
@@ -112,11 +114,13 @@ pub(crate) fn read(
         refused,
         written,
     };
+
     let done = match protocol {
         Protocol::One => decoder.one(&bytes),
         Protocol::Two => decoder.two(&bytes),
     };
     decoder.flush();
+
     let RequestDecoder { mut taken, refused, written, .. } = decoder;
     refuse(&refused);
     taken.join(refused);
@@ -164,7 +168,8 @@ impl<'a> RequestDecoder<'a, '_> {
     }
 
     fn two(&mut self, bytes: &'a [u8]) -> Result<(), ReadError> {
-        let (mut symbols, mut rest) = (Vec::new(), bytes);
+        let mut symbols = Vec::new();
+        let mut rest = bytes;
         while let Some((tag, field)) = next(&mut rest)? {
             match tag {
                 1..=3 => return Err(UnsupportedProtocol::Version.into()),
@@ -173,7 +178,10 @@ impl<'a> RequestDecoder<'a, '_> {
                 _ => {}
             }
         }
-        (self.format, rest) = (Format::Two(symbols), bytes);
+
+        self.format = Format::Two(symbols);
+        rest = bytes;
+
         while let Some((tag, field)) = next(&mut rest)? {
             if tag == 5 {
                 self.series(field)?;
@@ -188,6 +196,7 @@ impl<'a> RequestDecoder<'a, '_> {
         if self.series > SERIES_MAX {
             return Err(ReadError::Much("series"));
         }
+
         let scanned = self.format.scan(message, &mut self.batch, &mut self.label_bytes, BYTES_MAX);
         let (key, histograms) = match scanned {
             Ok(scanned) => scanned,
@@ -202,11 +211,14 @@ impl<'a> RequestDecoder<'a, '_> {
                 return Ok(());
             }
         };
+
         self.batch.finish_series(key);
         self.waiting.push(message);
+
         if self.batch.sample_count() >= TOGETHER || self.waiting.len() >= TOGETHER {
             self.flush();
         }
+
         if histograms > 0 { self.histograms(message, histograms) } else { Ok(()) }
     }
 
@@ -216,6 +228,7 @@ impl<'a> RequestDecoder<'a, '_> {
         if self.histograms > HISTOGRAMS_MAX {
             return Err(ReadError::Much("native histograms"));
         }
+
         let native = match self.format.spec(message) {
             Ok(spec) => spec,
             Err(why) => {
@@ -223,6 +236,7 @@ impl<'a> RequestDecoder<'a, '_> {
                 return Ok(());
             }
         };
+
         for bytes in self.format.histograms(message) {
             match ClassicHistogram::decode(&native, bytes) {
                 Ok(classic) => {

@@ -40,13 +40,15 @@ impl Protocol {
     /// [`UnsupportedProtocol`].
     pub(crate) fn of(headers: &HeaderMap, body: &[u8]) -> Result<Protocol, UnsupportedProtocol> {
         let describe = |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        let (kind, encoding) = (describe(header::CONTENT_TYPE), describe(header::CONTENT_ENCODING));
+        let kind = describe(header::CONTENT_TYPE);
+        let encoding = describe(header::CONTENT_ENCODING);
         if !encoding.is_empty() && !encoding.eq_ignore_ascii_case("snappy") {
             return Err(UnsupportedProtocol::Encoding(encoding.to_owned()));
         }
         if body.starts_with(FRAMED) {
             return Err(UnsupportedProtocol::Framed);
         }
+
         let mut parts = kind.split(';').map(str::trim);
         let media = parts.next().unwrap_or_default();
         let proto = parts.find_map(|part| part.strip_prefix("proto="));
@@ -56,6 +58,7 @@ impl Protocol {
             Some(TWO) => return Ok(Protocol::Two),
             Some(_) => {}
         }
+
         Err(UnsupportedProtocol::Type(kind.to_owned()))
     }
 }

@@ -85,18 +85,23 @@ impl<'a> Format<'a> {
     }
 
     fn validate(&self, message: &'a [u8], metric: &mut &'a str) -> Result<SeriesSpec, SeriesError> {
-        let (mut pairs, mut count) = (Vec::new(), 0);
+        let mut pairs = Vec::new();
+        let mut count = 0;
         let text = |bytes| std::str::from_utf8(bytes).map_err(|_| SeriesError::Malformed);
         let label = |name, value| {
-            let (name, value) = (text(name)?, text(value)?);
+            let name = text(name)?;
+            let value = text(value)?;
             if name == NAME && metric.is_empty() {
                 *metric = value;
             } else {
                 count += 1;
-                pairs.extend((count <= LABELS_MAX).then_some((name, value)));
+                if count <= LABELS_MAX {
+                    pairs.push((name, value));
+                }
             }
             Ok(())
         };
+
         self.walk(message, label, |_| Some(()))?;
         if metric.is_empty() {
             return Err(SeriesError::Nameless);
@@ -104,6 +109,7 @@ impl<'a> Format<'a> {
         if count > LABELS_MAX {
             return Err(Box::new(LabelError::Many(count)).into());
         }
+
         check_metric_name(metric).map_err(Box::new)?;
         Ok(owner::series((*metric).into(), Labels::new(pairs).map_err(Box::new)?))
     }
@@ -117,7 +123,8 @@ impl<'a> Format<'a> {
         mut sample: impl FnMut(&[u8]) -> Option<()>,
     ) -> Result<u64, SeriesError> {
         let mut label = |name, value: &'a [u8]| if value.is_empty() { Ok(()) } else { label(name, value) };
-        let (mut histograms, mut name) = (0, None);
+        let mut histograms = 0;
+        let mut name = None;
         let mut reference = |symbols: &[&'a [u8]], at: u64| {
             let symbol =
                 *usize::try_from(at).ok().and_then(|at| symbols.get(at)).ok_or(SeriesError::Symbol)?;
@@ -125,6 +132,7 @@ impl<'a> Format<'a> {
             name = pair.is_none().then_some(symbol);
             Ok::<_, SeriesError>(pair)
         };
+
         while !rest.is_empty() {
             match (field(&mut rest).ok_or(SeriesError::Malformed)?, self) {
                 ((2, Value::Bytes(message)), _) => sample(message).ok_or(SeriesError::Malformed)?,
@@ -148,6 +156,7 @@ impl<'a> Format<'a> {
                 _ => {}
             }
         }
+
         if name.is_some() { Err(SeriesError::Symbol) } else { Ok(histograms) }
     }
 }
@@ -159,7 +168,8 @@ pub(super) fn shown(name: &str) -> String {
 /// Decodes a 1.0 label.
 #[inline]
 fn pair(mut rest: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (mut name, mut value): (&[u8], &[u8]) = (&[], &[]);
+    let mut name: &[u8] = &[];
+    let mut value: &[u8] = &[];
     while !rest.is_empty() {
         match field(&mut rest)? {
             (1, Value::Bytes(bytes)) => name = bytes,
@@ -190,7 +200,8 @@ fn sample(message: &[u8]) -> Option<Sample> {
 
 /// The value and timestamp of a sample in any valid encoding.
 fn any_sample(mut rest: &[u8]) -> Option<(u64, u64)> {
-    let (mut bits, mut ms) = (0, 0);
+    let mut bits = 0;
+    let mut ms = 0;
     while !rest.is_empty() {
         match field(&mut rest)? {
             (1, Value::Fixed64(value)) => bits = value,

@@ -88,10 +88,12 @@ impl Outcome {
 impl Reader {
     /// Also returns the body without the fields that were appended to it. `is_stated`: the URL has an outcome.
     fn read<'a>(payload: &Payload<'a>, is_stated: bool) -> (Reader, &'a str) {
-        let (mut reader, mut text) = (Reader::default(), payload.text.trim());
+        let mut reader = Reader::default();
+        let mut text = payload.text.trim();
         let content_type = payload.content_type.to_ascii_lowercase();
         let is_multipart = content_type.starts_with("multipart/form-data");
         let is_form = text.split_once('=').is_some_and(|(name, _)| is_name(name));
+
         let is_array = text.strip_prefix('[').is_some_and(|rest| rest.trim_start().starts_with('{'));
         let first_line = text.split_once('\n').map(|(line, _)| line);
         let end = if payload.is_whole { text } else { payload.end.trim() };
@@ -104,6 +106,7 @@ impl Reader {
             let appended = reader.appended(end, is_stated);
             text = text.strip_suffix(appended).unwrap_or(text);
         }
+
         let is_log = first_line
             .is_some_and(|line| (is_form && !joins_fields(text)) || (line.starts_with('{') && is_json(line)));
         let is_stated = is_stated || reader.outcome.has_failed.is_some();
@@ -130,12 +133,14 @@ impl Reader {
             }
             _ => !text.is_empty(),
         };
+
         if is_output {
             return (Reader { has_output: true, ..reader }, text);
         }
         if !payload.is_whole {
             body.doubt("the body is too long to search for an outcome, or incomplete");
         }
+
         // The lines of a log have fields such as `status` for their own purposes.
         let doubt = reader.doubt.or(body.doubt.filter(|_| !is_log && !is_stated));
         let outcome = reader.outcome.or(body.outcome);
@@ -160,7 +165,8 @@ impl Reader {
 
     /// Reads the fields in the line that starts at `at`, in linear time. Returns where the first one is.
     fn appended_in_line(&mut self, text: &str, mut at: usize, is_last: bool) -> usize {
-        let (mut start, line) = (text.len(), text[at..].lines().next().filter(|line| !is_json(line)));
+        let mut start = text.len();
+        let line = text[at..].lines().next().filter(|line| !is_json(line));
         for word in line.unwrap_or_default().split_inclusive(char::is_whitespace) {
             let query = word.find('?').filter(|_| has_query(word));
             for (offset, _) in word.match_indices('&') {
@@ -184,7 +190,8 @@ impl Reader {
     /// Returns the number of documents. Fields before an error count, since shell scripts often fail to escape a
     /// job's output.
     fn json(&mut self, text: &str) -> usize {
-        let (mut documents, mut count) = (serde_json::Deserializer::from_str(text), 0);
+        let mut documents = serde_json::Deserializer::from_str(text);
+        let mut count = 0;
         loop {
             count += 1;
             if documents.deserialize_map(&mut *self).is_err() {
@@ -212,7 +219,9 @@ impl Reader {
             self.field(&decoded(name), &decoded(value));
             // A form with another separator, such as `job=a exit_code=1`.
             let words = value.split([' ', ';', ',']).filter_map(|word| word.split_once('='));
-            words.for_each(|(name, value)| self.nested(name, &value.into()));
+            for (name, value) in words {
+                self.nested(name, &value.into());
+            }
         }
     }
 
@@ -230,7 +239,8 @@ impl Reader {
 
     /// Returns whether the field is a known one.
     fn field(&mut self, name: &str, value: &str) -> bool {
-        let (key, value) = (name.trim().to_ascii_lowercase().replace(['_', '-'], ""), value.trim());
+        let key = name.trim().to_ascii_lowercase().replace(['_', '-'], "");
+        let value = value.trim();
         let is_any = |words: &[&str]| words.iter().any(|word| word.eq_ignore_ascii_case(value));
         let has_failed = match key.as_str() {
             "exitcode" | "exitstatus" => value.parse().ok().map(|code: i32| {
@@ -249,6 +259,7 @@ impl Reader {
                 return false;
             }
         };
+
         if has_failed.is_none() {
             self.doubt(&format!(
                 "`{:.40}` in the body is `{:.40}`",
@@ -256,6 +267,7 @@ impl Reader {
                 value.escape_debug().to_string()
             ));
         }
+
         self.outcome.has_failed = self.outcome.has_failed.max(has_failed);
         true
     }
@@ -263,8 +275,16 @@ impl Reader {
     /// An outcome inside another field may be that of the job, or of something that the job looked at.
     fn nested(&mut self, name: &str, value: &Value) {
         match value {
-            Value::Object(fields) => fields.iter().for_each(|(name, value)| self.nested(name, value)),
-            Value::Array(items) => items.iter().for_each(|item| self.nested(name, item)),
+            Value::Object(fields) => {
+                for (name, value) in fields {
+                    self.nested(name, value);
+                }
+            }
+            Value::Array(items) => {
+                for item in items {
+                    self.nested(name, item);
+                }
+            }
             scalar => {
                 let mut inner = Reader::default();
                 inner.field(name, &scalar_text(scalar));
@@ -296,6 +316,7 @@ impl<'de> Visitor<'de> for &mut Reader {
                 self.nested(&name, &value);
             }
         }
+
         // The exit code of a process that a signal killed is often `null`.
         if let Some(doubt) = nulls.doubt.filter(|_| self.outcome.has_failed.is_none()) {
             self.doubt(&doubt);

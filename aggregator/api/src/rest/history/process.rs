@@ -57,7 +57,8 @@ pub(crate) fn read(
     range: TimeRange,
     name: Option<&str>,
 ) -> Result<Success<Vec<ProcessPoint>>, Failure> {
-    let (mut reader, mut answer) = (Reader::new(rest, range), Success::of(Vec::new()));
+    let mut reader = Reader::new(rest, range);
+    let mut answer = Success::of(Vec::new());
     for (at, node) in nodes.iter().enumerate() {
         if answer.data.len() >= POINTS_MAX {
             let fix = "set `hostname` or `process_name`, or lower `limit`";
@@ -78,16 +79,21 @@ fn of_node(
         name.is_none_or(|name| spec.labels.get(GROUP) == Some(name))
             && spec.labels.get("memtype").is_none_or(|kind| kind == "resident")
     };
+
     let mut level = |def: &MetricDef| reader.read(node, |it| it.level_by(GROUP, def.name, &wanted));
-    let (counts, threads) = (level(&catalog::GROUP_NUM_PROCS)?, level(&catalog::GROUP_NUM_THREADS)?);
+    let counts = level(&catalog::GROUP_NUM_PROCS)?;
+    let threads = level(&catalog::GROUP_NUM_THREADS)?;
     let memory = level(&catalog::GROUP_MEMORY)?;
     let mut growth = |def: &MetricDef| reader.read(node, |it| it.growth_by(GROUP, def.name, &wanted));
     let cpu = growth(&catalog::GROUP_CPU_SECONDS)?;
-    let (read, written) = (growth(&catalog::GROUP_READ_BYTES)?, growth(&catalog::GROUP_WRITE_BYTES)?);
+
+    let read = growth(&catalog::GROUP_READ_BYTES)?;
+    let written = growth(&catalog::GROUP_WRITE_BYTES)?;
     let total = reader.read(node, |it| it.level_by("", catalog::MEMORY_MEM_TOTAL.name, &|_| true))?;
     let point = |name: &str, step: u32, count: f64| {
         let value = |groups: &Groups, name: &str| groups.get(name)?.get(&step).copied();
-        let (bytes, total) = (value(&memory, name), value(&total, "").filter(|total| *total > 0.0));
+        let bytes = value(&memory, name);
+        let total = value(&total, "").filter(|total| *total > 0.0);
         ProcessPoint {
             node: node.member.name.to_string(),
             hostname: hostname_of(node),
@@ -102,6 +108,7 @@ fn of_node(
             written_bytes_per_second: value(&written, name),
         }
     };
+
     let steps =
         counts.iter().flat_map(|(name, steps)| steps.iter().map(move |(step, count)| (name, step, count)));
     Ok(steps.map(|(name, step, count)| point(name, *step, *count)).collect())

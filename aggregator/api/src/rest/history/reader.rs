@@ -44,7 +44,8 @@ impl Axis {
         // Shorter steps need finer data, which retention may have deleted.
         let is_thinned = WallTime(from_ms.saturating_mul(1_000_000)) < rest.store.thinned(None);
         let parts = if is_thinned { 1 } else { (READINGS_MIN / count).min(step_ms / 1000).max(1) };
-        let (step_ms, readings) = (step_ms / parts, count * parts);
+        let step_ms = step_ms / parts;
+        let readings = count * parts;
         let grid = Grid { start_ms: to_ms - step_ms * readings, step_ms, count: readings as usize + 1 };
         Axis { grid, parts: parts as u32 }
     }
@@ -93,9 +94,11 @@ impl<'a> Reader<'a> {
                 },
             )
         };
+
         self.node = node.member.id;
         let mut groups = statistic(self).map_err(too_much)?;
-        let (last, mut period_ms) = (self.axis.last(), self.axis.grid.step_ms);
+        let last = self.axis.last();
+        let mut period_ms = self.axis.grid.step_ms;
         let is_complete = |groups: &Groups| groups.values().any(|steps| steps.contains_key(&last));
         while node.liveness == Liveness::Up && period_ms > 1000 && !is_complete(&groups) {
             let to_ms = self.axis.time_ms(last);
@@ -104,9 +107,13 @@ impl<'a> Reader<'a> {
             for (name, steps) in statistic(&mut finer).map_err(too_much)? {
                 groups.entry(name).or_default().extend(steps.get(&1).map(|value| (last, *value)));
             }
-            (self.left, period_ms) = (finer.left, period_ms / READINGS_MIN);
+            self.left = finer.left;
+            period_ms /= READINGS_MIN;
         }
-        groups.values_mut().for_each(|steps| steps.retain(|step, _| *step > 0));
+
+        for steps in groups.values_mut() {
+            steps.retain(|step, _| *step > 0);
+        }
         Ok(groups)
     }
 
@@ -182,7 +189,8 @@ impl<'a> Reader<'a> {
         let mut sums: BTreeMap<u32, (f64, f64)> = BTreeMap::new();
         for (reading, rate) in readings {
             let (sum, count) = sums.entry(reading.div_ceil(self.axis.parts)).or_default();
-            (*sum, *count) = (*sum + rate, *count + 1.0);
+            *sum += rate;
+            *count += 1.0;
         }
         sums.into_iter().map(|(step, (sum, count))| (step, sum / count)).collect()
     }
@@ -191,7 +199,8 @@ impl<'a> Reader<'a> {
 /// The per-second rate of a counter at each step. A step has the latest sample, which can be a sampling interval old,
 /// so the time between two values comes from the node's clock in `times`. A step without a new sample repeats the rate.
 fn rates(series: &[range::Point], times: &Steps, step_seconds: f64) -> Vec<(u32, f64)> {
-    let (mut rates, mut rate) = (Vec::new(), None);
+    let mut rates = Vec::new();
+    let mut rate = None;
     for pair in series.windows(2) {
         let [before, after] = pair else { continue };
         let growth = after.value - before.value;
@@ -205,6 +214,7 @@ fn rates(series: &[range::Point], times: &Steps, step_seconds: f64) -> Vec<(u32,
             // The clock is not collected, or has jumped.
             _ => Some(growth / step_seconds),
         };
+
         rates.extend(rate.map(|rate| (after.step, rate)));
     }
     rates

@@ -37,6 +37,7 @@ pub(super) fn scan(logs: &dyn LogSource, scope: &Scan<'_>, until: f64) -> io::Re
         Scan { levels: severe.collect(), ..scope.clone() },
         Scan { levels: LevelSet::from_iter([Level::Info]), needles: &needles, ..scope.clone() },
     ];
+
     let mut found = Scanned::default();
     let mut frames = Frames::default();
     let mut is_cut = false;
@@ -53,11 +54,15 @@ pub(super) fn scan(logs: &dyn LogSource, scope: &Scan<'_>, until: f64) -> io::Re
         found.patterns.extend(patterns);
         frames = scanner.frames;
     }
+
     found.warnings.dedup();
     if is_cut {
         found.warnings.push("there are too many log lines or patterns to examine all of them".to_owned());
     }
-    found.patterns.iter_mut().for_each(|pattern| frames.add_modules(pattern));
+
+    for pattern in &mut found.patterns {
+        frames.add_modules(pattern);
+    }
     Ok(found)
 }
 
@@ -157,12 +162,14 @@ impl Scanner {
         let bucket = ((self.until - at) / BUCKET_S) as u32;
         variants.run = if variants.bucket == bucket { variants.run + 1 } else { 1 };
         variants.bucket = bucket;
+
         let is_due = variants.all.len() > 1 || variants.run <= BUCKET_DIAGNOSES;
         if variants.all.is_empty() || is_due && self.diagnoses < DIAGNOSES_MAX {
             self.diagnoses += record.len().div_ceil(512);
             variants.lines_of(diagnose(record)).add(at, self.until, example);
             return;
         }
+
         // The line counts for every variant, so that none of them looks new for lack of a baseline.
         self.omitted += u64::from(variants.all.len() > 1);
         for (_, lines) in &mut variants.all {
@@ -205,21 +212,25 @@ impl Visitor for Scanner {
         if self.levels.is_some_and(|levels| !levels.contains(entry.level)) {
             return;
         }
+
         self.lines_left = self.lines_left.saturating_sub(1);
         let at = entry.at_ns as f64 / 1e9;
         if trace::is_frame(entry.line) && trace::headline(entry.line).is_none() {
             self.frames.insert(labels, at, entry.line);
             return;
         }
+
         if entry.level == Level::Info && !has_needle(entry.line) {
             return;
         }
+
         if self.streams.get(self.current as usize) != Some(labels) {
             self.current = self.numbers.get(labels).copied().unwrap_or_else(|| {
                 self.streams.push(labels.clone());
                 *self.numbers.entry(labels.clone()).or_insert(self.streams.len() as u32 - 1)
             });
         }
+
         // An exception whose type has no usual name is still an error.
         let is_trace = entry.level < Level::Warn && entry.line.contains("(most recent call last):\n");
         self.mine(if is_trace { Level::Error } else { entry.level }, at, entry.line);

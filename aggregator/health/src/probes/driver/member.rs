@@ -29,6 +29,7 @@ pub(super) fn outcome(request: &Request, run: &RunReport, view: Option<&View>, n
     } else if [reason::BODY_TOO_LARGE, reason::STATUS].contains(&cause) {
         outcome.status = Status::Inconclusive;
     }
+
     // The view of an earlier run is removed only after the report of a failed one.
     let has_view = report.result == Some(RunResult::Pass) || cause == reason::NOT_SERVING;
     let duration = Duration::try_from_secs_f64(report.duration_seconds).unwrap_or_default();
@@ -48,6 +49,7 @@ pub(super) fn outcome(request: &Request, run: &RunReport, view: Option<&View>, n
         interval: report.interval.duration(),
         period: report.interval.duration().saturating_add(report.timeout.duration()),
     };
+
     Outcome { run: Some(Arc::new(run)), ..outcome }
 }
 

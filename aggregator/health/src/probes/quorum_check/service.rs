@@ -96,6 +96,7 @@ impl QuorumCheck {
             probe_port,
             ..QuorumCheck::default()
         };
+
         let definition = ServiceDefinition::new("example", self);
         let is_sentinel = self.preset.is_some_and(|preset| preset.kind() == "sentinel");
         let problems = [
@@ -120,9 +121,11 @@ impl QuorumCheck {
                 "`master_name` has one of `/`, `?`, `#`, `%` and `@`",
             ),
         ];
+
         if let Some((_, problem)) = problems.iter().find(|(applies, _)| *applies) {
             return Err((*problem).to_owned());
         }
+
         let mut checks = definition.iter().flat_map(ServiceDefinition::examples);
         checks
             .try_for_each(|check| check.validate().and_then(|()| check.verify_files()))
@@ -141,9 +144,11 @@ impl ServiceDefinition {
         if adapter.is_none() && config.expr.is_none() {
             return None;
         }
+
         let mut ports: BTreeSet<u16> =
             config.addresses.keys().map(|node| config.address_of(node).1).collect();
         ports.remove(&config.port());
+
         let identity = serde_json::json!([config.preset, config.port(), ports, config.master_name]);
         let lag = "`maximum_lag_on_failover` is not used, because Patroni reports its own";
         let mut definition = ServiceDefinition {
@@ -201,6 +206,7 @@ impl ServiceDefinition {
         let is_secure = config.is_secure();
         let path = config.master_name.as_ref().map(|name| format!("/{name}")).unwrap_or_default();
         let url = format!("{kind}{}://{endpoint}{path}", if is_secure { TLS_SUFFIX } else { "" });
+
         let uses_redis_login = has_own_login && config.has_redis_login();
         let mut check = CheckConfig::new(kind, url);
         check.interval = config.interval.unwrap_or(INTERVAL_DEFAULT);

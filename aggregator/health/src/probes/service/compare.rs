@@ -26,6 +26,7 @@ pub(super) fn compare<'a>(views: &[&'a View], memory: &QuorumMemory, declared: u
             serving.entry((&view.cluster_id, side)).or_default().push(view);
         }
     }
+
     let mut strays: Vec<Vec<&View>> = serving.into_values().collect();
     let size = |group: &[&View]| {
         let is_follower = |view: &&&View| {
@@ -33,15 +34,18 @@ pub(super) fn compare<'a>(views: &[&'a View], memory: &QuorumMemory, declared: u
         };
         group.len() + views.iter().filter(is_follower).count()
     };
+
     strays.sort_by_key(|group| {
         let has_leader = group.iter().any(|view| view.is_leader());
         (is_known(group[0]), size(group), group.len(), has_leader, group[0].term)
     });
+
     let is_main = |group: &mut Vec<&View>| {
         let is_first = memory.peers.is_empty();
         size(group) * 2 > declared || is_known(group[0]) && !(is_first && is_outnumbered(group[0], views))
     };
     let mut main = strays.pop_if(is_main).unwrap_or_default();
+
     let idle = || views.iter().copied().filter(|view| view.side.is_none());
     let cluster_id = match main.first() {
         Some(view) => &view.cluster_id,
@@ -63,6 +67,7 @@ pub(super) fn doubt_outdated_lists<'a>(views: impl Iterator<Item = &'a mut Arc<V
     };
     let views: Vec<&mut Arc<View>> =
         views.filter(|view| !view.has_doubtful_members && is_side_its_list(view)).collect();
+
     // The sides of a split brain do not list each other, or only as unreachable.
     let are_together = |one: &View, other: &View| {
         one.cluster_id == other.cluster_id
@@ -72,6 +77,7 @@ pub(super) fn doubt_outdated_lists<'a>(views: impl Iterator<Item = &'a mut Arc<V
             && !one.unreachable.contains(&other.id)
             && !other.unreachable.contains(&one.id)
     };
+
     let support = |view: &View| {
         let confirms = |id: &str| views.iter().any(|other| other.id == id && are_together(view, other));
         view.members.iter().filter(|peer| confirms(&peer.id)).count()

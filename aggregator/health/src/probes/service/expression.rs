@@ -22,9 +22,11 @@ pub(super) fn observe(
         .map(|result| result.iter().flatten().map(|(_, value)| *value).filter(|need| *need >= 1.0));
     let need = needs.map(|needs| needs.reduce(f64::max));
     let majority = votes.need;
+
     if let Some(Some(need)) = need {
         votes.need = need.ceil() as u32;
     }
+
     let weigh = |state| {
         members.iter().filter(|member| member.state == state).map(|member| u64::from(member.votes)).sum()
     };
@@ -42,6 +44,7 @@ pub(super) fn observe(
     };
     let mut observation = Observation::new(definition, writes);
     observation.quorum.quorum.need = votes.need;
+
     let is_constant =
         definition.config.expressions().nth(1).is_some_and(|need| need.trim().parse::<f64>().is_ok());
     if votes.need > majority && !is_constant {
@@ -49,6 +52,7 @@ pub(super) fn observe(
             .warnings
             .push(format!("it needs {} votes, so it expects more than its declared nodes have", votes.need));
     }
+
     observation.quorum.members = members;
     observation.quorum.rules.requirements.push(votes);
     let age = definition.config.period();
@@ -75,6 +79,7 @@ fn member(node: &EvaluatedNode, rows: &[(String, f64)]) -> QuorumMember {
     } else {
         (VoteState::Voting, "")
     };
+
     let mut member = QuorumMember::default();
     member.id = name.to_owned();
     member.name = name.to_owned();

@@ -33,7 +33,9 @@ impl<'a> Fleet<'a> {
         let present = nodes.iter().filter(|node| !node.verdict.is_departed());
         let addresses = Addresses::new(present, &sweep.exchange.addresses, &label);
         let mut by_cluster: BTreeMap<&str, Vec<_>> = BTreeMap::new();
-        nodes.iter().for_each(|node| by_cluster.entry(&node.verdict.member.cluster).or_default().push(node));
+        for node in nodes {
+            by_cluster.entry(&node.verdict.member.cluster).or_default().push(node);
+        }
         Fleet { nodes, foreign, label, addresses, indexes: OnceCell::new(), by_cluster }
     }
 
@@ -69,6 +71,7 @@ impl<'a> Fleet<'a> {
         if let Some(node) = exact.or(configured().next().filter(|_| configured().count() == 1)) {
             return self.node(node);
         }
+
         let [labels, sources, names, host_names] = self.indexes.get_or_init(|| self.index());
         let addresses = [Some(peer.host.to_lowercase()), resolved.map(|ip| ip.to_string())];
         let by_address = addresses.iter().flatten().find_map(|key| *labels.get(key).or(sources.get(key))?);

@@ -91,6 +91,7 @@ impl<'a> Gatherer<'a, '_> {
             if uses_agent_checks || readings.iter().any(is_answered) {
                 continue;
             }
+
             let known = memory.nodes.get(&peer.id).and_then(|name| self.fleet.node(name));
             let node = known.or_else(|| self.fleet.find(peer, None, self.definition));
             let host = match (listed_host(peer, is_local), node) {
@@ -118,6 +119,7 @@ impl<'a> Gatherer<'a, '_> {
             count = count.min(AGENT_URLS_MAX);
             readings.push(reading);
         }
+
         let is_plain_check = readings.iter().any(|reading| reading.is_unsupported);
         if readings.is_empty() || is_plain_check {
             let (host, port) = self.definition.address_of(node.verdict.member.name.as_str());
@@ -143,27 +145,34 @@ impl<'a> Gatherer<'a, '_> {
             endpoint: Endpoint { host: host.clone(), port },
             has_own_login,
         };
+
         let mut reading = Reading { node, ..Reading::default() };
         reading.evidence.problem = host.clone().err();
         let host = host.ok();
         reading.endpoint = host.clone().map(|host| Endpoint { host, port });
+
         if let Some(host) = &host {
             let vantage = if host.is_loopback() { Vantage::Loopback } else { Vantage::Aggregator };
             self.ask(&mut reading, vantage, None, target(host));
         }
+
         if !is_assignable || reading.is_pending {
             return reading;
         }
+
         if node.is_some() {
             let loopback = host.as_ref().filter(|host| host.is_loopback()).unwrap_or(&Host::LOOPBACK);
             self.ask(&mut reading, Vantage::Loopback, node, target(loopback));
         }
+
         let Some(host) = host.filter(|host| !host.is_loopback() && reading.view.is_none()) else {
             return reading;
         };
+
         if node.is_some() {
             self.ask(&mut reading, Vantage::Agent, node, target(&host));
         }
+
         let is_other =
             |peer: &&EvaluatedNode| peer.has_contact() && node.is_none_or(|node| !std::ptr::eq(node, *peer));
         for peer in self.declared.clone().into_iter().filter(is_other).take(PEERS_MAX) {
@@ -183,17 +192,21 @@ impl<'a> Gatherer<'a, '_> {
         if reading.view.is_some() {
             return;
         }
+
         let request = Request { from: from.map(|node| node.verdict.member.id), target };
         let outcome = self.sweep.exchange.outcomes.get(&request);
         self.requests.push(request);
+
         // An agent's reports outlive its session.
         let is_connected = from.is_none_or(|node| matches!(node.found, Liveness::Up | Liveness::Suspect));
         let Some(outcome) = outcome else {
             reading.is_pending |= is_connected || from.is_some_and(|node| node.verdict.is_awaited());
             return;
         };
+
         let run = outcome.run.as_ref();
         reading.is_unsupported |= outcome.reason() == reason::UNSUPPORTED;
+
         let deadline =
             run.map(|run| self.sweep.lateness.deadline(run.arrived, run.period.saturating_add(DELAY_MAX)));
         if is_connected && deadline.is_none_or(|deadline| self.sweep.now.boot < deadline) {
@@ -265,11 +278,13 @@ impl Reading<'_> {
             _ => (outcome.status == Status::Inconclusive)
                 .then_some(". Check `port`, `scheme` and `tls` of its quorum check"),
         };
+
         if let Some(detail) =
             self.outcomes().find_map(|outcome| Some(format!("{}{}", outcome.error, unreadable(outcome)?)))
         {
             return Failure { state: VoteState::Unknown, detail, is_unreadable: true };
         }
+
         let is_host_down =
             self.node.and_then(|node| node.findings.host).is_some_and(|host| host.liveness == Liveness::Down);
         let unsupported = self.outcomes().find(|outcome| outcome.reason() == reason::UNSUPPORTED);

@@ -21,6 +21,7 @@ pub(super) fn count(service: &ServiceQuorum, accepts_writes: bool, fleet: &Fleet
         state: as_liveness(member.state),
     });
     let mut counted = quorum(&votes.collect::<Vec<_>>(), None);
+
     let working = service.members.iter().filter(|member| member.state == VoteState::Voting);
     let hosts: Hosts<'_> = working.map(|member| (&*member.id, host(member))).collect();
     let requirements = &service.rules.requirements;
@@ -30,6 +31,7 @@ pub(super) fn count(service: &ServiceQuorum, accepts_writes: bool, fleet: &Fleet
             || requirements.iter().all(|requirement| requirement.is_met(&works, &service.rules.broken_links));
         risk.decides = accepts_writes && !risk.zone.is_empty() && !survives();
     }
+
     let margin = requirements.iter().map(|requirement| margin(requirement, &hosts, service)).min();
     let margin = accepts_writes.then(|| u32::try_from(margin.unwrap_or_default()).unwrap_or(u32::MAX));
     Quorum { status: QuorumStatus::Unknown, need: service.quorum.need, margin, ..counted }
@@ -50,8 +52,10 @@ fn margin(requirement: &Requirement, hosts: &Hosts<'_>, service: &ServiceQuorum)
             *weights.entry(host).or_default() += u64::from(*weight);
         }
     }
+
     let mut weights: Vec<u64> = weights.into_values().collect();
     weights.sort_unstable();
+
     let mut left =
         requirement.remaining(&|id| hosts.get(id).is_some_and(|host| Some(host) != trigger), links);
     let mut failed = usize::from(trigger.is_some());

@@ -43,6 +43,7 @@ impl Observation {
         quorum.basis = definition.adapter.map_or(basis::EXPRESSION, |_| basis::SERVICE).into();
         quorum.lag_unit = definition.adapter.map_or("", |adapter| adapter.lag_unit).into();
         quorum.notes.clone_from(&definition.notes);
+
         Observation {
             quorum,
             writes,
@@ -61,9 +62,11 @@ impl Observation {
         let unknown_votes: u64 = unknown.map(|member| u64::from(member.votes)).sum();
         let is_silent =
             members.iter().all(|member| matches!(member.state, VoteState::Unreachable | VoteState::Unknown));
+
         if !matches!(self.writes, Writes::Refused(_)) || has_serving_member {
             return;
         }
+
         if unknown_votes >= u64::from(self.quorum.quorum.need.max(1)) {
             self.writes = Writes::Unknown("too few members can be read".into());
         } else if is_silent
@@ -132,7 +135,9 @@ pub(super) fn observe<'a>(
     observation.quorum.modes.extend(texts(&assessment.modes));
     observation.quorum.notes.extend(texts(&assessment.notes));
     observation.quorum.quorum.need = assessment.need;
-    assessment.requirements.iter_mut().for_each(|requirement| requirement.what = text(&requirement.what));
+    for requirement in &mut assessment.requirements {
+        requirement.what = text(&requirement.what);
+    }
     observation.quorum.rules.requirements = std::mem::take(&mut assessment.requirements);
     Matcher { readings, sides: &sides, memory, gatherer }.list_members(&assessment, &mut observation);
     remember_weights(&observation.quorum, memory);
@@ -180,6 +185,7 @@ fn find_broken_links(
             }
         }
     }
+
     observation.warnings.extend(abridge(broken, NAMED_MAX));
     if let Some(port) = untried_port {
         quorum.notes.push(format!(
@@ -192,12 +198,14 @@ fn describe_split(sides: &Sides<'_>, readings: &[Reading<'_>], observation: &mut
     if sides.strays.is_empty() {
         return;
     }
+
     let members = &observation.quorum.members;
     let name = |view: &&View| {
         let listed = members.iter().find(|member| member.id == view.id).map(|member| member.name.clone());
         let reading = readings.iter().find(|reading| reading.view.as_deref() == Some(*view));
         listed.or(reading.map(members::name_of)).unwrap_or_default()
     };
+
     let side = |names: BTreeSet<String>, accepts_writes| {
         let mut side = QuorumSide::default();
         side.members.extend(names);
@@ -206,6 +214,7 @@ fn describe_split(sides: &Sides<'_>, readings: &[Reading<'_>], observation: &mut
     };
     let strays: Vec<QuorumSide> =
         sides.strays.iter().map(|group| side(group.iter().map(name).collect(), true)).collect();
+
     let rest = members.iter().map(|member| member.name.clone());
     let rest = rest.filter(|name| strays.iter().all(|side| !side.members.contains(name)));
     let main = side(rest.collect(), observation.writes == Writes::Accepted);

@@ -113,11 +113,14 @@ impl Tracker {
             self.refresh = (self.wanted_refresh, sweep.now.boot);
             sweep.exchange.refreshed_quorums.insert(self.definition.name.clone());
         }
+
         let observation = self.observe(fleet, sweep);
         let before = self.published.take().unwrap_or_default();
+
         if self.counts_passes {
             return;
         }
+
         let strays = observation.strays.clone();
         let mut quorum = self.timers.settle(observation, &before, &self.definition, fleet, sweep.now.boot);
         if !quorum.sides.is_empty() {
@@ -125,6 +128,7 @@ impl Tracker {
         } else if quorum.quorum.status == QuorumStatus::Available {
             self.memory.strays.clear();
         }
+
         for member in &mut quorum.members {
             // Another shard could stop a node that this one does not know.
             member.is_stable &= !member.node.is_empty() || fleet.foreign.is_empty();
@@ -132,6 +136,7 @@ impl Tracker {
                 before.members.iter().find(|known| known.name == member.name).and_then(|known| known.lag);
             member.lag = member.lag.map(|lag| known.filter(|_| !updates_lag).unwrap_or(lag));
         }
+
         quorum.memory = self.memory.clone();
         quorum.rules.refresh = self.served_refresh;
         self.published = Some(if *before == quorum { before } else { Arc::new(quorum) });
@@ -156,6 +161,7 @@ impl Tracker {
                 observation.differences.push(format!("its declared node {name} is not enrolled"));
             }
         }
+
         let quorum = &mut observation.quorum;
         for node in quorum.members.iter().filter_map(|member| fleet.node(&member.node)) {
             quorum.nodes.insert(node.verdict.member.name.to_string());
@@ -181,29 +187,36 @@ impl Tracker {
         let has_responded = |node: &&EvaluatedNode| {
             self.memory.nodes.values().any(|name| name == node.verdict.member.name.as_str())
         };
+
         // With none of its earlier nodes, the section means another cluster, or none.
         if !self.memory.nodes.is_empty() && !declared.iter().any(has_responded) {
             self.memory = new_memory(definition);
         }
+
         let mut gatherer = Gatherer { definition, fleet, sweep, declared, requests: Vec::new() };
         let mut readings = gatherer.gather(&self.memory);
         let with_view = readings.iter().filter(|reading| reading.view.is_some());
         self.memory
             .answered_from
             .extend(with_view.filter_map(|reading| Some(reading.evidence.results.last()?.0)));
+
         let began = *self.began.get_or_insert(sweep.now.boot);
         let is_late = sweep.now.boot.since(began) >= definition.config.period().saturating_mul(START_PERIODS);
         let is_pending = !self.is_started && !is_late && readings.iter().any(|reading| reading.is_pending);
+
         // The first member to respond may be one that has split off.
         let mut memory = self.memory.clone();
         let mut observation = observe(adapter, &mut readings, &mut memory, &mut gatherer);
+
         if !is_pending {
             self.is_started |= is_late || memory.peers.len() == self.memory.peers.len();
             self.memory = memory;
         }
+
         if !self.is_started {
             observation.writes = Writes::Unknown("its members have not been read yet".into());
         }
+
         self.requests = gatherer.requests;
         self.counts_passes = !self.has_used_views && self.must_count_passes(&readings);
         self.has_used_views |= self.is_started && !self.counts_passes && !self.memory.peers.is_empty();
@@ -223,6 +236,7 @@ impl Tracker {
         let is_refused =
             config.agent_check().is_none() && failures.iter().any(|(_, failure)| failure.is_unreadable);
         let has_never_read = self.counts_passes && self.memory.answered_from.is_empty();
+
         // A section that worked without a login before an upgrade keeps working.
         let is_upgraded = has_never_read && !self.definition.has_login();
         config.can_count_passes() && (is_upgraded || !is_refused && (is_blind || has_never_read))
@@ -240,9 +254,11 @@ impl Tracker {
                 None => slowest = slowest.max(Some(run.period)),
             }
         }
+
         if is_served {
             self.served_refresh = number;
         }
+
         if let Some(age) = slowest {
             let note =
                 format!("its views are up to {age:?} old: set `interval = \"1s\"` in the agents' check");

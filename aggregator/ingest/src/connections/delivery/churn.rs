@@ -111,9 +111,12 @@ impl ChurnBudget {
 
     /// Starts a stream, which registers all its series again.
     pub(crate) fn begin(&mut self, quota: u32) {
-        (self.hourly, self.retired) = (f64::from(quota.max(HOURLY_MIN)), 0);
+        self.hourly = f64::from(quota.max(HOURLY_MIN));
+        self.retired = 0;
         self.refused.clear();
-        self.jobs.values_mut().for_each(|bucket| bucket.refusal = None);
+        for bucket in self.jobs.values_mut() {
+            bucket.refusal = None;
+        }
     }
 
     /// Drains the buckets. Time that goes back counts as none.
@@ -146,12 +149,15 @@ impl ChurnBudget {
         now: BootTime,
     ) -> Result<(), String> {
         self.hourly = quota.max(HOURLY_MIN as usize) as f64;
+
         // Concurrent requests are slightly out of order, which must not count the same time twice.
         if now > self.now || self.now.since(now) > REORDERED_MAX {
             self.advance(now);
         }
+
         let Some(job) = self.job_of(spec) else { return Ok(()) };
-        let (bucket, hourly) = (self.jobs.entry(job.into()).or_default(), self.hourly);
+        let bucket = self.jobs.entry(job.into()).or_default();
+        let hourly = self.hourly;
         if bucket.spent + count as f64 <= (BURST_HOURS + self.backlog_hours) * hourly {
             bucket.spent += count as f64;
         } else if !spec.labels.get("instance").is_some_and(|it| (0..count).all(|_| bucket.take_reserve(it))) {
@@ -165,7 +171,8 @@ impl ChurnBudget {
     /// Whether to store a new series.
     pub(crate) fn admit(&mut self, index: u32, spec: &SeriesSpec) -> bool {
         let Some(job) = self.job_of(spec) else { return true };
-        let (bucket, size) = (self.jobs.entry(job.into()).or_default(), BURST_HOURS * self.hourly);
+        let bucket = self.jobs.entry(job.into()).or_default();
+        let size = BURST_HOURS * self.hourly;
         bucket.spent = (bucket.spent + 1.0).min(size + self.hourly / 60.0);
         if bucket.spent <= size || spec.labels.get("instance").is_some_and(|it| bucket.take_reserve(it)) {
             return true;
@@ -183,6 +190,7 @@ impl ChurnBudget {
         if self.retired > FRAGMENTED_MIN {
             self.fragmented_at = Some(self.now);
         }
+
         for index in indices {
             if let Some(job) = self.refused.remove(index)
                 && let Some(bucket) = self.jobs.get_mut(&job)

@@ -52,10 +52,12 @@ impl CloneDetector {
             self.hosts = self.hosts(now).or(is_repeated.then(|| pair.join(", ")));
             self.returned = Some((epoch, now));
         }
+
         self.epochs.retain(|known| *known != epoch);
         if self.epochs.len() == EPOCHS_MAX {
             self.epochs.pop_front();
         }
+
         self.epochs.push_back(epoch);
         self.last_host = host;
     }

@@ -34,7 +34,8 @@ pub(crate) struct EpochFrames {
 impl Default for EpochFrames {
     fn default() -> Self {
         let (ledger, held_to, unheld, is_over, unreadable, settled) = Default::default();
-        let (cause, held_from) = (Cause::Earlier, u64::MAX);
+        let cause = Cause::Earlier;
+        let held_from = u64::MAX;
         let (is_inherited, unreplicated) = Default::default();
         EpochFrames {
             ledger,
@@ -61,12 +62,14 @@ impl EpochFrames {
         self.held_to = ranges.iter().map(|range| range.1).max().unwrap_or_default();
         let is_inherited = std::mem::take(&mut self.is_inherited);
         self.cause = if self.ledger.last() > 0 && !is_inherited { Cause::Node } else { Cause::Earlier };
+
         let mut lost = Vec::new();
         let mut next = 1;
         for (first, last) in ranges {
             lost.extend(self.unknown(next, first.saturating_sub(1)));
             next = next.max(last.saturating_add(1));
         }
+
         let last = self.ledger.last().max(self.unreplicated.map_or(0, |lost| lost.range.last));
         lost.extend(self.unknown(next, last));
         self.unheld.clone_from(&lost);
@@ -80,17 +83,20 @@ impl EpochFrames {
 
     /// Splits a lost range by cause. Frames that were corrupted in storage are not the agent's loss.
     pub(crate) fn blamed(&self, range: SeqRange) -> Vec<(SeqRange, Cause)> {
-        let (mut parts, mut next) = (Vec::new(), range.first);
+        let mut parts = Vec::new();
+        let mut next = range.first;
         for unreadable in self
             .unreadable
             .iter()
             .filter(|unreadable| unreadable.last >= range.first && unreadable.first <= range.last)
         {
-            let (first, last) = (unreadable.first.max(next), unreadable.last.min(range.last));
+            let first = unreadable.first.max(next);
+            let last = unreadable.last.min(range.last);
             parts.push((SeqRange { first: next, last: first - 1 }, self.cause));
             parts.push((SeqRange { first, last }, Cause::Damaged));
             next = last.saturating_add(1);
         }
+
         parts.push((SeqRange { first: next, last: range.last }, self.cause));
         parts.retain(|(part, _)| part.first <= part.last);
         parts

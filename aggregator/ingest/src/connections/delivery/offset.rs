@@ -94,11 +94,13 @@ impl Offset {
         // Older messages may be resent.
         let (before, came) = self.newest.unwrap_or((boot_ns, now));
         self.newest = Some((before.max(boot_ns), now));
+
         let passed = i64::try_from(boot_ns.saturating_sub(before)).unwrap_or(i64::MAX);
         let ours = i64::try_from(now.since(came).as_nanos()).unwrap_or(i64::MAX);
         if passed > 0 && passed.abs_diff(ours) < PACE_NS.unsigned_abs() {
             self.look(measured, now);
         }
+
         let former = self.ns;
         if measured < self.ns.saturating_sub(DELAY_NS) {
             self.ns = self.ns.saturating_sub(self.ns.saturating_sub(measured).min(passed / 2));
@@ -106,6 +108,7 @@ impl Offset {
         } else if self.target > self.ns {
             self.ns = self.ns.saturating_add(self.target.saturating_sub(self.ns).min(passed / 100));
         }
+
         if self.ns != former {
             if self.replaced.len() >= REPLACED_MAX {
                 self.replaced.pop_front();
@@ -117,14 +120,17 @@ impl Offset {
 
     /// Tracks the window's minimum, and updates the target if the window had enough messages.
     fn look(&mut self, measured: i64, now: BootTime) {
-        (self.least, self.paced) = (self.least.min(measured), self.paced.saturating_add(1));
+        self.least = self.least.min(measured);
+        self.paced = self.paced.saturating_add(1);
         if now.since(self.since) < WINDOW {
             return;
         }
         if self.paced >= PACED_MIN {
             self.target = if self.least > self.ns.saturating_add(DELAY_NS) { self.least } else { self.ns };
         }
-        (self.least, self.paced, self.since) = (i64::MAX, 0, now);
+        self.least = i64::MAX;
+        self.paced = 0;
+        self.since = now;
     }
 }
 

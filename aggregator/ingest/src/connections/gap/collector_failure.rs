@@ -69,6 +69,7 @@ impl Collectors {
             Some(Pause::Until(end)) if input.now < end => return Vec::new(),
             _ => self.pause = None,
         }
+
         let is_first = !std::mem::replace(&mut self.was_reported, true);
         let mut reported = self.recovered(input.failing, last_frame);
         for (collector, rounds) in input.failing {

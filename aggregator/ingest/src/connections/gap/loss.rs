@@ -46,13 +46,15 @@ impl Losses {
                 self.lose(*cause, *count - before, input.now, place, next);
             }
         }
+
         self.losses.retain(|_, loss| loss.is_news || since(loss.seen, input.now) < TOGETHER);
         let due = |loss: &Loss| {
             loss.reported_at.is_none_or(|reported_at| since(reported_at, input.now) >= REPORT_EVERY)
         };
         let news = self.losses.values_mut().filter(|loss| loss.is_news && due(loss));
         news.map(|loss| {
-            (loss.reported_at, loss.is_news) = (Some(input.now), false);
+            loss.reported_at = Some(input.now);
+            loss.is_news = false;
             (loss.part, vec![loss.gap.clone()])
         })
         .collect()
@@ -76,7 +78,8 @@ impl Losses {
         loss.gap.samples = loss.gap.samples.saturating_add(samples);
         loss.gap.from = loss.gap.from.min(from);
         loss.gap.to = loss.gap.to.max(Some(to));
-        (loss.seen, loss.is_news) = (now, true);
+        loss.seen = now;
+        loss.is_news = true;
     }
 }
 

@@ -53,6 +53,7 @@ impl Hole {
         if at <= self.from || at >= self.to {
             return false;
         }
+
         let next = self.runs.partition_point(|(first, _)| *first <= at);
         let touches = |run: &(WallTime, WallTime), apart| is_within(run.1, at, apart);
         let is_full = self.runs.len() >= RUNS_MAX;
@@ -60,6 +61,7 @@ impl Hole {
             Some(before) if is_full || touches(before, self.apart) => before.1 = before.1.max(at),
             _ => self.runs.insert(next, (at, at)),
         }
+
         self.join();
         self.is_news = true;
         true
@@ -94,7 +96,8 @@ impl Hole {
         let lacking = self.lacking();
         let gap =
             |from, to, cause, filled| Gap { collector: None, from, to: Some(to), cause, samples: 0, filled };
-        let (mut gaps, mut at) = (Vec::new(), self.from);
+        let mut gaps = Vec::new();
+        let mut at = self.from;
         for (from, to) in lacking {
             if at < from {
                 gaps.push(gap(at, from, self.missed, self.filled));
@@ -102,6 +105,7 @@ impl Hole {
             gaps.push(gap(from, to, self.lacking, None));
             at = to;
         }
+
         if at < self.to {
             gaps.push(gap(at, self.to, self.missed, self.filled));
         }

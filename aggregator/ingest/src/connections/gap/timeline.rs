@@ -128,6 +128,7 @@ impl Timeline {
     /// Records a live frame: when it was sampled, and how soon the next is due.
     pub fn frame(&mut self, at: WallTime, due_ms: u32) {
         let Some((epoch, boot_id)) = self.session else { return };
+
         // A first or requested frame announces a shorter interval than the frames that would backfill an outage.
         let now = LastFrame { at, due_ms: due_ms.max(self.interval_ms), epoch, boot_id };
         match self.last {
@@ -135,12 +136,13 @@ impl Timeline {
             Some(last) if !is_within(last.at, at, apart(last.due_ms)) => self.hole(last, now),
             _ => self.withdrawn.extend(self.silence.take().map(|silence| silence.part)),
         }
+
         self.farewell = None;
         self.last = Some(now);
-        std::mem::take(&mut self.early)
-            .into_iter()
-            .filter(|early| *early < at)
-            .for_each(|at| self.filled(at));
+
+        for at in std::mem::take(&mut self.early).into_iter().filter(|early| *early < at) {
+            self.filled(at);
+        }
     }
 
     /// Records a backfilled frame.
@@ -163,6 +165,7 @@ impl Timeline {
             now if now.epoch != last.epoch => GapCause::AgentStopped,
             _ => GapCause::LinkDown,
         };
+
         let apart = apart(last.due_ms);
         let part = self.silence.take().map(|silence| silence.part);
         let part = part.unwrap_or_else(|| self.part());
@@ -170,11 +173,13 @@ impl Timeline {
             let causes = (GapCause::LinkDown, own);
             return self.keep(Hole::new(part, last.at, now.at, causes, apart));
         };
+
         let down = GapCause::AggregatorDown;
         let lacking = if own == GapCause::LinkDown { down } else { own };
         let is_soon = is_within(back, now.at, RETURN);
         let until = if is_soon { now.at } else { back };
         self.keep(Hole::new(part, last.at, until, (down, lacking), apart));
+
         if until < now.at {
             let part = self.part();
             self.keep(Hole::new(part, until, now.at, (GapCause::LinkDown, own), apart));
@@ -230,17 +235,20 @@ impl Timeline {
     pub fn sweep(&mut self, input: SweepInput<'_>) -> Vec<GapUpdate> {
         let mut reported: Vec<GapUpdate> = self.withdrawn.drain(..).map(|part| (part, Vec::new())).collect();
         reported.extend(self.silence(input.now));
+
         for hole in self.holes.iter_mut().filter(|hole| hole.is_news) {
             hole.is_news = false;
             hole.filled = (!hole.runs.is_empty()).then_some(input.now);
             reported.push((hole.part, hole.gaps()));
         }
+
         let lacking = self.holes.iter().rev().find_map(|hole| hole.lacking().first().copied());
         let last_frame = self.last.map_or(input.now, |last| last.at);
         let place = lacking.unwrap_or((last_frame, last_frame));
         self.holes.retain(|hole| !hole.is_full());
         let next = &mut self.next;
         reported.extend(self.losses.sweep(input, place, next));
+
         if self.session.is_some() {
             reported.extend(self.collectors.sweep(input, last_frame, next));
         }
@@ -257,11 +265,13 @@ impl Timeline {
             }
             _ => GapCause::Unknown,
         };
+
         let part = self.silence.map(|silence| silence.part).unwrap_or_else(|| self.part());
         let before = self.silence.replace(Silence { part, cause: Some(cause) });
         if before.is_some_and(|before| before.cause == Some(cause)) {
             return None;
         }
+
         let gap = Gap { collector: None, from: last.at, to: None, cause, samples: 0, filled: None };
         Some((part, vec![gap]))
     }

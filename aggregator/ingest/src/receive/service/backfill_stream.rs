@@ -30,11 +30,13 @@ impl Ingest {
                 reason = &mut expelled => Err(unauthenticated(&reason)),
                 () = &mut stopping => Err(Status::unavailable("the aggregator is stopping")),
             };
+
             let reply = match message {
                 Ok(Some(message)) => message.try_into().map_err(|error| status::invalid(&error)),
                 Ok(None) => return,
                 Err(status) => Err(status),
             };
+
             let reply = match reply {
                 Ok(message) => tokio::select! {
                     known = self.take_earlier(&mut backfill, &mut commits, message) => Ok(known),
@@ -45,6 +47,7 @@ impl Ingest {
                 },
                 Err(status) => Err(status),
             };
+
             if let Ok(Known { refused: Some(text), .. }) = &reply {
                 self.refusals.refuse(
                     Reason::Decode,
@@ -52,6 +55,7 @@ impl Ingest {
                     &format!("backfill from {}: {text}", caller.name),
                 );
             }
+
             let is_over = reply.is_err();
             let reply = reply.map(|known| self.response(caller.node, known));
             if replies.send(reply).await.is_err() || is_over {

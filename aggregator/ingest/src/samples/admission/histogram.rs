@@ -39,6 +39,7 @@ impl Intake {
         let state = self.state_of(writer);
         let mut state = lock(&state);
         state.evict_idle(settings.now);
+
         let is_ending = batch.series().flat_map(|(_, samples)| samples).all(|sample| is_stale(sample.value));
         let new = batch.series().filter(|(key, _)| state.histograms.newest(*key).is_none()).count();
         let limit = settings.series_max;
@@ -51,8 +52,11 @@ impl Intake {
             let samples = batch.series().next().map(|(_, samples)| samples).unwrap_or_default();
             spec.map_or(Ok(()), |spec| state.churn.charge(&spec, new, samples, settings))
         };
+
         if fits.is_err() {
-            batch.series().for_each(|(key, _)| state.histograms.remove(key));
+            for (key, _) in batch.series() {
+                state.histograms.remove(key);
+            }
         }
         fits
     }

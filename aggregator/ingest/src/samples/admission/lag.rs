@@ -39,7 +39,8 @@ struct SeriesLag {
 impl Intake {
     /// The writer, job and instance of the targets whose timestamps are steadily too old for instant queries.
     pub fn lagging_targets(&self, now: WallTime) -> BTreeSet<[String; 3]> {
-        let (mut writers, mut found) = (lock(&self.writers).clone(), BTreeSet::new());
+        let mut writers = lock(&self.writers).clone();
+        let mut found = BTreeSet::new();
         // The aggregator's own series are from no target.
         writers.remove(&Writer::own());
         for (writer, state) in &writers {
@@ -75,7 +76,9 @@ impl WriterLag {
         if old.is_empty() {
             return;
         }
+
         self.0.retain(|_, series| series.is_active(now));
+
         // A sender repeats its order, so fixed positions would miss targets.
         let step = old.len().div_ceil(SERIES_PER_TARGET_MAX);
         let first = RandomState::new().hash_one(now.0) as usize % step;
@@ -106,9 +109,13 @@ impl SeriesLag {
         if (-JITTER_NS..=JITTER_NS + (now.0 - self.since.0) / 2).contains(&(lag_ns - self.lag_ns)) {
             self.samples += 1;
         } else {
-            (self.lag_ns, self.since, self.samples) = (lag_ns, now, 0);
+            self.lag_ns = lag_ns;
+            self.since = now;
+            self.samples = 0;
         }
-        (self.interval_ns, self.newest, self.received) = (Some(now.0 - self.received.0), newest, now);
+        self.interval_ns = Some(now.0 - self.received.0);
+        self.newest = newest;
+        self.received = now;
     }
 
     fn is_steady(&self) -> bool {

@@ -32,11 +32,13 @@ impl Outcome {
         results: &[AppendOutcome],
         series: impl Fn() -> String,
     ) -> WallTime {
-        let (mut newest, mut kept) = (NEVER, 0);
+        let mut newest = NEVER;
+        let mut kept = 0;
         for (UnframedSample { sample, .. }, result) in samples.iter().zip(results) {
             let reason = match result {
                 AppendOutcome::Kept | AppendOutcome::Known => {
-                    (newest, kept) = (newest.max(sample.at), kept + 1);
+                    newest = newest.max(sample.at);
+                    kept += 1;
                     continue;
                 }
                 AppendOutcome::Conflict => Refusal::Conflict,
@@ -44,6 +46,7 @@ impl Outcome {
             };
             self.refuse(reason, 1, || rejection_message(&series(), sample.at, reason));
         }
+
         self.kept += kept;
         newest
     }
@@ -51,10 +54,9 @@ impl Outcome {
     /// Merges another outcome into this one.
     pub fn join(&mut self, other: Outcome) {
         self.kept += other.kept;
-        other
-            .refused
-            .into_iter()
-            .for_each(|(reason, count)| *self.refused.entry(reason).or_default() += count);
+        for (reason, count) in other.refused {
+            *self.refused.entry(reason).or_default() += count;
+        }
         self.first = self.first.take().or(other.first);
     }
 }

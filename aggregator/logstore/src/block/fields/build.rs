@@ -44,6 +44,7 @@ impl FieldBuilder {
             fields: Vec::new(),
             is_complete: true,
         });
+
         // Every query with a JSON parser needs its errors, which have no name.
         parsers[Parser::Json as usize].get("", hash(0, ""));
         FieldBuilder {
@@ -57,7 +58,8 @@ impl FieldBuilder {
 
     pub(crate) fn push(&mut self, entry: &Entry<'_>) {
         self.keys.extend(entry.metadata.iter().map(|(name, value)| value_key(hash(0, name), value)));
-        let (mut buffer, mut bytes) = (std::mem::take(&mut self.buffer), 0);
+        let mut buffer = std::mem::take(&mut self.buffer);
+        let mut bytes = 0;
         line_fields(entry.line, &mut buffer, |parser, name, value| {
             bytes += name.len() + value.len();
             self.has_oversized_line |= bytes > 2 * LINE_BYTES_MAX;
@@ -65,7 +67,8 @@ impl FieldBuilder {
                 self.add(parser, name, &value, matches!(value, Cow::Owned(_)));
             }
         });
-        (self.buffer, self.entries) = (buffer, self.entries + 1);
+        self.buffer = buffer;
+        self.entries += 1;
     }
 
     #[inline]
@@ -89,12 +92,22 @@ impl FieldBuilder {
         if self.has_oversized_line {
             return Ok(None);
         }
-        let (start, mut columns, mut bounds) = (out.len(), Vec::new(), Vec::new());
+
+        let start = out.len();
+        let mut columns = Vec::new();
+        let mut bounds = Vec::new();
         put(out, self.parsers.len() as u64);
+
         for Fields { parser, names, fields, is_complete } in self.parsers {
             let keys: Vec<u16> = names.texts().filter(|_| is_complete).map(name_key).collect();
-            [is_complete.into(), keys.len() as u64].into_iter().for_each(|value| put(out, value));
-            keys.into_iter().for_each(|key| put(out, key.into()));
+            for value in [is_complete.into(), keys.len() as u64] {
+                put(out, value);
+            }
+
+            for key in keys {
+                put(out, key.into());
+            }
+
             for (name, field) in names.texts().zip(fields) {
                 let column = Column { parser, name };
                 bounds.extend(field.encode_bounds(column).unwrap_or_default());
@@ -102,6 +115,7 @@ impl FieldBuilder {
                 columns.extend(encoded.map(|encoded| (!name.is_empty(), encoded)));
             }
         }
+
         columns.sort_by_key(|(has_name, encoded)| (*has_name, encoded.len()));
         let bytes_max = (frame_bytes * COLUMNS_PERCENT / 100).max(COLUMNS_BYTES);
         for (_, encoded) in columns {
@@ -109,12 +123,14 @@ impl FieldBuilder {
                 out.extend_from_slice(&encoded);
             }
         }
+
         // Outside the limit, so that they displace no column.
         out.append(&mut bounds);
         append_checksum(out, start);
         let columns = (start as u64, out.len() - start);
         self.keys.sort_unstable();
         self.keys.dedup();
+
         let filter = Shape::of_fields(self.keys.len(), frame_bytes);
         filter.write(&self.keys, out);
         Ok(Some(FieldIndex { columns, filter }))

@@ -50,12 +50,15 @@ impl Column<'_> {
         // Sorted values compress better.
         let mut sorted: Vec<(&str, usize)> = values.texts().zip(1..).collect();
         sorted.sort_unstable();
-        let (mut texts, mut renumbered) = (Vec::new(), vec![0; sorted.len() + 1]);
+        let mut texts = Vec::new();
+        let mut renumbered = vec![0; sorted.len() + 1];
         put(&mut texts, sorted.len() as u64);
+
         for ((text, old), new) in sorted.iter().zip(1..) {
             put_bytes(&mut texts, text.as_bytes());
             renumbered[*old] = new;
         }
+
         let codes: Vec<u64> = codes.iter().map(|code| renumbered[usize::from(*code)]).collect();
         let mut planes = Vec::new();
         put_planes(&mut planes, &codes, sorted.len() as u64, compressor)?;
@@ -68,7 +71,8 @@ impl Column<'_> {
         numbers: &Numbers,
         compressor: &mut Compressor<'_>,
     ) -> io::Result<Vec<u8>> {
-        let (mut texts, mut planes) = (Vec::new(), Vec::new());
+        let mut texts = Vec::new();
+        let mut planes = Vec::new();
         put(&mut texts, numbers.texts.len() as u64);
         for (decimals, text) in &numbers.texts {
             put_bytes(&mut texts, text.as_bytes());
@@ -100,7 +104,8 @@ impl Column<'_> {
     ) -> Option<FieldColumn> {
         let mut kinds = [Kind::Narrow, Kind::Wide, Kind::Numbers].into_iter();
         let (kind, mut rest) = kinds.find_map(|kind| Some((kind, self.find(kind, stored)?)))?;
-        let (texts, mut column) = (take_compressed(&mut rest, decompressor)?, FieldColumn::default());
+        let texts = take_compressed(&mut rest, decompressor)?;
+        let mut column = FieldColumn::default();
         let texts = &mut texts.as_slice();
         let count: u16 = take(texts)?;
         for _ in 0..count {
@@ -110,12 +115,15 @@ impl Column<'_> {
                 if kind == Kind::Numbers { take::<u8>(texts)?.checked_sub(1) } else { None },
             );
         }
+
         let planes = &mut if kind == Kind::Narrow { rest } else { take_part(&mut rest)?.1 };
         column.codes = take_planes(planes, entries, count.into(), decompressor)?;
+
         if kind == Kind::Numbers {
             let max = take(planes)?;
             column.digits = take_planes(planes, entries, max, decompressor)?;
         }
+
         (column.codes.iter().copied().fold(0, u16::max) <= count).then_some(column)
     }
 
@@ -202,6 +210,7 @@ where
             _ => add_plane::<T, 1>(&mut values, &packed, low),
         }
     }
+
     values.truncate(entries);
     Some(values)
 }

@@ -40,9 +40,11 @@ impl Dictionary {
             }
             slot = (slot + 1) % SLOTS;
         }
+
         if self.ranges.len() == self.texts_max || self.text.len() + text.len() > self.texts_max * TEXT_BYTES {
             return None;
         }
+
         self.ranges.push(self.text.len()..self.text.len() + text.len());
         self.text.push_str(text);
         self.slots[slot] = self.ranges.len() as u16;

@@ -61,6 +61,7 @@ impl Field {
             }
             Values::TooMany => {}
         }
+
         self.bounds = self.bounds.and_then(|[min, max]| {
             let number = value.parse::<f64>().ok().filter(|number| !number.is_nan())?;
             Some([min.min(number), max.max(number)])
@@ -102,7 +103,8 @@ impl Field {
         if distinct == SAMPLE_VALUES && self.count < SAMPLE_VALUES * 11 / 10 {
             self.values = Values::TooMany;
         } else if distinct == NARROW_VALUES_MAX + 1 && !is_id() {
-            let (texts, mut numbers) = (values.texts().collect::<Vec<_>>(), Numbers::default());
+            let texts = values.texts().collect::<Vec<_>>();
+            let mut numbers = Numbers::default();
             let mut present = codes.iter().enumerate().filter(|(_, code)| **code > 0);
             if present.all(|(entry, code)| numbers.add(entry, texts[usize::from(*code) - 1]).is_some()) {
                 self.values = Values::Numbers(numbers);

@@ -21,6 +21,7 @@ impl Numbers {
         if entry < self.codes.len() {
             return Some(());
         }
+
         let (digits, decimals, text) = split(value);
         let known = self.texts.iter().position(|own| own.0 == decimals && own.1.bytes().eq(text.bytes()));
         let index = known.unwrap_or_else(|| {

@@ -38,14 +38,18 @@ impl Keys {
             Kind::Escalation => true,
             Kind::Acknowledged | Kind::Resolved | Kind::Test => false,
         };
+
         if must_ring {
             let key = format!("{}-{}", page.incident, page.key);
             keys.replaced.push(std::mem::replace(&mut keys.current, key));
-            (keys.severity, keys.is_acknowledged) = (keys.severity.max(severity), false);
+            keys.severity = keys.severity.max(severity);
+            keys.is_acknowledged = false;
         }
+
         if page.kind == Kind::Resolved {
             keys.severity = keys.severity.min(rest.unwrap_or(Severity::Info));
         }
+
         let may_be_acknowledged = page.kind == Kind::Acknowledged && page.is_possible_duplicate;
         keys.is_acknowledged |= may_be_acknowledged || actions(page) == ["acknowledge"];
         keys

@@ -70,9 +70,11 @@ impl RedisUrl {
     /// Sets the server and, if the URL has credentials, the user. A URL never turns TLS off for the same server.
     pub fn apply(&self, config: &mut Config) {
         config.tls = self.tls || config.tls && self.is_server_of(config);
-        (config.host, config.port) = (self.host.clone(), self.port);
+        config.host = self.host.clone();
+        config.port = self.port;
         if self.password.is_some() {
-            (config.user, config.password_file) = (self.user.clone(), Default::default());
+            config.user = self.user.clone();
+            config.password_file = Default::default();
         }
     }
 
@@ -93,17 +95,22 @@ impl RedisUrl {
             "rediss" | "valkeys" => true,
             _ => return Err(RedisUrlError::Syntax),
         };
+
         if url.query().is_some() || url.fragment().is_some() {
             return Err(RedisUrlError::Parameters);
         }
+
         let host = url.host_str().filter(|host| !host.is_empty()).ok_or(RedisUrlError::Syntax)?;
         let path = Some(url.path().trim_matches('/')).filter(|path| !path.is_empty());
         let database = path.map(str::parse).transpose().map_err(|_| RedisUrlError::Database)?;
-        let (user, password) = (decode(url.username())?, url.password().map(decode).transpose()?);
+        let user = decode(url.username())?;
+        let password = url.password().map(decode).transpose()?;
         if password.is_none() && !user.is_empty() {
             return Err(RedisUrlError::User);
         }
-        let (host, port) = (host.trim_matches(['[', ']']).to_owned(), url.port().unwrap_or(6379));
+
+        let host = host.trim_matches(['[', ']']).to_owned();
+        let port = url.port().unwrap_or(6379);
         Ok(RedisUrl { host, port, tls, user, password: password.map(Zeroizing::new), database })
     }
 }

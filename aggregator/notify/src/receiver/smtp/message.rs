@@ -43,6 +43,7 @@ pub(crate) fn write(
             HeaderName::new_from_ascii_str("Auto-Submitted"),
             "auto-generated".to_owned(),
         ));
+
     let body = texts.text.clone().unwrap_or_else(|| body(page, links));
     to.iter().fold(builder, |builder, to| builder.to(to.clone())).body(body)
 }
@@ -79,15 +80,22 @@ fn body(page: &Page, links: &Links) -> String {
     report("Type", summary.name);
     report("Node", summary.node_name);
     report("Time", &summary.at.to_string());
+
     if page.kind == Kind::Acknowledged {
         report("State", &acknowledged(page));
     }
+
     if let Some(alert) = ranked(page).first() {
         let current =
             alert.annotations.iter().filter(|(name, _)| !is_past(alert) || !MESSAGES.contains(&&**name));
-        current.for_each(|(name, value)| report(name, value));
-        alert.labels.iter().for_each(|(name, value)| report(name, value));
+        for (name, value) in current {
+            report(name, value);
+        }
+        for (name, value) in alert.labels.iter() {
+            report(name, value);
+        }
     }
+
     let (named, left) = rest(page, NAMED_MAX);
     let shared = common_labels(page);
     for alert in named {
@@ -98,10 +106,15 @@ fn body(page: &Page, links: &Links) -> String {
         report("- Runbook", other.runbook);
         report("- View", &links.alert(alert).unwrap_or_default());
     }
+
     if left > 0 {
         report("Not listed", &format!("{left} more"));
     }
-    caveats(page).iter().for_each(|caveat| report("Note", caveat));
+
+    for caveat in &caveats(page) {
+        report("Note", caveat);
+    }
+
     report("More", &links.custom);
     text
 }

@@ -24,6 +24,7 @@ impl TemplateData {
             test.as_ref().map_or_else(|| page.group.clone(), |it| it.labels.only(|name| name == "alertname"));
         let mut alerts: Vec<&Alert> = page.alerts.iter().map(AsRef::as_ref).chain(&test).collect();
         alerts.sort_by_cached_key(|alert| order(&alert.labels));
+
         let all_annotations: Vec<LabelSet> = alerts.iter().map(|alert| annotations(alert)).collect();
         let listed = alerts.iter().zip(&all_annotations).map(|(alert, own)| one(alert, own, links));
         let fields = [
@@ -39,6 +40,7 @@ impl TemplateData {
             ("TruncatedAlerts", Value::Int(page.folded.into())),
             ("DashboardURL", Value::text(links.page(page).unwrap_or_default())),
         ];
+
         TemplateData { root: Value::Struct(fields.into()), now }
     }
 }

@@ -53,7 +53,8 @@ impl ReceiverTemplates {
         let sources = [(Key::Title, title), (Key::Text, text), (Key::Body, body)];
         let set = sources.into_iter().filter(|(_, source)| !source.is_empty());
         let fields = set.map(|(key, source)| Field::new(key, source, receiver, &files)).collect();
-        let (protocol, max_alerts) = (Protocol::of(receiver), receiver.max_alerts);
+        let protocol = Protocol::of(receiver);
+        let max_alerts = receiver.max_alerts;
         ReceiverTemplates { fields, files, links, protocol, max_alerts, failures: Mutex::default() }
     }
 
@@ -71,13 +72,19 @@ impl ReceiverTemplates {
         let whole = webhook::truncated(&group::whole(page, rest), self.max_alerts);
         let data = TemplateData::new(&whole, &self.links, now);
         let mut notes = caveats(page);
-        notes.extend(
-            (page.kind == Kind::Escalation).then(|| "escalated, not acknowledged in time".to_owned()),
-        );
-        notes.extend((page.kind == Kind::Reminder).then(|| "reminder, not acknowledged yet".to_owned()));
-        notes.extend((whole.folded > 0).then(|| format!("{} more alerts are not listed", whole.folded)));
+        if page.kind == Kind::Escalation {
+            notes.push("escalated, not acknowledged in time".to_owned());
+        }
+        if page.kind == Kind::Reminder {
+            notes.push("reminder, not acknowledged yet".to_owned());
+        }
+        if whole.folded > 0 {
+            notes.push(format!("{} more alerts are not listed", whole.folded));
+        }
+
         let render = |field: &Field, notes: &[String]| field.render(&self.files, &data, notes);
         let text = self.fields.iter().find(|field| field.key == Key::Text).map(|field| render(field, &notes));
+
         // A default text leaves the kind of page to the title. PagerDuty's summary never shows it.
         let needs_state = self.protocol == Protocol::Message && !matches!(text, Some(Ok(_)));
         let state = Vec::from_iter(state(page).filter(|_| needs_state));
@@ -104,6 +111,7 @@ impl ReceiverTemplates {
         if !self.applies_to(page) {
             return texts;
         }
+
         for (field, (key, result)) in self.fields.iter().zip(self.render(page, rest, SystemClock.now().wall))
         {
             let slot = match field.key {
@@ -178,6 +186,7 @@ impl ReceiverTemplates {
                 outcome => return outcome,
             }
         }
+
         let error = match next.send_notification(templated).await {
             Ok(delivery) => return Ok(delivery),
             Err(error) => error,
@@ -185,6 +194,7 @@ impl ReceiverTemplates {
         if !attempts.template_failed(&error) || is_default_first {
             return Err(error);
         }
+
         let is_permanent = error.class == Class::Permanent;
         match next.send_notification(default).await {
             // The template is the cause only if the service accepts the default.

@@ -58,6 +58,7 @@ impl Key {
     fn format(self, receiver: &ReceiverConfig) -> Result<Format, &'static str> {
         use Limit::{AsciiBytes, Bytes, Chars};
         use Markup::{Discord, DiscordTitle, Plain, Slack, Teams, Telegram};
+
         let (title, text) = match receiver {
             ReceiverConfig { webhook: Some(_), .. } if self == Key::Body => return Ok(Format::Json),
             _ if self == Key::Body => return Err("is only for webhooks"),
@@ -71,6 +72,7 @@ impl Key {
             ReceiverConfig { pagerduty: Some(_), .. } => ((Plain, Chars(1024)), (Plain, Bytes(50_000))),
             _ => return Err("is only for Slack, Telegram, Discord, Teams, ntfy, SMTP and PagerDuty"),
         };
+
         let (markup, limit) = if self == Key::Title { title } else { text };
         Ok(Format::Text(markup, limit))
     }
@@ -122,10 +124,12 @@ impl Field {
         let Format::Text(markup, limit) = *format else {
             return json::document(&parts).map_err(RenderError::Unusable);
         };
+
         let mut writer = Writer::new(markup, &parts);
         if writer.is_empty() {
             return Err(RenderError::Unusable("gives an empty result".to_owned()));
         }
+
         if self.key == Key::Title {
             let mut title = line(&writer.finish());
             for note in notes {
@@ -135,7 +139,11 @@ impl Field {
             }
             return limit.check(title).map_err(RenderError::Unusable);
         }
-        notes.iter().for_each(|note| writer.data(&format!("\n\nNote: {note}")));
+
+        for note in notes {
+            writer.data(&format!("\n\nNote: {note}"));
+        }
+
         limit.check(writer.finish()).map_err(RenderError::Unusable)
     }
 }

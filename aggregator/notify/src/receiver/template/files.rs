@@ -37,6 +37,7 @@ impl TemplateFiles {
             Ok(built_in) => files.library.add("", &built_in),
             Err(error) => files.problems.push(format!("the built-in templates are invalid: {error}")),
         }
+
         for found in patterns.iter().flat_map(|pattern| expand(pattern)) {
             match found.and_then(|path| Ok((parse_file(&path)?, path))) {
                 Ok((template, path)) => {
@@ -129,6 +130,7 @@ fn expand(pattern: &Path) -> Vec<Result<PathBuf, String>> {
     if !text.contains(['*', '?', '[']) {
         return vec![Ok(pattern.to_owned())];
     }
+
     match Matches::of(Path::new("/"), &text) {
         Ok(Matches { files, unreadable, .. }) => {
             let errors =
@@ -141,17 +143,21 @@ fn expand(pattern: &Path) -> Vec<Result<PathBuf, String>> {
 
 fn parse_file(path: &Path) -> Result<Template, String> {
     let fail = |cause: &dyn std::fmt::Display| format!("failed to read `{}`: {cause}", path.display());
+
     // Opening a pipe would block.
     if !path.metadata().map_err(|error| fail(&error))?.is_file() {
         return Err(fail(&"it is not a regular file"));
     }
+
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
     if read.map_err(|error| fail(&error))? as u64 > FILE_BYTES_MAX {
         return Err(fail(&format!("it is larger than {FILE_BYTES_MAX} bytes")));
     }
+
     let text = std::str::from_utf8(strip_bom(&bytes)).ok().filter(|_| !is_utf16(&bytes));
     let text = text.ok_or_else(|| fail(&"it is not UTF-8"))?;
+
     // As in Go, a wrong call in one definition does not affect the others.
     let parsed = Template::parse_like_go(text, &ALERTMANAGER).map(|(template, _)| template);
     parsed.map_err(|error| format!("`{}` is invalid at {}", path.display(), locate(text, &error)))

@@ -37,7 +37,8 @@ const FUNCTIONS: &[Function] = &[
         pattern::is_match(&text(values, 0)?, &text(values, 1)?, budget).map(Value::Bool)
     }),
     plain("reReplaceAll", (3, 3), |(_, budget), values| {
-        let (with, within) = (text(values, 1)?, text(values, 2)?);
+        let with = text(values, 1)?;
+        let within = text(values, 2)?;
         pattern::replace_all(&text(values, 0)?, (&with, &within), budget).map(Value::text)
     }),
     plain("stringSlice", (0, MANY), |_, values| {
@@ -98,7 +99,8 @@ fn lower(letter: char) -> char {
 
 /// Unlike in Prometheus, the rest of each word becomes lower case, and one `.`, `:` or `'` does not end a word.
 fn title(text: &str) -> String {
-    let (mut is_inside, mut was_joiner) = (false, false);
+    let mut is_inside = false;
+    let mut was_joiner = false;
     let next = |c: char| {
         let is_joiner = ".:'’".contains(c);
         let continues = c.is_alphanumeric() || c == '_' || is_joiner && !was_joiner;

@@ -8,11 +8,13 @@ pub(super) fn encode(value: &Value) -> String {
     if let Ok(time) = zoned::format("2006-01-02T15:04:05.999999999Z07:00", value) {
         return quote(&time);
     }
+
     let object = |members: Vec<(String, String)>| {
         let members: Vec<String> =
             members.iter().map(|(name, json)| format!("{}:{json}", quote(name))).collect();
         format!("{{{}}}", members.join(","))
     };
+
     match value {
         Value::Text(text) => quote(text),
         Value::Bool(_) | Value::Int(_) => value.to_string(),
@@ -39,12 +41,17 @@ pub(super) fn document(parts: &[Part]) -> Result<String, String> {
     for Part { text, origin, depth, .. } in parts {
         match (writer.string_depth, origin) {
             (Some(opened), _) if *origin != Origin::Template || *depth > opened => writer.content(text)?,
-            (_, Origin::Template) => text.chars().for_each(|c| writer.syntax(c, *depth)),
+            (_, Origin::Template) => {
+                for c in text.chars() {
+                    writer.syntax(c, *depth);
+                }
+            }
             (_, Origin::Json) => writer.out.push_str(text),
             _ if is_scalar(text) => writer.out.push_str(text),
             _ => writer.out.push_str(&quote(text)),
         }
     }
+
     match serde_json::from_str::<serde::de::IgnoredAny>(&writer.out) {
         Ok(_) => Ok(writer.out),
         Err(error) => Err(format!("gives invalid JSON: {error}")),

@@ -41,11 +41,14 @@ impl Writer {
         for part in parts {
             match (part.origin, markup) {
                 (Origin::Template, _) | (Origin::Html, Markup::Telegram) => {
-                    clean(&part.text).chars().for_each(|c| writer.syntax(c));
+                    for c in clean(&part.text).chars() {
+                        writer.syntax(c);
+                    }
                 }
                 _ => writer.data(&part.text),
             }
         }
+
         writer.out = writer.out.trim().to_owned();
         writer
     }
@@ -203,6 +206,7 @@ fn find_url(word: &str) -> Option<(&str, &str)> {
         }
         url = &url[..url.len() - 1];
     }
+
     (!before.ends_with(char::is_alphanumeric) && is_link(url)).then_some((before, url))
 }
 

@@ -115,18 +115,21 @@ impl ResultCache {
         source: &CachingSource<'_>,
         budget: &mut Budget<'_>,
     ) -> Result<(Answer, Notes), Error> {
-        let (store, grid) = (source.stored.store, request.options.grid);
+        let store = source.stored.store;
+        let grid = request.options.grid;
         let Some((least_ms, most_ms)) = request.ages_ms() else { return request.evaluate(source, budget) };
         let span_ms = (grid.start_ms.saturating_sub(most_ms), grid.end_ms().saturating_sub(least_ms));
         let is_local = source.stored.remote_part(None, span_ms, (Extent::Configured, None)).is_none();
         let Some(version) = store.version().filter(|_| is_local) else {
             return request.evaluate(source, budget);
         };
+
         // Only a streamed read can tell whether retention has affected the selected series.
         let precedes_deletion = span_ms.0 < store.deleted_until().as_millis();
         if precedes_deletion {
             budget.fetch()?;
         }
+
         let members = self.promql.members_version(source.members);
         let stale_since = |then: &Version| {
             if then.members != members {
@@ -138,7 +141,9 @@ impl ResultCache {
             store.changed_ms(then.store).into_iter().map(steps).collect()
         };
         let lookup = Lookup::new(request.key(), grid, Version { store: version, members }, &stale_since);
-        let (disabled, mut last_notes) = (Held::disabled(), Notes::default());
+
+        let disabled = Held::disabled();
+        let mut last_notes = Notes::default();
         let answer = self.evaluate(lookup, budget, |part, budget| {
             // The sample cache would read whole hours for a few steps.
             let held = if part == grid && !precedes_deletion { source.held } else { &disabled };

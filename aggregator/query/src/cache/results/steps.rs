@@ -63,12 +63,18 @@ impl Steps {
     ) -> Result<Option<(Steps, usize)>, Error> {
         let mut is_stale = vec![true; grid.count];
         is_stale[overlap(grid, self.grid)].fill(false);
-        stale_ms.iter().for_each(|times| is_stale[positions(grid, times)].fill(true));
+
+        for times in stale_ms {
+            is_stale[positions(grid, times)].fill(true);
+        }
+
         if !is_stale.contains(&false) {
             return Ok(None);
         }
+
         budget.make(self.series.len(), grid.count)?;
-        let (mut steps, mut computed) = (self.moved(grid, &is_stale), 0);
+        let mut steps = self.moved(grid, &is_stale);
+        let mut computed = 0;
         let mut parts = runs(&is_stale);
         loop {
             for part in parts {
@@ -85,6 +91,7 @@ impl Steps {
                 }
                 computed += own.count;
             }
+
             parts = steps.take_unconfirmed();
             if parts.is_empty() {
                 steps.series.retain(Series::has_values);
@@ -95,12 +102,14 @@ impl Steps {
 
     /// A copy on another grid.
     fn moved(&self, grid: Grid, is_stale: &[bool]) -> Steps {
-        let (from, to) = (overlap(self.grid, grid), overlap(grid, self.grid));
+        let from = overlap(self.grid, grid);
+        let to = overlap(grid, self.grid);
         let series = self.series.iter().map(|old| {
             let mut new = Series::empty(old.labels.clone(), false, grid.count);
             new.values[to.clone()].copy_from_slice(&old.values[from.clone()]);
             new
         });
+
         let annotations = self.annotations.iter().filter_map(|old| {
             let own = &is_stale[overlap(grid, old.grid)];
             let is_intact = old.is_intact && own.len() == old.grid.count && !own.contains(&true);
@@ -116,11 +125,15 @@ impl Steps {
         computed: Vec<Series>,
         budget: &mut Budget<'_>,
     ) -> Result<(), Error> {
-        self.series.iter_mut().for_each(|series| series.values[part.clone()].fill(ABSENT));
+        for series in &mut self.series {
+            series.values[part.clone()].fill(ABSENT);
+        }
+
         let mut cached = std::mem::take(&mut self.series).into_iter().peekable();
         for Series { labels, values, .. } in computed {
             let is_before = |other: &Series| other.labels != labels && other.labels < labels;
             self.series.extend(std::iter::from_fn(|| cached.next_if(is_before)));
+
             let mut series = match cached.next_if(|other| other.labels == labels) {
                 Some(series) => series,
                 None => {
@@ -128,9 +141,13 @@ impl Steps {
                     Series::empty(labels, false, self.grid.count)
                 }
             };
-            series.values[part.clone()].iter_mut().zip(values).for_each(|(own, value)| *own = value);
+            for (own, value) in series.values[part.clone()].iter_mut().zip(values) {
+                *own = value;
+            }
+
             self.series.push(series);
         }
+
         self.series.extend(cached);
         Ok(())
     }
@@ -154,13 +171,15 @@ impl Steps {
 
     /// Removes the annotations that may no longer hold, and returns the steps that decide it.
     fn take_unconfirmed(&mut self) -> Vec<Range<usize>> {
-        let (known, mut is_needed) = (self.notes(), vec![false; self.grid.count]);
+        let known = self.notes();
+        let mut is_needed = vec![false; self.grid.count];
         let is_unconfirmed = |it: &mut Annotations| {
             !it.notes.warnings.is_subset(&known.warnings) || !it.notes.infos.is_subset(&known.infos)
         };
         for unconfirmed in self.annotations.extract_if(.., is_unconfirmed) {
             is_needed[overlap(self.grid, unconfirmed.grid)].fill(true);
         }
+
         let split = |Range { start, end }: Range<usize>| {
             let length = (end - start).div_ceil(NARROWING_PARTS).max(2);
             (start..end).step_by(length).map(move |first| first..end.min(first + length))
@@ -194,7 +213,10 @@ fn runs(is_marked: &[bool]) -> Vec<Range<usize>> {
             None => runs.push(step..step + 1),
         }
     }
+
     // A selector is streamed only for two steps or more.
-    runs.iter_mut().for_each(|run| run.start = run.start.min(run.end.saturating_sub(2)));
+    for run in &mut runs {
+        run.start = run.start.min(run.end.saturating_sub(2));
+    }
     runs
 }

@@ -77,6 +77,7 @@ impl Settings {
                 Some(_) => {}
             }
         }
+
         for name in self.0.keys().filter(|name| !replaced.0.contains_key(*name)) {
             changes.push((name.clone(), "was removed after the backup, and is back"));
         }

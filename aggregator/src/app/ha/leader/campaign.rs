@@ -65,13 +65,16 @@ impl Reporter {
         if error.is_none() {
             self.answered_at = now();
         }
-        let (old, lease) = (self.status.borrow().clone(), candidate.lease());
+
+        let old = self.status.borrow().clone();
+        let lease = candidate.lease();
         let text = describe(candidate);
         match &error {
             _ if old.text == text => {}
             Some(error) => tracing::warn!(class = "failure", error, "{text}"),
             None => tracing::info!(class = "action", "{text}"),
         }
+
         let has_leader = candidate.has_seen_leader() && lease.is_some_and(|lease| !lease.is_expired);
         let is_cut_off = now().since(self.answered_at) >= UNREACHABLE_AFTER;
         let new = StandbyStatus {
@@ -85,6 +88,7 @@ impl Reporter {
         if new.is_standby {
             self.pulse.beat();
         }
+
         self.status.send_if_modified(|old| std::mem::replace(old, new) != *old);
     }
 }
@@ -103,6 +107,7 @@ pub(super) async fn prepare(
     if database::moved_to(paths).is_none() {
         return attempt().await.map(Ok);
     }
+
     let outlast = async {
         if attempt().await.is_ok() {
             return Ok(Ok(()));
@@ -113,6 +118,7 @@ pub(super) async fn prepare(
             _ => attempt().await.map(Ok),
         }
     };
+
     let silence = || Ok(Err(postgres.explain(format!("no answer from PostgreSQL within {limit:?}"))));
     tokio::time::timeout(limit, outlast).await.unwrap_or_else(|_| silence())
 }
@@ -125,12 +131,15 @@ pub(super) async fn run(
     name: String,
     mut reporter: Reporter,
 ) -> Result<Elected, Failure> {
-    let (mut candidate, mut announced) = (Candidate::new(connection.timing), BootTime::default());
+    let mut candidate = Candidate::new(connection.timing);
+    let mut announced = BootTime::default();
+
     while let Err(error) = prepared {
         reporter.report(&candidate, Some(error));
         tokio::time::sleep(PREPARE_EVERY).await;
         prepared = prepare(&connection.postgres, &StatePaths::below(dir), PREPARE_LIMIT).await?;
     }
+
     loop {
         match poll(&mut connection, &mut candidate, &name, dir, &mut announced).await {
             Ok(Some((claim, began))) => return Ok(Elected { connection, claim, began }),
@@ -152,17 +161,21 @@ async fn poll(
     announced: &mut BootTime,
 ) -> Result<Option<(Claim, BootTime)>, String> {
     let lease = connection.run(|client| Box::pin(client.read())).await?;
-    let (name, duration) = (name.to_owned(), connection.timing.lease);
+    let name = name.to_owned();
+    let duration = connection.timing.lease;
+
     // This process has locked the state directory, so the one that was stopping has ended.
     if let Some(own) =
         lease.as_ref().filter(|lease| lease.is_stopping && !lease.is_expired && lease.holder == name)
         && has_held(dir, &connection.postgres, own.term)
     {
-        let (previous_term, began) = (own.term, now());
+        let previous_term = own.term;
+        let began = now();
         let is_resumed =
             connection.run(move |client| Box::pin(client.resume(previous_term, duration))).await?;
         return Ok(is_resumed.then_some((Claim { previous_term, succession: Succession::Unobserved }, began)));
     }
+
     if let Some(claim) = candidate.observe(lease, now()) {
         let began = now();
         let term = connection.run(move |client| {
@@ -170,6 +183,7 @@ async fn poll(
         });
         return Ok(term.await?.map(|_| (claim, began)));
     }
+
     // As a write, this also fails when the database only serves reads, and the leader cannot renew.
     if candidate.has_seen_leader() && now().since(*announced) >= ANNOUNCE_EVERY {
         connection.run(move |client| Box::pin(async move { client.announce_standby(&name).await })).await?;

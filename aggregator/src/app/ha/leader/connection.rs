@@ -41,6 +41,7 @@ impl LeaseConnection {
             self.client = Some(client);
             Ok::<T, OpenError>(result)
         };
+
         let error = match tokio::time::timeout(timeout, attempt).await {
             Ok(Ok(result)) => return Ok(result),
             Ok(Err(error)) => chain(&error),

@@ -30,12 +30,15 @@ pub(super) async fn watch(
     timing: Timing,
     publish: watch::Sender<LeaderStatus>,
 ) -> Infallible {
-    let (patience, mut seen_at) = (PATIENCE_MIN.max(timing.lease * 3), now());
+    let patience = PATIENCE_MIN.max(timing.lease * 3);
+    let mut seen_at = now();
     loop {
         sleep(INTERVAL).await;
-        let (before, OutageSettings { peers, labels }) = (status.borrow().clone(), settings.borrow().clone());
+        let before = status.borrow().clone();
+        let OutageSettings { peers, labels } = settings.borrow().clone();
         let is_found =
             before.has_leader || peers.find_leader(before.holder.as_slice(), |_| true).await.is_some();
+
         let status = status.borrow().clone();
         let leader = if is_found || status.has_leader {
             seen_at = now();
@@ -53,6 +56,7 @@ pub(super) async fn watch(
                 "monitoring has stopped: there is no leader"
             );
         }
+
         publish.send_replace(leader);
     }
 }

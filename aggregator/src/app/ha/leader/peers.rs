@@ -26,7 +26,8 @@ impl Peers {
     ) -> Option<PeerLease> {
         let answers = FuturesUnordered::new();
         for address in self.all(names) {
-            let (lease, accepts) = (PeerLease::read(address, &self.tls), &accepts);
+            let lease = PeerLease::read(address, &self.tls);
+            let accepts = &accepts;
             answers.push(async move { lease.await.filter(accepts) });
         }
         first_answer(answers).await

@@ -90,7 +90,8 @@ impl Restart {
 /// Starts renewing.
 pub(super) fn start(elected: Elected, Host { name, dir, peers, leader_status, restart }: Host) -> Leader {
     let Elected { connection, claim, began } = elected;
-    let (term, timing) = (claim.previous_term + 1, connection.timing);
+    let term = claim.previous_term + 1;
+    let timing = connection.timing;
     let tenure = Tenure::new(timing, began);
     let state = watch::Sender::new(LeaseState {
         tenure: Some(tenure),
@@ -98,7 +99,9 @@ pub(super) fn start(elected: Elected, Host { name, dir, peers, leader_status, re
         outlasts_restart: false,
         announced: Vec::new(),
     });
-    let (held, (release, released)) = (watch::Sender::new(true), mpsc::channel(1));
+
+    let held = watch::Sender::new(true);
+    let (release, released) = mpsc::channel(1);
     let leader = Leader {
         postgres: connection.postgres.with_term(term),
         term,
@@ -114,10 +117,12 @@ pub(super) fn start(elected: Elected, Host { name, dir, peers, leader_status, re
         leader_status,
         restart: restart.clone(),
     };
+
     tracing::info!(class = "success", term, takeover = leader.is_takeover, "took the lease");
     let shutdown = restart.shutdown.clone();
     let is_restarting = leader.is_restarting.subscribe();
     let renewal = Renewal { connection, term, tenure, state, held, is_restarting, restart };
+
     // The lease must outlast the tasks that shutdown waits for.
     shutdown.watch("lease", renewal.run(released));
     leader
@@ -125,7 +130,8 @@ pub(super) fn start(elected: Elected, Host { name, dir, peers, leader_status, re
 
 impl Renewal {
     async fn run(mut self, mut released: mpsc::Receiver<()>) {
-        let (term, mut is_stopping) = (self.term, false);
+        let term = self.term;
+        let mut is_stopping = false;
         loop {
             let wait = self.renew().await;
             tokio::select! {
@@ -143,13 +149,17 @@ impl Renewal {
 
     /// Makes one attempt, and returns the time until the next.
     async fn renew(&mut self) -> Duration {
-        let (term, timing) = (self.term, self.connection.timing);
+        let term = self.term;
+        let timing = self.connection.timing;
         let is_restarting = *self.is_restarting.borrow();
+
         // Only a lease that is marked as stopping can be resumed.
         let outlasts_restart = is_restarting
             && self.connection.run(move |client| Box::pin(client.announce_stop(term))).await.is_ok();
+
         let duration = if outlasts_restart { timing.lease.max(RESTART_LEASE) } else { timing.lease };
-        let (began, is_reused) = (now(), self.connection.is_open());
+        let began = now();
+        let is_reused = self.connection.is_open();
         match self.connection.run(move |client| Box::pin(client.renew(term, duration))).await {
             Ok(true) => {
                 if !self.tenure.is_held() {
@@ -201,7 +211,9 @@ impl Renewal {
                 Err(error) => return tracing::warn!(class = "failure", error, "failed to release the lease"),
             }
         }
+
         tracing::info!(class = "success", term, "released the lease");
+
         // Otherwise a quick restart of this aggregator could take it back, without the waiting agents.
         if self.state.borrow().ready_standbys().is_some_and(|count| count > 0) {
             tokio::time::timeout(SUCCESSOR_WAIT, self.successor()).await.ok();

@@ -91,34 +91,42 @@ impl Standby<'_> {
         shutdown: &Shutdown,
     ) -> Result<Option<Promotion>, Failure> {
         let dir = self.loaded.value.state_dir.clone();
-        let (lock, paths) = (State::lock(&self.loaded.value)?, StatePaths::below(&dir));
+        let lock = State::lock(&self.loaded.value)?;
+        let paths = StatePaths::below(&dir);
         let prepared = campaign::prepare(&postgres, &paths, campaign::FIRST_PREPARE_LIMIT).await?;
         if prepared.is_ok() {
             // This host's copy may have expired while it was stopped.
             intermediates::exchange(&postgres, &paths, self.now()).await;
         }
+
         let listeners = open_listeners(&self.loaded.value, &paths, None, self.now()).await?;
         shutdown.watch("intermediates", intermediates::run(postgres.clone(), paths, self.wall.clone()));
         let mut current = Current::new(self.loaded, &listeners)?;
         self.point_cli(&listeners);
+
         let timing = Timing { lease: self.loaded.value.ha.lease.duration() };
         let starting = StandbyStatus { text: "standby: starting".to_owned(), ..StandbyStatus::default() };
-        let ((publish, status), pulse) = (watch::channel(starting), Pulse::default());
-        let (notifier, leader_status) = (
-            StandbyNotifier::open(&dir, postgres.clone(), current.leader_lookup(status.clone())).await,
-            watch::Sender::default(),
-        );
+        let (publish, status) = watch::channel(starting);
+        let pulse = Pulse::default();
+        let notifier =
+            StandbyNotifier::open(&dir, postgres.clone(), current.leader_lookup(status.clone())).await;
+
+        let leader_status = watch::Sender::default();
         let notify = notifier.run(leader_status.subscribe(), current.receivers.subscribe(), shutdown.clone());
         shutdown.spawn("standby pages", notify);
+
         let progress = Progress::default().with("election", &pulse, ATTEMPT_MAX.max(timing.timeout() * 5));
         let seen = status.clone();
         let has_leader = move || seen.borrow().has_leader;
-        let (validities, wall) = (listeners.certificate.validities(), self.wall.clone());
+        let validities = listeners.certificate.validities();
+        let wall = self.wall.clone();
         let unrenewed = move || damaged_files::standby::unrenewed(&validities.borrow(), wall.now().wall);
         let damage =
             damaged_files::standby::report(&dir, postgres.clone(), name(&listeners), has_leader, unrenewed);
+
         let copy = settings_copy::follow(&dir, postgres.clone());
-        let (connection, reporter) = (LeaseConnection::new(postgres, timing), Reporter::new(publish, pulse));
+        let connection = LeaseConnection::new(postgres, timing);
+        let reporter = Reporter::new(publish, pulse);
         let outage = outage::watch(status.clone(), current.outage.subscribe(), timing, leader_status.clone());
         let election = async {
             tokio::select! {
@@ -134,15 +142,17 @@ impl Standby<'_> {
             shutdown.finished(STOP_WAIT).await;
             return Ok(None);
         };
+
         leader_status.send_replace(LeaderStatus::Unknown);
-        let (peers, restart) =
-            (current.outage.borrow().peers.clone(), Restart { shutdown: shutdown.clone() });
+        let peers = current.outage.borrow().peers.clone();
+        let restart = Restart { shutdown: shutdown.clone() };
         let leader = Some(renewal::start(
             elected,
             Host { name: name(&listeners), dir, peers, leader_status, restart },
         ));
         self.notifier.notify(&[systemd::State::Status("taking over")]);
         self.reload(&listeners, &mut current);
+
         let compiled = Some(current.compiled);
         Ok(Some(Promotion { leader, lock: Some(lock), listeners: Some(listeners), compiled }))
     }
@@ -157,13 +167,17 @@ impl Standby<'_> {
         let text = || status.borrow().text.clone();
         let mut elected = pin!(election);
         let mut report = pin!(self.notifier.clone().report(progress, text, shutdown.clone()));
+
         let mut ports = pin!(futures_util::future::join3(
             refuse(&listeners.grpc.0, status.clone()),
             refuse(&listeners.enrol.0, status.clone()),
             serve_standby(&listeners.http.0, listeners.certificate.http(), text),
         ));
-        let (mut changes, mut is_ready) = (status.clone(), false);
-        let (mut renew, mut is_reporting) = (tokio::time::interval(LOOK_EVERY), true);
+
+        let mut changes = status.clone();
+        let mut is_ready = false;
+        let mut renew = tokio::time::interval(LOOK_EVERY);
+        let mut is_reporting = true;
         loop {
             tokio::select! {
                 biased;
@@ -216,14 +230,17 @@ impl Standby<'_> {
         let mut loaded = configure(self.source).map_err(text)?;
         let changed = self.loaded.value.needs_restart(&loaded.value);
         loaded.value = self.loaded.value.merged(loaded.value);
+
         let current = Current::new(&mut loaded, listeners).map_err(text)?;
         let certificate = &listeners.certificate;
         certificate.follow_hosts(self.now()).map_err(|error| chain(&error))?;
         certificate.show(certificate.read(self.now()).map_err(|error| chain(&error))?);
+
         if !changed.is_empty() {
             let changed = changed.join(", ");
             tracing::warn!(class = "action", changed, "needs a restart");
         }
+
         self.log_level.set_level(loaded.value.log.level);
         *self.loaded = loaded;
         self.point_cli(listeners);

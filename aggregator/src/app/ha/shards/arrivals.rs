@@ -22,29 +22,37 @@ const RECENT_MS: i64 = 600_000;
 pub(super) async fn report(clusters: Clusters, pool: Pool, writer: InternalWriter, shutdown: Shutdown) {
     let mut auth_cache = clusters.registry.auth_cache();
     let mut before = auth_cache.borrow_and_update().clone();
-    let (mut moving, mut reader) = (HashMap::<NodeId, WallTime>::new(), Some(Reader::new(pool)));
+    let mut moving = HashMap::<NodeId, WallTime>::new();
+    let mut reader = Some(Reader::new(pool));
     let last_frame = |id| clusters.live.get(id).and_then(|row| row.facts().last_frame).map(|at| at.wall);
+
     let mut was_empty = true;
     loop {
         // A change of `[[shard]]` shows only in the other shards' schemas.
         if let Some(schemas) = &mut reader {
             let ids: Vec<NodeId> = before.members().iter().map(|member| member.id).collect();
-            let (frames, now) = (schemas.last_frames(&ids, &shutdown).await, clusters.clock.now().wall);
+            let frames = schemas.last_frames(&ids, &shutdown).await;
+            let now = clusters.clock.now().wall;
             let moved = frames.iter().filter(|(id, frame)| has_moved(frame.at_ms, last_frame(**id), now));
             moving.extend(moved.map(|(id, _)| (*id, now)));
             reader = reader.filter(Reader::has_failed);
         }
-        let (current, now) = (auth_cache.borrow_and_update().clone(), clusters.clock.now().wall);
+
+        let current = auth_cache.borrow_and_update().clone();
+        let now = clusters.clock.now().wall;
         let edited = current.members().iter().filter(|it| before.foreign_member(it.name.as_str()).is_some());
         moving.extend(edited.map(|member| (member.id, now)));
+
         let members: Vec<_> = current.members().iter().filter(|it| moving.contains_key(&it.id)).collect();
         let values: Vec<Value> = members.iter().copied().filter_map(value).collect();
         if !(std::mem::replace(&mut was_empty, values.is_empty()) && values.is_empty()) {
             writer.keep(InternalBatch { source: "moving nodes".into(), at: now, values });
         }
+
         let own = members.iter().filter_map(|member| Some((member.id, *moving.get(&member.id)?)));
         moving = own.filter(|(id, since)| last_frame(*id).is_none_or(|at| at <= *since)).collect();
         before = current;
+
         tokio::select! {
             () = shutdown.asked() => return,
             () = tokio::time::sleep(WRITE_EVERY) => {}

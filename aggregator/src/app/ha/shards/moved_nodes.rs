@@ -61,9 +61,11 @@ impl DepartedNodes {
     pub(crate) fn start(registry: &Registry, pool: Pool, shutdown: &Shutdown) -> Option<Arc<DepartedNodes>> {
         let auth_cache = registry.auth_cache();
         auth_cache.borrow().placement()?;
+
         let departed =
             Arc::new(DepartedNodes { auth_cache: AssertUnwindSafe(auth_cache), state: Mutex::default() });
-        let (own, stop) = (departed.clone(), shutdown.clone());
+        let own = departed.clone();
+        let stop = shutdown.clone();
         shutdown.spawn("departed nodes", async move {
             let mut reader = Reader::new(pool);
             while tokio::time::timeout(POLL_EVERY, stop.asked()).await.is_err() {
@@ -101,7 +103,8 @@ impl std::fmt::Debug for DepartedNodes {
 
 /// Gives the nodes that have only ever connected to another shard, and have stopped sending, their last frame there.
 pub(super) async fn adopt_outages(clusters: Clusters, pool: Pool, shutdown: Shutdown) {
-    let (mut reader, mut adoption) = (Reader::new(pool), Adoption::default());
+    let mut reader = Reader::new(pool);
+    let mut adoption = Adoption::default();
     while tokio::time::timeout(POLL_EVERY, shutdown.asked()).await.is_err() {
         let snapshot = clusters.snapshots.borrow().clone();
         let unseen = snapshot.nodes.iter().filter(|node| node.never_connected());
@@ -110,6 +113,7 @@ pub(super) async fn adopt_outages(clusters: Clusters, pool: Pool, shutdown: Shut
         if !adoption.should_read(&ids) {
             continue;
         }
+
         let frames = reader.last_frames(&ids, &shutdown).await;
         let now = clusters.clock.now();
         let down = adoption.down(frames, now.wall.as_millis());
@@ -209,6 +213,7 @@ impl Reader {
         };
         let result = tokio::select! { result = read => result, () = shutdown.asked() => Ok(()) };
         self.failures = if result.is_ok() { 0 } else { self.failures.saturating_add(1) };
+
         if let Err(error) = result
             && self.failures == FAILURES_MAX
         {

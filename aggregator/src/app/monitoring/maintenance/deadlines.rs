@@ -19,10 +19,13 @@ impl Deadlines {
         system: &dyn Clock,
         own: &dyn Clock,
     ) -> Result<(), RegistryError> {
-        let (cache, mut current) = (registry.auth_cache().borrow().clone(), HashMap::new());
+        let cache = registry.auth_cache().borrow().clone();
+        let mut current = HashMap::new();
         for member in cache.members() {
             let Some(until) = member.maintenance.as_ref().and_then(|it| it.until) else { continue };
-            let (name, now, internal) = (member.name.as_str(), system.now(), own.now().wall);
+            let name = member.name.as_str();
+            let now = system.now();
+            let internal = own.now().wall;
             let key = (name.to_owned(), until.0);
             let seen = match self.0.get(&key) {
                 Some(seen) => *seen,
@@ -31,20 +34,24 @@ impl Deadlines {
                 }
                 None => now,
             };
+
             if is_overdue(seen, until, now) {
                 registry.end_maintenance_early(member, now.wall).await?;
                 // The cache is outdated now. Other nodes follow in the next calls.
                 return Ok(());
             }
+
             current.insert(key, seen);
         }
+
         self.0 = current;
         Ok(())
     }
 }
 
 async fn set_at(registry: &Registry, node: &str) -> Result<Option<WallTime>, RegistryError> {
-    let (action, subject) = (Some("set_maintenance".to_owned()), Some(node.to_owned()));
+    let action = Some("set_maintenance".to_owned());
+    let subject = Some(node.to_owned());
     let filter = AuditFilter { action, subject, ..AuditFilter::default() };
     Ok(registry.list_audit(&filter, 1).await?.pop().map(|line| line.at))
 }

@@ -26,16 +26,20 @@ pub(super) async fn sample(intake: Arc<Intake>, store: Arc<Db>, clock: Arc<dyn C
     let value = (now.as_millis() / 1_000) as f64;
     let spec = series(catalog::SELF_CHECK_TIME.name.into(), Labels::default());
     let incoming = [Incoming { spec, samples: vec![Sample { at: now, value }] }];
+
     // Recording rules that fill the quota must not displace it.
     let settings = WriteSettings { series_max: usize::MAX, now };
     if let Some(refusal) = detached(move || intake.take(&Writer::own(), &incoming, settings).first).await? {
         return Err(Miss::Refused(refusal));
     }
-    let (ticket, mut commits) = (store.ticket(), store.commits());
+
+    let ticket = store.ticket();
+    let mut commits = store.commits();
     let is_durable = commits.wait_for(|state| state.has(ticket)).await.is_ok_and(|state| !state.is_failing);
     if !is_durable {
         return Err(Miss::Commit);
     }
+
     let rows = detached(move || {
         let world = ClusterContext::new(Arc::new(Snapshot::empty()));
         let at_ms = clock.now().wall.as_millis() + 1;
@@ -52,12 +56,14 @@ pub(super) async fn log_line(logs: Arc<LogStore>, clock: Arc<dyn Clock>) -> Resu
     let mut batch = Batch::default();
     let stream = batch.stream(&Labels::new([("job", JOB)]).unwrap_or_default());
     batch.push(stream, Entry::new(now.0, Level::Info, &line));
+
     let read = match logs.probe(batch).await {
         Ok(read) => MemorySource(vec![read]),
         // Rules read such lines from memory, and `LogStoreFailing` reports them.
         Err(AppendError::DiskFull { .. }) => return Ok(()),
         Err(error) => return Err(Miss::LogStore(error)),
     };
+
     let rule = format!(r#"count_over_time({{job="{JOB}"}} |= "{line}" [1m])"#);
     let rule = LogExpr::parse(&rule).map_err(Miss::Query)?;
     let rows = rule.instant(&read, now.as_millis() + 1, &mut Budget::new(Limits::default(), &|| None));

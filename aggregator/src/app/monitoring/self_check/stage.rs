@@ -49,6 +49,7 @@ impl Stage {
             }
             return;
         };
+
         self.misses += 1;
         if self.misses == FAILING_ROUNDS {
             tracing::error!(class = "failure", stage = self.name, error = %miss, "the self-check fails");

@@ -44,37 +44,46 @@ pub(crate) async fn report(
     has_leader: impl Fn() -> bool,
     unrenewed: impl Fn() -> Option<Damage>,
 ) -> Infallible {
-    let (mut was_failing, mut round, mut stored) = (false, 0, None::<Vec<String>>);
+    let mut was_failing = false;
+    let mut round = 0;
+    let mut stored = None::<Vec<String>>;
     loop {
         sleep(EVERY).await;
         if !has_leader() {
             continue;
         }
-        let (dir, reads_blocks) = (state_dir.to_owned(), round == 0);
+
+        let dir = state_dir.to_owned();
+        let reads_blocks = round == 0;
         let inspects = u32::is_multiple_of(round, ROUNDS_PER_INSPECTION);
         round = (round + 1) % ROUNDS_PER_BLOCK_READ;
+
         let inspect = move || {
             if inspects {
                 Manifest::inspect(&dir, reads_blocks);
             }
             find(&dir)
         };
+
         let encode = |mut damage: Damage| {
             damage.insert("standby".to_owned(), name.clone());
             serde_json::to_string(&damage).ok()
         };
         let Ok(found) = blocking(inspect).await else { continue };
         let rows: Vec<String> = found.into_iter().chain(unrenewed()).filter_map(encode).collect();
+
         // An operator or a failover of the database may have removed the rows.
         let is_due = reads_blocks || inspects && !rows.is_empty();
         if !is_due && stored.as_ref() == Some(&rows) {
             continue;
         }
+
         let error = match timeout(DEADLINE, write(&postgres, &name, &rows)).await {
             Ok(written) => written.err().map(|error| chain(&error)),
             Err(_) => Some(format!("no answer within {DEADLINE:?}")),
         };
         stored = error.is_none().then_some(rows);
+
         if !std::mem::replace(&mut was_failing, error.is_some()) && error.is_some() {
             tracing::warn!(class = "failure", error, "failed to report damaged files, retrying");
         }
@@ -104,28 +113,33 @@ async fn write(postgres: &Postgres, name: &str, rows: &[String]) -> Result<(), O
 pub(super) fn follow(services: &Services, shutdown: &Shutdown) {
     let Some(postgres) = services.registry.postgres().cloned() else { return };
     let pool = services.alerts.board.alerts.transitions().database().read_pool().clone();
-    let (writer, clock) = (services.internal_writer.clone(), services.clusters.clock.clone());
+    let writer = services.internal_writer.clone();
+    let clock = services.clusters.clock.clone();
     let stop = shutdown.clone();
     shutdown.spawn(SOURCE, async move {
-        let (mut reports, key) = (Vec::<Damage>::new(), key(&postgres));
+        let mut reports = Vec::<Damage>::new();
+        let key = key(&postgres);
         while !stop.is_asked() {
             let read = async {
                 let rows = db::query_scalar::<String>(READ).bind(key.as_str()).fetch_all(&pool).await.ok()?;
                 if rows.is_empty() {
                     return Some(Vec::new());
                 }
+
                 let leader =
                     db::query_scalar::<String>(LEADER).bind(postgres.shard()).fetch_one(&pool).await.ok()?;
                 let (own, others): (Vec<Damage>, Vec<Damage>) = rows
                     .iter()
                     .filter_map(|row| serde_json::from_str::<Damage>(row).ok())
                     .partition(|damage| damage.get("standby") == Some(&leader));
+
                 // A leader reports its files directly. Its old rows would alert again after the next takeover.
                 if !own.is_empty() {
                     write(&postgres, &leader, &[]).await.ok();
                 }
                 Some(others)
             };
+
             let read = tokio::select! {
                 () = stop.asked() => return,
                 read = timeout(DEADLINE, read) => read,
@@ -133,6 +147,7 @@ pub(super) fn follow(services: &Services, shutdown: &Shutdown) {
             if let Ok(Some(read)) = read {
                 reports = read;
             }
+
             let values = reports.iter().filter_map(value).collect();
             writer.keep(InternalBatch { source: SOURCE.into(), at: clock.now().wall, values });
             timeout(EVERY, stop.asked()).await.ok();

@@ -33,7 +33,9 @@ async fn last_ms(config: &AggregatorConfig, dir: &Path) -> Option<i64> {
         pool.close().await;
         return last_ms.ok();
     }
+
     let file = StatePaths::below(dir).registry;
+
     // SQLite deletes the WAL of an empty database, and creates a missing one unless the database is immutable.
     let has_wal = file.metadata().ok()?.len() > 0 && file.with_extension("db-wal").is_file();
     let options = SqliteConnectOptions::new().filename(&file).read_only(true).immutable(!has_wal);

@@ -80,6 +80,7 @@ pub(in crate::app) fn start(
         let value = reporter.ahead_ms() as f64 / 1e3;
         vec![Value { metric: catalog::CLOCK_AHEAD.name.into(), labels: Default::default(), value }]
     });
+
     let (sender, receiver) = oneshot::channel();
     let stop = shutdown.clone();
     shutdown.spawn("clock reset", async move {
@@ -100,7 +101,8 @@ impl Reset {
     /// Sets the stored times back. All tasks must have stopped, and the stores must be closed.
     pub(crate) async fn apply(&self) -> Result<(), Failure> {
         let Healer { own, system, registry, alerts, paths, .. } = &*self.healer;
-        let (last, now) = (own.now().wall, system.now().wall);
+        let last = own.now().wall;
+        let now = system.now().wall;
         if (last.as_millis() - now.as_millis()).abs_diff(self.ahead_ms) > MOVED_MS_MAX {
             return Err(Failure::Failed(format!("the system time changed again, to {now}")));
         }
@@ -156,10 +158,12 @@ impl Healer {
     /// Fails if the recorded jumps do not justify a reset, or if the aggregator would not come back from it.
     async fn prepare(self: &Arc<Self>, ahead_ms: i64, support: Support) -> Result<Reset, Failure> {
         let jumps = self.registry.clock_jumps().await.map_err(failed)?;
-        let (last, now) = (self.own.now().wall, self.system.now().wall);
+        let last = self.own.now().wall;
+        let now = self.system.now().wall;
         if explain(&jumps, last, now).is_none_or(|(_, ran)| ran > support.run_time_max()) {
             return Err(Failure::Failed(format!("no recent clock jump leads from {now} to {last}")));
         }
+
         self.check_last_attempt(now).await?;
         let healer = self.clone();
         blocking(move || {
@@ -167,9 +171,11 @@ impl Healer {
             made(&loaded, None).map(drop).map_err(|error| Failure::configuration(&error))
         })
         .await??;
+
         program().map_err(failed)?;
         let terminate = signal(SignalKind::terminate()).map_err(failed)?;
         let interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
+
         // This also proves that the database accepts writes.
         let detail = format!("from {last} to {now}");
         self.registry.note_local(HEAL_ACTION, ("aggregator", detail), now).await.map_err(failed)?;

@@ -62,7 +62,8 @@ pub(crate) struct Rewind {
 impl Rewind {
     /// Undoes `jump`, after which the clock ran until `last`.
     pub(crate) fn new(jump: Range<WallTime>, last: WallTime, now: WallTime) -> Rewind {
-        let (last_ms, now_ms) = (last.as_millis(), now.as_millis());
+        let last_ms = last.as_millis();
+        let now_ms = now.as_millis();
         let lead_ms = ((jump.end.as_millis() - jump.start.as_millis()) / 10).clamp(LEAD_MS_MIN, LEAD_MS_MAX);
         let is_overtaken = jump.end < now;
         let real_ms = if is_overtaken { jump.start.as_millis() } else { now_ms };
@@ -116,6 +117,7 @@ impl Rewind {
             .bind(self.floor_ms)
             .execute(&mut change)
             .await?;
+
         // No later sample remains, so the next start reports that time as a gap.
         let cut_ms = if self.is_overtaken { self.history_end().as_millis() } else { self.floor_ms };
         for sql in [
@@ -126,6 +128,7 @@ impl Rewind {
         ] {
             db::query(sql).bind(cut_ms).execute(&mut change).await?;
         }
+
         self.tables(&mut change).await?;
         change.commit().await
     }
@@ -155,6 +158,7 @@ impl Rewind {
             "UPDATE {table} SET {column} = CASE WHEN {column} - $1 > $2 THEN {column} - $1 ELSE $2 END \
              WHERE {written} >= $3 AND {written} < $4"
         );
+
         let ahead_from_ms = self.future_ms.start.max(self.now_ms + 1);
         if column == "maintenance_until_ms" {
             // Maintenance that was set at the right system time, as on another shard, ends at a real date.
@@ -164,6 +168,7 @@ impl Rewind {
                  ORDER BY audit.id DESC LIMIT 1) >= {set_ms}"
             );
         }
+
         if table == "escalations" {
             // The time is part of the key, so a row stays if another has or gets its new time.
             sql += " AND NOT EXISTS (SELECT 1 FROM escalations AS other \
@@ -171,6 +176,7 @@ impl Rewind {
                     AND (other.at_ms = escalations.at_ms - $1 OR escalations.at_ms - $1 <= $2 \
                     AND (other.at_ms = $2 OR other.at_ms > escalations.at_ms AND other.at_ms - $1 <= $2)))";
         }
+
         let update = db::query(sql).bind(self.by_ms).bind(self.floor_ms);
         let is_dated = DATED.contains(&table) && column != "maintenance_until_ms";
         let start_ms = if is_dated { ahead_from_ms } else { self.future_ms.start };

@@ -49,7 +49,8 @@ pub(super) fn explain(
 ) -> Option<(Range<WallTime>, Duration)> {
     let ahead_ms = last.as_millis() - now.as_millis();
     let fits = |skipped_ms: i64| (ahead_ms - UNRECORDED_MS..=ahead_ms + RESTART_MS).contains(&skipped_ms);
-    let (mut skipped_ms, mut covering) = (0, None);
+    let mut skipped_ms = 0;
+    let mut covering = None;
     for jump in jumps.iter().rev() {
         let length_ms = jump.end.as_millis() - jump.start.as_millis();
         skipped_ms += length_ms;
@@ -63,6 +64,7 @@ pub(super) fn explain(
         }
         covering.get_or_insert((jump, ran, skipped_ms));
     }
+
     let (jump, ran, skipped_ms) = covering?;
     (jump.contains(&now) || fits(skipped_ms)).then(|| (jump.clone(), ran))
 }

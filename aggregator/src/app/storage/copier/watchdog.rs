@@ -29,7 +29,8 @@ pub(super) async fn run(
         return std::future::pending().await;
     };
     loop {
-        let (open, failures) = (open.clone(), failures.load(Relaxed));
+        let open = open.clone();
+        let failures = failures.load(Relaxed);
         let fault = tokio::task::spawn_blocking(move || open.fault(failures)).await.unwrap_or_default();
         let value = |labels| Value { metric: catalog::STATE_FILE_DAMAGED.name.into(), labels, value: 1.0 };
         let values = fault.into_iter().map(value).collect();

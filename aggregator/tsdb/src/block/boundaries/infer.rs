@@ -49,13 +49,16 @@ pub(super) fn is_first(blocks: &BlockStore, finer: Option<Resolution>, start: Wa
 impl FirstRows {
     /// Reads the indexes of a period's blocks of one resolution.
     fn of(blocks: &BlockStore, finer: Option<Resolution>, period: Contents) -> io::Result<FirstRows> {
-        let (mut firsts, last) = (FirstRows::default(), WallTime(period.end().0.saturating_sub(1)));
+        let mut firsts = FirstRows::default();
+        let last = WallTime(period.end().0.saturating_sub(1));
         let sources = blocks.of(period.start(), last, |_| true);
         for block in sources.iter().filter(|block| resolution(block.contents) == finer) {
             for entry in blocks.index(block)?.1 {
                 for ids in entry.series.chunk_by(|one, next| place(*one).0 == place(*next).0) {
                     let page = firsts.0.entry((entry.node, place(ids[0]).0)).or_insert([ABSENT; PAGE]);
-                    ids.iter().for_each(|id| page[place(*id).1] = page[place(*id).1].min(entry.first));
+                    for id in ids {
+                        page[place(*id).1] = page[place(*id).1].min(entry.first);
+                    }
                 }
             }
         }
@@ -72,14 +75,18 @@ impl FirstRows {
             if entry.series.iter().any(|id| first(id) == ABSENT) {
                 return Ok(false);
             }
+
             // The index has one start for all series of a chunk, so only its buckets tell when the later ones began.
             let late: Vec<_> = entry.series.iter().filter(|id| own.floor(first(id)) > entry.first).collect();
             if late.is_empty() {
                 continue;
             }
-            let (wanted, mut lists) = (late.iter().map(|id| **id).collect(), vec![Vec::new(); late.len()]);
+
+            let wanted = late.iter().map(|id| **id).collect();
+            let mut lists = vec![Vec::new(); late.len()];
             let chunk = blocks.chunk(rollup, &entry)?.ok_or(io::ErrorKind::InvalidData)?;
             buckets(&chunk, &wanted, (entry.first, entry.last), &mut lists).map_err(io::Error::other)?;
+
             let mut begins =
                 late.into_iter().zip(&lists).filter_map(|(id, list)| Some((id, list.first()?.at)));
             if begins.any(|(id, at)| at < own.floor(first(id))) {

@@ -54,8 +54,10 @@ impl BlockStore {
             }
             self.report_damage(path, 0);
         }
+
         let content = self.disk.read(&volume.path, FILE_BYTES_MAX)?;
         let mut scan = scan(&content, volume.salt);
+
         // Truncation between two records leaves no corrupt bytes.
         scan.damaged += volume.bytes.saturating_sub(content.len() as u64);
         if scan.damaged > 0 {

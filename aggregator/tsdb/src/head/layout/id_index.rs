@@ -20,6 +20,7 @@ impl IdIndex {
             sorted.sort_by_key(id_at);
             sorted
         });
+
         let mut found = Vec::with_capacity(wanted.ids().len());
         for (id, list) in wanted.iter() {
             // A series that was retired and registered again has several columns.
@@ -27,6 +28,7 @@ impl IdIndex {
             let own = rest.iter().take_while(|index| id_at(index) == Some(id));
             found.extend(own.map(|index| (*index as usize, list)));
         }
+
         found.sort_unstable();
         found.dedup_by_key(|(index, _)| *index);
         found

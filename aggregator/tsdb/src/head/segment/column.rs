@@ -37,13 +37,16 @@ pub(crate) fn rows_of(mut set: u64) -> impl Iterator<Item = usize> {
 pub(crate) fn put(out: &mut Vec<u8>, present: u64, all: u64, cells: &[i64]) {
     let Some((first, later)) = cells.split_first() else { return out.push(0) };
     let deltas = || later.iter().zip(cells).map(|(cell, before)| cell.wrapping_sub(*before));
-    let (tag_at, bits) = (out.len(), deltas().fold(0, |bits, delta| bits | delta));
+    let tag_at = out.len();
+    let bits = deltas().fold(0, |bits, delta| bits | delta);
     let mut tag = SAMPLED;
     out.push(0);
+
     if present != all {
         tag |= PARTIAL;
         out.extend_from_slice(&present.to_le_bytes());
     }
+
     varint::put(out, varint::zigzag(*first));
     if bits != 0 {
         let shift = bits.trailing_zeros();
@@ -55,17 +58,23 @@ pub(crate) fn put(out: &mut Vec<u8>, present: u64, all: u64, cells: &[i64]) {
             let nonzero = deltas().rev().fold(0, |set: u64, delta| set << 1 | u64::from(delta != 0));
             out.extend_from_slice(&nonzero.to_le_bytes());
         }
-        let (mut padded, mut length): (Padded, usize) = ([0; 8 * ROWS_MAX], 0);
+
+        let mut padded: Padded = [0; 8 * ROWS_MAX];
+        let mut length: usize = 0;
         for number in numbers() {
             let Some(place) = padded.get_mut(length..length + 8) else { break };
             place.copy_from_slice(&number.to_le_bytes());
             length += width * usize::from(number != 0 || !is_sparse);
         }
+
         tag |= width as u8;
         out.push(shift as u8);
         out.extend_from_slice(padded.get(..length).unwrap_or_default());
     }
-    out.get_mut(tag_at).into_iter().for_each(|place| *place = tag);
+
+    if let Some(place) = out.get_mut(tag_at) {
+        *place = tag;
+    }
 }
 
 /// An encoded column.
@@ -88,12 +97,14 @@ impl<'a> Encoded<'a> {
         if tag & SAMPLED == 0 {
             return Some(Encoded::default());
         }
+
         let present = if tag & PARTIAL == 0 { all } else { take_set(bytes)? };
         let first = varint::unzigzag(varint::take(bytes).ok()?);
         let width = usize::from(tag & WIDTH);
         if width == 0 {
             return Some(Encoded { present, first, ..Encoded::default() });
         }
+
         let every = first_rows(present.count_ones() as usize) >> 1;
         let stored = if tag & SPARSE == 0 { every } else { take_set(bytes)? };
         let shift = u32::from(*bytes.split_off_first()?);
@@ -129,8 +140,13 @@ impl<'a> Encoded<'a> {
 
     fn decode_any(&self, cells: &mut [i64]) {
         let mut padded: Padded = [0; 8 * ROWS_MAX];
-        padded.get_mut(..self.deltas.len()).into_iter().for_each(|part| part.copy_from_slice(self.deltas));
-        let (mut cell, mut stored, mut offset) = (self.first, self.stored, 0);
+        if let Some(part) = padded.get_mut(..self.deltas.len()) {
+            part.copy_from_slice(self.deltas);
+        }
+
+        let mut cell = self.first;
+        let mut stored = self.stored;
+        let mut offset = 0;
         let mask = first_rows(8 * self.width);
         for place in cells.iter_mut() {
             *place = cell;

@@ -61,7 +61,9 @@ impl Buffer {
             self.pages.push(self.bytes.len()..self.bytes.len());
         }
         column::put(&mut self.bytes, present, all, cells);
-        self.pages.last_mut().into_iter().for_each(|page| page.end = self.bytes.len());
+        if let Some(page) = self.pages.last_mut() {
+            page.end = self.bytes.len();
+        }
     }
 
     fn page(&self, page: usize) -> &[u8] {
@@ -99,6 +101,7 @@ impl Rows {
                 kept[..kept.partition_point(|index| *index < row.len())].iter().map(|index| row[*index]),
             );
         });
+
         // Received frames always decode again. A segment from a corrupt file just ends early.
         done.ok();
         rows
@@ -113,18 +116,23 @@ impl Segment {
         if refused + self.layout.retired.len() < TRIMMED_MIN {
             return None;
         }
+
         let mut layout = Layout { groups: self.layout.groups.clone(), ..Layout::default() };
         for entry in &self.entries {
             if let Entry::Register(new) = entry {
                 layout.register(new);
             }
         }
-        let (mut buffer, mut columns, mut cells) = (Buffer::default(), Vec::new(), [0; ROWS_MAX]);
+
+        let mut buffer = Buffer::default();
+        let mut columns = Vec::new();
+        let mut cells = [0; ROWS_MAX];
         let all = first_rows(packed.times.len());
         for (column, encoded) in self.columns().zip(packed.columns()).filter(|(_, it)| it.present != 0) {
             buffer.push(columns.len(), encoded.present, all, encoded.cells(&mut cells));
             columns.push(column);
         }
+
         buffer.bytes.shrink_to_fit();
         columns.shrink_to_fit();
         packed.pages = Pages::Memory(buffer);
@@ -140,9 +148,12 @@ impl Packed {
         let admitted = segment.columns().enumerate().filter(|(_, column)| column.id.is_some());
         let kept: Vec<usize> =
             admitted.map(|(index, _)| index).filter(|index| ends.get(&(*index as u32)) != Some(&0)).collect();
-        let (rows, mut slot) = (Rows::of(segment, &kept), 0_usize);
+
+        let rows = Rows::of(segment, &kept);
+        let mut slot = 0_usize;
         let all = first_rows(rows.times.len());
-        let (mut buffer, mut cells) = (Buffer::default(), Vec::with_capacity(ROWS_MAX));
+        let mut buffer = Buffer::default();
+        let mut cells = Vec::with_capacity(ROWS_MAX);
         for (index, column) in segment.columns().enumerate() {
             let registered = !first_rows(rows.lengths.partition_point(|length| *length <= index));
             let live = ends.get(&(index as u32)).map_or(all, |end| first_rows(*end)) & registered;
@@ -150,14 +161,17 @@ impl Packed {
             let present = sampled.map_or(0, |sampled| sampled & live);
             let cell = |start: &usize| rows.cells.get(start + slot).copied().unwrap_or_default();
             cells.clear();
+
             if present == all {
                 cells.extend(rows.starts.iter().map(cell));
             } else {
                 cells.extend(rows_of(present).filter_map(|row| rows.starts.get(row)).map(cell));
             }
+
             buffer.push(index, present, all, &cells);
             slot += usize::from(kept.get(slot) == Some(&index));
         }
+
         buffer.bytes.shrink_to_fit();
         Packed { times: rows.times.into(), pages: Pages::Memory(buffer) }
     }
@@ -188,11 +202,13 @@ impl Packed {
             self.times.iter().rev().fold(0, |set, at| set << 1 | u64::from((from..=to).contains(at)));
         let page_of = |cursor: &Cursor| cursor.index / PAGE_COLUMNS;
         let mut cells = [0; ROWS_MAX];
+
         // Copying one unwanted page costs less than another system call.
         for near in cursors.chunk_by(|a, b| page_of(b) - page_of(a) <= 2) {
             let Some((first, last)) = near.first().map(page_of).zip(near.last().map(page_of)) else {
                 continue;
             };
+
             let (buffer, skipped) = match &self.pages {
                 Pages::Memory(buffer) => (Cow::Borrowed(buffer), 0),
                 Pages::File(extent) => (Cow::Owned(extent.read(first..last + 1, wait)?), first),

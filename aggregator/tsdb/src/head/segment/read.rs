@@ -54,9 +54,13 @@ impl Segment {
         let Some((&least, &greatest)) = wanted.ids().first().zip(wanted.ids().last()) else {
             return Vec::new();
         };
+
         let slot = |id: SeriesId| id.0 as usize % FILTER_SLOTS;
         let mut filter = [wanted.ids().len() > FILTER_SLOTS; FILTER_SLOTS];
-        wanted.ids().iter().take(FILTER_SLOTS).for_each(|id| filter[slot(*id)] = true);
+        for id in wanted.ids().iter().take(FILTER_SLOTS) {
+            filter[slot(*id)] = true;
+        }
+
         let base = &self.layout.columns;
         let cursor = |index: usize, &Column { form, group, .. }: &Column, list: usize| Cursor {
             index,
@@ -66,6 +70,7 @@ impl Segment {
             cell: 0,
             is_live: index < base.len(),
         };
+
         let scan = |first: usize, columns: &[Column], cursors: &mut Vec<Cursor>| {
             for (offset, column) in columns.iter().enumerate() {
                 if let Some(id) = column.id
@@ -76,6 +81,7 @@ impl Segment {
                 }
             }
         };
+
         let mut cursors = Vec::new();
         if base.len() < INDEXED_COLUMNS_MIN {
             scan(0, base, &mut cursors);
@@ -83,6 +89,7 @@ impl Segment {
             let found = self.layout.by_id.find(base, wanted).into_iter();
             cursors.extend(found.map(|(index, list)| cursor(index, &base[index], list)));
         }
+
         let mut first = base.len();
         for entry in &self.entries {
             if let Entry::Register(new) = entry {
@@ -98,24 +105,32 @@ impl Segment {
             let sampled = cursors.iter().filter(|cursor| cursor.is_live && has_group(bitmap, cursor.group));
             for cursor in sampled.take_while(|_| (from..=to).contains(&at)) {
                 let sample = Sample { at, value: cursor.form.value(cursor.cell) };
-                samples.get_mut(cursor.list).into_iter().for_each(|list| list.push(sample));
+                if let Some(list) = samples.get_mut(cursor.list) {
+                    list.push(sample);
+                }
             }
         };
+
         retire(cursors, &self.layout.retired);
         sparse::apply(&self.base_cells, &[], cursors);
         emit(cursors, self.base_at, &self.base_groups);
+
         for entry in &self.entries {
             match entry {
                 Entry::Register(new) => {
                     let indices = new.first as usize..new.first as usize + new.columns.len();
-                    cursors.iter_mut().for_each(|cursor| cursor.is_live |= indices.contains(&cursor.index));
+                    for cursor in cursors.iter_mut() {
+                        cursor.is_live |= indices.contains(&cursor.index);
+                    }
                 }
                 Entry::Retire(indices) => retire(cursors, indices),
                 &Entry::Frame { at, from, is_key, again, .. } => {
                     // A segment from a corrupt file just ends early.
                     let Ok([bitmap, cells, checkpoints]) = self.frame(from) else { return };
                     if is_key {
-                        cursors.iter_mut().for_each(|cursor| cursor.cell = 0);
+                        for cursor in cursors.iter_mut() {
+                            cursor.cell = 0;
+                        }
                     }
                     // A rule on host metrics must not pay for the node's scraped series.
                     if cursors.iter().any(|cursor| has_group(bitmap, cursor.group)) {
@@ -132,6 +147,8 @@ fn retire(cursors: &mut [Cursor], indices: &[Index]) {
     let near = cursors.first().zip(cursors.last()).map_or(0..0, |(first, last)| first.index..last.index + 1);
     for index in indices.iter().filter(|index| near.contains(&(**index as usize))) {
         let found = cursors.binary_search_by_key(&(*index as usize), |cursor| cursor.index).ok();
-        found.and_then(|at| cursors.get_mut(at)).into_iter().for_each(|cursor| cursor.is_live = false);
+        if let Some(cursor) = found.and_then(|at| cursors.get_mut(at)) {
+            cursor.is_live = false;
+        }
     }
 }

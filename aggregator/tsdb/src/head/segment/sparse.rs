@@ -30,7 +30,9 @@ pub(crate) struct Cursor {
 /// is much faster than parsing them. Appends nothing if `changed` also lists indices that the frame does not mention.
 pub(crate) fn put_checkpoints(out: &mut Vec<u8>, cells: &[u8], changed: &[(Index, i64)]) {
     let ends = |bytes: &[u8]| usize::from(bytes.iter().map(|byte| !byte >> 7).sum::<u8>());
-    let (start, mut offset, mut varints) = (out.len(), 0, 0);
+    let start = out.len();
+    let mut offset = 0;
+    let mut varints = 0;
     while let Some(stride) = cells.get(offset..offset + STRIDE) {
         varints += ends(stride);
         offset += STRIDE;
@@ -44,6 +46,7 @@ pub(crate) fn put_checkpoints(out: &mut Vec<u8>, cells: &[u8], changed: &[(Index
         let Some((index, _)) = changed.get((varints / 2).wrapping_sub(1)) else { break };
         out.extend_from_slice(&((u64::from(*index) + 1) << 32 | offset as u64).to_le_bytes());
     }
+
     varints += cells.get(offset..).unwrap_or_default().chunks(STRIDE).map(ends).sum::<usize>();
     if varints != 2 * changed.len() {
         out.truncate(start);
@@ -54,14 +57,17 @@ pub(crate) fn put_checkpoints(out: &mut Vec<u8>, cells: &[u8], changed: &[(Index
 pub(crate) fn apply(cells: &[u8], checkpoints: &[u8], cursors: &mut [Cursor]) {
     let checkpoints = checkpoints.as_chunks().0.iter().map(|bytes| u64::from_le_bytes(*bytes));
     let mut checkpoints = checkpoints.map(|both| (both >> 32, both as u32 as usize)).peekable();
-    let (mut rest, mut next) = (cells, 0);
+    let mut rest = cells;
+    let mut next = 0;
     for cursor in cursors {
         let wanted = cursor.index as u64;
         while let Some((from, offset)) = checkpoints.next_if(|(from, _)| *from <= wanted) {
             if from > next {
-                (rest, next) = (cells.get(offset..).unwrap_or_default(), from);
+                rest = cells.get(offset..).unwrap_or_default();
+                next = from;
             }
         }
+
         while next <= wanted {
             let mut ahead = rest;
             let Ok(gap) = varint::take(&mut ahead) else { return };
@@ -77,7 +83,9 @@ pub(crate) fn apply(cells: &[u8], checkpoints: &[u8], cursors: &mut [Cursor]) {
                     CellForm::Float => cursor.cell ^ change.reverse_bits().cast_signed(),
                 };
             }
-            (rest, next) = (ahead, index + 1);
+
+            rest = ahead;
+            next = index + 1;
         }
     }
 }

@@ -54,8 +54,10 @@ impl Runs {
         let mut points = Vec::with_capacity(samples.len());
         let mut rest = samples;
         while let Some(first) = rest.first() {
-            let (span, begin) = (Span::of(WINDOW, first.sample.at), points.len());
-            let (start_ms, mut before) = (span.start().0.div_euclid(TICK_NS), -1);
+            let span = Span::of(WINDOW, first.sample.at);
+            let begin = points.len();
+            let start_ms = span.start().0.div_euclid(TICK_NS);
+            let mut before = -1;
             for UnframedSample { id, sample } in rest.iter().take(RECORD_MAX) {
                 let time = sample.at.0.div_euclid(TICK_NS) - start_ms;
                 if (*id != first.id || time <= before || time >= WINDOW_MS) && before >= 0 {
@@ -64,9 +66,11 @@ impl Runs {
                 points.push((time as u32, sample.value));
                 before = time;
             }
+
             runs.push(Run { span, id: first.id, range: begin..points.len() });
             rest = samples.get(points.len()..).unwrap_or_default();
         }
+
         runs.sort_by_key(|run| run.span);
         Runs { runs, points }
     }
@@ -80,7 +84,8 @@ impl Runs {
     pub(crate) fn records(&self) -> impl Iterator<Item = &[Run]> {
         let mut rest = self.runs.as_slice();
         std::iter::from_fn(move || {
-            let (span, mut samples) = (rest.first()?.span, 0);
+            let span = rest.first()?.span;
+            let mut samples = 0;
             let fits = |run: &&Run| {
                 samples += run.range.len();
                 run.span == span && samples <= RECORD_MAX
@@ -93,18 +98,29 @@ impl Runs {
     /// Encodes some of the runs.
     pub(crate) fn encode(&self, runs: &[Run]) -> EncodedRuns {
         let [mut headers, mut samples] = [(); 2].map(|()| Vec::with_capacity(USUAL_BYTES * runs.len()));
-        let (mut buffer, mut id_before, mut first_before) = (SampleBuffer::default(), 0, 0);
+        let mut buffer = SampleBuffer::default();
+        let mut id_before = 0;
+        let mut first_before = 0;
         for run in runs {
             let points = self.points(run);
             let first = points.first().map_or(0, |(time, _)| *time);
             buffer.clear();
-            points.iter().for_each(|(time, value)| buffer.push(time - first, *value));
-            let (id, first, encoded) = (i64::from(run.id.0), i64::from(first), buffer.encoded());
-            let (count, length) = (points.len() as u64, encoded.len() as u64);
+
+            for (time, value) in points {
+                buffer.push(time - first, *value);
+            }
+
+            let id = i64::from(run.id.0);
+            let first = i64::from(first);
+            let encoded = buffer.encoded();
+            let count = points.len() as u64;
+            let length = encoded.len() as u64;
             put_numbers(&mut headers, [zigzag(id - id_before), zigzag(first - first_before), count, length]);
             samples.extend_from_slice(encoded);
-            (id_before, first_before) = (id, first);
+            id_before = id;
+            first_before = first;
         }
+
         let mut bytes = Vec::with_capacity(headers.len() + samples.len() + 4);
         put_bytes(&mut bytes, &headers);
         bytes.extend_from_slice(&samples);
@@ -164,26 +180,34 @@ impl EncodedRuns {
     pub(crate) fn each(&self, mut visit: impl FnMut(SeriesId, &[Point])) -> Result<(), RecordError> {
         let mut samples = Reader(&self.bytes);
         let mut headers = Reader(samples.bytes()?);
-        let (mut id, mut first, mut left) = (0_i64, 0_i64, RECORD_MAX);
-        let (mut times, mut values, mut points) = (Vec::new(), Vec::new(), Vec::new());
+        let mut id = 0_i64;
+        let mut first = 0_i64;
+        let mut left = RECORD_MAX;
+        let mut times = Vec::new();
+        let mut values = Vec::new();
+        let mut points = Vec::new();
         while !headers.0.is_empty() {
             id = id.wrapping_add(unzigzag(headers.number()?));
             first = first.wrapping_add(unzigzag(headers.number()?));
             let count = headers.small("a number of samples")? as usize;
             left = left.checked_sub(count).ok_or(RecordError::Range("a number of samples"))?;
+
             let encoded = samples.0.split_off(..headers.small("a length")? as usize);
             times.clear();
             values.clear();
             decode(encoded.ok_or(RecordError::Short)?, count, first, &mut times, &mut values)
                 .ok_or(RecordError::Range("a sample"))?;
+
             let is_inside = |time: Option<&i64>| time.is_some_and(|time| (0..WINDOW_MS).contains(time));
             if !(is_inside(times.first()) && is_inside(times.last()) && times.is_sorted_by(|a, b| a < b)) {
                 return Err(RecordError::Range("a time"));
             }
+
             points.clear();
             points.extend(times.iter().zip(&values).map(|(time, value)| (*time as u32, *value)));
             visit(SeriesId(u32::try_from(id).map_err(|_| RecordError::Range("a series"))?), &points);
         }
+
         if samples.0.is_empty() { Ok(()) } else { Err(RecordError::Long) }
     }
 }

@@ -20,7 +20,9 @@ impl UnframedBuffer {
     /// Encoding failed.
     pub(crate) fn chunks(&self, node: NodeId) -> Result<Vec<(SeriesClass, Chunk)>, BlockError> {
         let mut writer = ChunkWriter::new(node);
-        let (mut times, mut values, mut cells) = (Vec::new(), Vec::new(), Vec::new());
+        let mut times = Vec::new();
+        let mut values = Vec::new();
+        let mut cells = Vec::new();
         for (id, buffer) in self.series.iter() {
             buffer.append_to(self.span.start().0.div_euclid(TICK_NS), &mut times, &mut values);
             cells.extend(values.drain(..).map(|value| CellForm::Float.cell(value)));

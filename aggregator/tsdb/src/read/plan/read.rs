@@ -38,19 +38,27 @@ impl ReadPlan<'_> {
         let owner = &self.owners[*owner];
         let Some(head) = self.db.get(owner.node) else { return };
         let ids: Vec<SeriesId> = places.iter().map(|at| owner.series[*at].id).collect();
+
         let (segments, unframed) = {
             let head = head.lock().unwrap_or_else(PoisonError::into_inner);
             (head.segments(from, to), head.piles.copy(&ids, (from, to)))
         };
-        let (wanted, mut framed) = (ids.iter().copied().collect::<Projection>(), vec![Vec::new(); ids.len()]);
-        segments.iter().for_each(|segment| segment.read(&wanted, (from, to), &mut framed));
+        let wanted = ids.iter().copied().collect::<Projection>();
+
+        let mut framed = vec![Vec::new(); ids.len()];
+        for segment in &segments {
+            segment.read(&wanted, (from, to), &mut framed);
+        }
+
         let blocks = self.db.engine.as_ref().map(|engine| &engine.blocks);
+
         // A seal since the planning has moved samples from the head to a block that the plan lacks.
         let again = blocks.filter(|blocks| blocks.generation() != self.generation).map(|blocks| {
             let mut again = OwnerPlan::new(owner.node, 0, &ids);
             locate(blocks, std::slice::from_mut(&mut again), &[(from, to)], u64::MAX);
             again
         });
+
         buffers.open.clear();
         for (at, (place, framed)) in places.iter().zip(framed).enumerate() {
             let (plan, position) = again.as_ref().map_or((owner, *place), |again| (again, at));
@@ -58,11 +66,16 @@ impl ReadPlan<'_> {
             let ReadBuffers { times, values, timed, .. } = buffers;
             times.extend(framed.iter().map(|sample| sample.at.as_millis()));
             values.extend(framed.iter().map(|sample| sample.value));
-            unframed.iter().for_each(|buffer| buffer.append_to(at, times, values));
+
+            for buffer in &unframed {
+                buffer.append_to(at, times, values);
+            }
+
             if !is_ascending(&times[ordered.saturating_sub(1)..]) {
                 sort_samples(times, values);
                 timed.clear();
             }
+
             let begin = times.partition_point(|time| *time < from.as_millis());
             let end = times.partition_point(|time| *time <= to.as_millis());
             if begin < end && each(owner.first + place, &times[begin..end], &values[begin..end]).is_break() {
@@ -82,6 +95,7 @@ impl ReadBuffers {
         range: Range,
     ) -> usize {
         self.values.clear();
+
         // Growing step by step would copy the samples and touch twice as many fresh pages.
         let chunks = series.columns.iter().map(|(chunk, _)| &plan.chunks[*chunk as usize].1);
         let rows: usize = chunks.filter(|it| it.touches(range.0, range.1)).map(|it| it.rows as usize).sum();
@@ -90,15 +104,19 @@ impl ReadBuffers {
             self.values = Vec::with_capacity(rows + rows / 4);
             self.times.reserve((rows + rows / 4).saturating_sub(self.times.len()));
         }
-        let (before, mut reused) = (std::mem::take(&mut self.open), 0);
+
+        let before = std::mem::take(&mut self.open);
+        let mut reused = 0;
         for (chunk, column) in &series.columns {
             let (block, entry) = &plan.chunks[*chunk as usize];
             let Some(blocks) = blocks.filter(|_| entry.touches(range.0, range.1)) else { continue };
             let known = before.binary_search_by_key(chunk, |(number, _)| *number).ok();
             let reader =
                 known.map(|at| before[at].1.clone()).or_else(|| blocks.reader(block, entry).map(Rc::new));
+
             let Some(reader) = reader else { continue };
-            let (length, column) = (self.values.len(), usize::from(*column));
+            let length = self.values.len();
+            let column = usize::from(*column);
             let is_own = reader.series.get(column).is_some_and(|(id, _)| *id == series.id);
             match is_own.then(|| self.append(&reader, column)) {
                 Some(Ok(is_reused)) => {
@@ -111,6 +129,7 @@ impl ReadBuffers {
                 }
             }
         }
+
         self.timed.truncate(self.open.len());
         self.times.truncate(self.values.len());
         reused
@@ -118,20 +137,25 @@ impl ReadBuffers {
 
     /// Appends a column. Returns whether its times were already in place.
     fn append(&mut self, reader: &Rc<ChunkReader>, column: usize) -> Result<bool, BlockError> {
-        let (part, begin) = (self.open.len(), self.values.len());
+        let part = self.open.len();
+        let begin = self.values.len();
         let is_present = reader.values(column, &mut self.values)?;
+
         let is_same =
             |(known, end): &(Rc<ChunkReader>, usize)| *end == self.values.len() && known.has_times_of(reader);
         if self.timed.get(part).is_some_and(is_same) {
             return Ok(true);
         }
+
         self.timed.truncate(part);
         self.times.truncate(begin);
         reader.times(&mut self.times)?;
+
         if !is_present.is_empty() {
             let rows = self.times.split_off(begin);
             self.times.extend(present(&rows, &is_present));
         }
+
         self.timed.push((reader.clone(), self.times.len()));
         Ok(false)
     }

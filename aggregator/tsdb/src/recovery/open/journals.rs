@@ -37,7 +37,9 @@ pub(crate) fn read_names(
     let is_whole = replay.report.damaged.is_empty() && replay.report.torn_bytes == 0;
     if is_whole && length(disk, first) == length(disk, second) {
         // The first copy is synced, so this sync may fail.
-        second.iter().for_each(|file| drop(disk.sync(&file.path)));
+        for file in second {
+            drop(disk.sync(&file.path));
+        }
     } else {
         second.iter().try_for_each(|file| read(disk, file, std::slice::from_mut(&mut replay)))?;
     }
@@ -61,10 +63,14 @@ pub(crate) fn read_logs(
 fn read(disk: &dyn Disk, file: &File, parts: &mut [Replay]) -> Result<(), StoreError> {
     let read = salvage(disk, &file.path);
     keep(disk, &file.path, &read)?;
+
     if let Some(part) = parts.first_mut().filter(|_| read.missing > 0) {
         part.report.damaged.push((file.name.clone(), read.missing));
-        part.unread.extend(read.content.is_empty().then(|| file.path.clone()));
+        if read.content.is_empty() {
+            part.unread.insert(file.path.clone());
+        }
     }
+
     let content = Arc::new(read.content);
     let take = |part: &mut Replay| part.read(&file.name, &content, file.salt, file.place);
     if content.len() < ALONE_BYTES_MAX {

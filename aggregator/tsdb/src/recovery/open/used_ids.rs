@@ -25,6 +25,7 @@ pub(super) fn in_blocks(blocks: &BlockStore, is_rolled_up: bool) -> HashMap<Node
     wanted.retain(|block| {
         rolled_into(block.contents).is_none_or(|period| set.is_fresh(block, period)) != is_rolled_up
     });
+
     let mut highest = HashMap::<NodeId, SeriesId>::new();
     for batch in wanted.chunks(READERS) {
         thread::scope(|scope| {
@@ -55,10 +56,13 @@ pub(super) fn skip(nodes: &Nodes, in_blocks: &HashMap<NodeId, SeriesId>) -> bool
     let mut is_behind = false;
     for head in crate::engine::all(nodes) {
         let mut head = head.lock().unwrap_or_else(PoisonError::into_inner);
-        let (node, next) = (head.node(), head.dictionary.next());
+        let node = head.node();
+        let next = head.dictionary.next();
         let highest = head.series_ids().chain(in_blocks.get(&node).copied()).max();
         if let Some(id) = highest.filter(|id| *id >= next) {
-            let (node, first, last) = (node.0, next.0, id.0);
+            let node = node.0;
+            let first = next.0;
+            let last = id.0;
             tracing::error!(class = "failure", node, first, last, "the series dictionary lacks stored IDs");
             head.dictionary.skip(id);
             is_behind = true;

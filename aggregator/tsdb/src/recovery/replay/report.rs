@@ -31,7 +31,9 @@ impl Report {
         self.frames += frames;
         self.torn_bytes += torn_bytes;
         self.damaged.extend(damaged);
-        lost.into_iter().for_each(|(node, frames)| *self.lost.entry(node).or_default() += frames);
+        for (node, frames) in lost {
+            *self.lost.entry(node).or_default() += frames;
+        }
         self.quarantined.extend(quarantined);
         self.newest = self.newest.max(newest);
     }

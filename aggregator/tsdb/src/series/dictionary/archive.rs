@@ -148,7 +148,8 @@ impl Archive {
         count: usize,
         series: impl Iterator<Item = (SeriesId, &'a SeriesSpec, u32)>,
     ) {
-        let (mut total, mut merged) = (count, Archive::default());
+        let mut total = count;
+        let mut merged = Archive::default();
         while let Some(part) = self
             .0
             .pop_if(|part| part.file().is_none() && part.count <= total && part.count + total <= ROWS_MAX)
@@ -156,9 +157,15 @@ impl Archive {
             total += part.count;
             merged.0.push(part);
         }
+
         let mut builder = PageBuilder::default();
-        merged.batches().flatten().for_each(|(id, spec, seen)| self.push(&mut builder, (id, &spec, seen)));
-        series.for_each(|one| self.push(&mut builder, one));
+        for (id, spec, seen) in merged.batches().flatten() {
+            self.push(&mut builder, (id, &spec, seen));
+        }
+
+        for one in series {
+            self.push(&mut builder, one);
+        }
         self.finish(builder);
     }
 
@@ -174,7 +181,8 @@ impl Archive {
     pub(crate) fn finish(&mut self, builder: PageBuilder) {
         if builder.count() > 0 {
             let (page, seen) = builder.finish();
-            let (count, content) = (seen.len(), Content { page: Arc::new(page), seen: Arc::new(seen) });
+            let count = seen.len();
+            let content = Content { page: Arc::new(page), seen: Arc::new(seen) };
             self.0.push(Part { storage: Storage::Memory(content), count });
         }
     }
@@ -268,7 +276,8 @@ impl Archive {
         parts.find_map(|(at, part)| {
             let content = part.stored()?;
             let row = row_in(&content.page)?;
-            let (id, seen) = (content.page.ids()[row], part.seen(&content, row));
+            let id = content.page.ids()[row];
+            let seen = part.seen(&content, row);
             (seen != REMOVED).then_some((id, (at, row, seen)))
         })
     }
@@ -379,7 +388,8 @@ impl Archive {
         let parts = self.0.iter().filter(|part| part.file().is_none()).chain(files);
         parts.filter_map(|part| part.load(search.scope.is_some() || search.name.is_some())).all(
             |Content { page, seen }| {
-                let (ids, mut decoder) = (page.ids(), page.decoder());
+                let ids = page.ids();
+                let mut decoder = page.decoder();
                 page.each(
                     search,
                     |row| seen[row] != REMOVED && is_wanted(ids[row]),

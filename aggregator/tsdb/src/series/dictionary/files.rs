@@ -30,6 +30,7 @@ pub(crate) fn intern(
             Ok(id) => return id,
             Err(point) => point,
         };
+
         // Any change unshares the archive from the one that was searched.
         let current = earlier
             .take()
@@ -41,6 +42,7 @@ pub(crate) fn intern(
             earlier = Some((archive, found));
             continue;
         }
+
         let archived = current.unwrap_or_else(|| dictionary.archive.find(spec));
         let (id, is_new) = dictionary.insert(point, pool.share(spec), archived, now);
         if is_new {
@@ -64,7 +66,8 @@ pub(crate) fn id_of(head: &Mutex<Head>, spec: &SeriesSpec) -> Option<SeriesId> {
 /// Advances the last-seen time of some series, wherever they are.
 pub(crate) fn seen(head: &Mutex<Head>, ids: &[SeriesId], at: WallTime) {
     let view = lock(head).dictionary.view();
-    let (files, second) = (view.archive.files(), seconds(at));
+    let files = view.archive.files();
+    let second = seconds(at);
     let is_ended = |id: &SeriesId| !files.is_empty() && view.table.place(*id).is_none();
     let ended: HashSet<SeriesId> = ids.iter().copied().filter(is_ended).collect();
     drop(view);

@@ -28,7 +28,9 @@ pub(crate) struct Cursor<'a> {
 impl FrontCoded {
     /// Encodes sorted strings of less than 4 GiB in total.
     pub(crate) fn new<'a>(sorted: impl Iterator<Item = &'a [u8]>) -> FrontCoded {
-        let (mut bytes, mut groups, mut before) = (Vec::new(), Vec::new(), [].as_slice());
+        let mut bytes = Vec::new();
+        let mut groups = Vec::new();
+        let mut before = [].as_slice();
         for (at, string) in sorted.enumerate() {
             if at.is_multiple_of(GROUP) {
                 groups.push(bytes.len() as u32);
@@ -39,6 +41,7 @@ impl FrontCoded {
             put_bytes(&mut bytes, string.get(shared..).unwrap_or_default());
             before = string;
         }
+
         FrontCoded { bytes: bytes.as_slice().into(), groups: groups.into() }
     }
 
@@ -70,7 +73,8 @@ impl Cursor<'_> {
     pub(crate) fn get(&mut self, at: usize) -> Option<&[u8]> {
         let start = at / GROUP * GROUP;
         if !(start..=at + 1).contains(&self.next) {
-            (self.rest, self.next) = (self.list.reader_at(*self.list.groups.get(at / GROUP)?), start);
+            self.rest = self.list.reader_at(*self.list.groups.get(at / GROUP)?);
+            self.next = start;
         }
         while self.next <= at {
             self.current.truncate(self.rest.number().ok()? as usize);

@@ -90,7 +90,8 @@ impl Series {
         self.all.retain(|spec| Arc::strong_count(spec) > 1);
         self.labels.retain(|labels| labels.holders() > 1);
         self.strings.retain(|text| Arc::strong_count(text) > 1);
-        (self.sweep_at, self.released) = (self.all.len() * 2 + SWEEP_EVERY, 0);
+        self.sweep_at = self.all.len() * 2 + SWEEP_EVERY;
+        self.released = 0;
         self.all.shrink_to(self.sweep_at);
         self.labels.shrink_to(self.sweep_at);
         self.strings.shrink_to(self.sweep_at);

@@ -88,15 +88,23 @@ impl PageBuilder {
         let PageBuilder { symbols, mut references, mut series } = self;
         let mut symbols: Vec<(Box<[u8]>, u16)> = symbols.into_iter().collect();
         symbols.sort_unstable();
+
         let mut ranks = vec![0; symbols.len()];
-        (0..=u16::MAX).zip(&symbols).for_each(|(rank, (_, number))| ranks[usize::from(*number)] = rank);
-        references.iter_mut().for_each(|reference| *reference = ranks[usize::from(*reference)]);
+        for (rank, (_, number)) in (0..=u16::MAX).zip(&symbols) {
+            ranks[usize::from(*number)] = rank;
+        }
+
+        for reference in &mut references {
+            *reference = ranks[usize::from(*reference)];
+        }
+
         let name = |at: usize| symbols[at].0.split(|byte| *byte == 0).next();
         let firsts = (0..symbols.len()).filter(|at| *at == 0 || name(*at) != name(at - 1));
         let names: Vec<u16> = firsts.map(|at| at as u16).collect();
         let shapes: Vec<u16> = references.iter().map(|symbol| name_of(&names, *symbol)).collect();
         let row = |one: &Pending| (&shapes[one.references.clone()], &references[one.references.clone()]);
         series.sort_unstable_by_key(|one| (row(one), std::cmp::Reverse(one.id)));
+
         series.dedup_by(|other, kept| {
             let is_same = other.id == kept.id && row(other) == row(kept);
             if is_same {
@@ -104,13 +112,16 @@ impl PageBuilder {
             }
             is_same
         });
+
         let mut filter = vec![0; series.len() / ROWS_PER_WORD + 1];
         for one in &series {
             let (word, bits) = filter_bits(one.hash, filter.len());
             filter[word] |= bits;
         }
+
         let mut by_id: Box<[u16]> = (0..series.len() as u16).collect();
         by_id.sort_by_key(|row| series[usize::from(*row)].id);
+
         let page = Page {
             symbols: FrontCoded::new(symbols.iter().map(|(symbol, _)| &**symbol)),
             rows: Rows::new(names, &series.iter().map(row).collect::<Vec<_>>()),
@@ -139,7 +150,8 @@ impl Page {
     }
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Option<Page> {
-        let (symbols, rows) = (FrontCoded::read(reader)?, Rows::read(reader)?);
+        let symbols = FrontCoded::read(reader)?;
+        let rows = Rows::read(reader)?;
         let ids = take_numbers::<u32>(reader)?.iter().copied().map(SeriesId).collect();
         Some(Page { symbols, rows, ids, by_id: take_numbers(reader)?, filter: take_numbers(reader)? })
     }
@@ -162,7 +174,8 @@ impl Page {
     pub(crate) fn row_of(&self, spec: &SeriesSpec, hash: u64) -> Option<usize> {
         let (word, bits) = filter_bits(hash, self.filter.len());
         self.filter.get(word).filter(|word| **word & bits == bits)?;
-        let (mut symbols, mut row) = (self.symbols.cursor(), Vec::new());
+        let mut symbols = self.symbols.cursor();
+        let mut row = Vec::new();
         each_symbol(spec, |symbol| symbols.search(symbol).ok().map(|at| row.push(at as u16)))?;
         self.rows.find(&row)
     }
@@ -185,11 +198,13 @@ impl Page {
         if metrics.is_empty() {
             return true;
         }
+
         let name = |label: &&str| {
             let own = between(if *label == METRIC_LABEL { &[] } else { label.as_bytes() });
             (!own.is_empty()).then_some(own.start as u16)
         };
         let distinct = search.distinct.map(|distinct| distinct.labels.iter().filter_map(name).collect());
+
         let allowed = |(label, values): &Exact<'_>| {
             let find =
                 |value: &&str| symbols.search(&[label.as_bytes(), &[0], value.as_bytes()].concat()).ok();
@@ -233,12 +248,14 @@ impl RowDecoder<'_> {
             let kind = if *is_counter == 1 { MetricKind::Counter } else { MetricKind::Gauge };
             self.metric = Some((first, Metric { name: name.into(), kind, form: Reader(form).form().ok()? }));
         }
+
         self.labels.truncate(references.len());
         for (at, symbol) in references.enumerate() {
             let before = self.labels.get(at);
             if before.is_some_and(|(known, _)| *known == symbol) {
                 continue;
             }
+
             let recent = self.recent.get_mut(symbol % RECENT_LABELS);
             let label = match recent.and_then(|slot| slot.take_if(|(known, _)| *known == symbol)) {
                 Some((_, label)) => label,
@@ -248,6 +265,7 @@ impl RowDecoder<'_> {
                     (shared.unwrap_or_else(|| name.into()), std::str::from_utf8(value).ok()?.into())
                 }
             };
+
             match self.labels.get_mut(at) {
                 Some(place) => {
                     let slot = place.0 % RECENT_LABELS;
@@ -257,6 +275,7 @@ impl RowDecoder<'_> {
                 None => self.labels.push((symbol, label)),
             }
         }
+
         let labels = Labels::new(self.labels.iter().map(|(_, label)| label.clone())).ok()?;
         Some(SeriesSpec { metric: self.metric.as_ref()?.1.clone(), labels })
     }
@@ -283,9 +302,12 @@ fn each_symbol(spec: &SeriesSpec, mut visit: impl FnMut(&[u8]) -> Option<()>) ->
     symbol.extend([0, u8::from(spec.metric.kind == MetricKind::Counter)]);
     put_form(&mut symbol, spec.metric.form);
     visit(&symbol)?;
+
     spec.labels.iter().try_for_each(|(name, value)| {
         symbol.clear();
-        [name.as_bytes(), &[0], value.as_bytes()].iter().for_each(|part| symbol.extend_from_slice(part));
+        for part in &[name.as_bytes(), &[0], value.as_bytes()] {
+            symbol.extend_from_slice(part);
+        }
         visit(&symbol)
     })
 }

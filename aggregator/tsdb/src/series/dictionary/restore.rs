@@ -45,7 +45,8 @@ impl RestoredSeries {
         decoded: &mut DecodedSeries,
         pool: &Pool,
     ) -> Result<(), RecordError> {
-        let (id, seen) = (record.id, seconds(record.seen));
+        let id = record.id;
+        let seen = seconds(record.seen);
         if let Some(spec) = decoded.get(record.bytes) {
             self.decoded.push((id, spec.clone(), seen));
         } else if self.distinct < NODE_DECODED_MAX && decoded.len() < DECODED_MAX {
@@ -59,6 +60,7 @@ impl RestoredSeries {
                 self.archive.spill_restored(spill);
             }
         }
+
         self.next = self.next.max(id.0.saturating_add(1));
         Ok(())
     }
@@ -68,7 +70,9 @@ impl RestoredSeries {
         self.decoded.extend(other.decoded);
         self.next = self.next.max(other.next);
         other.archive.finish(other.builder);
-        other.archive.batches().flatten().for_each(|(id, spec, seen)| self.add_to_archive(id, &spec, seen));
+        for (id, spec, seen) in other.archive.batches().flatten() {
+            self.add_to_archive(id, &spec, seen);
+        }
     }
 
     fn add_to_archive(&mut self, id: SeriesId, spec: &SeriesSpec, seen: u32) {
@@ -86,9 +90,11 @@ impl Dictionary {
         let RestoredSeries { mut decoded, mut archive, builder, next, .. } = records;
         archive.finish(builder);
         archive.forget(floor);
+
         for (id, spec, seen) in &mut decoded {
             *seen = archive.take(*id, spec).unwrap_or(0).max(*seen);
         }
+
         decoded.sort_by_key(|(id, ..)| *id);
         decoded.dedup_by(|(id, _, seen), (before, _, kept)| {
             if id == before {
@@ -96,19 +102,23 @@ impl Dictionary {
             }
             id == before
         });
+
         // Equal series are interned, so their addresses are equal.
         let mut newer =
             HashSet::with_capacity_and_hasher(decoded.len(), hashlink::DefaultHashBuilder::default());
         decoded.reverse();
         decoded.retain(|(id, ..)| *id >= floor);
+
         let older: Vec<_> =
             decoded.extract_if(.., |(_, spec, _)| !newer.insert(Arc::as_ptr(spec).addr())).collect();
         archive.extend(older.len(), older.iter().map(|(id, spec, seen)| (*id, &**spec, *seen)));
         let (series, seen) = decoded.into_iter().rev().map(|(id, spec, seen)| ((id, spec), seen)).unzip();
         let table = Table::unsorted(series);
+
         // Tables compare by their series, so only the first of several identical ones is sorted.
         let table = pool.tables.get(&table).unwrap_or_else(|| pool.tables.share(Arc::new(table.sorted())));
-        let (archive, next) = (Arc::new(archive), next.max(floor.0));
+        let archive = Arc::new(archive);
+        let next = next.max(floor.0);
         Dictionary { table, seen, archive, is_shared: true, next, floor: floor.0 }
     }
 }

@@ -56,7 +56,10 @@ pub(crate) struct RowFilter {
 impl Rows {
     /// Packs rows, given as their names and their symbols, and sorted that way. `names` is sorted.
     pub(crate) fn new(names: Vec<u16>, sorted: &[(&[u16], &[u16])]) -> Rows {
-        let (mut shapes, mut bits, mut offset, mut first) = (Vec::new(), vec![0; 4], 0, 0);
+        let mut shapes = Vec::new();
+        let mut bits = vec![0; 4];
+        let mut offset = 0;
+        let mut first = 0;
         for rows in sorted.chunk_by(|one, next| one.0 == next.0) {
             let column = |(at, name): (usize, &u16)| {
                 let symbols = rows.iter().map(|(_, symbols)| symbols[at]);
@@ -65,17 +68,22 @@ impl Rows {
                 let width = (u16::BITS - spread.leading_zeros()) as u16;
                 let column = Column { name: *name, least, spread, width, offset: offset as u32 };
                 bits.resize((offset + rows.len() * usize::from(width)) / 8 + 4, 0);
+
                 for symbol in symbols.filter(|_| width > 0) {
                     let cell = (u32::from(symbol - least) << (offset % 8)).to_le_bytes();
-                    bits[offset / 8..].iter_mut().zip(cell).for_each(|(byte, part)| *byte |= part);
+                    for (byte, part) in bits[offset / 8..].iter_mut().zip(cell) {
+                        *byte |= part;
+                    }
                     offset += usize::from(width);
                 }
                 column
             };
+
             let columns = rows[0].0.iter().enumerate().map(column).collect();
             shapes.push(Shape { rows: first..first + rows.len(), columns });
             first += rows.len();
         }
+
         Rows { names: names.into(), shapes: shapes.into(), bits: bits.as_slice().into() }
     }
 
@@ -88,6 +96,7 @@ impl Rows {
         put_numbers(out, self.names.iter().copied());
         put_bytes(out, &self.bits);
         put(out, self.shapes.len() as u64);
+
         for Shape { rows, columns } in &self.shapes {
             for number in [rows.start, rows.end, columns.len()] {
                 put(out, number as u64);
@@ -102,16 +111,20 @@ impl Rows {
     }
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Option<Rows> {
-        let (names, bits) = (take_numbers(reader)?, reader.bytes().ok()?.into());
-        let (mut next, mut shapes) = (|| reader.number().ok(), Vec::new());
+        let names = take_numbers(reader)?;
+        let bits = reader.bytes().ok()?.into();
+        let mut next = || reader.number().ok();
+        let mut shapes = Vec::new();
         for _ in 0..next()? {
-            let (rows, mut columns) = (next()? as usize..next()? as usize, Vec::new());
+            let rows = next()? as usize..next()? as usize;
+            let mut columns = Vec::new();
             for _ in 0..next()? {
                 let [name, least, spread, width] = [next()?, next()?, next()?, next()?].map(|it| it as u16);
                 columns.push(Column { name, least, spread, width, offset: next()? as u32 });
             }
             shapes.push(Shape { rows, columns: columns.into() });
         }
+
         Some(Rows { names, shapes: shapes.into(), bits })
     }
 
@@ -151,6 +164,7 @@ impl Rows {
             let (keys, mut left) = shape.keys(filter).map_or((None, 0), |(keys, count)| (Some(keys), count));
             visited.clear();
             visited.resize(left.div_ceil(64), 0);
+
             while let Some(at) = self.next_allowed(&mut rows, &tests) {
                 let digit =
                     |key: usize, column: &Column| key * column.values() + usize::from(self.cell(*column, at));
@@ -160,12 +174,15 @@ impl Rows {
                 {
                     continue;
                 }
+
                 if !visit(shape.rows.start + at) {
                     return false;
                 }
+
                 let Some(key) = key else { continue };
                 visited[key / 64] |= 1 << (key % 64);
                 left -= 1;
+
                 if left == 0 {
                     break;
                 }
@@ -179,7 +196,8 @@ impl Rows {
     fn next_allowed(&self, rows: &mut Range<usize>, tests: &[(Column, &[u16])]) -> Option<usize> {
         let Some(&(first, allowed)) = tests.first() else { return rows.next() };
         // The bounds of one list reject most rows in a tight loop.
-        let (least, spread) = (*allowed.first()?, allowed.last()? - allowed.first()?);
+        let least = *allowed.first()?;
+        let spread = allowed.last()? - allowed.first()?;
         let passes = |(column, allowed): &(Column, &[u16]), at| {
             allowed.binary_search(&self.symbol(*column, at)).is_ok()
         };
@@ -238,7 +256,8 @@ pub(crate) fn name_of(names: &[u16], symbol: u16) -> u16 {
 
 /// The first position below `count` that is not `is_before`, or else `count`.
 fn partition_point(count: usize, is_before: impl Fn(usize) -> bool) -> usize {
-    let (mut low, mut high) = (0, count);
+    let mut low = 0;
+    let mut high = count;
     while low < high {
         let middle = low.midpoint(high);
         (low, high) = if is_before(middle) { (middle + 1, high) } else { (low, middle) };

@@ -78,8 +78,10 @@ impl Spill {
             // On failure, the next startup tries again.
             disk.remove(&directory.join(name)).ok();
         }
+
         let (restored_bytes, file_bytes, failed_reads, next, cache, unused) = Default::default();
-        let (directory, resident_bytes_max) = (directory.to_owned(), memory::share(32, RESIDENT_BYTES_MAX));
+        let directory = directory.to_owned();
+        let resident_bytes_max = memory::share(32, RESIDENT_BYTES_MAX);
         Spill {
             disk,
             directory,
@@ -126,24 +128,28 @@ impl Spill {
         let mut bytes = Vec::new();
         content.page.write(&mut bytes);
         put_numbers(&mut bytes, content.seen.iter().copied());
+
         let pushed = bytes.chunks(PAYLOAD_BYTES_MAX).try_for_each(|part| journal.push(PAGE, part));
         let needed = self.free_bytes_min.saturating_add(journal.bytes());
         if self.disk.free(&self.directory).is_ok_and(|free| free < needed) {
             return None;
         }
+
         let written = pushed.and_then(|()| journal.write()).map_err(io::Error::other);
         if let Err(error) = written.and_then(|()| self.read(journal.path(), journal.bytes())) {
             tracing::warn!(error = chain(&error), "failed to write ended series; keeping them in memory");
             self.disk.remove(journal.path()).ok();
             return None;
         }
+
         self.file_bytes.fetch_add(journal.bytes(), Relaxed);
         Some(SpilledPage::new(self.clone(), &journal, content))
     }
 
     fn read(&self, path: &Path, length: u64) -> io::Result<Content> {
         let salt = path.file_name().and_then(parse_name).map_or(0, |(_, salt)| salt);
-        let (file, mut bytes) = (self.disk.read(path, length)?, Vec::new());
+        let file = self.disk.read(path, length)?;
+        let mut bytes = Vec::new();
         for piece in pieces(&file, salt) {
             let Piece::Record { payload, .. } = piece else { return Err(io::ErrorKind::InvalidData.into()) };
             bytes.extend_from_slice(payload);
@@ -157,8 +163,11 @@ impl Spill {
 
 impl SpilledPage {
     fn new(spill: Arc<Spill>, journal: &Journal, Content { page, seen }: &Content) -> SpilledPage {
-        let (mut keys, mut ids, mut decoder) = (HashSet::new(), BTreeMap::<u32, u64>::new(), page.decoder());
-        let (mut id_bounds, mut seen_bounds) = ((SeriesId(u32::MAX), SeriesId(0)), (u32::MAX, 0_u32));
+        let mut keys = HashSet::new();
+        let mut ids = BTreeMap::<u32, u64>::new();
+        let mut decoder = page.decoder();
+        let mut id_bounds = (SeriesId(u32::MAX), SeriesId(0));
+        let mut seen_bounds = (u32::MAX, 0_u32);
         for (row, &id) in page.ids().iter().enumerate().filter(|(row, _)| seen[*row] != REMOVED) {
             if let Some(spec) = decoder.spec(row) {
                 keys.insert(hash(&spec));
@@ -168,12 +177,18 @@ impl SpilledPage {
             id_bounds = (id_bounds.0.min(id), id_bounds.1.max(id));
             seen_bounds = (seen_bounds.0.min(seen[row]), seen_bounds.1.max(seen[row]));
         }
+
         let mut filter = vec![0_u8; keys.len() * FILTER_BYTES_PER_KEY + 1].into_boxed_slice();
         for key in keys {
-            probes(key, filter.len()).for_each(|(byte, bit)| filter[byte] |= bit);
+            for (byte, bit) in probes(key, filter.len()) {
+                filter[byte] |= bit;
+            }
         }
-        let (path, bytes) = (journal.path().to_owned(), journal.bytes());
-        let (ids, seen_min) = (ids.into_iter().collect(), AtomicU32::default());
+
+        let path = journal.path().to_owned();
+        let bytes = journal.bytes();
+        let ids = ids.into_iter().collect();
+        let seen_min = AtomicU32::default();
         SpilledPage { spill, path, bytes, filter, ids, id_bounds, seen_bounds, seen_min }
     }
 
@@ -194,7 +209,8 @@ impl SpilledPage {
 
     /// Reads the page, and caches it if it `is_reused`. A failure is counted.
     pub(super) fn load(&self, is_reused: bool) -> Option<Content> {
-        let (mut content, least) = (self.load_written(is_reused)?, self.seen_min.load(Relaxed));
+        let mut content = self.load_written(is_reused)?;
+        let least = self.seen_min.load(Relaxed);
         if least > 0 {
             for seen in Arc::make_mut(&mut content.seen).iter_mut().filter(|seen| **seen != REMOVED) {
                 *seen = least.max(*seen);
@@ -208,6 +224,7 @@ impl SpilledPage {
         if cached.is_some() {
             return cached;
         }
+
         let content = self.spill.read(&self.path, self.bytes).inspect_err(|error| self.report(error)).ok()?;
         if is_reused {
             let mut cache = lock(&self.spill.cache);
@@ -220,7 +237,8 @@ impl SpilledPage {
     }
 
     fn report(&self, error: &io::Error) {
-        let (count, file) = (self.spill.failed_reads.fetch_add(1, Relaxed) + 1, self.path.display());
+        let count = self.spill.failed_reads.fetch_add(1, Relaxed) + 1;
+        let file = self.path.display();
         if count.is_power_of_two() {
             tracing::error!(class = "failure", %file, %error, "failed to read ended series; restart to rebuild them");
         }

@@ -40,7 +40,8 @@ impl Table {
             all.sort_by(|(left, _), (right, _)| compare(left, right));
             Order::new(&all.into_iter().map(|(_, place)| place).collect::<Vec<_>>())
         };
-        let (by_id, by_name) = (order(|a, b| a.0.cmp(&b.0)), order(|a, b| compare(&a.1, &b.1)));
+        let by_id = order(|a, b| a.0.cmp(&b.0));
+        let by_name = order(|a, b| compare(&a.1, &b.1));
         Table { by_id, by_name, ..self }
     }
 
@@ -76,12 +77,16 @@ impl Table {
 
     /// A copy with the series whose entry in `keeps` is true.
     pub(crate) fn only(&self, keeps: &[bool]) -> Table {
-        let (mut series, mut moved) = (Vec::new(), Vec::with_capacity(keeps.len()));
+        let mut series = Vec::new();
+        let mut moved = Vec::with_capacity(keeps.len());
         for (one, keeps) in self.series.iter().zip(keeps) {
             moved.push(keeps.then_some(series.len() as u32));
-            series.extend(keeps.then(|| one.clone()));
+            if *keeps {
+                series.push(one.clone());
+            }
         }
-        let (by_id, by_name) = (self.by_id.moved(&moved), self.by_name.moved(&moved));
+        let by_id = self.by_id.moved(&moved);
+        let by_name = self.by_name.moved(&moved);
         Table { series, by_id, by_name, lookup: self.lookup.moved(&moved) }
     }
 
@@ -163,7 +168,9 @@ impl Eq for Table {}
 impl Hash for Table {
     fn hash<H: Hasher>(&self, state: &mut H) {
         // IDs are nearly always consecutive, so they are not hashed.
-        self.series.iter().for_each(|(_, spec)| state.write_usize(Arc::as_ptr(spec).addr()));
+        for (_, spec) in &self.series {
+            state.write_usize(Arc::as_ptr(spec).addr());
+        }
     }
 }
 
@@ -172,7 +179,8 @@ fn compare(left: &SeriesSpec, right: &SeriesSpec) -> Ordering {
     if std::ptr::eq(left, right) {
         return Ordering::Equal;
     }
-    let (one, other) = (&left.metric, &right.metric);
+    let one = &left.metric;
+    let other = &right.metric;
     let names = one.name.cmp(&other.name).then_with(|| left.labels.cmp(&right.labels));
     names.then_with(|| (one.kind, one.form).cmp(&(other.kind, other.form)))
 }

@@ -138,11 +138,13 @@ impl<'a> Reader<'a> {
             10 => Record::Forgotten { node: self.node()?, next: SeriesId(self.small("a series")?) },
             11 => Record::Boot { node: self.node()?, boot: self.boot()? },
             LOOSE => {
-                let (node, class) = (self.node()?, class(self.byte()?)?);
+                let node = self.node()?;
+                let class = class(self.byte()?)?;
                 Record::Loose { node, class, samples: EncodedRuns::read(self)? }
             }
             LOOSE_V1 => {
-                let (node, class) = (self.node()?, class(self.byte()?)?);
+                let node = self.node()?;
+                let class = class(self.byte()?)?;
                 Record::Loose { node, class, samples: EncodedRuns::of(&self.loose()?) }
             }
             14 => Record::Unreadable { node: self.node()?, epoch: self.epoch()?, range: self.range()? },
@@ -151,13 +153,18 @@ impl<'a> Reader<'a> {
     }
 
     fn named(&mut self) -> Result<RawSeriesRecord<'a>, RecordError> {
-        let (node, id, seen) = (self.node()?, SeriesId(self.small("a series")?), self.time()?);
+        let node = self.node()?;
+        let id = SeriesId(self.small("a series")?);
+        let seen = self.time()?;
         Ok(RawSeriesRecord { node, id, seen, bytes: self.0 })
     }
 
     fn register(&mut self) -> Result<Record<'a>, RecordError> {
-        let (node, lane, place) = (self.node()?, self.lane()?, self.number()?);
-        let (group, first) = (self.small("a group")?, self.small("an index")?);
+        let node = self.node()?;
+        let lane = self.lane()?;
+        let place = self.number()?;
+        let group = self.small("a group")?;
+        let first = self.small("an index")?;
         let Group { window, class } = self.group()?;
         let new = NewColumns { group, window, class, first, columns: self.columns()? };
         Ok(Record::Register { node, lane, place, new })
@@ -169,7 +176,8 @@ impl<'a> Reader<'a> {
         if flags > LATE | AGAIN | COUNTED | 3 {
             return Err(RecordError::Range("a flag"));
         }
-        let (node, at) = (self.node()?, self.time()?);
+        let node = self.node()?;
+        let at = self.time()?;
         let head = FrameHead { seq: self.number()?, predecessor: self.number()?, window };
         let origin = if flags & COUNTED == 0 { None } else { Some(self.origin()?) };
         let again = flags & AGAIN != 0;
@@ -188,13 +196,17 @@ impl<'a> Reader<'a> {
         if count > COLUMNS_MAX {
             return Err(RecordError::Range("a number of columns"));
         }
+
         let mut columns = Vec::new();
         while columns.len() < count {
             let length = self.number()? as usize;
             if length == 0 || length > count - columns.len() {
                 return Err(RecordError::Range("the length of a run"));
             }
-            let (id, group, form) = (self.number()?, self.small("a group")?, self.form()?);
+
+            let id = self.number()?;
+            let group = self.small("a group")?;
+            let form = self.form()?;
             for offset in 0..length as u64 {
                 let id = match id.checked_sub(1) {
                     None => None,
@@ -219,7 +231,8 @@ impl<'a> Reader<'a> {
 
     fn spec(&mut self) -> Result<SeriesSpec, RecordError> {
         let kind = if self.flag()? { MetricKind::Counter } else { MetricKind::Gauge };
-        let (form, name) = (self.form()?, self.text()?);
+        let form = self.form()?;
+        let name = self.text()?;
         check_metric_name(name)?;
         let count = self.count()?;
         let pairs =
@@ -228,7 +241,9 @@ impl<'a> Reader<'a> {
     }
 
     fn origin(&mut self) -> Result<Origin, RecordError> {
-        let (epoch, after, samples) = (self.epoch()?, self.number()?, self.number()?);
+        let epoch = self.epoch()?;
+        let after = self.number()?;
+        let samples = self.number()?;
         let admitted = samples.wrapping_sub(self.number()?);
         Ok(Origin { epoch, totals: Totals { before: after.wrapping_sub(samples), after }, admitted })
     }
@@ -240,7 +255,8 @@ impl<'a> Reader<'a> {
     }
 
     fn lost(&mut self) -> Result<Lost, RecordError> {
-        let (epoch, range) = (self.epoch()?, self.range()?);
+        let epoch = self.epoch()?;
+        let range = self.range()?;
         let cause = self.cause()?.ok_or(RecordError::Range("a cause"))?;
         Ok(Lost { epoch, range, cause, collected_total: self.number()? })
     }
@@ -271,7 +287,8 @@ impl<'a> Reader<'a> {
         let range = self.range()?;
         let totals =
             if self.flag()? { Some(Totals { before: self.number()?, after: self.number()? }) } else { None };
-        let (below, above) = (self.cause()?, self.cause()?);
+        let below = self.cause()?;
+        let above = self.cause()?;
         let mut tally = Tally::stored(self.number()?);
         for _ in 0..self.count()? {
             let cause = self.cause()?.ok_or(RecordError::Range("a cause"))?;
@@ -303,7 +320,9 @@ impl<'a> Reader<'a> {
     }
 
     fn loose(&mut self) -> Result<Vec<UnframedSample>, RecordError> {
-        let (count, mut id, mut at_ms) = (self.count()?, 0_i64, 0_i64);
+        let count = self.count()?;
+        let mut id = 0_i64;
+        let mut at_ms = 0_i64;
         let one = |_| {
             id = id.wrapping_add(unzigzag(self.number()?));
             at_ms = at_ms.wrapping_add(unzigzag(self.number()?));

@@ -70,7 +70,9 @@ impl Record<'_> {
                 put(out, zigzag(node.0));
                 put_epoch(out, *epoch);
                 put(out, pieces.len() as u64);
-                pieces.iter().for_each(|piece| put_piece(out, piece));
+                for piece in pieces {
+                    put_piece(out, piece);
+                }
             }
             Record::Ended { node, epoch } => {
                 put(out, zigzag(node.0));
@@ -114,7 +116,9 @@ fn put_frame(out: &mut Vec<u8>, frame: &Frame<'_>) {
     let flags = flags.iter().filter(|(is_set, _)| *is_set).fold(0, |all, (_, flag)| all | flag);
     out.push(window(head.window) | flags);
     put_numbers(out, [zigzag(node.0), zigzag(at.0), head.seq, head.predecessor]);
-    origin.iter().for_each(|origin| put_origin(out, origin));
+    for origin in origin {
+        put_origin(out, origin);
+    }
     put_bytes(out, groups);
     put_bytes(out, cells);
 }
@@ -168,9 +172,13 @@ fn put_origin(out: &mut Vec<u8>, Origin { epoch, totals, admitted }: &Origin) {
 fn put_piece(out: &mut Vec<u8>, Piece { range, totals, tally, below, above }: &Piece) {
     put_range(out, *range);
     out.push(u8::from(totals.is_some()));
-    totals.iter().for_each(|totals| put_numbers(out, [totals.before, totals.after]));
+    for totals in totals {
+        put_numbers(out, [totals.before, totals.after]);
+    }
     put_numbers(out, [code(*below), code(*above), tally.stored, tally.dropped().count() as u64]);
-    tally.dropped().for_each(|(cause, samples)| put_numbers(out, [code(Some(cause)), samples]));
+    for (cause, samples) in tally.dropped() {
+        put_numbers(out, [code(Some(cause)), samples]);
+    }
 }
 
 /// 0 for none. The order of declaration is part of the format.
@@ -189,7 +197,9 @@ fn put_range(out: &mut Vec<u8>, range: SeqRange) {
 
 fn put_indices(out: &mut Vec<u8>, indices: &[u32]) {
     put(out, indices.len() as u64);
-    indices.iter().for_each(|index| put(out, u64::from(*index)));
+    for index in indices {
+        put(out, u64::from(*index));
+    }
 }
 
 pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
@@ -198,7 +208,9 @@ pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
 }
 
 pub(crate) fn put_numbers<const N: usize>(out: &mut Vec<u8>, numbers: [u64; N]) {
-    numbers.into_iter().for_each(|number| put(out, number));
+    for number in numbers {
+        put(out, number);
+    }
 }
 
 fn group_byte(Group { window: of, class }: Group) -> u8 {

@@ -19,7 +19,8 @@ const TIME: &str = "%b %-d %H:%M:%S";
 
 pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
     let search = &Search::new(&state.list().filter);
-    let (rows, marks) = (state.alert_rows(search), canvas.theme.marks);
+    let rows = state.alert_rows(search);
+    let marks = canvas.theme.marks;
     let all = state.alert_rows(&Search::new(""));
     let summary =
         if search.words().is_empty() { counts(&all) } else { table::summary(state, rows.len(), all.len()) };
@@ -27,10 +28,12 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
         let inner = canvas.panel(area, "Alerts", &summary);
         return canvas.message(inner, &why_empty(state, all.len()));
     }
+
     let height = u16::try_from(all.len() + 3).unwrap_or(u16::MAX).clamp(area.height / 3, area.height * 3 / 5);
     let [top, bottom] = Layout::vertical([Constraint::Length(height), Constraint::Fill(1)]).areas(area);
     let inner = canvas.panel(top, "Alerts", &summary);
     let selected = state.list().index(&rows, |alert| alert.id.clone());
+
     let columns = [
         left("STATE", 14),
         left("SEVERITY", 10),
@@ -39,6 +42,7 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
         right("SINCE", 6),
         left("SUMMARY", 0),
     ];
+
     table::draw(canvas, inner, columns, Rows { rows: &rows, selected, search }, |alert| {
         let is_muted = alert.state == Some(AlertState::Firing) && state.is_silenced(alert);
         let cells = [
@@ -51,6 +55,7 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
         ];
         if alert.resolved.is_some() { cells.map(|cell| dim(cell.paint(false))) } else { cells }
     });
+
     let omitted = if state.shown().has_more_alerts { "; older alerts are not loaded" } else { "" };
     canvas.footnote(top, &format!("{} of {}{omitted}", selected + 1, rows.len()));
     canvas.page(bottom, "Alert", &detail(state, canvas.theme), 0);
@@ -58,13 +63,16 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
 
 /// Unresolved alerts, and those that resolved recently.
 pub(crate) fn draw_panel(canvas: &mut Canvas, panel: Rect, state: &State) {
-    let (mut rows, theme) = (state.alert_rows(&Search::new("")), canvas.theme);
+    let mut rows = state.alert_rows(&Search::new(""));
+    let theme = canvas.theme;
     let recently = state.time().before(crate::command::top::metric::WINDOW);
     rows.retain(|alert| alert.resolved.is_none_or(|resolved| resolved >= recently));
+
     let area = canvas.panel(panel, "Alerts", &counts(&rows));
     if rows.is_empty() {
         return canvas.message(area, &why_empty(state, 0));
     }
+
     let has_room = rows.len() * 2 <= area.height.into();
     let mut lines = Vec::new();
     for alert in rows.iter().take(area.height.into()) {
@@ -77,8 +85,11 @@ pub(crate) fn draw_panel(canvas: &mut Canvas, panel: Rect, state: &State) {
         let line = label.then(bold(format!(" {} ", alert.name))).with(Style::Plain, alert.subject());
         let silenced = if state.is_silenced(alert) { ", silenced" } else { "" };
         lines.push(line.then(dim(format!(" {age}{silenced}"))));
-        lines.extend(has_room.then(|| dim(format!("  {}", notes(alert)))));
+        if has_room {
+            lines.push(dim(format!("  {}", notes(alert))));
+        }
     }
+
     canvas.rows(area, &lines);
     if rows.len() > area.height.into() {
         canvas.footnote(panel, &format!("{} more in view 5", rows.len() - usize::from(area.height)));
@@ -93,8 +104,10 @@ pub(crate) fn detail(state: &State, theme: &Theme) -> Vec<Text> {
         bold(format!("{}  ", alert.name)).then(alert_state(alert, theme.marks)).with(Style::Plain, "  ");
     let mut lines = vec![heading.then(severity(alert, theme.marks)).then(dim(format!("  {}", alert.id)))];
     lines.extend(cause::details(state, alert));
+
     let mut add = |name: &str, text: &str| lines.push(field(&format!("{name} ")).with(Style::Plain, text));
     add("summary", alert.summary());
+
     for (name, text) in &alert.annotations {
         let is_for_notifier = ["recheck_seconds", "reason_code", "explains", "finding_group", "symptom"]
             .iter()
@@ -103,19 +116,23 @@ pub(crate) fn detail(state: &State, theme: &Theme) -> Vec<Text> {
             add(name, text);
         }
     }
+
     // Only the latest value is kept, and it says nothing about the past.
     if let Some(fetched) = fetched.filter(|_| state.at.is_none()) {
         add("value", &value(fetched));
     }
+
     let mut labels = alert.labels.clone();
     labels.retain(|name, _| name != "alertname" && name != "severity");
     add("labels", &label_list(&labels));
     alert.changed().inspect(|since| add("since", &theme.time(*since, TIME)));
+
     let Some(fetched) = fetched else { return lines };
     let has_happened = |at: Option<Stamp>| state.at.is_none() || at <= state.at;
     for (index, change) in fetched.history.iter().filter(|change| has_happened(change.at)).enumerate() {
         add(if index == 0 { "history" } else { "" }, &history_line(change, theme));
     }
+
     if let Some(snapshot) = fetched.evidence.iter().rfind(|snapshot| has_happened(snapshot.timestamp)) {
         lines.push(Text::new());
         lines.extend(evidence(snapshot));

@@ -60,7 +60,9 @@ impl<'a> Canvas<'a> {
 
     /// Writes one text per row.
     pub(crate) fn rows(&mut self, area: Rect, texts: &[Text]) {
-        area.rows().zip(texts).for_each(|(row, text)| self.put(row, text));
+        for (row, text) in area.rows().zip(texts) {
+            self.put(row, text);
+        }
     }
 
     /// Writes wrapped texts from line `scroll` on, and returns the scroll position used and the lines below.
@@ -68,7 +70,9 @@ impl<'a> Canvas<'a> {
         let lines: Vec<Line> = texts.iter().flat_map(|text| self.wrap(text, area.width, 12)).collect();
         let hidden = lines.len().saturating_sub(area.height.into());
         let scroll = scroll.min(hidden);
-        area.rows().zip(&lines[scroll..]).for_each(|(row, line)| self.put_line(row, line));
+        for (row, line) in area.rows().zip(&lines[scroll..]) {
+            self.put_line(row, line);
+        }
         (scroll, hidden - scroll)
     }
 
@@ -151,7 +155,9 @@ impl<'a> Canvas<'a> {
     /// Highlights each match in a row.
     pub(crate) fn highlight_matches(&mut self, row: Rect, regex: &Regex) {
         // The text, and each cell with its offset in it. The cell after a wide character is padding.
-        let (mut text, mut cells, mut next_x) = (String::new(), Vec::new(), row.x);
+        let mut text = String::new();
+        let mut cells = Vec::new();
+        let mut next_x = row.x;
         for at in row.positions() {
             if at.x >= next_x {
                 let symbol = self.buffer[at].symbol();
@@ -160,6 +166,7 @@ impl<'a> Canvas<'a> {
                 next_x = at.x + symbol.width() as u16;
             }
         }
+
         let style = self.color(Color::Yellow).add_modifier(Modifier::REVERSED).remove_modifier(Modifier::DIM);
         for found in regex.find_iter(text.trim_end()) {
             for (_, at) in cells.iter().filter(|(offset, _)| found.range().contains(offset)) {
@@ -171,11 +178,16 @@ impl<'a> Canvas<'a> {
     /// Breaks a text at spaces, or inside a word that is longer than a line. Later lines are indented.
     pub(crate) fn wrap(&self, text: &Text, width: u16, indent: usize) -> Vec<Line<'static>> {
         let line = self.line(text);
-        let (width, indent) = (usize::from(width), indent.min(usize::from(width) / 2));
+        let width = usize::from(width);
+        let indent = indent.min(width / 2);
+
         if line.width() <= width {
             return vec![line];
         }
-        let (mut lines, mut current, mut used) = (Vec::new(), Line::default(), 0);
+
+        let mut lines = Vec::new();
+        let mut current = Line::default();
+        let mut used = 0;
         for span in &line.spans {
             for word in span.content.split_inclusive(' ') {
                 let length = word.trim_end().width();
@@ -193,6 +205,7 @@ impl<'a> Canvas<'a> {
                 }
             }
         }
+
         lines.push(current);
         lines
     }

@@ -20,11 +20,13 @@ const PREVIEW_CANDIDATES_MAX: usize = 2;
 /// Draws the cause of the most severe alert at the top of `area`, and returns the area below it.
 pub(crate) fn draw_headline(canvas: &mut Canvas, area: Rect, state: &State) -> Rect {
     let Some(alert) = state.cause_alert() else { return area };
-    let (ranking, error) = (state.ranking_of(alert), request_error(state, alert));
+    let ranking = state.ranking_of(alert);
+    let error = request_error(state, alert);
     let mut name = clip(&alert.name, NAME_CHARS_MAX, canvas.theme);
     if alert.subject() != "-" {
         name += &format!(" on {}", clip(alert.subject(), NAME_CHARS_MAX, canvas.theme));
     }
+
     let text = match ranking.map(CauseRanking::cause) {
         Some(Some(cause)) => {
             Text::new().with(Style::Bad, format!("Probable cause of {name}: ")).then(bold(&cause.text))
@@ -33,9 +35,11 @@ pub(crate) fn draw_headline(canvas: &mut Canvas, area: Rect, state: &State) -> R
         None if error.is_some() => dim(format!("The cause of {name} is unknown")),
         None => return area,
     };
+
     let warning = error.or(ranking.and_then(|ranking| ranking.warnings.first()).map(String::as_str));
     let warning = warning.map(|warning| Text::new().with(Style::Warn, format!("warning: {warning}")));
-    let (inner, mut lines) = (area.inner(Margin::new(1, 0)), Vec::new());
+    let inner = area.inner(Margin::new(1, 0));
+    let mut lines = Vec::new();
     for (text, rows_max) in [(&text, HEADLINE_ROWS_MAX)].into_iter().chain(warning.iter().map(|it| (it, 1))) {
         let mut rows = canvas.wrap(text, inner.width, 0);
         // The last row takes the rest, so that it ends with an ellipsis.
@@ -45,7 +49,11 @@ pub(crate) fn draw_headline(canvas: &mut Canvas, area: Rect, state: &State) -> R
         }
         lines.extend(rows);
     }
-    inner.rows().zip(&lines).for_each(|(row, line)| canvas.put_line(row, line));
+
+    for (row, line) in inner.rows().zip(&lines) {
+        canvas.put_line(row, line);
+    }
+
     let height = area.height.min(lines.len() as u16);
     Rect { y: area.y + height, height: area.height - height, ..area }
 }
@@ -70,6 +78,7 @@ fn ranking_lines(ranking: &CauseRanking, is_page: bool) -> Vec<Text> {
         let labelled = |(index, text): (usize, Text)| field(if index == 0 { name } else { "" }).then(text);
         lines.extend(texts.into_iter().enumerate().map(labelled));
     };
+
     let unless_empty = |text: &str| Vec::from_iter((!text.is_empty()).then(|| Text::plain(text)));
     let others = |limit: usize| ranking.others().iter().take(limit).map(scored).collect::<Vec<Text>>();
     if let Some(cause) = ranking.cause() {
@@ -80,10 +89,12 @@ fn ranking_lines(ranking: &CauseRanking, is_page: bool) -> Vec<Text> {
         add("cause", vec![Text::plain("none is convincing")]);
         add("too weak", others(if is_page { usize::MAX } else { 0 }));
     }
+
     if is_page {
         add("response", unless_empty(&ranking.response_body));
         add("errors", ranking.errors.iter().map(error_summary).collect());
     }
+
     let warnings = ranking.warnings.iter().take(if is_page { usize::MAX } else { 1 });
     add("warning", warnings.map(|warning| Text::new().with(Style::Warn, warning)).collect());
     lines

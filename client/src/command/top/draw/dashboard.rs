@@ -33,17 +33,20 @@ enum Line<'a> {
 pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
     let area = cause::draw_headline(canvas, area, state);
     let metrics_height = u16::try_from(state.options.metrics.len() + 2).unwrap_or(u16::MAX);
+
     // The chart may take rows from the logs and alerts, as long as those keep six lines.
     let with_chart =
         metrics_height.saturating_add(metrics::CHART_HEIGHT_MIN + 1).min(area.height.saturating_sub(8));
     let top_height =
         metrics_height.max(with_chart).max(area.height / 3 * 2).min(area.height.saturating_sub(4));
     let [top, bottom] = Layout::vertical([Constraint::Length(top_height), Constraint::Fill(1)]).areas(area);
+
     let halves = Layout::horizontal([
         Constraint::Percentage(if area.width < 100 { 51 } else { 56 }),
         Constraint::Fill(1),
     ]);
-    let ([metrics, tree], [logs, alerts]) = (halves.areas(top), halves.areas(bottom));
+    let [metrics, tree] = halves.areas(top);
+    let [logs, alerts] = halves.areas(bottom);
     metrics::draw(canvas, metrics, state);
     draw_tree(canvas, tree, state);
     logs::draw_panel(canvas, logs, state);
@@ -51,7 +54,8 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
 }
 
 fn draw_tree(canvas: &mut Canvas, panel: Rect, state: &State) {
-    let (theme, nodes) = (canvas.theme, state.tree_nodes());
+    let theme = canvas.theme;
+    let nodes = state.tree_nodes();
     let note =
         if state.list().filter.is_empty() { String::new() } else { nodes::summary(state, nodes.len()) };
     let mut area = canvas.panel(panel, "Cluster", &note);
@@ -61,9 +65,11 @@ fn draw_tree(canvas: &mut Canvas, panel: Rect, state: &State) {
         canvas.put(last, &services);
         area.height -= 1;
     }
+
     if nodes.is_empty() {
         return canvas.message(area, &nodes::why_empty(state));
     }
+
     let firing = state.firing();
     let lines = tree(state, &firing, &nodes, theme);
     let (columns, name_width) = fit(&lines, &nodes, &firing, area.width);
@@ -72,6 +78,7 @@ fn draw_tree(canvas: &mut Canvas, panel: Rect, state: &State) {
         width: columns[index].2,
         ..row
     };
+
     let is_current =
         |line: &Line| matches!(line, Line::Node(_, node) if Some(&node.name) == state.node.as_ref());
     let first = first_visible(
@@ -79,14 +86,15 @@ fn draw_tree(canvas: &mut Canvas, panel: Rect, state: &State) {
         lines.len(),
         area.height.saturating_sub(1),
     );
+
     let mut rows = area.rows();
     if let Some(row) = rows.next() {
         canvas.put(row, &dim("NODE"));
-        columns
-            .iter()
-            .enumerate()
-            .for_each(|(index, (_, name, _))| canvas.put_right(cell(row, index), &dim(name)));
+        for (index, (_, name, _)) in columns.iter().enumerate() {
+            canvas.put_right(cell(row, index), &dim(name));
+        }
     }
+
     for (row, line) in rows.zip(&lines[first..]) {
         match line {
             Line::Heading(text) => canvas.put(row, text),
@@ -101,6 +109,7 @@ fn draw_tree(canvas: &mut Canvas, panel: Rect, state: &State) {
                         .with(Style::Plain, name)
                         .with(style, word),
                 );
+
                 for (index, (metric, ..)) in columns.iter().enumerate() {
                     canvas.put_right(cell(row, index), &nodes::column(state, *metric, node));
                 }
@@ -110,6 +119,7 @@ fn draw_tree(canvas: &mut Canvas, panel: Rect, state: &State) {
             canvas.select(row);
         }
     }
+
     let below = lines.len().saturating_sub(first + usize::from(area.height.saturating_sub(1)));
     if first + below > 0 {
         let parts = [(first, "above"), (below, "below")].into_iter().filter(|(count, _)| *count > 0);
@@ -147,6 +157,7 @@ fn tree<'a>(state: &State, firing: &Firing, nodes: &[&'a Node], theme: &Theme) -
         lines.extend(
             cluster.into_iter().flat_map(|cluster| headings(cluster, firing, theme)).map(Line::Heading),
         );
+
         let zones: Vec<_> = members.chunk_by(|a, b| a.zone == b.zone).collect();
         let has_zones = members.iter().any(|node| node.zone.is_some());
         for (index, zone) in zones.iter().enumerate() {
@@ -167,7 +178,8 @@ fn tree<'a>(state: &State, firing: &Firing, nodes: &[&'a Node], theme: &Theme) -
 
 fn headings(cluster: &ClusterHealth, firing: &Firing, theme: &Theme) -> Vec<Text> {
     let condition = firing.cluster(cluster);
-    let (style, trunk) = (condition.style(), || dim(theme.pick("│ ", "| ")));
+    let style = condition.style();
+    let trunk = || dim(theme.pick("│ ", "| "));
     let name = Text::new().with(style, theme.marks.of(style)).then(bold(format!(" {} ", cluster.cluster)));
     let up = format!(", {}/{} up", cluster.healthy_nodes, cluster.total_nodes);
     let mut lines = vec![name.with(style, condition.word()).with(Style::Plain, up)];
@@ -177,6 +189,7 @@ fn headings(cluster: &ClusterHealth, firing: &Firing, theme: &Theme) -> Vec<Text
                 .then(dim(format!("{} ", service.name)))
                 .then(super::header::tally(service.status, service.quorum.as_ref())),
         );
+
         let leader = (!service.leader.is_empty()).then(|| format!("leader {}", service.leader));
         let facts: Vec<String> = leader
             .into_iter()
@@ -186,11 +199,13 @@ fn headings(cluster: &ClusterHealth, firing: &Firing, theme: &Theme) -> Vec<Text
         lines.push(trunk().then(dim(format!("  {}", facts.join(", ")))));
         lines.extend(service.reasons.first().map(|reason| trunk().with(Style::Warn, format!("  {reason}"))));
     }
+
     if cluster.quorum_status != QuorumStatus::NotApplicable && cluster.has_own_count() {
         lines.push(trunk().then(dim("quorum ")).then(quorum(cluster)));
         lines
             .extend(cluster.basis.iter().map(|basis| trunk().then(dim(format!("  {}", basis_words(basis))))));
     }
+
     lines.extend(cluster.mass_loss.iter().map(|loss| trunk().with(Style::Bad, loss)));
     lines.extend(
         cluster.sides.iter().map(|one| trunk().with(Style::Bad, "partition ").then(side(one, theme.marks))),

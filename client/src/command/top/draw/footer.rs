@@ -9,18 +9,22 @@ use crate::text::{Style, Text};
 use ratatui::layout::{Margin, Rect};
 
 pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
-    let (row, theme) = (area.inner(Margin::new(1, 0)), canvas.theme);
+    let row = area.inner(Margin::new(1, 0));
+    let theme = canvas.theme;
     if let Some(notice) = &state.ui.notice {
         let style = if notice.is_error { Style::Bad } else { Style::Good };
         return canvas.put(row, &theme.status(style, &notice.text));
     }
+
     if let Some(prompt) = &state.ui.prompt {
         return draw_prompt(canvas, row, prompt, state.view);
     }
-    let (runtime, refresh) =
-        (short(state.now.boot.since(state.started)), state.options.refresh.as_secs_f64());
+
+    let runtime = short(state.now.boot.since(state.started));
+    let refresh = state.options.refresh.as_secs_f64();
     let times = dim(format!("Runtime: {runtime}  Refresh: {refresh}s"));
     canvas.put_right(row, &times);
+
     let hint = |(key, action): (&str, &str)| bold(key).then(dim(format!(" {action}  ")));
     let last = hint(("?", "help")).then(hint(("q", "quit")));
     let room = usize::from(row.width).saturating_sub(times.width() + last.width());
@@ -30,6 +34,7 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
             line = line.then(hint);
         }
     }
+
     canvas.put(row, &line.then(last));
 }
 
@@ -62,6 +67,7 @@ fn keys(state: &State, theme: &Theme) -> Vec<(&'static str, &'static str)> {
             ];
         }
     };
+
     [own, vec![("/", "search"), ("[ ]", "time"), ("Tab", "view"), ("R", "refresh")]].concat()
 }
 
@@ -75,7 +81,9 @@ fn draw_prompt(canvas: &mut Canvas, row: Rect, prompt: &Prompt, view: View) {
             format!("{verb} {}? Message (optional): ", clip(title, usize::from(row.width) / 3, canvas.theme))
         }
     };
-    let (label, help) = (bold(label), dim("Enter confirms, Esc cancels"));
+    let label = bold(label);
+    let help = dim("Enter confirms, Esc cancels");
+
     // The end of a long text stays visible.
     let room = usize::from(row.width).saturating_sub(label.width() + 1);
     let mut tails = prompt.text.char_indices().map(|(start, _)| Text::plain(&prompt.text[start..]));
@@ -83,6 +91,7 @@ fn draw_prompt(canvas: &mut Canvas, row: Rect, prompt: &Prompt, view: View) {
     if line.width() + help.width() + 2 < row.width.into() {
         canvas.put_right(row, &help);
     }
+
     canvas.put(row, &line);
     canvas.select(Rect { x: row.x + (line.width() as u16).min(row.width - 1), width: 1, ..row });
 }

@@ -23,16 +23,19 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
     let gap = || dim(if area.width < 100 { "  " } else { theme.pick("  │  ", "  |  ") });
     let clock = Text::plain(theme.time(state.at.unwrap_or(state.clock()), DATE_TIME));
     canvas.put_right(first, &clock);
+
     let name = bold("Quorate").then(dim(concat!(" ", env!("CARGO_PKG_VERSION")))).then(gap());
     let nodes = format!(" ({})", count(state.shown().nodes.len() as u64, "node"));
     let rest = Text::plain(if state.shown().is_loaded { &nodes } else { "" })
         .then(gap())
         .then(dim("View: "))
         .then(bold(state.view.name()));
+
     // A long node name gives way to the rest of the line.
     let room = usize::from(first.width).saturating_sub(name.width() + rest.width() + clock.width() + 1);
     let node = bold(clip(state.node.as_deref().unwrap_or("no node"), room, theme));
     canvas.put(first, &name.then(node).then(rest));
+
     // A field that does not fit is left out whole.
     let fields = status_fields(state, theme).into_iter().reduce(|line, field| {
         let fits = line.width() + gap().width() + field.width() <= second.width.into();
@@ -53,6 +56,7 @@ pub(crate) fn banners(state: &State, theme: &Theme) -> Vec<Text> {
             format!("NOT LIVE: {when}{}.  L returns to live, [ ] move", stored.unwrap_or_default()),
         )
     });
+
     let outage = state.outage().map(|cause| {
         let data = match state.link.last_message {
             Some(_) => format!("data is {} old", short(state.silence())),
@@ -63,11 +67,13 @@ pub(crate) fn banners(state: &State, theme: &Theme) -> Vec<Text> {
             format!("Service Unreachable: {data}, retrying {}: {cause}", state.options.address),
         )
     });
+
     let shards =
         Some(state.link.unreachable_shards.join(", ")).filter(|names| !names.is_empty()).map(|names| {
             Text::new()
                 .with(Style::Bad, format!("Shard Unreachable: {names}: clusters unknown, alerts incomplete"))
         });
+
     let uptime =
         state.link.uptime_warning.as_ref().filter(|_| state.view == View::Services && state.at.is_none());
     let uptime = uptime.map(|warning| Text::new().with(Style::Warn, warning));
@@ -110,12 +116,14 @@ fn status_fields(state: &State, theme: &Theme) -> [Text; 4] {
     let condition = worst.map(|cluster| state.firing().overall(cluster.status));
     let (style, word) = condition.map_or((Style::Unsure, "unknown"), |it| (it.style(), it.word()));
     let status = theme.status(style, &format!("Status: {}", word.to_uppercase()));
+
     // A cluster without voters must not hide another cluster's quorum.
     let weakest = clusters.iter().filter(|_| is_known).min_by_key(|cluster| {
         (cluster.quorum_status == QuorumStatus::NotApplicable, rank(cluster.quorum_status.style()))
     });
     let name =
         weakest.filter(|_| clusters.len() > 1).map(|it| format!(" ({})", clip(&it.cluster, 10, theme)));
+
     let quorum = weakest.map_or_else(|| Text::plain("unknown"), |cluster| quorum(cluster));
     let started = state.link.aggregator_started.filter(|started| is_known && *started <= state.time());
     let alerts =
@@ -151,6 +159,7 @@ fn tabs(canvas: &mut Canvas, row: Rect, state: &State) {
         }
         x = area.right();
     }
+
     let (style, mode) = match (state.at, state.outage()) {
         (Some(_), _) => (Style::Warn, "NOT LIVE"),
         (_, Some(_)) => (Style::Bad, "OFFLINE"),
@@ -166,7 +175,7 @@ pub(crate) fn clip(name: &str, length: usize, theme: &Theme) -> String {
     if count <= length {
         return name.to_owned();
     }
-    let (head, tail) =
-        (name.chars().take(length.saturating_sub(1) / 2), name.chars().skip(count - length / 2));
+    let head = name.chars().take(length.saturating_sub(1) / 2);
+    let tail = name.chars().skip(count - length / 2);
     head.chain(theme.pick("…", "~").chars()).chain(tail).collect()
 }

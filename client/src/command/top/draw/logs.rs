@@ -35,7 +35,8 @@ pub(crate) fn draw(canvas: &mut Canvas, panel: Rect, state: &State) -> usize {
 }
 
 pub(crate) fn draw_panel(canvas: &mut Canvas, panel: Rect, state: &State) {
-    let (area, rows) = (canvas.panel(panel, title(state), ""), state.log_rows());
+    let area = canvas.panel(panel, title(state), "");
+    let rows = state.log_rows();
     if rows.is_empty() {
         return canvas.message(area, &why_empty(state));
     }
@@ -81,6 +82,7 @@ fn why_empty(state: &State) -> String {
     } else {
         format!("the last {range}")
     };
+
     match &state.lines.error {
         _ if state.outage().is_some() => "No data while the aggregator is unreachable".to_owned(),
         Some(error) => error.clone(),
@@ -97,16 +99,20 @@ fn why_empty(state: &State) -> String {
 
 /// Fills the area with the entries before `end`, and with later ones if those run out. Returns how many it shows.
 fn entries(canvas: &mut Canvas, area: Rect, state: &State, rows: &[Row], end: usize) -> usize {
-    let (height, is_panel) = (usize::from(area.height), state.view != View::Logs);
+    let height = usize::from(area.height);
+    let is_panel = state.view != View::Logs;
     let rows_max = if is_panel { PANEL_ENTRY_ROWS_MAX } else { height };
     let wrapped = |index: usize| wrap(canvas, rows, index, area.width, rows_max);
-    let (mut lines, mut first, mut shown) = (Vec::new(), end, 0);
+    let mut lines = Vec::new();
+    let mut first = end;
+    let mut shown = 0;
     while first > 0 && lines.len() < height {
         first -= 1;
         let room = if is_panel { height - lines.len() } else { usize::MAX };
         lines.splice(..0, wrapped(first).into_iter().take(room));
         shown += usize::from(lines.len() <= height);
     }
+
     // In the view, the top entry may lose its beginning, as in a pager.
     lines.drain(..lines.len().saturating_sub(height));
     for index in end..rows.len() {
@@ -116,6 +122,7 @@ fn entries(canvas: &mut Canvas, area: Rect, state: &State, rows: &[Row], end: us
         lines.extend(wrapped(index));
         shown += 1;
     }
+
     for (row, line) in area.rows().zip(&lines) {
         canvas.put_line(row, line);
         state.lines.highlighter.as_ref().inspect(|regex| canvas.highlight_matches(row, regex));
@@ -125,9 +132,12 @@ fn entries(canvas: &mut Canvas, area: Rect, state: &State, rows: &[Row], end: us
 
 /// `[hh:mm:ss.mmm] [LEVEL] node service text`, after the date if it differs from the previous entry's.
 fn wrap(canvas: &Canvas, all: &[Row], index: usize, width: u16, rows_max: usize) -> Vec<Line<'static>> {
-    let (((at, _), entry), theme) = (all[index], canvas.theme);
-    let ((style, level), indent) = (level_label(entry.level), if width < WIDE { 2 } else { INDENT });
+    let ((at, _), entry) = all[index];
+    let theme = canvas.theme;
+    let (style, level) = level_label(entry.level);
+    let indent = if width < WIDE { 2 } else { INDENT };
     let text_style = if entry.level >= Level::Warn && entry.source.is_empty() { style } else { Style::Plain };
+
     let source = if entry.source.is_empty() { Text::new() } else { bold(format!("{} ", entry.source)) };
     let mut start = dim(theme.time(*at, "[%H:%M:%S%.3f] ")).with(style, format!("[{level}] ")).then(source);
     let mut lines = Vec::new();
@@ -135,10 +145,14 @@ fn wrap(canvas: &Canvas, all: &[Row], index: usize, width: u16, rows_max: usize)
         let text = std::mem::replace(&mut start, Text::plain(" ".repeat(indent))).with(text_style, row);
         lines.extend(canvas.wrap(&text, width, indent));
     }
+
     if lines.len() > rows_max {
         lines.truncate(rows_max);
-        lines.last_mut().into_iter().for_each(|last| last.push_span(theme.pick("…", "~")));
+        if let Some(last) = lines.last_mut() {
+            last.push_span(theme.pick("…", "~"));
+        }
     }
+
     let day = |at| theme.time(at, "%a %Y-%m-%d");
     if index > 0 && day(all[index - 1].0.0) != day(*at) {
         lines.splice(..0, canvas.wrap(&dim(format!("-- {} --", day(*at))), width, 0));

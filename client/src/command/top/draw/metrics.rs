@@ -28,9 +28,11 @@ pub(crate) fn draw(canvas: &mut Canvas, panel: Rect, state: &State) {
     if state.node.is_none() {
         return canvas.message(area, "No node to show");
     }
+
     let metrics = &state.options.metrics;
     let longest = metrics.iter().map(|metric| Text::plain(metric.label()).width()).max().unwrap_or(0);
     let name_width = longest.min(usize::from(area.width / 3)) as u16;
+
     let cells = Layout::horizontal(
         [name_width, VALUE_WIDTH, 5].map(Constraint::Length).into_iter().chain([Constraint::Fill(1)]),
     );
@@ -47,6 +49,7 @@ pub(crate) fn draw(canvas: &mut Canvas, panel: Rect, state: &State) {
         canvas.put(trend, &signs);
         canvas.put(history, &history_cell(state, row, history.width, canvas.theme));
     }
+
     if below >= CHART_HEIGHT_MIN {
         let height = if below > CHART_HEIGHT_MIN { below - 1 } else { below };
         draw_chart(canvas, Rect { y: area.bottom() - height, height, ..area }, state);
@@ -62,18 +65,21 @@ pub(crate) fn chart_lines(points: &[(Stamp, f64)], frame: chart::Frame, theme: &
 
 /// The current value, and its trend arrow and threshold mark.
 fn reading(state: &State, row: usize, theme: &Theme) -> (Text, Text) {
-    let (metric, history) = (&state.options.metrics[row], &state.histories[row]);
+    let metric = &state.options.metrics[row];
+    let history = &state.histories[row];
     let is_fresh = history
         .until
         .is_some_and(|until| age(state.time(), until) <= state.options.refresh + 2 * SILENCE_MAX);
     let is_current = is_fresh && !state.current_node().is_some_and(is_stopped);
     let Some(value) = history.value().filter(|_| is_current) else { return (dim("-"), Text::new()) };
+
     let arrow = match history.trend(&metric.unit) {
         Some(Trend::Down) => theme.pick("↓", "v"),
         Some(Trend::Flat) | None => theme.pick("→", "="),
         Some(Trend::Rising) => theme.pick("↗", "/"),
         Some(Trend::Up) => theme.pick("↑", "^"),
     };
+
     let style = metric.style(value);
     let mark = if matches!(style, Style::Warn | Style::Bad) { theme.marks.of(style) } else { "" };
     let number =
@@ -94,7 +100,8 @@ fn error(state: &State, row: usize) -> Option<&str> {
 }
 
 fn history_cell(state: &State, row: usize, width: u16, theme: &Theme) -> Text {
-    let (metric, points) = (&state.options.metrics[row], points(state, row));
+    let metric = &state.options.metrics[row];
+    let points = points(state, row);
     match error(state, row) {
         Some(error) => Text::new().with(Style::Bad, error.trim_start_matches("failed to query: ")),
         None if state.histories[row].until.is_none() && state.outage().is_some() => Text::new(),
@@ -111,6 +118,7 @@ fn history_cell(state: &State, row: usize, width: u16, theme: &Theme) -> Text {
 /// One bar per slice of the window, for its largest value. A slice without a value stays empty.
 fn sparkline(metric: &Metric, points: &[(Stamp, f64)], end: Stamp, width: u16, theme: &Theme) -> Text {
     let bars: Vec<char> = theme.pick("▁▂▃▄▅▆▇█", "_.-=*#").chars().collect();
+
     // Narrower slices than the step would look like gaps.
     let width = usize::from(width).clamp(1, (WINDOW.as_secs() / (STEP.as_secs() + 1)) as usize);
     let slice_ns = (WINDOW.as_nanos() as i64) / width as i64;
@@ -123,6 +131,7 @@ fn sparkline(metric: &Metric, points: &[(Stamp, f64)], end: Stamp, width: u16, t
             *slice = Some(slice.map_or(*value, |other| other.max(*value)));
         }
     }
+
     let values = || points.iter().map(|(_, value)| *value);
     let low = values().fold(if metric.unit == Unit::Total { f64::INFINITY } else { 0.0 }, f64::min);
     let high = values().fold(metric.threshold.unwrap_or(low), f64::max);
@@ -130,6 +139,7 @@ fn sparkline(metric: &Metric, points: &[(Stamp, f64)], end: Stamp, width: u16, t
         let share = if high > low { (value - low) / (high - low) } else { 0.0 };
         bars[((share * (bars.len() - 1) as f64).round() as usize).min(bars.len() - 1)]
     };
+
     let style = |slice: &Option<f64>| slice.map_or(Style::Plain, |value| metric.style(value));
     slices.chunk_by(|a, b| style(a) == style(b)).fold(Text::new(), |text, run| {
         text.with(style(&run[0]), run.iter().map(|slice| slice.map_or(' ', bar)).collect::<String>())
@@ -137,15 +147,20 @@ fn sparkline(metric: &Metric, points: &[(Stamp, f64)], end: Stamp, width: u16, t
 }
 
 fn draw_chart(canvas: &mut Canvas, area: Rect, state: &State) {
-    let (row, theme) = (state.ui.metric, canvas.theme);
-    let (metric, points) = (&state.options.metrics[row], points(state, row));
+    let row = state.ui.metric;
+    let theme = canvas.theme;
+    let metric = &state.options.metrics[row];
+    let points = points(state, row);
+
     if let Some(error) = error(state, row) {
         return canvas.message(area, error);
     }
+
     let Some(peak) = points.iter().map(|(_, value)| *value).reduce(f64::max) else {
         let text = format!("{}: {}", metric.label(), metric.hint);
         return canvas.message(area, if state.histories[row].until.is_some() { &text } else { "" });
     };
+
     let mean = points.iter().map(|(_, value)| value).sum::<f64>() / points.len() as f64;
     let threshold = metric.threshold.map(|high| format!(", threshold {}", metric.unit.format(high)));
     let facts = format!(
@@ -154,8 +169,11 @@ fn draw_chart(canvas: &mut Canvas, area: Rect, state: &State) {
         metric.unit.format(peak),
         threshold.unwrap_or_default()
     );
-    let (end, unicode) = (state.time(), theme.marks.unicode);
-    let (width, height) = (area.width.into(), usize::from(area.height - 3));
+
+    let end = state.time();
+    let unicode = theme.marks.unicode;
+    let width = area.width.into();
+    let height = usize::from(area.height - 3);
     let frame = chart::Frame { start: end.before(WINDOW), end, step: STEP, width, height, unicode };
     canvas.rows(
         area,

@@ -21,10 +21,12 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
     let needed = u16::try_from(state.shown().nodes.len() + 3).unwrap_or(u16::MAX);
     let table_height = needed.clamp(area.height / 3, area.height - (area.height / 4).max(7));
     let [top, bottom] = Layout::vertical([Constraint::Length(table_height), Constraint::Fill(1)]).areas(area);
+
     let Some(node) = nodes.get(selected) else {
         let inner = canvas.panel(area, "Nodes", &summary(state, 0));
         return canvas.message(inner, &why_empty(state));
     };
+
     let inner = canvas.panel(top, "Nodes", &summary(state, nodes.len()));
     draw_table(
         canvas,
@@ -32,6 +34,7 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
         state,
         Rows { rows: &nodes, selected, search: &Search::new(&state.list().filter) },
     );
+
     match (state.error(Slot::Columns(0)), state.at) {
         (Some(error), _) if state.outage().is_none() => canvas.footnote(top, error),
         (_, Some(_)) => {
@@ -39,6 +42,7 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
         }
         _ => canvas.footnote(top, &format!("{} of {}", selected + 1, nodes.len())),
     }
+
     let [one, all] = Layout::horizontal([Constraint::Percentage(42), Constraint::Fill(1)]).areas(bottom);
     canvas.page(one, &node.name, &node_lines(state, node, canvas), 0);
     let clusters = state.shown().clusters.get(&node.cluster).cloned().into_iter().collect();
@@ -75,7 +79,8 @@ pub(crate) fn column(state: &State, row: usize, node: &Node) -> Text {
 }
 
 fn draw_table(canvas: &mut Canvas, area: Rect, state: &State, rows: Rows<&Node>) {
-    let (theme, all) = (canvas.theme, || state.shown().nodes.values());
+    let theme = canvas.theme;
+    let all = || state.shown().nodes.values();
     let columns = [
         fitted("NODE", all().map(|node| node.name.as_str()), area.width / 3),
         left("STATUS", 12),
@@ -92,6 +97,7 @@ fn draw_table(canvas: &mut Canvas, area: Rect, state: &State, rows: Rows<&Node>)
         right("CHAN", 4),
         left("NOTES", 0).only_from(90),
     ];
+
     let firing = state.firing();
     table::draw(canvas, area, columns, rows, |node| {
         let (style, word) = node_status(node, &firing);
@@ -128,6 +134,7 @@ fn node_lines(state: &State, node: &Node, canvas: &Canvas) -> Vec<Text> {
         ("system", facts.map(|it| format!("{}, {}", it.os, it.kernel)).unwrap_or_default()),
     ];
     let fields = fields.into_iter().filter(|(_, text)| !text.is_empty());
+
     let (style, word) = node_status(node, &state.firing());
     let heading =
         canvas.theme.status(style, word).then(dim(since.filter(|_| word != "alerting").unwrap_or_default()));

@@ -10,14 +10,16 @@ use crate::text::Text;
 use ratatui::layout::Rect;
 
 pub(crate) fn draw(canvas: &mut Canvas, panel: Rect, state: &State) {
-    let (rows, total, is_live) =
-        (state.process_rows(), state.processes.as_ref().map(Vec::len), state.at.is_none());
+    let rows = state.process_rows();
+    let total = state.processes.as_ref().map(Vec::len);
+    let is_live = state.at.is_none();
     let what = if is_live { "Processes" } else { "Process groups" };
     let title = format!("{what} on {}", state.node.as_deref().unwrap_or("no node"));
     let area = canvas.panel(panel, &title, &table::summary(state, rows.len(), total.unwrap_or(0)));
     if let Some(reason) = why_none(state, rows.is_empty()) {
         return canvas.message(area, &reason);
     }
+
     let selected = state.list().index(&rows, |process| process_key(process));
     let columns = [
         right("PID", 7).only_if(is_live),
@@ -34,6 +36,7 @@ pub(crate) fn draw(canvas: &mut Canvas, panel: Rect, state: &State) {
             .only_if(is_live),
         left("NAME", 0),
     ];
+
     let known = |count: Option<u64>| Text::plain(count.map_or_else(|| "-".to_owned(), bytes));
     let search = &Search::new(&state.list().filter);
     table::draw(canvas, area, columns, Rows { rows: &rows, selected, search }, |process| {
@@ -51,6 +54,7 @@ pub(crate) fn draw(canvas: &mut Canvas, panel: Rect, state: &State) {
             Text::plain(&process.name),
         ]
     });
+
     let position = format!("{} of {}", selected + 1, rows.len());
     canvas.footnote(panel, if is_live { &position } else { "single processes are not stored, only groups" });
 }

@@ -18,7 +18,9 @@ use crate::view::Service;
 use ratatui::layout::{Constraint, Layout, Rect};
 
 pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
-    let (rows, theme, is_live) = (state.service_rows(), canvas.theme, state.at.is_none());
+    let rows = state.service_rows();
+    let theme = canvas.theme;
+    let is_live = state.at.is_none();
     let total = state.shown().services.as_ref().map(|all| all.len());
     let summary = table::summary(state, rows.len(), total.unwrap_or(0));
     if rows.is_empty() {
@@ -30,11 +32,13 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
         };
         return canvas.message(inner, &table::why_empty(state, slot, total, when_none));
     }
+
     let needed = u16::try_from(total.unwrap_or(0) + 3).unwrap_or(u16::MAX);
     let height = needed.clamp(area.height / 4, area.height * 3 / 5);
     let [top, bottom] = Layout::vertical([Constraint::Length(height), Constraint::Fill(1)]).areas(area);
     let inner = canvas.panel(top, "Services", &summary);
     let selected = state.list().index(&rows, |service| service.name.clone());
+
     let columns = [
         fitted("SERVICE", rows.iter().map(|service| service.name.as_str()), area.width / 4),
         left("STATUS", 10),
@@ -45,6 +49,7 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
         right("UP 30D", 8).only_from(100).only_if(is_live),
         left("REASON", 0),
     ];
+
     let search = &Search::new(&state.list().filter);
     table::draw(canvas, inner, columns, Rows { rows: &rows, selected, search }, |service| {
         let [day, week, month] = uptime_cells(state.uptimes.get(&service.name).unwrap_or(service));
@@ -59,6 +64,7 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
             Text::plain(cause_first(&service.reason)),
         ]
     });
+
     match state.error(Slot::Services).filter(|_| is_live && state.outage().is_none()) {
         Some(error) => canvas.footnote(top, &format!("NOT CURRENT: {error}")),
         None => {
@@ -67,6 +73,7 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
             canvas.footnote(top, &format!("{note}{} of {}", selected + 1, rows.len()));
         }
     }
+
     canvas.page(bottom, "Service", &page(state, theme, bottom), 0);
 }
 
@@ -78,23 +85,28 @@ pub(crate) fn page(state: &State, theme: &Theme, area: Rect) -> Vec<Text> {
     if let Some(error) = state.error(Slot::Service).filter(|_| state.outage().is_none()) {
         return [lines, vec![Text::new().with(Style::Bad, error)]].concat();
     }
+
     let Some(detail) = state.service.as_ref().filter(|detail| detail.service.name == service.name) else {
         return lines;
     };
+
     let width = usize::from(area.width.saturating_sub(4));
     let results = match state.at {
         Some(_) => vec![dim("Results by location and uptime are shown only when live.")],
         None if detail.results.is_empty() => Vec::new(),
         None => results(detail, Marks { width: Some(width), ..theme.marks }),
     };
+
     lines.extend(
         uptime_lines(&detail.service)
             .pop()
             .filter(|_| state.at.is_none())
             .map(|it| dim(format!("Uptime: {it}"))),
     );
+
     let height = usize::from(area.height).saturating_sub(results.len() + lines.len() + 7).clamp(3, 16);
-    let (end, unicode) = (state.time(), theme.marks.unicode);
+    let end = state.time();
+    let unicode = theme.marks.unicode;
     let frame = chart::Frame { start: end.before(RECENT), end, step: detail.step, width, height, unicode };
     let points: Vec<_> =
         detail.history.iter().map(|point| (point.timestamp, point.seconds * 1000.0)).collect();

@@ -72,6 +72,7 @@ pub(crate) fn draw<T, const N: usize>(
     if let Some(line) = lines.next() {
         draw_row(canvas, line, &columns, &columns.map(|column| dim(column.name)));
     }
+
     for (line, (index, row)) in lines.zip(rows.rows.iter().enumerate().skip(first)) {
         draw_row(canvas, line, &columns, &cells(row));
         if index == rows.selected {

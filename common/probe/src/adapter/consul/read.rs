@@ -87,6 +87,7 @@ impl ConsulReader {
         let Agent { config, debug_config, stats } =
             self.http.get(access, "/v1/agent/self", trace).await?.json(LOGIN)?;
         self.untested = CONSUL.accept(&config.version)?;
+
         let mut details = Details { autopilot: None, settings: debug_config };
         let mut view = View {
             version: config.version,
@@ -95,43 +96,52 @@ impl ConsulReader {
             ..View::default()
         }
         .with_details(&details);
+
         let Some(raft) = stats.raft else {
             view.problem = Some("it is a Consul client, not a server".into());
             return Ok(view);
         };
+
         view.term = raft.term.parse().unwrap_or_default();
         view.position = raft.applied_index.parse().ok();
         let earlier_log_end = raft.last_log_index.parse().ok().and_then(|index| self.log_ends.earlier(index));
+
         // Without a leader, the other requests would wait for one and log an error.
         let leader: String = self.http.get(access, "/v1/status/leader", trace).await?.json(LOGIN)?;
         if leader.is_empty() {
             view.problem = Some("it has no leader".into());
             return Ok(view);
         }
+
         let read = timeout(access.patience(), self.http.get(access, CONSISTENT_READ, trace)).await;
         let status = read.ok().transpose()?.map(|answer| answer.status);
         if let Some(status @ (400 | 404 | 405 | 410)) = status {
             return Err(unreadable(CONSISTENT_READ, format!("the request is unknown (HTTP {status})")));
         }
+
         if status != Some(200) {
             view.problem = Some("it completes no consistent read".into());
             return Ok(view);
         }
+
         let listed = self.http.get(access, "/v1/operator/raft/configuration?stale", trace).await?;
         let servers = listed.json::<Configuration>(LOGIN)?.servers.unwrap_or_default();
         view.members = servers.iter().map(peer).collect();
         view.leader = servers.into_iter().find(|server| server.leader).map(|server| server.id);
         view.side.clone_from(&view.leader);
+
         if view.leader.is_none() {
             view.problem = Some("its Raft configuration lacks the leader".into());
         }
         if !view.is_leader() {
             return Ok(view);
         }
+
         // A consistent read needs only the followers' heartbeats.
         if raft.commit_index.parse().ok() < earlier_log_end {
             view.problem = Some("commits hang: too few servers store the leader's entries".into());
         }
+
         let health = self.http.get(access, "/v1/operator/autopilot/health", trace).await?;
         details.autopilot = match health.status {
             // The status of an unhealthy cluster.
@@ -139,6 +149,7 @@ impl ConsulReader {
             500.. => None,
             _ => health.json(LOGIN)?,
         };
+
         Ok(view.with_details(&details))
     }
 }

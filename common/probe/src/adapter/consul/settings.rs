@@ -45,10 +45,12 @@ pub(super) fn apply(servers: &[(&Peer, Settings)], assessment: &mut Assessment) 
     else {
         return;
     };
+
     if leading.throttles_writes() {
         assessment.writes =
             Writes::Refused("the leader's request_limits allow less than one write a second".into());
     }
+
     for (peer, settings) in servers.iter().filter(|(peer, _)| peer.id != leader.id) {
         let fault = if settings.throttles_writes() {
             "its request_limits allow less than one write a second"
@@ -61,6 +63,7 @@ pub(super) fn apply(servers: &[(&Peer, Settings)], assessment: &mut Assessment) 
         };
         assessment.keep_leader(&format!("{} could end writes after an election: {fault}", peer.name));
     }
+
     let bootstrapping = || servers.iter().filter(|(_, settings)| settings.bootstrap == true);
     for (Peer { id, name, .. }, _) in bootstrapping() {
         if bootstrapping().count() > 1 {

@@ -173,6 +173,7 @@ impl Client {
         let request = Request::post(format!("{}{method}", self.base_url)).body(());
         let mut request = request.map_err(|error| FetchError::new(reason::CONFIG, error.to_string()))?;
         request.headers_mut().clone_from(&self.headers);
+
         let (trailers, body) = call(self.sender.clone(), request, frame(message), failure, &mut None).await?;
         let text = |name| trailers.get(name).and_then(|value| value.to_str().ok());
         match text("grpc-status").and_then(|code| code.parse().ok()) {

@@ -198,13 +198,16 @@ impl EtcdReader {
         {
             return Ok(Membership { read_at: now(), ..known });
         }
+
         let metrics = self.metrics(access, trace).await?;
         let quota_bytes = metrics.as_deref().and_then(quota_bytes);
+
         let unreachable = metrics.map(|text| {
             let active = active_peers(&text);
             let others = members.iter().map(|peer| &peer.id).filter(|id| **id != view.id);
             others.filter(|id| !active.contains(&id.as_str())).cloned().collect()
         });
+
         Ok(Membership {
             read_at: now(),
             term: view.term,

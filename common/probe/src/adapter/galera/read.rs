@@ -79,12 +79,15 @@ impl GaleraReader {
                 "it runs without Galera: check wsrep_on and wsrep_provider",
             ));
         }
+
         let release = variables.text("wsrep_provider_version").split('(').next().unwrap_or_default();
+
         // Some builds put the version of the wsrep API first.
         let release = release.strip_prefix("26.").or(release.strip_prefix("25.")).unwrap_or(release);
         self.untested = GALERA.accept(release)?;
         verify_value("SHOW", "wsrep_ready", variables.text("wsrep_ready"), &["ON", "OFF"])?;
         let started = now();
+
         // garbd cannot be read, so only a causal read shows that it was alive when a stop was asked for.
         let is_before_stop = access.wants_newer_than(std::mem::replace(&mut self.read_at, started));
         let mut patience = access.patience();
@@ -95,20 +98,25 @@ impl GaleraReader {
             tokio::time::sleep(keepalive_period).await;
             patience /= 2;
         }
+
         let is_ready = variables.view(details.state)?.problem.is_none();
         let is_replicating = is_ready && self.completes_causal_read(access, patience, trace).await?;
+
         if now().since(started) > STATUS_AGE_MAX {
             variables = Variables::read(&mut connection).await?;
             details = variables.details()?;
         }
+
         self.connection = Some(connection);
         details.doubts_arbitrators = !can_wait;
         let mut view = variables.view(details.state)?;
         let previous = std::mem::replace(&mut self.position, view.position);
         details.is_paused &= previous.is_none() || previous == view.position;
+
         if view.problem.is_some() {
             return Ok(view.with_details(&details));
         }
+
         if is_replicating {
             view.side = Some(view.members.iter().map(|peer| &*peer.id).collect::<Vec<_>>().join(","));
         } else if variables.is_on("wsrep_flow_control_requested") {
@@ -117,6 +125,7 @@ impl GaleraReader {
             // A blocked donor still votes.
             view.problem = Some("it completes no causal read: it lags, or waits for a silent member".into());
         }
+
         Ok(view.with_details(&details))
     }
 
@@ -246,12 +255,14 @@ impl Variables {
             "2" => State::Donor,
             _ => State::Joiner,
         };
+
         // A provider that has disconnected reports less.
         let weight =
             |name| if state == State::NonPrimary { self.number(name).or(Ok(1)) } else { self.number(name) };
         let modes = ["pc.ignore_sb", "pc.ignore_quorum", "pxc_maint_mode"]
             .into_iter()
             .filter(|name| self.is_on(name));
+
         // With TLS, a bare connection is logged as a failed handshake.
         let is_encrypted = self.is_on("socket.ssl") || self.is_on("socket.ssl_cert");
         let servers = self.addresses().map(|address| u32::from(!address.is_empty())).sum();
@@ -286,6 +297,7 @@ impl Variables {
             _ if !self.is_on("wsrep_ready") => Some("wsrep_ready is OFF"),
             _ => None,
         };
+
         let mut view = View {
             version: self.text("version").split('-').take(2).collect::<Vec<_>>().join("-"),
             id: own.map(|peer| peer.id).unwrap_or_default(),
@@ -293,6 +305,7 @@ impl Variables {
             problem: problem.map(str::to_owned),
             ..View::default()
         };
+
         // Their lists are partial or old, and would replace the last known membership.
         if !matches!(state, State::NonPrimary | State::Joiner) {
             view.cluster_id = self.text("wsrep_cluster_state_uuid").into();
@@ -311,10 +324,12 @@ impl Variables {
             );
             FetchError::new(reason::CONFIG, message)
         };
+
         // A server without an address would pass for garbd.
         if self.own_address() == Some("") || self.addresses().all(str::is_empty) {
             return Err(ambiguous());
         }
+
         let mut members = BTreeMap::new();
         for address in self.addresses().filter(|address| !address.is_empty()) {
             let peer = peer(address).ok_or_else(ambiguous)?;
@@ -322,6 +337,7 @@ impl Variables {
                 return Err(ambiguous());
             }
         }
+
         Ok(members.into_values().collect())
     }
 }

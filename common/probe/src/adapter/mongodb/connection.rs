@@ -40,12 +40,14 @@ impl Connection {
         if reply["ok"] == 1 {
             return serde_json::from_value(reply).map_err(|error| unreadable(command, error));
         }
+
         let (reason, fix) = match reply["codeName"].as_str().unwrap_or_default() {
             "Unauthorized" | "AuthenticationFailed" | "MechanismUnavailable" => (reason::AUTH, LOGIN),
             "CommandNotFound" => (reason::PROTOCOL, ""),
             "ShutdownInProgress" | "InterruptedAtShutdown" => (reason::NOT_READY, ""),
             _ => (reason::SERVER_ERROR, ""),
         };
+
         let text = excerpt(reply["errmsg"].as_str().unwrap_or_default().trim_end_matches('.').as_bytes());
         Err(FetchError::new(reason, format!("{command} failed ({text}){fix}")))
     }

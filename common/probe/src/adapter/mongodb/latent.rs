@@ -56,6 +56,7 @@ impl Latent {
         } else if status["connections"]["available"].as_i64().is_some_and(|count| count <= 0) {
             self.refusal = Some("it accepts no more clients: raise maxIncomingConnections");
         }
+
         let counts = ["replSetFreeze", "replSetStepDown"]
             .map(|command| status["metrics"]["commands"][command]["total"].as_u64().unwrap_or(0));
         if counts != self.freeze_counts {

@@ -132,6 +132,7 @@ impl MongodbReader {
             None => Connection(access.connect(None, trace).await?),
         };
         let connection = self.connection.insert(connection);
+
         // Unlike `hello`, every version knows this name.
         let hello: Hello = connection.run("isMaster", &[]).await?;
         if hello.set_name.is_none() && !hello.isreplicaset {
@@ -139,7 +140,9 @@ impl MongodbReader {
                 "it is a standalone server or mongos: point the check at the members of one replica set";
             return Err(FetchError::new(reason::CONFIG, message));
         }
+
         let mut view = View { id: hello.me, leader: hello.primary, ..View::default() };
+
         // An arbiter has no users, and neither has a member during its initial sync.
         if !hello.ismaster && !hello.secondary {
             view.problem = match hello.set_name {
@@ -149,10 +152,12 @@ impl MongodbReader {
             };
             return Ok(view.with_details(&Details::default()));
         }
+
         if self.version.is_empty() {
             self.version = log_in(connection, access).await?;
             self.untested = MONGODB.accept(&self.version)?;
         }
+
         view.version.clone_from(&self.version);
         view.side = hello.ismaster.then(|| view.id.clone());
         self.latent.refresh(connection, access).await?;
@@ -176,6 +181,7 @@ async fn read_replication(
 ) -> Result<View, FetchError> {
     let status: Status = connection.run("replSetGetStatus", &[]).await?;
     let ConfigReply { config } = connection.run("replSetGetConfig", &[]).await?;
+
     // The filter matches no operation, so the reply has only the lock.
     let operations: Value = connection.run("currentOp", &[("$ownOps", True), ("quorate", Number(1))]).await?;
     let oldest =
@@ -185,6 +191,7 @@ async fn read_replication(
         .into_iter()
         .partition(|member| member.health == 1 && member.last_heartbeat.is_none_or(|at| at >= oldest));
     let applied_ms = status.optimes.last_applied_wall_time;
+
     let mut details = Details {
         is_locked: operations["fsyncLock"] == true,
         has_sync_source: reached.iter().any(|member| member.name == status.sync_source_host),
@@ -194,6 +201,7 @@ async fn read_replication(
         is_partly_denied: latent.is_denied,
         primary: None,
     };
+
     if view.side.is_some() {
         details.primary = Some(Primary {
             write_concern: default_write_concern(connection, config.settings.get_last_error_defaults).await?,
@@ -203,6 +211,7 @@ async fn read_replication(
             states: reached.into_iter().map(|member| (member.name, member.state_str)).collect(),
         });
     }
+
     view.cluster_id = config.settings.replica_set_id;
     view.term = status.term.try_into().unwrap_or_default();
     view.position = Some(applied_ms / 1000);

@@ -140,6 +140,7 @@ impl Stream {
             |used: u64, more: u64, limit: i128| limit > 0 && i128::from(used.saturating_add(more)) > limit;
         let size = state.bytes.checked_div(state.messages).unwrap_or(MESSAGE_BYTES_MIN);
         let copies = size.saturating_mul(config.num_replicas as u64);
+
         // Version 2.9 compares only the payload, and drops old messages for the rest.
         let compared =
             if version.starts_with("2.9.") { size.saturating_sub(MESSAGE_BYTES_MIN) } else { size };

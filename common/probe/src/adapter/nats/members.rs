@@ -14,6 +14,7 @@ pub(super) fn derive(servers: &Servers<'_>, leader: Option<&str>, known: &[Peer]
             known.iter().filter(|peer| peer.votes > 0).map(|peer| &*peer.id).chain(responding).collect()
         }
     };
+
     let mut routes: BTreeMap<_, _> = servers.values().flat_map(|server| &server.routes).collect();
     let mut members = Vec::new();
     for id in ids {
@@ -29,10 +30,12 @@ pub(super) fn derive(servers: &Servers<'_>, leader: Option<&str>, known: &[Peer]
         if let Some(server) = server.filter(|server| server.size > 0) {
             peer.is_sole_holder = server.placements.iter().any(|placement| placement.holders.len() == 1);
         }
+
         let role = if leader == Some(id) { "leader" } else { "follower" };
         peer.role = format!("{role}{}", if peer.is_sole_holder { " with R1 streams" } else { "" });
         members.push(peer);
     }
+
     // A route may not name its other end. That is listed without a vote, so that it is read and names itself.
     let is_incomplete = servers.values().any(|server| server.size as usize > members.len())
         || members.iter().any(|peer| !servers.contains_key(&*peer.id));

@@ -164,10 +164,12 @@ fn describe(varz: &Varz, jsz: &Jsz) -> (View, Details) {
         refuses_clients: varz.max_connections != 0 && varz.connections >= varz.max_connections,
         ..Details::default()
     };
+
     // The clusters of a supercluster share one meta group.
     if varz.gateway.name.is_empty() {
         view.cluster_id.clone_from(&varz.cluster.name);
     }
+
     if let Some(meta) = &jsz.meta_cluster {
         details.size = meta.cluster_size;
         view.leader = (!meta.leader.is_empty()).then(|| peer_id(&meta.leader));
@@ -185,6 +187,7 @@ fn describe(varz: &Varz, jsz: &Jsz) -> (View, Details) {
         view.cluster_id = "standalone".into();
         view.leader = Some(view.id.clone());
     }
+
     view.side.clone_from(&view.leader);
     (view, details)
 }
@@ -216,22 +219,26 @@ fn place_streams(jsz: &Jsz, own_id: &str, varz: &Varz) -> Streams {
             detached.get_or_insert(name);
             continue;
         }
+
         let placement = placements.entry(holders.clone()).or_insert_with(|| Placement {
             holders,
             stream: name.clone(),
             ..Placement::default()
         });
+
         let leads = size == 1 || group.leader == varz.server_name;
         if let Some(limit) = stream.reached_limit(account, &varz.version) {
             let refusal = if leads { &mut placement.refusal } else { &mut placement.latent_refusal };
             refusal
                 .get_or_insert_with(|| format!("stream {name} is full: raise {limit}, or remove messages"));
         }
+
         if stream.config.sealed {
             placement.sealed.get_or_insert_with(|| name.clone());
         } else {
             placement.has_unsealed = true;
         }
+
         let has_leader = if leads {
             placement.leads_any = true;
             for replica in
@@ -247,6 +254,7 @@ fn place_streams(jsz: &Jsz, own_id: &str, varz: &Varz) -> Streams {
             placement.leaderless.get_or_insert(name);
         }
     }
+
     Streams { read_at: now(), placements: placements.into_values().collect(), detached }
 }
 

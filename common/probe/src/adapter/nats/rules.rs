@@ -12,12 +12,14 @@ pub(super) fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     let mut assessment = Assessment::majority(&Survey::new(survey.views, &members));
     let mut votes =
         Requirement::majority("votes of the meta group", members.iter().map(|peer| (&*peer.id, peer.votes)));
+
     // The group may expect servers that it has never heard of.
     let voters = members.iter().filter_map(|peer| servers.get(&*peer.id));
     votes.need = voters.map(|server| server.size / 2 + 1).fold(votes.need, u32::max);
     assessment.need = votes.need;
     assessment.requirements = vec![votes];
     assessment.notes.push("the Raft groups of consumers are not checked".into());
+
     let Some(leader) = leader_id.and_then(|id| servers.get(id)) else {
         // A follower may keep naming a leader that has resigned.
         assessment.leader =
@@ -31,6 +33,7 @@ pub(super) fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
         };
         return Ok(assessment);
     };
+
     for standing in &mut assessment.members {
         let Some(follower) = leader.followers.get(&standing.peer.id) else { continue };
         standing.lag = Some(follower.lag);
@@ -38,12 +41,15 @@ pub(super) fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
             standing.problem.get_or_insert_with(|| "it is not current with the meta leader".into());
         }
     }
+
     assess_streams(&mut assessment, &servers);
     assess_routes(&mut assessment, &servers);
     assess_limits(&mut assessment, &servers);
+
     for peer in &members {
         assess_holder(&mut assessment, peer, &servers, leader);
     }
+
     assess_losses(&mut assessment, &servers);
     Ok(assessment)
 }
@@ -53,6 +59,7 @@ fn assess_streams(assessment: &mut Assessment, servers: &Servers<'_>) {
     for placement in servers.values().flat_map(|server| &server.placements) {
         reports.entry(&placement.holders).or_default().push(placement);
     }
+
     for (holders, reports) in reports {
         let stream = &reports[0].stream;
         let what = format!("replicas of stream {stream}");
@@ -63,9 +70,11 @@ fn assess_streams(assessment: &mut Assessment, servers: &Servers<'_>) {
         {
             assessment.writes = Writes::Refused(format!("stream {leaderless} has no leader"));
         }
+
         for (id, stream) in working().flat_map(|report| &report.behind) {
             assessment.fail(id, format!("it is catching up on stream {stream}"));
         }
+
         assessment.requirements.push(replicas);
     }
 }
@@ -76,8 +85,10 @@ fn assess_losses(assessment: &mut Assessment, servers: &Servers<'_>) {
     if unlisted > 0 {
         assessment.notes.push(format!("{unlisted} streams that a server no longer has after its restart are not checked for loss: run `nats stream ls`"));
     }
+
     let reports =
         |name: &str| servers.values().filter(|server| server.lost_streams.contains_key(name)).count();
+
     let lost = servers.values().flat_map(|server| &server.lost_streams);
     let vanished = lost.filter(|(name, replicas)| reports(name) >= **replicas);
     let Some((name, &replicas)) = vanished.max_by_key(|(_, replicas)| **replicas) else { return };
@@ -96,6 +107,7 @@ fn assess_losses(assessment: &mut Assessment, servers: &Servers<'_>) {
 
 fn assess_limits(assessment: &mut Assessment, servers: &Servers<'_>) {
     let placements = || servers.values().flat_map(|server| &server.placements);
+
     // Sealing cannot be undone, so an archive beside other streams is no outage.
     if let Some(stream) = placements().find_map(|placement| placement.sealed.as_ref()) {
         let why = format!("stream {stream} is sealed, and accepts no messages");
@@ -105,9 +117,11 @@ fn assess_limits(assessment: &mut Assessment, servers: &Servers<'_>) {
             assessment.writes = Writes::Refused(why);
         }
     }
+
     if let Some(why) = placements().find_map(|placement| placement.refusal.clone()) {
         assessment.writes = Writes::Refused(why);
     }
+
     // A follower may win the election even if enough others remain.
     for (id, server) in servers {
         for placement in &server.placements {
@@ -117,6 +131,7 @@ fn assess_limits(assessment: &mut Assessment, servers: &Servers<'_>) {
             assessment.requirements.extend(others.map(|holder| Requirement::keep(holder, &why)));
         }
     }
+
     let open: Vec<&str> =
         servers.iter().filter(|(_, server)| !server.refuses_clients).map(|(id, _)| *id).collect();
     if open.is_empty() {
@@ -139,6 +154,7 @@ fn assess_holder(assessment: &mut Assessment, peer: &Peer, servers: &Servers<'_>
         }
         return;
     };
+
     // A full leader resigns at the next message.
     let is_refused = matches!(assessment.writes, Writes::Refused(_));
     let is_blocked =
@@ -147,6 +163,7 @@ fn assess_holder(assessment: &mut Assessment, peer: &Peer, servers: &Servers<'_>
         let why = format!("the storage of {name} is full: raise max_file_store or max_memory_store");
         assessment.writes = Writes::Refused(why);
     }
+
     if let Some(stream) = &server.detached_stream
         && servers.values().filter(|other| other.detached_stream == server.detached_stream).count() > 1
         && assessment.writes == Writes::Accepted

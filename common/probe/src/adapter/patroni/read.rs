@@ -180,6 +180,7 @@ impl PatroniReader {
         if self.dcs_retry_at.is_some_and(|at| now() < at) {
             return Ok(false);
         }
+
         if let Some(known) = &self.dcs {
             if age_s > u64::from(known.settings.loop_wait_s) + DCS_LATE_S {
                 return Ok(false);
@@ -189,6 +190,7 @@ impl PatroniReader {
                 return Ok(true);
             }
         }
+
         match timeout(access.patience(), self.read_dcs(status.dcs_last_seen + age_s, access, trace)).await {
             Ok(Ok(dcs)) => self.dcs = Some(dcs),
             Ok(Err(error)) if [reason::AUTH, reason::PROTOCOL].contains(&error.reason) => return Err(error),
@@ -198,6 +200,7 @@ impl PatroniReader {
                 return Ok(false);
             }
         }
+
         self.dcs_retry_at = None;
         Ok(true)
     }

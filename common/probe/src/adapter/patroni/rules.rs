@@ -34,16 +34,21 @@ pub(super) fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     let settings = primary.into_iter().chain(&members).find_map(|member| member.details.settings.as_ref());
     let is_paused = members.iter().any(|member| member.details.is_paused)
         || settings.is_some_and(|settings| settings.is_paused);
-    assessment.modes.extend(is_paused.then(|| "paused".to_owned()));
+    if is_paused {
+        assessment.modes.push("paused".to_owned());
+    }
+
     if let Some(settings) = settings {
         assessment.modes.extend(synchronous_mode(settings).map(str::to_owned));
         assessment.failover_time =
             Duration::from_secs(u64::from(settings.ttl_s) + 2 * u64::from(settings.loop_wait_s));
     }
+
     let Some(primary) = primary else {
         without_primary(&members, is_paused, &mut assessment);
         return Ok(assessment);
     };
+
     assessment.leader = Some(primary.view.id.clone());
     if primary.details.is_failsafe_active {
         assessment.modes.push("failsafe".into());
@@ -51,31 +56,38 @@ pub(super) fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
     } else if !primary.details.has_dcs || primary.details.is_unlocked || !primary.view.is_leader() {
         forbid(&mut assessment, Requirement::count(NO_DCS, 1, []));
     }
+
     if is_paused {
         forbid(&mut assessment, Requirement::keep(&primary.view.id, PAUSED));
     }
+
     let Some(settings) = settings else {
         assessment.writes = Writes::Unknown("no member can read Patroni's configuration from the DCS".into());
         return Ok(assessment);
     };
+
     let replicas = members.iter().filter(|member| member.view.side.is_none()).collect();
     let cluster = Cluster { survey, primary, replicas, settings };
     cluster.describe_members(&mut assessment);
     cluster.require_candidate(&mut assessment);
+
     if settings.has_pre_promote {
         assessment.notes.push(
             "its `pre_promote` script can refuse a failover: switch over before you stop the leader".into(),
         );
     }
+
     if settings.has_restore_command {
         assessment.notes.push(
             "a promotion waits for `restore_command`, which is not checked: try it on the replicas".into(),
         );
     }
+
     if settings.commits_wait && !primary.details.is_standby_leader {
         assessment.writes = cluster.commits();
         cluster.require_standbys(&mut assessment);
     }
+
     if settings.is_read_only {
         assessment.writes = Writes::Refused("default_transaction_read_only is on".into());
     }
@@ -108,6 +120,7 @@ fn without_primary(members: &[Member<'_>], is_paused: bool, assessment: &mut Ass
     } else {
         Writes::Refused("no leader".into())
     };
+
     for member in members {
         assessment.fail(&member.view.id, "running, but the cluster has no leader");
     }
@@ -159,6 +172,7 @@ impl Cluster<'_> {
         {
             return Some("it is not replicating".into());
         }
+
         if !details.is_nostream && self.is_stalled(replica) {
             return Some("it is connected, but receives no WAL".into());
         }
@@ -168,6 +182,7 @@ impl Cluster<'_> {
         if details.is_nofailover {
             return None;
         }
+
         let head = self.primary.details.earlier_wal_end.unwrap_or(self.primary.details.wal_end);
         let failsafe = &self.settings.failsafe_members;
         let bar = if head.saturating_sub(view.position.unwrap_or_default()) > self.settings.maximum_lag {
@@ -185,6 +200,7 @@ impl Cluster<'_> {
         } else {
             return None;
         };
+
         Some(format!("cannot be promoted: {bar}"))
     }
 
@@ -248,6 +264,7 @@ impl Cluster<'_> {
                 _ => unread += 1,
             }
         }
+
         match self.confirmations() {
             need if working >= need => Writes::Accepted,
             need if working + unread >= need => {
@@ -268,24 +285,30 @@ impl Cluster<'_> {
             let mut requirement = Requirement::keep(primary, reason);
             requirement.is_fixed = self.survey.members.len() == 1;
             let is_expected = !self.replicas.is_empty() && self.survey.declared != 1;
-            assessment.warnings.extend(is_expected.then(|| reason.to_owned()));
+            if is_expected {
+                assessment.warnings.push(reason.to_owned());
+            }
             return assessment.requirements.push(requirement);
         }
+
         // Patroni compares received WAL. A replica that has paused over too low a setting exits when it is promoted.
         if self.ids(|replica| replica.details.is_replay_paused).iter().any(|id| candidates.contains(id)) {
             assessment.keep_leader("a replica whose replay is paused could win the election");
         }
+
         // The others leave the election to it.
         if is_synchronous && self.settings.successor.as_deref().is_some_and(|id| !candidates.contains(&id)) {
             assessment
                 .keep_leader("a scheduled switchover names an asynchronous replica: run `patronictl flush`");
         }
+
         // With quorum commit, the candidate must reach enough standbys to include one that has every commit.
         let others = if self.settings.is_quorum_commit {
             count(self.listed_synchronous()).saturating_sub(self.settings.synchronous_node_count.max(1))
         } else {
             0
         };
+
         let what = if is_synchronous {
             "synchronous standbys that can be promoted"
         } else {
@@ -308,6 +331,7 @@ impl Cluster<'_> {
                 self.ids(|replica| self.standbys(&states).any(|standby| standby.is(&replica.view.id))),
             )
         };
+
         // Patroni and PostgreSQL may choose a replacement that does not replay.
         if self.ids(|replica| self.delays_commits(replica)).iter().any(|id| standbys.contains(id)) {
             let reason = "a replica whose replay is paused or delayed could become a synchronous standby";
@@ -316,15 +340,18 @@ impl Cluster<'_> {
                 self.ids(|replica| self.standbys(&["sync"]).any(|standby| standby.is(&replica.view.id)));
             assessment.requirements.extend(confirming.iter().map(|id| Requirement::keep(id, reason)));
         }
+
         if need == 0 {
             return;
         }
+
         let outsiders = count(self.standbys(&["sync", "quorum"]).filter(|standby| self.is_outsider(standby)));
         let remaining = Requirement::count(
             "replicas that can be synchronous standbys",
             need.saturating_sub(outsiders),
             standbys.clone(),
         );
+
         let promoted =
             Requirement::count("replicas for a new primary and its synchronous standbys", need + 1, standbys);
         for mut requirement in [remaining, promoted.when_stopping(&self.primary.view.id)] {
@@ -332,7 +359,9 @@ impl Cluster<'_> {
             if requirement.providers.is_empty() {
                 requirement.what = "no replica can be a synchronous standby".into();
             }
-            assessment.requirements.extend((requirement.need > 0).then_some(requirement));
+            if requirement.need > 0 {
+                assessment.requirements.push(requirement);
+            }
         }
     }
 }

@@ -39,6 +39,7 @@ impl Settings {
         let parameters = &config["postgresql"]["parameters"];
         let is_standby =
             ["host", "port", "restore_command"].iter().any(|key| !config["standby_cluster"][key].is_null());
+
         let is_quorum_commit = word(&config["synchronous_mode"]) == "quorum";
         let is_synchronous = (is_quorum_commit || is_on(&config["synchronous_mode"])) && !is_standby;
         let names = parameters["synchronous_standby_names"].as_str().filter(|names| !names.trim().is_empty());

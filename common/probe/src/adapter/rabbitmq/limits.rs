@@ -38,12 +38,14 @@ impl Limits<'_> {
         for entry in self.list("/api/vhost-limits").await? {
             let vhost = &entry["vhost"];
             let Some(limit) = entry["value"]["max-connections"].as_u64() else { continue };
+
             if !queues.iter().any(|queue| *vhost == queue.vhost && (queue.is_quorum() || queue.is_stream())) {
                 continue;
             }
             if connections.is_none() {
                 connections = Some(self.list(CONNECTIONS).await?);
             }
+
             if connections.iter().flatten().filter(|client| client["vhost"] == *vhost).count() as u64 >= limit
             {
                 return Ok(Some(format!(

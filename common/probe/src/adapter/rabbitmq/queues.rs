@@ -110,6 +110,7 @@ pub(super) fn group(queues: &[Queue], nodes: &Nodes, leaderless: Option<&BTreeSe
         let first = firsts.entry((members, online, has_leader)).or_insert(queue);
         *first = std::cmp::min_by_key(*first, queue, |queue| (&queue.vhost, &queue.name));
     }
+
     let groups = firsts.into_iter().map(|((members, online, has_leader), queue)| {
         let kind = if queue.is_stream() { "stream" } else { "queue" };
         let example =

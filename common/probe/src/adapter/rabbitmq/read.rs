@@ -117,10 +117,12 @@ impl RabbitmqReader {
         let is_current =
             timeout(access.patience(), self.refresh(access, trace)).await.ok().transpose()?.is_some();
         self.await_listing(access.patience().saturating_sub(now().since(started))).await?;
+
         let id = &self.overview.node;
         if self.nodes.iter().any(|node| node.name == *id && node.being_drained) {
             problem = Some("it is in maintenance mode");
         }
+
         let details = Details {
             alarm: alarm.map(|Alarm { node, resource }| {
                 format!("a {resource} alarm on {node} blocks all publishers")
@@ -130,28 +132,34 @@ impl RabbitmqReader {
             is_outdated: self.queues_as_of < access.refreshed_at,
             queues: self.queues.clone().filter(|_| is_current),
         };
+
         let mut view = View {
             version: self.overview.rabbitmq_version.clone(),
             id: id.clone(),
             problem: problem.map(str::to_owned),
             ..View::default()
         };
+
         let Some(queues) = &details.queues else {
             view.problem.get_or_insert_with(|| STALLED.into());
             return Ok(view.with_details(&details));
         };
+
         view.members = self.nodes.iter().map(peer).collect();
         view.unreachable =
             self.nodes.iter().filter(|node| !node.running).map(|node| node.name.clone()).collect();
+
         if view.unreachable.len() * 2 < self.nodes.len() {
             // Two majorities of one membership overlap. The cluster's name is no identity: it can be changed.
             view.side = Some(self.nodes.iter().map(|node| &*node.name).collect::<Vec<_>>().join(","));
         } else {
             view.problem.get_or_insert_with(|| "it does not reach a majority of the nodes".into());
         }
+
         if let Some(group) = queues.groups.iter().find(|group| group.is_offline_on(id)) {
             view.problem.get_or_insert_with(|| format!("its replica of {} is offline", group.example));
         }
+
         Ok(view.with_details(&details))
     }
 
@@ -174,6 +182,7 @@ impl RabbitmqReader {
     async fn refresh(&mut self, access: &Access, trace: &mut Trace) -> Result<(), FetchError> {
         let mut nodes: Vec<Node> = self.api.get(access, NODES, trace).await?;
         nodes.sort();
+
         if nodes != self.nodes {
             self.nodes = nodes;
             self.listing_pause = Duration::ZERO;
@@ -181,19 +190,23 @@ impl RabbitmqReader {
             self.queues = None;
             self.listing = None;
         }
+
         let age = now().since(self.listed_at);
         if age > LISTING_AGE_MAX || !access.may_reuse(now()) {
             self.queues = None;
         }
+
         let is_fresh = access.may_reuse(self.listed_at) && (self.is_settled() || age < UNSETTLED_REUSE_MAX);
         let may_wait = age < self.listing_pause || self.queues.is_some() && is_fresh;
         if self.listing.is_some() || may_wait && !access.wants_newer_than(self.queues_as_of) {
             return Ok(());
         }
+
         // `suspend_listeners` closes this port too, but keeps its connections and passes the health checks.
         self.api = Api::default();
         self.overview = self.api.get(access, "overview?disable_stats=true", trace).await?;
         self.untested = RABBITMQ.accept(&self.overview.rabbitmq_version)?;
+
         let names = |is_wanted: fn(&&Node) -> bool| {
             self.nodes.iter().filter(is_wanted).map(|node| node.name.clone()).collect()
         };
@@ -202,8 +215,10 @@ impl RabbitmqReader {
             running: names(|node| node.running),
             drained: names(|node| node.being_drained),
         };
+
         let needs_leader_check = !self.overview.rabbitmq_version.starts_with("3.");
         self.listing_started_at = now();
+
         let total = self.overview.object_totals["queues"].as_u64();
         let mut api = std::mem::take(&mut self.listing_api);
         let access = access.clone();
@@ -268,6 +283,7 @@ impl Api {
         if needs_leader_check {
             self.leaders.refresh(&listed, nodes, &mut self.http, access, trace).await?;
         }
+
         let groups = queues::group(&listed, nodes, self.leaders.leaderless.as_ref());
         if groups.len() > GROUPS_MAX {
             let message = format!(
@@ -277,6 +293,7 @@ impl Api {
             );
             return Err(FetchError::new(reason::CONFIG, message));
         }
+
         let is_critical = self.is_quorum_critical(access, trace).await?;
         let mut limits = Limits { http: &mut self.http, access, trace, is_incomplete: false };
         Ok(Queues {
@@ -305,6 +322,7 @@ impl Api {
         trace: &mut Trace,
     ) -> Result<Vec<Queue>, FetchError> {
         let mut listed: Vec<Queue> = self.get(access, &format!("{QUEUES}&disable_stats=true"), trace).await?;
+
         // The list silently lacks the virtual hosts that the user cannot access. Asking for one of those is denied.
         if total != Some(listed.len() as u64) {
             let seen: BTreeSet<&String> = listed.iter().map(|queue| &queue.vhost).collect();
@@ -318,6 +336,7 @@ impl Api {
                 }
             }
         }
+
         // Older versions have a stream's members only in its statistics.
         if listed.iter().any(|queue| queue.is_stream() && queue.lacks_members()) {
             let with_statistics: Vec<Queue> = self.get(access, QUEUES, trace).await?;

@@ -67,28 +67,34 @@ impl ClusterReader {
         let (connection, info) = read_info(self.idle.take(), &self.history, access, trace).await?;
         let connection = self.idle.insert(connection);
         self.untested = info.accept_version()?;
+
         if !info.is_mode("cluster") {
             let message = "this server is not in cluster mode: check the port, or use the preset `sentinel`";
             return Err(FetchError::new(reason::CONFIG, message));
         }
+
         let (mut view, mut server) = read_server(connection, &info, &mut self.history, access).await?;
         let state = Fields::of_lines(&connection.text(&["CLUSTER", "INFO"]).await?);
         state.verify("cluster_state", &["ok", "fail"])?;
+
         let table = connection.text(&["CLUSTER", "NODES"]).await?;
         let nodes: Option<Vec<Node<'_>>> = table.lines().map(Node::parse).collect();
         let mut nodes = nodes.ok_or_else(|| unreadable("CLUSTER NODES", "a line has an unknown form"))?;
         nodes.retain(|node| !node.flags.contains(&"handshake"));
         nodes.sort_by_key(|node| node.id);
+
         let own = nodes.iter().find(|node| node.flags.contains(&"myself"));
         let own = own.ok_or_else(|| unreadable("CLUSTER NODES", "it does not list itself"))?;
         let now_ms = info.number::<u64>("server_time_usec")? / 1000;
         let owners = || nodes.iter().filter(|node| node.first_slot.is_some());
         view.id = own.id.into();
+
         // The current epoch also reaches members that have not heard who won it.
         view.term = owners().map(|node| node.epoch).max().unwrap_or_default();
         view.members = members(&nodes, own, access);
         let silent = nodes.iter().filter(|node| node.id != own.id && !node.responds(now_ms));
         view.unreachable = silent.map(|node| node.id.into()).collect();
+
         if state.text("cluster_state") == "ok" {
             // A cluster has no identity, but its members agree on who owns a slot.
             let first_owner = owners().min_by_key(|node| node.first_slot);
@@ -96,6 +102,7 @@ impl ClusterReader {
         } else {
             view.problem = Some(CLUSTER_DOWN.into());
         }
+
         // Behind NAT, the announced host differs too.
         if trace
             .address
@@ -109,14 +116,17 @@ impl ClusterReader {
             view.problem.get_or_insert_with(|| why.clone());
             server.refusal = Some(why);
         }
+
         server.is_barred = own.flags.contains(&"nofailover");
         self.owned = Slots::new(&own.ranges);
+
         self.view_age_max = access
             .check
             .interval
             .duration()
             .saturating_add(access.check.effective_timeout().duration())
             .saturating_add(DELAY_MAX);
+
         Ok(view.with_details(&Details {
             server,
             master: own.master.map(str::to_owned),
@@ -156,6 +166,7 @@ impl<'a> Node<'a> {
         let [id, address, flags, master, ping_sent, _, epoch, link, ref slots @ ..] = words[..] else {
             return None;
         };
+
         let (client_address, rest) = address.split_once('@')?;
         let (host, port) = client_address.rsplit_once(':')?;
         Some(Node {

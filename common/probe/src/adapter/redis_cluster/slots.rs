@@ -28,7 +28,9 @@ impl Slots {
         let mut words = [0_u64; WORDS];
         for set in sets {
             let unpacked = set.0.iter().flat_map(|&(word, count)| std::iter::repeat_n(word, count));
-            words.iter_mut().zip(unpacked).for_each(|(all, word)| *all |= word);
+            for (all, word) in words.iter_mut().zip(unpacked) {
+                *all |= word;
+            }
         }
         Slots::pack(&words)
     }

@@ -75,13 +75,16 @@ impl Latent {
         if self.read_at.is_some_and(|at| access.may_reuse(at)) {
             return Ok(());
         }
+
         self.read_at = Some(now());
         self.settings = Settings::default();
         self.settings.has_snapshots = !self.setting(connection, "save").await?.is_empty();
+
         // A link outlives its password. That ends writes only if the next master waits for replicas.
         self.settings.lacks_masterauth = !info.text("min_slaves_good_slaves").is_empty()
             && self.setting(connection, "masterauth").await?.is_empty()
             && !self.setting(connection, "requirepass").await?.is_empty();
+
         let users = self.commands.run(connection, "ACL USERS", &[]).await?;
         if let Some(users) = users.as_ref().filter(|users| users.len() <= USERS_MAX) {
             let mut writers = BTreeSet::new();
@@ -96,6 +99,7 @@ impl Latent {
             }
             self.settings.writers = Some(writers);
         }
+
         if info.is_mode("cluster") {
             self.node_timeout_ms =
                 self.setting(connection, "cluster-node-timeout").await?.parse().unwrap_or(0);
@@ -108,6 +112,7 @@ impl Latent {
                 self.settings.abort_obstacle = self.obstacle(connection, &users, &ABORT).await?;
             }
         }
+
         self.settings.unread = self.commands.refused().map(str::to_owned).collect();
         Ok(())
     }
@@ -122,6 +127,7 @@ impl Latent {
         if let actions @ ("none" | "write" | "all") = info.text("paused_actions") {
             return Ok(actions != "none");
         }
+
         let changes = info.text("rdb_changes_since_last_save");
         if self.changes.replace(changes.into()).is_some_and(|before| before != changes) {
             self.paused_at = None;
@@ -131,6 +137,7 @@ impl Latent {
             self.clients_read_at = Some(now());
             self.paused_at = self.has_postponed_write(connection, info).await?.then(now);
         }
+
         Ok(self.paused_at.is_some_and(|at| now().since(at) < PAUSE_AGE_MAX))
     }
 

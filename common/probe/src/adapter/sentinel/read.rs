@@ -80,6 +80,7 @@ async fn read_sentinel(
     let others = list(connection, &["SENTINEL", "SENTINELS", name]).await?;
     let own_id = connection.text(&["SENTINEL", "MYID"]).await?;
     let own = sentinel_peer(&own_id, &access.endpoint.host, Some(access.endpoint.port));
+
     // The leader of a failover lists the old master until all replicas follow the new one.
     let is_promoted =
         |replica: &&Fields| has_flag(replica, "promoted") && replica.text("role-reported") == "master";
@@ -98,10 +99,12 @@ async fn read_sentinel(
             .collect(),
         ..View::default()
     };
+
     view.members.sort_by(|a, b| a.id.cmp(&b.id));
     let known: u32 = view.members.iter().map(|peer| peer.votes).sum();
     let voted_epoch = others.iter().filter_map(|other| other.number::<u64>("voted-leader-epoch").ok()).max();
     let delay = Duration::from_millis(group.number("failover-timeout")?).saturating_mul(2);
+
     let is_candidate = |replica: &&Fields| {
         responds(replica)
             && replica.text("role-reported") == "slave"
@@ -109,6 +112,7 @@ async fn read_sentinel(
             // It is empty until Sentinel has read the replica's `INFO`.
             && !replica.text("runid").is_empty()
     };
+
     let sentinel = Sentinel {
         need: group.number::<u32>("quorum")?.max(known / 2 + 1),
         down_after_ms: group.number("down-after-milliseconds")?,
@@ -120,12 +124,14 @@ async fn read_sentinel(
         always_aborts: info.is_valkey() && info.version() == "9.0.0",
         duplicate: find_duplicate(replicas.iter().chain([&group])),
     };
+
     if info.text("sentinel_tilt") == "1" {
         view.problem =
             Some("it is in TILT mode after a stall or a clock step, and takes no part in a failover".into());
     } else if others.iter().filter(|other| responds(other)).count() + 1 < sentinel.need as usize {
         view.problem = Some("it reaches too few Sentinels for a failover (NOQUORUM): check their links, and that each has its own myid".into());
     }
+
     Ok(view.with_details(&Details::Sentinel(sentinel)))
 }
 

@@ -9,6 +9,7 @@ pub(super) fn parse(text: &str) -> Option<(Vec<Peer>, Details)> {
     let entries = |prefix: &str| -> BTreeMap<&str, &str> {
         text.lines().filter_map(|line| line.strip_prefix(prefix)?.split_once('=')).collect()
     };
+
     let weights = entries("weight.");
     let mut members = Vec::new();
     let mut election_ports = BTreeMap::new();
@@ -19,6 +20,7 @@ pub(super) fn parse(text: &str) -> Option<(Vec<Peer>, Details)> {
             Some(bracketed) => bracketed.split_once("]:")?,
             None => addresses.split_once(':')?,
         };
+
         let name = format!("server.{id}");
         let mut peer = match kind {
             "participant" => {
@@ -32,6 +34,7 @@ pub(super) fn parse(text: &str) -> Option<(Vec<Peer>, Details)> {
         election_ports.insert(id.to_owned(), ports.split([':', '|']).nth(1)?.parse().ok()?);
         members.push(peer);
     }
+
     let groups = entries("group.").values().map(|ids| ids.split(':').map(str::to_owned).collect()).collect();
     (!members.is_empty()).then_some((members, Details { groups, election_ports, ..Details::default() }))
 }

@@ -56,6 +56,7 @@ pub(super) fn require(survey: &Survey<'_>, assessment: &mut Assessment) -> serde
         assessment
             .require_electors("votes with an open election port", |id| ports(id).election == Some(false));
     }
+
     let has_free_port = all.keys().any(|id| ports(id).quorum == Some(false));
     let followers = || {
         let listed = survey.views.iter().filter_map(|view| Some((*view, entry(view, &view.id)?)));
@@ -65,6 +66,7 @@ pub(super) fn require(survey: &Survey<'_>, assessment: &mut Assessment) -> serde
         if has_free_port && ports(&own.id).quorum == Some(true) {
             assessment.keep_leader(&format!("{} could not lead: its quorum port is in use", own.name));
         }
+
         let election_port = |view: &View| details(&view.id)?.election_ports.get(&own.id);
         let is_misled = |other: &View| {
             entry(other, &own.id).is_some_and(|listed| {

@@ -55,9 +55,11 @@ impl Reader for ZooKeeperReader {
             };
             self.untested = ZOOKEEPER.accept(&status.version)?;
             verify_value("srvr", "Mode", &status.mode, &MODES)?;
+
             if status.mode == "read-only" {
                 return Ok(failing("it is in read-only mode, because it has no leader"));
             }
+
             let reading = async {
                 let mut session = match session {
                     Some(session) => session,
@@ -68,6 +70,7 @@ impl Reader for ZooKeeperReader {
             let Ok(read) = timeout(access.patience(), reading).await else {
                 return Ok(failing("it completes no request that needs the leader"));
             };
+
             let (mut session, config) = read?;
             let view = match &*status.mode {
                 STANDALONE => standalone(access),
@@ -89,16 +92,19 @@ async fn read_status(access: &Access, trace: &mut Trace) -> Result<Option<Status
     let mut stream = access.connect(None, trace).await?;
     let sent = stream.write_all(b"srvr").await.and(stream.flush().await);
     let mut reply = Vec::new();
+
     // The server may reset the connection after its answer.
     let read = stream.take(STATUS_BYTES_MAX).read_to_end(&mut reply).await;
     if reply.is_empty() {
         let error = read.and(sent).err().unwrap_or_else(|| std::io::ErrorKind::UnexpectedEof.into());
         return Err(FetchError::io("read the reply", &error));
     }
+
     let text = String::from_utf8_lossy(&reply);
     if text.contains("not currently serving requests") {
         return Ok(None);
     }
+
     let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
     let parse = || {
         Some(Status {
@@ -134,8 +140,11 @@ async fn member(
     let (mut members, mut details) = config::parse(config).ok_or_else(malformed)?;
     if access.tls.is_some() {
         // The listed ports are those without TLS.
-        members.iter_mut().for_each(|peer| peer.port = None);
+        for peer in &mut members {
+            peer.port = None;
+        }
     }
+
     let zxid = session.zxid.max(status.zxid);
     let mut view = View { term: zxid >> 32, ..View::default() };
     let server_byte = u64::from(session.server_byte);
@@ -152,11 +161,13 @@ async fn member(
         // Its address identifies it.
         _ => {}
     }
+
     for peer in &mut members {
         if is_own(&&*peer) && peer.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
             peer.host.clone_from(&access.endpoint.host);
         }
     }
+
     // A follower shows the old epoch until the first transaction of the new one. A local session is none.
     if status.mode == "leader" || session.zxid > status.zxid {
         let is_alone = members.len() == 1;
@@ -164,11 +175,13 @@ async fn member(
             Some(if is_alone { format!("server {}", view.id) } else { format!("epoch {}", view.term) });
         view.position = Some(zxid);
     }
+
     view.members = members;
     if status.ports_tried_at.is_none_or(|at| now().since(at) >= PORT_RETRY_PAUSE) {
         status.open_ports = status.open_ports.probe(&view, &details, access).await;
         status.ports_tried_at = Some(now());
     }
+
     details.open_ports = status.open_ports;
     Ok(view.with_details(&details))
 }

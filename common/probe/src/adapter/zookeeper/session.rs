@@ -43,6 +43,7 @@ impl Session {
         request.put_u64(0); // Session ID
         request.extend(sized(&[0; 16])); // Session password
         request.put_u8(0); // Not read-only
+
         let reply = exchange(&mut stream, &request).await?;
         let server_byte = *reply.get(8).ok_or_else(too_short)?;
         let mut session =
@@ -68,11 +69,14 @@ impl Session {
         let mut stream = self.stream.take().ok_or_else(ended)?;
         let mut reply = exchange(&mut stream, &self.request(operation, body)).await?;
         self.stream = Some(stream);
+
         if reply.len() < 16 {
             return Err(too_short());
         }
+
         reply.advance(4);
         self.zxid = reply.get_u64();
+
         match reply.get_i32() {
             0 => Ok(reply),
             code if DENIALS.contains(&code) => Err(FetchError::new(

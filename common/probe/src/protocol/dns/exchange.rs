@@ -24,6 +24,7 @@ pub(crate) async fn exchange(
     let failed = |error: io::Error| Failure::io(&format!("query {server}"), &error);
     trace.address = Some(server);
     trace.enter(Phase::Processing);
+
     if !is_tcp {
         let answer = ask_udp(query, server).await.map_err(failed)?;
         let is_truncated = answer[2] & 0x02 != 0;
@@ -31,10 +32,12 @@ pub(crate) async fn exchange(
             return Ok(answer);
         }
     }
+
     // `server` has passed the allow list, possibly by its name.
     let mut stream = Dialer::default().connect(&server.ip().to_string(), server.port(), trace).await?;
     let length = u16::try_from(query.len()).unwrap_or(u16::MAX).to_be_bytes();
     stream.write_all(&[&length[..], query].concat()).await.map_err(failed)?;
+
     let mut answer = vec![0; stream.read_u16().await.map_err(failed)?.into()];
     stream.read_exact(&mut answer).await.map_err(failed)?;
     let foreign = || Failure::new(reason::PROTOCOL, "the reply is not an answer to the DNS query");
@@ -46,7 +49,9 @@ async fn ask_udp(query: &[u8], server: SocketAddr) -> io::Result<Vec<u8>> {
         if server.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0)).await?;
     socket.connect(server).await?;
-    let (mut resend, mut answer) = (tokio::time::interval(RESEND_AFTER), vec![0; DATAGRAM_BYTES_MAX]);
+
+    let mut resend = tokio::time::interval(RESEND_AFTER);
+    let mut answer = vec![0; DATAGRAM_BYTES_MAX];
     loop {
         tokio::select! {
             _ = resend.tick() => drop(socket.send(query).await?),

@@ -9,7 +9,8 @@ const HEAD_BYTES_MAX: usize = 32 << 10;
 
 /// The ways to read a body as UTF-8: as a browser does, and as it is if its declaration may be wrong or is missing.
 pub(crate) fn readings<'a>(body: &'a [u8], content_type: &[u8]) -> Vec<Cow<'a, [u8]>> {
-    let (content_type, is_utf8) = (content_type.to_ascii_lowercase(), str::from_utf8(body).is_ok());
+    let content_type = content_type.to_ascii_lowercase();
+    let is_utf8 = str::from_utf8(body).is_ok();
     let (marked, bom_bytes) = Encoding::for_bom(body).unzip();
     let body = &body[bom_bytes.unwrap_or(0)..];
     let declared =
@@ -30,12 +31,14 @@ fn in_markup(body: &[u8], content_type: &[u8]) -> Option<&'static Encoding> {
     if !(content_type.is_empty() || has(content_type, "html") || has(content_type, "xml")) {
         return None;
     }
+
     let head = body[..body.len().min(HEAD_BYTES_MAX)].to_ascii_lowercase();
     let mut rest = &head[..];
     loop {
         rest = &rest[find(rest, b"<")?..];
         let end = find(rest, if rest.starts_with(b"<!--") { &b"-->"[..] } else { &b">"[..] })?;
         let tag = rest.split_off(..end)?;
+
         // `charset` may also be a word in the `content` of a description.
         let is_declaration = |at| has(tag, "http-equiv") || !has(&tag[..at], "content");
         let found = match tag {

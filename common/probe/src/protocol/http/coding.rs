@@ -62,6 +62,7 @@ impl Coding {
         let mut codings = Vec::new();
         for name in names {
             let is = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
+
             // Some servers put the character set here, which browsers ignore.
             let is_plain =
                 is("") || is("identity") || is("none") || encoding_rs::Encoding::for_label(name).is_some();
@@ -78,6 +79,7 @@ impl Coding {
                     continue;
                 }
             };
+
             return Err(Failure::new(reason::PROTOCOL, format!("the body has {problem}")));
         }
         Ok(codings)
@@ -90,20 +92,24 @@ impl Coding {
                 Coding::ALL.into_iter().find(|(coding, _)| *coding == self).map_or("", |(_, name)| name);
             Failure::new(reason::PROTOCOL, format!("invalid {name} body: {error}"))
         };
-        let (mut reader, mut plain) = (self.reader(body).map_err(corrupt)?, Vec::new());
+        let mut reader = self.reader(body).map_err(corrupt)?;
+
+        let mut plain = Vec::new();
         loop {
             let length = (&mut reader).take(CHUNK_BYTES).read_to_end(&mut plain).map_err(corrupt)?;
             if plain.len() as u64 > bytes_max {
-                let (limit, fix) =
-                    (Size::from_bytes(bytes_max), "raise `http.body_size_max` if that is expected");
+                let limit = Size::from_bytes(bytes_max);
+                let fix = "raise `http.body_size_max` if that is expected";
                 return Err(Failure::new(
                     reason::BODY_TOO_LARGE,
                     format!("the response is larger than {limit}: {fix}"),
                 ));
             }
+
             if (length as u64) < CHUNK_BYTES {
                 return Ok(plain);
             }
+
             tokio::task::yield_now().await;
         }
     }

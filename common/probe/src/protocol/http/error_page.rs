@@ -74,6 +74,7 @@ fn excerpt(body: &[u8], content_type: &str, secrets: &[String]) -> String {
     if text.trim_start().starts_with('<') && (content_type.is_empty() || content_type.contains("html")) {
         text = visible_text(&text);
     }
+
     let words: Vec<&str> =
         text.split(|c: char| c.is_whitespace() || steers(c)).filter(|it| !it.is_empty()).collect();
     let line = words.join(" ");
@@ -84,7 +85,9 @@ fn excerpt(body: &[u8], content_type: &str, secrets: &[String]) -> String {
 
 /// The text between the tags, without comments, scripts and styles.
 fn visible_text(html: &str) -> String {
-    let (lower, mut parts, mut at) = (html.to_ascii_lowercase(), Vec::new(), 0);
+    let lower = html.to_ascii_lowercase();
+    let mut parts = Vec::new();
+    let mut at = 0;
     while at < html.len() {
         let tag = lower[at..].find('<').map_or(html.len(), |offset| at + offset);
         parts.extend(Some(html[at..tag].trim()).filter(|text| !text.is_empty()));
@@ -93,13 +96,15 @@ fn visible_text(html: &str) -> String {
             hidden.into_iter().find(|(start, _)| lower[tag..].starts_with(start)).map_or(">", |(_, end)| end);
         at = lower[tag..].find(end).map_or(html.len(), |offset| tag + offset + end.len());
     }
+
     // The heading often repeats the title.
     parts.dedup();
     ENTITIES.into_iter().fold(parts.join(" "), |text, (entity, plain)| text.replace(entity, plain))
 }
 
 fn redact(text: &str, secrets: &[String]) -> String {
-    let (bytes, mut is_secret) = (text.as_bytes(), vec![false; text.len()]);
+    let bytes = text.as_bytes();
+    let mut is_secret = vec![false; text.len()];
     let is_in_word = |at: usize| bytes.get(at).is_some_and(u8::is_ascii_alphanumeric);
     for secret in secrets.iter().filter(|secret| !secret.is_empty()) {
         let width = secret.len().min(FRAGMENT_BYTES);
@@ -112,7 +117,9 @@ fn redact(text: &str, secrets: &[String]) -> String {
             }
         }
     }
-    let (mut shown, mut was_secret) = (String::new(), false);
+
+    let mut shown = String::new();
+    let mut was_secret = false;
     for (at, c) in text.char_indices() {
         if !is_secret[at] {
             shown.push(c);

@@ -54,9 +54,11 @@ impl<S: Stream> Packets<S> {
         if !(1..=PACKET_BYTES_MAX).contains(&length) {
             return Err(not_mysql());
         }
+
         self.sequence = header.to_le_bytes()[3].wrapping_add(1);
         let mut payload = vec![0; length];
         self.stream.read_exact(&mut payload).await.map_err(failed)?;
+
         match &payload[..] {
             [ERROR, low, high, text @ ..] => {
                 let code = u16::from_le_bytes([*low, *high]);

@@ -58,21 +58,25 @@ impl Login {
     ) -> Result<Option<Connection>, Failure> {
         self.verify_not_paused(trace)?;
         self.verify_not_stalled(trace)?;
+
         // An unreadable file would end the handshake halfway.
         self.tls.iter().try_for_each(TlsOptions::verify_files)?;
         let stream = dialer.connect(&self.host, self.port, trace).await?;
         sockopt::set_socket_keepalive(&stream, true).ok();
         sockopt::set_tcp_keepidle(&stream, KEEPALIVE).ok();
         sockopt::set_tcp_keepintvl(&stream, KEEPALIVE).ok();
+
         let mut own_trace = trace.clone();
         let host = self.host.clone();
         let port = self.port;
+
         let task = tokio::spawn(async move {
             let outcome = tokio::time::timeout(LINGER_MAX, self.handshake(stream, &mut own_trace)).await;
             let outcome = outcome.unwrap_or_else(|_| Err(own_trace.timed_out(LINGER_MAX)));
             self.record(outcome.as_ref().err(), own_trace.address);
             (outcome, own_trace)
         });
+
         let caller = Arc::new(());
         let handshake = Handshake {
             host,
@@ -82,6 +86,7 @@ impl Login {
             caller: Arc::downgrade(&caller),
         };
         HANDSHAKES.lock().unwrap_or_else(PoisonError::into_inner).push(handshake);
+
         let (outcome, own_trace) =
             task.await.map_err(|error| Failure::new(reason::LOCAL_RESOURCES, error.to_string()))?;
         *trace = own_trace;
@@ -112,6 +117,7 @@ impl Login {
         else {
             return Ok(());
         };
+
         trace.address = known.address;
         let message = format!(
             "{} (not retried yet, so that the server does not block this host)",
@@ -124,6 +130,7 @@ impl Login {
         if failure.is_some_and(|failure| !TLS_REASONS.contains(&failure.reason)) {
             return;
         }
+
         let mut failures = TLS_FAILURES.lock().unwrap_or_else(PoisonError::into_inner);
         let index = failures.iter().position(|known| self.matches(known));
         let previous = index.and_then(|index| failures.remove(index));
@@ -135,6 +142,7 @@ impl Login {
             Some(previous) if at.since(previous.at) < previous.pause => previous.pause,
             Some(previous) => previous.pause + previous.pause / 4,
         };
+
         let Login { host, port, tls, .. } = self;
         failures.push_front(TlsFailure { host, port, tls, address, at, pause, failure });
         failures.truncate(TLS_FAILURES_MAX);

@@ -58,6 +58,7 @@ impl Login {
         let greeting = Greeting::parse(&packets.receive_traced(trace).await?).ok_or_else(not_mysql)?;
         let tls = self.tls.as_ref().filter(|_| greeting.offers_tls);
         let lacks_tls = self.tls.is_some() && tls.is_none();
+
         let stream: Box<dyn Stream> = match tls {
             Some(tls) => {
                 packets.send(&preamble(true)).await?;
@@ -65,6 +66,7 @@ impl Login {
             }
             None => Box::new(packets.stream),
         };
+
         let username = self.username.as_deref().filter(|_| !lacks_tls);
         let mut exchange = Exchange {
             username: username.unwrap_or(ANONYMOUS_USER),
@@ -73,6 +75,7 @@ impl Login {
             nonce: greeting.nonce,
             plugin: greeting.plugin.to_vec(),
         };
+
         let mut packets = Packets { stream: BufReader::new(stream), sequence: packets.sequence };
         match exchange.run(&mut packets, trace).await.map(|()| Connection(packets)) {
             _ if lacks_tls => Err(Failure::new(reason::TLS, "the server does not offer TLS")),
@@ -124,6 +127,7 @@ impl Login {
                 Err(finish_unused(stream).await)
             }
         };
+
         match tls.handshake_after(prepare, stream, &self.host, None, trace).await {
             Ok(stream) => Ok(Box::new(stream)),
             Err(failure) if [reason::CONNECTION_CLOSED, reason::PROTOCOL].contains(&failure.reason) => {
@@ -142,6 +146,7 @@ async fn finish_unused(stream: TcpStream) -> Failure {
     else {
         return not_mysql();
     };
+
     let mut exchange = Exchange {
         username: ANONYMOUS_USER,
         password: &[],
@@ -179,6 +184,7 @@ impl Exchange<'_> {
         response.extend(self.username.bytes().chain([0, proof.len().to_le_bytes()[0]]));
         response.extend(proof.iter().chain(&self.plugin).chain(&[0]));
         packets.send(&response).await?;
+
         for _ in 0..ROUNDS_MAX {
             let response = match (&packets.receive_traced(trace).await?[..], &self.plugin[..]) {
                 ([OK, ..], _) => return Ok(()),

@@ -47,6 +47,7 @@ fn lossy_row(message: &[u8]) -> Option<Vec<u8>> {
             rest = tail;
         }
     }
+
     let length = u32::try_from(row.len() - 1).ok()?;
     row[1..5].copy_from_slice(&length.to_be_bytes());
     Some(row)

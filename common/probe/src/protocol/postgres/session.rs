@@ -49,12 +49,15 @@ impl Login {
         if username.contains('\0') || database.contains('\0') {
             return Err(Failure::new(reason::CONFIG, "the user or database name contains a NUL character"));
         }
+
         let mut config = Config::new();
+
         // The caller negotiates TLS, to time the handshake and record the certificates.
         config.user(username).dbname(database).application_name("quorate").ssl_mode(SslMode::Disable);
         if let Some(password) = password {
             config.password(password.expose());
         }
+
         Ok(Login { config, has_credentials })
     }
 
@@ -75,6 +78,7 @@ impl Login {
             Err(error) => error,
         };
         trace.server_error = error.as_db_error().map(|it| ServerError::new(it.code().code(), it.message()));
+
         let challenge = transport.challenge().filter(|_| transport.failure().is_none());
         let outcome = match (error.code(), challenge) {
             (Some(state), _) if !self.has_credentials && REJECTIONS.contains(&state.code()) => Ok(None),
@@ -88,6 +92,7 @@ impl Login {
             }
             _ => Err(explain(&error, &transport)),
         };
+
         // The server logs a session that ends without TLS' `close_notify`.
         transport.shutdown().await.ok();
         outcome
@@ -108,6 +113,7 @@ impl Session {
                 None => Err(ended.err().ok_or_else(not_postgres)?),
             },
         };
+
         match result {
             Ok(rows) => rows.map(Ok).ok_or_else(|| too_large(RESULT_BYTES_MAX)),
             Err(error)

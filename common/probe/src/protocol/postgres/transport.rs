@@ -91,6 +91,7 @@ impl State {
         self.head.extend(bytes.iter().take(HEAD_BYTES - self.head.len()));
         self.bytes += bytes.len();
         self.total_bytes += bytes.len();
+
         // Text, read as a length, announces a message of gigabytes.
         if self.head.get(1).is_some_and(|byte| *byte != 0) {
             Err(self.fail(not_postgres()))
@@ -135,6 +136,7 @@ impl AsyncWrite for Transport {
         let Some(mut written) = self.state().startup_bytes else {
             return self.poll(|stream| stream.poll_write(context, bytes));
         };
+
         // The library offers the whole message until it is accepted.
         let startup = encoding::without_conversion(bytes).unwrap_or_else(|| bytes.to_vec());
         while written < startup.len() {
@@ -144,6 +146,7 @@ impl AsyncWrite for Transport {
             }
             self.state().startup_bytes = Some(written);
         }
+
         self.state().startup_bytes = None;
         Poll::Ready(Ok(bytes.len()))
     }

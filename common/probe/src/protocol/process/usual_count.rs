@@ -40,7 +40,8 @@ impl UsualCount {
         let steady = self.since.partition_point(|it| now.since(*it) >= LEARN_AFTER) as u32;
         self.count = self.count.max(steady);
         self.sync(steady).await;
-        let (usual, before) = (self.count.max(min), self.workers.look_alikes.clone());
+        let usual = self.count.max(min);
+        let before = self.workers.look_alikes.clone();
         let workers = self.workers.update(scan, usual as usize) as u32;
         if self.workers.look_alikes != before && self.merging.is_none() {
             self.sync(steady).await;
@@ -49,22 +50,28 @@ impl UsualCount {
     }
 
     async fn sync(&mut self, steady: u32) {
-        let (count, is_saved) = (self.count, self.is_saved);
+        let count = self.count;
+        let is_saved = self.is_saved;
         let Some(path) = self.path.clone() else { return };
         let look_alikes = self.is_loaded.then(|| self.workers.look_alikes.clone());
         let start = move || tokio::task::spawn_blocking(move || merge(&path, count, look_alikes, is_saved));
         let merging = self.merging.get_or_insert_with(start);
         let Ok(merged) = tokio::time::timeout(DISK_WAIT, merging).await else { return };
         self.merging = None;
+
         match merged.unwrap_or_else(|error| Err(io::Error::other(error))) {
             Ok(Some((saved, look_alikes))) => {
                 if !self.is_loaded && !look_alikes.is_empty() {
                     self.workers = Workers::without(look_alikes);
                 }
-                (self.count, self.is_saved, self.is_loaded) = (count.max(saved), true, true);
+                self.count = count.max(saved);
+                self.is_saved = true;
+                self.is_loaded = true;
             }
             Ok(None) if is_saved => {
-                (self.count, self.is_saved, self.workers) = (steady, false, Workers::default())
+                self.count = steady;
+                self.is_saved = false;
+                self.workers = Workers::default();
             }
             Ok(None) => self.is_loaded = true,
             Err(error) if !self.has_warned => {

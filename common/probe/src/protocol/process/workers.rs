@@ -44,27 +44,32 @@ impl Workers {
             let (first, is_worker) = known.map_or((command, false), |it| (it.commands[0], it.is_worker));
             self.processes.insert(*id, Process { commands: [first, command], is_worker, is_new });
         }
+
         let learned = wanted.saturating_sub(self.wanted.replace(wanted).unwrap_or(wanted));
         self.fill_vacancies(
             exited.values().filter(|it| it.is_worker).map(|it| it.commands).collect(),
             wanted,
         );
         self.promote(learned.min(wanted.saturating_sub(self.count())), |_| true);
+
         let mut others = std::mem::take(&mut self.look_alike_commands);
         if self.count() < wanted {
             // Any of several new processes may be the one that stays.
             self.promote(usize::MAX, |it| it.is_new && !others.contains(&it.commands[0]));
         }
+
         let current: BTreeSet<u64> =
             self.processes.values().filter(|it| it.is_worker).flat_map(|it| it.commands).collect();
         let count = self.count();
         let may_work = |it: &Process| {
-            it.is_worker || count >= wanted && it.commands.iter().any(|it| current.contains(it))
+            it.is_worker || count >= wanted && it.commands.iter().any(|command| current.contains(command))
         };
         self.look_alikes = self.processes.iter().filter(|it| !may_work(it.1)).map(|it| *it.0).collect();
+
         if count >= wanted || others.len() > COMMANDS_MAX {
             others.clear();
         }
+
         others.extend(self.processes.values().filter(|it| !may_work(it)).flat_map(|it| it.commands));
         self.look_alike_commands = others;
         count
@@ -72,18 +77,21 @@ impl Workers {
 
     /// Replaces each worker that has exited by at most one process with its command.
     fn fill_vacancies(&mut self, mut new: Vec<[u64; 2]>, wanted: usize) {
-        let (mut old, mut count) = (std::mem::take(&mut self.vacancies), self.count());
+        let mut old = std::mem::take(&mut self.vacancies);
+        let mut count = self.count();
         for vacancies in [&mut new, &mut old] {
             vacancies.retain(|commands| {
-                let matches = |it: &Process| it.commands.iter().any(|it| commands.contains(it));
+                let matches = |it: &Process| it.commands.iter().any(|command| commands.contains(command));
                 let promoted = self.promote(usize::from(count < wanted), matches);
                 count += promoted;
                 promoted == 0
             });
         }
+
         if count < wanted {
             old.append(&mut new);
         }
+
         self.vacancies = old.split_off(old.len().saturating_sub(COMMANDS_MAX));
     }
 

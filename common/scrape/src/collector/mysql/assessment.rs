@@ -51,6 +51,7 @@ pub(super) fn of_counters(earlier: &Answers, answers: &Answers, elapsed: Duratio
     let status = |name: &str| (answers.status.value(name) - earlier.status.value(name)).max(0.0) / minutes;
     let errors = |name: &str| (answers.sum("errors", name) - earlier.sum("errors", name)).max(0.0) / minutes;
     let mut found = Found::default();
+
     let (passwords, refusals, access, statements) = if answers.is_mariadb() {
         // A load balancer's TCP check ends before authentication.
         let logins = (status("aborted_connects") - status("aborted_connects_preauth")).max(0.0);
@@ -67,23 +68,28 @@ pub(super) fn of_counters(earlier: &Answers, answers: &Answers, elapsed: Duratio
     } else {
         (errors("passwords"), errors("logins"), errors("access"), errors("statements"))
     };
+
     // MariaDB does not count the clients that it refuses after authentication as connection errors.
     let used = percent(answers.status.value("threads_connected"), answers.variables.value("max_connections"));
     if status("connection_errors_max_connections") > 0.0 || (used >= 90.0 && refusals * minutes > 1.5) {
         return vec![Finding::new(EXHAUSTED, SERVER, 100.0).refusing()];
     }
+
     // A pool may fill its account's limit on purpose.
     if passwords + refusals + errors("quotas") >= ERRORS_PER_MINUTE_MIN {
         found.accounts(answers);
     }
+
     let logins = refusals + if passwords >= PASSWORDS_PER_MINUTE_MIN { passwords } else { 0.0 };
     found.at_least("logins_failing", "", logins, ERRORS_PER_MINUTE_MIN);
     found.at_least("access_denied", "", access, ERRORS_PER_MINUTE_MIN);
     found.at_least("account_over_limit", "", errors("quotas"), ERRORS_PER_MINUTE_MIN);
+
     let (failed, refused) = inferred_failures(earlier, answers);
     found.at_least("statements_refused", "", refused / minutes - access.max(0.0), ERRORS_PER_MINUTE_MIN);
     let statements = statements.max(failed / minutes);
     found.at_least("statements_failing", "", statements, ERRORS_PER_MINUTE_MIN);
+
     found.at_least(
         "accept_failing",
         "",
@@ -100,19 +106,23 @@ fn inferred_failures(earlier: &Answers, answers: &Answers) -> (f64, f64) {
     if ["uptime", "questions", "aborted_connects"].into_iter().any(|name| rise(name) < 0.0) {
         return (0.0, 0.0);
     }
+
     // A statement that fails in an engine is rolled back. The binary log counts as a second engine.
     // Duplicate keys and abandoned transactions are normal, but come with commits of other statements.
     let undone = rise("handler_rollback") - 2.0 * (rise("com_rollback") + rise("handler_commit"));
+
     // A statement that a quota or the parser refuses is a question without a command. So is a logout.
     let names = answers.status.0.keys().filter(|name| name.starts_with("com_"));
     let commands: f64 = names.map(|name| rise(name.as_str())).sum();
     let logouts = (rise("connections") - rise("aborted_connects") - rise("threads_connected")).max(0.0);
     let refused = rise("questions") - commands - logouts - rise("qcache_hits").max(0.0);
+
     // MySQL counts quota errors itself.
     let refused = if answers.is_mariadb() { refused } else { 0.0 };
     if refused >= 0.1 * rise("questions") {
         return (undone.max(0.0) + refused, 0.0);
     }
+
     // The counters are not read atomically, so statements and logouts in progress are noise.
     let running = earlier.status.value("threads_running") + answers.status.value("threads_running");
     (undone.max(0.0), refused - running - 0.01 * logouts)
@@ -132,15 +142,21 @@ fn percent(used: f64, limit: f64) -> f64 {
 
 impl Found {
     fn at_least(&mut self, name: &'static str, subject: &str, value: f64, min: f64) {
-        self.0.extend((value >= min).then(|| Finding::new(name, subject, value)));
+        if value >= min {
+            self.0.push(Finding::new(name, subject, value));
+        }
     }
 
     fn flag(&mut self, name: &'static str, subject: &str, is_found: bool) {
-        self.0.extend(is_found.then(|| Finding::new(name, subject, 1.0)));
+        if is_found {
+            self.0.push(Finding::new(name, subject, 1.0));
+        }
     }
 
     fn refusal(&mut self, name: &'static str, is_found: bool) {
-        self.0.extend(is_found.then(|| Finding::new(name, SERVER, 1.0).refusing()));
+        if is_found {
+            self.0.push(Finding::new(name, SERVER, 1.0).refusing());
+        }
     }
 
     fn accounts(&mut self, answers: &Answers) {
@@ -162,17 +178,22 @@ impl Found {
             |status: &str, limit: &str| percent(answers.status.value(status), answers.variables.value(limit));
         let connections = used("threads_connected", "max_connections");
         self.at_least("connections", SERVER, connections, PERCENT_MIN);
-        self.0
-            .extend((connections >= 100.0).then(|| Finding::new(EXHAUSTED, SERVER, connections).refusing()));
+
+        if connections >= 100.0 {
+            self.0.push(Finding::new(EXHAUSTED, SERVER, connections).refusing());
+        }
+
         self.at_least(
             "prepared_statements",
             "",
             used("prepared_stmt_count", "max_prepared_stmt_count"),
             PERCENT_MIN,
         );
+
         self.at_least("open_files", "", used("open_files", "open_files_limit"), PERCENT_MIN);
         let lacks_schema = answers.variables.text("performance_schema") == "OFF";
         self.flag("statistics_off", "performance_schema", lacks_schema);
+
         for host in answers.rows("hosts") {
             self.flag("host_blocked", host.text("ip"), true);
         }
@@ -180,6 +201,7 @@ impl Found {
 
     fn modes(&mut self, answers: &Answers) {
         let Answers { variables, status, results } = answers;
+
         // Percona has `wsrep_on` only for sessions, so it is not among the global variables.
         let is_galera = status.0.contains_key("wsrep_local_state") && variables.text("wsrep_on") != "OFF";
         let is_member = is_galera || !variables.text("group_replication_group_name").is_empty();
@@ -187,6 +209,7 @@ impl Found {
         let switches = ["read_only", "innodb_read_only", "tx_read_only", "transaction_read_only"];
         self.refusal("read_only", is_source && switches.iter().any(|name| variables.is_on(name)));
         self.refusal("offline", variables.is_on("offline_mode"));
+
         let is_ready = status.is_on("wsrep_ready")
             && status.text("wsrep_cluster_status") == "Primary"
             && !variables.text("wsrep_reject_queries").starts_with("ALL");
@@ -199,7 +222,8 @@ impl Found {
 
     fn cluster(&mut self, answers: &Answers) {
         let Some(group) = answers.rows("group").first() else { return };
-        let (state, lost) = (group.text("state"), group.value("lost"));
+        let state = group.text("state");
+        let lost = group.value("lost");
         let is_outside = !["ONLINE", "RECOVERING"].contains(&state);
         self.refusal("group_not_ready", is_outside || 2.0 * lost >= group.value("members"));
         self.at_least("members_unreachable", "", lost, 1.0);
@@ -211,7 +235,8 @@ impl Found {
         for channel in channels {
             let name = [channel.text("channel_name"), channel.text("connection_name")].concat();
             let name = if name.is_empty() { "default" } else { name.as_str() };
-            let (io_error, sql_error) = (channel.value("last_io_errno"), channel.value("last_sql_errno"));
+            let io_error = channel.value("last_io_errno");
+            let sql_error = channel.value("last_sql_errno");
             match (channel.text("slave_io_running"), channel.is_on("slave_sql_running")) {
                 (_, false) if sql_error > 0.0 => self.at_least("replication_failed", name, sql_error, 1.0),
                 ("No", _) if io_error > 0.0 => self.at_least("replication_failed", name, io_error, 1.0),
@@ -221,6 +246,7 @@ impl Found {
             let lag = channel.value("seconds_behind_master") - channel.value("sql_delay");
             self.at_least("replication_lag", name, lag, 30.0);
         }
+
         // A replica often has the setting only for the day of its promotion.
         let is_wanted = answers.variables.is_on("rpl_semi_sync_master_enabled") && channels.is_empty();
         self.flag("semi_sync_off", "", is_wanted && !answers.status.is_on("rpl_semi_sync_master_status"));

@@ -32,6 +32,7 @@ impl Dumps {
                 self.lowest.clear();
             }
         }
+
         let within =
             |at: Option<BootTime>, seconds: u64| at.is_some_and(|at| now.since(at).as_secs() < seconds);
         for finding in found {

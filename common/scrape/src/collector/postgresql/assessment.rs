@@ -86,11 +86,13 @@ impl Assessor {
         self.track_delays(&facts, now);
         let mut found = self.stuck_replicas(&facts, now);
         self.risen.retain(|(name, _)| facts.get(STALE, name).is_some());
+
         let risen =
             facts.0.iter().filter(|(key, new)| self.previous.0.get(*key).is_some_and(|old| *new > old));
         self.risen.extend(risen.map(|(key, _)| key.clone()));
         let has_risen =
             |name: &str, subject: &str| self.risen.contains(&(name.to_owned(), subject.to_owned()));
+
         let mut add = |fact: &'static str, name: &'static str, holds: &dyn Fn(&str, f64) -> bool| {
             for (subject, value) in facts.all(fact).filter(|(subject, value)| holds(subject, *value)) {
                 let refuses_clients = subject.is_empty() && REFUSALS.contains(&name);
@@ -101,8 +103,10 @@ impl Assessor {
         for &(name, min) in THRESHOLDS {
             add(name, name, &|_, value| value >= min);
         }
+
         add("connections", EXHAUSTED, &|_, percent| percent >= 100.0);
         add("wal_waiters", "writes_stalled", &|_, count| count > 0.0 && !has_risen("flushed", ""));
+
         // A standby can also advance from an archive, and a slot by polling.
         add("not_streaming", "not_receiving", &|_, _| !has_risen("replayed", ""));
         add("slot_unused", "slot_inactive", &|slot, _| {
@@ -126,18 +130,21 @@ impl Assessor {
     /// The server's `replay_lag` does not tell stuck replay from a deliberate delay.
     fn stuck_replicas(&mut self, facts: &Facts, now: BootTime) -> Vec<Finding> {
         self.replay.retain(|name, _| facts.get("replica_replayed", name).is_some());
-        let (before, mut found) = (&self.previous, Vec::new());
+        let before = &self.previous;
+        let mut found = Vec::new();
         let has_commits = facts.get("transactions", "") > before.get("transactions", "");
         for (name, position) in facts.all("replica_replayed") {
             let (runs, since) = self.replay.entry(name.to_owned()).or_insert((0, now));
             let is_behind = before.get("replica_flushed", name).is_some_and(|flushed| position < flushed);
             let has_moved = before.get("replica_replayed", name).is_some_and(|old| old != position);
+
             // A reload can add a delay to a replica that was prompt.
             if has_moved && facts.get("replica", name) >= Some(DELAY_SECONDS_MIN) {
                 *runs = 0;
             } else if *runs < PROMPT_RUNS {
                 *runs = if is_behind { 0 } else { *runs + u8::from(has_commits) };
             }
+
             let stands = before.get("replica_replayed", name) == Some(position)
                 && facts.get(STALE, "replica_replayed").is_none();
             if *runs == PROMPT_RUNS && is_behind && stands {
@@ -146,7 +153,9 @@ impl Assessor {
                 *since = now;
                 // After a restart, the lag is unknown. This value fires no alert, but holds one.
                 let is_waiting = !has_moved && facts.get("replica_flushed", name) > Some(position);
-                found.extend(is_waiting.then(|| Finding::new("replica_lag", name, -1.0)));
+                if is_waiting {
+                    found.push(Finding::new("replica_lag", name, -1.0));
+                }
             }
         }
         found

@@ -63,8 +63,13 @@ impl History {
                 out.findings.push(Finding::new("query_failing", name, 1.0));
             }
         }
-        out.findings.extend((!access.is_monitor).then(|| Finding::missing_grant("pg_monitor")));
-        out.findings.extend((!access.reads_files).then(|| Finding::new("optional_grant", FILES_GRANT, 1.0)));
+
+        if !access.is_monitor {
+            out.findings.push(Finding::missing_grant("pg_monitor"));
+        }
+        if !access.reads_files {
+            out.findings.push(Finding::new("optional_grant", FILES_GRANT, 1.0));
+        }
         Ok(())
     }
 
@@ -72,7 +77,11 @@ impl History {
     pub(super) async fn visit_databases(&mut self, session: &mut Session<'_>) {
         let Some(known) = self.answers.get("connections") else { return };
         self.databases.retain(|name, _| known.get("database", name).is_some());
-        known.all("database").for_each(|(name, _)| _ = self.databases.entry(name.to_owned()).or_default());
+
+        for (name, _) in known.all("database") {
+            self.databases.entry(name.to_owned()).or_default();
+        }
+
         // A visit must not take a client's connection.
         let has_room =
             |fact: &str, subject: &str| known.get(fact, subject).is_none_or(|percent| percent < 90.0);
@@ -85,15 +94,18 @@ impl History {
         });
         let mut due: Vec<_> = due.collect();
         due.sort_by_key(|(_, visit)| visit.at);
+
         let limit = session.left / VISITS_PER_RUN as u32;
         let sql = super::limited(include_str!("database.sql"), limit / 2);
         for (name, visit) in due.into_iter().take(VISITS_PER_RUN) {
-            (visit.at, visit.has_failed) = (Some(now), true);
+            visit.at = Some(now);
+            visit.has_failed = true;
             let result = tokio::time::timeout(limit, session.client.query_in(name, &sql)).await;
             visit.is_denied =
                 matches!(&result, Ok(Err(failure)) if failure.reason == quorate_probe::reason::AUTH);
             if let Ok(Ok(rows)) = result {
-                (visit.facts, visit.has_failed) = (facts(&rows), false);
+                visit.facts = facts(&rows);
+                visit.has_failed = false;
             }
         }
     }
@@ -103,6 +115,7 @@ impl History {
         let facts = Facts(all.flat_map(|facts| facts.0.clone()).collect());
         let role = facts.get("in_recovery", "").map(|flag| if flag > 0.0 { "standby" } else { "primary" });
         out.findings.extend(self.assessor.assess(facts, SystemClock.now().boot));
+
         for (name, visit) in self.databases.iter().filter(|(_, visit)| visit.has_failed) {
             out.findings.push(if visit.is_denied {
                 Finding::new("optional_grant", &format!("access to database {name}"), 1.0)
@@ -110,11 +123,13 @@ impl History {
                 Finding::new("query_failing", &format!("database {name}"), 1.0)
             });
         }
+
         // Holds the alerts on databases after a restart of the agent.
         let unvisited = self.databases.values().filter(|visit| visit.at.is_none()).count();
         if unvisited > 0 {
             out.add("pg_databases_unvisited", &[], unvisited as f64);
         }
+
         if let Some(role) = role {
             out.replicas = Some((self.assessor.replicas(), role == "primary"));
             out.add("pg_replication_replicas", &[("server_role", role)], self.assessor.replicas() as f64);

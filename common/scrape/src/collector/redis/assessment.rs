@@ -76,6 +76,7 @@ impl History {
         let previous = self.previous.take();
         now.save_points = now.save_points.take().or_else(|| previous.as_ref()?.save_points.clone());
         let is_loading = now.text("loading") == "1";
+
         // `previous` does not advance during a load, so its counters would rise in every run.
         let before = previous
             .as_ref()
@@ -93,13 +94,16 @@ impl History {
         run.cluster();
         self.is_full = run.memory(self.is_full);
         run.add(is_loading, "loading", "", now.number("loading_loaded_perc"));
+
         if let Some(previous) = previous.as_ref().filter(|_| !is_loading) {
             self.track_loss(previous, &now, seconds);
         }
+
         let mut found = run.found;
         self.recurring.fill(COUNTED, &mut found);
         let losses = self.losses.iter().filter(|(_, (keys, age))| *keys == 0.0 || *age < LOSS_SECONDS);
         found.extend(losses.map(|(database, (keys, _))| Finding::new("data_lost", database, *keys)));
+
         // The keys are compared once all are loaded.
         self.previous = if is_loading { previous } else { Some(now) };
         found
@@ -113,6 +117,7 @@ impl History {
                 *keys = 0.0;
             }
         }
+
         // Clients that delete keys one by one, as from a queue, lose nothing.
         let was_replaced = ["run_id", "master_replid", "cmdstat_flushall", "cmdstat_flushdb"]
             .into_iter()
@@ -120,8 +125,10 @@ impl History {
         if !was_replaced || !before.is_persistent() || before.is_cache() {
             return;
         }
+
         for (number, row) in before.rows("db") {
-            let (database, had) = (format!("db{number}"), lasting(row));
+            let database = format!("db{number}");
+            let had = lasting(row);
             if had >= KEYS_MIN.max(figure(row, "expires")) && lasting(now.text(&database)) < had / 4.0 {
                 self.losses.insert(database, (had, 0.0));
             }
@@ -145,11 +152,15 @@ impl History {
 
 impl Assessment<'_> {
     fn add(&mut self, applies: bool, name: &'static str, subject: &str, value: f64) {
-        self.found.extend(applies.then(|| Finding::new(name, subject, value)));
+        if applies {
+            self.found.push(Finding::new(name, subject, value));
+        }
     }
 
     fn refuse(&mut self, applies: bool, name: &'static str, value: f64) {
-        self.found.extend(applies.then(|| Finding::new(name, "", value).refusing()));
+        if applies {
+            self.found.push(Finding::new(name, "", value).refusing());
+        }
     }
 
     fn increase(&self, field: &str) -> f64 {
@@ -158,24 +169,25 @@ impl Assessment<'_> {
 
     fn clients(&mut self) {
         let now = self.now;
-        let (open, limit) = (
-            now.number("connected_clients")
-                + now.number("connected_slaves")
-                + now.number("cluster_connections"),
-            now.number("maxclients"),
-        );
+        let open = now.number("connected_clients")
+            + now.number("connected_slaves")
+            + now.number("cluster_connections");
+        let limit = now.number("maxclients");
         let used = if limit > 0.0 { 100.0 * open / limit } else { 0.0 };
         self.add(used >= 50.0, "connections", "", used);
+
         self.refuse(
             used >= 100.0 || self.increase("rejected_connections") > 0.0,
             "connections_exhausted",
             used,
         );
+
         self.refuse(now.is_paused, "writes_paused", now.number("blocked_clients"));
         let dropped = self.increase("client_output_buffer_limit_disconnections")
             + self.increase("client_query_buffer_limit_disconnections")
             + self.increase("evicted_clients");
         self.add(dropped > 0.0, "clients_dropped", "", dropped);
+
         for (command, _) in now.rows("cmdstat_") {
             let spent = self.increase(&format!("cmdstat_{command}.usec")) / 1e6;
             let each = spent / self.increase(&format!("cmdstat_{command}.calls")).max(1.0);
@@ -184,7 +196,8 @@ impl Assessment<'_> {
     }
 
     fn errors(&mut self) {
-        let (mut failed, mut attributed) = (0.0, 0.0);
+        let mut failed = 0.0;
+        let mut attributed = 0.0;
         for (name, _) in self.now.rows("cmdstat_") {
             let count = self.increase(&format!("cmdstat_{name}.failed_calls"))
                 + self.increase(&format!("cmdstat_{name}.rejected_calls"));
@@ -193,11 +206,13 @@ impl Assessment<'_> {
                 failed += count;
             }
         }
+
         let total: f64 = self
             .now
             .rows("errorstat_")
             .map(|(class, _)| self.increase(&format!("errorstat_{class}.count")))
             .sum();
+
         // An unknown command has no row. A library may send a few on each connection.
         let unknown = total - attributed - 3.0 * self.increase("total_connections_received");
         for &class in ERROR_CLASSES {
@@ -212,22 +227,27 @@ impl Assessment<'_> {
             let is_common = count > share_min * self.increase("total_commands_processed");
             self.add(is_common, "errors", class, count / self.seconds);
         }
+
         let writes = self.increase("errorstat_READONLY.count");
         self.add(writes > 0.0, "read_only", "", writes / self.seconds);
     }
 
     /// Returns whether writes fail for lack of memory.
     fn memory(&mut self, was_full: bool) -> bool {
-        let (now, limit) = (self.now, self.now.number("maxmemory"));
+        let now = self.now;
+        let limit = self.now.number("maxmemory");
+
         // A replica ignores its limit.
         if limit <= 0.0 || now.text("role") == "slave" {
             return false;
         }
+
         let used = 100.0 * (now.number("used_memory") - now.number("mem_not_counted_for_evict")) / limit;
         let can_evict = now.is_cache()
             || self.increase("evicted_keys") > 0.0
             || (now.text("maxmemory_policy").starts_with("volatile")
                 && now.sum("db", "expires") > now.lasting_keys() / 20.0);
+
         // Clients' buffers move a full server back and forth across its limit.
         let threshold = if was_full { 98.0 } else { 100.0 };
         let is_full = self.increase("errorstat_OOM.count") > 0.0 || (!can_evict && used >= threshold);
@@ -238,12 +258,15 @@ impl Assessment<'_> {
     }
 
     fn persistence(&mut self) {
-        let (now, changes) = (self.now, self.now.number("rdb_changes_since_last_save"));
+        let now = self.now;
+        let changes = self.now.number("rdb_changes_since_last_save");
         self.add(now.text("rdb_last_bgsave_status") == "err", "snapshot_failing", "", changes);
+
         for (field, subject) in [("aof_last_write_status", "write"), ("aof_last_bgrewrite_status", "rewrite")]
         {
             self.add(now.text("aof_enabled") == "1" && now.text(field) == "err", "aof_failing", subject, 1.0);
         }
+
         let delays = self.increase("aof_delayed_fsync");
         self.add(delays > 0.0, "fsync_slow", "", delays);
         let age = now.number("server_time_usec") / 1e6 - now.number("rdb_last_save_time");
@@ -252,6 +275,7 @@ impl Assessment<'_> {
         let is_due = points
             .chunks(2)
             .any(|point| matches!(point, [after, count] if age > *after && changes >= *count));
+
         // A snapshot also waits for a rewrite. Both take minutes on a large data set.
         let running =
             now.number("rdb_current_bgsave_time_sec").max(now.number("aof_current_rewrite_time_sec"));
@@ -265,11 +289,14 @@ impl Assessment<'_> {
     }
 
     fn link(&mut self, outage: &mut Outage) {
-        let (now, bytes) = (self.now, self.now.number("master_sync_read_bytes"));
+        let now = self.now;
+        let bytes = self.now.number("master_sync_read_bytes");
+
         if now.text("master_link_status") != "down" {
             *outage = Outage::default();
             return;
         }
+
         // The first transfer of a large data set is slow, but it advances.
         let is_copying = bytes > outage.bytes_read
             || now.text("loading") == "1"
@@ -277,6 +304,7 @@ impl Assessment<'_> {
             || (now.text("master_sync_in_progress") == "1"
                 && bytes == 0.0
                 && outage.seconds < SNAPSHOT_SECONDS_MAX);
+
         outage.restarts += u32::from(bytes < outage.bytes_read);
         outage.bytes_read = bytes;
         outage.seconds += self.seconds;
@@ -295,6 +323,7 @@ impl Assessment<'_> {
             "too_few_replicas",
             now.number("min_slaves_good_slaves"),
         );
+
         for (_, row) in now.rows("slave").filter(|(_, row)| member(row, "state") == Some("online")) {
             let is_behind = figure(row, "offset") < self.before.number("master_repl_offset")
                 && self.increase("uptime_in_seconds") > 0.0;
@@ -305,10 +334,12 @@ impl Assessment<'_> {
     }
 
     fn cluster(&mut self) {
-        let (now, state) = (self.now, self.now.text("cluster_state"));
+        let now = self.now;
+        let state = self.now.text("cluster_state");
         let uncovered = 16_384.0 - now.number("cluster_slots_assigned") + now.number("cluster_slots_fail");
         self.add(state == "fail", "cluster_down", "", uncovered);
         self.add(state == "ok" && uncovered > 0.0, "slots_uncovered", "", uncovered);
+
         for (_, row) in now.rows("master") {
             let is_down = member(row, "status").is_some_and(|status| status != "ok");
             self.add(

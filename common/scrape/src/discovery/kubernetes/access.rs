@@ -23,7 +23,8 @@ pub(super) enum Access {
 
 impl Access {
     pub(super) fn read(fields: &mut Fields, dir: &Path) -> Result<Access, Invalid> {
-        let (server, kubeconfig) = (fields.url("api_server")?, fields.nonempty("kubeconfig_file")?);
+        let server = fields.url("api_server")?;
+        let kubeconfig = fields.nonempty("kubeconfig_file")?;
         let client = ClientConfig::read_for_api(fields, dir)?;
         match (server, kubeconfig) {
             (Some(_), Some(_)) => {
@@ -73,8 +74,10 @@ fn in_cluster(environment: &Environment) -> Result<(Url, HttpConfig), String> {
     let server = environment.get("KUBERNETES_SERVICE_HOST").zip(environment.get("KUBERNETES_SERVICE_PORT"));
     let url = server.and_then(|(host, port)| Url::parse(&format!("https://{}", address(host, port))).ok());
     let url = url.ok_or("this program does not run in a pod: set `api_server` or `kubeconfig_file`")?;
-    let (mut http, account) = (HttpConfig::default(), Path::new(SERVICE_ACCOUNT));
-    (http.bearer_token_file, http.tls_config.ca_file) = (account.join("token"), Some(account.join("ca.crt")));
+    let mut http = HttpConfig::default();
+    let account = Path::new(SERVICE_ACCOUNT);
+    http.bearer_token_file = account.join("token");
+    http.tls_config.ca_file = Some(account.join("ca.crt"));
     Ok((url, http))
 }
 
@@ -85,23 +88,29 @@ async fn kubeconfig(file: &Path, plugin: &Plugin) -> Result<(Url, HttpConfig), I
         entry(&root, ("contexts", "context"), Fields::of(&root, "the file")?.required("current-context")?)?;
     let mut cluster = entry(&root, ("clusters", "cluster"), context.required("cluster")?)?;
     let url = cluster.url("server")?.ok_or_else(|| cluster.node.invalid("`server` is missing"))?;
-    let (mut http, dir) = (HttpConfig::default(), file.parent().unwrap_or(Path::new("")));
+
+    let mut http = HttpConfig::default();
+    let dir = file.parent().unwrap_or(Path::new(""));
     let path = |fields: &mut Fields, key| fields.nonempty(key).map(|file| file.map(|file| dir.join(file)));
     http.proxy_url = cluster.text("proxy-url")?.unwrap_or_default().into();
+
     let tls = &mut http.tls_config;
     tls.ca = decoded(&mut cluster, "certificate-authority-data")?;
     tls.ca_file = path(&mut cluster, "certificate-authority")?;
     tls.server_name = cluster.nonempty("tls-server-name")?.map(String::from);
     tls.insecure_skip_verify = cluster.flag("insecure-skip-tls-verify")?.unwrap_or(false);
+
     if let Some(name) = context.nonempty("user")? {
         let mut user = entry(&root, ("users", "user"), name)?;
-        (tls.cert, tls.cert_file) =
-            (decoded(&mut user, "client-certificate-data")?, path(&mut user, "client-certificate")?);
-        (tls.key, tls.key_file) =
-            (decoded(&mut user, "client-key-data")?.map(Into::into), path(&mut user, "client-key")?);
+        tls.cert = decoded(&mut user, "client-certificate-data")?;
+        tls.cert_file = path(&mut user, "client-certificate")?;
+        tls.key = decoded(&mut user, "client-key-data")?.map(Into::into);
+        tls.key_file = path(&mut user, "client-key")?;
+
         let token_file = path(&mut user, "tokenFile")?;
         http.bearer_token = user.nonempty("token")?.filter(|_| token_file.is_none()).map(Into::into);
         let has_token = token_file.is_some() || http.bearer_token.is_some();
+
         // As in kubectl, credentials in the file take precedence.
         let exec =
             user.table("exec")?.filter(|_| !has_token && tls.cert.is_none() && tls.cert_file.is_none());
@@ -111,6 +120,7 @@ async fn kubeconfig(file: &Path, plugin: &Plugin) -> Result<(Url, HttpConfig), I
             message: format!("{}; give the user a token, a client certificate or `exec`", error.message),
             ..error
         })?;
+
         if let Some(mut fields) = exec {
             let exec = Exec::read(&mut fields, dir, || cluster_info(&mut cluster, dir))?;
             let issued = plugin.credential(exec).await.map_err(|error| fields.node.invalid(error))?;
@@ -131,6 +141,7 @@ fn cluster_info(cluster: &mut Fields, dir: &Path) -> Result<Value, Invalid> {
             .map_err(|error| cluster.node.invalid(format!("{file}: {error}")))?;
         info["certificate-authority-data"] = STANDARD.encode(pem).into();
     }
+
     for key in ["server", "tls-server-name", "proxy-url", "certificate-authority-data"] {
         if let Some(text) = cluster.nonempty(key)? {
             info[key] = text.into();

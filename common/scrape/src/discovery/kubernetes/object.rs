@@ -92,17 +92,23 @@ impl Endpoint {
 
 impl Object {
     pub(super) fn read(kind: Kind, item: &Value) -> Object {
-        let (mut meta, mut object, metadata) = (Meta::new(PREFIX), Object::default(), &item["metadata"]);
+        let mut meta = Meta::new(PREFIX);
+        let mut object = Object::default();
+        let metadata = &item["metadata"];
         meta.copy(metadata, &[("namespace", "namespace")]);
+
         if kind != Kind::Namespace {
             meta.copy(metadata, &[(&format!("{}_name", kind.name()), "name")]);
         }
+
         for (word, member) in [("label", "labels"), ("annotation", "annotations")] {
             let prefix = format!("{}_{word}", kind.name());
             meta.copy_all(&format!("{prefix}_"), &metadata[member]);
-            members(&metadata[member])
-                .for_each(|(name, _)| meta.set(&format!("{prefix}present_{name}"), "true"));
+            for (name, _) in members(&metadata[member]) {
+                meta.set(&format!("{prefix}present_{name}"), "true");
+            }
         }
+
         match kind {
             Kind::Node => object.endpoints.extend(node(item)),
             Kind::Pod => object.endpoints = pod(item, &mut meta),
@@ -112,15 +118,20 @@ impl Object {
                 object.family = if is_dual { text(&item["spec"]["ipFamilies"][0]) } else { String::new() };
                 object.endpoints = service(item);
             }
-            Kind::Endpoints => (object.service, object.endpoints) = (Key::of(item), endpoints(item)),
+            Kind::Endpoints => {
+                object.service = Key::of(item);
+                object.endpoints = endpoints(item);
+            }
             Kind::EndpointSlice => {
                 object.service =
                     Key { name: text(&metadata["labels"]["kubernetes.io/service-name"]), ..Key::of(item) };
-                (object.family, object.endpoints) = (text(&item["addressType"]), slice(item));
+                object.family = text(&item["addressType"]);
+                object.endpoints = slice(item);
                 meta.set("endpointslice_address_type", &object.family);
             }
             Kind::Namespace => {}
         }
+
         Object { labels: meta.labels, ..object }
     }
 }
@@ -130,33 +141,41 @@ fn endpoint(host: String, port: &Value, meta: Meta) -> Endpoint {
 }
 
 fn node(item: &Value) -> Option<Endpoint> {
-    let (status, mut meta) = (&item["status"], Meta::new(PREFIX));
+    let status = &item["status"];
+    let mut meta = Meta::new(PREFIX);
     let addresses: Vec<&Value> = items(&status["addresses"]).collect();
     let host = NODE_ADDRESS_TYPES.iter().find_map(|kind| addresses.iter().find(|it| it["type"] == *kind))?;
+
     // The first address of each type counts.
-    addresses
-        .iter()
-        .rev()
-        .for_each(|it| meta.set(&format!("node_address_{}", text(&it["type"])), text(&it["address"])));
+    for it in addresses.iter().rev() {
+        meta.set(&format!("node_address_{}", text(&it["type"])), text(&it["address"]));
+    }
+
     for condition in items(&status["conditions"]) {
         let [name, state] = ["type", "status"].map(|member| text(&condition[member]).to_lowercase());
         meta.set(&format!("node_condition_{name}"), state);
     }
+
     meta.copy(&item["spec"], &[("node_provider_id", "providerID")]);
     meta.labels.insert("instance".to_owned(), Key::of(item).name);
     Some(endpoint(text(&host["address"]), &status["daemonEndpoints"]["kubeletEndpoint"]["Port"], meta))
 }
 
 fn pod(item: &Value, own: &mut Meta) -> Vec<Endpoint> {
-    let (metadata, spec, status) = (&item["metadata"], &item["spec"], &item["status"]);
+    let metadata = &item["metadata"];
+    let spec = &item["spec"];
+    let status = &item["status"];
     own.copy(metadata, &[("pod_uid", "uid")]);
     own.copy(spec, &[("pod_node_name", "nodeName")]);
     own.copy(status, &[("pod_ip", "podIP"), ("pod_host_ip", "hostIP"), ("pod_phase", "phase")]);
+
     let ready = items(&status["conditions"]).find(|condition| condition["type"] == "Ready");
     own.set("pod_ready", ready.map_or_else(|| "unknown".to_owned(), |it| text(&it["status"]).to_lowercase()));
+
     if let Some(owner) = items(&metadata["ownerReferences"]).find(|owner| owner["controller"] == true) {
         own.copy(owner, &[("pod_controller_kind", "kind"), ("pod_controller_name", "name")]);
     }
+
     let mut found = Vec::new();
     let lists =
         [("containers", "containerStatuses", "false"), ("initContainers", "initContainerStatuses", "true")];
@@ -167,6 +186,7 @@ fn pod(item: &Value, own: &mut Meta) -> Vec<Endpoint> {
             meta.copy(container, &[("pod_container_name", "name"), ("pod_container_image", "image")]);
             meta.copy(state.unwrap_or(&Value::Null), &[("pod_container_id", "containerID")]);
             meta.set("pod_container_init", is_init);
+
             let no_port = container["ports"][0].is_null().then_some(&Value::Null);
             for port in items(&container["ports"]).chain(no_port) {
                 let mut meta = meta.clone();
@@ -187,17 +207,22 @@ fn pod(item: &Value, own: &mut Meta) -> Vec<Endpoint> {
 }
 
 fn service(item: &Value) -> Vec<Endpoint> {
-    let (spec, Key { namespace, name }, mut meta) = (&item["spec"], Key::of(item), Meta::new(PREFIX));
+    let spec = &item["spec"];
+    let Key { namespace, name } = Key::of(item);
+    let mut meta = Meta::new(PREFIX);
     meta.copy(spec, &[("service_type", "type")]);
+
     match spec["type"] == "ExternalName" {
         true => meta.copy(spec, &[("service_external_name", "externalName")]),
         false => meta.copy(spec, &[("service_cluster_ip", "clusterIP")]),
     }
+
     if spec["type"] == "LoadBalancer" {
         let assigned = items(&item["status"]["loadBalancer"]["ingress"]).filter_map(|it| it["ip"].as_str());
         let assigned = Some(assigned.collect::<Vec<_>>().join(",")).filter(|ips| !ips.is_empty());
         meta.set("service_loadbalancer_ip", assigned.unwrap_or_else(|| text(&spec["loadBalancerIP"])));
     }
+
     let of_port = |port: &Value| {
         let mut meta = meta.clone();
         meta.copy(
@@ -210,6 +235,7 @@ fn service(item: &Value) -> Vec<Endpoint> {
         );
         endpoint(format!("{name}.{namespace}.svc"), &port["port"], meta)
     };
+
     items(&spec["ports"]).map(of_port).collect()
 }
 
@@ -233,8 +259,9 @@ fn endpoints(item: &Value) -> Vec<Endpoint> {
 fn slice(item: &Value) -> Vec<Endpoint> {
     let mut found = Vec::new();
     for member in items(&item["endpoints"]) {
-        let (mut meta, topology) =
-            (Meta::new("__meta_kubernetes_endpointslice_"), &member["deprecatedTopology"]);
+        let mut meta = Meta::new("__meta_kubernetes_endpointslice_");
+        let topology = &member["deprecatedTopology"];
+
         meta.copy(
             member,
             &[
@@ -243,10 +270,14 @@ fn slice(item: &Value) -> Vec<Endpoint> {
                 ("endpoint_zone", "zone"),
             ],
         );
+
         meta.copy_all("endpoint_conditions_", &member["conditions"]);
         meta.copy_all("endpoint_topology_", topology);
-        members(topology)
-            .for_each(|(name, _)| meta.set(&format!("endpoint_topology_present_{name}"), "true"));
+
+        for (name, _) in members(topology) {
+            meta.set(&format!("endpoint_topology_present_{name}"), "true");
+        }
+
         for port in items(&item["ports"]) {
             meta.copy(port, &[("port", "port"), ("port_app_protocol", "appProtocol")]);
             found.extend(items(&member["addresses"]).map(|host| of_member(member, host, port, meta.clone())));

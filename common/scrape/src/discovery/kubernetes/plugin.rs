@@ -97,15 +97,18 @@ impl Exec {
         dir: &Path,
         cluster_info: impl FnOnce() -> Result<Value, Invalid>,
     ) -> Result<Exec, Invalid> {
-        let (name, version) = (fields.required("command")?, fields.nonempty("apiVersion")?);
+        let name = fields.required("command")?;
+        let version = fields.nonempty("apiVersion")?;
         fields.parsed("interactiveMode", "Never or IfAvailable: there is no terminal", |mode| {
             matches!(mode, "" | "Never" | "IfAvailable").then_some(())
         })?;
+
         let mut input =
             json!({"apiVersion": version, "kind": "ExecCredential", "spec": {"interactive": false}});
         if fields.flag("provideClusterInfo")? == Some(true) {
             input["spec"]["cluster"] = cluster_info()?;
         }
+
         let mut env = Vec::new();
         for node in fields.list("env")? {
             let mut entry = Fields::of(node, "an entry of `env`")?;
@@ -114,6 +117,7 @@ impl Exec {
                 entry.text("value")?.unwrap_or_default().to_owned(),
             ));
         }
+
         env.push(("KUBERNETES_EXEC_INFO".to_owned(), input.to_string()));
         Ok(Exec {
             program: if name.contains('/') { dir.join(name) } else { PathBuf::from(name) },
@@ -152,7 +156,9 @@ impl Drop for Running {
 async fn run(mut command: Command, timeout: Duration) -> io::Result<Credential> {
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0);
     let mut running = Running(command.spawn()?);
-    let (stdout, stderr) = (running.0.stdout.take(), running.0.stderr.take());
+    let stdout = running.0.stdout.take();
+    let stderr = running.0.stderr.take();
+
     let finished = async {
         let (output, errors) = tokio::try_join!(read(stdout), read(stderr))?;
         running.0.wait().await.map(|status| (status, output, errors))
@@ -165,6 +171,7 @@ async fn run(mut command: Command, timeout: Duration) -> io::Result<Credential> 
         let last = errors.trim().lines().next_back().unwrap_or("no message");
         return Err(io::Error::other(format!("{last:.200} ({status})")));
     }
+
     let output: Value = serde_json::from_slice(&output)
         .map_err(|error| io::Error::other(format!("its standard output is not JSON: {error}")))?;
     Credential::deserialize(&output["status"])

@@ -24,12 +24,14 @@ pub(super) fn groups(role: Kind, store: &Store) -> Update {
 
 fn of_object(role: Kind, key: &Key, object: &Object, store: &Store) -> Vec<Arc<TargetGroup>> {
     let service = store.get(Kind::Service, &object.service);
+
     // A dual-stack service has each pod in two slices.
     if role == Kind::EndpointSlice
         && service.is_some_and(|it| !it.family.is_empty() && it.family != object.family)
     {
         return Vec::new();
     }
+
     let namespace = store.get(Kind::Namespace, &Key::global(&key.namespace));
     let group = |endpoint: &Endpoint, more: &[Option<&LabelMap>]| {
         let shared = [service, namespace, Some(object)].into_iter().flatten().map(|it| &it.labels);
@@ -38,22 +40,29 @@ fn of_object(role: Kind, key: &Key, object: &Object, store: &Store) -> Vec<Arc<T
         let labels = kept.map(|(name, value)| (name.clone(), value.clone())).collect();
         Arc::new(TargetGroup { addresses: vec![endpoint.address()], labels })
     };
-    let (mut groups, mut ports_of_pods) = (Vec::new(), BTreeMap::<&Key, (&Object, Vec<&str>)>::new());
+
+    let mut groups = Vec::new();
+    let mut ports_of_pods = BTreeMap::<&Key, (&Object, Vec<&str>)>::new();
     for endpoint in object.endpoints.iter().filter(|endpoint| !endpoint.host.is_empty()) {
         let node = store.get(Kind::Node, &Key::global(&endpoint.node));
+
         // A selector for nodes also selects their pods.
         if role == Kind::Pod && node.is_none() && store.all(Kind::Node).next().is_some() {
             continue;
         }
+
         let pod = endpoint.pod.as_ref().and_then(|key| Some((key, store.get(Kind::Pod, key)?)));
         let mut more = [node.map(|node| &node.labels), None, None];
         if let Some((key, pod)) = pod {
             let container = pod.endpoints.iter().rfind(|it| !it.port.is_empty() && it.port == endpoint.port);
-            (more[1], more[2]) = (Some(&pod.labels), container.map(|container| &container.labels));
+            more[1] = Some(&pod.labels);
+            more[2] = container.map(|container| &container.labels);
             ports_of_pods.entry(key).or_insert((pod, Vec::new())).1.push(&endpoint.port);
         }
+
         groups.push(group(endpoint, &more));
     }
+
     // The ports of those pods that the service does not expose are targets too.
     for (pod, exposed) in ports_of_pods.into_values() {
         let is_further =

@@ -148,16 +148,20 @@ pub(super) async fn run(resource: Resource, access: Arc<Access>, store: watch::S
             }
             Err(error) => (error, Duration::ZERO),
         };
+
         // After a lost connection, a list from every agent at once would load the server.
         // After a long outage, the server may have been restored to an earlier version.
         if [JsonApi::GONE, reason::PROTOCOL].contains(&error.reason) || watcher.pause >= PAUSE_MAX {
             version.clear();
         }
+
         // Versions and page tokens expire in normal operation, but a URL that does not exist is `GONE` too.
         if error.reason != JsonApi::GONE || watcher.pause >= PAUSE_EXPIRED {
             watcher.report(&error);
         }
+
         watcher.pause = PAUSE_MAX.min(2 * watcher.pause);
+
         // Every agent loses the server at the same time.
         let pause = SystemRng.jitter(PAUSE_MIN / 2, watcher.pause);
         sleep(wait + pause).await;
@@ -181,6 +185,7 @@ impl Watcher {
         if version.is_empty() {
             *version = self.list(api).await?;
         }
+
         let mut throttled = 0;
         loop {
             if let Some(plugin) = access.plugin()
@@ -188,12 +193,15 @@ impl Watcher {
             {
                 *api = access.api().await?;
             }
+
             let mut pause = std::pin::pin!(sleep(PAUSE_MIN));
-            let (from, mut has_lasted) = (version.clone(), false);
+            let from = version.clone();
+            let mut has_lasted = false;
             let options =
                 [("watch", "true"), ("allowWatchBookmarks", "true"), ("timeoutSeconds", WATCH_SECONDS)];
             let mut query = self.resource.query(&options);
             query.push(("resourceVersion", &from));
+
             let outcome = {
                 let path = self.resource.path();
                 let watched = api.stream(&path, &query, WATCH_DEADLINE, |event| self.apply(&event, version));
@@ -208,9 +216,11 @@ impl Watcher {
                     }
                 }
             };
+
             if has_lasted || outcome.is_ok() {
                 self.pause = PAUSE_MIN;
             }
+
             // A server may queue a request before it throttles it, which must not clear the error.
             has_answered = outcome.is_ok();
             if let Err(error) = &outcome
@@ -226,6 +236,7 @@ impl Watcher {
                 sleep(wait).await;
                 continue;
             }
+
             outcome?;
             throttled = 0;
             self.set_error(None);
@@ -235,7 +246,8 @@ impl Watcher {
 
     /// Replaces the copy, and returns its version.
     async fn list(&self, api: &mut JsonApi) -> Result<String, FetchError> {
-        let (mut objects, mut token) = (Objects::new(), String::new());
+        let mut objects = Objects::new();
+        let mut token = String::new();
         loop {
             // The server's cache has an index for one node's pods, which etcd lacks. It does not page.
             let is_of_node =
@@ -251,6 +263,7 @@ impl Watcher {
                 objects.insert(Key::of(&item), Object::read(self.resource.kind, &item));
                 tokio::task::coop::consume_budget().await;
             }
+
             token = text(&page.metadata["continue"]);
             if token.is_empty() {
                 self.store.send_modify(|store| store.0[self.at].objects = Some(objects));
@@ -274,10 +287,12 @@ impl Watcher {
                 return Err(FetchError::new(reason, format!("the watch failed: {}", text(&item["message"]))));
             }
         };
+
         *version = text(&item["metadata"]["resourceVersion"]);
         let Some(object) = object else { return Ok(()) };
         self.store.send_if_modified(|store| {
-            let (objects, key) = (store.0[self.at].objects.get_or_insert_default(), Key::of(item));
+            let objects = store.0[self.at].objects.get_or_insert_default();
+            let key = Key::of(item);
             // Most events change nothing that a target has.
             let is_changed = objects.get(&key) != object.as_ref();
             match object {

@@ -29,6 +29,7 @@ pub(crate) async fn expect_tls(stream: &mut TcpStream, hint: &str) -> Result<(),
         Some(_) if is_http1(first) => drop(tokio::time::timeout(DRAIN.0, reject(stream, hint)).await),
         Some(_) => {}
     }
+
     Err(Refusal::NotTls(first.to_vec()))
 }
 

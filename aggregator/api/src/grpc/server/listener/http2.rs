@@ -49,7 +49,8 @@ pub async fn serve<S, F>(
     S::Future: Send,
     F: Fn(&Limits) -> S,
 {
-    let (mut connections, timer) = (JoinSet::new(), CoarseTimer::new());
+    let mut connections = JoinSet::new();
+    let timer = CoarseTimer::new();
     let mut built: Option<(Arc<Limits>, S)> = None;
     loop {
         tokio::select! {
@@ -66,6 +67,7 @@ pub async fn serve<S, F>(
             Some(_) = connections.join_next() => {}
         }
     }
+
     // Connections still open after the grace period are dropped with the set: a client must not delay shutdown.
     tokio::time::timeout(2 * LAST_WORDS, async { while connections.join_next().await.is_some() {} })
         .await
@@ -77,9 +79,11 @@ where
     S: Service<Request, Response = Response, Error = Infallible> + Clone + Send + 'static,
     S::Future: Send,
 {
-    let (peer, refusals) = (connection.peer().clone(), connection.counters().refusals().clone());
+    let peer = connection.peer().clone();
+    let refusals = connection.counters().refusals().clone();
     let builder = builder(&connection.limits().http2, timer);
     let caller = (peer.clone(), refusals.clone());
+
     // Boxed, so that the future is freed once the response starts, however long its stream lasts.
     let service = service_fn(move |request| Box::pin(answer(service.clone(), caller.clone(), request)));
     let mut served = std::pin::pin!(builder.serve_connection(TokioIo::new(connection), service));
@@ -139,6 +143,7 @@ fn refusal(response: &Response) -> Option<(Reason, String)> {
     if let Some(reason) = reported.or_else(|| extensions.get::<Status>().and_then(quorate_limits::reason)) {
         return Some((reason, text()));
     }
+
     let broken = ["protocol error", "failed to decode", "Unexpected EOF"];
     let reason = match status.code() {
         Code::Unauthenticated => Reason::Unauthenticated,
@@ -159,9 +164,11 @@ fn log_failure(error: &hyper::Error, peer: &Peer, refusals: &Refusals) {
         // The server closed it and has already logged why.
         return;
     }
+
     if error.is_timeout() {
         return refusals.refuse(Reason::PingTimeout, peer.address, &"keepalive ping timed out");
     }
+
     match fault(error) {
         Some(fault) if fault.is_library() => {
             refusals.refuse(Reason::Http2, peer.address, fault);

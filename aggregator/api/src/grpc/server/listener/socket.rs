@@ -84,7 +84,9 @@ impl Poller {
                 none.insert(Set { epoll, sockets: HashMap::new(), next: 0 })
             }
         };
-        let (token, readiness) = (Token(set.next), Arc::<Mutex<Readiness>>::default());
+        let token = Token(set.next);
+
+        let readiness = Arc::<Mutex<Readiness>>::default();
         set.epoll.registry().register(&mut stream, token, Interest::READABLE | Interest::WRITABLE)?;
         set.sockets.insert(token, readiness.clone());
         set.next = set.next.wrapping_add(1);
@@ -92,13 +94,16 @@ impl Poller {
     }
 
     async fn run(self: Arc<Poller>) {
-        let (mut events, mut tick) = (Events::with_capacity(EVENTS_MAX), tokio::time::interval(READ_DELAY));
+        let mut events = Events::with_capacity(EVENTS_MAX);
+        let mut tick = tokio::time::interval(READ_DELAY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Skip);
+
         loop {
             tick.tick().await;
             let mut set = lock(&self.set);
             set.take_if(|set| set.sockets.is_empty());
             let Some(Set { epoll, sockets, .. }) = &mut *set else { return };
+
             // An interrupted call loses no events.
             epoll.poll(&mut events, Some(Duration::ZERO)).ok();
             for event in &events {
@@ -107,6 +112,7 @@ impl Poller {
                 readiness.has_ended |= event.is_read_closed() || event.is_error();
                 readiness.waker.iter().for_each(Waker::wake_by_ref);
             }
+
             if events.iter().count() == EVENTS_MAX {
                 tick.reset_immediately();
             }

@@ -21,6 +21,7 @@ pub(super) fn identify(readings: &mut [Reading<'_>], memory: &QuorumMemory, gath
     for at in 0..readings.len() {
         let reading = &readings[at];
         let Some(view) = reading.view.as_ref().filter(|view| view.id.is_empty()) else { continue };
+
         let is_here = |peer: &&Peer| {
             let is_at_port = reading.is_at_port_of(peer);
             let is_at_host =
@@ -30,7 +31,9 @@ pub(super) fn identify(readings: &mut [Reading<'_>], memory: &QuorumMemory, gath
         };
         let listed = || view.members.iter().chain(&memory.peers).find(is_here).map(|peer| peer.id.clone());
         let id = reading.peer.clone().or_else(listed).unwrap_or_else(|| name_of(reading));
-        readings[at].view.iter_mut().for_each(|view| Arc::make_mut(view).id.clone_from(&id));
+        for view in &mut readings[at].view {
+            Arc::make_mut(view).id.clone_from(&id);
+        }
     }
 }
 
@@ -63,6 +66,7 @@ fn node_of(
 ) -> Option<String> {
     let Gatherer { fleet, definition, .. } = gatherer;
     let known = |peer: &Peer| fleet.node(memory.nodes.get(&peer.id)?);
+
     let by_address = || {
         let own = readings
             .iter()
@@ -70,6 +74,7 @@ fn node_of(
         let resolved = own.flat_map(Reading::outcomes).find_map(|outcome| outcome.run.as_ref()?.address);
         fleet.find(peer, resolved, definition)
     };
+
     let by_neighbour = || {
         memory.peers.iter().filter(|other| !peer.host.is_empty() && other.host == peer.host).find_map(known)
     };
@@ -82,6 +87,7 @@ impl<'a> Matcher<'a, '_> {
         let peers = || assessment.members.iter().map(|standing| &standing.peer);
         let nodes: Vec<_> =
             peers().map(|peer| node_of(peer, self.readings, self.memory, self.gatherer)).collect();
+
         let providers =
             observation.quorum.rules.requirements.iter().flat_map(|requirement| &requirement.providers);
         let providers: BTreeSet<String> = providers.map(|(id, _)| id.clone()).collect();
@@ -92,11 +98,13 @@ impl<'a> Matcher<'a, '_> {
             let own: Vec<_> =
                 self.readings.iter().filter(|reading| self.is_of(reading, peer, node.as_deref())).collect();
             unlisted.retain(|reading| own.iter().all(|other| !std::ptr::eq(*other, *reading)));
+
             let mut member = QuorumMember::default();
             member.id.clone_from(&peer.id);
             member.node = node.clone().unwrap_or_default();
             member.role = text(&peer.role);
             member.votes = peer.votes;
+
             let label = text(
                 [&peer.name, &peer.host].into_iter().find(|label| !label.is_empty()).unwrap_or(&peer.id),
             );
@@ -107,16 +115,19 @@ impl<'a> Matcher<'a, '_> {
                 Some(node) => format!("{node}/{label}"),
                 None => label,
             };
+
             let is_declared =
                 self.gatherer.declared.iter().any(|node| node.verdict.member.name.as_str() == member.node);
             member.is_needed = peer.votes > 0 || providers.contains(&peer.id) || is_declared;
             self.report_difference(&member, peer, is_declared, observation);
+
             let failure = self.describe(&mut member, standing, &own);
             let name = push(member, failure, observation);
             if assessment.leader.as_ref() == Some(&peer.id) {
                 observation.quorum.leader = name;
             }
         }
+
         for reading in unlisted {
             // A node's member may listen at another port than the quorum's, or be of another role.
             let has_member =
@@ -124,6 +135,7 @@ impl<'a> Matcher<'a, '_> {
             if has_member && reading.view.is_none() {
                 continue;
             }
+
             let mut member = QuorumMember::default();
             member.name = name_of(reading);
             member.node = reading.node_name().unwrap_or_default().to_owned();
@@ -132,6 +144,7 @@ impl<'a> Matcher<'a, '_> {
             member.is_needed = true;
             push(member, Some(self.failure(reading)), observation);
         }
+
         self.list_proxies(observation);
         observation.quorum.members.sort_by(|a, b| a.name.cmp(&b.name));
     }
@@ -176,11 +189,13 @@ impl<'a> Matcher<'a, '_> {
     ) -> Option<Failure> {
         let answered = own.iter().find(|reading| reading.is_from(&member.id));
         member.address = answered.or(own.last()).map(|reading| address_of(reading)).unwrap_or_default();
+
         if let Some(view) = self.sides.main.iter().find(|view| view.id == member.id) {
             member.version = text(&view.version);
             member.lag = standing.lag;
             return standing.problem.as_deref().map(failing);
         }
+
         let failures = own.iter().map(|reading| self.failure(reading));
         let unread = || Failure {
             state: VoteState::Unknown,
@@ -195,6 +210,7 @@ impl<'a> Matcher<'a, '_> {
         let Some(view) = reading.view.as_deref() else {
             return reading.failure(&self.memory.answered_from, !self.sides.main.is_empty());
         };
+
         let is_same = |other: &&View| other.id == view.id && other.cluster_id == view.cluster_id;
         if self.sides.strays.iter().flatten().any(is_same) {
             failing("it accepts writes apart from the other members")
@@ -261,12 +277,16 @@ fn push(mut member: QuorumMember, failure: Option<Failure>, observation: &mut Ob
             if member.id.is_empty() { member.address.clone() } else { text(&member.id) }
         );
     }
+
     member.state = VoteState::Voting;
     if let Some(failure) = failure {
         member.state = failure.state;
         member.detail = text(&failure.detail);
-        observation.unreadable.extend(failure.is_unreadable.then(|| member.name.clone()));
+        if failure.is_unreadable {
+            observation.unreadable.insert(member.name.clone());
+        }
     }
+
     let name = member.name.clone();
     observation.quorum.members.push(member);
     name

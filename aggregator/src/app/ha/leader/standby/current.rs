@@ -34,7 +34,10 @@ impl Current {
     ) -> Result<Current, Failure> {
         let dashboard = listeners.public_url.complete(&mut loaded.value);
         let compiled = made(loaded, dashboard.as_ref()).map_err(|error| Failure::configuration(&error))?;
-        let (config, copy, fallback) = (&loaded.value, loaded.clone(), compiled.1.clone());
+        let config = &loaded.value;
+        let copy = loaded.clone();
+        let fallback = compiled.1.clone();
+
         // A file of a receiver may have become unreadable since. The templates are not read again.
         let receivers: SettingsSource = Arc::new(move || {
             let settings = match pages::settings(&copy, dashboard.as_ref()) {
@@ -43,11 +46,14 @@ impl Current {
             };
             settings_copy::add_to(settings, &copy.value, dashboard.as_ref())
         });
+
         let mut labels = LabelSet::new(&config.rules.external_labels);
         labels.set("aggregator", &name(listeners));
+
         if !config.shard.is_empty() {
             labels.set("shard", &config.ha.shard);
         }
+
         let peers = Peers { addresses: shards::own_addresses(config).to_vec(), tls: client_tls(config) };
         let outage = watch::Sender::new(OutageSettings { peers, labels });
         Ok(Current { compiled, receivers: watch::Sender::new(receivers), outage })
@@ -57,7 +63,8 @@ impl Current {
     pub(super) fn leader_lookup(&self, status: watch::Receiver<StandbyStatus>) -> LeaderLookup {
         let settings = self.outage.subscribe();
         Box::new(move || {
-            let (peers, holder) = (settings.borrow().peers.clone(), status.borrow().holder.clone());
+            let peers = settings.borrow().peers.clone();
+            let holder = status.borrow().holder.clone();
             Box::pin(async move { peers.open_alerts(holder.as_slice()).await })
         })
     }
