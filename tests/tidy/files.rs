@@ -3,12 +3,8 @@
 use crate::source::shipped;
 use crate::tree::{Tree, assert_none};
 
-/// Maximum lines before the unit tests.
-const LINES_MAX: usize = 400;
-/// The limit for test-only files and those in [`LONG`]. With unit tests, a file may have twice this.
-const LINES_HARD: usize = 700;
-/// Files that may be longer than [`LINES_MAX`], each with its reason.
-const LONG: &[(&str, &str)] = &[("common/src/catalog.rs", "a table with one line per metric")];
+/// Maximum lines before the unit tests, and half the maximum with them. A backstop: `statements` has the tighter limit.
+const LINES_MAX: usize = 800;
 /// Uninformative file and directory names.
 const EMPTY: &[&str] = &["util", "utils", "helper", "helpers", "manager", "misc", "stuff"];
 
@@ -18,14 +14,9 @@ fn problems(tree: &Tree) -> Vec<String> {
 
 fn in_file(tree: &Tree, path: &str, text: &str) -> Vec<String> {
     let mut problems = Vec::new();
-    let (lines, all) = (shipped(text).lines().count(), text.lines().count());
-    let only_tests = tree.is_test(path) && !path.starts_with("tests/");
-    let excused = only_tests || LONG.iter().any(|(long, _)| *long == path);
-    if lines > LINES_MAX && !excused {
-        problems.push(format!("{path}: {lines} lines without tests, limit {LINES_MAX}"));
-    }
-    if lines > LINES_HARD || all > 2 * LINES_HARD {
-        problems.push(format!("{path}: {all} lines, limit {LINES_HARD}, or twice that with tests"));
+    let all = text.lines().count();
+    if shipped(text).lines().count() > LINES_MAX || all > 2 * LINES_MAX {
+        problems.push(format!("{path}: {all} lines, limit {LINES_MAX}, or twice that with tests"));
     }
     if !text.starts_with("//!") && !path.ends_with("/tests.rs") {
         problems.push(format!("{path}: does not begin with `//!`, add a header comment"));
@@ -58,18 +49,6 @@ fn repository_passes() {
 }
 
 #[test]
-fn every_exception_is_needed() {
-    let tree = Tree::ours();
-    let needed = |path: &str| tree.0.get(path).is_some_and(|text| shipped(text).lines().count() > LINES_MAX);
-    assert_none(
-        LONG.iter()
-            .filter(|(path, _)| !needed(path))
-            .map(|(path, _)| format!("{path}: remove it from `LONG`"))
-            .collect(),
-    );
-}
-
-#[test]
 fn detects_planted_violations() {
     let check = |path: &str, text: &str, expect: &str| {
         let found = problems(&Tree::planted(&[(path, text)])).join("; ");
@@ -77,11 +56,10 @@ fn detects_planted_violations() {
         assert!(found.contains(expect), "{found}");
     };
     let long = |lines: usize| format!("//! x\n{}", "a\n".repeat(lines - 1));
-    check("agent/src/a.rs", &long(400), "");
-    check("agent/src/a.rs", &long(401), "401 lines without tests, limit 400");
-    check("agent/src/a.rs", &format!("{}#[cfg(test)]\nmod tests {{\n{}", long(400), "a\n".repeat(300)), "");
-    check("agent/src/a/tests.rs", &long(500), "");
-    check("agent/src/a/tests.rs", &long(701), "701 lines, limit 700");
+    check("agent/src/a.rs", &long(800), "");
+    check("agent/src/a.rs", &long(801), "801 lines, limit 800");
+    check("agent/src/a.rs", &format!("{}#[cfg(test)]\nmod tests {{\n{}", long(800), "a\n".repeat(300)), "");
+    check("agent/src/a/tests.rs", &long(801), "801 lines, limit 800");
     check("agent/src/a.rs", "use x;", "does not begin with `//!`");
     check("agent/src/a.rs", "//! x\n    #[ignore]", "ignores a test");
     check("agent/src/a.rs", "//! x\n#[ignore = \"flaky\"]", "ignores a test");

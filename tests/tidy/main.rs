@@ -25,6 +25,8 @@ mod modules;
 mod parameters;
 mod source;
 #[cfg(test)]
+mod statements;
+#[cfg(test)]
 mod superseded;
 #[cfg(test)]
 mod supply;
