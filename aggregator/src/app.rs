@@ -238,7 +238,7 @@ async fn build(
         task.start(&services, shutdown);
     }
 
-    for export in &export {
+    if let Some(export) = &export {
         export.report(&services, shutdown);
     }
 

@@ -241,7 +241,7 @@ impl LogSource for Snapshot {
                 for run in
                     index.chunks.iter().flat_map(|chunk| &chunk.runs).filter(|run| run.overlaps(&range))
                 {
-                    for labels in &selected[run.stream] {
+                    if let Some(labels) = &selected[run.stream] {
                         add(labels, share(run, &range));
                     }
                 }

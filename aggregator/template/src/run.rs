@@ -254,7 +254,7 @@ impl<'a> Run<'a> {
         let root = match &operand.root {
             Root::Dot => dot.clone(),
             Root::Literal(value) => {
-                for origins in &mut self.origins {
+                if let Some(origins) = &mut self.origins {
                     origins.set(value, Origin::Template);
                 }
                 value.clone()

@@ -358,7 +358,7 @@ impl Append for Db {
     }
 
     fn commit_now(&self) {
-        for engine in &self.engine {
+        if let Some(engine) = &self.engine {
             engine.commit_now(&self.nodes);
         }
     }

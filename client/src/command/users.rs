@@ -92,7 +92,7 @@ pub(crate) async fn run(args: &Args, conn: &Connection, output: &mut Output) -> 
         Some(Action::Invite { name, role, lifetime }) => {
             let invitation = conn.invite_user(name, role, *lifetime).await?;
             output.show(&invitation, |invitation, _| vec![Text::plain(&invitation.url)])?;
-            for at in &invitation.expires {
+            if let Some(at) = &invitation.expires {
                 output.message(&format!("the link can be used once, until {at}"));
             }
             output.warn(&invitation.warnings);

@@ -156,7 +156,7 @@ impl<'a> Translator<'a> {
                 '|' => {
                     self.end_atom();
                     self.out.text.push('|');
-                    for values in &mut self.group.values {
+                    if let Some(values) = &mut self.group.values {
                         values.push(String::new());
                     }
                 }

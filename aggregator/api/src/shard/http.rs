@@ -58,7 +58,7 @@ async fn dispatch(State(shards): State<Arc<Shards>>, mut request: Request, next:
         Route::Tail => tail(&shards, request, next).await,
         Route::OwnShardStream(subject) => {
             let mut response = next.run(request).await;
-            for it in &shards.omission(subject) {
+            if let Some(it) = &shards.omission(subject) {
                 it.add_note(response.headers_mut());
             }
             response
@@ -81,7 +81,7 @@ async fn tail(shards: &Shards, request: Request, next: Next) -> Response {
         }
         Target::Local(omission) => {
             let mut response = next.run(request).await;
-            for it in &omission {
+            if let Some(it) = &omission {
                 it.add_note(response.headers_mut());
             }
             response

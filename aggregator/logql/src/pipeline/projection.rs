@@ -20,7 +20,7 @@ impl Pipeline {
             match stage {
                 _ if stage.has_templates() => return None,
                 Stage::LabelFilter(filter) => {
-                    for names in &mut names {
+                    if let Some(names) = &mut names {
                         names.extend(filter.names());
                     }
                 }

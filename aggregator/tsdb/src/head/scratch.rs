@@ -149,7 +149,7 @@ impl Scratch {
     pub(crate) fn release(&mut self, span: Span) {
         let path = self.windows.remove(&span).and_then(|window| window.path);
         // On failure, the next startup deletes it.
-        for path in &path {
+        if let Some(path) = &path {
             drop(self.disk.remove(path));
         }
     }

@@ -50,7 +50,7 @@ impl Running {
         let over = self.is_over.clone();
         let run = move || {
             quorate_common::telemetry::exit_on_panic();
-            for engine in &store.engine {
+            if let Some(engine) = &store.engine {
                 work(&store, engine, &over);
             }
         };
@@ -63,7 +63,7 @@ impl Running {
         *self.is_over.is_over.lock().unwrap_or_else(PoisonError::into_inner) = true;
         self.is_over.changed.notify_all();
 
-        for engine in &self.store.engine {
+        if let Some(engine) = &self.store.engine {
             engine.log.end();
         }
 
@@ -73,7 +73,7 @@ impl Running {
         }
 
         // A remote write may be committing on its own thread.
-        for engine in &self.store.engine {
+        if let Some(engine) = &self.store.engine {
             drop(engine.writer());
         }
     }

@@ -275,7 +275,7 @@ impl<'a> Opening<'a> {
         for (volume, cover) in found {
             if cover.is_half(&files, logs) {
                 self.delete(&volume.path);
-                for index in &volume.index {
+                if let Some(index) = &volume.index {
                     self.delete(index);
                 }
             } else {

@@ -116,7 +116,7 @@ fn put_frame(out: &mut Vec<u8>, frame: &Frame<'_>) {
     let flags = flags.iter().filter(|(is_set, _)| *is_set).fold(0, |all, (_, flag)| all | flag);
     out.push(window(head.window) | flags);
     put_numbers(out, [zigzag(node.0), zigzag(at.0), head.seq, head.predecessor]);
-    for origin in origin {
+    if let Some(origin) = origin {
         put_origin(out, origin);
     }
     put_bytes(out, groups);
@@ -172,7 +172,7 @@ fn put_origin(out: &mut Vec<u8>, Origin { epoch, totals, admitted }: &Origin) {
 fn put_piece(out: &mut Vec<u8>, Piece { range, totals, tally, below, above }: &Piece) {
     put_range(out, *range);
     out.push(u8::from(totals.is_some()));
-    for totals in totals {
+    if let Some(totals) = totals {
         put_numbers(out, [totals.before, totals.after]);
     }
     put_numbers(out, [code(*below), code(*above), tally.stored, tally.dropped().count() as u64]);
