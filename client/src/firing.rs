@@ -90,7 +90,10 @@ impl Firing {
 
 impl Condition {
     fn new(health: Health, worst: Option<Severity>) -> Condition {
-        worst.filter(|_| health == Health::Healthy).map_or(Condition::Health(health), Condition::Alerting)
+        match worst {
+            Some(severity) if health == Health::Healthy => Condition::Alerting(severity),
+            _ => Condition::Health(health),
+        }
     }
 }
 

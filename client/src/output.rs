@@ -117,7 +117,10 @@ impl Output {
     /// Writes part of a list as CSV. All parts must have the same columns.
     pub(crate) fn csv_rows(&mut self, rows: &serde_json::Value, with_header: bool) -> io::Result<()> {
         let text = csv::text(rows);
-        let rows = text.split_once('\n').filter(|_| !with_header).map_or(&*text, |(_, rows)| rows);
+        let rows = match text.split_once('\n') {
+            Some((_, rows)) if !with_header => rows,
+            _ => &text,
+        };
         self.raw(rows.as_bytes())
     }
 

@@ -132,8 +132,12 @@ fn civil(text: &str, now: &ZonedDateTime, day: Day) -> Result<DateTime, String> 
         return Ok(civil);
     }
 
+    if !text.contains(':') {
+        return Err(EXAMPLES.into());
+    }
+
     let padded = if text.find(':') == Some(1) { format!("0{text}") } else { text.to_owned() };
-    let time: Time = padded.parse().ok().filter(|_| text.contains(':')).ok_or(EXAMPLES)?;
+    let time: Time = padded.parse().map_err(|_| EXAMPLES)?;
     let today = now.date();
     let date: Date = match day {
         Day::Latest if time > now.time() => today.yesterday().map_err(|_| EXAMPLES)?,

@@ -128,7 +128,8 @@ impl<'a> Export<'a> {
             }
         })?;
 
-        if let Some((_, target)) = target.ok().filter(|_| self.accepted > accepted)
+        if self.accepted > accepted
+            && let Ok((_, target)) = target
             && let Err(error) = self.add_info(target)
         {
             self.reject("target_info", 0, &error);

@@ -42,7 +42,9 @@ impl StateFile {
     pub(crate) async fn finish(&mut self) {
         let Some(writing) = self.writing.take() else { return };
         let result = writing.await.map_err(io::Error::other).flatten();
-        if let Some(error) = result.as_ref().err().filter(|_| !self.is_failing) {
+        if !self.is_failing
+            && let Err(error) = &result
+        {
             let file = self.path.display();
             tracing::error!(class = "failure", %file, %error, "failed to save the receiver's state, retrying");
         }

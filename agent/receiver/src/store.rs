@@ -150,7 +150,8 @@ impl SeriesStore {
         now: BootTime,
     ) -> Result<(), StoreError> {
         let previous = samples.first().and_then(|(spec, _)| self.series.get(spec));
-        match (mode, previous.map(|entry| entry.span).filter(|_| span.end_ns != 0)) {
+        let previous_span = if span.end_ns == 0 { None } else { previous.map(|entry| entry.span) };
+        match (mode, previous_span) {
             (Mode::Delta, _) if samples.iter().any(|(_, it)| !it.is_finite()) => {
                 return Err(StoreError::NotFinite);
             }
@@ -205,7 +206,7 @@ impl SeriesStore {
             self.bytes = self.bytes + text_bytes(to) - text_bytes(from);
             // A counter continues from its last sample, or what this request adds would show in neither series.
             let sent = if self.unsent.contains_key(from) { entry.sent } else { Some(entry.value) };
-            let sent = sent.filter(|_| entry.is_current && to.metric.kind == MetricKind::Counter);
+            let sent = if entry.is_current && to.metric.kind == MetricKind::Counter { sent } else { None };
             if let Some(baseline) = self.baselines.remove(from).or(sent) {
                 self.baselines.insert(to.clone(), baseline);
             }

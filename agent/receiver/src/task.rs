@@ -240,7 +240,9 @@ impl HealthSeries {
             return;
         }
         let result = self.appender.append(&self.list, &values);
-        if let Some(error) = result.as_ref().err().filter(|_| !self.is_failing) {
+        if !self.is_failing
+            && let Err(error) = &result
+        {
             tracing::error!(class = "failure", %error, "failed to store the health of components");
         }
         self.values = values;

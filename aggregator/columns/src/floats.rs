@@ -78,7 +78,7 @@ pub(crate) fn take_header(
     let mut next = 0;
     for _ in 0..if scale == RAW { 0 } else { take_count(bytes, rows)? } {
         let row = next + take_count(bytes, rows)?;
-        let value = bytes.split_first_chunk().filter(|_| row < rows);
+        let value = if row < rows { bytes.split_first_chunk() } else { None };
         let (value, rest) = value.ok_or(BlockError::Damaged("invalid exception"))?;
         exceptions.push((row, f64::from_le_bytes(*value)));
         *bytes = rest;

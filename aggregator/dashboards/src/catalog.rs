@@ -145,7 +145,8 @@ impl Catalog {
             }
         };
         let dashboard = state.find(uid).ok_or_else(missing)?;
-        Ok((dashboard.clone(), warning.filter(|_| dashboard.source == Source::Stored)))
+        let warning = if dashboard.source == Source::Stored { warning } else { None };
+        Ok((dashboard.clone(), warning))
     }
 
     /// Stores a model.

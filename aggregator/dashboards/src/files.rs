@@ -56,18 +56,17 @@ impl Config {
         for path in self.paths(previous, &mut files.warnings) {
             let mut warn =
                 |text: String| files.warnings.push(format!("dashboard file `{}` {text}", path.display()));
-            let dashboard =
-                match (read(&path), previous.get(&path).filter(|_| path.try_exists().unwrap_or(true))) {
-                    (Ok(dashboard), _) => Arc::new(dashboard),
-                    (Err(problem), Some(kept)) => {
-                        warn(format!("keeps its last valid version until a restart: {problem}"));
-                        kept.clone()
-                    }
-                    (Err(problem), None) => {
-                        warn(format!("is skipped: {problem}"));
-                        continue;
-                    }
-                };
+            let dashboard = match (read(&path), previous.get(&path)) {
+                (Ok(dashboard), _) => Arc::new(dashboard),
+                (Err(problem), Some(kept)) if path.try_exists().unwrap_or(true) => {
+                    warn(format!("keeps its last valid version until a restart: {problem}"));
+                    kept.clone()
+                }
+                (Err(problem), _) => {
+                    warn(format!("is skipped: {problem}"));
+                    continue;
+                }
+            };
 
             let first = paths.entry(dashboard.uid.clone()).or_insert_with(|| path.clone());
             if *first == path {

@@ -19,18 +19,20 @@ pub async fn last_frames_on_other_shards(
     let sql = "SELECT quote_ident(schemaname) FROM pg_tables \
                WHERE tablename = 'heard' AND starts_with(schemaname, 'quorate_shard_') AND schemaname::text <> $1";
     let schemas: Vec<String> = query_scalar(sql).bind(own).fetch_all(pool).await?;
-    for schema in schemas.iter().filter(|_| !nodes.is_empty()) {
-        let mut sql = query(format!(
-            "SELECT node, heard.at_ms, due_ms, ran.at_ms AS ran_ms FROM {schema}.heard, {schema}.ran WHERE node IN "
-        ));
-        sql.push_list(nodes.iter().map(|id| (*id).into()));
-        for row in sql.fetch_all(pool).await? {
-            frames.push((
-                row.try_get("node")?,
-                row.try_get("at_ms")?,
-                row.try_get("due_ms")?,
-                row.try_get("ran_ms")?,
+    if !nodes.is_empty() {
+        for schema in schemas.iter() {
+            let mut sql = query(format!(
+                "SELECT node, heard.at_ms, due_ms, ran.at_ms AS ran_ms FROM {schema}.heard, {schema}.ran WHERE node IN "
             ));
+            sql.push_list(nodes.iter().map(|id| (*id).into()));
+            for row in sql.fetch_all(pool).await? {
+                frames.push((
+                    row.try_get("node")?,
+                    row.try_get("at_ms")?,
+                    row.try_get("due_ms")?,
+                    row.try_get("ran_ms")?,
+                ));
+            }
         }
     }
     Ok(frames)

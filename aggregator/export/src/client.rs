@@ -156,7 +156,11 @@ impl Client {
         request.url.set_query(None);
         let mut trace = Trace::default();
         let mut response = self.http.send(&request, &mut trace).await.ok()?;
-        let body = response.bytes().await.ok().filter(|_| !response.status.is_server_error())?;
+        let body = response.bytes().await.ok()?;
+        if response.status.is_server_error() {
+            return None;
+        }
+
         Some(String::from_utf8_lossy(&body).into_owned())
     }
 

@@ -129,7 +129,7 @@ impl DestinationConfig {
     }
 
     pub(crate) fn problems(&self) -> Vec<Problem> {
-        let url = self.parse_url().err().filter(|_| self.is_enabled());
+        let url = if self.is_enabled() { self.parse_url().err() } else { None };
         let client = self.settings().err().or_else(|| self.replaced_header());
         let all = [url, self.header_map().err(), client, self.check_labels().err()];
 

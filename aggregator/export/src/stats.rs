@@ -57,10 +57,12 @@ struct Counts {
 impl Stats {
     /// Creates the counters. All start at 0, so that `increase` sees the first drop.
     pub fn new(signal: Signal) -> Stats {
-        let of_samples = [reason::PARTLY_REJECTED, reason::LABEL_LIMIT, reason::NODE_REMOVED];
-        let reasons = [reason::REJECTED, reason::RETENTION, reason::UNREADABLE].into_iter();
-        let reasons = reasons.chain(of_samples.into_iter().filter(|_| signal == Signal::Samples));
-        let dropped = reasons.map(|reason| (reason, 0)).collect();
+        let mut reasons = vec![reason::REJECTED, reason::RETENTION, reason::UNREADABLE];
+        if signal == Signal::Samples {
+            reasons.extend([reason::PARTLY_REJECTED, reason::LABEL_LIMIT, reason::NODE_REMOVED]);
+        }
+
+        let dropped = reasons.into_iter().map(|reason| (reason, 0)).collect();
         let signal = if signal == Signal::Samples { "samples" } else { "logs" };
         Stats { signal, counts: Mutex::new(Counts { dropped, ..Counts::default() }) }
     }

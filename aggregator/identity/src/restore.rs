@@ -136,7 +136,7 @@ impl Staged {
         atomic_file::create_directory(dir).map_err(|error| failed("create", dir, error))?;
         let _lock = StateLock::take(dir)?;
         let present = entries(dir)?;
-        if let Some(name) = present.first().filter(|_| !force) {
+        if !force && let Some(name) = present.first() {
             return Err(RestoreError::Present { dir: dir.to_owned(), name: name.clone() });
         }
         let staging = Staging(dir.join(RESTORING));

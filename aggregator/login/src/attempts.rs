@@ -62,8 +62,8 @@ fn scopes(address: IpAddr, name: Option<&str>) -> impl Iterator<Item = (Scope, u
     let address = Some(address);
     let name = name.map(|name| sha256(name.as_bytes()));
     let of_name = [((address, name), OF_ADDRESS_AND_NAME_MAX), ((None, name), OF_NAME_MAX)];
-    std::iter::once(((address, None), OF_ADDRESS_MAX))
-        .chain(of_name.into_iter().filter(move |_| name.is_some()))
+    let of_name = if name.is_some() { Some(of_name) } else { None };
+    std::iter::once(((address, None), OF_ADDRESS_MAX)).chain(of_name.into_iter().flatten())
 }
 
 #[cfg(test)]

@@ -182,11 +182,12 @@ impl Provider {
         let has_groups =
             claims.get(claim).is_some() && (claim != "email" || claims.get("email_verified").is_some());
         let is_complete = has_groups && claims.get(&self.config.name_claim).is_some();
-        let Some((url, token)) =
-            metadata.userinfo_endpoint.as_ref().zip(access_token).filter(|_| !is_complete)
-        else {
+        let Some((url, token)) = metadata.userinfo_endpoint.as_ref().zip(access_token) else {
             return Ok(claims);
         };
+        if is_complete {
+            return Ok(claims);
+        }
 
         let request =
             Request { auth: Auth::bearer(Credential::Text(token.into())), ..Request::get(endpoint(url)?) };

@@ -122,7 +122,11 @@ impl LogQuery {
         let mut lines = Vec::new();
         let mut bytes = 0;
         for (order, (stream, entry)) in (0..).zip(batch.entries()) {
-            let Some(labels) = batch.streams().get(stream).filter(|_| is_selected[stream]) else { continue };
+            let Some(labels) = batch.streams().get(stream) else { continue };
+            if !is_selected[stream] {
+                continue;
+            }
+
             if bytes > result_bytes_max() {
                 // Formatting can make a batch arbitrarily large, so the remaining lines are returned as stored.
                 if self.pipeline.run(labels, entry, &mut scratch).is_some() {

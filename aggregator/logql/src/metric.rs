@@ -156,7 +156,9 @@ impl Source for Aggregations<'_> {
             for (at_ms, value) in self.grid.times().zip(values) {
                 // A staleness marker keeps the evaluator's lookback from filling an empty step.
                 let sample = value.or(was_present.then_some(STALE)).map(|value| Sample { at_ms, value });
-                samples.extend(sample.filter(|_| (from_ms..=to_ms).contains(&at_ms)));
+                if (from_ms..=to_ms).contains(&at_ms) {
+                    samples.extend(sample);
+                }
                 was_present = value.is_some();
             }
             budget.take(size_of_val(samples.as_slice()))?;

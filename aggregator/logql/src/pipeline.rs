@@ -100,9 +100,11 @@ impl Pipeline {
         // A helper stops only between chunks, so it gets no pipeline that can take long for one.
         let is_quick =
             self.stages.len() <= HELPER_STAGES_MAX && !self.stages.iter().any(Stage::has_templates);
-        let stats = match helper.filter(|_| is_quick) {
-            Some(helper) => source.scan_with_helper(&self.selector.matchers, &scan, visitor, helper),
-            None => source.scan_with_remote(&self.selector.matchers, &scan, visitor),
+        let stats = match helper {
+            Some(helper) if is_quick => {
+                source.scan_with_helper(&self.selector.matchers, &scan, visitor, helper)
+            }
+            _ => source.scan_with_remote(&self.selector.matchers, &scan, visitor),
         };
         stats.map_err(|error| Error::Source(error.into()))
     }

@@ -237,7 +237,11 @@ impl Pair {
     pub(crate) fn unreachable(&self, shared: &Shared, nodes: &[(String, i64)]) -> Batch {
         let mut batch = Batch::default();
         let absence = self.state().record.absence.clone();
-        let Some(absence) = absence.filter(|_| self.term.remote.is_none()) else { return batch };
+        let Some(absence) = absence else { return batch };
+        if self.term.remote.is_some() {
+            return batch;
+        }
+
         let detail =
             format!("this aggregator took over from another leader while the node was unreachable: {ADVICE}");
         for (node, last_ns) in nodes.iter().filter(|(node, _)| !self.state().senders.contains(node.as_str()))

@@ -42,7 +42,7 @@ impl Sealer {
         self.delete_retired();
 
         let was_failing = self.shared.state().seal_failure.is_some();
-        if let Some(error) = failure.as_ref().filter(|_| !was_failing) {
+        if !was_failing && let Some(error) = failure.as_ref() {
             tracing::error!(class = "failure", error, "failed to seal logs");
         }
 

@@ -91,7 +91,8 @@ impl LogStore {
     /// With an origin, the `node` label is set and a sequence number is stored once; a spool's batches must be
     /// appended one at a time. Without one, a batch that is identical to a recent one is ignored.
     pub async fn append(&self, batch: Batch, origin: Option<Origin>) -> Result<Appended, AppendError> {
-        if let Some(pair) = self.shared.pair.get().filter(|_| origin.is_none())
+        if let Some(pair) = self.shared.pair.get()
+            && origin.is_none()
             && let Some(gaps) = pair.missing_pushes(&self.shared)
             // After a failure the push must still be submitted, so that rules see it.
             && self.submit(gaps.bytes(), Request::new(Payload::Decoded(gaps), None)).await.is_ok()

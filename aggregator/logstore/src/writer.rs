@@ -89,9 +89,9 @@ impl Writer {
 
         let failed =
             |error: std::io::Error| AppendError::Storage(format!("failed to encode a log batch: {error}"));
-        let mut batches = match encoded.filter(|_| rejected.is_empty()) {
-            Some(encoded) => vec![encoded],
-            None => parts.iter().map(|part| part.batch.encode()).collect::<Result<_, _>>().map_err(failed)?,
+        let mut batches = match encoded {
+            Some(encoded) if rejected.is_empty() => vec![encoded],
+            _ => parts.iter().map(|part| part.batch.encode()).collect::<Result<_, _>>().map_err(failed)?,
         };
         let mut id = agent_id.unwrap_or_else(|| push_id(&batches));
         if is_known(&id) || parts.is_empty() && origin.is_none() {

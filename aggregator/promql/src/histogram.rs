@@ -186,7 +186,9 @@ impl Evaluator<'_, '_> {
             });
             if let Some(histogram) = found.get_mut(at) {
                 histogram.native = if has_native { Some(series) } else { histogram.native };
-                histogram.buckets.extend(bound.filter(|_| has_floats).map(|bound| (bound, series)));
+                if has_floats && let Some(bound) = bound {
+                    histogram.buckets.push((bound, series));
+                }
             }
         }
 

@@ -78,7 +78,7 @@ impl Query {
                     back_ms: earliest_ms,
                     offset_ms: latest_ms,
                     is_latest: is_now && reduction == Some(SeriesReduction::Newest),
-                    reduction: reduction.filter(|_| is_now),
+                    reduction: if is_now { reduction } else { None },
                 })
             };
             match (SeriesReduction::of(expr), timestamp_of(expr), expr) {
@@ -144,7 +144,7 @@ fn timestamp_of(expr: &Expr) -> Option<&VectorSelector> {
 impl Evaluator<'_, '_> {
     /// The value of an expression, if it is a leaf that the source has reduced.
     pub(super) fn precomputed(&mut self, expr: &Expr) -> Result<Option<Matrix>, Error> {
-        let leaf = SeriesReduction::of(expr).filter(|_| self.is_instant());
+        let leaf = if self.is_instant() { SeriesReduction::of(expr) } else { None };
         let Some((selector, reduction)) = leaf else { return Ok(None) };
         let Some(values) = self.source.precomputed(&self.query.selection(selector)) else { return Ok(None) };
         self.budget.make(values.len(), 1)?;

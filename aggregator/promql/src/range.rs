@@ -103,7 +103,11 @@ pub(crate) fn range_position(name: &str) -> usize {
 
 /// Applies a range function to a single window of floats.
 pub(crate) fn once(name: &str, window: &Window<'_>) -> f64 {
-    let Some(kernel) = kernel(name).filter(|_| !window.values.is_empty()) else { return ABSENT };
+    let Some(kernel) = kernel(name) else { return ABSENT };
+    if window.values.is_empty() {
+        return ABSENT;
+    }
+
     let value = match Slide::of(name) {
         Some(mut slide) => slide.value(window, &[]),
         None => (kernel.function)(window, &[]),
@@ -330,7 +334,7 @@ impl Kernel {
 
         let mut values = vec![ABSENT; grid.count];
         slide.iter_mut().for_each(Slide::clear);
-        let mut slide = slide.as_mut().filter(|_| !samples.has_histograms);
+        let mut slide = if !samples.has_histograms { slide.as_mut() } else { None };
         let mut unchecked = 0;
         let mut is_mixed = false;
         on_this.resize(parameters.len(), ABSENT);

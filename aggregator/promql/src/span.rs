@@ -124,7 +124,9 @@ struct Scan<'a> {
 impl<'a> Scan<'a> {
     fn take(&mut self, byte: u8, at: usize, token: &'a str) {
         let called = self.starts.take().and_then(|word| self.words.get_mut(word));
-        if let Some(word) = called.filter(|_| byte != b')') {
+        if byte != b')'
+            && let Some(word) = called
+        {
             word.arguments.push(at);
         }
         match (byte, self.open.last()) {

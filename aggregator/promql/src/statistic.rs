@@ -128,7 +128,11 @@ struct Rank {
 impl Rank {
     /// The position of a quantile among `count` values; `None` if it is out of range.
     fn of(quantile: f64, count: usize) -> Option<Rank> {
-        let last = count.checked_sub(1).filter(|_| (0.0..=1.0).contains(&quantile))?;
+        let last = count.checked_sub(1)?;
+        if !(0.0..=1.0).contains(&quantile) {
+            return None;
+        }
+
         let rank = quantile * last as f64;
         Some(Rank { lower: (rank.floor() as usize).min(last), weight: rank - rank.floor() })
     }

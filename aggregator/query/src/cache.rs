@@ -216,7 +216,11 @@ impl CachingSource<'_> {
         (from_ms, to_ms): (i64, i64),
         budget: &mut Budget<'_>,
     ) -> Option<Result<Vec<SharedSeries>, Error>> {
-        let series = read.series.as_ref().filter(|_| read.from_ms <= from_ms)?;
+        let series = read.series.as_ref()?;
+        if read.from_ms > from_ms {
+            return None;
+        }
+
         let known_ms = read.to_ms.min(solid_ms);
         if to_ms <= known_ms {
             return Some(cut(series, from_ms, to_ms, budget));

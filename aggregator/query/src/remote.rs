@@ -129,7 +129,8 @@ impl<'a> TsdbSource<'a> {
             return None;
         }
 
-        let class = selection.filter(|_| !is_retained(None)).and_then(|selection| self.class_of(selection));
+        let class =
+            if !is_retained(None) { selection.and_then(|selection| self.class_of(selection)) } else { None };
         let retained = class.map_or_else(|| self.store.thinned(None), |class| self.store.retained(class));
         let local_ms = retained.as_millis().max(coverage.since_ms());
         (from_ms < local_ms).then(|| RemotePart {

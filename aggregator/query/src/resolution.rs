@@ -126,7 +126,9 @@ impl<'a> ResolutionSource<'a> {
     }
 
     fn annotate_cut(&self, need: &Need<'_>) {
-        if let Some(function) = need.function.filter(|_| self.asked != RequestedResolution::Samples) {
+        if self.asked != RequestedResolution::Samples
+            && let Some(function) = need.function
+        {
             let function = if function.is_empty() { "a range vector" } else { function };
             let text =
                 format!("{function} reads only raw samples: the start of this range may be past retention");
@@ -310,7 +312,11 @@ impl Source for ResolutionSource<'_> {
             return Ok(found);
         }
 
-        let taken = RollupStatistic::of(need.function).filter(|_| self.asked != RequestedResolution::Samples);
+        let taken = if self.asked != RequestedResolution::Samples {
+            RollupStatistic::of(need.function)
+        } else {
+            None
+        };
         if let (Some(taken), RequestedResolution::Buckets(resolution)) = (taken, self.asked) {
             self.annotate(selection, resolution, "requested resolution");
             return self.buckets(selection, need, (taken, resolution), budget);

@@ -293,7 +293,10 @@ impl Selector {
 
     /// The node name, if the selector can match no series of any other node. Any node may scrape an `instance`.
     pub(crate) fn only_node(&self) -> Option<&str> {
-        self.only("node").or_else(|| self.only("instance").filter(|_| self.only("job") == Some(JOB)))
+        match self.only("node") {
+            None if self.only("job") == Some(JOB) => self.only("instance"),
+            node => node,
+        }
     }
 
     fn only(&self, label: &str) -> Option<&str> {
@@ -340,7 +343,11 @@ impl Selector {
     ) {
         let mut first = 0;
         for (at, member) in members.iter().enumerate() {
-            let Some(scope) = self.1.filter(|_| store.has_many_ended(member.id)) else { continue };
+            let Some(scope) = self.1 else { continue };
+            if !store.has_many_ended(member.id) {
+                continue;
+            }
+
             self.each_shared(store, &members[first..at], &mut show);
             if self.may_match(member) {
                 show(member, &self.select_within(store, member, scope));
@@ -361,7 +368,8 @@ impl Selector {
         let is_uniform = self.0.matchers.or_matchers.is_empty()
             && !self.reads_labels_of(&members)
             && members.iter().all(|member| self.matches_node(*member));
-        let Some(name) = self.0.metric().filter(|_| is_uniform) else {
+        let name = if is_uniform { self.0.metric() } else { None };
+        let Some(name) = name else {
             for member in members {
                 show(member, &self.select(store, member));
             }

@@ -83,8 +83,9 @@ pub(crate) fn locate(cli: &mut Cli) {
 pub(crate) fn configure(loading: &ConfigSource) -> Result<Loaded<AggregatorConfig>, Failure> {
     let ConfigSource { common, listen } = loading;
     let (loaded, problems) = read(common);
-    let Some(mut loaded) = loaded.filter(|_| problems.is_empty()) else {
-        return Err(Failure::configuration(&ConfigError { problems }));
+    let mut loaded = match loaded {
+        Some(loaded) if problems.is_empty() => loaded,
+        _ => return Err(Failure::configuration(&ConfigError { problems })),
     };
 
     let config = &mut loaded.value;

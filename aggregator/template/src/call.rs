@@ -227,5 +227,8 @@ pub fn title(text: &str) -> String {
 /// A letter in upper case. As in Go, one letter never becomes two, so `ß` stays.
 pub fn upper(letter: char) -> char {
     let mut upper = letter.to_uppercase();
-    upper.next().filter(|_| upper.next().is_none()).unwrap_or(letter)
+    match upper.next() {
+        Some(only) if upper.next().is_none() => only,
+        _ => letter,
+    }
 }

@@ -63,6 +63,6 @@ fn escaped(chars: &mut Chars<'_>) -> Result<char, String> {
 
 fn code(chars: &mut Chars<'_>, digits: usize, radix: u32) -> Result<u32, String> {
     let text: String = chars.take(digits).collect();
-    let code = u32::from_str_radix(&text, radix).ok().filter(|_| text.len() == digits);
+    let code = if text.len() == digits { u32::from_str_radix(&text, radix).ok() } else { None };
     code.ok_or_else(|| format!("`{text}` is not a valid character code"))
 }

@@ -131,7 +131,10 @@ impl Origins {
 }
 
 fn hide(c: char) -> char {
-    char::from_u32(SHADOW_BASE + u32::from(c)).filter(|_| c.is_ascii_punctuation()).unwrap_or(c)
+    if !c.is_ascii_punctuation() {
+        return c;
+    }
+    char::from_u32(SHADOW_BASE + u32::from(c)).unwrap_or(c)
 }
 
 fn reveal(c: char) -> char {

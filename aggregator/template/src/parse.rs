@@ -243,9 +243,12 @@ impl Parser<'_> {
         // In `__timestamp__.Unix`, the function is the base of an operand.
         let has_field =
             matches!(tokens.get(at + 1), Some(Token { kind: Kind::Field(_), is_joined: true, .. }));
-        let Some(Kind::Word(name)) = tokens.get(at).map(|token| &token.kind).filter(|_| !has_field) else {
+        let Some(Kind::Word(name)) = tokens.get(at).map(|token| &token.kind) else {
             return self.value_or_method(is_fed);
         };
+        if has_field {
+            return self.value_or_method(is_fed);
+        }
 
         let function = self.function(name)?;
         self.next += 1;

@@ -52,7 +52,9 @@ pub(crate) fn printf(format: &str, values: &[Value], bytes_max: usize) -> Result
     }
 
     out.push_str(cursor.rest);
-    if let Some(extra @ [_, ..]) = values.get(cursor.next..).filter(|_| !cursor.is_reordered) {
+    if !cursor.is_reordered
+        && let Some(extra @ [_, ..]) = values.get(cursor.next..)
+    {
         let describe = |value: &Value| match value {
             Value::Nil => "<nil>".to_owned(),
             _ => format!("{}={value}", type_name(value)),

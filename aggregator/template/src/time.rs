@@ -134,7 +134,11 @@ fn translate(layout: &str, input: Option<&str>, nanoseconds: i64, offset_s: i32)
 
 /// An offset other than zero, in the form of an element such as `Z07:00`.
 fn offset(element: &str, offset_s: i32) -> Option<String> {
-    let rest = element.strip_prefix(['-', 'Z'])?.strip_prefix("07").filter(|_| offset_s != 0)?;
+    let rest = element.strip_prefix(['-', 'Z'])?.strip_prefix("07")?;
+    if offset_s == 0 {
+        return None;
+    }
+
     let sign = if offset_s < 0 { '-' } else { '+' };
     let size = offset_s.unsigned_abs();
     let rest = rest.replacen("00", "mm", 1).replace("00", &format!("{:02}", size % 60));

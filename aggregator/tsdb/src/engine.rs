@@ -163,8 +163,12 @@ impl Engine {
     /// it leaves the work to the commit thread, so a hung disk blocks at most one caller.
     pub(crate) fn commit_now(&self, nodes: &Nodes) {
         // Tested under the lock, so that no commit begins after a stop has waited for that lock.
-        match self.writer.try_lock().ok().filter(|_| !self.commits.borrow().is_failing && !self.log.is_over())
-        {
+        let mut writer = self.writer.try_lock().ok();
+        if writer.is_some() && (self.commits.borrow().is_failing || self.log.is_over()) {
+            writer = None;
+        }
+
+        match writer {
             // Subscribers are notified of a failure.
             Some(mut writer) => drop(self.commit_with(nodes, &mut writer, self.reserve.lets_write())),
             None => self.log.request_commit(),
@@ -182,7 +186,7 @@ impl Engine {
 
         // Counting this batch would acknowledge the one that a panic lost.
         assert!(self.commits.borrow().has(CommitId(ticket.0 - 1)), "an earlier commit panicked");
-        if let Some(feed) = self.log.feed.get().filter(|_| may_write) {
+        if may_write && let Some(feed) = self.log.feed.get() {
             feed.sync();
         }
 

@@ -230,7 +230,11 @@ impl Feed {
         let change = state.changes.entry(owner).or_insert_with(new);
         change.ranges.add((first, last));
 
-        let Some(writes) = change.samples.as_mut().filter(|_| !samples.is_empty()) else { return };
+        let Some(writes) = change.samples.as_mut() else { return };
+        if samples.is_empty() {
+            return;
+        }
+
         let before = state.buffered;
         if before + samples.len() > self.samples_max {
             state.buffered -= writes.iter().map(|write| write.len()).sum::<usize>();

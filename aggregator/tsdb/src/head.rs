@@ -137,9 +137,11 @@ impl Head {
         let node = self.node;
         for window in WINDOWS {
             let Some(open) = &mut self.stream(lane).open[place(window)] else { continue };
-            let taken = match log.filter(|_| open.number > 0) {
-                Some(log) => log.push(open.span, open.number, &record(node, open.place()), None),
-                None => PushOutcome::Taken(CommitId::default()),
+            let taken = match log {
+                Some(log) if open.number > 0 => {
+                    log.push(open.span, open.number, &record(node, open.place()), None)
+                }
+                _ => PushOutcome::Taken(CommitId::default()),
             };
             if matches!(taken, PushOutcome::Taken(_)) { push(open) } else { self.close(lane, window) }
         }
@@ -174,7 +176,7 @@ impl Head {
         self.record_write(at, at);
         self.mark_retired(lane, at, decoder, log);
 
-        if let Some(feed) = log.and_then(|log| log.feed.get()).filter(|_| !again) {
+        if !again && let Some(feed) = log.and_then(|log| log.feed.get()) {
             feed.push_frame(self.node, at, groups, &self.stream(lane).layout, decoder);
         }
 
@@ -188,9 +190,11 @@ impl Head {
 
         if let Some(open) = &mut self.stream(lane).open[place(window)] {
             let place = open.place();
-            let taken = match log.filter(|_| open.number > 0) {
-                Some(log) => log.push(span, open.number, &Record::Frame { place, frame }, learned(&frame)),
-                None => PushOutcome::Taken(CommitId::default()),
+            let taken = match log {
+                Some(log) if open.number > 0 => {
+                    log.push(span, open.number, &Record::Frame { place, frame }, learned(&frame))
+                }
+                _ => PushOutcome::Taken(CommitId::default()),
             };
             if let PushOutcome::Taken(batch) = taken {
                 open.push(&frame, decoder.newest().changed, batch);
@@ -367,7 +371,11 @@ fn whole_ms(at: WallTime) -> WallTime {
 }
 
 fn learned(frame: &Frame<'_>) -> Option<LedgerUpdate> {
-    let origin = frame.origin.filter(|_| !frame.again)?;
+    let origin = frame.origin?;
+    if frame.again {
+        return None;
+    }
+
     Some(LedgerUpdate::Frame(frame.node, frame.head.seq, origin))
 }
 

@@ -330,9 +330,17 @@ impl Columns {
     /// The value of a column that is live and was sampled.
     fn value(&self, index: Index) -> Option<Newest> {
         let at = index as usize;
-        let column = self.shape.columns.get(at).filter(|_| self.retired.get(at) == Some(&false))?;
+        let column = self.shape.columns.get(at)?;
+        if self.retired.get(at) != Some(&false) {
+            return None;
+        }
+
         let (sampled, columns) = self.sampled.get(column.group as usize).copied().flatten()?;
-        let cell = self.cells.get(at).filter(|_| index < columns)?;
+        let cell = self.cells.get(at)?;
+        if index >= columns {
+            return None;
+        }
+
         Some(Newest { id: column.id?, at: sampled, value: column.form.value(*cell) })
     }
 

@@ -215,7 +215,7 @@ fn ago(then: Option<Stamp>, now: Option<Stamp>) -> String {
 
 /// Who acknowledged the alert, its stale and flapping flags, and its summary.
 pub(crate) fn notes(alert: &Alert) -> String {
-    let by = alert.ack.as_ref().filter(|_| alert.state == Some(AlertState::Acknowledged));
+    let by = if alert.state == Some(AlertState::Acknowledged) { alert.ack.as_ref() } else { None };
     let person = by.and_then(|ack| ack.on_behalf_of.as_ref()).map(|person| format!(" for {person}"));
     let by = by.map(|ack| format!("acked by {}{}", ack.acknowledged_by, person.unwrap_or_default()));
     let flags = [(alert.stale, "stale"), (alert.flapping, "flapping")];

@@ -103,8 +103,13 @@ async fn enrol(
 fn refuse_overwriting(paths: &IdentityPaths) -> anyhow::Result<()> {
     let IdentityPaths { key, chain, roots, aggregators, enrolment, pending_key, .. } = paths;
     let others = [chain, roots, aggregators, enrolment];
-    let unfinished = is_there(pending_key)?;
-    for path in [key].into_iter().chain(others.into_iter().filter(|_| !unfinished)) {
+    let is_unfinished = is_there(pending_key)?;
+    let mut protected = vec![key];
+    if !is_unfinished {
+        protected.extend(others);
+    }
+
+    for path in protected {
         if is_there(path)? {
             bail!("`{}` already exists: --force overwrites it, --dir DIR enrols elsewhere", path.display());
         }

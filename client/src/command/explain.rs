@@ -68,7 +68,7 @@ fn draw(explanation: &Explanation, marks: Marks) -> Vec<Text> {
         );
 
         // Suggest changes only for steps that block or delay the alert; more would be noise.
-        let change = reason.change.as_deref().filter(|_| matches!(&*reason.mark, "stop" | "wait"));
+        let change = if matches!(&*reason.mark, "stop" | "wait") { reason.change.as_deref() } else { None };
         lines.extend(change.map(|change| {
             Text::new().with(Style::Dim, format!("{:<12}{} ", "", marks.arrow())).with(Style::Plain, change)
         }));

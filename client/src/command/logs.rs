@@ -127,7 +127,8 @@ async fn report_empty(what: &str, args: &Args, query: &LogQuery, conn: &Connecti
 async fn stored_streams(conn: &Connection, limit: u32) -> Option<LogStreamList> {
     let now = aggregator_time(conn).await.ok()?;
     let aside = conn.without_warnings();
-    aside.log_streams("", Stamp(WallTime(0))..now, limit).await.ok().filter(|_| aside.warnings().is_empty())
+    let streams = aside.log_streams("", Stamp(WallTime(0))..now, limit).await.ok()?;
+    aside.warnings().is_empty().then_some(streams)
 }
 
 /// Says how to collect logs if none are stored, and returns whether that is so.

@@ -168,7 +168,10 @@ fn curves(snapshot: &Snapshot, marks: Marks) -> Vec<Text> {
         let there = || values.iter().filter_map(|value| *value);
         let least = there().fold(f64::INFINITY, f64::min);
         let most = there().fold(0.0, f64::max);
-        let Some(last) = there().next_back().filter(|_| most > 0.0) else { continue };
+        let last = match there().next_back() {
+            Some(last) if most > 0.0 => last,
+            _ => continue,
+        };
         is_any = true;
 
         let full = if vital.as_str().ends_with("_percent") { 100.0 } else { most };

@@ -122,7 +122,7 @@ fn whole(action: &'static str, alert: Option<current::Alert>) -> Result<view::Al
 impl From<current::AlertChange> for view::AlertChange {
     fn from(message: current::AlertChange) -> Self {
         let ack = message.alert.and_then(|alert| alert.ack);
-        let ack = ack.filter(|_| message.change == "acknowledged");
+        let ack = if message.change == "acknowledged" { ack } else { None };
         let (by, text) = ack.map(|ack| (ack.acknowledged_by, ack.ack_message)).unwrap_or_default();
         view::AlertChange {
             at: stamp(message.at),

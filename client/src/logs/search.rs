@@ -112,7 +112,7 @@ pub(crate) fn highlighter(query: &str) -> Option<Regex> {
     }
 
     patterns.retain(|pattern| !pattern.is_empty());
-    Regex::new(&patterns.join("|")).ok().filter(|_| !patterns.is_empty())
+    if !patterns.is_empty() { Regex::new(&patterns.join("|")).ok() } else { None }
 }
 
 /// The matchers in a query's selectors that need a label: the name, and the value unless it is a regex.

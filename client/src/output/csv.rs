@@ -56,7 +56,8 @@ fn only_list(fields: &Map<String, Value>) -> Option<(&str, &[Value])> {
         let items = value.as_array()?;
         items.first().is_some_and(Value::is_object).then_some((name.as_str(), items.as_slice()))
     });
-    lists.next().filter(|_| lists.next().is_none())
+    let first = lists.next()?;
+    lists.next().is_none().then_some(first)
 }
 
 /// The sibling fields of a list followed by one of its rows, which wins where both have a column.

@@ -57,7 +57,7 @@ views! {
 impl CauseRanking {
     /// The probable cause, if a candidate is convincing.
     pub(crate) fn cause(&self) -> Option<&CauseCandidate> {
-        self.candidates.first().filter(|_| self.found)
+        if self.found { self.candidates.first() } else { None }
     }
 
     /// The candidates other than the probable cause.

@@ -160,8 +160,8 @@ fn without_non_finite(mut rest: &[u8]) -> Vec<u8> {
     let mut in_string = false;
     let mut is_escaped = false;
     while let Some((&byte, after)) = rest.split_first() {
-        let mut words = ["NaN", "Infinity", "-Infinity"].into_iter().filter(|_| !in_string);
-        if let Some(after) = words.find_map(|word| rest.strip_prefix(word.as_bytes())) {
+        let mut words = ["NaN", "Infinity", "-Infinity"].into_iter();
+        if !in_string && let Some(after) = words.find_map(|word| rest.strip_prefix(word.as_bytes())) {
             json.extend(b"null");
             rest = after;
             continue;

@@ -157,8 +157,9 @@ impl ComponentTable {
 
 impl Component {
     fn new(record: ComponentRecord, ttl: Duration, now: Now) -> Component {
+        let first_reason = if record.status == Health::Healthy { None } else { record.details.get(REASON) };
         let state = SavedComponent {
-            first_reason: record.details.get(REASON).filter(|_| record.status != Health::Healthy).cloned(),
+            first_reason: first_reason.cloned(),
             ttl: Period::from_millis(ttl.as_millis() as u64),
             has_reported: record.status != Health::Unknown,
             is_expired: false,

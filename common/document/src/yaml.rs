@@ -30,9 +30,9 @@ pub(crate) fn read(text: &str, nodes_max: usize) -> Documents {
         });
 
         reparsed_bytes += text.len();
-        match repaired.filter(|_| reparsed_bytes <= REPARSED_BYTES_MAX) {
-            Some(repaired) => text = repaired.into(),
-            None => return Documents { roots: builder.roots, errors: parsed.err().into_iter().collect() },
+        match repaired {
+            Some(repaired) if reparsed_bytes <= REPARSED_BYTES_MAX => text = repaired.into(),
+            _ => return Documents { roots: builder.roots, errors: parsed.err().into_iter().collect() },
         }
     }
 }

@@ -99,7 +99,7 @@ fn in_fields<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>, accepts_other
         }
     }
 
-    other.filter(|_| accepts_others)
+    if accepts_others { other } else { None }
 }
 
 /// A leading syslog priority such as `<11>`, which is below 192, and the text after it.

@@ -37,7 +37,11 @@ fn hexadecimal(rest: &mut &str) -> Option<u32> {
         None => rest.split_at_checked(2)?,
     };
     *rest = after;
-    let code = u32::from_str_radix(digits, 16).ok().filter(|_| !digits.starts_with('+'))?;
+    let code = u32::from_str_radix(digits, 16).ok()?;
+    if digits.starts_with('+') {
+        return None;
+    }
+
     (code <= u32::from(char::MAX)).then_some(code)
 }
 

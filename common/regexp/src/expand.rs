@@ -47,7 +47,7 @@ fn group<'t>(regex: &Regex, captures: &Captures<'t>, name: &str) -> Option<&'t s
         Ok(number) if name == "0" || !name.starts_with('0') => captures.get(number as usize),
         _ => {
             let mut groups = regex.capture_names().zip(captures.iter());
-            groups.find_map(|(own, found)| found.filter(|_| own.map(group_name) == Some(name)))
+            groups.find_map(|(own, found)| if own.map(group_name) == Some(name) { found } else { None })
         }
     };
     found.map(|found| found.as_str())

@@ -60,7 +60,7 @@ impl<'a> Encoded<'a> {
                 continue;
             }
             let length = usize::try_from(decode_varint(&mut rest)?).ok();
-            let length = length.filter(|_| wire_type == WireType::LengthDelimited);
+            let length = if wire_type == WireType::LengthDelimited { length } else { None };
             let (message, after) = length.and_then(|it| rest.split_at_checked(it)).ok_or(WireError::Field)?;
             visit(number, Encoded::Protobuf(message));
             rest = after;

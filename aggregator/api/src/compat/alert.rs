@@ -68,9 +68,13 @@ pub struct AlertAck {
 /// Adds `ack.on_behalf_of`, which the released [`AlertAck`] has no field for.
 impl Serialize for AlertRecord {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let Some(person) = self.annotations.get(ON_BEHALF_OF).filter(|_| self.ack.is_some()) else {
+        let Some(person) = self.annotations.get(ON_BEHALF_OF) else {
             return AlertRecord::serialize(self, to);
         };
+        if self.ack.is_none() {
+            return AlertRecord::serialize(self, to);
+        }
+
         let record = AlertRecord::serialize(self, serde_json::value::Serializer);
         let mut record = record.map_err(serde::ser::Error::custom)?;
         record["ack"]["on_behalf_of"] = person.as_str().into();

@@ -47,7 +47,9 @@ impl AlertView {
         let rule = find(&self.rules.borrow(), &alert.rule);
         let mut system = system_alert(alert, rule.as_deref(), &snapshot);
         let failed = system.context.failed_node.as_deref().and_then(|name| snapshot.node(name));
-        if let Some(failed) = failed.filter(|_| alert.state != AlertState::Resolved) {
+        if alert.state != AlertState::Resolved
+            && let Some(failed) = failed
+        {
             system.context.estimated_recovery_time = self.outage(failed.member.id).await;
         }
         system
@@ -86,7 +88,7 @@ fn system_alert(alert: &Alert, rule: Option<&Rule>, snapshot: &Snapshot) -> Syst
             rule.expr.selections().iter().any(|(selection, _)| selection.name.as_deref() == Some(name))
         })
     };
-    let failed_node = node.clone().filter(|_| looks_at(catalog::NODE_UP.name));
+    let failed_node = if looks_at(catalog::NODE_UP.name) { node.clone() } else { None };
 
     let member = node.as_deref().and_then(|name| snapshot.node(name)).map(|node| &*node.member.cluster);
     let label = Some(alert.labels.get("cluster")).filter(|name| !name.is_empty());

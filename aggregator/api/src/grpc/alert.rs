@@ -81,7 +81,7 @@ impl AlertService for AlertHandler {
             size => size.min(PAGE_MAX),
         };
         let list = self.board.alerts.list(&filter(request)?, size).await.map_err(|error| refused(&error))?;
-        let next = list.alerts.last().filter(|_| list.has_more).map(|last| token(last));
+        let next = if list.has_more { list.alerts.last().map(|last| token(last)) } else { None };
         let mut response = current::ListAlertsResponse::default();
         response.alerts = list.alerts.iter().map(|alert| convert::alert_message(alert)).collect();
 

@@ -54,7 +54,7 @@ pub(crate) fn question(request: v1::ListAuditRequest) -> Result<(AuditFilter, u3
 pub(crate) fn page(mut lines: Vec<AuditLine>, page_size: u32) -> v1::ListAuditResponse {
     let is_last = lines.len() <= page_size as usize;
     lines.truncate(page_size as usize);
-    let next = lines.last().filter(|_| !is_last).map(|line| line.id.to_string());
+    let next = if !is_last { lines.last().map(|line| line.id.to_string()) } else { None };
     v1::ListAuditResponse {
         lines: lines.into_iter().map(line).collect(),
         next_page_token: next.unwrap_or_default(),

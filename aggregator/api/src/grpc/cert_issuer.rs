@@ -32,7 +32,9 @@ impl Issuer {
     ) -> Result<v1::Issued, Status> {
         let mut issued = self.issue(request, subject, now)?;
         let auth_cache = registry.auth_cache().borrow().clone();
-        if let Some(placement) = auth_cache.placement().filter(|_| role == Role::Agent) {
+        if role == Role::Agent
+            && let Some(placement) = auth_cache.placement()
+        {
             let owner = auth_cache.foreign_member(name).map(|member| placement.owner(&member.cluster));
             let shard = owner.or_else(|| placement.shards().find(|shard| shard.name == placement.own()));
             issued.aggregators = shard.map_or(issued.aggregators, |shard| shard.addresses.clone());

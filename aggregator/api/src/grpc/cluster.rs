@@ -158,7 +158,10 @@ impl ClusterService for Clusters {
         });
         let nodes: Vec<v1::Node> = rest.by_ref().take(size).map(Into::into).collect();
         let more = rest.next().is_some();
-        let next_page_token = nodes.last().filter(|_| more).map(|node| node.name.clone()).unwrap_or_default();
+        let next_page_token = match nodes.last() {
+            Some(last) if more => last.name.clone(),
+            _ => String::new(),
+        };
 
         let mut response = current::ListNodesResponse::default();
         response.nodes = nodes;

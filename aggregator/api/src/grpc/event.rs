@@ -58,7 +58,9 @@ impl EventService for CauseHandler {
         response.events = found.into_iter().take(limit as usize).map(message).take_while(fits).collect();
         response.limit_reached = response.events.len() < count;
 
-        if let Some(last) = response.events.last().filter(|_| response.limit_reached) {
+        if response.limit_reached
+            && let Some(last) = response.events.last()
+        {
             let time = wall_time(&last.time.unwrap_or_default());
             response.next_page_token = PageToken { start, time, id: &last.id }.encode(&request);
         }

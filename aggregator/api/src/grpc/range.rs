@@ -174,7 +174,7 @@ impl MatchedSeries {
 
         let taken: usize = self.nodes.iter().map(|(_, series)| series.len()).sum();
         let room = self.question.limit.saturating_sub(taken);
-        let since = since.filter(|_| room > 0 && !series.is_empty());
+        let since = if room > 0 && !series.is_empty() { since } else { None };
         if let Some(present) =
             since.and_then(|from| store.present(owner.id(), from, at(self.question.end_ms)))
         {

@@ -283,7 +283,7 @@ fn rule(assessed: &RuleWithStatus, notes: Notes, made: &BTreeMap<String, Definit
         pairs.into_iter().map(|(name, text)| (name.to_owned(), text.to_owned())).collect()
     };
     let severity = condition.map(|condition| v1::Severity::from(condition.severity));
-    let definition = made.get(&*rule.name).filter(|_| group.origin == Origin::Call);
+    let definition = if group.origin == Origin::Call { made.get(&*rule.name) } else { None };
     v1::Rule {
         language: rule.language().to_string(),
         id: rule.id.to_string(),

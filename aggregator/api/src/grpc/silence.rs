@@ -143,7 +143,7 @@ fn page(
     let has_more = found.len() > size;
     found.truncate(size);
 
-    let next = found.last().filter(|_| has_more).map(|last| format!("{}-{}", last.from.0, last.id));
+    let next = if has_more { found.last().map(|last| format!("{}-{}", last.from.0, last.id)) } else { None };
     Ok(v1::ListSilencesResponse {
         silences: found.into_iter().map(|silence| message(silence, now)).collect(),
         next_page_token: next.unwrap_or_default(),

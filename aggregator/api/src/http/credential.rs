@@ -103,7 +103,11 @@ fn of(text: &str) -> Result<Credential, CredentialRejection> {
 
 /// Returns the ticket of a WebSocket path. Browsers cannot set headers on a WebSocket request.
 fn ticket(uri: &Uri) -> Option<&str> {
-    let query = uri.query().filter(|_| ["/ws", crate::loki::TAIL_PATH].contains(&uri.path()))?;
+    let query = uri.query()?;
+    if !["/ws", crate::loki::TAIL_PATH].contains(&uri.path()) {
+        return None;
+    }
+
     query.split('&').find_map(|pair| pair.strip_prefix("ticket="))
 }
 

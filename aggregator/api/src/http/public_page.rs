@@ -48,7 +48,7 @@ fn send(page: &StatusPage, path: &str, headers: &HeaderMap) -> Response {
 
     let codings =
         headers.get(header::ACCEPT_ENCODING).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let gzip = file.gzip.filter(|_| codings.split(',').any(accepts_gzip));
+    let gzip = if codings.split(',').any(accepts_gzip) { file.gzip } else { None };
     let encoding = gzip.is_some().then_some((header::CONTENT_ENCODING, HeaderValue::from_static("gzip")));
     let own = [
         (header::CONTENT_TYPE, file.content_type),

@@ -45,9 +45,12 @@ impl PublicUrl {
     pub(super) fn route<B>(&self, mut request: Request<B>) -> Routed<B> {
         let is_route = |path| access::least(request.method(), path) != Err(Denied::Path);
         let path = request.uri().path();
-        let Some(rest) = path.strip_prefix(&self.prefix).filter(|_| !self.prefix.is_empty()) else {
+        let Some(rest) = path.strip_prefix(&self.prefix) else {
             return Routed::Request(request);
         };
+        if self.prefix.is_empty() {
+            return Routed::Request(request);
+        }
 
         let has_credential = request.headers().contains_key(header::AUTHORIZATION);
 

@@ -29,10 +29,12 @@ impl CachingEvaluator {
         let ahead_ns = query.lookahead_ns();
         let [start_ns, end_ns] = [grid.start_ms, grid.end_ms()].map(|ms| ms.saturating_mul(MILLI_NS));
         let range = start_ns.saturating_sub(back_ns)..end_ns.saturating_add(ahead_ns).saturating_add(1);
-        let Some(version) = snapshot.version(&range).filter(|_| grid.count > 1 && !query.may_read_clock())
-        else {
+        let Some(version) = snapshot.version(&range) else {
             return query.evaluate(snapshot, options, budget);
         };
+        if grid.count <= 1 || query.may_read_clock() {
+            return query.evaluate(snapshot, options, budget);
+        }
 
         let steps_ms = |changed: RangeInclusive<i64>| {
             let first_ms = changed.start().saturating_sub(ahead_ns).div_euclid(MILLI_NS);

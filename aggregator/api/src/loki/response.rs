@@ -87,9 +87,12 @@ impl Layout {
     pub(crate) fn streams(self, lines: &[Line]) -> Vec<Stream<'_>> {
         let mut streams: BTreeMap<Vec<(&str, &str)>, Vec<Entry<'_>>> = BTreeMap::new();
         for line in lines {
-            let fields = line.parsed.iter().chain(&line.metadata).filter(|_| self == Layout::Merged);
-            let fields = fields.map(|(name, value)| (name.as_str(), value.as_str()));
-            let mut labels: Vec<(&str, &str)> = fields.chain(line.labels.iter()).collect();
+            let mut labels: Vec<(&str, &str)> = Vec::new();
+            if self == Layout::Merged {
+                let fields = line.parsed.iter().chain(&line.metadata);
+                labels.extend(fields.map(|(name, value)| (name.as_str(), value.as_str())));
+            }
+            labels.extend(line.labels.iter());
             labels.sort_by_key(|(name, _)| *name);
             labels.dedup_by_key(|(name, _)| *name);
             streams.entry(labels).or_default().push(Entry(line, self));

@@ -43,9 +43,13 @@ impl GapWarnings {
     /// queried, so that one large outage does not hide earlier gaps.
     pub async fn within(&self, (from_ms, to_ms): (i64, i64)) -> Gaps {
         let newest = self.newest().await;
-        let Some(registry) = self.registry.as_ref().filter(|_| newest.len() >= GAPS_MAX as usize) else {
+        let Some(registry) = self.registry.as_ref() else {
             return newest;
         };
+        if newest.len() < GAPS_MAX as usize {
+            return newest;
+        }
+
         let at = |ms: i64| WallTime(ms.saturating_mul(1_000_000));
         match registry.list_missing((at(from_ms), at(to_ms)), RANGE_GAPS_MAX).await {
             Ok(gaps) => gaps.into(),

@@ -146,7 +146,7 @@ fn text(escaped: &[u8], name: &str) -> Result<String, Failure> {
     let mut plain = Vec::with_capacity(escaped.len());
     let mut rest = escaped;
     while let Some((first, more)) = rest.split_first() {
-        let escape = more.split_at_checked(2).filter(|_| *first == b'%');
+        let escape = if *first == b'%' { more.split_at_checked(2) } else { None };
         let byte = escape.and_then(|(digits, rest)| Some((hex(digits)?, rest)));
         let (byte, more) = match (first, byte) {
             (_, Some(escaped)) => escaped,

@@ -214,8 +214,8 @@ fn record(assessed: &RuleWithStatus, notes: &Notes, has_alerts: bool, submitted:
 }
 
 fn definition(evaluated: &RuleWithStatus, submitted: &Submitted) -> BTreeMap<String, Value> {
-    if let Some(Definition(keys)) =
-        submitted.get(&*evaluated.rule.name).filter(|_| evaluated.group.origin == Origin::Call)
+    if evaluated.group.origin == Origin::Call
+        && let Some(Definition(keys)) = submitted.get(&*evaluated.rule.name)
     {
         return keys.clone().into_iter().collect();
     }

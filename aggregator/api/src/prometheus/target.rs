@@ -48,10 +48,12 @@ pub(crate) async fn list(
         own.scrapes.each(&snapshot, |_, report: &DroppedTargets| {
             let count = counts.entry(report.pool.clone()).or_default();
             *count = count.saturating_add(report.count);
-            let listed = report.discovered_labels.iter().filter(|_| shows_dropped && is_pool(&report.pool));
-            let listed = listed.take(TARGETS_MAX - dropped.len());
-            dropped
-                .extend(listed.map(|labels| json!({"discoveredLabels": labels, "scrapePool": report.pool})));
+            if shows_dropped && is_pool(&report.pool) {
+                let listed = report.discovered_labels.iter().take(TARGETS_MAX - dropped.len());
+                dropped.extend(
+                    listed.map(|labels| json!({"discoveredLabels": labels, "scrapePool": report.pool})),
+                );
+            }
         });
 
         Ok(Success::of(

@@ -47,7 +47,11 @@ impl<'a> Definition<'a> {
 
         for (member, address) in members {
             let is_first = definition.nodes.insert(member.node.clone());
-            let Some((host, port)) = address.filter(|_| is_first) else { continue };
+            let Some((host, port)) = address else { continue };
+            if !is_first {
+                continue;
+            }
+
             // A node's address gets Sentinel's credentials, which a Redis server would refuse every second.
             let has_own_login = member.votes == 0 && !self.request.redis_password.is_empty();
             if port != Some(self.port) && !has_own_login {

@@ -199,7 +199,9 @@ pub(crate) async fn list(
         rest.board.alerts.list(&filter(&rest, &asked)?, most).await.map_err(|error| refused(&error))?;
     let alerts = list.alerts.iter().map(|alert| AlertResponse::from(&**alert)).collect();
     let mut answer = Success::of(AlertList { alerts });
-    if let Some(last) = list.alerts.last().filter(|_| list.has_more) {
+    if list.has_more
+        && let Some(last) = list.alerts.last()
+    {
         answer.infos.push(format!("more alerts match: repeat the request with after={}", token(last)));
     }
     Ok(answer)

@@ -229,7 +229,7 @@ fn record(evaluated: &RuleWithStatus, notes: &Notes) -> AlertRule {
 
 /// Converts numeric text to a JSON number, except for service and process names.
 fn value(key: &str, text: &str) -> Value {
-    let number = text.parse().ok().filter(|_| !key.ends_with("_name"));
+    let number = if !key.ends_with("_name") { text.parse().ok() } else { None };
     number.map_or_else(|| Value::from(text), Value::Number)
 }
 

@@ -73,11 +73,10 @@ pub(crate) async fn get_fleet(
     let readings = cache.get(&rest).await?;
     let record = |node: &NodeVerdict| FleetNode {
         node: node.into(),
-        usage: readings
-            .get(&node.member.id)
-            .filter(|_| is_up(node))
-            .map(|it| it.usage.clone())
-            .unwrap_or_default(),
+        usage: match readings.get(&node.member.id) {
+            Some(reading) if is_up(node) => reading.usage.clone(),
+            _ => Default::default(),
+        },
     };
     Ok(Success::of(rest.snapshot().nodes.iter().map(record).collect()))
 }

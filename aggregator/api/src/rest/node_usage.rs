@@ -110,7 +110,7 @@ impl CpuSeconds {
         let total = self.total - before.total;
         let is_comparable = self.series == before.series && total > 0.0;
         // The kernel's iowait counter can decrease.
-        rounded((100.0 * (total - idle) / total).clamp(0.0, 100.0)).filter(|_| is_comparable)
+        if is_comparable { rounded((100.0 * (total - idle) / total).clamp(0.0, 100.0)) } else { None }
     }
 }
 

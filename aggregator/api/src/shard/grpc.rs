@@ -86,7 +86,7 @@ async fn dispatch(State(front): State<Front>, request: axum::extract::Request) -
 
     let certificate = extensions.get::<Arc<Peer>>().and_then(|peer| peer.certificate.as_ref());
     let is_forwarded = certificate.is_some_and(|it| it.identity.role == Role::Aggregator);
-    let method = Method::of(path).filter(|_| !is_forwarded);
+    let method = if !is_forwarded { Method::of(path) } else { None };
     let is_local = |method: &Method| matches!(method, Method::OwnShard(_) | Method::Complete);
     let Some((method, path)) = method.filter(|it| !is_local(it)).zip(request.uri().path_and_query().cloned())
     else {
@@ -246,7 +246,10 @@ impl Call {
         response.clusters = clusters;
         response.timestamp = timestamp;
         response.unreachable_shards = unreachable;
-        not_found.filter(|_| response.clusters.is_empty()).map_or(Ok(response), Err)
+        match not_found {
+            Some(status) if response.clusters.is_empty() => Err(status),
+            _ => Ok(response),
+        }
     }
 
     async fn nodes(&self, request: Bytes) -> Result<current::ListNodesResponse, Status> {
@@ -254,7 +257,10 @@ impl Call {
         let Gathered { responses, not_found, unreachable, .. } = self.gather(request).await?;
         let wanted = NodePage { cluster: &cluster, after: &page_token, size: size(page_size) };
         let page = merge::node_pages(responses, wanted, &self.shards.unknown(&unreachable));
-        not_found.filter(|_| page.nodes.is_empty() && page_token.is_empty()).map_or(Ok(page), Err)
+        match not_found {
+            Some(status) if page.nodes.is_empty() && page_token.is_empty() => Err(status),
+            _ => Ok(page),
+        }
     }
 
     async fn alerts(&self, request: Bytes) -> Result<current::ListAlertsResponse, Status> {

@@ -127,7 +127,7 @@ async fn buffered(shards: &Shards, route: Route, user: &Principal, request: Requ
             match shards.explain_target(parameters.get("node")) {
                 Target::Local(omission) => {
                     let local = local.await;
-                    let omission = omission.filter(|_| local.status() == StatusCode::OK);
+                    let omission = if local.status() == StatusCode::OK { omission } else { None };
                     annotate(lookup(shards, &forward, local).await, omission, Notes::Warnings).await
                 }
                 remote @ Target::Remote(_) => {
@@ -272,8 +272,11 @@ impl List {
                 (items.into(), None)
             }
             List::Nodes | List::Fleet => {
-                let params =
-                    Query::<NodesParams>::try_from_uri(uri).ok().filter(|_| matches!(self, List::Nodes));
+                let params = if matches!(self, List::Nodes) {
+                    Query::<NodesParams>::try_from_uri(uri).ok()
+                } else {
+                    None
+                };
                 let page = NodePage {
                     cluster: params.as_ref().and_then(|it| it.cluster.as_deref()).unwrap_or(""),
                     after: params.as_ref().and_then(|it| it.after.as_deref()).unwrap_or(""),
@@ -294,12 +297,16 @@ impl List {
                 let key =
                     |it: &Value| (parse_time(text(it, "activeAt")).unwrap_or(0), text(it, "id").to_owned());
                 let has_more = merge::page(&mut items, size.unwrap_or(usize::MAX), |it| Reverse(key(it)));
-                let info = items.last().filter(|_| has_more || had_more).map(key).map(|(ms, id)| {
-                    format!(
-                        "more alerts match: repeat the request with after={}-{id}",
-                        ms.saturating_mul(1_000_000)
-                    )
-                });
+                let info = if has_more || had_more {
+                    items.last().map(key).map(|(ms, id)| {
+                        format!(
+                            "more alerts match: repeat the request with after={}-{id}",
+                            ms.saturating_mul(1_000_000)
+                        )
+                    })
+                } else {
+                    None
+                };
                 (Value::from_iter([("alerts", items)]), info)
             }
         };
@@ -319,7 +326,9 @@ fn newest_gaps(mut gaps: Vec<Value>, uri: &Uri, was_cut: bool) -> Value {
 }
 
 fn respond(mut body: Value, unreachable: &[UnreachableShard]) -> Response {
-    if let Some(object) = body.as_object_mut().filter(|_| !unreachable.is_empty()) {
+    if !unreachable.is_empty()
+        && let Some(object) = body.as_object_mut()
+    {
         let earlier = object.get("warnings").and_then(Value::as_array).into_iter().flatten().cloned();
         let warnings = unreachable.iter().map(|shard| Value::from(describe(shard))).chain(earlier).collect();
         object.insert("warnings".to_owned(), warnings);
@@ -329,7 +338,9 @@ fn respond(mut body: Value, unreachable: &[UnreachableShard]) -> Response {
 
 pub(super) fn with_header(mut response: Response, unreachable: &[UnreachableShard]) -> Response {
     let names: Vec<&str> = unreachable.iter().map(|shard| shard.name.as_str()).collect();
-    if let Some(names) = names.join(",").parse().ok().filter(|_| !names.is_empty()) {
+    if !names.is_empty()
+        && let Ok(names) = names.join(",").parse()
+    {
         response.headers_mut().insert(UNREACHABLE_HEADER, names);
     }
     response

@@ -169,8 +169,9 @@ impl Link {
         let mut was_failing = false;
         loop {
             sleep(PAUSE).await;
-            let failure = self.push_silences(notify).await.err().filter(|_| self.agrees().is_some());
-            if let Some(status) = failure.as_ref().filter(|_| !was_failing) {
+            let pushed = self.push_silences(notify).await;
+            let failure = if self.agrees().is_some() { pushed.err() } else { None };
+            if !was_failing && let Some(status) = failure.as_ref() {
                 let shard = &self.shard.name;
                 let error = reason(status);
                 tracing::warn!(class = "failure", shard, error, "failed to copy silences, retrying");

@@ -46,8 +46,9 @@ pub(super) fn node_pages(
     let reported: HashSet<String> = all.iter().map(|node| node.name.clone()).collect();
     let has_more = nodes(&mut all, wanted, unknown) || had_more;
     let mut response = current::ListNodesResponse::default();
-    response.next_page_token =
-        all.last().filter(|_| has_more).map(|last| last.name.clone()).unwrap_or_default();
+    if has_more && let Some(last) = all.last() {
+        response.next_page_token = last.name.clone();
+    }
     response.unreported_nodes =
         all.iter().map(|node| &node.name).filter(|name| !reported.contains(*name)).cloned().collect();
     response.lists_unreported_nodes = true;
@@ -64,7 +65,8 @@ pub(super) fn alert_pages(
     let mut alerts: Vec<current::Alert> = pages.into_iter().flat_map(|page| page.alerts).collect();
     let since = |alert: &current::Alert| wall_time(&alert.since.unwrap_or_default());
     let has_more = page(&mut alerts, size, |it| Reverse((since(it).as_millis(), it.id.clone()))) || had_more;
-    let next = alerts.last().filter(|_| has_more).map(|last| format!("{}-{}", since(last).0, last.id));
+    let next =
+        if has_more { alerts.last().map(|last| format!("{}-{}", since(last).0, last.id)) } else { None };
     let mut response = current::ListAlertsResponse::default();
     response.alerts = alerts;
     response.next_page_token = next.unwrap_or_default();

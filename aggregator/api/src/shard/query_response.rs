@@ -63,7 +63,11 @@ pub(super) async fn respond(
 /// Adds an omission to this shard's response: to its headers, and to its body if that has a place for it.
 pub(super) async fn annotate(response: Response, omission: Option<Omission>, notes: Notes) -> Response {
     let is_result = matches!(response.status(), StatusCode::OK | StatusCode::NOT_FOUND);
-    let Some(omission) = omission.filter(|_| is_result) else { return response };
+    let Some(omission) = omission else { return response };
+    if !is_result {
+        return response;
+    }
+
     let (mut parts, body) = response.into_parts();
     let body = to_bytes(body, usize::MAX).await.unwrap_or_default();
     let note = omission.note.clone();

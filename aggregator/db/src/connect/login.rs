@@ -84,9 +84,12 @@ pub(super) async fn connect(config: &Config, endpoint: &Endpoint, name: &str) ->
     let differs = |fallback: &Encryption| {
         matches!(endpoint.address, Address::Tcp(_)) && had_tls == (*fallback == Encryption::Off)
     };
-    let Some(fallback) = fallback.filter(differs).filter(|_| first.may_depend_on_tls()) else {
+    let Some(fallback) = fallback.filter(differs) else {
         return Err(first);
     };
+    if !first.may_depend_on_tls() {
+        return Err(first);
+    }
 
     let second = match Transport::open(config, endpoint, fallback).await {
         Ok(transport) => log_in(config, endpoint, transport, name).await,
@@ -153,7 +156,7 @@ async fn authenticate(
         }
         Message::AuthenticationSasl(body) => {
             let offers = |wanted: &str| body.mechanisms().any(|name| Ok(name == wanted)).unwrap_or(false);
-            let certificate = certificate.filter(|_| rules.binding != Binding::Disable);
+            let certificate = if rules.binding != Binding::Disable { certificate } else { None };
             let (mechanism, binding) =
                 match (certificate.and_then(tls::server_end_point), offers(SCRAM_SHA_256_PLUS)) {
                     (Some(hash), true) => (SCRAM_SHA_256_PLUS, ChannelBinding::tls_server_end_point(hash)),

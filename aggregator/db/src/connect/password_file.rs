@@ -26,7 +26,10 @@ pub(super) fn password(config: &Config, endpoint: &Endpoint) -> Result<String, F
         match read_private(&file) {
             Ok(text) => {
                 let of = |name: &str| find(&text, [name, &port, &config.database, &config.user]);
-                if let Some(password) = of(&host.name).or_else(|| of("localhost").filter(|_| is_socket)) {
+                if let Some(password) = of(&host.name) {
+                    return Ok(password);
+                }
+                if is_socket && let Some(password) = of("localhost") {
                     return Ok(password);
                 }
             }
@@ -52,7 +55,7 @@ fn read_private(file: &Path) -> io::Result<String> {
 fn find(text: &str, wanted: [&str; 4]) -> Option<String> {
     text.lines().filter(|line| !line.starts_with('#')).map(fields).find_map(|fields| {
         let is_match = fields.iter().zip(wanted).all(|(field, wanted)| field == "*" || field == wanted);
-        fields.into_iter().nth(wanted.len()).filter(|_| is_match)
+        if is_match { fields.into_iter().nth(wanted.len()) } else { None }
     })
 }
 

@@ -126,16 +126,19 @@ impl Encoder {
             number.as_deref().map(|number| (REPEAT, number)),
             names.map(|names| (LABEL_NAMES, names)),
         ];
-        let metadata = entry.metadata.iter().chain(added.into_iter().flatten()).filter(|_| self.has_metadata);
+        let mut structured_metadata = Vec::new();
+        if self.has_metadata {
+            for (name, value) in entry.metadata.iter().chain(added.into_iter().flatten()) {
+                structured_metadata.push(Pair { name: name.into(), value: value.into() });
+            }
+        }
 
         // Without metadata, only the time can tell equal lines apart.
         let at_ns = entry.at_ns.saturating_add(if self.has_metadata { 0 } else { i64::from(*repeat) });
         StreamEntry {
             timestamp: Timestamp { seconds: at_ns.div_euclid(SECOND_NS), nanos: at_ns.rem_euclid(SECOND_NS) },
             line: entry.line.to_owned(),
-            structured_metadata: metadata
-                .map(|(name, value)| Pair { name: name.into(), value: value.into() })
-                .collect(),
+            structured_metadata,
         }
     }
 }

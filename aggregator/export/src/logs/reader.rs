@@ -181,9 +181,13 @@ impl PageRead<'_> {
         let (rows, is_full) =
             self.fetch(selector, if self.is_forward { LINES_MAX } else { BACKWARD_LINES })?;
         let times = || rows.iter().map(|row| row.at_ns);
-        let Some((min_ns, max_ns)) = times().min().zip(times().max()).filter(|_| is_full) else {
+        let Some((min_ns, max_ns)) = times().min().zip(times().max()) else {
             return Ok(rows);
         };
+        if !is_full {
+            return Ok(rows);
+        }
+
         let window = self.window.clone();
         let extra_ns = i64::from(min_ns == max_ns);
         let rows = if min_ns == max_ns { self.instant(selector, min_ns)? } else { rows };

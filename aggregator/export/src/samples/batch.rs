@@ -97,7 +97,7 @@ impl Batch {
     /// Where to halve some samples: between two series if they belong to several, otherwise `None`.
     pub(crate) fn series_boundary(&self, part: &Range<usize>) -> Option<usize> {
         let series = self.series_of(part);
-        series.get(series.len() / 2).filter(|_| series.len() > 1).map(|(_, samples)| samples.start)
+        if series.len() > 1 { series.get(series.len() / 2).map(|(_, samples)| samples.start) } else { None }
     }
 
     /// The request body for some of the samples.

@@ -173,7 +173,11 @@ impl Output<'_> {
         let mut labels = Vec::new();
         let external = self.external_labels;
         for (spec, samples) in specs.iter().zip(lists) {
-            let Some(spec) = spec.as_ref().filter(|_| samples.len() > 0) else { continue };
+            let Some(spec) = spec.as_ref() else { continue };
+            if samples.len() == 0 {
+                continue;
+            }
+
             labels.clear();
             labels.extend(seen(owner, spec));
             labels

@@ -44,8 +44,12 @@ struct Hold {
 impl RejectedSeries {
     /// `None` if the batch has no series that was rejected.
     pub(super) fn divide(&mut self, batch: &Batch) -> Option<Groups> {
+        if self.holds.is_empty() {
+            return None;
+        }
+
         let all = || batch.series(&(0..batch.len()));
-        let now_ms = all().next().filter(|_| !self.holds.is_empty())?.span_ms().1;
+        let now_ms = all().next()?.span_ms().1;
         if now_ms.abs_diff(self.sweep_ms) > HOLD_MS_MAX.unsigned_abs() {
             self.holds.retain(|_, hold| hold.until_ms.saturating_add(HOLD_MS_MAX) > now_ms);
             self.sweep_ms = now_ms;
@@ -71,7 +75,11 @@ impl RejectedSeries {
     pub(super) fn reject(&mut self, batch: &Batch, part: &Range<usize>) {
         let is_whole = |series: &Series<'_>| series.samples.len() == part.len();
         let is_one = batch.series_boundary(part).is_none();
-        let Some(series) = batch.series(part).next().filter(is_whole).filter(|_| is_one) else { return };
+        let Some(series) = batch.series(part).next().filter(is_whole) else { return };
+        if !is_one {
+            return;
+        }
+
         let key = self.hasher.hash_one(series.labels);
         let at_ms = series.span_ms().1;
         let known = self.holds.get(&key).map(|hold| hold.since_ms.min(at_ms));

@@ -91,7 +91,9 @@ impl Sender {
     /// What remains to be sent of a rejected part, last first.
     async fn split(&mut self, batch: &Batch, part: Range<usize>) -> Result<Vec<Range<usize>>, SendError> {
         let Range { start, end } = part;
-        if let Some(middle) = batch.series_boundary(&part).filter(|_| self.rejections < REJECTIONS_MAX) {
+        if self.rejections < REJECTIONS_MAX
+            && let Some(middle) = batch.series_boundary(&part)
+        {
             return Ok(vec![middle..end, start..middle]);
         }
 

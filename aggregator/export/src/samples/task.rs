@@ -175,7 +175,10 @@ impl Exporter {
         self.progress.begin(Round { number, since });
         let fresh = self.feed.take().into_iter().filter_map(|(owner, change)| {
             let is_only = self.progress.add(owner, &change.ranges);
-            Some((owner, Job::Fresh(change.samples.filter(|_| is_only)?)))
+            if !is_only {
+                return None;
+            }
+            Some((owner, Job::Fresh(change.samples?)))
         });
         fresh.collect()
     }

@@ -166,9 +166,11 @@ impl Registry {
         now: WallTime,
     ) -> Result<(), RegistryError> {
         let is_override = new.definition.starts_with("{\"overrides\":");
-        match new.name.strip_prefix(OVERRIDE_SUBJECT).filter(|_| is_override) {
-            Some(id) => rules::write_override(self, actor, id, Some(&new.definition), now).await,
-            None => rules::write_rule(self, actor, old, new, now).await,
+        match new.name.strip_prefix(OVERRIDE_SUBJECT) {
+            Some(id) if is_override => {
+                rules::write_override(self, actor, id, Some(&new.definition), now).await
+            }
+            _ => rules::write_rule(self, actor, old, new, now).await,
         }
     }
 

@@ -266,7 +266,11 @@ fn last_frame(row: &Row) -> Result<(NodeId, LastFrame), RegistryError> {
 }
 
 fn boot_id(text: &str) -> Option<[u8; 16]> {
-    let number = u128::from_str_radix(text, 16).ok().filter(|_| text.len() == 32)?;
+    let number = u128::from_str_radix(text, 16).ok()?;
+    if text.len() != 32 {
+        return None;
+    }
+
     Some(number.to_be_bytes())
 }
 

@@ -179,7 +179,8 @@ pub(super) async fn write<'a>(
     found(update.execute(&mut *change).await?, "node", name)?;
     write_reservation(change, name, reservation).await?;
 
-    let detail = audit_detail(maintenance, stored.filter(|_| reservation.is_some()).unwrap_or(reason));
+    let reason = if reservation.is_some() { stored.unwrap_or(reason) } else { reason };
+    let detail = audit_detail(maintenance, reason);
     Ok(Audit { actor, action: "set_maintenance", subject: name, detail })
 }
 

@@ -219,7 +219,7 @@ impl Registry {
             db::query_as(sql).bind(name).fetch_optional(&mut change).await?;
         let unknown = || RegistryError::NotFound { what: "user", name: name.chars().take(80).collect() };
         let (state, method, verifier) = row.ok_or_else(unknown)?;
-        let Some(verifier) = verifier.filter(|_| method.as_deref() == Some("oidc")) else {
+        let (Some(verifier), Some("oidc")) = (verifier, method.as_deref()) else {
             let problem =
                 format!("`{name}` is not a user of the OpenID provider: invite or enrol the name again");
             return Err(RegistryError::Invalid { field: "name", problem });

@@ -170,7 +170,11 @@ impl RangeAggregation {
 
     /// Takes the result of `used_names`. `None` if it needs the lines.
     pub(super) fn classifier<T: Clone>(&self, names: Option<&[String]>) -> Option<Classifier<T>> {
-        let projection = self.pipeline.projection(names).filter(|_| !self.measures_lines())?;
+        let projection = self.pipeline.projection(names)?;
+        if self.measures_lines() {
+            return None;
+        }
+
         let usage = |name: &str| match (&self.grouping, &self.unwrap) {
             (Some(Grouping::By(names)), _) if names.iter().any(|own| own == name) => Usage::Text,
             (_, Some(unwrap)) if unwrap.label == name => Usage::Number(unwrap.unit),

@@ -297,7 +297,7 @@ impl Table<'_, '_> {
             self.by_level = Default::default();
         }
 
-        if let Some(index) = self.by_level[level as usize].filter(|_| is_plain) {
+        if is_plain && let Some(index) = self.by_level[level as usize] {
             return Ok(index);
         }
 

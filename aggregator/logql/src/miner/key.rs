@@ -39,7 +39,9 @@ pub(super) fn build(group: u32, line: &str, key: &mut Vec<u8>) -> u64 {
     key.clear();
 
     let mut rest = head;
-    while let Some(digit) = first_digit(rest).filter(|_| key.len() <= KEY_BYTES_MAX) {
+    while let Some(digit) = first_digit(rest)
+        && key.len() <= KEY_BYTES_MAX
+    {
         let start = rest[..digit].iter().rposition(|byte| ends_segment(*byte)).map_or(0, |at| at + 1);
         key.extend_from_slice(&rest[..start]);
         rest = push_variable(&rest[start..], key);

@@ -130,8 +130,10 @@ impl<'a> Starts<'a> {
     /// streams, because an error log is empty until the first error.
     pub(super) fn of(&mut self, level: Level, services: &[usize], budget: &Budget<'_>) -> Result<i64, Error> {
         let mut start_ns = if level >= Level::Error { self.search(None, budget)? } else { i64::MAX };
-        for service in services.iter().filter(|_| level < Level::Error) {
-            start_ns = start_ns.min(self.search(Some(*service), budget)?);
+        if level < Level::Error {
+            for service in services.iter() {
+                start_ns = start_ns.min(self.search(Some(*service), budget)?);
+            }
         }
         Ok(start_ns)
     }

@@ -83,7 +83,9 @@ fn next_pair<'a>(rest: &mut &'a str) -> Option<Result<(&'a str, Cow<'a, str>), &
     *rest = &rest[rest.bytes().position(|byte| byte > b' ')?..];
     let key = take_word(rest);
     let mut value = "";
-    if let Some(after) = rest.strip_prefix('=').filter(|_| !key.is_empty()) {
+    if !key.is_empty()
+        && let Some(after) = rest.strip_prefix('=')
+    {
         *rest = after;
         if rest.starts_with('"') {
             return Some(take_quoted(rest).map(|value| (key, value)));

@@ -53,11 +53,19 @@ impl Pattern {
 
     /// Reports each capture. One whose following text is missing takes the rest of the line.
     pub(crate) fn captures(&self, line: &str, mut found: impl FnMut(&str, &str)) {
-        let Some(mut rest) = line.strip_prefix(&self.prefix).filter(|_| !line.is_empty()) else { return };
+        let Some(mut rest) = line.strip_prefix(&self.prefix) else { return };
+        if line.is_empty() {
+            return;
+        }
+
         for (name, text) in &self.captures {
-            let Some(end) = text.find(rest.as_bytes()).filter(|_| !text.needle().is_empty()) else {
+            let Some(end) = text.find(rest.as_bytes()) else {
                 return found(name, rest);
             };
+            if text.needle().is_empty() {
+                return found(name, rest);
+            }
+
             found(name, &rest[..end]);
             rest = &rest[end + text.needle().len()..];
         }

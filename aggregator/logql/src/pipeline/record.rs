@@ -139,7 +139,8 @@ impl EntryLabels<'_> {
         let Buffers { text, parsed, .. } = &*self.buffers;
         match parsed.iter().find(|(own, _)| own.len() == name.len() && text[own.clone()] == *name) {
             Some((_, value)) => Some(&text[value.clone()]),
-            None => self.stored(name).filter(|_| !self.buffers.is_hidden(name)),
+            None if self.buffers.is_hidden(name) => None,
+            None => self.stored(name),
         }
     }
 

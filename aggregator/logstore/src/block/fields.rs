@@ -116,7 +116,7 @@ fn is_keyed(value: &str) -> bool {
     }
     fn after_digits(text: &[u8]) -> Option<&[u8]> {
         let digits = text.iter().take_while(|byte| byte.is_ascii_digit()).count();
-        text.get(digits..).filter(|_| digits > 0)
+        if digits > 0 { text.get(digits..) } else { None }
     }
     let Some(rest) = after_digits(value.as_bytes()).filter(|rest| !rest.is_empty()) else { return true };
     let unit = rest.strip_prefix(b".").and_then(after_digits).unwrap_or(rest);

@@ -158,7 +158,9 @@ impl Snapshot {
         let mut needles = Needles::new(&[]);
         for chunk in &index.chunks {
             let read = reader.read(&file, &index, chunk, &mut needles, |run, own, entry| {
-                if let Some(stream) = numbers[chunk.runs[run].stream].filter(|_| own >= order) {
+                if own >= order
+                    && let Some(stream) = numbers[chunk.runs[run].stream]
+                {
                     batch.push(stream, entry);
                     orders.push(own);
                 }

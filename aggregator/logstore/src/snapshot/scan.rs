@@ -185,7 +185,9 @@ impl Scanner<'_> {
             let read = self.rows(&file, &index, chunk, &of_runs, scan).unwrap_or_else(|| {
                 self.stats.bytes += chunk.text_bytes();
                 self.reader.read(&file, &index, chunk, &mut self.needles, |run, order, entry| {
-                    if let Some(labels) = of_runs[run].filter(|_| is_wanted(scan, &entry)) {
+                    if let Some(labels) = of_runs[run]
+                        && is_wanted(scan, &entry)
+                    {
                         self.visitor.entry(labels, order, entry);
                     }
                 })
@@ -230,7 +232,9 @@ impl Scanner<'_> {
             let metadata = rows.metadata.get(row).copied();
             let entry =
                 Entry { at_ns, level: rows.levels[row], line, metadata: metadata.unwrap_or_default() };
-            if let Some(labels) = of_runs[run].filter(|_| is_wanted(scan, &entry)) {
+            if let Some(labels) = of_runs[run]
+                && is_wanted(scan, &entry)
+            {
                 self.visitor.entry(labels, order, entry);
             }
         };

@@ -116,7 +116,8 @@ pub(super) fn run(
     let bytes: usize =
         in_blocks.chain(snapshot.segments_in(&scan.range).map(|segment| segment.bytes())).sum();
 
-    let permit = shared.helpers.try_acquire().ok().filter(|_| bytes >= CHUNKS_MIN * shared.sizes.chunk_bytes);
+    let permit =
+        if bytes >= CHUNKS_MIN * shared.sizes.chunk_bytes { shared.helpers.try_acquire().ok() } else { None };
     let Some(permit) = permit else { return scan::run(snapshot, scan, visitor, &claims) };
     let Scan { range, direction, needles, levels, .. } = scan.clone();
     let help = || {

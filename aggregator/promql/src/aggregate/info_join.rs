@@ -52,7 +52,11 @@ impl Evaluator<'_, '_> {
 /// The aggregation that may precede the join. It keeps the labels that the join replaces, so duplicates still fail.
 fn partial(aggregate: &AggregateExpr, binary: &BinaryExpr) -> Option<AggregateExpr> {
     let is_repeatable = matches!(aggregate.op.id(), T_SUM | T_MIN | T_MAX | T_GROUP);
-    let modifier = binary.modifier.as_ref().filter(|_| is_repeatable && binary.op.id() == T_MUL)?;
+    let modifier = binary.modifier.as_ref()?;
+    if !is_repeatable || binary.op.id() != T_MUL {
+        return None;
+    }
+
     let (VectorMatchCardinality::ManyToOne(copied), Some(LabelModifier::Include(on))) =
         (&modifier.card, &modifier.matching)
     else {

@@ -165,7 +165,8 @@ impl Join<'_, '_> {
                 }
 
                 let is_once = self.include.is_none() && is_present(own) && is_present(one);
-                if let Some(used) = used.get_mut(step).filter(|_| is_once)
+                if is_once
+                    && let Some(used) = used.get_mut(step)
                     && std::mem::replace(used, true)
                 {
                     return Error::data(

@@ -27,9 +27,13 @@ fn short(value: f64) -> String {
 fn written(value: f64, limit: i32) -> String {
     let text = crate::number::text_of(value);
     let exponential = format!("{value:e}");
-    let Some((digits, exponent)) = exponential.split_once('e').filter(|_| value.is_finite()) else {
+    let Some((digits, exponent)) = exponential.split_once('e') else {
         return text;
     };
+    if !value.is_finite() {
+        return text;
+    }
+
     let places = exponent.parse::<i32>().unwrap_or(0);
     if (-4..limit).contains(&places) {
         return text;

@@ -111,14 +111,16 @@ fn growth(
         return None;
     }
 
-    for after in all.iter().skip(1).filter(|_| is_counter) {
-        if is_reset(&before, after) {
-            let added = grown.add(&before.1);
-            if !context.joined(added, "addition") {
-                return None;
+    if is_counter {
+        for after in all.iter().skip(1) {
+            if is_reset(&before, after) {
+                let added = grown.add(&before.1);
+                if !context.joined(added, "addition") {
+                    return None;
+                }
             }
+            before = after.clone();
         }
-        before = after.clone();
     }
     Some(grown)
 }

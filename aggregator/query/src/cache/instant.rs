@@ -54,7 +54,8 @@ impl CachingSource<'_> {
         let mut width = usize::from(before.is_some());
         let mut done = Ok::<(), Overrun>(());
         let scoped = selector.clone().within(scope_of((from_ms, to_ms)));
-        for writer in large.into_iter().filter(|_| before.is_some()).map(Owner::Writer) {
+        let counted = if before.is_some() { large } else { Default::default() };
+        for writer in counted.into_iter().map(Owner::Writer) {
             scoped.visit(store, (writer, None), None, &mut |_, spec| {
                 width += usize::from(scoped.matches_series(writer, spec));
                 done = budget.check();

@@ -64,16 +64,18 @@ impl LabelFilter {
         budget: &mut Budget<'_>,
     ) -> Result<LabelFilter, Error> {
         let mut own = HashMap::new();
-        for owner in owners(stored.members_for(selector), stored.store).filter(|_| !added.0.is_empty()) {
-            budget.check()?;
-            let found =
-                if selector.may_match(owner) { selector.select(stored.store, owner) } else { Vec::new() };
-            for (_, spec) in &found {
-                let labels = labels_of(owner, spec);
-                if labels.iter().any(|(name, value)| added.has(name, value)) {
-                    let labels = LabelSet::new(labels);
-                    budget.take(2 * labels.bytes())?;
-                    own.insert(added.remove(&labels), labels);
+        if !added.0.is_empty() {
+            for owner in owners(stored.members_for(selector), stored.store) {
+                budget.check()?;
+                let found =
+                    if selector.may_match(owner) { selector.select(stored.store, owner) } else { Vec::new() };
+                for (_, spec) in &found {
+                    let labels = labels_of(owner, spec);
+                    if labels.iter().any(|(name, value)| added.has(name, value)) {
+                        let labels = LabelSet::new(labels);
+                        budget.take(2 * labels.bytes())?;
+                        own.insert(added.remove(&labels), labels);
+                    }
                 }
             }
         }

@@ -160,7 +160,7 @@ fn is_older(
 fn joined(found: Vec<SharedSeries>, older: Vec<SourceSeries>, is_row: bool) -> Vec<SharedSeries> {
     let mut all: BTreeMap<LabelSet, Run> = found.into_iter().collect();
     for (labels, mut samples) in older {
-        if let Some(known) = all.get(&labels).filter(|_| is_row) {
+        if is_row && let Some(known) = all.get(&labels) {
             let first_ms = known.first().map_or(i64::MAX, |first| first.at_ms);
             samples.retain(|sample| sample.at_ms < first_ms);
             samples.extend(known.iter().copied());

@@ -48,11 +48,15 @@ pub fn value_of<'a>(owner: Owner<'a>, spec: &'a SeriesSpec, name: &str) -> &'a s
             host_job::value_of(name).or_else(|| spec.labels.get(name)).unwrap_or_default()
         }
         Owner::Writer(_) => spec.labels.get(name).unwrap_or_default(),
-        Owner::Node(member) => identity(owner, name)
-            .filter(|_| is_replaced(spec, name))
-            .or_else(|| own_value(spec, name).filter(|value| !value.is_empty()))
-            .or_else(|| member.labels().get(name))
-            .unwrap_or_default(),
+        Owner::Node(member) => {
+            if let Some(value) = identity(owner, name)
+                && is_replaced(spec, name)
+            {
+                return value;
+            }
+            let own = own_value(spec, name).filter(|value| !value.is_empty());
+            own.or_else(|| member.labels().get(name)).unwrap_or_default()
+        }
     }
 }
 

@@ -179,7 +179,10 @@ fn write_draft(draft: &Path, text: &str, replaced: &Path) -> Result<(), Failure>
 
     let (loaded, problems) =
         quorate_common::config::survey("aggregator", Some(draft), &Environment::default());
-    let loaded = loaded.filter(|_| problems.is_empty()).ok_or(ConfigError { problems });
+    let loaded = match loaded {
+        Some(loaded) if problems.is_empty() => Ok(loaded),
+        _ => Err(ConfigError { problems }),
+    };
     loaded.and_then(|loaded| pages::settings(&loaded, None)).map(drop).map_err(|error| {
         let advice = "Nothing was written: give --config a new file, and merge the two by hand";
         Failure::Configuration(format!("the result would be invalid:\n{}\n{advice}", chain(&error)))
@@ -220,8 +223,10 @@ fn write_secrets(conversion: &Conversion, directory: &Path, state_dir: &Path) ->
 
 /// If root runs the command, gives a file the owner of another.
 fn give(path: &Path, like: Option<&fs::Metadata>) -> io::Result<()> {
-    like.filter(|_| account::is_root())
-        .map_or(Ok(()), |like| lchown(path, Some(like.uid()), Some(like.gid())))
+    match like {
+        Some(like) if account::is_root() => lchown(path, Some(like.uid()), Some(like.gid())),
+        _ => Ok(()),
+    }
 }
 
 fn failed(verb: &str, path: &Path) -> impl FnOnce(io::Error) -> Failure {

@@ -84,7 +84,9 @@ async fn create(
     let name = flags.name.clone();
     let trust_domain = flags.trust_domain.clone();
     let options = init::Options { dir, name, hosts, trust_domain };
-    if let Some(postgres) = postgres.filter(|_| !StatePaths::below(&options.dir).authority.is_dir()) {
+    if let Some(postgres) = postgres
+        && !StatePaths::below(&options.dir).authority.is_dir()
+    {
         prepare_empty(postgres).await?;
     }
 

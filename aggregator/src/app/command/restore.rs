@@ -103,7 +103,8 @@ fn unpack(flags: &Restore, file: File, dir: &Path, postgres: Option<&Postgres>) 
     let effects = match postgres {
         Some(postgres) => runtime()?.block_on(load(flags, postgres, &paths, dir))?,
         None => {
-            let revocations = revocations.filter(|_| !is_other_installation(&StatePaths::below(dir), &paths));
+            let revocations =
+                if !is_other_installation(&StatePaths::below(dir), &paths) { revocations } else { None };
             runtime()?.block_on(keep_revocations(revocations, &paths.registry))?;
             Some(runtime()?.block_on(Effects::read(&paths, settings, SystemClock.now().wall)))
         }

@@ -56,7 +56,7 @@ fn shown(key: &str, value: Option<&Value>) -> String {
         return "<secret>".to_owned();
     }
 
-    let url = value.as_str().filter(|_| key.ends_with(".url") || key.ends_with(".api_url"));
+    let url = if key.ends_with(".url") || key.ends_with(".api_url") { value.as_str() } else { None };
     url.and_then(|url| url.parse::<Url>().ok()).map_or_else(|| value.to_string(), |url| format!("\"{url}\""))
 }
 

@@ -158,7 +158,9 @@ impl CheckpointTask {
         self.replicated_at = replicated.as_ref().map_or(self.replicated_at, |(_, at)| *at);
         self.checkpointer.update(&current, replicated.map(|(ledgers, _)| ledgers));
 
-        if let Some(export) = self.export.clone().filter(|_| self.pending.is_none()) {
+        if let Some(export) = self.export.clone()
+            && self.pending.is_none()
+        {
             let mut wait = async move { export.replicated().await }.boxed();
             // The wait covers what was stored before its first poll.
             if (&mut wait).now_or_never().is_some() {

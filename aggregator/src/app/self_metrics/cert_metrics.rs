@@ -44,7 +44,11 @@ pub(crate) async fn run(
 fn values(auth_cache: &AuthCache, life: Duration) -> Vec<Value> {
     let of_node = |member: &Member| {
         let entry = auth_cache.node(member.name.as_str())?;
-        let begin = entry.certified.filter(|_| entry.revoked.is_none() && entry.frozen.is_none())?;
+        let begin = entry.certified?;
+        if entry.revoked.is_some() || entry.frozen.is_some() {
+            return None;
+        }
+
         let end = begin.0.saturating_add(i64::try_from(life.as_nanos()).unwrap_or(i64::MAX));
         let labels = Labels::new([("cluster", &*member.cluster), ("node", member.name.as_str())]).ok()?;
         let value = |def: &MetricDef, at: WallTime| Value {

@@ -167,7 +167,10 @@ async fn set_aside(paths: &StatePaths, after: WallTime, trims: bool) -> Result<u
     let history = paths.history.clone();
     let move_files = move || -> Result<usize, Failure> {
         let mut files = set_aside_future(&history, after).map_err(failed)?;
-        let Some(state_dir) = history.parent().filter(|_| trims || files > 0) else { return Ok(files) };
+        let Some(state_dir) = history.parent() else { return Ok(files) };
+        if !(trims || files > 0) {
+            return Ok(files);
+        }
 
         // Drops the entries of the moved files now, because `future` may be deleted before the next start.
         let manifest = Manifest::load(state_dir);

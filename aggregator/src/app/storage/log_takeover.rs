@@ -119,8 +119,11 @@ pub(super) fn destination(config: &AggregatorConfig) -> LogDestinationConfig {
 /// The base URL from which exported lines are read back, if they are.
 pub(super) fn read_url(Settings { config, .. }: &Settings) -> Option<String> {
     let own = Some(config.remote_read_logs.url.expose()).filter(|url| !url.is_empty()).map(str::to_owned);
-    own.or_else(|| LokiReader::base_url(config.export.logs.url.expose()))
-        .filter(|_| config.remote_read_logs.enabled)
+    if config.remote_read_logs.enabled {
+        own.or_else(|| LokiReader::base_url(config.export.logs.url.expose()))
+    } else {
+        None
+    }
 }
 
 fn connect(settings: &Settings) -> Result<Option<Arc<dyn RemoteLogs>>, Failure> {

@@ -21,5 +21,5 @@ pub(crate) fn write(disk: &dyn Disk, directory: &Path) {
 
 /// The format of a file that only a later release can read.
 pub(crate) fn unknown_format(name: &OsStr) -> Option<u32> {
-    later_format(name).filter(|_| name != NAME && name != EARLIER_NAME)
+    if name != NAME && name != EARLIER_NAME { later_format(name) } else { None }
 }

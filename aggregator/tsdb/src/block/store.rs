@@ -266,7 +266,7 @@ impl BlockStore {
 
     /// Reads a chunk for a query; `None` if that fails, which is counted.
     pub fn reader(&self, volume: &BlockMeta, entry: &Entry) -> Option<ChunkReader> {
-        let file = self.recent.get(volume).filter(|_| entry.bytes <= volume.bytes);
+        let file = if entry.bytes <= volume.bytes { self.recent.get(volume) } else { None };
         let content = file.and_then(|file| file.read_part(entry.at, entry.bytes as usize).ok());
         let chunk = match content.and_then(|content| chunk_in(content, volume, entry)) {
             None => self.chunk(volume, entry).inspect_err(|error| self.report_unread(volume, error)).ok()?,
@@ -298,7 +298,8 @@ impl BlockStore {
     /// # Errors
     /// Disk I/O failed.
     pub fn chunk(&self, volume: &BlockMeta, entry: &Entry) -> io::Result<Option<Chunk>> {
-        let Some(bytes) = usize::try_from(entry.bytes).ok().filter(|_| entry.bytes <= volume.bytes) else {
+        let bytes = if entry.bytes <= volume.bytes { usize::try_from(entry.bytes).ok() } else { None };
+        let Some(bytes) = bytes else {
             self.report_corrupt(volume, entry.at, entry.bytes);
             return Ok(None);
         };

@@ -30,7 +30,7 @@ impl TimeRanges {
         self.0.insert(self.0.partition_point(|other| *other < range), range);
         let gap = |earlier: &Range, later: &Range| later.0.0.saturating_sub(earlier.1.0);
         let gaps = self.0.iter().zip(self.0.iter().skip(1)).map(|(earlier, later)| gap(earlier, later));
-        let smallest = gaps.min().filter(|_| self.0.len() > RANGES_MAX);
+        let smallest = if self.0.len() > RANGES_MAX { gaps.min() } else { None };
         let gap_max = smallest.map_or(GAP_NS, |smallest| smallest.max(GAP_NS));
         self.0.dedup_by(|later, earlier| {
             let is_close = gap(earlier, later) <= gap_max;

@@ -74,7 +74,11 @@ impl Engine {
             let read = salvage(&*self.blocks.disk, &self.blocks.directory.join(name));
 
             // The next attempt to seal reads it again.
-            let Some((_, salt)) = parse_name(name.as_ref()).filter(|_| read.is_whole) else { continue };
+            let Some((_, salt)) = parse_name(name.as_ref()) else { continue };
+            if !read.is_whole {
+                continue;
+            }
+
             let mut replay = Replay::new(Share::ALL, Arc::default());
             replay.read(name, &Arc::new(read.content), salt, Some((span, *number)));
 

@@ -126,8 +126,10 @@ fn every_second(over: &StopFlag, failure: &str, mut work: impl FnMut() -> Vec<Se
         if over.wait(Duration::ZERO) {
             return;
         }
-        for error in errors.iter().filter(|_| !is_failing) {
-            tracing::error!(class = "failure", error = chain(error), "{failure}");
+        if !is_failing {
+            for error in errors.iter() {
+                tracing::error!(class = "failure", error = chain(error), "{failure}");
+            }
         }
         is_failing = !errors.is_empty();
     }

@@ -92,7 +92,7 @@ impl Series {
     /// The sample in a row, if there is one.
     pub(crate) fn cell(&self, row: usize) -> Option<i64> {
         let at = row.checked_sub(self.start)?;
-        self.cells.get(at).copied().filter(|_| self.present.get(at) == Some(&true))
+        if self.present.get(at) == Some(&true) { self.cells.get(at).copied() } else { None }
     }
 
     /// Appends samples in consecutive rows. A series that has samples from the first row on usually has all `rows`.

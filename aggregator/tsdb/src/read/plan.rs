@@ -82,7 +82,9 @@ impl<'a> ReadPlan<'a> {
         }
 
         let generation = db.engine.as_ref().map_or(0, |engine| engine.blocks.generation());
-        if let Some(engine) = db.engine.as_ref().filter(|_| samples <= max) {
+        if samples <= max
+            && let Some(engine) = db.engine.as_ref()
+        {
             samples += locate(&engine.blocks, &mut owners, ranges, max - samples);
         }
 
@@ -93,7 +95,11 @@ impl<'a> ReadPlan<'a> {
         let own = |(at, owner): (usize, &OwnerPlan)| {
             owner.batches(target, is_complete).into_iter().map(move |it| (at, it))
         };
-        let batches = owners.iter().enumerate().filter(|_| samples <= max).flat_map(own).collect();
+        let batches = if samples <= max {
+            owners.iter().enumerate().flat_map(own).collect()
+        } else {
+            Default::default()
+        };
         let span = ranges.first().zip(ranges.last()).map(|(first, last)| (first.0, last.1));
         ReadPlan { db, generation, span, retention: Mutex::default(), owners, batches, samples }
     }

@@ -377,7 +377,7 @@ impl<'a> Opening<'a> {
             let path = self.directory.join(name);
             let name = name.to_string_lossy().into_owned();
             let span = log_span(&name);
-            let place = span.map(|span| (span, self.next)).filter(|_| !self.covered.contains(&name));
+            let place = if !self.covered.contains(&name) { span.map(|span| (span, self.next)) } else { None };
             let file = File { name, path: path.clone(), salt, place };
             if let Some(span) = span {
                 self.left.logs.insert(self.next, (span, path));

@@ -243,7 +243,9 @@ impl Replay {
 
         let last = file.open.get(&(node, lane)).map(|open| open.newest);
         let last = last.or(file.broken.remove(&(node, lane)));
-        if let Some(last) = last.filter(|_| file.is_damaged) {
+        if file.is_damaged
+            && let Some(last) = last
+        {
             // The previous segment's last records are missing.
             self.mark_unreadable(&base.frame, last, base.frame.head.predecessor);
         }
@@ -276,7 +278,11 @@ impl Replay {
 
     /// Records that an epoch's frames in `(after, last]` were durable but are unreadable.
     fn mark_unreadable(&mut self, frame: &Frame<'_>, after: u64, last: u64) {
-        let Some(Origin { epoch, .. }) = frame.origin.filter(|_| after < last) else { return };
+        let Some(Origin { epoch, .. }) = frame.origin else { return };
+        if after >= last {
+            return;
+        }
+
         let range = SeqRange { first: after + 1, last };
         match self.unreadable.last_mut() {
             Some((node, of, before)) if (*node, *of, before.last) == (frame.node, epoch, after) => {
@@ -311,7 +317,9 @@ impl Replay {
         if frame.lane == Lane::Live {
             self.report.newest = self.report.newest.max(frame.at);
         }
-        if let Some(origin) = frame.origin.filter(|_| !frame.again) {
+        if !frame.again
+            && let Some(origin) = frame.origin
+        {
             self.entries.entry((frame.node, origin.epoch)).or_default().frame(frame.head.seq, &origin);
         }
     }

@@ -49,7 +49,11 @@ impl Period {
         let (start, rest) = rest.split_at_checked(end.map_or(rest.len(), |(at, _)| at))?;
         let start_s: i64 = start.parse().ok()?;
         let period = Period { resolution, start_s };
-        Some((period, rest.strip_prefix('-').unwrap_or(rest))).filter(|_| start_s % length_s(resolution) == 0)
+        if start_s % length_s(resolution) == 0 {
+            Some((period, rest.strip_prefix('-').unwrap_or(rest)))
+        } else {
+            None
+        }
     }
 }
 

@@ -137,7 +137,11 @@ impl Db {
             goes_on
         });
 
-        let Some(Some(Needed { live, marked })) = known.get().filter(|_| goes_on) else { return };
+        let Some(Some(Needed { live, marked })) = known.get() else { return };
+        if !goes_on {
+            return;
+        }
+
         let mut specs = Vec::new();
         let mut ended = HashSet::new();
         for (id, spec) in visited {

@@ -28,7 +28,7 @@ pub(crate) fn markers(
         // Agents send their own marker for scraped series and containers.
         let is_marked = column.form == CellForm::Float
             && decoder.row().get(*index as usize) == Some(&STALE_BITS.cast_signed());
-        column.id.filter(|_| !is_marked)
+        if !is_marked { column.id } else { None }
     };
     let mut ended: BTreeSet<SeriesId> = retired.iter().filter_map(unmarked).collect();
     if !ended.is_empty() {

@@ -39,7 +39,11 @@ pub(super) fn selector_problem(search: &LogSearch, stored: &LogStreamList) -> Op
             let names = streams().flat_map(|labels| labels.keys()).collect();
             return Some(format!("no stream has the label {name}; the labels are {}", list(&names)));
         }
-        let value = values.first().filter(|_| !known.iter().any(|value| allows(values, value)))?;
+        if known.iter().any(|value| allows(values, value)) {
+            return None;
+        }
+
+        let value = values.first()?;
         Some(format!("no stream has {name}={value:?}; the values are {}", list(&known)))
     })
 }

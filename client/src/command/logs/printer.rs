@@ -121,7 +121,8 @@ impl Printer {
         for (index, row) in rows(&readable(line)).enumerate() {
             text += if index == 0 { "" } else { "    " };
             let mut done = 0;
-            let matches = self.highlighter.iter().filter(|_| color).flat_map(|regex| regex.find_iter(&row));
+            let highlighter = if color { self.highlighter.as_ref() } else { None };
+            let matches = highlighter.into_iter().flat_map(|regex| regex.find_iter(&row));
             for found in matches.filter(|found| !found.is_empty()) {
                 text += &format!(
                     "{}\u{1b}[7m{}\u{1b}[0m",

@@ -27,8 +27,8 @@ pub(super) fn report(safety: &Safety, headline: &str, output: &mut Output) -> an
         let (style, lines) =
             if safety.safe { (Style::Good, &safety.notes) } else { (Style::Bad, &safety.reasons) };
         let lines = lines.iter().map(|line| Text::plain(format!("  {line}")));
-        let notes = safety.notes.iter().filter(|_| !safety.safe);
-        let notes = notes.map(|note| Text::new().with(Style::Dim, format!("  note: {note}")));
+        let notes = if safety.safe { &[] } else { &safety.notes[..] };
+        let notes = notes.iter().map(|note| Text::new().with(Style::Dim, format!("  note: {note}")));
         std::iter::once(Text::new().with(style, headline)).chain(lines).chain(notes).collect()
     };
     match output.show(safety, draw).map_err(anyhow::Error::new) {

@@ -206,7 +206,11 @@ fn role(quorum: &ServiceQuorum, member: &QuorumMember) -> Text {
 }
 
 fn lag(quorum: &ServiceQuorum, member: &QuorumMember) -> Option<String> {
-    Some(match (member.lag.filter(|_| member.name != quorum.leader)?, &*quorum.lag_unit) {
+    if member.name == quorum.leader {
+        return None;
+    }
+
+    Some(match (member.lag?, &*quorum.lag_unit) {
         (lag, "bytes") => bytes(lag),
         (lag, "seconds") => format!("{lag} s"),
         (1, "entries") => "1 entry".to_owned(),

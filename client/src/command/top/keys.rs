@@ -201,7 +201,8 @@ impl State {
         match (self.view, keys.get(index)) {
             (View::Dashboard, Some(name)) => self.set_node(name),
             // Back at the top, the selection stays there however the rows change.
-            (_, key) => self.list_mut().selected = key.filter(|_| index > 0 || rows == 0).cloned(),
+            _ if index == 0 && rows != 0 => self.list_mut().selected = None,
+            (_, key) => self.list_mut().selected = key.cloned(),
         }
     }
 
@@ -210,7 +211,7 @@ impl State {
         let to = Stamp(WallTime(from.0.0.saturating_add(minutes * 60_000_000_000)));
         // `]` undoes `[` even though the present has moved on a little.
         let is_near_present = minutes > 0 && crate::quantity::age(self.clock(), to).as_secs() < 60;
-        self.set_time(Some(to).filter(|_| !is_near_present));
+        self.set_time(if is_near_present { None } else { Some(to) });
     }
 
     fn clear_resolved(&mut self) {
@@ -250,7 +251,7 @@ impl State {
             self.list_mut().filter.clone_from(&prompt.text);
         }
 
-        self.ui.prompt = Some(prompt).filter(|_| key != Key::Plain(KeyCode::Esc));
+        self.ui.prompt = if key != Key::Plain(KeyCode::Esc) { Some(prompt) } else { None };
         None
     }
 

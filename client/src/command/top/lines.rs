@@ -74,7 +74,7 @@ impl Lines {
         };
 
         // A late line before the first entry would hide the stored lines between them.
-        let first = self.oldest().filter(|_| self.has_older);
+        let first = if self.has_older { self.oldest() } else { None };
         for line in page.lines.iter().filter(|line| Some(line.timestamp) >= first) {
             self.insert(FIRST_NUMBER + self.added, line);
         }
@@ -133,8 +133,10 @@ impl Lines {
 
 /// A JSON line as its message and `name=value` pairs, without the fields that the entry's prefix already shows.
 fn flatten(line: &LogLine) -> Option<String> {
-    let fields: Map<String, Value> =
-        serde_json::from_str(&line.line).ok().filter(|_| line.gap().is_none())?;
+    let fields: Map<String, Value> = serde_json::from_str(&line.line).ok()?;
+    if line.gap().is_some() {
+        return None;
+    }
 
     let mut message = String::new();
     let mut pairs = String::new();

@@ -71,16 +71,20 @@ impl State {
 
     /// The first line, if the view has scrolled close to it and there are older ones.
     pub(crate) fn wants_lines_before(&self) -> Option<&Position> {
-        let end = self.ui.log_end.as_ref().filter(|_| self.lines.has_older)?;
+        let end = self.ui.log_end.as_ref()?;
+        if !self.lines.has_older {
+            return None;
+        }
+
         let is_near = self.lines.entries.range(..=end).nth(SCROLL_MARGIN).is_none();
-        self.lines.entries.keys().next().filter(|_| is_near)
+        if is_near { self.lines.entries.keys().next() } else { None }
     }
 
     /// The lines and the events that match the search, oldest first.
     pub(crate) fn log_rows(&self) -> Vec<(&Position, &Entry)> {
         let search = self.log_search();
         // Earlier events would look as if no lines were between them.
-        let first = self.lines.oldest().filter(|_| self.lines.has_older);
+        let first = if self.lines.has_older { self.lines.oldest() } else { None };
         let events = self.shown().log.entries.iter();
         let events = events.filter(|((at, _), event)| Some(*at) >= first && matches(&search, event));
         let mut rows: Vec<_> = self.lines.entries.iter().chain(events).collect();
@@ -97,12 +101,12 @@ impl State {
         let first_end = self.ui.log_page.saturating_sub(1).min(end.unwrap_or(last));
         let index = end.unwrap_or(last).saturating_add_signed(entries).max(first_end);
         self.ui.log_end =
-            rows.get(index).filter(|_| entries <= 0 || index < last).map(|(at, _)| (*at).clone());
+            if entries <= 0 || index < last { rows.get(index).map(|(at, _)| (*at).clone()) } else { None };
     }
 
     pub(crate) fn toggle_pause(&mut self) {
         let newest = self.log_rows().last().map(|(at, _)| (*at).clone());
-        self.ui.log_end = newest.filter(|_| self.ui.log_end.is_none());
+        self.ui.log_end = if self.ui.log_end.is_none() { newest } else { None };
     }
 
     /// Sets the search to the selected node or alert. For a resolved alert, it also moves to the alert's end.

@@ -163,7 +163,11 @@ impl State {
             Slot::Metrics(group) => self.history_call(&self.groups[group], subject),
             Slot::Columns(group) => {
                 let rows = Some(self.column_rows(group)).filter(|rows| !rows.is_empty())?;
-                let nodes = Some(self.column_nodes()).filter(|_| !self.shown().nodes.is_empty())?;
+                let nodes = self.column_nodes();
+                if self.shown().nodes.is_empty() {
+                    return None;
+                }
+
                 Call::Instant { expr: metric::query(&self.options.metrics, &rows, &nodes), at: end }
             }
             Slot::Processes if is_past => past::processes_call(subject, end),

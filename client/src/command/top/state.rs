@@ -308,7 +308,7 @@ impl State {
 
     /// A node's value in the node lists. A node that is not running has none, even if a query still finds one.
     pub(crate) fn column(&self, row: usize, node: &Node) -> Option<f64> {
-        self.columns.get(&row)?.get(&node.name).copied().filter(|_| !is_stopped(node))
+        if !is_stopped(node) { self.columns.get(&row)?.get(&node.name).copied() } else { None }
     }
 
     /// The error of a slot's last request.

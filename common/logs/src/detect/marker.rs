@@ -98,7 +98,7 @@ pub(super) fn find(line: &str) -> Option<Marker> {
 fn cisco(text: &[u8]) -> Option<Level> {
     let length = text.iter().take(24).take_while(|byte| byte.is_ascii_uppercase() || **byte == b'_').count();
     let [b'-', severity @ b'0'..=b'7', b'-', ..] = text[length..] else { return None };
-    level_of_number((severity - b'0').into()).filter(|_| length > 1)
+    if length > 1 { level_of_number((severity - b'0').into()) } else { None }
 }
 
 impl Word<'_> {

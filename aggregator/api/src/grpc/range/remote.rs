@@ -35,7 +35,8 @@ pub(crate) async fn read(
     let reading = question.reading;
     let range = RemoteRange { stored: TsdbSource { members, store }, selector: &selector, grid, reading };
     let is_needed = (question.is_free || reading == Reading::Samples) && range.is_needed();
-    let Some(engine) = engine.filter(|_| is_needed) else {
+    let engine = if is_needed { engine } else { None };
+    let Some(engine) = engine else {
         return Ok(Answer { series: None, warning: takeover_warning(store, grid.start_ms) });
     };
 

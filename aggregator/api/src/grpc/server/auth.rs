@@ -254,7 +254,9 @@ impl Gate {
     /// Audits only denials of authenticated callers. The listener handles unknown peers.
     fn audit_denial(&self, peer: Option<&Peer>, path: &str, status: &Status) {
         let certificate = peer.and_then(|peer| peer.certificate.as_ref());
-        if let Some(certificate) = certificate.filter(|_| status.code() == Code::PermissionDenied) {
+        if let Some(certificate) = certificate
+            && status.code() == Code::PermissionDenied
+        {
             self.refusals.report(
                 &certificate.identity.name,
                 path,

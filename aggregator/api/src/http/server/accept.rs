@@ -67,7 +67,11 @@ fn admit(server: &Arc<HttpServer>, stream: TcpStream, address: SocketAddr, open:
     let max = limits.http.connections_max;
 
     // An evicted connection holds its slot until it has closed, so its replacement briefly exceeds the limit.
-    let replace_idle = || server.slots.take(max.saturating_mul(2)).filter(|_| server.activities.evict(None));
+    let replace_idle = || {
+        let slot = server.slots.take(max.saturating_mul(2))?;
+        let has_evicted = server.activities.evict(None);
+        has_evicted.then_some(slot)
+    };
     let Some(slot) = server.slots.take(max).or_else(replace_idle) else {
         return server.refuse(address, &Refusal::Connections(max));
     };

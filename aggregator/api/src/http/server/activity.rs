@@ -111,7 +111,7 @@ impl Activities {
         let candidates = all.iter().filter_map(|(number, activity)| {
             let state = activity.state();
             let counts = |address| state.permit.is_some() && activity.network == network(address);
-            state.idle_since.filter(|_| address.is_none_or(counts)).map(|since| (since, *number))
+            if address.is_none_or(counts) { state.idle_since.map(|since| (since, *number)) } else { None }
         });
         let Some(oldest) = candidates.min().and_then(|(_, number)| all.remove(&number)) else { return false };
         oldest.release_address();

@@ -60,7 +60,7 @@ impl BodyLimitFlag {
 
     /// Counts the bytes that have arrived. An announced length would let a client reserve memory by sending nothing.
     fn fits(&self, bytes: usize) -> bool {
-        let share = self.share.as_ref().filter(|_| bytes >= COUNTED_BYTES_MIN);
+        let share = if bytes >= COUNTED_BYTES_MIN { self.share.as_ref() } else { None };
         share.is_none_or(|share| share.lock().is_ok_and(|share| share.hold(bytes).is_ok()))
     }
 

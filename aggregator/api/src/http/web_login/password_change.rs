@@ -94,7 +94,10 @@ impl WebLogin {
         let user = old.is_some().then_some(name);
         let hashes = self.hash(move || {
             let is_right = password::verify(&change.password, old.as_deref());
-            old.filter(|_| is_right).map(|old| (old, password::hash(&change.new_password)))
+            if !is_right {
+                return None;
+            }
+            old.map(|old| (old, password::hash(&change.new_password)))
         });
         let Some((old, new)) = hashes.await? else {
             return Err(attempt.refuse(user, Failure::bad("the current password is wrong")));

@@ -41,7 +41,7 @@ pub(crate) fn families(snapshot: &Snapshot) -> Vec<Family> {
 fn derived(snapshot: &Snapshot, def: &'static MetricDef) -> Family {
     let own = if health_series::PROBES.contains(&def) { &LABELS[..] } else { &LABELS[..2] };
     health_series::series(snapshot, def.name).into_iter().fold(Family::of(def), |family, (labels, value)| {
-        let of_quorum = QUORUM_LABELS.iter().filter(|_| labels.get("node").is_empty());
+        let of_quorum = if labels.get("node").is_empty() { &QUORUM_LABELS[..] } else { &[] };
         let all = own.iter().chain(of_quorum).map(|name| (*name, labels.get(name)));
         family.with(&all.filter(|(_, value)| !value.is_empty()).collect::<Vec<_>>(), value)
     })

@@ -65,7 +65,10 @@ impl Outcome {
         let (Reader { outcome: body, doubt, has_output }, text) = Reader::read(payload, is_stated);
         let Outcome { has_failed, exit_code, message } = self.or(body);
         let has_failed = has_failed == Some(true);
-        if let Some(doubt) = doubt.filter(|_| !has_failed && !is_stated) {
+        if !has_failed
+            && !is_stated
+            && let Some(doubt) = doubt
+        {
             return Err(format!(
                 "the run was not recorded, because {doubt}: put `exit_code` or `status` in the URL"
             ));
@@ -142,7 +145,7 @@ impl Reader {
         }
 
         // The lines of a log have fields such as `status` for their own purposes.
-        let doubt = reader.doubt.or(body.doubt.filter(|_| !is_log && !is_stated));
+        let doubt = if is_log || is_stated { reader.doubt } else { reader.doubt.or(body.doubt) };
         let outcome = reader.outcome.or(body.outcome);
         (Reader { outcome, doubt, has_output: body.has_output }, text)
     }
@@ -168,7 +171,7 @@ impl Reader {
         let mut start = text.len();
         let line = text[at..].lines().next().filter(|line| !is_json(line));
         for word in line.unwrap_or_default().split_inclusive(char::is_whitespace) {
-            let query = word.find('?').filter(|_| has_query(word));
+            let query = if has_query(word) { word.find('?') } else { None };
             for (offset, _) in word.match_indices('&') {
                 let pair = text[at + offset + 1..].split('&').next().and_then(|pair| pair.split_once('='));
                 let Some((name, value)) = pair else { continue };
@@ -318,7 +321,9 @@ impl<'de> Visitor<'de> for &mut Reader {
         }
 
         // The exit code of a process that a signal killed is often `null`.
-        if let Some(doubt) = nulls.doubt.filter(|_| self.outcome.has_failed.is_none()) {
+        if let Some(doubt) = nulls.doubt
+            && self.outcome.has_failed.is_none()
+        {
             self.doubt(&doubt);
         }
         Ok(())

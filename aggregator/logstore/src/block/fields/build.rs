@@ -99,7 +99,7 @@ impl FieldBuilder {
         put(out, self.parsers.len() as u64);
 
         for Fields { parser, names, fields, is_complete } in self.parsers {
-            let keys: Vec<u16> = names.texts().filter(|_| is_complete).map(name_key).collect();
+            let keys: Vec<u16> = if is_complete { names.texts().map(name_key).collect() } else { Vec::new() };
             for value in [is_complete.into(), keys.len() as u64] {
                 put(out, value);
             }

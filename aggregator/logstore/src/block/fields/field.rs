@@ -70,7 +70,7 @@ impl Field {
     }
 
     pub(super) fn encode_bounds(&self, column: Column<'_>) -> Option<Vec<u8>> {
-        self.bounds.filter(|_| self.count > 0).map(|bounds| column.encode_bounds(bounds))
+        if self.count > 0 { self.bounds.map(|bounds| column.encode_bounds(bounds)) } else { None }
     }
 
     /// Its column, if it has one.

@@ -120,9 +120,12 @@ impl ResultCache {
         let Some((least_ms, most_ms)) = request.ages_ms() else { return request.evaluate(source, budget) };
         let span_ms = (grid.start_ms.saturating_sub(most_ms), grid.end_ms().saturating_sub(least_ms));
         let is_local = source.stored.remote_part(None, span_ms, (Extent::Configured, None)).is_none();
-        let Some(version) = store.version().filter(|_| is_local) else {
+        let Some(version) = store.version() else {
             return request.evaluate(source, budget);
         };
+        if !is_local {
+            return request.evaluate(source, budget);
+        }
 
         // Only a streamed read can tell whether retention has affected the selected series.
         let precedes_deletion = span_ms.0 < store.deleted_until().as_millis();

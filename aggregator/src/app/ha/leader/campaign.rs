@@ -82,7 +82,7 @@ impl Reporter {
             is_standby: old.is_standby || candidate.has_seen_leader() || is_cut_off,
             has_leader,
             holder: lease.map(|lease| lease.holder.clone()).or(old.holder),
-            error: error.or(old.error).filter(|_| !has_leader),
+            error: if has_leader { None } else { error.or(old.error) },
             is_handover: lease.is_some_and(|lease| lease.is_stopping),
         };
         if new.is_standby {

@@ -100,7 +100,11 @@ impl Streak {
     /// minus the internal one.
     pub(super) fn observe(&mut self, ahead_ms: i64, skews_ms: &[i64], now: BootTime) -> Option<Support> {
         let first = self.0.take();
-        let support = Support::of(ahead_ms, skews_ms).filter(|_| ahead_ms > AHEAD_MS_MIN)?;
+        let support = Support::of(ahead_ms, skews_ms)?;
+        if ahead_ms <= AHEAD_MS_MIN {
+            return None;
+        }
+
         let first = first
             .filter(|first| first.support == support && first.ahead_ms.abs_diff(ahead_ms) <= STEADY_MS)
             .unwrap_or(Observation { at: now, ahead_ms, support });

@@ -94,7 +94,9 @@ impl Disk for Manifest {
     fn remove(&self, path: &Path) -> io::Result<()> {
         self.prepare_to_shrink(path, 0);
         let removed = SystemDisk.remove(path);
-        if let Some(name) = self.name_of(path).filter(|_| !path.is_file()) {
+        if let Some(name) = self.name_of(path)
+            && !path.is_file()
+        {
             self.forget(name);
         }
         removed

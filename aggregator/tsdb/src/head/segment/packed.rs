@@ -157,7 +157,7 @@ impl Packed {
         for (index, column) in segment.columns().enumerate() {
             let registered = !first_rows(rows.lengths.partition_point(|length| *length <= index));
             let live = ends.get(&(index as u32)).map_or(all, |end| first_rows(*end)) & registered;
-            let sampled = rows.sampled.get(column.group as usize).filter(|_| column.id.is_some());
+            let sampled = if column.id.is_some() { rows.sampled.get(column.group as usize) } else { None };
             let present = sampled.map_or(0, |sampled| sampled & live);
             let cell = |start: &usize| rows.cells.get(start + slot).copied().unwrap_or_default();
             cells.clear();
@@ -223,7 +223,9 @@ impl Packed {
                     };
                     list.reserve((column.present & within).count_ones() as usize);
                     for (row, cell) in rows_of(column.present).zip(column.cells(&mut cells)) {
-                        if let Some(&at) = self.times.get(row).filter(|_| within >> row & 1 == 1) {
+                        if within >> row & 1 == 1
+                            && let Some(&at) = self.times.get(row)
+                        {
                             list.push(Sample { at, value: cursor.form.value(*cell) });
                         }
                     }

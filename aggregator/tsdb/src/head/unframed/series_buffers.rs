@@ -167,7 +167,10 @@ impl SeriesBuffers {
     }
 
     fn open_at(&self, slot: u32) -> Option<&Open> {
-        self.open.get(slot.checked_sub(1).filter(|_| slot & CLOSED == 0)? as usize)
+        if slot & CLOSED != 0 {
+            return None;
+        }
+        self.open.get(slot.checked_sub(1)? as usize)
     }
 
     fn closed_at(&self, slot: u32) -> Option<(u32, usize, &[u8])> {

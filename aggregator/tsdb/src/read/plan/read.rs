@@ -109,7 +109,11 @@ impl ReadBuffers {
         let mut reused = 0;
         for (chunk, column) in &series.columns {
             let (block, entry) = &plan.chunks[*chunk as usize];
-            let Some(blocks) = blocks.filter(|_| entry.touches(range.0, range.1)) else { continue };
+            let Some(blocks) = blocks else { continue };
+            if !entry.touches(range.0, range.1) {
+                continue;
+            }
+
             let known = before.binary_search_by_key(chunk, |(number, _)| *number).ok();
             let reader =
                 known.map(|at| before[at].1.clone()).or_else(|| blocks.reader(block, entry).map(Rc::new));

@@ -64,7 +64,9 @@ fn read(disk: &dyn Disk, file: &File, parts: &mut [Replay]) -> Result<(), StoreE
     let read = salvage(disk, &file.path);
     keep(disk, &file.path, &read)?;
 
-    if let Some(part) = parts.first_mut().filter(|_| read.missing > 0) {
+    if read.missing > 0
+        && let Some(part) = parts.first_mut()
+    {
         part.report.damaged.push((file.name.clone(), read.missing));
         if read.content.is_empty() {
             part.unread.insert(file.path.clone());

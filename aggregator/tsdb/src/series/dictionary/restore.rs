@@ -56,7 +56,9 @@ impl RestoredSeries {
             self.distinct += 1;
         } else {
             self.add_to_archive(id, &record.spec()?, seen);
-            if let Some(spill) = pool.spill.get().filter(|_| self.builder.count() == 0) {
+            if let Some(spill) = pool.spill.get()
+                && self.builder.count() == 0
+            {
                 self.archive.spill_restored(spill);
             }
         }

@@ -69,12 +69,14 @@ impl Rows {
                 let column = Column { name: *name, least, spread, width, offset: offset as u32 };
                 bits.resize((offset + rows.len() * usize::from(width)) / 8 + 4, 0);
 
-                for symbol in symbols.filter(|_| width > 0) {
-                    let cell = (u32::from(symbol - least) << (offset % 8)).to_le_bytes();
-                    for (byte, part) in bits[offset / 8..].iter_mut().zip(cell) {
-                        *byte |= part;
+                if width > 0 {
+                    for symbol in symbols {
+                        let cell = (u32::from(symbol - least) << (offset % 8)).to_le_bytes();
+                        for (byte, part) in bits[offset / 8..].iter_mut().zip(cell) {
+                            *byte |= part;
+                        }
+                        offset += usize::from(width);
                     }
-                    offset += usize::from(width);
                 }
                 column
             };
@@ -160,7 +162,11 @@ impl Rows {
                 })
             };
             let mut rows = bound(filter.metrics.start)..bound(filter.metrics.end);
-            let Some(tests) = self.tests(shape, filter).filter(|_| !rows.is_empty()) else { continue };
+            let Some(tests) = self.tests(shape, filter) else { continue };
+            if rows.is_empty() {
+                continue;
+            }
+
             let (keys, mut left) = shape.keys(filter).map_or((None, 0), |(keys, count)| (Some(keys), count));
             visited.clear();
             visited.resize(left.div_ceil(64), 0);

@@ -118,7 +118,9 @@ pub(crate) fn detail(state: &State, theme: &Theme) -> Vec<Text> {
     }
 
     // Only the latest value is kept, and it says nothing about the past.
-    if let Some(fetched) = fetched.filter(|_| state.at.is_none()) {
+    if let Some(fetched) = fetched
+        && state.at.is_none()
+    {
         add("value", &value(fetched));
     }
 

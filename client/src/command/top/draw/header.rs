@@ -74,8 +74,11 @@ pub(crate) fn banners(state: &State, theme: &Theme) -> Vec<Text> {
                 .with(Style::Bad, format!("Shard Unreachable: {names}: clusters unknown, alerts incomplete"))
         });
 
-    let uptime =
-        state.link.uptime_warning.as_ref().filter(|_| state.view == View::Services && state.at.is_none());
+    let uptime = if state.view == View::Services && state.at.is_none() {
+        state.link.uptime_warning.as_ref()
+    } else {
+        None
+    };
     let uptime = uptime.map(|warning| Text::new().with(Style::Warn, warning));
     outage.or(shards).into_iter().chain(past).chain(omission(state)).chain(uptime).collect()
 }
@@ -112,17 +115,21 @@ pub(super) fn tally(status: QuorumStatus, quorum: Option<&Quorum>) -> Text {
 fn status_fields(state: &State, theme: &Theme) -> [Text; 4] {
     let is_known = state.outage().is_none() || state.at.is_some();
     let clusters = state.clusters();
-    let worst = clusters.first().filter(|_| is_known);
+    let worst = if is_known { clusters.first() } else { None };
     let condition = worst.map(|cluster| state.firing().overall(cluster.status));
     let (style, word) = condition.map_or((Style::Unsure, "unknown"), |it| (it.style(), it.word()));
     let status = theme.status(style, &format!("Status: {}", word.to_uppercase()));
 
     // A cluster without voters must not hide another cluster's quorum.
-    let weakest = clusters.iter().filter(|_| is_known).min_by_key(|cluster| {
+    let known = if is_known { &clusters[..] } else { &[] };
+    let weakest = known.iter().min_by_key(|cluster| {
         (cluster.quorum_status == QuorumStatus::NotApplicable, rank(cluster.quorum_status.style()))
     });
-    let name =
-        weakest.filter(|_| clusters.len() > 1).map(|it| format!(" ({})", clip(&it.cluster, 10, theme)));
+    let name = if clusters.len() > 1 {
+        weakest.map(|it| format!(" ({})", clip(&it.cluster, 10, theme)))
+    } else {
+        None
+    };
 
     let quorum = weakest.map_or_else(|| Text::plain("unknown"), |cluster| quorum(cluster));
     let started = state.link.aggregator_started.filter(|started| is_known && *started <= state.time());

@@ -71,7 +71,10 @@ fn reading(state: &State, row: usize, theme: &Theme) -> (Text, Text) {
         .until
         .is_some_and(|until| age(state.time(), until) <= state.options.refresh + 2 * SILENCE_MAX);
     let is_current = is_fresh && !state.current_node().is_some_and(is_stopped);
-    let Some(value) = history.value().filter(|_| is_current) else { return (dim("-"), Text::new()) };
+    let Some(value) = history.value() else { return (dim("-"), Text::new()) };
+    if !is_current {
+        return (dim("-"), Text::new());
+    }
 
     let arrow = match history.trend(&metric.unit) {
         Some(Trend::Down) => theme.pick("↓", "v"),
@@ -96,7 +99,7 @@ fn points(state: &State, row: usize) -> Vec<(Stamp, f64)> {
 
 fn error(state: &State, row: usize) -> Option<&str> {
     let group = state.groups.iter().position(|rows| rows.contains(&row))?;
-    state.error(Slot::Metrics(group)).filter(|_| state.outage().is_none())
+    if state.outage().is_none() { state.error(Slot::Metrics(group)) } else { None }
 }
 
 fn history_cell(state: &State, row: usize, width: u16, theme: &Theme) -> Text {

@@ -136,8 +136,8 @@ fn node_lines(state: &State, node: &Node, canvas: &Canvas) -> Vec<Text> {
     let fields = fields.into_iter().filter(|(_, text)| !text.is_empty());
 
     let (style, word) = node_status(node, &state.firing());
-    let heading =
-        canvas.theme.status(style, word).then(dim(since.filter(|_| word != "alerting").unwrap_or_default()));
+    let since = if word == "alerting" { None } else { since };
+    let heading = canvas.theme.status(style, word).then(dim(since.unwrap_or_default()));
     std::iter::once(heading)
         .chain(fields.map(|(name, text)| status::field(name).with(Style::Plain, text)))
         .collect()

@@ -65,7 +65,9 @@ fn why_none(state: &State, is_empty: bool) -> Option<String> {
         let status = node_status(node, &state.firing()).1;
         return Some(format!("{} is {status}. Press [ to go back to when it was running.", node.name));
     }
-    match state.error(Slot::Processes).filter(|_| state.outage().is_none()) {
+
+    let error = if state.outage().is_none() { state.error(Slot::Processes) } else { None };
+    match error {
         Some(error) => Some(error.to_owned()),
         None if state.node.is_none() => Some(super::nodes::why_empty(state)),
         None => is_empty.then(|| {

@@ -65,7 +65,8 @@ pub(crate) fn draw(canvas: &mut Canvas, area: Rect, state: &State) {
         ]
     });
 
-    match state.error(Slot::Services).filter(|_| is_live && state.outage().is_none()) {
+    let error = if is_live && state.outage().is_none() { state.error(Slot::Services) } else { None };
+    match error {
         Some(error) => canvas.footnote(top, &format!("NOT CURRENT: {error}")),
         None => {
             let is_partial = is_live && state.uptimes.values().any(Service::has_partial_uptime);
@@ -82,7 +83,9 @@ pub(crate) fn page(state: &State, theme: &Theme, area: Rect) -> Vec<Text> {
     let Some(service) = state.selected_service() else { return vec![dim("No service is selected")] };
     let heading = bold(format!("{}  ", service.name)).then(status(service.status, theme.marks));
     let mut lines = vec![heading.with(Style::Plain, format!("  {}", cause_first(&service.reason)))];
-    if let Some(error) = state.error(Slot::Service).filter(|_| state.outage().is_none()) {
+    if let Some(error) = state.error(Slot::Service)
+        && state.outage().is_none()
+    {
         return [lines, vec![Text::new().with(Style::Bad, error)]].concat();
     }
 
@@ -97,12 +100,11 @@ pub(crate) fn page(state: &State, theme: &Theme, area: Rect) -> Vec<Text> {
         None => results(detail, Marks { width: Some(width), ..theme.marks }),
     };
 
-    lines.extend(
-        uptime_lines(&detail.service)
-            .pop()
-            .filter(|_| state.at.is_none())
-            .map(|it| dim(format!("Uptime: {it}"))),
-    );
+    if state.at.is_none()
+        && let Some(uptime) = uptime_lines(&detail.service).pop()
+    {
+        lines.push(dim(format!("Uptime: {uptime}")));
+    }
 
     let height = usize::from(area.height).saturating_sub(results.len() + lines.len() + 7).clamp(3, 16);
     let end = state.time();
