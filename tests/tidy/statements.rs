@@ -60,11 +60,12 @@ fn detects_planted_packing() {
         ("let (a, b) = pair();", ""),
         ("let (Some(a), Some(b)) = (x, y) else { return };", ""),
         ("let (Some(a), true) = (x, y) else { return };", "matches a condition"),
+        ("if let (Some(a), false) = (x, y) {}", "matches a condition"),
         ("x.filter(|_| is_due);", "`.filter"),
         ("x.filter(|it| it.is_due);", ""),
         ("x.extend(is_due.then_some(y));", "`.extend"),
         ("x.extend(is_due.then(|| y));", "`.extend"),
-        ("x.for_each(|it| send(it));", "hides a loop"),
+        ("x.for_each(|it| send(it))", "hides a loop"),
         ("x.any(|it| it.y.any(|it| it.z));", "inside another"),
         ("x.map(|it| it.y).any(|it| it.z);", ""),
     ] {
@@ -79,5 +80,6 @@ fn sizes_count_calls_and_not_lines() {
 
     check(&function("let a = b();\nlet c = a;\n\n", 100), "");
     check(&function("a(b.c());", 51), "`f` makes 102 calls, limit 100");
+    check(&format!("trait A {{ {} }}", function("a();", 101)), "`f` makes 101 calls");
     check(&function("a!();", 88).repeat(4), "352 calls without tests, limit 350");
 }

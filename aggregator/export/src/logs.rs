@@ -248,7 +248,9 @@ impl LogExporter {
         let follower = self.follower.clone();
         let outcome = tokio::task::spawn_blocking(move || call(&follower)).await;
         let outcome = outcome.unwrap_or_else(|error| Err(io::Error::other(error)));
-        if let (Err(error), false) = (&outcome, self.is_store_failing) {
+        if !self.is_store_failing
+            && let Err(error) = &outcome
+        {
             tracing::error!(class = "failure", %error, "log export failed to access the log store");
         }
         self.is_store_failing = outcome.is_err();

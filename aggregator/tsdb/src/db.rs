@@ -274,7 +274,10 @@ impl Append for Db {
             history.notify_observers(lane, record, decoder);
             taken
         });
-        if let (None, Some(origin), false) = (&self.engine, origin, record.again) {
+        if self.engine.is_none()
+            && !record.again
+            && let Some(origin) = origin
+        {
             self.ledgers().learn(LedgerUpdate::Frame(node, record.head.seq, origin));
         }
         taken

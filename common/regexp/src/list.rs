@@ -21,7 +21,12 @@ pub(crate) fn write(out: &mut String, values: &[String], any: &str) {
 fn branch(out: &mut String, mut values: Vec<&str>, any: &str, depth: usize) {
     values.sort_unstable();
     values.dedup();
-    let [first, .., last] = values[..] else { return values.iter().for_each(|only| push(out, only, any)) };
+    let [first, .., last] = values[..] else {
+        if let Some(only) = values.first() {
+            push(out, only, any);
+        }
+        return;
+    };
     let (prefix, first) = first.split_at(shared(first.chars().zip(last.chars())));
     let tails = || values.iter().map(|value| &value[prefix.len()..]);
     let suffix_bytes = tails().map(|tail| shared(tail.chars().rev().zip(first.chars().rev()))).min();

@@ -2,7 +2,7 @@
 
 use super::syntax::{is_test_item, line};
 use syn::visit::{self, Visit};
-use syn::{Expr, ExprAssign, ExprClosure, ExprMethodCall, File, Item, Lit, Local, Pat, Stmt};
+use syn::{Expr, ExprAssign, ExprClosure, ExprLet, ExprMethodCall, File, Item, Lit, Local, Pat};
 
 const TUPLE: &str = "assigns a tuple of values; write one statement for each";
 const HIDDEN_CONDITION: &str = "matches a condition in a tuple; use `if`";
@@ -54,20 +54,23 @@ impl Visit<'_> for Finder {
         visit::visit_expr_assign(self, assign);
     }
 
-    fn visit_stmt(&mut self, statement: &Stmt) {
-        if let Stmt::Expr(Expr::MethodCall(call), Some(_)) = statement
-            && call.method == "for_each"
-            && closure(call).is_some()
+    fn visit_expr_let(&mut self, test: &ExprLet) {
+        if let (Pat::Tuple(patterns), Expr::Tuple(_)) = (&*test.pat, &*test.expr)
+            && patterns.elems.iter().any(is_boolean)
         {
-            self.found.push((line(call.method.span()), FOR_EACH));
+            self.found.push((line(test.let_token.span), HIDDEN_CONDITION));
         }
-        visit::visit_stmt(self, statement);
+        visit::visit_expr_let(self, test);
     }
 
     fn visit_expr_method_call(&mut self, call: &ExprMethodCall) {
         let parameter = closure(call).and_then(|closure| closure.inputs.first());
         if call.method == "filter" && matches!(parameter, Some(Pat::Wild(_))) {
             self.found.push((line(call.method.span()), FILTER));
+        }
+
+        if call.method == "for_each" && parameter.is_some() {
+            self.found.push((line(call.method.span()), FOR_EACH));
         }
 
         if call.method == "extend"

@@ -2,7 +2,7 @@
 
 use super::syntax::{is_test_item, line};
 use syn::visit::{self, Visit};
-use syn::{Block, Expr, File, ImplItemFn, Item, ItemFn, Macro, Signature};
+use syn::{Block, Expr, File, ImplItemFn, Item, ItemFn, Macro, Signature, TraitItemFn};
 
 /// The size of one function, with its closures.
 pub struct Function {
@@ -44,6 +44,12 @@ impl Visit<'_> for Functions {
 
     fn visit_item_fn(&mut self, function: &ItemFn) {
         self.add(&function.sig, &function.block);
+    }
+
+    fn visit_trait_item_fn(&mut self, function: &TraitItemFn) {
+        if let Some(body) = &function.default {
+            self.add(&function.sig, body);
+        }
     }
 
     fn visit_impl_item_fn(&mut self, function: &ImplItemFn) {

@@ -168,7 +168,9 @@ impl MatchedSeries {
         }
 
         let mut series = self.question.selector.select(store, owner);
-        if let (Owner::Node(member), false) = (owner, series.is_empty()) {
+        if let Owner::Node(member) = owner
+            && !series.is_empty()
+        {
             self.names.insert(member.id, member.name.to_string());
         }
 

@@ -240,9 +240,12 @@ impl RangeAggregation {
 
         let omitted = match &self.grouping {
             Some(Grouping::By(names)) => {
-                return names
-                    .iter()
-                    .for_each(|name| labels.get(name).into_iter().for_each(|value| add(name, value)));
+                for name in names {
+                    if let Some(value) = labels.get(name) {
+                        add(name, value);
+                    }
+                }
+                return;
             }
             Some(Grouping::Without(names)) => names.as_slice(),
             None => &[],

@@ -22,7 +22,10 @@ impl Logfmt {
 
     pub(crate) fn extract(&self, line: &str, labels: &mut EntryLabels<'_>) {
         if self.is_plain() {
-            return pairs(line).for_each(|(key, value)| labels.extract_key(key, &value));
+            for (key, value) in pairs(line) {
+                labels.extract_key(key, &value);
+            }
+            return;
         }
 
         for (name, _) in &self.parameters {

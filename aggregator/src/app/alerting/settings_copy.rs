@@ -109,7 +109,9 @@ impl CopyWriter {
             Ok(definitions)
         };
         let Ok(written) = tokio::task::spawn_blocking(write).await else { return };
-        if let (Err(error), false) = (&written, self.is_failing) {
+        if !self.is_failing
+            && let Err(error) = &written
+        {
             tracing::warn!(class = "failure", file = FILE, %error, "failed to copy the stored receivers");
         }
 

@@ -53,7 +53,12 @@ pub(super) async fn exchange(postgres: &Postgres, paths: &StatePaths, now: WallT
     };
 
     let paths = paths.clone();
-    blocking(move || others.iter().for_each(|pem| adopt(&paths, pem, now))).await.ok();
+    let adopt_all = move || {
+        for pem in &others {
+            adopt(&paths, pem, now);
+        }
+    };
+    blocking(adopt_all).await.ok();
 }
 
 /// Returns the other certificates.

@@ -88,7 +88,9 @@ impl CursorFile {
         };
         let stored = write(cursor).or_else(|_| write(&cursor.collapsed()));
         atomic_file::reserve(&self.path).ok();
-        if let (Err(error), false) = (&stored, self.is_failing) {
+        if !self.is_failing
+            && let Err(error) = &stored
+        {
             tracing::error!(class = "failure", file = %self.path.display(), %error, "failed to save the export cursor");
         }
         self.is_failing = stored.is_err();

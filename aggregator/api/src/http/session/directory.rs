@@ -72,10 +72,14 @@ impl SessionDirectory {
         let saved = Saved { logins: written.is_ok(), logouts: removed.is_ok() };
         let last = std::mem::replace(&mut self.last, saved);
         let path = self.path.display();
-        if let (Err(error), true) = (removed, last.logouts) {
+        if last.logouts
+            && let Err(error) = removed
+        {
             tracing::error!(class = "failure", %path, %error, "failed to remove an ended web session: a restart could revive it");
         }
-        if let (Err(error), true) = (written, last.logins) {
+        if last.logins
+            && let Err(error) = written
+        {
             tracing::warn!(class = "failure", %path, %error, "failed to store a web session: a restart would end it");
         }
         if saved == Saved::ALL && last != saved {

@@ -78,7 +78,11 @@ fn read(disk: &dyn Disk, file: &File, parts: &mut [Replay]) -> Result<(), StoreE
     if content.len() < ALONE_BYTES_MAX {
         parts.iter_mut().for_each(take);
     } else {
-        thread::scope(|scope| parts.iter_mut().for_each(|part| drop(scope.spawn(move || take(part)))));
+        thread::scope(|scope| {
+            for part in parts.iter_mut() {
+                scope.spawn(move || take(part));
+            }
+        });
     }
     Ok(())
 }
