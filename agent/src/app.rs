@@ -19,13 +19,12 @@ use crate::backfill::Backfiller;
 use crate::cli::{Cli, Command, Common, OnceFormat, Run};
 use crate::config::AgentConfig;
 use crate::encode::TickBuilder;
-use crate::identity;
 use crate::renew::Renewer;
 use crate::requests::RequestHandler;
 use crate::send::{SendStatus, Sender};
 use crate::session::AgentInfo;
 use crate::spool::{Log, Spool, SpoolWorker};
-use crate::{doctor, enrol, epoch, once, recorder, sample};
+use crate::{doctor, enrol, epoch, identity, once, recorder, sample};
 use configuration::{apply, check, configure, configure_for_start};
 use quorate_common::backoff::Backoff;
 use quorate_common::clock::{Clock, SystemClock};
@@ -187,8 +186,8 @@ fn examine(common: &Common, json: bool) -> Result<(), Failure> {
         }
     }
 
-    doctor::print(&report, json, &environment).map_err(|error| Failure::failed(&error))?;
-    match report.exit_code() {
+    doctor::print_report(&report, json, &environment).map_err(|error| Failure::failed(&error))?;
+    match report.flattened().exit_code() {
         0 => Ok(()),
         code => Err(Failure::Verdict(code)),
     }

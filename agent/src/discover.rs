@@ -6,6 +6,7 @@
 //! ```
 
 mod blind_spots;
+mod cluster;
 mod collector;
 mod coverage;
 mod draft;
@@ -16,7 +17,6 @@ mod mounts;
 mod nginx;
 mod owners;
 mod process;
-mod program;
 mod recipe;
 mod redis;
 mod script;
@@ -41,15 +41,14 @@ pub(crate) use sockets::{Socket, listening};
 use crate::config::AgentConfig;
 use crate::sample::HostPaths;
 use process::Process;
-use program::{Kind, Program};
 use quorate_probe::ListeningService;
+use quorate_servers::collector::CollectorKind;
+use quorate_servers::program::Program;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-/// A Redis in a cluster also listens this far above its port.
-const CLUSTER_BUS_OFFSET: u16 = 10_000;
 const ADDRESSES_MAX: usize = 32;
 const PROCESSES_MAX: usize = 16;
 const ENTRIES_MAX: usize = 4_096;
@@ -79,6 +78,8 @@ pub(crate) struct Service {
     /// Whether the host has another server of its program.
     has_sibling: bool,
     worker: Option<worker::Worker>,
+    /// The kind of its cluster, if only this host can see that it is a member.
+    member_of: Option<&'static str>,
 }
 
 /// The services behind some sockets, known programs first, and then those without a port. Blocks.
@@ -107,6 +108,7 @@ pub(crate) fn services(sockets: &[Socket], config: &AgentConfig) -> Vec<Service>
         service.has_sibling = programs.iter().filter(|it| Some(**it) == service.program).count() > 1;
         service.ephemeral = service.ephemeral_ports(config);
         service.logs = logs::find(service, paths);
+        service.member_of = cluster::membership(service, &processes, paths);
     }
     all
 }
@@ -115,9 +117,7 @@ fn group(sockets: &[Socket], processes: &[Process], config: &AgentConfig) -> Vec
     let mut groups: BTreeMap<_, Service> = BTreeMap::new();
     for socket in sockets {
         let (identity, mut new) = Service::of_socket(socket, processes, config);
-        let is_redis = |it: &Service| it.kind() == Some(Kind::Redis);
-        let client_port = socket.address.port().checked_sub(CLUSTER_BUS_OFFSET).filter(|_| is_redis(&new));
-        if groups.values().any(|it| is_redis(it) && Some(it.port()) == client_port && it.pids == new.pids) {
+        if groups.values().any(|known| known.has_peer_port(&new, socket.address.port())) {
             continue;
         }
         new.is_socket_activated = process::is_held_by_systemd(socket, processes);
@@ -172,12 +172,11 @@ impl Service {
         let of_user: Vec<&Process> = processes.iter().filter(|it| it.uid == socket.uid).collect();
         let units: BTreeSet<&str> =
             of_user.iter().filter(|it| it.name == service.process).map(|it| it.unit()).collect();
-        service.unit = units.first().filter(|_| units.len() == 1).copied().unwrap_or_default().to_owned();
+        service.unit = if units.len() == 1 { units.into_iter().collect() } else { String::new() };
         service.is_transient =
             service.program.is_none() && !of_user.is_empty() && of_user.iter().all(|it| it.is_transient());
 
-        let is_single =
-            service.process.is_empty() || matches!(service.kind(), Some(Kind::Postgres | Kind::Redis));
+        let is_single = service.process.is_empty() || service.program.is_some_and(|it| it.has_one_port);
         let saved = service.saved(&config.instance).map(|(name, _)| name.clone());
         (if is_single { port.to_string() } else { saved.unwrap_or_default() }, service)
     }
@@ -210,6 +209,11 @@ impl Service {
         names.into_iter().find(|name| !name.is_empty()).unwrap_or(&self.process)
     }
 
+    /// The name of its known program, or else of its process.
+    fn reported_program(&self) -> &str {
+        self.program.map_or(&self.process, |program| program.name)
+    }
+
     fn program_name(&self) -> &'static str {
         self.program.map_or("", |program| program.name)
     }
@@ -232,7 +236,9 @@ impl Service {
     /// Its section in the configuration.
     fn saved<'a>(&self, instances: &'a Instances) -> Option<(&'a String, &'a InstanceConfig)> {
         let is_same = |it: &InstanceConfig| {
-            if let Some(worker) = self.worker.as_ref().filter(|_| self.container.is_empty()) {
+            if let Some(worker) = self.worker.as_ref()
+                && self.container.is_empty()
+            {
                 return it.unit.is_empty()
                     && it.process == worker.process
                     && it.script == worker.script
@@ -252,8 +258,17 @@ impl Service {
         instances.iter().find(|(_, it)| is_same(it))
     }
 
-    fn kind(&self) -> Option<Kind> {
-        self.program.map(|program| program.kind)
+    /// The built-in collector of its program.
+    fn collector(&self) -> Option<&'static CollectorKind> {
+        self.program?.kind()?.collector.as_ref()
+    }
+
+    /// Whether `port`, on which `other` listens, is only where this server meets its peers.
+    fn has_peer_port(&self, other: &Service, port: u16) -> bool {
+        let Some(offset) = self.program.and_then(|program| program.peer_port_offset) else { return false };
+        self.program == other.program
+            && self.pids == other.pids
+            && port.checked_sub(offset) == Some(self.port())
     }
 
     fn pid(&self) -> u32 {

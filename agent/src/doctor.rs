@@ -16,7 +16,7 @@ mod state;
 mod supervisor;
 
 #[doc(hidden)]
-pub use crate::compat::configuration::{CheckedConfig, examine};
+pub use crate::compat::configuration::{CheckedConfig, examine, print};
 #[doc(hidden)]
 pub use crate::compat::doctor_aliases::*;
 
@@ -27,10 +27,10 @@ use quorate_common::clock::Clock;
 use quorate_common::config::{ConfigError, Environment};
 use quorate_common::error::chain;
 use quorate_common::telemetry::{Colour, colour_choice};
-use quorate_common::terminal::finding::{Finding, Level, Report};
+use quorate_common::terminal::finding::{Finding, Level};
 use quorate_common::terminal::mark::Marks;
 use quorate_common::tls;
-use quorate_probe::{BLIND_SPOT, doctor_lines};
+use quorate_probe::{BLIND_SPOT, DoctorReport};
 use quorate_proto::probe::{clock_finding, diagnose};
 use std::io::{IsTerminal, Write};
 use std::path::Path;
@@ -65,7 +65,7 @@ impl Examination {
     }
 
     /// Runs every check. Takes several seconds if something hangs.
-    pub(crate) async fn run(&self, environment: &Environment, clock: &dyn Clock) -> Report {
+    pub(crate) async fn run(&self, environment: &Environment, clock: &dyn Clock) -> DoctorReport {
         let config = &self.config;
         let root = Path::new("/");
         let mut findings = configuration(&self.errors);
@@ -88,16 +88,19 @@ impl Examination {
         }
 
         findings.extend(config.logs.findings());
-        findings.extend(blind_spot_notes(config, has_hung_mount));
+
+        let mut report = DoctorReport::default();
+        report.blind_spots = blind_spot_notes(config, has_hung_mount);
 
         if !config.instance.is_empty() {
             let text =
                 "database grants are not examined: only the running collectors know which ones they lack";
-            findings.push(Finding::ok(BLIND_SPOT, text).advise("run `quorate doctor`"));
+            report.blind_spots.push(Finding::ok(BLIND_SPOT, text).advise("run `quorate doctor`"));
         }
 
         findings.push(supervisor::finding(environment, config.sample.interval_ms));
-        Report { findings }
+        report.findings = findings;
+        report
     }
 }
 
@@ -105,14 +108,18 @@ impl Examination {
 ///
 /// # Errors
 /// Writing to standard output failed.
-pub fn print(report: &Report, json: bool, environment: &Environment) -> std::io::Result<()> {
+pub(crate) fn print_report(
+    report: &DoctorReport,
+    json: bool,
+    environment: &Environment,
+) -> std::io::Result<()> {
     let mut out = std::io::stdout().lock();
     if json {
         serde_json::to_writer(&mut out, report)?;
         return out.write_all(b"\n");
     }
     let color = colour_choice(Colour::Auto, environment, out.is_terminal());
-    for line in doctor_lines(report, Marks::of_locale(environment)) {
+    for line in report.lines(Marks::of_locale(environment)) {
         writeln!(out, "{}", line.paint(color))?;
     }
     out.flush()
@@ -206,6 +213,7 @@ mod tests {
     use super::*;
     use quorate_common::clock::SystemClock;
     use quorate_common::config::Problem;
+    use quorate_common::terminal::finding::Report;
 
     #[test]
     fn reports_all_configuration_errors() {
@@ -244,7 +252,7 @@ mod tests {
         let loaded = Ok(AgentConfig::default());
         let examined = Examination::new(loaded, |config| config.state_dir = state.path().to_owned());
         let report = examined.run(&Environment::default(), &SystemClock).await;
-        assert_eq!(report.exit_code(), 2);
+        assert_eq!(report.flattened().exit_code(), 2);
         let failed = |check: &str| {
             let found = report.findings.iter().find(|finding| finding.check == check);
             found.is_some_and(|finding| finding.level == Level::Failed && finding.advice.is_some())

@@ -15,12 +15,16 @@ const EDGES: &[(&str, &[&str])] = &[
     ("common/document", &[]),
     ("common/fetch", &["common"]),
     ("common/logs", &["common", "regexp"]),
-    ("common/probe", &["common", "fetch", "regexp"]),
+    ("common/probe", &["common", "fetch", "regexp", "servers"]),
     ("common/regexp", &[]),
-    ("common/scrape", &["common", "document", "fetch", "probe", "regexp"]),
+    ("common/scrape", &["common", "document", "fetch", "probe", "regexp", "servers"]),
+    ("common/servers", &["common", "fetch"]),
     (
         "agent",
-        &["common", "proto", "fetch", "probe", "regexp", "scrape", "receiver", "logs", "tail", "timex"],
+        &[
+            "common", "proto", "fetch", "probe", "regexp", "scrape", "receiver", "logs", "tail", "timex",
+            "servers",
+        ],
     ),
     ("agent/tail", &["common", "logs", "regexp"]),
     ("agent/timex", &[]),
@@ -38,7 +42,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("aggregator/health", &["common", "component", "probe", "tsdb", "identity"]),
     ("aggregator/query", &["common", "fetch", "tsdb", "promql"]),
     ("aggregator/export", &["common", "fetch", "tsdb", "promql", "query", "logs", "logstore"]),
-    ("aggregator/rules", &["common", "document", "promql", "template", "logs", "logql"]),
+    ("aggregator/rules", &["common", "document", "promql", "template", "logs", "logql", "servers"]),
     ("aggregator/ingest", &["common", "proto", "tsdb", "promql", "query", "identity", "limits"]),
     (
         "aggregator/alerting",
@@ -61,7 +65,7 @@ const EDGES: &[(&str, &[&str])] = &[
         "aggregator/causes",
         &[
             "common", "db", "tsdb", "promql", "query", "rules", "identity", "alerting", "notify", "logs",
-            "logql", "checks", "analysis",
+            "logql", "checks", "analysis", "servers",
         ],
     ),
     ("aggregator/dashboards", &["common", "db", "identity"]),

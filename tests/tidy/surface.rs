@@ -1,6 +1,8 @@
 //! Every public Rust item is listed, and a new one can still change after its release.
 //!
 //! `surface/released.txt` has the items of the releases. `make documents` writes the others to `surface/added.txt`.
+//! When an item moves to another crate and is re-exported, change the crate in its line. `tests/compat/semver` checks
+//! that its old path still works.
 
 pub mod scan;
 
@@ -25,6 +27,8 @@ fn problems(added: &[Item], released: &str) -> Vec<String> {
         for commitment in commitments {
             let problem = match commitment.as_str() {
                 "exhaustive" => "cannot grow: make it private or `#[non_exhaustive]`",
+                // A trait in `compat` only serves a released signature, so it never grows.
+                "unsealed" if path.ends_with("/compat.rs") => continue,
                 "unsealed" => "cannot gain a method: make it private, or require a private trait `Sealed`",
                 "array" => "has its length in its type: make it a slice",
                 name if released.split_whitespace().any(|word| word.strip_prefix('+') == Some(name)) => {

@@ -12,9 +12,10 @@ pub(super) const PROCESS_COUNTS: &str = "process-counts";
 
 /// Runs the checks until shutdown.
 pub(super) async fn run(sources: Sources, shutdown: Shutdown) {
-    let Sources { mut config, samples, reported, assigned, clock, .. } = sources;
+    let Sources { mut config, samples, reported, assigned, clock, refusals, .. } = sources;
     let sample::HostPaths { procfs, sysfs, rootfs } = config.borrow().path.clone();
-    let mut runner = Runner::new(Arc::new(samples), reported, clock, HostPaths { procfs, sysfs, rootfs });
+    let mut runner = Runner::new(Arc::new(samples), reported, clock, HostPaths { procfs, sysfs, rootfs })
+        .with_refusals(refusals);
     let mut assigned = assigned.view::<CheckAssignment>();
     let counts: Arc<Path> = config.borrow().state_dir.join(PROCESS_COUNTS).into();
     loop {

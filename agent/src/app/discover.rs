@@ -17,6 +17,7 @@ use quorate_common::terminal::text::{clean, quoted};
 use quorate_common::{account, atomic_file, service};
 use quorate_probe::ListeningService;
 use quorate_probe::adapter::clustered;
+use std::collections::BTreeSet;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -54,7 +55,8 @@ pub(super) fn command(common: &Common, write: bool) -> Result<(), Failure> {
     let mut names = Vec::new();
     let mut notes = Vec::new();
     let mut has_collector = false;
-    for service in found.iter().filter(|_| write) {
+    let to_write = if write { &found[..] } else { &[] };
+    for service in to_write {
         let recipe = Recipe::of(service, &Coverage::of(&config), &sockets, &directory, &runtime);
         if let Some((file, text)) = recipe.file(&directory) {
             config = save(&file, &text, &directory, &located)?;
@@ -70,7 +72,9 @@ pub(super) fn command(common: &Common, write: bool) -> Result<(), Failure> {
     }
 
     let volumes = Recipe::of_volumes(&config);
-    if let Some((file, text)) = volumes.file(&directory).filter(|_| write) {
+    if let Some((file, text)) = volumes.file(&directory)
+        && write
+    {
         config = save(&file, &text, &directory, &located)?;
         names.push(volumes.name.clone());
     }
@@ -126,7 +130,7 @@ pub(super) fn command(common: &Common, write: bool) -> Result<(), Failure> {
 /// Runs `discover --verify`.
 pub(super) fn verify(common: &Common) -> Result<(), Failure> {
     let config = configure(common)?;
-    let user = service::Service::AGENT.user(&config.state_dir).filter(|_| account::is_root());
+    let user = if account::is_root() { service::Service::AGENT.user(&config.state_dir) } else { None };
     let results = account::run_as(user.as_ref(), || {
         // The threads of a new runtime inherit the user.
         let runtime = super::runtime()?;
@@ -157,7 +161,7 @@ pub(super) fn verify(common: &Common) -> Result<(), Failure> {
 
 /// Creates it empty, for a grant to fill: a check whose file is missing would stop each reload.
 fn create_password_file(path: &Path, state_dir: &Path) -> Result<(), Failure> {
-    let owner = state_dir.metadata().ok().filter(|_| account::is_root()).map(|it| it.uid());
+    let owner = if account::is_root() { state_dir.metadata().ok().map(|it| it.uid()) } else { None };
     let created = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
     match created.and_then(|file| std::os::unix::fs::fchown(file, owner, None)) {
         Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => {
@@ -374,7 +378,8 @@ fn install_acl(grants: &mut Vec<String>, exists: impl Fn(&str) -> bool) {
 
 /// Quorum checks are on the aggregator, so the agent cannot tell whether there is one.
 fn print_clustered(services: &[ListeningService]) {
-    for kind in services.iter().filter_map(|service| clustered::kind(&service.program, &service.addresses)) {
+    let kinds: BTreeSet<&str> = services.iter().filter_map(ListeningService::clustered_kind).collect();
+    for kind in kinds {
         print(&format!(
             "\n{kind} needs a quorum check. If `quorate quorum` lists none, run this with the node's name:"
         ));

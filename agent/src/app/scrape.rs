@@ -23,6 +23,7 @@ pub(super) fn start(sources: &Sources, shutdown: &Shutdown) {
         "scrape",
         Scraper::new(destination, 1)
             .with_packing(packed)
+            .with_refusals(sources.refusals.clone())
             .run(sources.config.clone(), |config| config.scrape.jobs()),
     );
 }

@@ -6,6 +6,7 @@ use crate::sample::{ChangeFeed, ContainerNames, Inbox};
 use quorate_common::clock::Clock;
 use quorate_common::records::{AssignedLimits, Records};
 use quorate_common::shutdown::Shutdown;
+use quorate_probe::client::Refusals;
 use quorate_receiver::LogQueue;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -24,6 +25,8 @@ pub(super) struct Sources {
     pub assigned: Records,
     /// Passes logs from the receiver to the log collector.
     pub otlp_logs: LogQueue,
+    /// Passes the refusals that collectors find to the checks.
+    pub refusals: Refusals,
     pub clock: Arc<dyn Clock>,
     changes: ChangeFeed,
 }
@@ -42,6 +45,7 @@ impl Sources {
             reported,
             assigned,
             otlp_logs: LogQueue::default(),
+            refusals: Refusals::default(),
             clock,
             changes: requests.changes().clone(),
         }

@@ -52,5 +52,10 @@ impl CheckedConfig {
 #[doc(hidden)]
 pub async fn examine(examined: &CheckedConfig, environment: &Environment, clock: &dyn Clock) -> Report {
     let examination = Examination { config: examined.config.clone().into(), errors: examined.errors.clone() };
-    examination.run(environment, clock).await
+    examination.run(environment, clock).await.flattened()
+}
+
+#[doc(hidden)]
+pub fn print(report: &Report, json: bool, environment: &Environment) -> std::io::Result<()> {
+    crate::doctor::print_report(&report.into(), json, environment)
 }

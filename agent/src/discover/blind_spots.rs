@@ -4,7 +4,6 @@
 
 use super::mounts::{can_search, mount_grants};
 use super::nginx::Nginx;
-use super::program::Kind;
 use super::{Coverage, Service, entries, host_path};
 use crate::config::AgentConfig;
 use quorate_common::appender::{SeriesList, series};
@@ -96,7 +95,7 @@ fn of_service(service: &Service, coverage: &Coverage<'_>) -> Vec<Finding> {
         spots.push(Finding::ok("check", format!("{name} has no check")).advise(DISCOVER));
     }
 
-    if service.is_instance() && service.kind().is_some_and(|kind| kind != Kind::Other) && !row.metrics {
+    if service.is_instance() && service.collector().is_some() && !row.metrics {
         let fix = format!("{DISCOVER}, or add the job that it names under `Not monitored`");
         spots.push(Finding::ok("collector", format!("{name} has no collector")).advise(fix));
     } else if service.is_instance() && coverage.has_only_exporter(service) {
@@ -106,7 +105,9 @@ fn of_service(service: &Service, coverage: &Coverage<'_>) -> Vec<Finding> {
         );
     }
 
-    if service.kind() == Some(Kind::Nginx) && Nginx::read(service, &coverage.config.path).hides_statuses() {
+    if service.program_name() == quorate_servers::nginx::NAME
+        && Nginx::read(service, &coverage.config.path).hides_statuses()
+    {
         let fix = "add an `access_log` in the format `combined`, without `buffer`";
         spots.push(Finding::warning("logs", format!("the 5xx answers of {name} are not seen")).advise(fix));
     }

@@ -4,46 +4,61 @@ use super::coverage::findings_job;
 use super::draft::Draft;
 use super::nginx::{DEFAULT_FILE, Nginx, STATUS_FILE, STATUS_PORTS};
 use super::process::{argument, unix_sockets};
-use super::program::Kind;
 use super::recipe::{Context, Recipe, agent_user, name_of};
 use super::redis;
 use quorate_common::terminal::text::quoted;
 use quorate_probe::reason;
+use quorate_servers::KINDS;
+use quorate_servers::setup::{LocalServer, Setup, path_key, shell_word};
 use serde_json::json;
 use std::fmt::Write;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// Dumps include these grants, so they name a role that every server has.
-const SEQUENCE_GRANTS: &str = "DO $$DECLARE n text; BEGIN \
-    FOR n IN SELECT DISTINCT relnamespace::regnamespace FROM pg_class WHERE relkind = 'S' AND relpersistence <> 't' \
-    LOOP EXECUTE format('GRANT SELECT ON ALL SEQUENCES IN SCHEMA %s TO pg_monitor', n); END LOOP; \
-    FOR n IN SELECT relowner::regrole FROM pg_class WHERE relkind = 'S' AND relpersistence <> 't' \
-    UNION SELECT datdba::regrole FROM pg_database WHERE datname = current_database() \
-    LOOP EXECUTE format('ALTER DEFAULT PRIVILEGES FOR ROLE %s GRANT SELECT ON SEQUENCES TO pg_monitor', n); END LOOP; \
-    END$$";
-
 impl Recipe {
     pub(super) fn add_collector(&mut self, context: &Context<'_>, nginx: &Nginx) {
-        let sockets = || match context.service.container.as_str() {
-            "" => unix_sockets(context.service.pid(), &context.coverage.config.path),
-            _ => Vec::new(),
-        };
-        match context.service.kind() {
-            Some(Kind::Postgres) => self.add_postgres(context),
-            Some(Kind::Mysql) => self.add_mysql(context, &sockets()),
-            Some(Kind::Redis) => self.add_redis(context, &sockets()),
-            Some(Kind::Nginx) => self.add_nginx(context, nginx),
-            None if context.service.ports().iter().any(|it| [3306, 5432, 6379].contains(it)) => {
+        let service = context.service;
+        // These two are set up from what their servers answer, and from their configuration files.
+        match service.program_name() {
+            quorate_servers::redis::NAME => self.add_redis(context),
+            quorate_servers::nginx::NAME => self.add_nginx(context, nginx),
+            "" if service.ports().into_iter().any(is_database_port) => {
                 self.note("findings", "add the collector of a database behind a proxy by hand");
             }
-            Some(Kind::Other) | None => {}
+            _ => match setup(context) {
+                Some(Ok(setup)) => self.add_setup(context, setup),
+                Some(Err(why)) => self.note("metrics", why),
+                None => {}
+            },
         }
+    }
+
+    /// Adds the grants of a job that exists, unless it logs in with a password.
+    pub(super) fn repeat_grants(&mut self, context: &Context<'_>) {
+        if let Some(Ok(setup)) = setup(context)
+            && !setup.needs_password
+        {
+            self.grants.extend(setup.grants);
+        }
+    }
+
+    fn add_setup(&mut self, context: &Context<'_>, setup: Setup) {
+        self.grants.extend(setup.grants);
+        let mut keys = setup.keys;
+        if setup.needs_password {
+            keys += &path_key("password_file", &self.add_password(context, "that password"));
+        }
+
+        let target = context.service.address_of(setup.port).to_string();
+        self.add_job(&target, context.service.program_name(), &keys);
     }
 
     /// A check with a password, if Redis asks for one and it is found. It answers `NOAUTH` even while it loads.
     pub(super) fn redis_login(&mut self, context: &Context<'_>, port: u16) -> Option<Draft> {
-        context.service.kind().filter(|it| *it == Kind::Redis)?;
+        if context.service.program_name() != quorate_servers::redis::NAME {
+            return None;
+        }
+
         let draft = context.trial(port).draft("redis");
         draft.run(context.runtime).err().filter(|it| it.reason == reason::AUTH)?;
         password_source(context)?;
@@ -69,7 +84,7 @@ impl Recipe {
         let file = context.directory.join(format!("{}.password", self.name));
         if self.password_file.replace(file.clone()).is_none() {
             let path = quoted(&file);
-            let user = word(&agent_user(context.coverage));
+            let user = shell_word(&agent_user(context.coverage));
             self.grants.push(format!("test -s {path} || install -m 400 -o {user} /dev/null {path}"));
             self.grants.push(match password_source(context) {
                 Some(source) => format!(
@@ -82,149 +97,12 @@ impl Recipe {
         file
     }
 
-    /// Returns the directory of the server's socket and its port. Over that socket, the server accepts the role with
-    /// the name of the agent's user without a password.
-    pub(super) fn grant_postgres(&mut self, context: &Context<'_>) -> Option<(PathBuf, u16)> {
-        let service = context.service;
-        let paths = &context.coverage.config.path;
-        let usual =
-            ["run/postgresql", "tmp"].map(|it| paths.join(format!("{it}/.s.PGSQL.{}", service.port())));
-        let mut sockets = unix_sockets(service.pid(), paths);
-
-        // The agent's unit may have a `/tmp` of its own.
-        sockets.sort_by_key(|it| it.starts_with(paths.join("tmp")));
-
-        // Any user can create a socket in `/tmp`.
-        let is_own = |it: &PathBuf| {
-            !it.starts_with(paths.join("tmp")) && it.try_exists().unwrap_or(false)
-                || it.symlink_metadata().is_ok_and(|file| file.uid() == service.uid)
+    fn add_redis(&mut self, context: &Context<'_>) {
+        let sockets = match context.service.container.as_str() {
+            "" => unix_sockets(context.service.pid(), &context.coverage.config.path),
+            _ => Vec::new(),
         };
 
-        let socket = sockets.into_iter().chain(usual).find(is_own)?;
-        let directory = socket.parent()?;
-        let port = socket.extension()?.to_str()?.parse().ok()?;
-        let owner = name_of("/etc/passwd", service.uid).filter(|_| service.uid != 0);
-        let owner = word(owner.as_deref().unwrap_or("postgres"));
-
-        let role = role(context);
-        let psql = format!("runuser -u {owner} -- psql -Xqw -h {} -p {port}", quoted(directory));
-        let create = format!("CREATE ROLE {role} LOGIN IN ROLE pg_monitor");
-        if paths.join(format!("proc/{}/cwd/standby.signal", service.pid())).is_file() {
-            self.grants.push(format!(
-                "# A standby gets its grants from the primary. If that has no agent, run there: {create}"
-            ));
-            return Some((directory.to_owned(), port));
-        }
-
-        let run = |sql: &str| format!("{psql} -d postgres -c {}", word(sql));
-        let databases = "SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate";
-        let sequences = word(SEQUENCE_GRANTS);
-        self.grants.extend([
-            "# A role with pg_monitor. For warnings, the other commands reveal sequences and the configuration \
-             files, with any LDAP or RADIUS secrets.".to_owned(),
-            run(&format!("DO $$BEGIN {create}; EXCEPTION WHEN duplicate_object THEN GRANT pg_monitor TO {role}; END$$")),
-            run(&format!(
-                "GRANT EXECUTE ON FUNCTION pg_show_all_file_settings(), pg_hba_file_rules() TO {role}"
-            )),
-            format!(
-                "{psql} -d postgres -Atc '{databases}' | \
-                 while read -r db; do PGDATABASE=\"$db\" {psql} -c {sequences} || true; done"
-            ),
-        ]);
-
-        Some((directory.to_owned(), port))
-    }
-
-    fn add_postgres(&mut self, context: &Context<'_>) {
-        let service = context.service;
-        let user = agent_user(context.coverage);
-        let role = role(context);
-        let socket = self.grant_postgres(context);
-        let port = socket.as_ref().map_or(service.port(), |(_, port)| *port);
-        let login = match socket {
-            Some((directory, _)) => path_key("socket_directory", &directory),
-            None if port == 0 => return self.note("metrics", "the server has no socket on this host"),
-            None => {
-                let sql = format!("CREATE ROLE {role} LOGIN IN ROLE pg_monitor PASSWORD '...'");
-                self.grants.push(format!("# In psql, as a superuser: {sql};"));
-                path_key("password_file", &self.add_password(context, "that password"))
-            }
-        };
-
-        self.add_job(
-            &service.address_of(port).to_string(),
-            "postgresql",
-            &format!("username = {user:?}\n{login}"),
-        );
-    }
-
-    fn add_mysql(&mut self, context: &Context<'_>, sockets: &[PathBuf]) {
-        let service = context.service;
-        let user = agent_user(context.coverage);
-
-        let Some(socket) = sockets.iter().find(|it| !it.ends_with("mysqlx.sock")) else {
-            return self
-                .note("metrics", "the server has no Unix socket on this host; add a job with a password");
-        };
-
-        let program =
-            std::fs::read_link(context.coverage.config.path.join(format!("proc/{}/exe", service.pid())));
-        let account = format!("`{}`@localhost", user.replace('`', "``"));
-        let path = quoted(socket);
-        let create = format!("CREATE USER IF NOT EXISTS {account} IDENTIFIED WITH");
-
-        // A transaction in a replica's own binary log would break a later failover.
-        let local = |sql: &str| word(&format!("SET sql_log_bin=0; {sql}"));
-        let grants = |more: [&str; 2]| {
-            let common = [
-                "PROCESS, REPLICATION CLIENT, REFERENCES ON *.*",
-                "SELECT (User, max_user_connections) ON mysql.user",
-                "SELECT ON performance_schema.host_cache",
-                more[0],
-                more[1],
-            ];
-            common.map(|it| format!("GRANT {it} TO {account}")).join("; ")
-        };
-
-        self.grants.push("# REFERENCES reveals the definitions and statistics of tables, for warnings about AUTO_INCREMENT.".to_owned());
-        let is_mariadb = service.process == "mariadbd" || program.is_ok_and(|it| it.ends_with("mariadbd"));
-        if is_mariadb {
-            let errors = "SELECT ON performance_schema.events_statements_summary_global_by_event_name";
-            let check = format!(
-                "CREATE USER IF NOT EXISTS quorate_check@`{}` ACCOUNT LOCK",
-                service.address_of(service.port()).ip()
-            );
-            let sql = local(&format!(
-                "{create} unix_socket; {}; {check}",
-                grants(["SLAVE MONITOR ON *.*", errors])
-            ));
-            self.grants.extend([
-                "# The locked account keeps the check out of the error log.".to_owned(),
-                "# Set performance_schema = ON to find blocked hosts and more failing statements.".to_owned(),
-            ]);
-            self.grants.push(format!("mariadb --local-infile=0 -S {path} -e {sql}"));
-        } else {
-            let errors = "SELECT ON performance_schema.events_errors_summary_global_by_error";
-            let group = "SELECT ON performance_schema.replication_group_members";
-            let mysql = format!("mysql --local-infile=0 -S {path} -e");
-            let install = local("INSTALL PLUGIN auth_socket SONAME 'auth_socket.so'");
-            self.grants.extend([
-                "# Add -p if root has a password. With super_read_only, set plugin-load-add=auth_socket.so here,".to_owned(),
-                "# and run both commands on the source, the second without `SET sql_log_bin=0`.".to_owned(),
-                format!("{mysql} 'SHOW PLUGINS' | grep -q auth_socket || {mysql} {install}"),
-                format!("{mysql} {}", local(&format!("{create} auth_socket; {}", grants([errors, group])))),
-            ]);
-        }
-
-        let target = service.address_of(if service.port() == 0 { 3306 } else { service.port() });
-        self.add_job(
-            &target.to_string(),
-            "mysql",
-            &format!("username = {user:?}\n{}", path_key("socket", socket)),
-        );
-    }
-
-    fn add_redis(&mut self, context: &Context<'_>, sockets: &[PathBuf]) {
         // The server is asked, because a password can be set in many places.
         let answered = context.service.ports().into_iter().find_map(|port| {
             let trial = context.trial(port);
@@ -250,11 +128,17 @@ impl Recipe {
     fn redis_socket(&mut self, context: &Context<'_>, socket: &Path) -> Option<(String, bool)> {
         let file = socket.metadata().ok()?;
         if file.mode() & 0o002 == 0 {
-            let group =
-                name_of("/etc/group", file.gid()).filter(|_| file.mode() & 0o020 != 0 && file.gid() != 0)?;
+            if file.mode() & 0o020 == 0 || file.gid() == 0 {
+                return None;
+            }
+            let group = name_of("/etc/group", file.gid())?;
             name_of("/etc/passwd", context.service.uid).filter(|user| *user == group)?;
             self.grants.push("# This group may also read Redis' data and configuration.".to_owned());
-            self.grants.push(format!("usermod -aG {} {}", word(&group), word(&agent_user(context.coverage))));
+            self.grants.push(format!(
+                "usermod -aG {} {}",
+                shell_word(&group),
+                shell_word(&agent_user(context.coverage))
+            ));
         }
         let password = redis::setting(context.service, "requirepass", &context.coverage.config.path);
         Some((format!("unix:{}", socket.display()), password.is_some()))
@@ -267,7 +151,7 @@ impl Recipe {
         };
 
         // Root must not test a configuration that another user controls.
-        let directory = nginx.drop_ins.as_ref().filter(|_| context.service.uid == 0);
+        let directory = if context.service.uid == 0 { nginx.drop_ins.as_ref() } else { None };
 
         // Moving the page of an earlier installation would close a port that has just got a check.
         let port = nginx.status_port.or_else(|| STATUS_PORTS.into_iter().find(is_free));
@@ -292,10 +176,10 @@ impl Recipe {
         let mut program = if nginx.file == DEFAULT_FILE {
             "nginx".to_owned()
         } else {
-            format!("nginx -c {}", word(&nginx.file))
+            format!("nginx -c {}", shell_word(&nginx.file))
         };
         if let Some(prefix) = argument(context.service.pid(), "-p", &context.coverage.config.path) {
-            write!(program, " -p {}", word(&prefix)).ok();
+            write!(program, " -p {}", shell_word(&prefix)).ok();
         }
 
         let reload = match context.service.unit.as_str() {
@@ -310,24 +194,35 @@ impl Recipe {
     }
 }
 
+/// What the service's kind proposes for its collector, if it has one.
+fn setup(context: &Context<'_>) -> Option<Result<Setup, &'static str>> {
+    let service = context.service;
+    let collector = service.collector()?;
+    let paths = &context.coverage.config.path;
+    let resolve = |path: &str| paths.join(path);
+
+    let mut server = LocalServer::new(&resolve);
+    server.process.clone_from(&service.process);
+    server.pid = service.pid();
+    server.uid = service.uid;
+    server.user = name_of("/etc/passwd", service.uid);
+    server.ip = service.address_of(service.port()).ip();
+    server.port = service.port();
+    server.sockets = unix_sockets(service.pid(), paths);
+    server.is_in_container = !service.container.is_empty();
+    server.agent_user = agent_user(context.coverage);
+    Some((collector.setup)(&server))
+}
+
+fn is_database_port(port: u16) -> bool {
+    let mut collected = KINDS.iter().filter(|kind| kind.collector.is_some());
+    collected.any(|kind| kind.port == port && kind.program.as_ref().is_some_and(|it| it.is_database))
+}
+
 /// The configuration file with a password that Redis accepts.
 fn password_source(context: &Context<'_>) -> Option<PathBuf> {
     let (file, password) = redis::setting(context.service, "requirepass", &context.coverage.config.path)?;
     let port = context.service.port();
     let login = context.trial(port).draft("redis").with("password", password);
     (port == 0 || login.run(context.runtime).err().is_none_or(|it| it.reason != reason::AUTH)).then_some(file)
-}
-
-/// The agent's PostgreSQL role, as an identifier.
-fn role(context: &Context<'_>) -> String {
-    format!("\"{}\"", agent_user(context.coverage).replace('"', "\"\""))
-}
-
-/// One word for a shell.
-fn word(text: &str) -> String {
-    quoted(Path::new(text))
-}
-
-fn path_key(key: &str, path: &Path) -> String {
-    format!("{key} = {}\n", json!(path.to_string_lossy()))
 }

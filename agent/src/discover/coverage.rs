@@ -1,12 +1,12 @@
 //! Compares the services of a host with the agent's own configuration.
 
 use super::nginx::STATUS_PORTS;
-use super::program::Kind;
 use super::{Service, matches_glob};
 use crate::config::AgentConfig;
 use crate::sample::hostname;
 use quorate_fetch::{Url, host_of};
 use quorate_probe::{CheckConfig, ListeningService};
+use quorate_servers::{Kind, nginx};
 use std::net::IpAddr;
 use std::path::Path;
 
@@ -31,7 +31,8 @@ impl Coverage<'_> {
     pub(crate) fn describe(&self, service: &Service) -> ListeningService {
         let saved = service.saved(&self.config.instance);
         let mut row = ListeningService::default();
-        row.program = service.program.map_or(service.process.as_str(), |it| it.name).to_owned();
+        row.program = service.reported_program().to_owned();
+        row.member_of = service.member_of.unwrap_or_default().to_owned();
         row.name = saved.map_or(service.name(), |(name, _)| name.as_str()).to_owned();
         row.unit = service.unit.clone();
         row.container = service.container.clone();
@@ -50,8 +51,7 @@ impl Coverage<'_> {
             false => Some(self.missing_logs(service).is_empty()),
         };
 
-        let lacks_metrics = service.kind().is_some_and(|kind| kind != Kind::Other) && !row.metrics
-            || self.has_only_exporter(service);
+        let lacks_metrics = service.collector().is_some() && !row.metrics || self.has_only_exporter(service);
 
         // `ContainerDead` reports the failure of a saved container.
         row.check |= saved.is_some()
@@ -91,14 +91,15 @@ impl Coverage<'_> {
             || self
                 .scraped
                 .iter()
-                .any(|(url, by)| *by == Some("nginx") && is_at(url) && STATUS_PORTS.contains(&port))
+                .any(|(url, by)| *by == Some(nginx::NAME) && is_at(url) && STATUS_PORTS.contains(&port))
     }
 
     /// Whether the service's exporter is scraped, but its built-in collector, which has the findings, is not.
     pub(super) fn has_only_exporter(&self, service: &Service) -> bool {
-        let Some(program) = service.program.filter(|program| program.kind != Kind::Other) else {
+        let Some(program) = service.program else { return false };
+        if service.collector().is_none() {
             return false;
-        };
+        }
 
         let saved = service.saved(&self.config.instance);
         let has_collector = saved.is_some_and(|(name, _)| self.config.scrape.jobs().has(&findings_job(name)))
@@ -133,7 +134,7 @@ impl Coverage<'_> {
         let exporter = service.program.and_then(|program| program.exporter);
         let is_elsewhere = match collector {
             // The status page usually has a port of its own.
-            Some("nginx") => service.kind() == Some(Kind::Nginx) && !service.has_sibling,
+            Some(nginx::NAME) => service.program_name() == nginx::NAME && !service.has_sibling,
             Some(_) => false,
             None => exporter.is_some() && url.port() == exporter,
         };
@@ -177,12 +178,7 @@ pub(super) fn findings_job(instance: &str) -> String {
 }
 
 pub(crate) fn port_of(url: &Url) -> Option<u16> {
-    url.port_or_known_default().or(match url.scheme() {
-        "postgres" | "postgresql" => Some(5432),
-        "mysql" | "mysql+tls" => Some(3306),
-        "redis" | "rediss" => Some(6379),
-        _ => None,
-    })
+    url.port_or_known_default().or_else(|| Some(Kind::of_scheme(url.scheme())?.port))
 }
 
 /// Whether a process or systemd check is about a service.

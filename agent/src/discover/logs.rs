@@ -1,6 +1,5 @@
 //! Finds a service's log files, and the grants that the agent needs to read them and the journal.
 
-use super::program::Kind;
 use super::recipe::{agent_user, name_of};
 use super::{Coverage, Service, entries, expand, host_path, matches_glob, process, read_text, redis};
 use crate::sample::HostPaths;
@@ -41,8 +40,11 @@ pub(super) fn find(service: &Service, paths: &HostPaths) -> Vec<String> {
     let mut logs: BTreeSet<String> = open.chain(named).filter(is_plain).map(seen).collect();
 
     // A web server gains a file with each site, but a database's directory gains those of other servers.
-    let takes_all = logs.is_empty() || matches!(service.kind(), Some(Kind::Nginx | Kind::Other));
-    let usual = service.program.filter(|_| takes_all && !service.has_sibling).map_or(&[][..], |it| it.logs);
+    let takes_all = logs.is_empty() || service.program.is_some_and(|it| !it.is_database);
+    let usual = match service.program {
+        Some(program) if takes_all && !service.has_sibling => program.logs,
+        _ => &[],
+    };
     let directories = usual.iter().filter_map(|name| real_path(&format!("/var/log/{name}"), paths));
     let mut globs = directories.map(|directory| host_path(paths, &directory).join("*.log"));
     if let Some(glob) = globs.find(|glob| !expand(glob).is_empty()) {
@@ -112,7 +114,10 @@ pub(crate) fn log_grant(
     let closed: Vec<PathBuf> =
         patterns().flat_map(expand).chain(directories).filter(|it| !can_read(it)).collect();
     let has_capability = Path::new(READ_LOGS).try_exists().unwrap_or(false);
-    let group = closed.first().filter(|_| !has_capability)?.metadata().ok()?.gid();
+    if has_capability {
+        return None;
+    }
+    let group = closed.first()?.metadata().ok()?.gid();
 
     // The service's own group may write its data, so only the one that exists for reading logs is joined.
     let is_for_group =

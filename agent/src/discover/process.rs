@@ -1,9 +1,9 @@
 //! The host's processes, and the unit or container of each.
 
-use super::program::Program;
 use super::sockets::Socket;
 use super::{entries, expand, host_path, read_text};
 use crate::sample::HostPaths;
+use quorate_servers::program::Program;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -82,8 +82,9 @@ impl Process {
 
         // A unit creates its container again.
         let monitored = |it: &Process| {
-            argument(it.pid, "-n", paths)
-                .filter(|_| !it.unit().is_empty() || argument(it.pid, "--rm", paths).is_none())
+            let name = argument(it.pid, "-n", paths)?;
+            let is_permanent = !it.unit().is_empty() || argument(it.pid, "--rm", paths).is_none();
+            is_permanent.then_some(name)
         };
         let name = |it: Value| Some(it["Name"].as_str()?.trim_start_matches('/').to_owned());
         match self.name.as_str() {
@@ -246,13 +247,12 @@ pub(super) fn likely_owner<'a>(socket: &Socket, processes: &'a [Process]) -> Opt
         processes.iter().filter(|it| it.uid == socket.uid).map(|it| &*it.name).collect();
 
     let known = || names.iter().copied().filter_map(|name| Some((name, Program::of(name)?)));
-    let only = |mut names: Vec<&'a str>| names.pop().filter(|_| names.is_empty());
+    let only = |names: Vec<&'a str>| if names.len() == 1 { Some(names[0]) } else { None };
     let by_port = known().filter(|(_, program)| program.ports.contains(&socket.address.port()));
     only(by_port.map(|(name, _)| name).collect()).or_else(|| match socket.uid {
         0 => None,
-        // Patroni runs as the user of its PostgreSQL.
         1..FIRST_PERSON_UID if known().next().is_some() => {
-            only(known().map(|(name, _)| name).filter(|name| *name != "patroni").collect())
+            only(known().filter(|(_, program)| !program.shares_user).map(|(name, _)| name).collect())
         }
         _ => only(names.iter().copied().collect()),
     })

@@ -3,7 +3,6 @@
 use super::draft::{Draft, Rejection};
 use super::mounts::volumes;
 use super::nginx::Nginx;
-use super::program::Kind;
 use super::trial::Trial;
 use super::{Coverage, Service, Socket};
 use quorate_common::terminal::text::clean;
@@ -95,8 +94,8 @@ impl Recipe {
             recipe.add_instance(service, coverage);
         }
 
-        let nginx =
-            (service.kind() == Some(Kind::Nginx)).then(|| Nginx::read(service, &coverage.config.path));
+        let nginx = (service.program_name() == quorate_servers::nginx::NAME)
+            .then(|| Nginx::read(service, &coverage.config.path));
         let nginx = nginx.unwrap_or_default();
         for port in service.ports() {
             recipe.add_port(&context, &nginx, port);
@@ -109,14 +108,14 @@ impl Recipe {
         let has_job = coverage.config.scrape.jobs().has(&recipe.name);
         recipe.is_beside_exporter = coverage.has_only_exporter(service);
 
-        if is_idle && !row.metrics && service.kind() != Some(Kind::Other) {
+        if is_idle && !row.metrics && (service.program.is_none() || service.collector().is_some()) {
             recipe.note("metrics", "it was not running before its check; repeat `--write`");
         } else if recipe.is_beside_exporter || !row.metrics && !has_job {
             recipe.add_collector(&context, &nginx);
-        } else if is_new && has_job && service.kind() == Some(Kind::Postgres) {
+        } else if is_new && has_job && service.program_name() == quorate_servers::postgresql::NAME {
             // An earlier release printed fewer grants for this job.
-            recipe.grant_postgres(&context);
-        } else if is_new && has_job && service.kind() == Some(Kind::Nginx) {
+            recipe.repeat_grants(&context);
+        } else if is_new && has_job && service.program_name() == quorate_servers::nginx::NAME {
             recipe.note(
                 "connection limit",
                 &format!("its job needs `connections_max = {}`", nginx.connections_max()),
@@ -279,8 +278,8 @@ impl Recipe {
         let paths = json!(paths);
         let source = format!("name = {name:?}\npaths = {paths}\nlabels = {{ service = {:?} }}", self.name);
 
-        // A statement's further lines begin with a tab.
-        let records = if service.kind() == Some(Kind::Postgres) { "multiline_start = '^\\S'\n" } else { "" };
+        let record_start = service.program.and_then(|program| program.log_record_start);
+        let records = record_start.map(|start| format!("multiline_start = '{start}'\n")).unwrap_or_default();
         write!(self.sections, "\n[[logs.file]]\n{source}\nfollow_links = false\n{records}").ok();
     }
 }
@@ -307,9 +306,7 @@ fn instance_name(service: &Service, coverage: &Coverage<'_>) -> String {
         !config.instance.contains_key(name) && (is_unused || is_own(name))
     };
 
-    let is_unusual = service.program.is_some_and(|it| {
-        matches!(it.kind, Kind::Postgres | Kind::Redis | Kind::Mysql) && !it.ports.contains(&service.port())
-    });
+    let is_unusual = service.program.is_some_and(|it| it.is_database && !it.ports.contains(&service.port()));
     let needs_port = !is_own(&short) && (is_unusual || is_own(&long));
     first_free(&[short.as_str(), long.as_str()][usize::from(needs_port)..], is_free)
 }

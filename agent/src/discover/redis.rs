@@ -1,6 +1,5 @@
 //! Reads the packaged configuration file of a Redis or Valkey server.
 
-use super::program::Kind;
 use super::recipe::name_of;
 use super::{Service, expand, read_text};
 use crate::sample::HostPaths;
@@ -9,7 +8,10 @@ use std::path::PathBuf;
 
 /// A value and its file. The server overwrites its command line, so the file is the one with its port. Blocks.
 pub(super) fn setting(service: &Service, key: &str, paths: &HostPaths) -> Option<(PathBuf, String)> {
-    service.kind().filter(|kind| *kind == Kind::Redis && service.container.is_empty())?;
+    if service.program_name() != quorate_servers::redis::NAME || !service.container.is_empty() {
+        return None;
+    }
+
     let program = service.process.trim_end_matches("-server");
 
     // Any user can call a process `redis-server`, and must not be sent another's password.

@@ -53,6 +53,50 @@ fn finds_owners_without_access_to_their_descriptors() {
     assert_eq!(found, [&known[..], &others].concat());
 }
 
+#[test]
+fn tells_the_members_of_clusters_from_standalone_servers() {
+    // The kernel prints addresses in the host's byte order.
+    let end = |last: u8, port: u16| format!("{:08X}:{port:04X}", u32::from_ne_bytes([10, 0, 0, last]));
+    let connection = |local: String, remote: String| format!("header\n0: {local} {remote} 01 0 0 0 0 0 1");
+    let peer = connection(end(1, 40000), end(2, 25672));
+    let own_tool = connection(end(1, 25672), end(1, 40000));
+    let client = connection(end(1, 5672), end(2, 40000));
+    let conf = "etc/mongod.conf";
+    let tcp = "proc/net/tcp";
+
+    for (process, port, line, (file, text), expect) in [
+        ("mongod", 27017, "mongod\0--replSet=a", (conf, ""), Some("mongodb")),
+        (
+            "mongod",
+            27017,
+            "mongod\0-f\0/etc/mongod.conf",
+            (conf, "replication:\n  replSetName: a"),
+            Some("mongodb"),
+        ),
+        ("mongod", 27017, "mongod\0--config\0/etc/mongod.conf", (conf, "#  replSetName: a"), None),
+        ("mongod", 27017, "mongod", (conf, "replication:\n  replSetName: a"), None),
+        ("redis-server", 6379, "redis-server *:6379 [cluster]", (tcp, ""), Some("redis-cluster")),
+        ("redis-server", 6379, "redis-server *:6379", (tcp, ""), None),
+        ("beam.smp", 25672, "beam.smp", (tcp, peer.as_str()), Some("rabbitmq")),
+        ("beam.smp", 25672, "beam.smp", (tcp, own_tool.as_str()), None),
+        ("beam.smp", 25672, "beam.smp", (tcp, client.as_str()), None),
+    ] {
+        for can_see_owner in [true, false] {
+            let mut host = Host::new();
+            host.start(10, process, "server.service", &[port]);
+            host.write("proc/10/cmdline", line);
+            host.write(file, text);
+            if !can_see_owner {
+                std::fs::remove_dir_all(host.0.path().join("proc/10/fd")).unwrap();
+            }
+
+            let config = host.config();
+            let row = Coverage::of(&config).describe(&services(&host.1, &config)[0]);
+            assert_eq!(row.clustered_kind(), expect, "{line:?} with {text:?}, owner seen: {can_see_owner}");
+        }
+    }
+}
+
 struct Host(tempfile::TempDir, Vec<Socket>);
 
 impl Host {

@@ -9,6 +9,8 @@ use super::nginx::is_host_name;
 use http::header::{HOST, LOCATION};
 use quorate_fetch::{Dialer, HttpClient, HttpOptions, Request, TlsOptions, Trace, Url};
 use quorate_probe::reason;
+use quorate_servers::Kind;
+use quorate_servers::program::Program;
 use serde_json::json;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -32,7 +34,6 @@ type Exchange = (&'static str, &'static str);
 /// sshd logs an error for a client without a version.
 const SSH: Exchange = ("SSH-2.0-quorate_check\r\n", "SSH-");
 const LOCKED_REDIS: Exchange = ("PING\r\n", r"^(\+PONG|-NOAUTH)");
-const MEMCACHED: Exchange = ("version\r\n", "^VERSION ");
 /// The preface and SETTINGS, which a server answers with its own.
 const HTTP2: Exchange = ("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0", r"(?s)^\x00\x00.\x04");
 /// A query for `version.bind` with the ID `qr`. It needs no zone or upstream server, and a refusal is an answer.
@@ -48,15 +49,21 @@ pub(super) struct Trial<'a> {
 impl Trial<'_> {
     /// The checks of a port of a known program, or of any other with `""`.
     pub(super) fn port(&self, program: &str) -> Result<Vec<Draft>, Rejection> {
+        if let Some(exchange) = Program::all().find(|it| it.name == program).and_then(|it| it.exchange) {
+            return Ok(vec![self.exchange(exchange).run(self.runtime)?]);
+        }
+
         let draft = match (program, self.address.port()) {
             ("postgresql", _) | ("", 5432) => self.postgres(),
             ("redis", _) | ("", 6379) => self.redis(),
             ("sshd", _) => self.exchange(SSH).seldom().run(self.runtime),
-            ("memcached", _) => self.exchange(MEMCACHED).run(self.runtime),
             (_, port) if UNTOUCHED_PORTS.contains(&port) => Err(Rejection::new(
                 "not tried, because the usual protocol of this port has no harmless request",
             )),
             ("mysql", _) => self.draft("mysql").seldom().run(self.runtime),
+            _ if let Some(scheme) = Kind::named(program).and_then(|kind| kind.schemes().first()) => {
+                self.draft(scheme).run(self.runtime)
+            }
             (_, 25 | 587) => self.mail("smtp"),
             (_, 53) => self.exchange(DNS).run(self.runtime),
             _ => match self.ask("", GREETING_WAIT).map_err(Rejection::new)?.as_slice() {
@@ -209,8 +216,8 @@ impl Trial<'_> {
             [b'-' | b'$', ..] => self.redis(),
             [0, 0, _, 4 | 7, ..] => self.http2(),
             _ => {
-                let exchanges = [MEMCACHED, FASTCGI, DNS].map(|it| self.exchange(it));
-                let all = [self.draft("postgres")].into_iter().chain(exchanges);
+                let exchanges = Program::all().filter_map(|program| program.exchange).chain([FASTCGI, DNS]);
+                let all = [self.draft("postgres")].into_iter().chain(exchanges.map(|it| self.exchange(it)));
                 self.first(all)
                     .or_else(|| self.http2().ok())
                     .ok_or_else(|| Rejection::new("it answers no known request"))

@@ -2,11 +2,11 @@
 
 use super::draft::Draft;
 use super::process::{self, Process};
-use super::program::Program;
 use super::{Service, Socket, read_text};
 use crate::config::AgentConfig;
 use crate::sample::HostPaths;
 use quorate_probe::{CheckConfig, ProcessOptions};
+use quorate_servers::program::Program;
 
 const SUPERVISORS: &str = "supervisord runsv s6-supervise supervise supervise-daemo circusd PM2";
 const HELPERS: &str = "svlogd s6-log multilog logger sleep finish ps docker podman";

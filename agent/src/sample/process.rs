@@ -37,6 +37,7 @@ use quorate_common::model::label::Labels;
 use quorate_common::model::process::ProcessRow;
 use quorate_common::model::series::SeriesClass;
 use quorate_common::model::time::Now;
+use quorate_servers::program::Program;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::path::Path;
@@ -166,8 +167,8 @@ impl Process {
 
         let open_files = processes.filter_map(|one| {
             let percent = descriptor::usage(one.descriptors, one.descriptors_max)?;
-            // PostgreSQL caches open files up to just below its limit.
-            (&*one.name != "postgres" || percent >= 100.0).then_some(("open_files", &*one.name, percent))
+            let is_normal = percent < 100.0 && Program::of(&one.name).is_some_and(|it| it.fills_open_files);
+            (!is_normal).then_some(("open_files", &*one.name, percent))
         });
 
         let loops = loops.iter().flat_map(|it| {

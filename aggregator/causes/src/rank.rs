@@ -73,7 +73,7 @@ pub(crate) fn meaning(spec: &SeriesSpec) -> Option<Meaning> {
             _ if name == catalog::CPU_SECONDS.name => (label("mode") == "idle").then_some(Meaning::Level),
             _ if name == PROBE_SUCCESS || name == catalog::SERVICE_UP.name => Some(Meaning::State),
             _ if certificates::is_expiry(name) => Some(Meaning::State),
-            _ if overload::REQUESTS.iter().any(|it| it.0 == name) => Some(Meaning::Level),
+            _ if overload::proxy_of(name).is_some() => Some(Meaning::Level),
             _ => limits::meaning(name),
         },
     }

@@ -6,6 +6,7 @@ use crate::map::{Edge, Origin, Place, place};
 use crate::names::{Likeness, address, host_of, is_remote, likeness, names_in, service_of};
 use quorate_common::model::label::Labels;
 use quorate_promql::LabelSet;
+use quorate_servers::program::Program;
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Mutex;
@@ -54,7 +55,8 @@ impl Facts {
     }
 
     pub(crate) fn is_proxy(&self, place: &Place) -> bool {
-        ["nginx", "haproxy"].iter().any(|kind| self.map.find(&place.node, kind) == Some(place))
+        let mut proxies = Program::all().filter(|program| program.proxy_requests.is_some());
+        proxies.any(|proxy| self.map.find(&place.node, proxy.name) == Some(place))
     }
 
     /// Adds places and their dependencies, those behind failing edges first. Returns whether any was new.
@@ -117,7 +119,7 @@ impl Facts {
 
     /// The place of a service, unit, container or process. Either argument may be empty.
     pub(crate) fn place_of(&self, node: &str, name: &str) -> Place {
-        let mapped = self.map.find(node, name).filter(|_| !node.is_empty());
+        let mapped = if node.is_empty() { None } else { self.map.find(node, name) };
         let is_own = self.subject.likeness(name) == Likeness::Same
             && (node.is_empty() || self.subject.node().is_empty() || self.is_here(node));
         let is_it = |it: &&Place| {
@@ -125,7 +127,7 @@ impl Facts {
                 && (likeness(&it.service, name) == Likeness::Same
                     || self.map.find(&it.node, name) == Some(*it))
         };
-        let known = mapped.or(self.scope.own.first().filter(|_| is_own));
+        let known = if is_own { mapped.or(self.scope.own.first()) } else { mapped };
         known.or_else(|| self.scope.places.iter().find(is_it)).cloned().unwrap_or_else(|| place(node, name))
     }
 

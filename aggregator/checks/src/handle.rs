@@ -6,7 +6,6 @@ mod follow;
 pub use error::CheckError;
 
 use crate::api_checks::ApiChecks;
-use crate::bounded;
 use crate::central::{self, Definition};
 use crate::changes::Changes;
 use crate::config::ApiConfig;
@@ -17,14 +16,15 @@ use crate::removal::Removals;
 use crate::requirement::RequiredService;
 use crate::service::{Origin, Service};
 use crate::state_store::StateStore;
-use crate::storage;
 use crate::window::MaintenanceWindow;
+use crate::{bounded, storage};
 use quorate_common::clock::Clock;
 use quorate_common::model::time::BootTime;
 use quorate_common::secret::Secret;
 use quorate_common::tls::sha256;
 use quorate_identity::registry::{NewCheck, Registry, RegistryError};
 use quorate_probe::CheckConfig;
+use quorate_probe::client::Refusals;
 use quorate_promql::LabelSet;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -52,6 +52,7 @@ pub(crate) struct Shared {
     pub registry: Registry,
     pub clock: Arc<dyn Clock>,
     pub store: StateStore,
+    pub refusals: Refusals,
     pub defined: watch::Sender<Defined>,
     pub api_checks: ApiChecks,
     /// What the task has yet to apply. It changes together with `defined`.
@@ -103,6 +104,11 @@ impl Defined {
 }
 
 impl Checks {
+    /// Takes the refusals that the aggregator's collectors find, and fails its own checks of those servers.
+    pub fn refusals(&self) -> Refusals {
+        self.0.refusals.clone()
+    }
+
     /// The required services, by name, including those that an agent is expected to report.
     pub fn required_services(&self) -> Arc<[RequiredService]> {
         self.0.required.all()

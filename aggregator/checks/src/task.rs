@@ -24,8 +24,7 @@ use crate::requirement::RequiredService;
 use crate::series::{ProblemSeries, SERVICE_WRITER, StateSeries};
 use crate::service::Service;
 use crate::state_store::StateStore;
-use crate::storage;
-use crate::{after, between};
+use crate::{after, between, storage};
 use quorate_common::appender::{SERIES_MAX, SeriesQuota};
 use quorate_common::clock::Clock;
 use quorate_common::model::cluster::Snapshot;
@@ -36,6 +35,7 @@ use quorate_common::shutdown::Shutdown;
 use quorate_identity::auth_cache::AuthCache;
 use quorate_identity::registry::{Registry, RegistryError};
 use quorate_ingest::samples::{LocalAppendable, Writer};
+use quorate_probe::client::Refusals;
 use quorate_probe::{CheckConfig, CheckReport, HostPaths, RequiredEndpoint, RunReport, Runner};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -129,7 +129,8 @@ impl ServiceTask {
                 own,
                 clock.clone(),
                 HostPaths::default(),
-            ),
+            )
+            .with_refusals(shared.refusals.clone()),
             central: Vec::new(),
             placed_on: shared.registry.auth_cache().borrow().clone(),
             revision: 0,
@@ -374,6 +375,7 @@ async fn load_shared(
 
     Ok(Shared {
         store: StateStore::new(registry.clone()),
+        refusals: Refusals::default(),
         defined: watch::Sender::new(defined),
         api_checks,
         changes: Mutex::default(),

@@ -13,16 +13,14 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 /// The built-in rules, as one document: a group can continue in a later file.
-const SHIPPED: &str = concat!(
-    include_str!("shipped.toml"),
-    include_str!("shipped/postgresql.toml"),
-    include_str!("shipped/mysql.toml"),
-    include_str!("shipped/redis.toml"),
-    include_str!("shipped/nginx.toml"),
-    include_str!("shipped/host.toml"),
-    include_str!("shipped/errors.toml"),
-    include_str!("shipped/coverage.toml"),
-);
+static SHIPPED: LazyLock<String> = LazyLock::new(|| {
+    let mut texts = vec![include_str!("shipped.toml")];
+    texts.extend(quorate_servers::KINDS.iter().map(|kind| kind.rules));
+    texts.push(include_str!("shipped/host.toml"));
+    texts.push(include_str!("shipped/errors.toml"));
+    texts.push(include_str!("shipped/coverage.toml"));
+    texts.concat()
+});
 /// Their file name in error messages.
 const SHIPPED_NAME: &str = "shipped.toml";
 /// The regexes of their line filters. A test compiles them, so loading does not have to.
@@ -194,7 +192,7 @@ fn parse_shipped(config: &Config) -> Result<Vec<Group>, ConfigError> {
     if let Some((_, groups)) = last.as_ref().filter(|(known, _)| *known == settings) {
         return Ok(groups.clone());
     }
-    let text = crate::usage_thresholds::apply(SHIPPED, config);
+    let text = crate::usage_thresholds::apply(&SHIPPED, config);
     let groups = parse_as(Path::new(SHIPPED_NAME), &text, &Origin::Shipped, config, None).into_result()?;
     *last = Some((settings, groups.clone()));
     Ok(groups)

@@ -15,8 +15,9 @@ use quorate_common::error::chain;
 use quorate_common::model::cluster::QuorumStatus;
 use quorate_common::model::node::{Health, Liveness};
 use quorate_common::model::time::WallTime;
-use quorate_common::terminal::finding::{Finding, Level, Report};
+use quorate_common::terminal::finding::{Finding, Level};
 use quorate_common::tls::{Credential, client_config, load_certificates, peer_identity, validity};
+use quorate_probe::DoctorReport;
 use quorate_proto::probe::diagnose;
 use std::sync::Arc;
 
@@ -29,13 +30,13 @@ const ROLL: &str = "run `quorate-aggregator ca roll` on the aggregator's host";
 
 /// Runs the checks, stopping if the aggregator is unreachable.
 pub(crate) async fn run(target: anyhow::Result<Targets>, output: &mut Output) -> anyhow::Result<u8> {
-    let mut report = Report::default();
+    let mut report = DoctorReport::default();
     match target {
-        Ok(target) => examine(&target, output.format(), &mut report.findings).await,
+        Ok(target) => examine(&target, output.format(), &mut report).await,
         Err(error) => report.findings.extend(configuration(&error)),
     }
-    output.show(&report, quorate_probe::doctor_lines)?;
-    Ok(report.exit_code())
+    output.show(&report, DoctorReport::lines)?;
+    Ok(report.flattened().exit_code())
 }
 
 fn configuration(error: &anyhow::Error) -> Vec<Finding> {
@@ -48,7 +49,8 @@ fn configuration(error: &anyhow::Error) -> Vec<Finding> {
     }
 }
 
-async fn examine(targets: &Targets, format: Format, findings: &mut Vec<Finding>) {
+async fn examine(targets: &Targets, format: Format, report: &mut DoctorReport) {
+    let DoctorReport { findings, blind_spots, .. } = report;
     let target = &targets.first;
     findings.push(Finding::ok(
         "configuration",
@@ -84,7 +86,7 @@ async fn examine(targets: &Targets, format: Format, findings: &mut Vec<Finding>)
     }
 
     match Connection::open_any(targets).await {
-        Ok(conn) => findings.extend(ask(&conn, format).await),
+        Ok(conn) => findings.extend(ask(&conn, format, blind_spots).await),
         Err(error) => findings.push(Finding::failed("aggregator", chain(&error))),
     }
 }
@@ -119,7 +121,7 @@ fn credential(target: &Target, now: WallTime) -> Vec<Finding> {
 }
 
 /// Checks API permissions, then the health of clusters and nodes.
-async fn ask(conn: &Connection, format: Format) -> Vec<Finding> {
+async fn ask(conn: &Connection, format: Format, blind_spots: &mut Vec<Finding>) -> Vec<Finding> {
     let health = conn.health("").await;
     let nodes = conn.nodes("").await;
     let tokens = conn.tokens().await;
@@ -153,7 +155,7 @@ async fn ask(conn: &Connection, format: Format) -> Vec<Finding> {
     // Any other node has a finding already.
     let running: Vec<&str> =
         nodes.iter().filter(|one| one.liveness == Liveness::Up).map(|one| one.name.as_str()).collect();
-    findings.extend(super::blind_spots::of_fleet(conn, &running).await);
+    blind_spots.extend(super::blind_spots::of_fleet(conn, &running).await);
     findings.extend(broken_settings(conn).await);
 
     let (rules, skipped) = conn.rules_with_skips(false).await.unwrap_or_default();
@@ -326,7 +328,7 @@ mod tests {
 
     #[tokio::test]
     async fn reports_node_problems() {
-        let findings = ask(&Fake::default().serve().await, Format::Table).await;
+        let findings = ask(&Fake::default().serve().await, Format::Table, &mut Vec::new()).await;
         let shape: Vec<(Level, &str, &str)> =
             findings.iter().map(|one| (one.level, one.check.as_str(), one.text.as_str())).collect();
         assert_eq!(shape[0], (Level::Ok, "api, read health", "allowed"));

@@ -1,7 +1,7 @@
 //! Prints the views of a service's members and their assessment, for work on an adapter.
 //!
 //! Usage: `views URL...`, such as `etcd://127.0.0.1`. An argument may also be a check as JSON. The views go to standard
-//! output in the form of `tests/views`.
+//! output in the form of `common/servers/tests/views`.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool")]
 
@@ -21,7 +21,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         };
         check.validate()?;
         adapter = check.all_urls().find_map(Adapter::of_url);
-        match View::read(&check).await {
+        match check.read_view().await {
             Ok(view) => views.push(view),
             Err(report) => eprintln!("{}: {}: {}", report.endpoint, report.reason, report.message),
         }

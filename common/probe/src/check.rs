@@ -11,6 +11,7 @@ use crate::restart::RestartOptions;
 use quorate_common::config::is_default;
 use quorate_common::quantity::Period;
 use quorate_fetch::{Authorization, BasicAuth, Header, HttpConfig, SecretText, TlsOptions, shape};
+use quorate_servers::client::ClientOptions;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -265,6 +266,21 @@ impl CheckConfig {
             || self.bearer_token_file.is_some()
             || self.tls.files().next().is_some()
             || self.http_config().files().next().is_some()
+    }
+
+    /// What the client of a server needs of it.
+    pub(crate) fn client_options(&self) -> ClientOptions {
+        let mut options = ClientOptions::default();
+        options.username.clone_from(&self.username);
+        options.password.clone_from(&self.password);
+        options.password_file.clone_from(&self.password_file);
+        options.bearer_token.clone_from(&self.bearer_token);
+        options.bearer_token_file.clone_from(&self.bearer_token_file);
+        options.tls.clone_from(&self.tls);
+        options.headers.clone_from(&self.http.headers);
+        options.interval = self.interval.duration();
+        options.timeout = self.effective_timeout().duration();
+        options
     }
 
     /// The options of the HTTP client, without the TLS options and credentials that other protocols have too.

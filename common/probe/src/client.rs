@@ -1,15 +1,10 @@
-//! Clients for discovery and for the built-in collectors. They share the checks' protocol code and errors.
-//!
-//! Only a DNS lookup has a deadline of its own.
+//! DNS lookups for discovery, and what a collector tells the checks of its server.
 
 mod dns;
-mod mysql;
-mod postgres;
-mod redis;
 mod refusal;
 
+#[doc(hidden)]
+pub use crate::compat::{MysqlClient, PostgresClient, RedisClient};
 pub use dns::{DnsRecord, DnsType, look_up};
-pub use mysql::MysqlClient;
-pub use postgres::{PostgresClient, Rows};
-pub use redis::RedisClient;
-pub use refusal::ServerRefusal;
+pub use quorate_servers::client::Rows;
+pub use refusal::{Refusals, ServerRefusal};

@@ -3,16 +3,22 @@
 #![allow(missing_docs, reason = "each item is documented under its current name")]
 
 mod check;
+mod client;
 
 pub use check::{AddedCheck, Check, CheckDefinition};
+pub use client::{MysqlClient, PostgresClient, RedisClient};
 
-use crate::client::{PostgresClient, RedisClient};
+use crate::adapter::View;
+use crate::client::{Refusals, ServerRefusal};
 use crate::environment::parse_endpoints;
-use crate::{CheckAssignment, CheckConfig, CheckError, CheckReport, Dialer, Job};
+use crate::{BLIND_SPOT, CheckAssignment, CheckConfig, CheckError, CheckReport, Dialer, DoctorReport, Job};
 use quorate_common::config::{ConfigError, Environment};
 use quorate_common::records::Record;
+use quorate_common::terminal::finding::Report;
+use quorate_common::terminal::mark::Marks;
+use quorate_common::terminal::text::Text;
 use serde::{Deserialize, Serialize};
-use std::path::PathBuf;
+use std::sync::LazyLock;
 
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -78,6 +84,36 @@ impl Job {
     }
 }
 
+impl Refusals {
+    /// What a runner and a scraper share if their program gives them no list.
+    #[doc(hidden)]
+    pub fn of_process() -> &'static Refusals {
+        static REFUSALS: LazyLock<Refusals> = LazyLock::new(Refusals::default);
+        &REFUSALS
+    }
+}
+
+impl ServerRefusal {
+    #[doc(hidden)]
+    pub fn new(service: &str, url: &str, finding: &'static str) -> ServerRefusal {
+        Refusals::of_process().add(service, url, finding)
+    }
+}
+
+/// A [`Report`] has only the name of a check to tell a blind spot.
+impl From<&Report> for DoctorReport {
+    fn from(report: &Report) -> DoctorReport {
+        let (blind_spots, findings) =
+            report.findings.iter().cloned().partition(|it| it.check.starts_with(BLIND_SPOT));
+        DoctorReport { findings, blind_spots }
+    }
+}
+
+#[doc(hidden)]
+pub fn doctor_lines(report: &Report, marks: Marks) -> Vec<Text> {
+    DoctorReport::from(report).lines(marks)
+}
+
 impl CheckReport {
     #[doc(hidden)]
     pub fn new(check: &Check, url: &str) -> CheckReport {
@@ -85,17 +121,11 @@ impl CheckReport {
     }
 }
 
-impl PostgresClient {
-    #[doc(hidden)]
-    pub fn new(check: &Check, socket: Option<PathBuf>) -> Result<PostgresClient, String> {
-        PostgresClient::for_check(&check.config(), socket)
-    }
-}
+impl quorate_servers::ViewSource for CheckConfig {
+    type Error = Box<CheckReport>;
 
-impl RedisClient {
-    #[doc(hidden)]
-    pub fn new(check: &Check) -> Result<RedisClient, String> {
-        RedisClient::for_check(&check.config())
+    async fn view(&self) -> Result<View, Box<CheckReport>> {
+        self.read_view().await
     }
 }
 

@@ -3,11 +3,9 @@
 use crate::check::CheckConfig;
 use crate::protocol::http::{charset, coding::Coding};
 use crate::protocol::mail::Dialect;
-use crate::protocol::postgres::session::Login;
-use crate::protocol::{Failure, dns, grpc, icmp, redis};
+use crate::protocol::{Failure, dns, grpc, icmp};
 use crate::report::reason;
-use futures_util::FutureExt;
-use std::io::{Cursor, Read};
+use std::io::Read;
 
 /// A DNS answer, evaluated for a query of `record_type`.
 pub fn dns(record_type: &str, answer: &[u8]) -> Result<(), Failure> {
@@ -19,18 +17,12 @@ pub fn dns(record_type: &str, answer: &[u8]) -> Result<(), Failure> {
 
 /// What a PostgreSQL server sends during a login; false if it is incomplete.
 pub fn postgres(password: &str, input: &[u8]) -> Result<bool, Failure> {
-    let login = Login::new(Some("app"), Some(password.into()), "")?;
-    let stream = tokio::io::join(Cursor::new(input.to_vec()), tokio::io::sink());
-    match login.open(Box::new(stream), &mut quorate_fetch::Trace::default()).now_or_never() {
-        Some(Ok(_)) => Ok(true),
-        Some(Err(failure)) if failure.reason != reason::CONNECTION_CLOSED => Err(failure),
-        _ => Ok(false),
-    }
+    quorate_servers::postgresql::fuzz_login(password, input)
 }
 
 /// A Redis server's reply to `PING`.
 pub fn redis(password: &str, line: &[u8]) -> Result<(), Failure> {
-    redis::verify_reply(line, "+PONG", password)
+    quorate_servers::redis::verify_reply(line, "+PONG", password)
 }
 
 /// The body of a gRPC health response.

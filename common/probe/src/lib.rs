@@ -33,10 +33,10 @@ mod validate;
 
 #[doc(hidden)]
 pub use crate::compat::{
-    AddedCheck, AssignedCheck, Assignment, Check, CheckDefinition, checks_from_environment,
+    AddedCheck, AssignedCheck, Assignment, Check, CheckDefinition, checks_from_environment, doctor_lines,
     parse_service_endpoints, run_once, validate_all,
 };
-pub use blind_spots::{BLIND_SPOT, doctor_lines};
+pub use blind_spots::{BLIND_SPOT, DoctorReport};
 pub use check::{CheckConfig, Require, Severity};
 pub use job::{CheckAssignment, Job};
 pub use listener::ListeningService;

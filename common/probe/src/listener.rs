@@ -1,5 +1,6 @@
 //! The record in which an agent lists the services that listen on its host.
 
+use crate::adapter::{Adapter, clustered};
 use quorate_common::records::Record;
 use serde::{Deserialize, Serialize};
 
@@ -33,11 +34,32 @@ pub struct ListeningService {
     pub log_files: Vec<String>,
     /// Whether its journal is collected under its name.
     pub journal: bool,
+    /// The kind of its cluster, if its addresses do not show that it is a member.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub member_of: String,
 }
 
 impl ListeningService {
     /// The most services of one host.
     pub const MAX: usize = 200;
+
+    /// The kind of clustered service of which it is a member.
+    pub fn clustered_kind(&self) -> Option<&'static str> {
+        self.reported_kind().or_else(|| clustered::kind(&self.program, &self.addresses))
+    }
+
+    /// The same, if other hosts can reach it.
+    pub fn reachable_clustered_kind(&self) -> Option<&'static str> {
+        let is_reachable = self.addresses.iter().any(|address| clustered::is_reachable(address));
+        match self.reported_kind() {
+            Some(kind) if is_reachable => Some(kind),
+            _ => clustered::reachable_kind(&self.program, &self.addresses),
+        }
+    }
+
+    fn reported_kind(&self) -> Option<&'static str> {
+        Adapter::named(&self.member_of).map(|adapter| adapter.kind)
+    }
 }
 
 impl Record for ListeningService {

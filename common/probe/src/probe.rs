@@ -2,7 +2,7 @@
 
 use crate::adapter::View;
 use crate::check::CheckConfig;
-use crate::client::ServerRefusal;
+use crate::client::Refusals;
 use crate::endpoint::Scheme;
 use crate::job::Job;
 use crate::protocol::{Failure, Protocol, Run};
@@ -50,9 +50,13 @@ impl CheckConfig {
     /// The check is invalid.
     pub async fn run_detailed(&self) -> Result<Vec<RunReport>, CheckError> {
         self.validate()?;
+        if self.is_push() {
+            return Ok(Vec::new());
+        }
+
         let job = Arc::new(Job::new(self.clone()));
         let mut runs = tokio::task::JoinSet::new();
-        for (index, url) in self.all_urls().enumerate().filter(|_| !self.is_push()) {
+        for (index, url) in self.all_urls().enumerate() {
             let mut probe = Probe::new(job.clone(), url);
             runs.spawn(async move {
                 probe.run(&HostPaths::default(), &SystemClock).await;
@@ -65,6 +69,16 @@ impl CheckConfig {
         Ok(reports.into_iter().map(|(_, report)| report).collect())
     }
 
+    /// Reads the member of a clustered service at its first URL once.
+    ///
+    /// # Errors
+    /// The report of a run that got no view.
+    pub async fn read_view(&self) -> Result<View, Box<CheckReport>> {
+        let mut probe = Probe::new(Job::new(self.clone()).into(), self.all_urls().next().unwrap_or_default());
+        probe.run(&HostPaths::default(), &SystemClock).await;
+        probe.view.map(|view| *view).ok_or_else(|| probe.report.into())
+    }
+
     /// Runs its first URL once, and returns the DNS names in the server's certificate. Empty without a handshake.
     pub async fn certificate_names(&self) -> Vec<String> {
         let mut probe = Probe::new(Job::new(self.clone()).into(), self.all_urls().next().unwrap_or_default());
@@ -73,23 +87,12 @@ impl CheckConfig {
     }
 }
 
-impl View {
-    /// Reads the member at a check's first URL once.
-    ///
-    /// # Errors
-    /// The report of a run that got no view.
-    pub async fn read(check: &CheckConfig) -> Result<View, Box<CheckReport>> {
-        let mut probe =
-            Probe::new(Job::new(check.clone()).into(), check.all_urls().next().unwrap_or_default());
-        probe.run(&HostPaths::default(), &SystemClock).await;
-        probe.view.map(|view| *view).ok_or_else(|| probe.report.into())
-    }
-}
-
 /// One endpoint, ready to run.
 pub(crate) struct Probe {
     job: Arc<Job>,
     protocol: Result<Protocol, Failure>,
+    /// The servers that collectors find to refuse clients.
+    pub refusals: Refusals,
     /// The latest run.
     pub report: CheckReport,
     /// Where it failed.
@@ -122,16 +125,19 @@ impl Probe {
             failure: None,
             body: None,
             view: None,
+            refusals: Refusals::of_process().clone(),
             job,
         }
     }
 
-    /// Keeps what still holds of the probe that it replaces.
+    /// Keeps what still holds of the probe that it replaces, if their checks differ only in their labels.
     pub(crate) fn resume(&mut self, earlier: Probe) {
-        if let (Ok(Protocol::Member(own)), Ok(Protocol::Member(earlier))) =
-            (&mut self.protocol, earlier.protocol)
-        {
-            own.resume(*earlier);
+        let Ok(Protocol::Member(own)) = &mut self.protocol else { return };
+        let Ok(Protocol::Member(member)) = earlier.protocol else { return };
+
+        let relabelled = CheckConfig { labels: self.job.check.labels.clone(), ..earlier.job.check.clone() };
+        if relabelled == self.job.check && earlier.job.dialer == self.job.dialer {
+            own.resume(*member);
         }
     }
 
@@ -207,7 +213,7 @@ impl Probe {
         if self.view.is_some() || !self.job.store_series {
             return Ok(());
         }
-        ServerRefusal::verify(&self.report.service, &self.report.endpoint)
+        self.refusals.verify(&self.report.service, &self.report.endpoint)
     }
 
     fn set_gauges(&mut self, trace: &Trace) {
@@ -231,8 +237,8 @@ impl Probe {
             gauges.set_info("probe_ssl_last_chain_info", chain.labels());
         }
 
-        if let Some(expiry) =
-            trace.cert_expiry.filter(|_| trace.chain.as_ref().is_some_and(Chain::is_verified))
+        if let Some(expiry) = trace.cert_expiry
+            && trace.chain.as_ref().is_some_and(Chain::is_verified)
         {
             gauges.set("probe_ssl_last_chain_expiry_timestamp_seconds", expiry as f64);
         }
@@ -272,8 +278,10 @@ fn evaluate(
 
 fn verify_validity(check: &CheckConfig, trace: &Trace, now_ms: i64) -> Result<(), Failure> {
     let Some((min, expiry)) = check.cert_validity_min.zip(trace.cert_expiry) else { return Ok(()) };
-    let host =
-        trace.chain.as_ref().filter(|_| trace.redirects > 0).map(|chain| format!(" of {}", chain.host()));
+    let host = match &trace.chain {
+        Some(chain) if trace.redirects > 0 => Some(format!(" of {}", chain.host())),
+        _ => None,
+    };
 
     let start = trace.chain.as_ref().filter(|chain| !chain.is_verified()).map(Chain::not_before);
     if let Some(start) = start.filter(|start| *start > now_ms / 1000) {

@@ -9,26 +9,27 @@ pub(crate) mod http;
 pub(crate) mod icmp;
 mod json;
 pub(crate) mod mail;
-pub(crate) mod mysql;
-pub(crate) mod postgres;
+mod member;
 pub(crate) mod process;
-pub(crate) mod redis;
 pub(crate) mod systemd;
 mod tcp;
 
 use crate::adapter::View;
-use crate::adapter::member::MemberProbe;
 use crate::check::CheckConfig;
-use crate::endpoint::{Endpoint, SCHEMES, Scheme, local_name};
+use crate::endpoint::{Endpoint, Scheme, local_name, scheme_list};
 use crate::probe::HostPaths;
 use crate::run_report::FailureDetail;
 use crate::series::Gauges;
+use member::MemberProbe;
 use quorate_common::net::Stream;
 use quorate_fetch::{Dialer, HttpConfig, TlsOptions, Trace};
+use quorate_servers::Kind;
+use quorate_servers::check::ServerCheck;
 use regex::bytes::Regex;
 use std::pin::Pin;
 
 pub(crate) use quorate_fetch::FetchError as Failure;
+pub(crate) use quorate_servers::client::excerpt;
 
 /// The limit on a compiled regular expression, and on its cache.
 const REGEX_BYTES_MAX: usize = 2 << 20;
@@ -55,9 +56,7 @@ pub(crate) enum Protocol {
     Mail(Box<mail::MailProbe>),
     Dns(Box<dns::DnsProbe>),
     Grpc(Box<grpc::GrpcProbe>),
-    Mysql(Box<mysql::MysqlProbe>),
-    Postgres(Box<postgres::PostgresProbe>),
-    Redis(Box<redis::RedisProbe>),
+    Server(ServerCheck),
     Member(Box<MemberProbe>),
     Process(Box<process::ProcessProbe>),
     Systemd(Box<systemd::SystemdProbe>),
@@ -77,9 +76,7 @@ impl Protocol {
             Some(Scheme::Mail) => Protocol::Mail(mail::MailProbe::new(url, check)?.into()),
             Some(Scheme::Dns) => Protocol::Dns(dns::DnsProbe::new(url, check)?.into()),
             Some(Scheme::Grpc) => Protocol::Grpc(grpc::GrpcProbe::new(url, check)?.into()),
-            Some(Scheme::Mysql) => Protocol::Mysql(mysql::MysqlProbe::new(url, check)?.into()),
-            Some(Scheme::Postgres) => Protocol::Postgres(postgres::PostgresProbe::new(url, check)?.into()),
-            Some(Scheme::Redis) => Protocol::Redis(redis::RedisProbe::new(url, check)?.into()),
+            Some(Scheme::Server) => Protocol::Server(server_check(url, check)?),
             Some(Scheme::Member) => Protocol::Member(MemberProbe::new(url, check, dialer)?.into()),
             Some(Scheme::Process) => {
                 Protocol::Process(process::ProcessProbe::new(local_name(url), &check.process)?.into())
@@ -87,7 +84,7 @@ impl Protocol {
             Some(Scheme::Systemd) => {
                 Protocol::Systemd(systemd::SystemdProbe::new(local_name(url), &check.systemd)?.into())
             }
-            _ => return Err(format!("the scheme must be {SCHEMES}")),
+            _ => return Err(format!("the scheme must be {}", scheme_list())),
         })
     }
 
@@ -103,9 +100,7 @@ impl Protocol {
             Protocol::Mail(probe) => Box::pin(probe.run(run)),
             Protocol::Dns(probe) => Box::pin(probe.run(run)),
             Protocol::Grpc(probe) => Box::pin(probe.run(run)),
-            Protocol::Mysql(probe) => Box::pin(probe.run(run)),
-            Protocol::Postgres(probe) => Box::pin(probe.run(run)),
-            Protocol::Redis(probe) => Box::pin(probe.run(run)),
+            Protocol::Server(check) => Box::pin(check.run(run.dialer, &mut run.trace)),
             Protocol::Member(probe) => Box::pin(probe.run(run)),
             Protocol::Process(probe) => Box::pin(probe.run(run)),
             Protocol::Systemd(probe) => Box::pin(probe.run(run)),
@@ -134,16 +129,15 @@ impl Run<'_> {
     }
 }
 
+fn server_check(url: &str, check: &CheckConfig) -> Result<ServerCheck, String> {
+    let scheme = url.split(':').next().unwrap_or_default().to_ascii_lowercase();
+    let declared = Kind::of_scheme(&scheme).and_then(|kind| kind.check.as_ref());
+    declared.ok_or("the scheme is not that of a server")?.open(url, &check.client_options())
+}
+
 /// Compiles the regular expression of the option `key`.
 fn compile(key: &str, pattern: &str) -> Result<Regex, String> {
     quorate_regexp::compile_bytes(pattern, REGEX_BYTES_MAX).map_err(|cause| {
         format!("`{key}`: invalid regular expression `{}`: {cause}", excerpt(pattern.as_bytes()))
     })
-}
-
-/// The start of some text, for a message.
-pub(crate) fn excerpt(bytes: &[u8]) -> String {
-    const BYTES_MAX: usize = 80;
-    let text = String::from_utf8_lossy(&bytes[..bytes.len().min(BYTES_MAX)]);
-    format!("{}{}", text.trim_end(), if bytes.len() > BYTES_MAX { "..." } else { "" })
 }

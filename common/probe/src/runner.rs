@@ -8,6 +8,7 @@
 //! of the new one.
 
 use crate::adapter::View;
+use crate::client::Refusals;
 use crate::job::Job;
 use crate::probe::{HostPaths, Probe};
 use crate::report::{CheckReport, RequiredEndpoint, ResponseBody, State};
@@ -35,6 +36,7 @@ const CONFIRM_DELAY_MAX: Duration = Duration::from_secs(20);
 /// Runs checks until it is dropped. Use it inside a tokio runtime.
 pub struct Runner {
     shared: Arc<Shared>,
+    refusals: Refusals,
     tasks: Tasks,
     report_ids: BTreeSet<String>,
 }
@@ -69,7 +71,18 @@ impl Runner {
         paths: HostPaths,
     ) -> Runner {
         let shared = Arc::new(Shared { samples, reports, clock, paths });
-        Runner { shared, tasks: BTreeMap::new(), report_ids: BTreeSet::new() }
+        Runner {
+            shared,
+            refusals: Refusals::of_process().clone(),
+            tasks: BTreeMap::new(),
+            report_ids: BTreeSet::new(),
+        }
+    }
+
+    /// Fails the checks of the servers in `refusals`. Call it before setting checks.
+    #[must_use]
+    pub fn with_refusals(self, refusals: Refusals) -> Runner {
+        Runner { refusals, ..self }
     }
 
     /// Replaces the set of checks. Unchanged ones keep their schedule, and push checks are ignored.
@@ -159,7 +172,13 @@ impl Runner {
 
     fn spawn(&self) -> watch::Sender<Option<Plan>> {
         let (sender, plans) = watch::channel(None);
-        let task = Task { shared: self.shared.clone(), appender: None, runs: 0, is_refused: false };
+        let task = Task {
+            shared: self.shared.clone(),
+            refusals: self.refusals.clone(),
+            appender: None,
+            runs: 0,
+            is_refused: false,
+        };
         tokio::spawn(task.follow(plans));
         sender
     }
@@ -178,6 +197,7 @@ fn replace(current: &mut Option<Plan>, new: Plan) -> bool {
 
 struct Task {
     shared: Arc<Shared>,
+    refusals: Refusals,
     appender: Option<Box<dyn Appender>>,
     runs: u64,
     /// Whether the latest samples were refused, so that this is logged once.
@@ -193,6 +213,7 @@ impl Task {
             let current = plans.clone();
             let url = plan.job.check.all_urls().nth(plan.index).unwrap_or_default();
             let mut probe = Box::new(Probe::new(plan.job.clone(), url));
+            probe.refusals = self.refusals.clone();
             let taken: Option<Box<Probe>> = earlier.take();
             if let Some(earlier) = taken {
                 probe.resume(*earlier);
@@ -279,7 +300,9 @@ impl Task {
         let appender = self.appender.get_or_insert_with(|| self.shared.samples.appender(interval));
         let (series, values) = probe.gauges.samples(&probe.report);
         let refusal = appender.append(series, values).err();
-        if let Some(error) = refusal.as_ref().filter(|_| !self.is_refused) {
+        if let Some(error) = refusal.as_ref()
+            && !self.is_refused
+        {
             let service = probe.report.service.as_str();
             tracing::warn!(class = "failure", service, %error, "failed to store the series of a check");
         }

@@ -2,13 +2,14 @@
 
 use crate::adapter::{Adapter, TLS_SUFFIX};
 use crate::check::CheckConfig;
-use crate::endpoint::{SCHEMES, Scheme};
+use crate::endpoint::{Scheme, scheme_list};
 use crate::protocol::Protocol;
 use quorate_common::config::is_default;
 use quorate_common::model::label::Labels;
 use quorate_common::quantity::Period;
 use quorate_common::terminal::text::{clean, steers};
 use quorate_fetch::{Credential, Dialer, HttpConfig, HttpSettings, Target, Url};
+use quorate_servers::KINDS;
 use std::collections::BTreeSet;
 
 const NAME_BYTES_MAX: usize = 128;
@@ -174,7 +175,8 @@ fn urls(check: &CheckConfig) -> Result<(), String> {
             format!("{key} has a control character or outer space"),
         )?;
 
-        let scheme = Scheme::of(url).ok_or_else(|| format!("{key} must start with a scheme: {SCHEMES}"))?;
+        let scheme =
+            Scheme::of(url).ok_or_else(|| format!("{key} must start with a scheme: {}", scheme_list()))?;
         if scheme != Scheme::Push {
             let problem = |problem: String| {
                 if problem.starts_with('`') { problem } else { format!("{key}: {problem}") }
@@ -197,14 +199,18 @@ fn credentials(check: &CheckConfig) -> Result<(), String> {
 
 /// An option that no endpoint uses would be a condition that is silently never checked.
 fn applicable(check: &CheckConfig) -> Result<(), String> {
-    let secure = ["https", "tls", "grpcs", "rediss", "postgres", "postgresql", "mysql+tls"];
+    let servers = || KINDS.iter().filter_map(|kind| kind.check.as_ref());
+    let mut secure = vec!["https", "tls", "grpcs"];
+    secure.extend(servers().flat_map(|server| server.tls_schemes));
     let mail = ["smtp", "smtps", "imap", "imaps", "pop3", "pop3s"];
     let with_tls = [&secure[..], &mail].concat();
 
     // An `http` endpoint may redirect to `https`.
     let maybe_secure = [&secure[..], &mail, &["http"]].concat();
     let web = ["http", "https", "grpc", "grpcs"];
-    let login = [&web[..], &["postgres", "postgresql", "redis", "rediss", "mysql", "mysql+tls"]].concat();
+    let mut login = web.to_vec();
+    login.extend(servers().flat_map(|server| server.schemes));
+
     let options: [(&str, bool, &[&str]); 12] = [
         ("http", !is_default(&check.http), &["http", "https"]),
         ("tcp", !is_default(&check.tcp), &["tcp", "tls"]),
@@ -224,7 +230,7 @@ fn applicable(check: &CheckConfig) -> Result<(), String> {
         check.all_urls().filter_map(|url| Some(url.split_once(':')?.0.to_ascii_lowercase())).collect();
     for (key, is_set, schemes) in options {
         let applies = used.iter().any(|scheme| schemes.contains(&scheme.as_str()))
-            || check.all_urls().filter_map(Adapter::of_url).any(|adapter| adapter.options.contains(&key))
+            || check.all_urls().filter_map(Adapter::of_url).any(|adapter| adapter.uses_option(key))
             || key == "tls" && used.iter().any(|scheme| scheme.ends_with(TLS_SUFFIX));
         ensure(
             !is_set || applies,
@@ -258,7 +264,9 @@ fn http_client(check: &CheckConfig) -> Result<(), String> {
     let client = check.http_config();
     let settings = client.strict_settings().map_err(|(key, problem)| format!("`{key}` {problem}"))?;
     let is_http = check.all_urls().any(|url| Scheme::of(url) == Some(Scheme::Http));
-    if let Some(key) = client.keys().keys().next().filter(|_| !is_http) {
+    if let Some(key) = client.keys().keys().next()
+        && !is_http
+    {
         return Err(format!("`{key}` applies only to these URL schemes: http, https"));
     }
 

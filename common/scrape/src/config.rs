@@ -19,6 +19,7 @@ use quorate_common::config::{ConfigError, Loaded, Problem};
 use quorate_common::program::print;
 use quorate_common::service::Service;
 use quorate_common::terminal::finding::Finding;
+use quorate_probe::client::Refusals;
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -147,7 +148,7 @@ impl Jobs {
     /// The URL of each target in `static_configs` or a file, with the name of its job's built-in collector. Blocks.
     pub fn listed_targets(&self) -> Vec<(url::Url, Option<&'static str>)> {
         let of_job = |job: &Arc<Job>| {
-            let collector = job.collector.as_ref().map(|it| it.name());
+            let collector = job.collector.as_ref().map(|it| it.kind.name);
             listed(job).active.into_values().map(move |target| (target.url.clone(), collector))
         };
         self.valid.iter().flat_map(of_job).collect()
@@ -165,7 +166,7 @@ impl Jobs {
             let file = self.files.get(&job.name).map(|it| format!(" in {it}")).unwrap_or_default();
             for target in listed(job).active.into_values() {
                 let Some(mut collector) = crate::collector::Collector::of(&target) else { continue };
-                let failure = collector.collect(&target).await.failure;
+                let failure = collector.collect(&target, &Refusals::default()).await.failure;
                 let problem = failure
                     .map(|it| format!("{it}; check the server, and apply the grants for the job{file}"));
                 results.push((job.name.clone(), problem.map_or(Ok(()), Err)));

@@ -22,7 +22,6 @@ mod source;
 pub(crate) use discoverer::Discoverer;
 pub use file::parse_target_file;
 pub(crate) use file::{FileDiscovery, TargetFiles, file_warnings, matching_files};
-pub(crate) use meta::sanitized;
 pub(crate) use source::Source;
 
 use crate::config::fields::{Fields, text};

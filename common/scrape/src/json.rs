@@ -193,7 +193,7 @@ fn path(text: &str, node: &Node) -> Result<JsonPath, Invalid> {
 }
 
 /// A name or label value in the text format.
-pub(crate) fn quoted(text: &str) -> String {
+fn quoted(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n"))
 }
 

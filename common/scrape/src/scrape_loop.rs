@@ -17,6 +17,7 @@ use quorate_common::clock::watch_stall;
 use quorate_common::model::label::Labels;
 use quorate_common::model::time::Now;
 use quorate_fetch::{HttpClient, Trace};
+use quorate_probe::client::Refusals;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -49,6 +50,7 @@ pub(crate) struct ScrapeLoop {
     timestamped: TimestampedSeries,
     client: HttpClient,
     collector: Option<Box<Collector>>,
+    refusals: Refusals,
     report_series: SeriesList,
     cache: SeriesCache,
     churn: ChurnBudget,
@@ -134,6 +136,7 @@ impl ScrapeLoop {
         ScrapeLoop {
             id,
             collector: Collector::of(&target),
+            refusals: sinks.refusals,
             target,
             destination,
             metadata,
@@ -236,7 +239,7 @@ impl ScrapeLoop {
         };
 
         let (mut body, warning, failure) = if let Some(collector) = &mut self.collector {
-            let Collected { text, warning, failure, .. } = collector.collect(&target).await;
+            let Collected { text, warning, failure, .. } = collector.collect(&target, &self.refusals).await;
             // That says nothing about the server.
             let failure = match failure {
                 Some(failure) if failure.reason == quorate_fetch::reason::LOCAL_RESOURCES => {

@@ -15,6 +15,7 @@ use quorate_common::catalog::SCRAPE_JOB_ERRORS;
 use quorate_common::clock::Clock;
 use quorate_common::records::Records;
 use quorate_common::shutdown::Shutdown;
+use quorate_probe::client::Refusals;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,8 +51,9 @@ pub struct Scraper {
 }
 
 /// What the program accepts from scrapes besides [`Destination::samples`].
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(crate) struct Sinks {
+    pub refusals: Refusals,
     pub timestamped: Option<Arc<dyn TimestampedSink>>,
     pub packed: Option<Arc<dyn PackedSink>>,
 }
@@ -64,7 +66,7 @@ impl Scraper {
     pub fn new(destination: Destination, threads: usize) -> Scraper {
         Scraper {
             destination,
-            sinks: Sinks::default(),
+            sinks: Sinks { refusals: Refusals::of_process().clone(), timestamped: None, packed: None },
             pools: BTreeMap::new(),
             tasks: JoinSet::new(),
             errors: watch::Sender::default(),
@@ -84,6 +86,12 @@ impl Scraper {
     /// destination.
     pub fn with_packing(mut self, sink: Arc<dyn PackedSink>) -> Scraper {
         self.sinks.packed = Some(sink);
+        self
+    }
+
+    /// Reports the servers that its collectors find to refuse clients to `refusals`, which fails their checks.
+    pub fn with_refusals(mut self, refusals: Refusals) -> Scraper {
+        self.sinks.refusals = refusals;
         self
     }
 
@@ -190,7 +198,7 @@ impl SourceAppender {
         series: &PackableSeries,
         values: &[f64],
     ) -> Result<(), AppendError> {
-        let open = self.0.as_mut().filter(|_| !self.1.is_asked());
+        let open = if self.1.is_asked() { None } else { self.0.as_mut() };
         open.map_or(Ok(()), |appender| appender.append_packed(series, values))
     }
 }

@@ -7,6 +7,7 @@ use crate::relabel::{self, LabelMap};
 use crate::report::TargetReport;
 use quorate_common::model::label::Labels;
 use quorate_common::quantity::Period;
+use quorate_servers::collector::CollectorOptions;
 use std::sync::Arc;
 use std::time::Duration;
 use url::Url;
@@ -168,27 +169,23 @@ fn url(job: &Job, labels: &LabelMap) -> Result<Url, String> {
     let get = |name| labels.get(name).map_or("", String::as_str);
     let scheme = get(SCHEME);
     let address = get(ADDRESS);
-    if matches!(job.collector, Some(collector::Config::Redis { .. })) && address.starts_with("unix:/") {
+    if job.collector.as_ref().is_some_and(collector::config::has_unix_targets)
+        && address.starts_with("unix:/")
+    {
         let url = Url::parse(address).ok().filter(|url| !url.has_host() && !address.contains(['?', '#']));
         return url.ok_or_else(|| "a socket must be `unix:/path`".to_owned());
     }
 
     if address.is_empty() || address.contains(['/', '@', '?', '#', '\\']) {
-        let keys = match &job.collector {
-            Some(collector::Config::Postgres(_)) => {
-                "`username`, `password_file` and `database` in `postgresql`"
-            }
-            Some(collector::Config::Mysql { .. }) => "`username`, `password_file` and `socket` in `mysql`",
-            Some(collector::Config::Redis { .. }) => "`username`, `password_file` and `tls` in `redis`",
-            _ => "`scheme`, `metrics_path` and `basic_auth` in the job",
-        };
+        let keys = job.collector.as_ref().and_then(collector::config::login_keys);
+        let keys = keys.as_deref().unwrap_or("`scheme`, `metrics_path` and `basic_auth` in the job");
         return Err(format!("a target must be `host:port`: set {keys}"));
     }
 
     let parse = |scheme| {
         Url::parse(&format!("{scheme}://{address}")).map_err(|error| format!("invalid address: {error}"))
     };
-    if let Some(scheme) = job.collector.as_ref().and_then(collector::Config::scheme) {
+    if let Some(scheme) = job.collector.as_ref().and_then(CollectorOptions::scheme) {
         return parse(scheme);
     }
     if !["http", "https"].contains(&scheme) {

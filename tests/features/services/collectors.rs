@@ -187,7 +187,7 @@ async fn redis_at_maxmemory_has_a_finding_until_the_limit_is_lifted() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn subscription_errors_are_counted_under_the_names_of_any_version() {
-    let query = include_str!("../../../common/scrape/src/collector/postgresql/subscriptions.sql");
+    let query = include_str!("../../../common/servers/src/postgresql/collector/subscriptions.sql");
     let server = quorate_db::testing::TestServer::start();
     for counters in [
         "1 AS apply_error_count, 6 AS sync_error_count",

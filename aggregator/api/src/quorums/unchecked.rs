@@ -9,13 +9,13 @@ use quorate_probe::adapter::clustered;
 use quorate_proto::current::UncheckedService;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Gives the kind of a listener from its program and addresses.
-type Recognise<'a> = &'a dyn Fn(&str, &[String]) -> Option<&'static str>;
+/// Gives the kind of a listener that is clustered.
+type Recognise<'a> = &'a dyn Fn(&ListeningService) -> Option<&'static str>;
 
 impl Quorums {
     /// One entry for each kind that runs unchecked on some of these nodes.
     pub(crate) fn unchecked<'a>(&self, nodes: impl Iterator<Item = &'a Member>) -> Vec<UncheckedService> {
-        self.find_unchecked(nodes, &clustered::kind)
+        self.find_unchecked(nodes, &ListeningService::clustered_kind)
     }
 
     fn find_unchecked<'a>(
@@ -73,8 +73,7 @@ impl Quorums {
             }
 
             let related: Vec<&Member> = members.iter().filter(is_related).collect();
-            let recognise =
-                |program: &str, addresses: &[String]| shared_kind(&quorum.kind, program, addresses);
+            let recognise = |listener: &ListeningService| shared_kind(&quorum.kind, listener);
             for service in self.find_unchecked(related.iter().copied(), &recognise) {
                 let Some(why) = refusal(&quorum.kind, &service, &names) else { continue };
                 let config = self.merged.borrow();
@@ -99,16 +98,22 @@ impl Quorums {
         let mut view = records.reported.view::<ListeningService>();
         view.refresh();
         let listeners = view.iter().take(ListeningService::MAX);
-        listeners.filter_map(|(_, listener)| recognise(&listener.program, &listener.addresses)).collect()
+        listeners.filter_map(|(_, listener)| recognise(listener)).collect()
     }
 }
 
 /// The kind of a listener that other nodes may depend on. Patroni's members meet at their DCS's client port, so a
 /// cluster port on loopback excuses neither.
-fn shared_kind(checked_kind: &str, program: &str, addresses: &[String]) -> Option<&'static str> {
-    clustered::kind(program, addresses)
-        .filter(|kind| *kind == "patroni" || checked_kind == "patroni" && clustered::is_dcs(kind))
-        .or_else(|| clustered::reachable_kind(program, addresses))
+fn shared_kind(checked_kind: &str, listener: &ListeningService) -> Option<&'static str> {
+    match listener.clustered_kind() {
+        Some(kind) if clustered::needs_dcs(kind) || is_dcs_of(kind, checked_kind) => Some(kind),
+        _ => listener.reachable_clustered_kind(),
+    }
+}
+
+/// Whether `client` may keep its state in `kind`.
+fn is_dcs_of(kind: &str, client: &str) -> bool {
+    clustered::needs_dcs(client) && clustered::is_dcs(kind)
 }
 
 /// Until a quorum has been read, its service may list nodes that it does not declare.
@@ -119,9 +124,7 @@ fn may_gain_nodes(quorum: Option<&ServiceQuorum>) -> bool {
 /// A lone server may be the last of its cluster, because a dead peer has no listener.
 fn refusal(checked_kind: &str, service: &UncheckedService, stopping: &[&str]) -> Option<String> {
     let UncheckedService { kind, nodes, command, .. } = service;
-    let is_needed = nodes.len() > 1
-        || !clustered::may_be_standalone(kind)
-        || checked_kind == "patroni" && clustered::is_dcs(kind);
+    let is_needed = nodes.len() > 1 || !clustered::may_be_standalone(kind) || is_dcs_of(kind, checked_kind);
     (is_needed && nodes.iter().any(|node| stopping.contains(&node.as_str()))).then(|| {
         format!(
             "{kind} has no quorum check, so it may not survive the stop: run `{command}`, \
@@ -145,6 +148,9 @@ mod tests {
             ("etcd", "galera", "a", true),
             ("etcd", "sentinel", "a", true),
             ("etcd", "zookeeper", "a", true),
+            ("etcd", "mongodb", "a", true),
+            ("etcd", "rabbitmq", "a", true),
+            ("etcd", "redis-cluster", "a", true),
             ("galera", "etcd", "a", false),
             ("etcd", "patroni", "a b", true),
             ("etcd", "nats", "a b c d e", true),
@@ -158,12 +164,32 @@ mod tests {
         }
     }
 
+    fn listener(program: &str, addresses: &[&str]) -> ListeningService {
+        let mut listener = ListeningService::default();
+        listener.program = program.to_owned();
+        listener.addresses = addresses.iter().map(|address| address.to_string()).collect();
+        listener
+    }
+
     #[test]
     fn loopback_excuses_neither_patroni_nor_its_dcs() {
-        let etcd = ["0.0.0.0:2379".into(), "127.0.0.1:2380".into()];
-        assert_eq!(shared_kind("patroni", "etcd", &etcd), Some("etcd"));
-        assert_eq!(shared_kind("galera", "etcd", &etcd), None);
-        assert_eq!(shared_kind("etcd", "patroni", &["127.0.0.1:8008".into()]), Some("patroni"));
+        let etcd = listener("etcd", &["0.0.0.0:2379", "127.0.0.1:2380"]);
+        assert_eq!(shared_kind("patroni", &etcd), Some("etcd"));
+        assert_eq!(shared_kind("galera", &etcd), None);
+        assert_eq!(shared_kind("etcd", &listener("patroni", &["127.0.0.1:8008"])), Some("patroni"));
+    }
+
+    #[test]
+    fn a_member_that_its_agent_reports_is_shared_unless_on_loopback() {
+        for (address, member_of, expect) in [
+            ("0.0.0.0:27017", "mongodb", Some("mongodb")),
+            ("127.0.0.1:27017", "mongodb", None),
+            ("0.0.0.0:27017", "", None),
+        ] {
+            let mut server = listener("mongodb", &[address]);
+            server.member_of = member_of.to_owned();
+            assert_eq!(shared_kind("etcd", &server), expect, "{address} {member_of}");
+        }
     }
 
     #[test]

@@ -3,6 +3,8 @@
 use super::Blame::{self, Own, Rejected, Symptom, Unreachable};
 use super::Kind::{self, Other, State};
 use super::{Class, alternatives};
+use quorate_servers::KINDS;
+use quorate_servers::errors::{Errors, Fault};
 use regex::bytes::{RegexSet, RegexSetBuilder};
 use std::sync::LazyLock;
 
@@ -11,271 +13,178 @@ const STATUS: &str = r"(http( error)?|status code|with( status)?|(unexpected|bad
 /// Follows a status, but not a count such as `returned 500 rows`.
 const END: &str =
     r"(\.?$|\. |[^\w .]| (\W|$|(for|from|to|on|in|at|after|with|bad|not|internal|traceback)\b|\w+[=:]))";
-/// Each kind of server, and the marks of its drivers.
-const DRIVERS: [(&str, &str); 3] = [
-    ("postgresql", r"postgres|psycopg|asyncpg|npgsql|\bpg::|\bpq: |connection to server (at|on socket)"),
-    ("mysql", r"mysql|mariadb"),
-    ("redis", r"(\b|io|p)redis(\b|conn|command|timeout|exception)|jedis|lettuce|valkey"),
-];
 
-/// The blame, kind, server, words and expression of each class; the first match counts. Expressions match lower-case
-/// text, and each of their lines is an alternative.
+/// The blame, kind, words and expression of a class. Expressions match lower-case text, and each of their lines is an
+/// alternative.
+type Row = (Blame, Kind, &'static str, &'static str);
+
+/// Consequences, whose text would also match a cause.
 #[rustfmt::skip]
-const CLASSES: &[(Blame, Kind, &str, &str, &str)] = &[
-    // Consequences, whose text would also match a cause below.
-    (Symptom, Other, "", "client went away",
+const CONSEQUENCES: &[Row] = &[
+    (Symptom, Other, "client went away",
         r"client prematurely closed|client timed out|(receive data from|send data to) client
         connection to client lost|unexpected eof on client|clientabortexception|client (disconnected|closed)
         ignoring epipe|while sending to client|got (an error|timeout) (reading|writing) communication packets
         tls handshake error from|while ssl handshaking$|could not accept ssl|startup packet
         closed normally without authentication|brokenpipeerror"),
-    (Symptom, Other, "", "worker timed out",
+    (Symptom, Other, "worker timed out",
         r"worker timeout|perhaps out of memory|harakiri|maximum execution time of|execution timed out
         rack::timeout"),
-    (Symptom, Other, "", "login of a check rejected", r#"quorate_check|(user|role) ["']quorate"#),
-    (Symptom, Other, "", "transaction already aborted",
+    (Symptom, Other, "login of a check rejected", r#"quorate_check|(user|role) ["']quorate"#),
+    (Symptom, Other, "transaction already aborted",
         r"current transaction is aborted|discarded because of previous errors"),
-    (Symptom, Other, "", "advice at startup", r"overcommit|transparent huge|deprecat|reusing connections"),
+    (Symptom, Other, "advice at startup", r"overcommit|transparent huge|deprecat|reusing connections"),
     // systemd logs this whenever a forking service ends at once.
-    (Symptom, Other, "", "start not completed", r"can't open pid file \S+ \(yet\?\)"),
+    (Symptom, Other, "start not completed", r"can't open pid file \S+ \(yet\?\)"),
     // Any client of nginx can provoke these.
-    (Symptom, Other, "", "requested file not found",
+    (Symptom, Other, "requested file not found",
         r#"\[error\] \S+ \*\d+ (\w+\(\) )?"[^"]*" (failed|is not found) \((2|20|36): "#),
-    // PostgreSQL.
-    (Rejected, Other, "postgresql", "login rejected",
-        r"authentication failed for user|no pg_hba.conf entry|pg_hba.conf rejects|not permitted to log in
-        role \S+ does not exist|no password supplied|\b28p01\b|client password must be"),
-    (Rejected, Kind::ConnectionLimit, "postgresql", "connection limit reached",
-        r"too many clients already|remaining connection slots|too many connections for
-        no more connections allowed"),
-    (Rejected, Other, "postgresql", "privilege missing",
-        r"permission denied (for (table|relation|schema|sequence|database|function|view|materialized)|to (create|set))
-        must be (owner of|superuser)|row-level security"),
-    (Rejected, State, "postgresql", "database closed to connections", r"not currently accepting connections"),
-    (Rejected, State, "postgresql", "writes refused in read-only mode",
-        r"in a read-only transaction|cannot execute [\w ]+ during recovery"),
-    (Rejected, Other, "postgresql", "database missing", r"database \S+ does not exist"),
-    (Rejected, Other, "postgresql", "column missing", r"column \S+ (of relation \S+ )?does not exist"),
-    (Rejected, Other, "postgresql", "table missing", r"relation \S+ does not exist|no partition of relation"),
-    (Rejected, Other, "postgresql", "schema does not match the query",
-        r"(schema|type|sequence) \S+ does not exist|function \S+\([^)]*\) does not exist|operator does not exist
-        cached plan must not|but expression is of type|more expressions than target"),
-    (Rejected, Other, "postgresql", "deadlock", r"deadlock detected"),
-    (Rejected, Other, "postgresql", "blocked by a lock",
-        r"due to lock timeout|could not obtain lock|still waiting for \w+lock"),
-    (Rejected, Other, "postgresql", "statement timeout", r"due to statement timeout"),
-    (Rejected, Other, "postgresql", "idle session ended by a timeout",
-        r"due to (idle-in-transaction|idle-session|transaction) timeout"),
-    (Rejected, Other, "postgresql", "conflict between transactions",
-        r"could not serialize access|conflict with recovery"),
-    (Rejected, Other, "postgresql", "sequence or integer range exhausted",
-        r"nextval: reached|(integer|smallint|bigint) out of range"),
-    (Rejected, State, "postgresql", "transaction IDs exhausted", r"database is not accepting commands"),
-    (Rejected, Kind::DiskFull, "postgresql", "disk full",
-        r"could not (extend|write to|write block)[^:]*: (no space left|disk quota)|diskfull"),
-    (Rejected, State, "postgresql", "permission denied on data files",
-        r#"could not open file "(base|global|pg_)[^:]*: permission denied"#),
-    (Rejected, Other, "postgresql", "memory or temporary space exhausted",
-        r"out of shared memory|could not resize shared memory|exceeds temp_file_limit"),
-    (Rejected, State, "postgresql", "data corrupt",
-        r#"invalid pages? (in|among) block|page verification failed|could not read blocks? \d
-        (missing|unexpected) chunk number|could not open file "(base|global)/"#),
-    (Rejected, Other, "postgresql", "constraint violated", r"violates [\w -]+ constraint|value too long for type"),
-    (Unreachable, Kind::NotRunning, "postgresql", "server starting or stopping", r"the database system is shutting"),
-    (Unreachable, Kind::Starting, "postgresql", "server starting or stopping",
-        r"the database system is (starting|in recovery|not)|terminating connection because of"),
-    (Unreachable, Other, "postgresql", "server starting or stopping", r"terminating connection due to"),
-    (Unreachable, Other, "postgresql", "connection lost",
-        r"server closed the connection unexpectedly|connection terminated unexpectedly|ssl syscall error
-        ssl connection has been closed|while sending to the backend"),
-    // MySQL and MariaDB.
-    (Rejected, Other, "mysql", "privilege missing",
-        r"command denied to user|access denied for user \S+ to database|access denied. you need"),
-    (Rejected, Other, "mysql", "login rejected",
-        r"access denied for user|this account is locked|is not allowed to connect to this|is blocked because of
-        your password has expired|using insecure transport"),
-    (Rejected, Kind::ConnectionLimit, "mysql", "connection limit reached",
-        r"\b1040\W+too many connections|er_con_count_error|max_user_connections|has exceeded the 'max_"),
-    (Rejected, State, "mysql", "writes refused in read-only mode",
-        r"running with the --(super-)?read.only|table \S+ is read only|innodb is in read only"),
-    (Rejected, Other, "mysql", "database missing", r"unknown database '"),
-    (Rejected, Other, "mysql", "column missing", r"unknown column '"),
-    (Rejected, Other, "mysql", "table missing", r"table \S+ doesn't exist"),
-    (Rejected, Other, "mysql", "deadlock", r"deadlock found when"),
-    (Rejected, Other, "mysql", "blocked by a lock", r"lock wait timeout exceeded"),
-    (Rejected, Other, "mysql", "statement timeout", r"max_statement_time exceeded|maximum statement execution time"),
-    (Rejected, State, "mysql", "table full", r"table \S+ is full"),
-    (Rejected, State, "mysql", "data corrupt", r"marked as crashed|page corruption|incorrect key file"),
-    (Rejected, Other, "mysql", "request too large", r"packet bigger than|packet for query is too large"),
-    (Rejected, Other, "mysql", "constraint violated",
-        r"duplicate entry '|foreign key constraint fails|(data too long|out of range value) for column
-        doesn't have a default value|column \S+ cannot be null"),
-    (Unreachable, Other, "mysql", "connection lost",
-        r"server has gone away|lost connection to (mysql )?server|protocol_connection_lost
-        server shutdown in progress"),
-    // Redis. Some drivers remove the code from the start of a reply.
-    (Rejected, State, "redis", "memory limit (maxmemory) reached", r"when used memory"),
-    (Rejected, Other, "redis", "login rejected",
-        r"\bnoauth\b|\bwrongpass\b|invalid username-password pair|err invalid password
-        without any password configured|but no password is set|running in protected mode
-        authentication required\."),
-    (Rejected, Other, "redis", "privilege missing", r"\bnoperm\b|no permissions to (run|access)"),
-    (Rejected, Kind::ConnectionLimit, "redis", "connection limit reached", r"max number of clients"),
-    (Rejected, State, "redis", "writes refused by a read-only replica", r"against a read only|on readonly replica"),
-    (Rejected, State, "redis", "writes refused because saving to disk fails",
-        r"\bmisconf\b|configured to save rdb snapshots|errors writing to the aof"),
-    (Rejected, State, "redis", "writes refused for too few replicas", r"not enough good (replicas|slaves)"),
-    (Rejected, Other, "redis", "blocked by a script", r"is busy running a|slow script detected"),
-    (Rejected, State, "redis", "data still loading", r"is loading the dataset"),
-    (Rejected, State, "redis", "primary or cluster down",
-        r"\b(masterdown|clusterdown)\b|link with master is down|no master found for"),
-    (Rejected, Other, "redis", "key of the wrong type",
-        r"holding the wrong kind of value|value is not an integer or out of range"),
-    (Rejected, Other, "redis", "unknown command or script", r"(err|responseerror:) unknown command|no matching script"),
-    (Rejected, Other, "redis", "output buffer limit reached", r"overcoming of output buffer limits"),
-    (Unreachable, Other, "redis", "connection lost",
-        r"max retries per request|socket closed unexpectedly|stream isn't writeable"),
+];
+
+/// The classes that follow those of the kinds of server.
+#[rustfmt::skip]
+const GENERAL: &[Row] = &[
     // Proxies and application servers.
-    (Own, Other, "", "worker connections exhausted", r"worker_connections are not enough"),
-    (Own, Other, "", "rate limit reached", r"limiting (requests|connections)(, excess| by zone)"),
-    (Own, Other, "", "request too large", r"intended to send too large"),
-    (Own, Other, "", "upstream header too large", r"upstream sent too big header"),
-    (Own, Other, "", "access forbidden by the configuration",
+    (Own, Other, "worker connections exhausted", r"worker_connections are not enough"),
+    (Own, Other, "rate limit reached", r"limiting (requests|connections)(, excess| by zone)"),
+    (Own, Other, "request too large", r"intended to send too large"),
+    (Own, Other, "upstream header too large", r"upstream sent too big header"),
+    (Own, Other, "access forbidden by the configuration",
         r"access forbidden by rule|directory index of \S+ is forbidden|client denied by server configuration"),
-    (Own, Other, "", "redirect loop", r"redirection cycle|too ?many ?redirects|redirect count exceeded"),
-    (Symptom, Other, "", "all workers busy",
+    (Own, Other, "redirect loop", r"redirection cycle|too ?many ?redirects|redirect count exceeded"),
+    (Symptom, Other, "all workers busy",
         r"reached (pm\.)?max_children|reached maxrequestworkers|rejectedexecutionexception"),
-    (Symptom, Other, "", "connection pool exhausted",
+    (Symptom, Other, "connection pool exhausted",
         r"pool (is |has been )?(exhausted|full)|queuepool limit|connection is not available, request
         timeout acquiring a connection|timeout exceeded when trying to connect
         (connection|resource) from (the )?pool|pool ?time(d )?out"),
     // Connections that fail with the error of a file.
-    (Unreachable, Kind::NotRunning, "", "socket missing",
+    (Unreachable, Kind::NotRunning, "socket missing",
         r"(connect\(\) to|on socket) \S+ failed\W+(2: )?no such file|connect: no such file|connect enoent
         error 2 connecting to|through socket \S+ \(2\)"),
-    (Rejected, Other, "", "permission denied on the socket",
+    (Rejected, Other, "permission denied on the socket",
         r"(connect\(\) to|on socket) \S+ failed\W+(13: )?permission denied|connect: permission denied
         connect eacces|error 13 connecting to"),
-    (Unreachable, Other, "", "listen queue full", r"connect\(\) to \S+ failed \(11:|connect eagain"),
+    (Unreachable, Other, "listen queue full", r"connect\(\) to \S+ failed \(11:|connect eagain"),
     // TLS and DNS.
-    (Rejected, State, "", "certificate expired",
+    (Rejected, State, "certificate expired",
         r"certificate (has |is )?expired|cert_has_expired|certificateexpired|certificate is not yet valid"),
-    (Rejected, Other, "", "certificate for another name",
+    (Rejected, Other, "certificate for another name",
         r"(hostname|ip address) mismatch|certificate does not match|does not match (certificate|host name)
         certificate is (not )?valid for|no subject alternative"),
-    (Rejected, Other, "", "certificate not trusted",
+    (Rejected, Other, "certificate not trusted",
         r"certificate.verify.(failed|error)|self.signed.cert|unknown (authority|ca\b)|unknownissuer
         unable to (get local issuer|verify the first|find valid certification)|pkix path|bad certificate
         certificate required|remote certificate is invalid"),
-    (Rejected, Other, "", "TLS handshake failed",
+    (Rejected, Other, "TLS handshake failed",
         r"wrong.version.number|handshake.failure|alert.protocol.version|no shared cipher
         ssl_do_handshake\(\) failed|sslhandshakeexception|server does not support ssl
         http response to https client|\beproto\b"),
-    (Own, Kind::Unresolved, "", "host name not resolved (DNS)",
+    (Own, Kind::Unresolved, "host name not resolved (DNS)",
         r"name or service not known|failure in name resolution|could not translate host name
         \b(enotfound|eai_again|nxdomain|gaierror)\b|no such host|unknownhostexception|could not be resolved
         (could not|failed to) resolve (host|')|host not found|no address associated|no resolver defined
         getaddrinfo[\w .-]* failed|unknown (mysql )?server host|failed to lookup address|dial tcp: lookup"),
     // The operating system.
-    (Own, Kind::DiskFull, "", "disk full", r"no space left|\benospc\b|disk (is )?full|not enough space on the disk"),
-    (Own, State, "", "disk quota exceeded", r"dis[kc] quota exceeded|\bedquot\b"),
-    (Own, Other, "", "file size limit reached", r"file too large|\befbig\b|file size limit exceeded"),
-    (Own, Kind::ReadOnly, "", "read-only filesystem", r"read-only file ?system|\berofs\b"),
-    (Own, Kind::OpenFiles, "", "too many open files",
+    (Own, Kind::DiskFull, "disk full", r"no space left|\benospc\b|disk (is )?full|not enough space on the disk"),
+    (Own, State, "disk quota exceeded", r"dis[kc] quota exceeded|\bedquot\b"),
+    (Own, Other, "file size limit reached", r"file too large|\befbig\b|file size limit exceeded"),
+    (Own, Kind::ReadOnly, "read-only filesystem", r"read-only file ?system|\berofs\b"),
+    (Own, Kind::OpenFiles, "too many open files",
         r"too many open files|\be[mn]file\b|out of file descriptors|no file descriptors available"),
-    (Own, Kind::TaskLimit, "", "thread or process limit reached",
+    (Own, Kind::TaskLimit, "thread or process limit reached",
         r"can't start new thread|(unable to|failed to|can't) create (a )?(new )?(native |os )?thread
         (cannot|could not|can't|failed to) fork[\w ]*: resource
         fork(\(\) failed|: retry|: resource| rejected by pids)|pthread_create\W+(failed|resource)
         spawn (\S+ )?eagain"),
-    (Own, Kind::OutOfMemory, "", "out of memory",
+    (Own, Kind::OutOfMemory, "out of memory",
         r"out ?of ?memory|memoryerror|cannot allocate memory|\benomem\b|allowed memory size of|bad_alloc
         memory allocation of \d+ bytes failed|buffer allocation failed"),
-    (Own, Other, "", "address already in use",
+    (Own, Other, "address already in use",
         r"(address|port \d+) (is |was )?already in use|eaddrinuse|connection in use:|port is already allocated
         still could not bind"),
-    (Own, Other, "", "local address or port unavailable", r"cannot assign requested address|eaddrnotavail"),
-    (Own, Kind::ConntrackFull, "", "connection tracking table full", r"table full, dropping packet"),
-    (Own, State, "", "disk I/O error",
+    (Own, Other, "local address or port unavailable", r"cannot assign requested address|eaddrnotavail"),
+    (Own, Kind::ConntrackFull, "connection tracking table full", r"table full, dropping packet"),
+    (Own, State, "disk I/O error",
         r"input/output error|\beio\b|disk i/o error|i/o error, dev|stale (nfs )?file handle
         structure needs cleaning"),
-    (Own, Other, "", "permission denied",
+    (Own, Other, "permission denied",
         r"permission denied|\b(eacces|eperm)\b|operation not permitted|file\.accessdeniedexception
         access to the path \S+ is denied|attempt to write a readonly database"),
     // The program and its files.
-    (Own, Other, "", "module or library missing",
+    (Own, Other, "module or library missing",
         r"no module named|cannot find (module|package)|classnotfoundexception|noclassdeffounderror
         cannot load such file|cannot open shared object|could not load file or assembly
         failed opening required|class \S+ not found"),
-    (Own, Other, "", "incompatible module or library",
+    (Own, Other, "incompatible module or library",
         r"importerror|module \S+ has no attribute|nosuch(method|field)error|unsupportedclassversion
         undefined symbol|version \S+ not found|node_module_version|does not provide an export|err_require_esm
         missingmethodexception"),
-    (Own, Other, "", "file or directory missing",
+    (Own, Other, "file or directory missing",
         r"no such file or directory|\benoent\b|(file|directory|template)notfound|nosuchfileexception
         unable to open database file|command not found"),
-    (Own, Other, "", "wrong type of file",
+    (Own, Other, "wrong type of file",
         r"\b(is|not) a directory|\be(is|not)dir\b|exec format error|too many levels of symbolic"),
-    (Own, Other, "", "certificate or key unusable",
+    (Own, Other, "certificate or key unusable",
         r"(cannot|could not) load (server )?(certificate|private key)|key.values.mismatch|no start line"),
-    (Own, Other, "", "file locked", r"database (table )?is locked|sqlite_busy|lock file \S+ already exists"),
-    (Own, Other, "", "table or column missing", r"no such (table|column)|has no column named"),
-    (Own, State, "", "data corrupt",
+    (Own, Other, "file locked", r"database (table )?is locked|sqlite_busy|lock file \S+ already exists"),
+    (Own, Other, "table or column missing", r"no such (table|column)|has no column named"),
+    (Own, State, "data corrupt",
         r"disk image is malformed|file is not a database|checksum mismatch|bad file format reading
         unpicklingerror"),
-    (Own, Other, "", "setting missing",
+    (Own, Other, "setting missing",
         r"(missing|undefined) (required )?(env\b|environment|setting|config)
         environment variable (\S+ )?(is )?(not|missing|required|must)|could not resolve placeholder"),
-    (Own, Other, "", "invalid configuration",
+    (Own, Other, "invalid configuration",
         r"\[emerg\]|(invalid|bad|malformed) config|config(uration)? ?(file )?(error|is invalid)
         configuration file \S+ (test failed|contains errors)
         (parse|parsing|load|loading) (the )?config\w*( file)?:|bad directive
         unrecognized configuration parameter|invalid value for parameter|syntax error in file
         unknown variable '|improperlyconfigured|configparser\.|tomldecodeerror|yaml\.(scanner|parser)
         yamlexception|could not load \S+\.conf\b"),
-    (Symptom, Other, "", "invalid JSON",
+    (Symptom, Other, "invalid JSON",
         r"jsondecodeerror|in json at position|not valid json|end of json input|jsonparseexception
         looking for beginning of value"),
-    (Symptom, Other, "", "invalid SQL", r"syntax error at (or near|end of input)|error in your sql syntax"),
-    (Own, Other, "", "syntax error in the code", r"\b(syntax|indentation)error\b|php parse error"),
-    (Own, Other, "", "stack overflow",
+    (Symptom, Other, "invalid SQL", r"syntax error at (or near|end of input)|error in your sql syntax"),
+    (Own, Other, "syntax error in the code", r"\b(syntax|indentation)error\b|php parse error"),
+    (Own, Other, "stack overflow",
         r"maximum (recursion depth|call stack size)|stack ?overflow(error|exception|$)|stack level too deep
         overflowed its stack"),
-    (Own, Other, "", "process crashed",
+    (Own, Other, "process crashed",
         r"segmentation fault|segfault at|core dumped|(on|by|got) signal (4|6|7|11)\b|was sent sig(segv|bus)"),
-    (Own, Other, "", "process killed", r"(exited on|terminated by) signal 9\b"),
+    (Own, Other, "process killed", r"(exited on|terminated by) signal 9\b"),
     // Any server.
-    (Unreachable, Kind::NotRunning, "", "connection refused",
+    (Unreachable, Kind::NotRunning, "connection refused",
         r"connection ?refused|econnrefused|actively refused|connection to \S+ refused|connect call failed"),
-    (Unreachable, Other, "", "no route to the host",
+    (Unreachable, Other, "no route to the host",
         r"no route to host|(network|host) (is )?unreachable|\be(host|net)unreach"),
-    (Rejected, Other, "", "rate limit reached",
+    (Rejected, Other, "rate limit reached",
         r"STATUS429END|too many requests|rate.limit (exceeded|reached)|rate.limited|throttlingexception"),
-    (Rejected, Other, "", "credentials rejected",
+    (Rejected, Other, "credentials rejected",
         r"STATUS401END|\b401:? (client error|\(?unauthorized)|invalid api.key|authenticationerror|access_refused
         code = unauthenticated"),
-    (Rejected, Other, "", "access forbidden",
+    (Rejected, Other, "access forbidden",
         r"STATUS403END|\b403:? (client error|\(?forbidden)|code = permissiondenied"),
-    (Rejected, Kind::ConnectionLimit, "", "connection limit reached", r"too many connections"),
-    (Unreachable, Other, "", "request not accepted (HTTP 4xx)", r"STATUS4[0-3]\dEND|\b4\d\d client error"),
-    (Unreachable, Other, "", "server error (HTTP 5xx)",
+    (Rejected, Kind::ConnectionLimit, "connection limit reached", r"too many connections"),
+    (Unreachable, Other, "request not accepted (HTTP 4xx)", r"STATUS4[0-3]\dEND|\b4\d\d client error"),
+    (Unreachable, Other, "server error (HTTP 5xx)",
         r"STATUS50[0-4]END|\b5\d\d server error|bad gateway|service unavailable|gateway time-?out"),
-    (Unreachable, Other, "", "no upstream available",
+    (Unreachable, Other, "no upstream available",
         r"no (live|healthy) upstream|has no server available|upstream server temporarily disabled
         circuit ?(breaker )?(is )?open"),
-    (Unreachable, Kind::Timeout, "", "timeout",
+    (Unreachable, Kind::Timeout, "timeout",
         r"timed ?out
         timeout ?(error|exception|expired|exceeded|reading|connecting|writing|waiting|awaiting|calling|while|after|of \d)
         (read|connect|connection|i/o|open|request|upstream|due to|error:|failed:) ?timeout($|[^\w=])
         deadline.?(exceeded|has elapsed)|operation was aborted"),
-    (Unreachable, Other, "", "connection lost",
+    (Unreachable, Other, "connection lost",
         r"connection ?reset|econn(reset|aborted)|socket hang up|other side closed|upstream prematurely closed
         remote end closed|server disconnected|closed by (the )?(server|remote)
         connection (already closed|is closed|aborted)|broken pipe|\bepipe\b|incompleteread|empty reply from
         bad connection|: (unexpected )?eof$"),
-    (Unreachable, Other, "", "invalid response",
+    (Unreachable, Other, "invalid response",
         r"upstream sent (invalid|no valid)|badstatusline|\bhpe_invalid|malformed http response"),
-    (Unreachable, Other, "", "connection failed",
+    (Unreachable, Other, "connection failed",
         r"(could not|couldn't|cannot|can't|unable to|failed to) (connect|reach)
         (connection|request|call) to \S+ failed|fetch failed|communications link failure
         connect(ion)?(error|exception)|connection attempts? failed|code = unavailable"),
@@ -283,17 +192,16 @@ const CLASSES: &[(Blame, Kind, &str, &str, &str)] = &[
 
 /// The class of the headline, or else that of the whole message. Both are in lower case.
 pub(super) fn find(headline: &str, message: &str) -> Option<&'static Class> {
-    static WORDINGS: LazyLock<Option<RegexSet>> = LazyLock::new(|| set(CLASSES.iter().map(|row| row.4)));
-    static MARKS: LazyLock<Option<RegexSet>> = LazyLock::new(|| set(DRIVERS.iter().map(|row| row.1)));
-
+    static WORDINGS: LazyLock<Option<RegexSet>> =
+        LazyLock::new(|| set(classes().into_iter().map(|(_, expression)| expression)));
+    static MARKS: LazyLock<Option<RegexSet>> =
+        LazyLock::new(|| set(servers().map(|(_, errors)| errors.drivers)));
     // Each class as listed, and for each driver.
-    static VARIANTS: LazyLock<Vec<(Class, [Class; 3])>> = LazyLock::new(|| {
+    static VARIANTS: LazyLock<Vec<(Class, Vec<Class>)>> = LazyLock::new(|| {
         let mut variants = Vec::new();
-        for &(blame, kind, server, words, _) in CLASSES {
-            variants.push((
-                Class { words, blame, kind, server },
-                DRIVERS.map(|(server, _)| Class { words, blame, kind, server }),
-            ));
+        for (class, _) in classes() {
+            let by_driver = servers().map(|(server, _)| Class { server, ..class }).collect();
+            variants.push((class, by_driver));
         }
         variants
     });
@@ -305,8 +213,39 @@ pub(super) fn find(headline: &str, message: &str) -> Option<&'static Class> {
     if !class.blame.is_remote() || !class.server.is_empty() {
         return Some(class);
     }
-
     first(MARKS.as_ref()?).map_or(Some(class), |driver| by_driver.get(driver))
+}
+
+/// All classes with their expressions. The first match counts.
+fn classes() -> Vec<(Class, &'static str)> {
+    let of_row =
+        |&(blame, kind, words, expression): &Row| (Class { words, blame, kind, server: "" }, expression);
+
+    let mut classes: Vec<_> = CONSEQUENCES.iter().map(of_row).collect();
+    for (server, errors) in servers() {
+        for &(fault, words, expression) in errors.classes {
+            let (blame, kind) = meaning(fault);
+            classes.push((Class { words, blame, kind, server }, expression));
+        }
+    }
+    classes.extend(GENERAL.iter().map(of_row));
+    classes
+}
+
+fn servers() -> impl Iterator<Item = (&'static str, &'static Errors)> {
+    KINDS.iter().filter_map(|kind| Some((kind.name, kind.errors.as_ref()?)))
+}
+
+fn meaning(fault: Fault) -> (Blame, Kind) {
+    match fault {
+        Fault::State => (Rejected, State),
+        Fault::ConnectionLimit => (Rejected, Kind::ConnectionLimit),
+        Fault::DiskFull => (Rejected, Kind::DiskFull),
+        Fault::Starting => (Unreachable, Kind::Starting),
+        Fault::Stopping => (Unreachable, Kind::NotRunning),
+        Fault::Unreachable => (Unreachable, Other),
+        _ => (Rejected, Other),
+    }
 }
 
 fn set(expressions: impl Iterator<Item = &'static str>) -> Option<RegexSet> {

@@ -42,10 +42,7 @@ impl Endpoint {
         let port = match text.split_once("://").unwrap_or_default().0 {
             "http" => Some(80),
             "https" => Some(443),
-            "postgres" | "postgresql" => Some(5432),
-            "mysql" => Some(3306),
-            "redis" | "rediss" => Some(6379),
-            _ => None,
+            scheme => quorate_servers::Kind::of_scheme(scheme).map(|kind| kind.port),
         };
         Endpoint::new(authority, port, "")
     }
@@ -133,7 +130,7 @@ impl Map {
         let wanted = Endpoint::new(&party.host, party.port, party.socket.trim_start_matches("unix:"));
         let is_placed = !wanted.host.is_empty() || !wanted.socket.is_empty();
         let is_exact = wanted.port.is_some() || !wanted.socket.is_empty();
-        let node = self.node_of(&from.node, &wanted).filter(|_| is_placed);
+        let node = if is_placed { self.node_of(&from.node, &wanted) } else { None };
         if let Some((server, _)) = node.and_then(|node| self.listener(node, &wanted)) {
             return Some(server.clone());
         }
@@ -198,7 +195,8 @@ impl Map {
         let own = Some(from).filter(|from| !from.is_empty() && endpoint.port.is_none());
         let namesakes = names.iter().find_map(|name| self.by_service.get(*name)).into_iter().flatten();
         let Some(node) = self.node_of(from, &endpoint).or(own) else {
-            let local = names.iter().filter(|_| !from.is_empty()).find_map(|name| self.find(from, name));
+            let local =
+                if from.is_empty() { None } else { names.iter().find_map(|name| self.find(from, name)) };
             let named: Vec<&Place> = local.map_or_else(|| namesakes.collect(), |local| vec![local]);
             let listens =
                 |it: &&Place| self.listener(&it.node, &endpoint).is_some_and(|(owner, _)| owner == *it);

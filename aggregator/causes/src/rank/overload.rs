@@ -11,6 +11,7 @@ use crate::map::{Edge, EdgeState, Place};
 use crate::names::is_remote;
 use crate::shift::{self, Shift};
 use crate::text::amount;
+use quorate_servers::program::Program;
 
 /// An agent reports a connection up to this long after it opened.
 const COUNTED_S: f64 = 20.0;
@@ -18,9 +19,6 @@ const COUNTED_S: f64 = 20.0;
 const FACTOR_MIN: f64 = 3.0;
 /// One service's part in the growth of all clients. If all of them grow, they wait for the server.
 const SHARE_MIN: f64 = 0.67;
-/// The request counter of each kind of proxy.
-pub(super) const REQUESTS: [(&str, &str); 2] =
-    [("nginx_http_requests_total", "nginx"), ("haproxy_frontend_http_requests_total", "haproxy")];
 /// A queue can take this long to make requests time out.
 const QUEUED_S: f64 = 30.0;
 
@@ -29,14 +27,25 @@ pub(super) fn candidates(ranker: &Ranker<'_>) -> Vec<Candidate> {
     clients.chain(ranker.facts.series.iter().filter_map(|it| traffic(ranker, it))).collect()
 }
 
+/// The kind of proxy whose requests a metric counts.
+pub(super) fn proxy_of(metric: &str) -> Option<&'static str> {
+    Program::all().find(|program| program.proxy_requests == Some(metric)).map(|program| program.name)
+}
+
 /// A surge of a proxy's requests before it or an upstream became slow. Open connections would also rise in a hang.
 fn traffic(ranker: &Ranker<'_>, series: &Series) -> Option<Candidate> {
     let facts = ranker.facts;
     let window = &ranker.facts.window;
-    let (_, kind) = REQUESTS.into_iter().find(|it| it.0 == series.name() && !series.is_symptom)?;
+    if series.is_symptom {
+        return None;
+    }
+    let kind = proxy_of(series.name())?;
     let instance = series.labels.get("instance");
     let is_local = instance.split(':').next() == Some(series.node()) || !is_remote(instance);
-    let proxy = facts.map.find(series.node(), kind).filter(|_| is_local)?;
+    if !is_local {
+        return None;
+    }
+    let proxy = facts.map.find(series.node(), kind)?;
 
     // Later requests may be retries.
     let before =

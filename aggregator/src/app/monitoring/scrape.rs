@@ -42,7 +42,9 @@ pub(crate) fn start(services: &Services, config: &Config, shutdown: &Shutdown) -
         quota.set_limit(config.series_max);
         config.jobs()
     };
-    shutdown.spawn("scrape", Scraper::new(destination, threads).with_timestamps(sink).run(configs, apply));
+    let refusals = services.checks.checks().refusals();
+    let scraper = Scraper::new(destination, threads).with_timestamps(sink).with_refusals(refusals);
+    shutdown.spawn("scrape", scraper.run(configs, apply));
     sender
 }
 

@@ -1,11 +1,13 @@
-//! Servers that a collector in this process finds to refuse their clients, although they may pass a check.
+//! Servers that a collector finds to refuse their clients, although they may pass a check.
 
 use crate::protocol::Failure;
 use crate::report::reason;
 use quorate_fetch::{Url, host_of};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-static SERVERS: Mutex<Vec<Weak<Server>>> = Mutex::new(Vec::new());
+/// The refusals that a program's collectors report to its checks. Clones share them.
+#[derive(Clone, Default)]
+pub struct Refusals(Arc<Mutex<Vec<Weak<Server>>>>);
 
 /// Fails the checks of a server until it is dropped.
 pub struct ServerRefusal {
@@ -19,28 +21,41 @@ struct Server {
     finding: &'static str,
 }
 
-impl ServerRefusal {
+impl Refusals {
     /// Applies to the checks of the port in `url`. A status page or a Unix socket does not show where clients connect,
     /// so it applies to the checks of `service` on its host.
-    pub fn new(service: &str, url: &str, finding: &'static str) -> ServerRefusal {
+    pub fn add(&self, service: &str, url: &str, finding: &'static str) -> ServerRefusal {
         let (host, port) = address(url);
-        let port = port.filter(|_| !url.starts_with("http"));
+        let port = if url.starts_with("http") { None } else { port };
         let server = Arc::new(Server { service: service.to_owned(), host, port, finding });
-        let mut servers = SERVERS.lock().unwrap_or_else(PoisonError::into_inner);
+
+        let mut servers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         servers.retain(|server| server.strong_count() > 0);
         servers.push(Arc::downgrade(&server));
         ServerRefusal { _server: server }
     }
 
     /// Fails if the server at a check's endpoint refuses clients.
-    pub(crate) fn verify(service: &str, endpoint: &str) -> Result<(), Failure> {
-        let servers = SERVERS.lock().unwrap_or_else(PoisonError::into_inner);
-        let own = std::cell::LazyCell::new(|| address(endpoint));
-        let found = servers.iter().filter_map(Weak::upgrade).find(|server| {
-            server.host == own.0 && server.port.zip(own.1).map_or(server.service == service, |(a, b)| a == b)
-        });
-        let Some(server) = found else { return Ok(()) };
-        Err(Failure::new(reason::REFUSES_CLIENTS, format!("the server refuses clients: {}", server.finding)))
+    pub(crate) fn verify(&self, service: &str, endpoint: &str) -> Result<(), Failure> {
+        let servers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        for server in servers.iter().filter_map(Weak::upgrade) {
+            if server.is_checked_by(service, endpoint) {
+                let message = format!("the server refuses clients: {}", server.finding);
+                return Err(Failure::new(reason::REFUSES_CLIENTS, message));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Server {
+    fn is_checked_by(&self, service: &str, endpoint: &str) -> bool {
+        let (host, port) = address(endpoint);
+        let is_same_server = match (self.port, port) {
+            (Some(own), Some(checked)) => own == checked,
+            _ => self.service == service,
+        };
+        self.host == host && is_same_server
     }
 }
 
@@ -65,10 +80,12 @@ mod tests {
             ("http://127.0.0.1:2/stub_status", "other", "https://127.0.0.1/", false),
             ("unix:/run/redis.sock", "full", "redis://127.0.0.1:2", true),
         ] {
-            let refusal = ServerRefusal::new("full", collector, "connections_exhausted");
-            assert_eq!(ServerRefusal::verify(service, check).is_err(), expect, "{collector} {check}");
+            let refusals = Refusals::default();
+            let refusal = refusals.add("full", collector, "connections_exhausted");
+            assert_eq!(refusals.verify(service, check).is_err(), expect, "{collector} {check}");
+            assert!(Refusals::default().verify(service, check).is_ok());
             drop(refusal);
-            assert!(ServerRefusal::verify(service, check).is_ok());
+            assert!(refusals.verify(service, check).is_ok());
         }
     }
 }

@@ -5,16 +5,13 @@ use crate::check::CheckConfig;
 use crate::endpoint::{Endpoint, decode};
 use crate::report::reason;
 use bytes::Bytes;
-use h2::client::SendRequest;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, TE};
-use http::{HeaderMap, Request, StatusCode, Uri};
+use http::{HeaderMap, Request, Uri};
 use prost::Message;
 use quorate_fetch::{Auth, TlsOptions};
+use quorate_servers::client::grpc::{call_once, frame, message_of};
 use url::Position;
 
-/// A health response has a few bytes.
-const RESPONSE_BYTES_MAX: usize = 16 << 10;
-const HEADER_BYTES_MAX: u32 = 64 << 10;
 /// By their number in the protocol.
 const STATUSES: [&str; 4] = ["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"];
 
@@ -47,7 +44,7 @@ impl GrpcProbe {
         let uri = format!("{scheme}://{authority}/grpc.health.v1.Health/Check");
         Ok(GrpcProbe {
             tls: is_secure.then(|| check.tls.clone()),
-            auth: endpoint.auth(check),
+            auth: endpoint.auth(&check.client_options()),
             uri: uri.parse().map_err(|_| "the host is invalid")?,
             body: frame(&HealthRequest { service: endpoint.path() }),
             endpoint,
@@ -65,19 +62,7 @@ impl GrpcProbe {
         let request = request.body(()).map_err(|error| Failure::new(reason::CONFIG, error.to_string()))?;
         let stream = run.connect(&self.endpoint, self.tls.as_ref(), Some("h2")).await?;
 
-        let opening = h2::client::Builder::new()
-            .max_header_list_size(HEADER_BYTES_MAX)
-            .enable_push(false)
-            .handshake(stream);
-        let (sender, connection) = opening.await.map_err(failure)?;
-        let mut call =
-            std::pin::pin!(call(sender, request, self.body.clone(), failure, &mut run.failure.status));
-        let (trailers, body) = tokio::select! {
-            biased;
-            ended = &mut call => ended?,
-            // The call then ends at once, with the response or the connection's error.
-            _ = connection => call.await?,
-        };
+        let (trailers, body) = call_once(stream, request, self.body.clone(), &mut run.failure.status).await?;
         let code = trailers.get("grpc-status").and_then(|code| code.to_str().ok()?.parse::<u8>().ok());
         let code = code.ok_or_else(|| Failure::new(reason::PROTOCOL, "the response has no gRPC status"))?;
         run.gauges.set("probe_grpc_status_code", f64::from(code));
@@ -99,66 +84,11 @@ impl GrpcProbe {
     }
 }
 
-/// The body of a request.
-pub(crate) fn frame(message: &impl Message) -> Bytes {
-    let message = message.encode_to_vec();
-    let length = u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes();
-    [&[0][..], &length, &message].concat().into()
-}
-
-/// The message in the body of a response.
-pub(crate) fn message_of<T: Message + Default>(body: &[u8]) -> Option<T> {
-    let message = match body.split_first_chunk::<5>() {
-        Some(([0, length @ ..], message)) => message.get(..u32::from_be_bytes(*length) as usize),
-        _ => None,
-    };
-    T::decode(message?).ok()
-}
-
 /// Decodes the body of a response.
 pub(crate) fn serving_status(body: &[u8]) -> Result<&'static str, Failure> {
     let response: HealthResponse =
         message_of(body).ok_or_else(|| Failure::new(reason::PROTOCOL, "the health response is invalid"))?;
     Ok(STATUSES.get(response.status as usize).unwrap_or(&STATUSES[0]))
-}
-
-/// Returns the trailers and the body. A response without a body has its trailers among its headers.
-pub(crate) async fn call(
-    sender: SendRequest<Bytes>,
-    request: Request<()>,
-    body: Bytes,
-    failure: fn(h2::Error) -> Failure,
-    refused_status: &mut Option<u16>,
-) -> Result<(HeaderMap, Vec<u8>), Failure> {
-    let mut sender = sender.ready().await.map_err(failure)?;
-    let (response, mut upload) = sender.send_request(request, false).map_err(failure)?;
-    upload.send_data(body, true).map_err(failure)?;
-
-    let (head, mut download) = response.await.map_err(failure)?.into_parts();
-    if head.headers.contains_key("grpc-status") {
-        return Ok((head.headers, Vec::new()));
-    }
-
-    if head.status != StatusCode::OK {
-        *refused_status = Some(head.status.as_u16());
-        return Err(Failure::new(reason::STATUS, format!("HTTP {} instead of a gRPC response", head.status)));
-    }
-
-    let mut body = Vec::new();
-    while let Some(chunk) = download.data().await {
-        let chunk = chunk.map_err(failure)?;
-        // The connection may serve further calls.
-        download.flow_control().release_capacity(chunk.len()).ok();
-        body.extend_from_slice(&chunk);
-        if body.len() > RESPONSE_BYTES_MAX {
-            return Err(Failure::new(
-                reason::BODY_TOO_LARGE,
-                "the response is too large for a health status",
-            ));
-        }
-    }
-
-    Ok((download.trailers().await.map_err(failure)?.unwrap_or_default(), body))
 }
 
 fn verify_code(code: u8, trailers: &HeaderMap) -> Result<(), Failure> {
@@ -172,17 +102,11 @@ fn verify_code(code: u8, trailers: &HeaderMap) -> Result<(), Failure> {
     };
 
     // A denial may quote the token.
-    let detail =
-        trailers.get("grpc-message").and_then(|text| text.to_str().ok()).filter(|_| reason != reason::AUTH);
+    let detail = if reason != reason::AUTH {
+        trailers.get("grpc-message").and_then(|text| text.to_str().ok())
+    } else {
+        None
+    };
     let detail = detail.map(|text| format!(": {}", excerpt(decode(text).as_bytes()))).unwrap_or_default();
     Err(Failure::new(reason, format!("{meaning} (gRPC status {code}{detail})")))
-}
-
-fn failure(error: h2::Error) -> Failure {
-    match error.get_io() {
-        Some(cause) => Failure::io("call the health service", cause),
-        None => {
-            Failure::new(reason::PROTOCOL, format!("HTTP/2 failed, check for grpc:// or grpcs://: {error}"))
-        }
-    }
 }

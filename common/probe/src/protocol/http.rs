@@ -14,13 +14,12 @@ use crate::run_report::FailureDetail;
 use bytes::Bytes;
 use coding::Coding;
 use error_page::ErrorPage;
-use http::header::{
-    CONTENT_LENGTH, CONTENT_TYPE, HOST, HeaderMap, HeaderName, HeaderValue, LOCATION, TRANSFER_ENCODING,
-};
+use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST, HeaderMap, HeaderName, HeaderValue, LOCATION};
 use http::uri::Authority;
 use http::{Method, StatusCode, Version};
 use quorate_common::quantity::Size;
 use quorate_fetch::{Dialer, HttpClient, HttpConfig, Phase, Request};
+use quorate_servers::client::{header_map, header_name};
 use regex::bytes::Regex;
 use std::borrow::Cow;
 
@@ -69,9 +68,9 @@ impl HttpProbe {
         let options = &check.http;
         let request = Request {
             method: method(options)?,
-            headers: headers(options)?,
+            headers: header_map(&options.headers)?,
             body: options.body.as_ref().map(|body| Bytes::from(body.expose().to_owned())).unwrap_or_default(),
-            auth: endpoint.auth(check),
+            auth: endpoint.auth(&check.client_options()),
             url: endpoint.url,
         };
 
@@ -280,28 +279,6 @@ fn method(options: &HttpOptions) -> Result<Method, String> {
     let method =
         Method::from_bytes(name.to_ascii_uppercase().as_bytes()).ok().filter(|it| *it != Method::CONNECT);
     method.ok_or_else(|| format!("`http.method`: `{}` is not a method such as GET", excerpt(name.as_bytes())))
-}
-
-pub(crate) fn headers(options: &HttpOptions) -> Result<HeaderMap, String> {
-    let mut headers = HeaderMap::new();
-    for (name, value) in &options.headers {
-        let name = header_name("http.headers", name)?;
-        if name == CONTENT_LENGTH || name == TRANSFER_ENCODING {
-            return Err(format!("`http.headers`: remove `{name}`, which is derived from the body"));
-        }
-        let invalid =
-            |_| format!("`http.headers`: the value of `{name}` has a line break or control character");
-        let value = HeaderValue::from_str(value.expose()).map_err(invalid)?;
-        headers.try_append(name, value).map_err(|_| "`http.headers`: too many headers")?;
-    }
-    Ok(headers)
-}
-
-fn header_name(key: &str, name: &str) -> Result<HeaderName, String> {
-    // A whole header line may have been written as the name.
-    let shown = name.split([':', ' ']).next().unwrap_or_default();
-    name.parse()
-        .map_err(|_| format!("`{key}`: the name that starts with `{}` is invalid", excerpt(shown.as_bytes())))
 }
 
 fn body_limit(options: &HttpOptions) -> Result<u64, String> {

@@ -4,11 +4,11 @@ use super::client::ClientConfig;
 use super::fields::{Fields, list, text};
 use super::job_table::JobTable;
 use super::node::{Invalid, Node};
-use crate::collector;
 use crate::discovery::{FileDiscovery, Source, TargetGroup};
 use crate::json::JsonMetric;
-use crate::protobuf;
 use crate::relabel::Rule;
+use crate::{collector, protobuf};
+use quorate_servers::collector::CollectorOptions;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -77,7 +77,7 @@ pub(crate) struct Job {
     pub files: Vec<FileDiscovery>,
     pub sources: Vec<Arc<Source>>,
     /// Set if the targets are servers that a built-in collector queries.
-    pub collector: Option<collector::Config>,
+    pub collector: Option<CollectorOptions>,
     /// Whether the collector leaves out the series that an exporter has.
     pub findings_only: bool,
     pub relabel: Vec<Rule>,
@@ -188,8 +188,8 @@ impl Job {
         })?;
 
         let mut client = ClientConfig::read(&mut fields, dir)?;
-        let (collector, findings_only) = collector::Config::read(&mut fields, dir, &mut client)?.unzip();
-        let default_path = collector.as_ref().map_or("/metrics", collector::Config::default_path);
+        let (collector, findings_only) = collector::config::read(&mut fields, dir, &mut client)?.unzip();
+        let default_path = collector::config::default_path(collector.as_ref());
         let job = Job {
             name,
             settings: defaults.overridden(&mut fields)?,

@@ -40,7 +40,7 @@ impl Meta {
 }
 
 /// A name with `_` for each character that a classic name cannot have.
-pub(crate) fn sanitized(name: &str) -> String {
+fn sanitized(name: &str) -> String {
     name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect()
 }
 

@@ -1,0 +1,113 @@
+//! What the adapters for clustered services share. A kind lists its own in [`Kind::adapters`](crate::Kind::adapters).
+//!
+//! ```text
+//!   KIND://member ─► Reader: asks one member ─► View ─► assess: all views of one cluster, pure ─► Assessment
+//! ```
+//!
+//! Readers run as checks, on the aggregator or an agent. The aggregator compares the views and assesses them.
+
+pub(crate) mod access;
+mod assessment;
+pub mod clustered;
+pub(crate) mod history;
+pub(crate) mod http_api;
+mod member;
+pub(crate) mod memory;
+#[cfg(test)]
+mod recorded;
+pub(crate) mod version;
+mod view;
+
+pub use assessment::{Assessment, Standing, Survey, Writes};
+pub use member::MemberReader;
+pub use view::View;
+
+use crate::KINDS;
+use crate::client::TLS_SUFFIX;
+use access::Access;
+use clustered::{Dcs, Sign};
+use quorate_fetch::{FetchError, Trace};
+use std::collections::BTreeSet;
+use std::pin::Pin;
+use std::time::Duration;
+use version::Untested;
+
+/// A kind of clustered service.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Adapter {
+    /// The preset and the URL scheme.
+    pub kind: &'static str,
+    /// The default port at which a member is read.
+    pub port: u16,
+    /// Longer than an election or a switchover with the service's default timings.
+    pub grace: Duration,
+    /// The unit of [`Standing::lag`].
+    pub lag_unit: &'static str,
+    /// The programs of its members. An agent reports a known program by its name, another by that of its process, and
+    /// one that it cannot name as `""`.
+    pub programs: &'static [&'static str],
+    /// How its members are recognised, so that a stop is refused while they have no quorum check.
+    pub sign: Sign,
+    pub(crate) dcs: Dcs,
+    /// The options of a check that it uses besides `tls`: `username`, `password`, `bearer_token` and `http`.
+    pub(crate) options: &'static [&'static str],
+    pub(crate) reader: fn() -> Box<dyn Reader>,
+    pub(crate) assess: fn(&Survey<'_>) -> serde_json::Result<Assessment>,
+}
+
+pub(crate) type Reading<'a> = Pin<Box<dyn Future<Output = Result<View, FetchError>> + Send + 'a>>;
+
+/// Asks one member for its view, and keeps its connection. It is dropped after an error or a timeout.
+///
+/// The reason of an error decides what it means. `AUTH`, `PROTOCOL`, `CONFIG` and the TLS reasons make the quorum
+/// unknown. `NOT_READY` and `SERVER_ERROR` mean that the member runs and does not work. `UNSUPPORTED` means that the
+/// port serves only the health check of the preset.
+pub(crate) trait Reader: Send {
+    fn read<'a>(&'a mut self, access: &'a Access, trace: &'a mut Trace) -> Reading<'a>;
+
+    /// The member's version, once it has been read and if it is newer than the last tested one.
+    fn untested(&self) -> Option<&Untested>;
+
+    /// Completes the view that it has just read with what earlier reads found, also those of earlier connections.
+    fn recall(&mut self, _memory: &mut memory::Memory, _view: &mut View) {}
+}
+
+impl Adapter {
+    /// All kinds.
+    pub fn all() -> impl Iterator<Item = &'static Adapter> {
+        KINDS.iter().flat_map(|kind| kind.adapters)
+    }
+
+    /// One kind by its name.
+    pub fn named(kind: &str) -> Option<&'static Adapter> {
+        Adapter::all().find(|adapter| adapter.kind.eq_ignore_ascii_case(kind))
+    }
+
+    /// The kind that a URL selects.
+    pub fn of_url(url: &str) -> Option<&'static Adapter> {
+        let scheme = url.split_once(':')?.0.to_ascii_lowercase();
+        Adapter::named(scheme.strip_suffix(TLS_SUFFIX).unwrap_or(&scheme))
+    }
+
+    /// Whether it uses this option of a check.
+    pub fn uses_option(&self, key: &str) -> bool {
+        self.options.contains(&key)
+    }
+
+    /// Applies the service's rules to the views of one cluster.
+    pub fn assess(&self, survey: &Survey<'_>) -> Assessment {
+        let mut assessment = (self.assess)(survey).unwrap_or_else(|error| Assessment {
+            writes: Writes::Unknown(format!(
+                "a view is unreadable ({error}): upgrade the agents and the aggregator"
+            )),
+            ..Assessment::majority(survey)
+        });
+
+        // They come first, because a long list of notes is abridged.
+        let untested = survey.views.iter().filter_map(|view| view.untested.as_ref());
+        let version_notes: BTreeSet<String> = untested.map(Untested::note).collect();
+        assessment.notes.splice(..0, version_notes);
+        assessment
+    }
+}

@@ -1,0 +1,97 @@
+//! Recognises the members of clustered services among the listeners that an agent reports.
+
+use super::Adapter;
+use std::net::SocketAddr;
+
+/// What tells a member of a cluster from a standalone server. Only the agent can see the last two.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum Sign {
+    /// Only a member listens on this port.
+    Port(u16),
+    /// A standalone server listens on this port too, so only several of them are surely a cluster.
+    SharedPort(u16),
+    /// It listens on this port, and its host has a connection with another one on it.
+    PeerConnection(u16),
+    /// The function accepts its process.
+    Process(IsMember),
+}
+
+/// Takes the words of a command line, and a function that reads a file of the host.
+pub type IsMember = fn(&[&str], &dyn Fn(&str) -> String) -> bool;
+
+/// The kind of clustered service that these addresses show.
+pub fn kind(program: &str, addresses: &[String]) -> Option<&'static str> {
+    let sockets = || addresses.iter().flat_map(|text| text.parse::<SocketAddr>());
+    let has_sign = |adapter: &Adapter| match adapter.sign {
+        Sign::Port(port) | Sign::SharedPort(port) => sockets().any(|address| address.port() == port),
+        Sign::PeerConnection(_) | Sign::Process(_) => false,
+    };
+    let adapter = Adapter::all().find(|adapter| adapter.programs.contains(&program) && has_sign(adapter))?;
+    Some(adapter.kind)
+}
+
+/// The same, if other hosts can reach its cluster port.
+pub fn reachable_kind(program: &str, addresses: &[String]) -> Option<&'static str> {
+    let reachable: Vec<String> = addresses.iter().filter(|address| is_reachable(address)).cloned().collect();
+    kind(program, &reachable)
+}
+
+/// Whether other hosts can reach a listener at this address.
+pub fn is_reachable(address: &str) -> bool {
+    address.parse::<SocketAddr>().is_ok_and(|address| !address.ip().to_canonical().is_loopback())
+}
+
+/// Whether a standalone server of this kind has the sign of a cluster too.
+pub fn may_be_standalone(kind: &str) -> bool {
+    Adapter::all().any(|adapter| adapter.kind == kind && matches!(adapter.sign, Sign::SharedPort(_)))
+}
+
+/// Whether this kind is a distributed configuration store (DCS), in which another can keep its state.
+pub fn is_dcs(kind: &str) -> bool {
+    Adapter::all().any(|adapter| adapter.kind == kind && adapter.dcs == Dcs::Provides)
+}
+
+/// Whether this kind keeps its state in a DCS.
+pub fn needs_dcs(kind: &str) -> bool {
+    Adapter::all().any(|adapter| adapter.kind == kind && adapter.dcs == Dcs::Needs)
+}
+
+/// The command that adds a quorum check for the service on a node.
+pub fn add_command(kind: &str, node: &str) -> String {
+    format!("quorate quorum add {kind} localhost --node {node}")
+}
+
+/// How a kind relates to a distributed configuration store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Dcs {
+    Provides,
+    Needs,
+    Unrelated,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn needs_the_program_and_its_cluster_port() {
+        assert_eq!(kind("consul", &["[::]:8300".into()]), Some("consul"));
+        assert_eq!(kind("consul", &["127.0.0.1:8500".into(), "[::]:8301".into()]), None);
+        assert_eq!(kind("nginx", &["0.0.0.0:8008".into()]), None);
+    }
+
+    #[test]
+    fn the_ports_of_a_standalone_server_are_no_sign() {
+        for (program, port) in [("mongodb", 27017), ("beam.smp", 25672), ("", 25672), ("redis", 6379)] {
+            assert_eq!(kind(program, &[format!("0.0.0.0:{port}")]), None, "{program}");
+        }
+    }
+
+    #[test]
+    fn a_cluster_port_on_loopback_is_not_reachable() {
+        for (host, expect) in [("127.0.0.1", None), ("[::ffff:127.0.0.1]", None), ("[::]", Some("etcd"))] {
+            assert_eq!(reachable_kind("etcd", &["0.0.0.0:2379".into(), format!("{host}:2380")]), expect);
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Consul's servers. A server works if Raft lists it as a voter, it completes a consistent read, and autopilot calls it
+//! healthy. Autopilot's own failure tolerance must also allow a stop.
+
+mod read;
+mod settings;
+
+use crate::Kind;
+use crate::adapter::clustered::{Dcs, Sign};
+use crate::adapter::{Adapter, Assessment, Survey, Writes};
+use quorate_common::model::service_quorum::Requirement;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+const NAME: &str = "consul";
+const PORT: u16 = 8500;
+
+pub(crate) const KIND: Kind = Kind { adapters: &[ADAPTER], ..Kind::new(NAME, PORT) };
+
+const ADAPTER: Adapter = Adapter {
+    kind: NAME,
+    port: PORT,
+    grace: Duration::from_secs(20),
+    lag_unit: "entries",
+    programs: &["consul", ""],
+    sign: Sign::SharedPort(8300),
+    dcs: Dcs::Provides,
+    options: &["username", "password", "bearer_token", "http"],
+    reader: || Box::<read::ConsulReader>::default(),
+    assess,
+};
+
+#[derive(Default, Serialize, Deserialize)]
+struct Details {
+    #[serde(flatten)]
+    autopilot: Option<Autopilot>,
+    #[serde(default)]
+    settings: settings::Settings,
+}
+
+/// `/v1/operator/autopilot/health`, in the leader's view.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Autopilot {
+    failure_tolerance: u32,
+    servers: Option<Vec<ServerHealth>>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct ServerHealth {
+    #[serde(rename = "ID")]
+    id: String,
+    healthy: bool,
+    voter: bool,
+    serf_status: String,
+}
+
+fn assess(survey: &Survey<'_>) -> serde_json::Result<Assessment> {
+    let mut assessment = Assessment::raft(survey);
+    for peer in survey.members.iter().filter(|peer| peer.votes == 0) {
+        assessment.fail(&peer.id, "it has no vote until autopilot promotes it");
+    }
+
+    let leader = assessment.leader.as_ref().and_then(|id| survey.view(id));
+    if let Some(problem) = leader.filter(|view| view.side.is_some()).and_then(|view| view.problem.clone()) {
+        assessment.writes = Writes::Refused(problem);
+    }
+
+    let mut all = survey.details::<Option<Details>>()?;
+    let autopilot = leader.and_then(|view| all.get_mut(&*view.id)?.as_mut()?.autopilot.take());
+    let configured = survey.members.iter().filter_map(|peer| Some((peer, all.remove(&*peer.id)??.settings)));
+    settings::apply(&configured.collect::<Vec<_>>(), &mut assessment);
+
+    let Some(autopilot) = autopilot else {
+        assessment.requirements.push(Requirement::count(
+            "autopilot's health cannot be read from the leader",
+            1,
+            [],
+        ));
+        return Ok(assessment);
+    };
+
+    let servers = autopilot.servers.unwrap_or_default();
+    for server in servers.iter().filter(|server| !server.healthy) {
+        let cause = match server.serf_status.as_str() {
+            "alive" => "it lags behind the leader".to_owned(),
+            status => format!("its gossip status is {status}"),
+        };
+        assessment.fail(&server.id, format!("autopilot calls it unhealthy: {cause}"));
+    }
+
+    let healthy = || servers.iter().filter(|server| server.healthy && server.voter).map(|server| &*server.id);
+    let need =
+        u32::try_from(healthy().count()).unwrap_or(u32::MAX).saturating_sub(autopilot.failure_tolerance);
+    assessment.requirements.push(match need {
+        0 => Requirement::count("autopilot reports no healthy voter yet", 1, []),
+        _ => Requirement::count("voters that autopilot calls healthy", need, healthy()),
+    });
+    Ok(assessment)
+}

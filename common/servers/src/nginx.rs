@@ -1,0 +1,26 @@
+//! nginx. Its sites have HTTP checks.
+
+mod collector;
+
+use crate::Kind;
+use crate::collector::{CollectorKind, KeyType, Transport};
+use crate::program::{Program, WEB_PORTS};
+
+/// The name of the kind.
+pub const NAME: &str = "nginx";
+
+pub(crate) const KIND: Kind = Kind {
+    program: Some(Program {
+        exporter: Some(9113),
+        logs: &["nginx"],
+        proxy_requests: Some("nginx_http_requests_total"),
+        ..Program::new(NAME, &["nginx"], WEB_PORTS)
+    }),
+    collector: Some(CollectorKind {
+        transport: Transport::Http("/stub_status"),
+        keys: &[("connections_max", KeyType::Count)],
+        ..CollectorKind::new::<collector::StatusPage>("nginx_up")
+    }),
+    rules: include_str!("nginx/rules.toml"),
+    ..Kind::new(NAME, 80)
+};

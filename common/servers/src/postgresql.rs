@@ -1,0 +1,51 @@
+//! PostgreSQL. Its clusters are those of Patroni, which is a kind of its own.
+
+mod check;
+mod client;
+mod collector;
+mod encoding;
+mod errors;
+mod grants;
+mod session;
+mod transport;
+
+pub use client::PostgresClient;
+#[doc(hidden)]
+pub use session::fuzz_login;
+
+use crate::Kind;
+use crate::check::{CheckKind, ServerCheck};
+use crate::collector::{CollectorKind, KeyType, Transport};
+use crate::program::Program;
+
+/// The name of the kind.
+pub const NAME: &str = "postgresql";
+const PORT: u16 = 5432;
+
+pub(crate) const KIND: Kind = Kind {
+    program: Some(Program {
+        exporter: Some(9187),
+        logs: &["postgresql"],
+        // A statement's further lines begin with a tab.
+        log_record_start: Some(r"^\S"),
+        is_database: true,
+        has_one_port: true,
+        fills_open_files: true,
+        ..Program::new(NAME, &["postgres", "postmaster"], &[PORT])
+    }),
+    check: Some(CheckKind {
+        schemes: &["postgres", "postgresql"],
+        tls_schemes: &["postgres", "postgresql"],
+        new: |url, options| check::PostgresCheck::new(url, options).map(ServerCheck::new),
+    }),
+    collector: Some(CollectorKind {
+        transport: Transport::TcpWithLogin { needs_username: true, has_unix_targets: false },
+        keys: &[("database", KeyType::Text), ("sslmode", KeyType::Text), ("socket_directory", KeyType::Path)],
+        finding_series: &["pg_databases_unvisited", "postgresql_next_replica"],
+        setup: grants::setup,
+        ..CollectorKind::new::<PostgresClient>("pg_up")
+    }),
+    errors: Some(errors::ERRORS),
+    rules: include_str!("postgresql/rules.toml"),
+    ..Kind::new(NAME, PORT)
+};

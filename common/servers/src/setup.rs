@@ -1,0 +1,84 @@
+//! What `quorate-agent discover` proposes for the collector of a server on its host.
+
+use quorate_common::terminal::text::quoted;
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::{Path, PathBuf};
+
+/// A server on the agent's host. Paths are as the agent sees them.
+pub struct LocalServer<'a> {
+    /// The name of its process.
+    pub process: String,
+    /// Its ID.
+    pub pid: u32,
+    /// Its user's ID.
+    pub uid: u32,
+    /// Its user's name, if the host knows it.
+    pub user: Option<String>,
+    /// Where this host reaches it.
+    pub ip: IpAddr,
+    /// Its first TCP port; 0 if it has none.
+    pub port: u16,
+    /// The Unix sockets on which it listens.
+    pub sockets: Vec<PathBuf>,
+    /// Whether it runs in a container, whose paths are not the host's.
+    pub is_in_container: bool,
+
+    /// The user that the agent runs as.
+    pub agent_user: String,
+    resolve: &'a dyn Fn(&str) -> PathBuf,
+}
+
+/// The job of a collector, and the access that it needs.
+#[derive(Default)]
+#[non_exhaustive]
+pub struct Setup {
+    /// The port of the job's target.
+    pub port: u16,
+    /// The lines of the collector's table.
+    pub keys: String,
+    /// Shell commands for root, and comments on them. A command can be run twice, and on a replica.
+    pub grants: Vec<String>,
+    /// Whether the table also needs a `password_file`, which the user fills.
+    pub needs_password: bool,
+}
+
+impl<'a> LocalServer<'a> {
+    /// A server of which nothing is known yet. `resolve` says where the agent sees a path below the host's `/`.
+    pub fn new(resolve: &'a dyn Fn(&str) -> PathBuf) -> LocalServer<'a> {
+        LocalServer {
+            process: String::new(),
+            pid: 0,
+            uid: 0,
+            user: None,
+            ip: Ipv4Addr::LOCALHOST.into(),
+            port: 0,
+            sockets: Vec::new(),
+            is_in_container: false,
+            agent_user: String::new(),
+            resolve,
+        }
+    }
+
+    /// Where the agent sees a path below the host's `/`.
+    pub(crate) fn host_path(&self, path: &str) -> PathBuf {
+        (self.resolve)(path)
+    }
+}
+
+/// The setup of a collector that needs nothing but the server's port.
+pub(crate) fn without_login(server: &LocalServer<'_>) -> Result<Setup, &'static str> {
+    if server.port == 0 {
+        return Err("the server has no TCP port");
+    }
+    Ok(Setup { port: server.port, ..Setup::default() })
+}
+
+/// One word for a shell.
+pub fn shell_word(text: &str) -> String {
+    quoted(Path::new(text))
+}
+
+/// A line of TOML that sets `key` to a path.
+pub fn path_key(key: &str, path: &Path) -> String {
+    format!("{key} = {}\n", serde_json::json!(path.to_string_lossy()))
+}
