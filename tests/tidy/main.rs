@@ -16,6 +16,8 @@ mod examples;
 #[cfg(test)]
 mod files;
 #[cfg(test)]
+mod kinds;
+#[cfg(test)]
 mod links;
 #[cfg(test)]
 mod metrics;

@@ -1,0 +1,146 @@
+//! A kind of server is named in its folder of `common/servers`. Other code reads `KINDS`.
+//!
+//! The rule looks for what a table of kinds is made of: a string that is a kind's name or scheme, a default port, and
+//! a path into a kind's module. A name within a sentence is not such a string.
+
+use crate::source::{code, literals, names_after, shipped};
+use crate::tree::{Tree, assert_none};
+use quorate_servers::KINDS;
+
+const SERVERS: &str = "common/servers/src/";
+/// Every web server has this port.
+const HTTP_PORT: u16 = 80;
+
+/// Where a kind may be named, each with that kind.
+const ALLOWED: &[(&str, &str)] = &[
+    // Quorate's own database.
+    ("aggregator/db/", "postgresql"),
+    ("aggregator/src/app/storage/database.rs", "postgresql"),
+    ("common/fetch/src/tls.rs", "postgresql"),
+    // The Redis receiver.
+    ("aggregator/notify/src/", "redis"),
+    ("aggregator/src/config/redis_url.rs", "redis"),
+    // Patroni manages PostgreSQL.
+    ("common/servers/src/patroni", "postgresql"),
+    // Released functions for the fuzzer.
+    ("common/probe/src/fuzzing.rs", "postgresql"),
+    ("common/probe/src/fuzzing.rs", "redis"),
+    // The command-line client `mysql`, which is no server.
+    ("agent/src/sample/process/supervised.rs", "mysql"),
+    ("agent/tail/src/redact/", "mysql"),
+    // An example in a help text.
+    ("client/src/command/logs/args.rs", "nginx"),
+];
+
+/// Files that still name kinds, each with those kinds. Add none: give `Kind` a field instead.
+const REMAINING: &[(&str, &[&str])] = &[
+    // Discovery reads the configuration files of nginx and Redis, and tries the protocols of unknown ports.
+    ("agent/src/discover/blind_spots.rs", &["nginx"]),
+    ("agent/src/discover/collector.rs", &["nginx", "redis"]),
+    ("agent/src/discover/coverage.rs", &["nginx"]),
+    ("agent/src/discover/recipe.rs", &["nginx", "postgresql"]),
+    ("agent/src/discover/redis.rs", &["redis"]),
+    ("agent/src/discover/trial.rs", &["mysql", "postgresql", "redis"]),
+    // The health URLs of three presets, and the name of Sentinel's master.
+    ("aggregator/health/src/probes/quorum_check/preset.rs", &["consul", "etcd", "patroni"]),
+    ("aggregator/health/src/probes/quorum_check/service.rs", &["redis"]),
+    // Advice on a stop.
+    ("aggregator/health/src/safety/service.rs", &["patroni", "zookeeper"]),
+    // The presets of rules.
+    ("aggregator/rules/src/preset.rs", &["mysql", "nginx", "postgresql", "redis"]),
+];
+
+/// Each file outside a kind's folder that names it, with the kind.
+fn mentions(tree: &Tree) -> Vec<(&str, &'static str)> {
+    let mut mentions = Vec::new();
+    for (path, text) in tree.sources("") {
+        let is_compat = path.contains("/compat.rs") || path.contains("/compat/");
+        if !path.contains("/src/") || is_compat || tree.is_test(path) {
+            continue;
+        }
+
+        let code = code(shipped(text));
+        for kind in KINDS {
+            let folder = format!("{SERVERS}{}", kind.name);
+            let is_own =
+                path.strip_prefix(&folder).is_some_and(|rest| rest == ".rs" || rest.starts_with('/'));
+            let is_allowed =
+                ALLOWED.iter().any(|(below, name)| path.starts_with(below) && *name == kind.name);
+            if !is_own && !is_allowed && names(&code, kind) {
+                mentions.push((path, kind.name));
+            }
+        }
+    }
+    mentions
+}
+
+fn names(code: &str, kind: &quorate_servers::Kind) -> bool {
+    let mut words = vec![kind.name];
+    words.extend(kind.schemes());
+    words.extend(kind.adapters.iter().map(|adapter| adapter.kind));
+    let has_word =
+        literals(code).any(|literal| words.contains(&literal.split("://").next().unwrap_or(literal)));
+
+    let mut ports = vec![kind.port];
+    ports.extend(kind.adapters.iter().map(|adapter| adapter.port));
+    ports.retain(|port| *port != HTTP_PORT);
+    let has_port = numbers(code).any(|number| ports.contains(&number));
+
+    has_word || has_port || names_after(code, "quorate_servers::").contains(&kind.name)
+}
+
+/// The numbers in the code. One after a colon is part of an address in an example.
+fn numbers(code: &str) -> impl Iterator<Item = u16> {
+    let tokens = code.split(|c: char| !c.is_alphanumeric() && !"_:".contains(c));
+    // A port of four digits is never written as `8_500`.
+    let plain = tokens.filter(|token| token.find('_') != Some(1));
+    plain.filter_map(|token| token.replace('_', "").parse().ok())
+}
+
+fn problems(tree: &Tree, remaining: &[(&str, &[&str])]) -> Vec<String> {
+    let found = mentions(tree);
+    let mut listed = Vec::new();
+    for (path, kinds) in remaining {
+        listed.extend(kinds.iter().map(|kind| (*path, *kind)));
+    }
+
+    let mut problems = Vec::new();
+    for (path, kind) in found.iter().filter(|mention| !listed.contains(mention)) {
+        problems.push(format!("{path}: names `{kind}` or its port: move that to {SERVERS}{kind}.rs"));
+    }
+    for (path, kind) in listed.iter().filter(|entry| !found.contains(entry)) {
+        problems.push(format!("{path}: no longer names `{kind}`: remove it from tests/tidy/kinds.rs"));
+    }
+    problems
+}
+
+#[test]
+fn repository_passes() {
+    assert_none(problems(&Tree::ours(), REMAINING));
+}
+
+#[test]
+fn detects_planted_violations() {
+    for (path, text, expect) in [
+        ("agent/src/a.rs", r#"f("mysql")"#, 1),
+        ("agent/src/a.rs", r#"f("mysql+tls://a")"#, 1),
+        ("agent/src/a.rs", r#"f("galera")"#, 1),
+        ("agent/src/a.rs", "f(27_017)", 1),
+        ("agent/src/a.rs", "use quorate_servers::{Kind, redis};", 1),
+        ("common/servers/src/redis/a.rs", "f(3306)", 1),
+        ("aggregator/db/src/a.rs", "f(5432, 3306)", 1),
+        ("common/servers/src/mysql/a.rs", r#"f("mysql", 3306)"#, 0),
+        ("agent/src/a.rs", r#"f("such as redis at db:6379", 80) // "mysql" 3306"#, 0),
+        ("agent/src/a.rs", "#[cfg(test)]\nmod tests { f(3306) }", 0),
+        ("agent/src/compat.rs", "f(3306)", 0),
+    ] {
+        assert_eq!(problems(&Tree::planted(&[(path, text)]), &[]).len(), expect, "{path}: {text}");
+    }
+}
+
+#[test]
+fn each_listed_file_must_still_name_its_kinds() {
+    let tree = Tree::planted(&[("agent/src/a.rs", "f(3306)")]);
+    let stale = "agent/src/a.rs: no longer names `redis`: remove it from tests/tidy/kinds.rs";
+    assert_eq!(problems(&tree, &[("agent/src/a.rs", &["mysql", "redis"])]), [stale]);
+}
