@@ -87,7 +87,9 @@ pub(crate) fn run(
         }
 
         let scan = observer.config.map.enabled.then(|| observer.scan(now, cpu_max.saturating_sub(worked())));
-        if let Some(scan) = scan.filter(|_| observer.has_services()) {
+        if let Some(scan) = scan
+            && observer.has_services()
+        {
             if was_available && let Err(error) = &scan {
                 tracing::info!(
                     error = chain(error),

@@ -134,9 +134,9 @@ impl TickBuilder {
         let mut series: u64 = 0;
         for group in groups {
             series += self.live_of(group);
-            match frames.last_mut().filter(|_| series <= GROUP_SERIES_MAX as u64) {
-                Some(frame) => frame.push(group),
-                None => {
+            match frames.last_mut() {
+                Some(frame) if series <= GROUP_SERIES_MAX as u64 => frame.push(group),
+                _ => {
                     series = self.live_of(group);
                     frames.push(vec![group]);
                 }

@@ -59,7 +59,7 @@ pub(crate) fn boot_id_at(procfs: &Path) -> Result<[u8; 16], EpochError> {
     let path = procfs.join("sys/kernel/random/boot_id");
     let text = std::fs::read_to_string(&path).map_err(|error| EpochError::Read(path, error))?;
     let digits: String = text.chars().filter(char::is_ascii_hexdigit).collect();
-    let number = u128::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 32);
+    let number = if digits.len() == 32 { u128::from_str_radix(&digits, 16).ok() } else { None };
     number.map(u128::to_be_bytes).ok_or(EpochError::BootId)
 }
 

@@ -185,7 +185,9 @@ impl Renewer {
     async fn take(&mut self, step: Step, peer: Option<String>) -> Result<(), Duration> {
         let rejoining = step == Step::Rejoin;
         let mut addresses = self.addresses(rejoining);
-        if let Some(peer) = peer.filter(|_| !rejoining) {
+        if let Some(peer) = peer
+            && !rejoining
+        {
             addresses.retain(|address| *address != peer);
             addresses.push(peer);
         }

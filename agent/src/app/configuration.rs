@@ -85,7 +85,7 @@ pub(super) fn check(common: &Common) -> Result<(), Failure> {
 
     // The service's own file is read as its user, who may not have root's access to it.
     let is_installed = common.config.is_some() && common.config == Service::AGENT.default_config();
-    let owner = Service::AGENT.account(&config.state_dir).filter(|_| is_installed);
+    let owner = if is_installed { Service::AGENT.account(&config.state_dir) } else { None };
     let loaded = account::run_as(owner.as_ref(), || {
         load_with_drop_ins::<AgentConfig>("agent", common.config.as_deref(), &Environment::capture())
             .and_then(|loaded| loaded.value.scrape.resolved(&loaded).map(|_| loaded))

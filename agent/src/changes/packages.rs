@@ -111,7 +111,7 @@ fn versions(database: &str, paths: &HostPaths) -> Option<Versions> {
         "Architecture" if !name.is_empty() => name = format!("{name}:{value}"),
         "Multi-Arch" => is_shared = value == "same",
         "Version" | "V" if !name.is_empty() => {
-            let end = name.find(':').filter(|_| !is_shared).unwrap_or(name.len());
+            let end = if is_shared { name.len() } else { name.find(':').unwrap_or(name.len()) };
             all.insert(name[..end].to_owned(), value.to_owned());
         }
         _ => {}

@@ -124,9 +124,10 @@ impl Events {
         let attribute = |key: &str| text(&event["Actor"]["Attributes"][key]);
         let has_room =
             self.by_name.len() < 10 * CONTAINERS_MAX || self.by_name.contains_key(&attribute("name"));
-        let Some(at_s) =
-            event["time"].as_u64().and_then(|it| u32::try_from(it).ok()).filter(|_| has_room).map(i64::from)
-        else {
+        if !has_room {
+            return;
+        }
+        let Some(at_s) = event["time"].as_u64().and_then(|it| u32::try_from(it).ok()).map(i64::from) else {
             return;
         };
 
@@ -381,7 +382,7 @@ impl History {
             container.health = "unknown".into();
         }
 
-        self.stop_s.max(self.unit_stop_s.filter(|_| !container.was_oom_killed))
+        if container.was_oom_killed { self.stop_s } else { self.stop_s.max(self.unit_stop_s) }
     }
 }
 

@@ -52,13 +52,17 @@ impl State {
             if state == "running" && *started_s > 0.0 {
                 set(&catalog::CONTAINER_START, &own, &[], *started_s);
             }
-            if let Some(bytes) = layer_bytes.filter(|_| state == "running") {
-                set(&catalog::CONTAINER_FS_USAGE, &own, &[], bytes);
+            if let Some(bytes) = layer_bytes
+                && state == "running"
+            {
+                set(&catalog::CONTAINER_FS_USAGE, &own, &[], *bytes);
             }
 
-            for (interface, [received, sent]) in traffic.iter().filter(|_| is_up) {
-                set(&catalog::CONTAINER_RECEIVE_BYTES, &own, &[("interface", interface)], *received);
-                set(&catalog::CONTAINER_TRANSMIT_BYTES, &own, &[("interface", interface)], *sent);
+            if is_up {
+                for (interface, [received, sent]) in traffic {
+                    set(&catalog::CONTAINER_RECEIVE_BYTES, &own, &[("interface", interface)], *received);
+                    set(&catalog::CONTAINER_TRANSMIT_BYTES, &own, &[("interface", interface)], *sent);
+                }
             }
         }
 

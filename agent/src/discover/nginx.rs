@@ -133,7 +133,8 @@ impl Nginx {
 
     fn apply(&mut self, words: &[&str], end: char, paths: &HostPaths) {
         let is_in_server = self.blocks == ["http", "server"];
-        match (end, words, self.servers.last_mut().filter(|_| is_in_server)) {
+        let server = if is_in_server { self.servers.last_mut() } else { None };
+        match (end, words, server) {
             ('{', ..) => {
                 self.blocks.push(words.first().copied().unwrap_or_default().to_owned());
                 if self.blocks == ["http", "server"] {

@@ -216,7 +216,11 @@ fn parse_tcp(body: &[u8]) -> Option<TcpSocket> {
 }
 
 fn parse_unix(body: &[u8]) -> Option<UnixSocket> {
-    let attributes = body.get(16..).filter(|_| u32::from(body[1]) == SocketType::STREAM.as_raw())?;
+    let attributes = body.get(16..)?;
+    if u32::from(body[1]) != SocketType::STREAM.as_raw() {
+        return None;
+    }
+
     let number = |kind| word(attribute(attributes, kind), 0);
     let name = String::from_utf8_lossy(attribute(attributes, UNIX_NAME));
     Some(UnixSocket {

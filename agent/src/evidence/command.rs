@@ -78,7 +78,7 @@ fn is_secret(name: &str) -> bool {
 /// Redacts one word.
 fn hide(word: &str) -> String {
     // `mysql -ppassword`, `curl -uname:password`.
-    let short = word.get(..2).filter(|_| word.len() > 2).unwrap_or_default();
+    let short = if word.len() > 2 { word.get(..2).unwrap_or_default() } else { "" };
     if short == "-p" || USER.contains(&short) && word.contains(':') {
         return format!("{short}{HIDDEN}");
     }

@@ -173,7 +173,11 @@ fn findings(id: &str, usage: &Usage) -> impl Iterator<Item = (&'static str, f64)
         // Page cache fills any limit, and is given back on demand.
         (
             "memory",
-            high_usage(usage.rss, usage.memory_limit).filter(|_| is_workload || !id.starts_with("/kubepods")),
+            if is_workload || !id.starts_with("/kubepods") {
+                high_usage(usage.rss, usage.memory_limit)
+            } else {
+                None
+            },
         ),
         ("memory_stall", usage.memory_stall_percent.filter(|percent| is_workload && *percent >= 25.0)),
     ];

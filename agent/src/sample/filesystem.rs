@@ -237,8 +237,9 @@ fn is_forced_read_only(
     writable: &HashSet<&[u8]>,
     was_writable: bool,
 ) -> bool {
-    let Some(device) = mount.device.strip_prefix(b"/dev/").filter(|_| mount.is_read_only) else {
-        return mount.is_emergency_read_only;
+    let device = match mount.device.strip_prefix(b"/dev/") {
+        Some(device) if mount.is_read_only => device,
+        _ => return mount.is_emergency_read_only,
     };
     mount.is_emergency_read_only
         || !writable.contains(&*mount.device) && (was_writable || has_ext4_errors(root, device))

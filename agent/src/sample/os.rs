@@ -116,7 +116,7 @@ fn decimal(version: &str) -> Option<f64> {
     let digits = |text: &str| text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let whole = digits(version);
     let end = version[whole..].strip_prefix('.').map_or(whole, |rest| whole + 1 + digits(rest));
-    version[..end].parse().ok().filter(|_| whole > 0)
+    if whole > 0 { version[..end].parse().ok() } else { None }
 }
 
 #[cfg(test)]

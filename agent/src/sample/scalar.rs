@@ -81,7 +81,9 @@ impl Sampler for Scalars {
             }
         }
 
-        if let Some(error) = first_error.filter(|_| self.parsed.is_empty()) {
+        if let Some(error) = first_error
+            && self.parsed.is_empty()
+        {
             return Err(error);
         }
 

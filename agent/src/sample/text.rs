@@ -48,7 +48,10 @@ impl<'a> Lines<'a> {
                 }
             }
         }
-        first.filter(|_| !has_parsed).map_or(Ok(()), Err)
+        match first {
+            Some(error) if !has_parsed => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// The lines after the one with this number; `None` if there are none.

@@ -164,7 +164,9 @@ impl Route {
         (now, rng): (BootTime, &mut dyn Rng),
     ) -> Duration {
         // An address that worked stays first, unless its leader was already in doubt.
-        if let Some(address) = address.filter(|_| !was_live || self.searches > 0) {
+        if let Some(address) = address
+            && (!was_live || self.searches > 0)
+        {
             self.demote(address);
         }
 
@@ -206,7 +208,10 @@ fn move_last(addresses: &mut [String], address: &str) {
 
 /// The addresses to which a status redirects the agent.
 fn redirect(status: &Status) -> Option<Vec<String>> {
-    let list = status.metadata().get(REDIRECT).filter(|_| status.code() == Code::FailedPrecondition)?;
+    if status.code() != Code::FailedPrecondition {
+        return None;
+    }
+    let list = status.metadata().get(REDIRECT)?;
     let addresses = list.to_str().ok()?.split(',').map(str::trim).filter(|address| !address.is_empty());
     let addresses: Vec<String> = addresses.take(REDIRECT_ADDRESSES_MAX).map(str::to_owned).collect();
     (!addresses.is_empty()).then_some(addresses)

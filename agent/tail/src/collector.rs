@@ -121,7 +121,10 @@ impl Collector {
     pub fn receive(&mut self, batch: &Batch, now: Now, skew_ns: i64) -> bool {
         self.sink.set_clock(now, Some(skew_ns));
         let is_paused = self.is_paused(now.boot);
-        let Some(configured) = self.otlp_labels.as_ref().filter(|_| !is_paused) else { return false };
+        if is_paused {
+            return false;
+        }
+        let Some(configured) = self.otlp_labels.as_ref() else { return false };
         for (stream, entry) in batch.entries() {
             let own = &batch.streams()[stream];
             let labels: Vec<_> = own.iter().filter(|(name, _)| *name != "service_name").collect();

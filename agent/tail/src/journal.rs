@@ -90,7 +90,9 @@ impl JournalSource {
             }
             has_more |= sink.is_full() || reader.read(&settings, sink, &mut self.counts);
             // A child that fails for lack of access has nothing to add.
-            failures.extend(reader.failure.clone().filter(|_| self.inaccessible.is_empty()));
+            if self.inaccessible.is_empty() {
+                failures.extend(reader.failure.clone());
+            }
         }
 
         let problems = self.inaccessible.iter().chain(&self.excess).cloned().chain(failures);

@@ -223,9 +223,11 @@ impl Framing<'_> {
             _ => self.quiet,
         };
 
-        for pending in outputs.iter_mut().filter(|_| has_room) {
-            for record in self.flush(pending, at == chunk.len(), waited) {
-                _ = emit(record);
+        if has_room {
+            for pending in &mut outputs {
+                for record in self.flush(pending, at == chunk.len(), waited) {
+                    _ = emit(record);
+                }
             }
         }
 

@@ -132,8 +132,10 @@ impl Senders {
             name.insert_str(0, if name.starts_with('_') { "key" } else { "key_" });
         }
 
-        let Some(room) = METADATA_BYTES_MAX.checked_sub(self.metadata.len()).filter(|_| !value.is_empty())
-        else {
+        if value.is_empty() {
+            return;
+        }
+        let Some(room) = METADATA_BYTES_MAX.checked_sub(self.metadata.len()) else {
             return;
         };
 

@@ -109,9 +109,11 @@ impl SyslogSource {
     pub(crate) fn maintain(&mut self, sink: &mut Sink) {
         let Some(settings) = &self.settings else { return };
         let is_due = sink.now.boot >= self.check_at;
-        for address in settings.listen.iter().filter(|_| is_due) {
-            if !self.listeners.get(address).is_some_and(Result::is_ok) {
-                self.listeners.insert(*address, Listener::start(*address, self.queue.clone()));
+        if is_due {
+            for address in &settings.listen {
+                if !self.listeners.get(address).is_some_and(Result::is_ok) {
+                    self.listeners.insert(*address, Listener::start(*address, self.queue.clone()));
+                }
             }
         }
 
@@ -188,7 +190,9 @@ impl SyslogSource {
             sink.declare(Gap { from_ns, lines, ..settings.gap("syslog_overflow", detail) });
         }
 
-        if let Some(peer) = self.queue.take_tls_peer().filter(|_| sink.now.boot >= self.report_tls_at) {
+        if let Some(peer) = self.queue.take_tls_peer()
+            && sink.now.boot >= self.report_tls_at
+        {
             self.report_tls_at = sink.now.boot + TLS_REPORT_INTERVAL;
             let detail = format!(
                 "{peer} sends syslog over TLS, which is not supported: send plain TCP, or let rsyslog end the connection"
@@ -209,11 +213,10 @@ impl SyslogSource {
         let host = if message.host.is_empty() { &peer } else { message.host };
         let service = if message.program.is_empty() { &settings.name } else { message.program };
 
-        let at_ns = self
-            .backlogs
-            .time_of(&message, received)
-            .filter(|_| settings.uses_sender_time)
-            .unwrap_or(received.at_ns);
+        let at_ns = match self.backlogs.time_of(&message, received) {
+            Some(sent_ns) if settings.uses_sender_time => sent_ns,
+            _ => received.at_ns,
+        };
         let entry =
             Entry { at_ns, level: message.level, line: message.text, metadata: Metadata(&message.metadata) };
         self.senders.push(&settings.labels, &Sender { service, labels: &[("host", host)] }, entry, sink);

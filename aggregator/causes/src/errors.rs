@@ -80,7 +80,10 @@ pub(crate) fn diagnose(record: &str) -> Diagnosis {
     let lines: Vec<&str> = trace::lines(record).filter(is_message).collect();
     let message = ends(&lines.join(" ")).replace("\\\"", "\"");
     let words = without_request(&message).to_ascii_lowercase();
-    let inner = headline.filter(|_| lines.len() > 1).map(without_request).unwrap_or_default();
+    let inner = match headline {
+        Some(headline) if lines.len() > 1 => without_request(headline),
+        _ => "",
+    };
     let inner = ends(inner).replace("\\\"", "\"").to_ascii_lowercase();
     let class = classes::find(if words.contains(&inner) { &inner } else { "" }, &words);
     let mut diagnosis = Diagnosis { class, ..Diagnosis::default() };

@@ -111,7 +111,8 @@ impl Facts {
         let (owners, symptoms) = reader.symptoms();
         self.window = crate::rank::window(&self.subject, &symptoms);
         let found = reader.others(&self.hosts, Some(owners.as_slice()), &self.window);
-        let checked = symptoms.iter().filter(|_| self.subject.is_check).filter_map(|it| it.points.first());
+        let of_check = if self.subject.is_check { &symptoms[..] } else { &[] };
+        let checked = of_check.iter().filter_map(|it| it.points.first());
         let starts = found.observed.into_iter().chain(checked.map(|point| point.at).reduce(f64::min));
         self.window.observed = starts.fold(0.0, f64::max);
         self.service_states = reader.service_states(&self.window);

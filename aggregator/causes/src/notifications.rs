@@ -127,7 +127,7 @@ impl Notifications {
         let mut related = HashMap::new();
         for failure in group(&map, &members) {
             let first = failure[0];
-            let cause = first.cause.filter(|_| ranked.contains(&*first.alert.id));
+            let cause = if ranked.contains(&*first.alert.id) { first.cause } else { None };
             let lead = Member::new(&map, first.alert, cause);
             for member in failure {
                 let is_confirmed = ranked.contains(&*member.alert.id) && member.is_explained_by(&lead);
@@ -288,13 +288,15 @@ impl State {
     }
 
     fn current(&self, key: &Key) -> Option<&Ranked> {
-        self.rankings.get(key).filter(|_| !self.outdated.contains(key))
+        if self.outdated.contains(key) { None } else { self.rankings.get(key) }
     }
 
     /// The ranking of an alert's service. It can be older than the alert's own, so it does not replace an outdated one.
     fn of_service(&self, alert: &Alert) -> Option<&Ranked> {
+        if self.outdated.contains(&Key::Alert(alert.id.clone())) {
+            return None;
+        }
         self.current(&Key::Service(alert.labels.get("service").into()))
-            .filter(|_| !self.outdated.contains(&Key::Alert(alert.id.clone())))
     }
 
     fn ranking(&self, alert: &Alert) -> Option<&Ranking> {
@@ -331,7 +333,9 @@ impl PageEditor for Notifications {
         for alert in page.alerts.iter_mut().filter(|alert| alert.resolved.is_none()) {
             let fallback = if state.withdrawn.contains(&alert.id) { WITHDRAWN } else { "" };
             let mut all = vec![(PROBABLE_CAUSE, state.cause(alert).map_or(fallback, |cause| &*cause.text))];
-            all.extend(state.ranking(alert).filter(|_| with_excerpts).into_iter().flat_map(excerpts));
+            if with_excerpts && let Some(ranking) = state.ranking(alert) {
+                all.extend(excerpts(ranking));
+            }
             for (name, text) in all {
                 // A rule's own annotation stays.
                 if !text.is_empty() && alert.annotations.iter().all(|(own, _)| **own != *name) {

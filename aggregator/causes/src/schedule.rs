@@ -78,8 +78,10 @@ impl Entry {
     /// Notes that its ranking fits the evidence of `now`.
     fn renew(&mut self, now: BootTime) {
         let is_early = now.since(self.began) < EARLY;
-        self.expires =
-            self.due().filter(|_| is_early).map(|due| (due.max(now) + OVERDUE).max(self.began + GRACE));
+        self.expires = match self.due() {
+            Some(due) if is_early => Some((due.max(now) + OVERDUE).max(self.began + GRACE)),
+            _ => None,
+        };
     }
 }
 

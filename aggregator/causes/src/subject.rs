@@ -103,7 +103,10 @@ impl Subject {
         if subject.is_about_host() {
             let unit =
                 |name: &str| (name == "name").then(|| subject.labels.get(name)).filter(|it| !it.is_empty());
-            let unit = |name: &str| unit(name).or_else(|| label(name).filter(|_| name == "name"));
+            let unit = |name: &str| match unit(name) {
+                None if name == "name" => label(name),
+                found => found,
+            };
             subject.names = names_in(unit).map(str::to_owned).collect();
         }
         subject

@@ -117,7 +117,7 @@ impl Evaluator {
         let (worst, Tally { status, .. }) = *tallies.iter().max_by_key(|(_, tally)| tally.status)?;
 
         // Between two failures it would otherwise be UP beside its alert.
-        let intermittent = self.problems.intermittent(name).filter(|_| status == Status::Up);
+        let intermittent = if status == Status::Up { self.problems.intermittent(name) } else { None };
         let status = intermittent.map_or(status, |_| Status::Degraded);
         let own_reason = || reason(&worst.locations.iter().collect::<Vec<&Location<'_>>>(), status);
         let locations = || tallies.iter().flat_map(|(group, _)| &group.locations);
@@ -129,8 +129,11 @@ impl Evaluator {
         let before =
             before.and_then(|index| self.services.get(index)).filter(|service| service.status == status);
 
-        let member =
-            locations().next().filter(|_| locations().count() == 1).and_then(|at| Some(&at.node?.member));
+        let member = if locations().count() == 1 {
+            locations().next().and_then(|at| Some(&at.node?.member))
+        } else {
+            None
+        };
         let text = |text: &str| bounded(text, LABEL_BYTES_MAX);
         let labels = first.settings.labels.iter().take(LABELS_MAX);
         Some(Service {
@@ -156,8 +159,10 @@ impl Evaluator {
 /// Records the nodes that a service's endpoints are on.
 fn locate(service: &mut Service, groups: &[Group<'_>], hosts: &Hosts<'_>) {
     for location in groups.iter().flat_map(|group| &group.locations) {
-        let own =
-            location.node.filter(|_| location.is_host_local()).or_else(|| hosts.labelled(location.settings));
+        let own = match location.node {
+            Some(node) if location.is_host_local() => Some(node),
+            _ => hosts.labelled(location.settings),
+        };
         for reading in &location.readings {
             let report = reading.run.as_ref().map_or(reading.settings, |run| run.report);
             let name = own.or_else(|| hosts.of(report)).map_or("", |node| node.member.name.as_str());

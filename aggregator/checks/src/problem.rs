@@ -290,7 +290,9 @@ fn release<'a, T>(
     for item in items {
         let (may_wait, host) = group(&item);
         let is_held = may_wait && !host.is_some_and(|host| released.contains(&host)) && is_held(&item);
-        released.extend(host.filter(|_| may_wait && !is_held));
+        if may_wait && !is_held {
+            released.extend(host);
+        }
         items_with_host.push((item, host, is_held));
     }
 

@@ -138,7 +138,11 @@ impl Reports {
     /// Adds its response body to a run that failed with an HTTP status.
     fn with_body<'a>(&'a self, node: Option<NodeId>, id: &str, run: Run<'a>) -> Run<'a> {
         let body = self.bodies.get(&node).and_then(|all| all.get(id));
-        Run { body: body.filter(|_| run.report.reason == reason::STATUS).map_or("", String::as_str), ..run }
+        let body = match body {
+            Some(body) if run.report.reason == reason::STATUS => body.as_str(),
+            _ => "",
+        };
+        Run { body, ..run }
     }
 
     /// The reports of the checks that a node's agent defines, with their IDs.

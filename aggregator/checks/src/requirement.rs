@@ -70,7 +70,7 @@ impl Requirement {
         let is_agent_defined = group.origin == Origin::Agent;
         let mut parts: BTreeMap<Option<Arc<str>>, Vec<&Location<'a>>> = BTreeMap::new();
         for location in &group.locations {
-            let node = location.node.filter(|_| is_agent_defined || location.is_host_local());
+            let node = if is_agent_defined || location.is_host_local() { location.node } else { None };
             let cluster = location.settings.cluster.as_deref().map(Arc::from);
             parts.entry(cluster.or(node.map(|node| node.member.cluster.clone()))).or_default().push(location);
         }
@@ -136,13 +136,13 @@ impl Vantage {
     fn new<'a>(location: &Location<'a>, hosts: &Hosts<'a>) -> Vantage {
         let endpoint = |reading: &Reading<'a>| {
             let run = reading.run.as_ref().ok();
-            let host = location.node.filter(|_| location.is_host_local());
+            let host = if location.is_host_local() { location.node } else { None };
             let host = host.or_else(|| hosts.labelled(reading.settings));
             let host = host.or_else(|| hosts.of(run.map_or(reading.settings, |run| run.report)));
             Endpoint {
                 url: bounded(&reading.settings.endpoint, SHOWN_ENDPOINT_BYTES_MAX),
                 // A cron job does not need its node between runs.
-                host: host.filter(|_| !is_push(reading.settings)).map(|node| node.member.clone()),
+                host: if is_push(reading.settings) { None } else { host.map(|node| node.member.clone()) },
                 result: run.map(|run| (run.state != State::Down, run.arrived)),
             }
         };
@@ -168,7 +168,10 @@ impl Vantage {
     /// Whether it would pass; `None` if it would have no result.
     fn outcome(&self, valid_after: ValidAfter<'_>) -> Option<Result<(), String>> {
         let since = self.node.as_ref().map_or(Some(ALWAYS), |node| valid_after(node.name.as_str()));
-        let since = since.filter(|_| !self.is_idle)?;
+        if self.is_idle {
+            return None;
+        }
+        let since = since?;
         let failures: Vec<String> =
             self.endpoints.iter().filter_map(|it| it.why_failing(since, valid_after)).collect();
         Some(match self.require {
@@ -234,8 +237,10 @@ impl RequiredService {
     /// Why this required service would be down or unknown without the `stopping` nodes. `valid_after` gives the time
     /// after which results describe a node's present state, and `None` for a node that must not be relied on.
     pub fn why_lost_without(&self, stopping: &[&Member], valid_after: ValidAfter<'_>) -> Option<String> {
-        let valid_after =
-            |name: &str| valid_after(name).filter(|_| stopping.iter().all(|it| it.name.as_str() != name));
+        let valid_after = |name: &str| {
+            let is_stopping = stopping.iter().any(|it| it.name.as_str() == name);
+            if is_stopping { None } else { valid_after(name) }
+        };
         let why = self.concerning(stopping).find_map(|requirement| requirement.why_lost(&valid_after));
         Some(format!("required service {}: {}", self.name, why.or_else(|| self.why_uncertain(stopping))?))
     }

@@ -95,7 +95,10 @@ impl MaintenanceWindow {
         let malformed = || wrong("expected a time such as 2026-11-21T22:00 or 2026-11-21T21:00:00Z");
         // jiff would ignore an offset or a zone name.
         let is_local = text.bytes().skip(11).all(|byte| byte.is_ascii_digit() || byte == b':');
-        let local = text.parse::<DateTime>().ok().filter(|_| is_local).ok_or_else(malformed)?;
+        let local = match text.parse::<DateTime>() {
+            Ok(local) if is_local => local,
+            _ => return Err(malformed()),
+        };
         let at = zone(time_zone)?.to_ambiguous_timestamp(local);
         if at.is_ambiguous() {
             return Err(wrong("which a daylight saving change skips or repeats"));

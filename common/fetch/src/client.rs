@@ -320,8 +320,9 @@ impl HttpClient {
     ) -> Result<Option<Url>, FetchError> {
         let follows =
             self.options.follow_redirects && matches!(response.status().as_u16(), 301..=303 | 307 | 308);
-        let Some(location) = response.headers().get(header::LOCATION).filter(|_| follows) else {
-            return Ok(None);
+        let location = match response.headers().get(header::LOCATION) {
+            Some(location) if follows => location,
+            _ => return Ok(None),
         };
 
         if trace.redirects >= REDIRECTS_MAX {
@@ -340,7 +341,7 @@ impl Hop<'_> {
     /// The URL as its server sees it, with the host of a configured `Host` header.
     fn site(&self, request: &Request) -> Url {
         let mut url = Url::clone(&self.url);
-        let host = request.headers.get(header::HOST).filter(|_| is_same_origin(&request.url, &url));
+        let host = if is_same_origin(&request.url, &url) { request.headers.get(header::HOST) } else { None };
         if let Some(authority) = host.and_then(|host| http::uri::Authority::try_from(host.as_bytes()).ok()) {
             url.set_host(Some(authority.host())).ok();
         }
@@ -356,7 +357,7 @@ impl Connector for TracedConnector<'_> {
         let Target { host, port, .. } = route.target();
         let Some(proxy) = route.proxy() else {
             let stream = self.dialer.connect(host, *port, self.trace).await?;
-            self.direct = stream.peer_addr().ok().filter(|_| route.target().is_tls);
+            self.direct = if route.target().is_tls { stream.peer_addr().ok() } else { None };
             return Ok(stream);
         };
         self.dialer.admit(host, *port, self.trace).await?;
@@ -374,7 +375,7 @@ impl Connector for TracedConnector<'_> {
                 Ok(stream) => return Ok(Box::new(stream)),
                 Err(error) => error,
             };
-            let address = self.direct.filter(|_| self.trace.is_tls_refused);
+            let address = if self.trace.is_tls_refused { self.direct } else { None };
             let cause = self.tls.diagnose(address, host, |stream| std::future::ready(Ok(stream))).await;
             return Err(cause.unwrap_or(error));
         }

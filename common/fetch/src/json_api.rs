@@ -51,7 +51,7 @@ impl JsonApi {
     /// # Errors
     /// The path is not absolute.
     pub fn at_socket(path: PathBuf) -> Result<JsonApi, FetchError> {
-        let url = Url::parse("http://localhost").ok().filter(|_| path.is_absolute());
+        let url = if path.is_absolute() { Url::parse("http://localhost").ok() } else { None };
         let url = url.ok_or_else(|| FetchError::new(reason::CONFIG, "the socket's path must be absolute"))?;
         let JsonApi { client, base, last } = JsonApi::new(url, Arc::default(), TlsOptions::default(), false);
         Ok(JsonApi { client: client.with_socket(path), base, last })

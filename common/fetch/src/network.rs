@@ -101,7 +101,11 @@ const SPECIAL: &[(Network, &str)] = &[
 /// The address and its kind, such as `loopback`, if it is neither public nor in one of the `allowed` networks.
 pub fn blocked_address(address: IpAddr, allowed: &[Network]) -> Option<(IpAddr, &'static str)> {
     let address = embedded_ipv4(address);
-    let kind = special(address).filter(|_| !allowed.iter().any(|network| network.contains(address)))?;
+    let kind = special(address)?;
+    if allowed.iter().any(|network| network.contains(address)) {
+        return None;
+    }
+
     Some((address, kind))
 }
 

@@ -92,7 +92,10 @@ impl Proxies {
         let is_direct = self.exceptions.as_ref().is_some_and(|list| {
             is_loopback || list.split(',').any(|entry| matches(entry.trim(), &host, url.port))
         });
-        if url.is_tls { &self.https } else { &self.http }.as_ref().filter(|_| !is_direct)
+        if is_direct {
+            return None;
+        }
+        if url.is_tls { self.https.as_ref() } else { self.http.as_ref() }
     }
 }
 

@@ -153,7 +153,8 @@ async fn open_tunnel(stream: &mut Box<dyn Stream>, target: &Target, headers: &He
 
     let text = String::from_utf8_lossy(&head);
     let status = text.strip_prefix("HTTP/1.").and_then(|rest| rest.split_whitespace().nth(1)?.parse().ok());
-    match status.filter(|_| head.len() < HEAD_BYTES_MAX) {
+    let status = if head.len() < HEAD_BYTES_MAX { status } else { None };
+    match status {
         Some(200..300_u16) => Ok(()),
         Some(407) => Err(failed("with 407: check its user name and password")),
         Some(status) => Err(failed(&format!("with {status}"))),

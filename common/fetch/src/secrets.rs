@@ -43,12 +43,15 @@ fn of_header(name: &HeaderName, value: &HeaderValue) -> Vec<String> {
     }
 
     let is_authorization = *name == AUTHORIZATION || *name == PROXY_AUTHORIZATION;
-    let Some((scheme, credentials)) = value.split_once(' ').filter(|_| is_authorization) else {
-        return vec![value.to_string()];
+    let (scheme, credentials) = match value.split_once(' ') {
+        Some(parts) if is_authorization => parts,
+        _ => return vec![value.to_string()],
     };
 
     let mut secrets = vec![credentials.to_owned()];
-    if let Some(pair) = STANDARD.decode(credentials).ok().filter(|_| scheme.eq_ignore_ascii_case("basic")) {
+    if let Some(pair) = STANDARD.decode(credentials).ok()
+        && scheme.eq_ignore_ascii_case("basic")
+    {
         let pair = String::from_utf8_lossy(&pair);
         let (user, password) = pair.split_once(':').unwrap_or((&*pair, ""));
         if password.is_empty() || user.len() >= TOKEN_BYTES_MIN {

@@ -270,12 +270,12 @@ impl HttpSettings {
         }
         let is_proxied = self.proxy(target).is_some();
         let proxy = if target.is_tls { &mut self.proxies.https } else { &mut self.proxies.http };
-        Ok(proxy
-            .iter_mut()
-            .filter(|_| is_proxied)
-            .map(|proxy| &mut proxy.auth)
-            .chain([&mut self.auth])
-            .collect())
+        let mut all = Vec::new();
+        if is_proxied && let Some(proxy) = proxy {
+            all.push(&mut proxy.auth);
+        }
+        all.push(&mut self.auth);
+        Ok(all)
     }
 
     fn authorization(&self) -> Result<Option<HeaderValue>, FetchError> {

@@ -85,7 +85,8 @@ pub(crate) fn parse_endpoints(
 
 fn parse_interval(text: &str) -> Result<Period, String> {
     let text = text.trim();
-    let period = format!("{text}s").parse().ok().filter(|_| text.bytes().all(|b| b.is_ascii_digit()));
+    let period =
+        if text.bytes().all(|b| b.is_ascii_digit()) { format!("{text}s").parse().ok() } else { None };
     let period = period.or_else(|| text.parse().ok()).filter(|period| *period >= Period::from_secs(1));
     period.ok_or_else(|| format!("`{}` is not a whole number of seconds, at least 1", text.escape_debug()))
 }

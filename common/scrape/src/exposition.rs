@@ -103,7 +103,8 @@ impl Body {
     pub(crate) fn samples(&self, cache: &SeriesCache, honor_timestamps: bool) -> Vec<LineSample> {
         let mut times = self.times.iter().peekable();
         let sample = |(line, (slot, value)): (usize, (Option<usize>, &f64))| {
-            let at_ms = times.next_if(|(at, _)| *at == line).map(|(_, ms)| *ms).filter(|_| honor_timestamps);
+            let written_ms = times.next_if(|(at, _)| *at == line).map(|(_, ms)| *ms);
+            let at_ms = if honor_timestamps { written_ms } else { None };
             Some(LineSample { slot: slot?, value: *value, at_ms })
         };
         cache.slots().zip(&self.values).enumerate().filter_map(sample).collect()

@@ -82,9 +82,9 @@ impl PushedSeries {
 
             let stays = complete.is_some() && complete == target;
             for Arrival { spec, place, value } in part {
-                let (slot, group) = match place.filter(|_| stays) {
-                    Some(place) => place,
-                    None => {
+                let (slot, group) = match place {
+                    Some(place) if stays => place,
+                    _ => {
                         let open = target.filter(|group| self.sizes[group] < GROUP_SERIES_MAX);
                         let group = *target.insert(open.unwrap_or_else(&mut *new_group));
                         self.place(&spec, group, table)

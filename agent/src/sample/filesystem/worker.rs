@@ -137,7 +137,10 @@ impl State {
         let has_room = |call: &Call| {
             self.running_by_server.get(&call.server).is_none_or(|it| *it < WORKERS_PER_SERVER_MAX)
         };
-        let at = self.queue.iter().position(has_room).filter(|_| self.running.len() < WORKERS_MAX)?;
+        if self.running.len() >= WORKERS_MAX {
+            return None;
+        }
+        let at = self.queue.iter().position(has_room)?;
         let call = self.queue.remove(at)?;
         *self.running_by_server.entry(call.server.clone()).or_default() += 1;
         self.running.insert(call.key.clone());

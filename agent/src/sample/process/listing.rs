@@ -107,7 +107,7 @@ impl Listing {
             None => self.open()?,
         };
 
-        let now = forks.filter(|_| self.is_procfs).and_then(|forks| self.counters_with(forks));
+        let now = if self.is_procfs { forks.and_then(|forks| self.counters_with(forks)) } else { None };
         let scope = if self.partial < PARTIAL_MAX { Scope::between(before, now) } else { Scope::All };
         self.list(&directory, scope)?;
         self.partial = if scope == Scope::All { 0 } else { self.partial + 1 };
@@ -140,7 +140,7 @@ impl Listing {
             }
             Scope::All => 0,
         };
-        let mut offset = self.entries.get(kept).filter(|_| kept > 0).map_or(0, |entry| entry.offset);
+        let mut offset = if kept > 0 { self.entries.get(kept).map_or(0, |entry| entry.offset) } else { 0 };
         self.entries.truncate(kept);
         rustix::fs::seek(directory, SeekFrom::Start(offset))?;
 

@@ -259,7 +259,7 @@ impl Parent {
             it.normal_s = 0;
         }
 
-        it.command = child.command.filter(|_| age_s < STABLE_S);
+        it.command = if age_s < STABLE_S { child.command } else { None };
 
         // With slow sampling, it may have run long after it was last seen.
         let run_s_max = now_s.saturating_sub(start_s);

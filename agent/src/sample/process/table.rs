@@ -109,7 +109,10 @@ impl Table {
 
         self.processes = processes;
         self.last_ticks = Some(self.units.ticks(now));
-        problem.filter(|_| !some).map_or(Ok(()), Err)
+        match problem {
+            Some(problem) if !some => Err(problem),
+            _ => Ok(()),
+        }
     }
 
     /// The processes of the last round, by PID.

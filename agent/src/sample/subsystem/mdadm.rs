@@ -22,7 +22,9 @@ pub(super) fn collect(root: &HostPaths, out: &mut Output<'_>) -> Result<(), Samp
         _ => arrays.push((line.to_owned(), String::new())),
     })?;
     for (head, details) in &arrays {
-        if let Some((device, members)) = head.split_once(" : ").filter(|_| head.starts_with("md")) {
+        if let Some((device, members)) = head.split_once(" : ")
+            && head.starts_with("md")
+        {
             array(device, members, details, out);
         }
     }

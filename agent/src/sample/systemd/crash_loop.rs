@@ -85,7 +85,7 @@ impl CrashLoop {
             self.unseen >= UNSEEN_MIN || self.restarts_only_on_failure && self.restarts >= CRASHES_MIN;
         self.wants_result =
             self.restarts + 1 >= CRASHES_MIN && phase != Phase::Failed && !self.restarts_only_on_failure;
-        self.down_since_s = self.down_since_s.or(Some(now_s)).filter(|_| phase == Phase::Crashed);
+        self.down_since_s = if phase == Phase::Crashed { self.down_since_s.or(Some(now_s)) } else { None };
 
         let stable_s = if self.is_looping && self.restarts_to_measure == 0 {
             3 * self.longest_run_s

@@ -29,7 +29,9 @@ impl Exits {
 
     pub(super) fn record(&self, path: &str, us: u64) {
         // A unit that is loaded again has lost its times.
-        if let Some(last) = self.lock().get_mut(path).filter(|_| us > 0) {
+        if let Some(last) = self.lock().get_mut(path)
+            && us > 0
+        {
             *last = us;
         }
     }

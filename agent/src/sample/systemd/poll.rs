@@ -328,10 +328,11 @@ fn update(known: &mut UnitState, unit: &Unit, values: &[Option<Property>], now: 
     let changed_s = seconds("StateChangeTimestamp");
     let may_take_long = is_job || text("SubState") == "start-pre" || unit.name == "rc-local.service";
     let is_changing = phase == Phase::Changing || phase == Phase::Crashed && text("Result") == "timeout";
-    known.changing_since_s = known.changing_since_s.or(changed_s).filter(|_| is_changing && !may_take_long);
+    known.changing_since_s =
+        if is_changing && !may_take_long { known.changing_since_s.or(changed_s) } else { None };
     known.changing_s = known.changing_since_s.map(age_s);
     for (result, last_s) in [("oom-kill", &mut known.oom_killed_at_s), ("signal", &mut known.killed_at_s)] {
-        let killed_s = changed_s.filter(|_| text("Result") == result).or(*last_s);
+        let killed_s = if text("Result") == result { changed_s.or(*last_s) } else { *last_s };
         *last_s = killed_s.filter(|at_s| phase != Phase::Stopped && age_s(*at_s) < OOM_KILL_S);
     }
 }

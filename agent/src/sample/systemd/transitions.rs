@@ -112,7 +112,10 @@ impl Transitions {
             self.exits.forget(unit);
         }
 
-        for mut found in self.found.drain(..).filter(|_| system != "stopping") {
+        if system == "stopping" {
+            self.found.clear();
+        }
+        for mut found in self.found.drain(..) {
             found.needs_instance |= matches!(system, "initializing" | "starting");
             found.is_rotation = found.kind == "reload"
                 && found.result.is_empty()

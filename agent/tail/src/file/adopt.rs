@@ -134,7 +134,8 @@ impl FileSource {
 
     /// Whether a file was rotated before its log was configured, and is not wanted for itself.
     fn is_old_rotation(&self, found: &Found) -> bool {
-        let inferred_ns = self.since_ns.get(INFERRED).copied().filter(|_| found.is_inferred).unwrap_or(0);
+        let inferred_ns =
+            if found.is_inferred { self.since_ns.get(INFERRED).copied().unwrap_or(0) } else { 0 };
         !found.is_matched && found.stat.modified_ns < self.since_ns(&found.log).max(inferred_ns)
     }
 
@@ -254,7 +255,9 @@ impl FileSource {
         };
 
         let before_ns = generations().map(|cursor| cursor.position.written_ns).max();
-        if let Some(before_ns) = before_ns.filter(|_| found.is_current) {
+        if let Some(before_ns) = before_ns
+            && found.is_current
+        {
             self.note_rotation(found.log.clone(), before_ns);
         }
 

@@ -113,7 +113,10 @@ pub(super) fn discover(
                 && ![path, name.as_ref()].into_iter().any(|path| is_excluded(&settings.exclude, path))
         };
         let log = names.iter().find_map(|name| logs.get(name).or(links.get(name).copied()));
-        log.or_else(|| names.iter().rev().filter(|_| may_infer).find(is_configured)).cloned()
+        if log.is_none() && may_infer {
+            return names.iter().rev().find(is_configured).cloned();
+        }
+        log.cloned()
     };
 
     let mut files = Vec::new();
@@ -193,7 +196,10 @@ fn targets(logs: &HashSet<String>, positions: &[&Position]) -> BTreeMap<String, 
         (real != *log).then_some(real)
     };
 
-    let gone = |log: &String| last.get(log).filter(|_| !exists(log)).copied().cloned();
+    let gone = |log: &String| match last.get(log).copied() {
+        Some(earlier) if !exists(log) => Some(earlier.clone()),
+        _ => None,
+    };
     logs.iter().filter_map(|log| Some((log.clone(), target(log).or_else(|| gone(log))?))).collect()
 }
 

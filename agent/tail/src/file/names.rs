@@ -78,7 +78,10 @@ fn plain_name(path: &Path) -> String {
 pub(super) fn original_names(path: &str) -> Vec<String> {
     let (directory, name) = path.split_at(path.rfind('/').map_or(0, |at| at + 1));
     let is_compressed = Compression::of(Path::new(name)) != Compression::None;
-    let plain = name.rsplit_once('.').filter(|_| is_compressed).map_or(name, |(plain, _)| plain);
+    let plain = match name.rsplit_once('.') {
+        Some((plain, _)) if is_compressed => plain,
+        _ => name,
+    };
     let mut names: Vec<String> = without_counter(plain).map(|stem| format!("{directory}{stem}")).collect();
     match plain.rsplit_once('.') {
         Some((stem, "old" | "bak")) => names.push(format!("{directory}{stem}")),

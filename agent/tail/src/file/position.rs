@@ -84,7 +84,10 @@ impl Position {
         self.fingerprint = Fingerprint::of(head);
         self.is_cri = is_cri(&head.bytes);
         // After a truncation, a writer continues in UTF-16 without a new mark.
-        let inherited = self.byte_order_mark.filter(|_| head.bytes.contains(&0));
+        let inherited = match self.byte_order_mark {
+            Some(mark) if head.bytes.contains(&0) => Some(mark),
+            _ => None,
+        };
         self.byte_order_mark = ByteOrderMark::of(head).or(inherited);
     }
 

@@ -175,7 +175,10 @@ impl FileSource {
             return self.detach(index, sink);
         }
 
-        let Some(found) = found.filter(|_| !is_lost) else { return false };
+        if is_lost {
+            return false;
+        }
+        let Some(found) = found else { return false };
         if cursor.is_current {
             cursor.position.written_ns = found.stat.written_ns();
         }

@@ -90,7 +90,8 @@ impl Entry {
     pub(crate) fn level(&self, message: &str) -> Level {
         let priority = text(&self.priority);
         let detected = Some(detect_level(message)).filter(|level| *level != Level::Unknown);
-        let assigned = level_of_field(&priority).filter(|_| priority != "3" || !self.is_from_container());
+        let assigned =
+            if priority != "3" || !self.is_from_container() { level_of_field(&priority) } else { None };
         if priority == "6" { detected.or(assigned) } else { assigned.or(detected) }.unwrap_or_default()
     }
 

@@ -22,7 +22,7 @@ pub(crate) fn access_problems(directory: &Path) -> Vec<Problem> {
 
 /// The namespaces other than the default one, by the names of their directories: a machine ID, a dot and a name.
 pub(super) fn namespaces(directory: &Path) -> Vec<String> {
-    let own = machine_id().filter(|_| is_system(directory));
+    let own = if is_system(directory) { machine_id() } else { None };
     let is_namespace = |name: &String| {
         name.split_once('.').is_some_and(|(id, _)| id.len() == 32 && own.as_ref().is_none_or(|own| own == id))
     };

@@ -77,10 +77,10 @@ impl Journalctl {
 
         let mut used = 0;
         let mut has_room = true;
-        while let Some(length) = memchr::memchr(b'\n', &self.buffer[used..]).filter(|_| has_room) {
-            has_room = emit(
-                Some(&self.buffer[used..used + length]).filter(|_| !std::mem::take(&mut self.is_skipping)),
-            );
+        while has_room && let Some(length) = memchr::memchr(b'\n', &self.buffer[used..]) {
+            let was_skipping = std::mem::take(&mut self.is_skipping);
+            let line = if was_skipping { None } else { Some(&self.buffer[used..used + length]) };
+            has_room = emit(line);
             used += length + 1;
         }
 

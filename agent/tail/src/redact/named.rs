@@ -181,7 +181,10 @@ fn element(text: &[u8], name: &Name<'_>, name_end: usize, is_json: bool) -> Opti
     text.get(name_end).filter(|byte| matches!(byte, b'>' | b' '))?;
 
     let at = run(text, name_end, |byte| byte != b'>' && byte != b'<');
-    let content = text[at..].strip_prefix(b">").filter(|_| !text[..at].ends_with(b"/"))?;
+    if text[..at].ends_with(b"/") {
+        return None;
+    }
+    let content = text[at..].strip_prefix(b">")?;
     let is_cdata = content.starts_with(b"<![cdata[");
     let start = at + if is_cdata { "><![cdata[".len() } else { 1 };
     let find = |from, mark| {

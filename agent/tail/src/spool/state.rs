@@ -199,5 +199,5 @@ impl Spool {
 fn parse_reserve(content: &[u8]) -> Option<State> {
     let (checksum, json) = content.trim_ascii_end().split_at_checked(CHECKSUM_BYTES)?;
     let is_whole = checksum == format!("{:08x}", crc32c::crc32c(json)).as_bytes();
-    serde_json::from_slice(json).ok().filter(|_| is_whole)
+    if is_whole { serde_json::from_slice(json).ok() } else { None }
 }

@@ -58,9 +58,12 @@ pub(super) fn read(scan: &mut Scan<'_>) -> Option<Written> {
     let zone = Zone::read(scan)?;
 
     if let Day::NoYear { month, day: number } = day {
-        if let Some(year) =
-            scan.attempt(|scan| scan.one_of(b" ").and_then(|_| year(scan)).filter(|_| scan.is_at_word_end()))
-        {
+        let spaced_year = scan.attempt(|scan| {
+            scan.one_of(b" ")?;
+            let year = year(scan)?;
+            scan.is_at_word_end().then_some(year)
+        });
+        if let Some(year) = spaced_year {
             day = Day::Known(date(year, month, number)?);
         } else if has_weekday && scan.attempt(unknown_zone_and_year).is_some() {
             return None;
@@ -93,7 +96,10 @@ fn number_first(scan: &mut Scan<'_>) -> Option<Day> {
     match scan.number()? {
         (year, 4) => {
             let separator = scan.one_of(b"-/. ")?;
-            let month = scan.digits(1..=2).filter(|_| separator != b' ').or_else(|| scan.name(&MONTHS))?;
+            let month = match scan.digits(1..=2) {
+                Some(number) if separator != b' ' => number,
+                _ => scan.name(&MONTHS)?,
+            };
             scan.one_of(&[separator])?;
             date(year, month, scan.digits(1..=2)?).map(Day::Known)
         }
@@ -129,7 +135,7 @@ fn all_numbers(scan: &mut Scan<'_>, separator: u8, first: i32) -> Option<Day> {
         (year, 2) => (2000 + year, false),
         _ => return None,
     };
-    let year_first = date(2000 + first, second, third - 2000).filter(|_| !has_century);
+    let year_first = if has_century { None } else { date(2000 + first, second, third - 2000) };
     Some(Day::Ambiguous {
         readings: [date(third, first, second), date(third, second, first), year_first],
         has_century,

@@ -100,7 +100,10 @@ impl Zone {
                 };
             }
 
-            let offset = scan.attempt(|scan| offset(scan).filter(|_| !is_spaced || scan.is_at_word_end()));
+            let offset = scan.attempt(|scan| {
+                let offset = offset(scan)?;
+                (!is_spaced || scan.is_at_word_end()).then_some(offset)
+            });
             offset.map(|offset| Some(Zone::Offset(offset))).or_else(|| word(scan))
         });
         stated.unwrap_or(Some(Zone::Unstated))
@@ -117,7 +120,9 @@ fn offset(scan: &mut Scan<'_>) -> Option<Offset> {
         let (hours, minutes) = match scan.number()? {
             (both, 4) => (both / 100, both % 100),
             (hours, 1 | 2)
-                if scan.attempt(|scan| scan.one_of(b":").filter(|_| scan.has_digit())).is_some() =>
+                if scan
+                    .attempt(|scan| (scan.one_of(b":").is_some() && scan.has_digit()).then_some(()))
+                    .is_some() =>
             {
                 (hours, scan.digits(2..=2)?)
             }
@@ -131,7 +136,10 @@ fn offset(scan: &mut Scan<'_>) -> Option<Offset> {
     };
 
     let seconds = scan.attempt(number).or_else(|| (is_named || scan.one_of(b"Z").is_some()).then_some(0))?;
-    Offset::from_seconds(seconds).ok().filter(|_| !scan.0.first().is_some_and(u8::is_ascii_alphanumeric))
+    if scan.0.first().is_some_and(u8::is_ascii_alphanumeric) {
+        return None;
+    }
+    Offset::from_seconds(seconds).ok()
 }
 
 /// An abbreviation or a name.

@@ -131,7 +131,9 @@ impl Source<'_> {
         let remote = instance.filter(|instance| is_remote(instance) && Some(*instance) != node);
         let host = if event.service.is_empty() { remote.map(host_of).or(node).or(instance) } else { node };
         event.node = host.unwrap_or_default().to_owned();
-        if let Some(replica) = remote.filter(|_| !event.service.is_empty()) {
+        if let Some(replica) = remote
+            && !event.service.is_empty()
+        {
             event.text += &format!(" at {replica}");
         }
         event
@@ -294,7 +296,9 @@ impl Watcher {
             }
         }
 
-        if let Some(stopped) = self.stopped.filter(|_| self.watched.len() > known) {
+        if let Some(stopped) = self.stopped
+            && self.watched.len() > known
+        {
             let ids: Vec<SeriesId> = self.watched[known..].iter().map(|it| it.id).collect();
             for (watched, sample) in self.watched[known..].iter_mut().zip(source.stored(&ids, stopped, true))
             {
@@ -309,7 +313,9 @@ impl Watcher {
             }
         }
 
-        self.stopped = self.stopped.filter(|_| !is_complete);
+        if is_complete {
+            self.stopped = None;
+        }
         if self.versions.len() > WATCHED_MAX {
             self.versions.retain(|_, (at, _)| now.0 - at.0 < LOOKBACK_NS);
         }

@@ -56,7 +56,8 @@ impl<'a> Roots<'a> {
 
         for &member in members {
             // The map may place a check from only some of its locations.
-            let peers = check_of(member).filter(|_| member.own.is_none()).and_then(|it| by_check.get(&it));
+            let peers =
+                if member.own.is_none() { check_of(member).and_then(|it| by_check.get(&it)) } else { None };
             let peer = peers.into_iter().flatten().copied().find(|it| member.is_near(it));
             if let Some(guide) = roots.better_informed(peer.unwrap_or(member)).or(peer) {
                 roots.guides.insert(&member.alert.id, guide);
@@ -68,7 +69,11 @@ impl<'a> Roots<'a> {
     /// An alert of the same service that has weighed the place of this one's cause, and found an earlier cause.
     /// A slow rule dates the failure too late, and so blames a consequence.
     fn better_informed(&self, member: &Member<'_>) -> Option<&'a Member<'a>> {
-        let cause = member.cause.filter(|_| !member.is_decided() || member.confirmed() != member.own)?;
+        let cause = member.cause?;
+        if member.is_decided() && member.confirmed() == member.own {
+            return None;
+        }
+
         let place = cause.path.last()?;
         let is_same =
             |(other, at): &(Place, WallTime)| other == place && at.0.abs_diff(cause.at.0) <= SAME_PROBLEM_NS;
@@ -147,7 +152,8 @@ impl<'a> Roots<'a> {
 
     /// A symptom at a proxy does not count: it would lead on to the proxy's other servers.
     fn blamed(&self, member: &Member<'_>) -> Option<Root> {
-        member.confirmed().filter(|_| member.is_decided() || !self.blames_proxy(member))
+        let root = member.confirmed()?;
+        (member.is_decided() || !self.blames_proxy(member)).then_some(root)
     }
 
     fn blames_proxy(&self, member: &Member<'_>) -> bool {
@@ -168,7 +174,10 @@ impl<'a> Roots<'a> {
         }
         let Root::Service(place) = root else { return None };
         let servers = self.failing_servers(place, member);
-        servers.first().filter(|_| servers.len() == 1).map(|&server| Root::Service(server.clone()))
+        if servers.len() != 1 {
+            return None;
+        }
+        servers.first().map(|&server| Root::Service(server.clone()))
     }
 
     /// The servers with the best evidence of failing, without those that depend on another of them.

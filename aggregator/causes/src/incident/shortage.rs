@@ -52,7 +52,7 @@ impl<'a> Shortages<'a> {
                 let object = if kind == Shortage::Dns { *name } else { mount };
                 let shared = Root::Shortage(scope.to_owned(), kind, object.to_owned());
                 for found in hosts.chain([victim]) {
-                    let own = found.member.own.clone().filter(|_| found.is_of_host);
+                    let own = if found.is_of_host { found.member.own.clone() } else { None };
                     for root in own.into_iter().chain(found.member.confirmed()) {
                         moved.entry(root).or_default().push((found.member, shared.clone()));
                     }

@@ -161,10 +161,14 @@ impl Map {
             let origin = if row.label("origin") == "declared" { Origin::Declared } else { Origin::Socket };
             let states = [EdgeState::Idle, EdgeState::Ok, EdgeState::Hanging, EdgeState::Failing];
             let is_known = row.is_current && !self.silent.contains(node);
-            let reported = states.get(row.value as usize).copied().filter(|_| is_known).unwrap_or_default();
+            let reported = match states.get(row.value as usize) {
+                Some(state) if is_known => *state,
+                _ => EdgeState::default(),
+            };
             for (server, closed_at) in self.servers(node, row.label("address")) {
                 // Replies prove that a node runs, even if its agent does not.
-                let down_at = self.down.get(&server.node).copied().filter(|_| reported != EdgeState::Ok);
+                let down_at =
+                    if reported != EdgeState::Ok { self.down.get(&server.node).copied() } else { None };
                 let lost_at = closed_at.or(down_at).filter(|lost_at| match reported {
                     EdgeState::Unknown => false,
                     EdgeState::Idle if origin == Origin::Socket => {
@@ -184,7 +188,10 @@ impl Map {
                     origin,
                     state: if lost_at.is_some() { EdgeState::Failing } else { reported },
                     since: troubled_at.or(lost_at).unwrap_or_default(),
-                    connections: counts.get(&row.labels).copied().filter(|_| is_known).unwrap_or_default(),
+                    connections: match counts.get(&row.labels) {
+                        Some(count) if is_known => *count,
+                        _ => Default::default(),
+                    },
                 });
             }
         }

@@ -78,9 +78,9 @@ fn candidate(
         related = server;
     }
 
-    let (place, by) = match party.filter(|_| role == Role::Fault) {
-        Some(server) => (server, format!(" by {}", source(pattern))),
-        None => (logger, String::new()),
+    let (place, by) = match party {
+        Some(server) if role == Role::Fault => (server, format!(" by {}", source(pattern))),
+        _ => (logger, String::new()),
     };
     let text =
         format!("{}: {what}, logged{by} {frequency}, starting {}", title(&place), facts.window.timing(at));

@@ -108,7 +108,10 @@ fn failing(ranker: &Ranker<'_>, server: &Place) -> Option<Candidate> {
     }
 
     let condition = signs.conditions.iter().find(|it| it.place == *server).map(|it| (it.text.clone(), it.at));
-    let condition = condition.filter(|_| !fails_only_through_proxy(facts, server));
+    let condition = match condition {
+        Some(_) if fails_only_through_proxy(facts, server) => None,
+        other => other,
+    };
     let logged = || {
         let error = signs.errors.iter().find(|it| it.party.as_ref() == Some(server))?;
         Some((format!("requests began to fail ({})", error.class()?.words), error.first))

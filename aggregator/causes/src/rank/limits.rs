@@ -71,11 +71,12 @@ pub(super) fn is_exhausted(facts: &Facts, node: &str, resource: Resource) -> boo
     let lowest = |series: &Series| values(series).into_iter().fold(f64::INFINITY, f64::min);
     let idle: Vec<f64> = named(CPU).filter(|it| it.labels.get("mode") == "idle").map(lowest).collect();
 
-    let available = named(MEMORY)
-        .filter(|_| resource == Resource::Memory)
-        .filter_map(|it| Some(lowest(it) / total(facts, it, RESERVES[2].1)?))
-        .filter(|share| share.is_finite())
-        .reduce(f64::min);
+    let available = if resource == Resource::Memory {
+        let shares = named(MEMORY).filter_map(|it| Some(lowest(it) / total(facts, it, RESERVES[2].1)?));
+        shares.filter(|share| share.is_finite()).reduce(f64::min)
+    } else {
+        None
+    };
 
     // One cgroup at its own limit also raises the node's pressure.
     if available.is_some_and(|share| share > weights::LEFT_AMPLE) {

@@ -273,7 +273,11 @@ fn drop_ended(facts: &Facts, conditions: &[Condition], errors: &mut Vec<NewError
     let ends: Vec<(Place, f64)> = errors.iter().map(|it| (it.source.clone(), it.last)).collect();
     let fails = |place: &Place| conditions.iter().any(|it| it.place == *place);
     errors.retain(|error| {
-        let Some(server) = error.party.as_ref().filter(|_| !error.is_counted(facts)) else { return true };
+        let Some(server) = error.party.as_ref() else { return true };
+        if error.is_counted(facts) {
+            return true;
+        }
+
         let lasted = error.last - error.first;
 
         // Rare requests make rare errors.

@@ -98,7 +98,7 @@ pub(super) fn candidates(ranker: &Ranker<'_>, groups: &[Group<'_>]) -> (Vec<Cand
         all.iter().filter(|(it, _)| it.is_convincing()).max_by(|a, b| a.0.score().total_cmp(&b.0.score()));
 
     // Beside a failing service, a busy neighbour is too common to blame its deploy.
-    let best = best.filter(|_| ranker.facts.subject.names.is_empty());
+    let best = if ranker.facts.subject.names.is_empty() { best } else { None };
     let responsible = best.map(|(_, name)| (*name).to_owned()).unwrap_or_default();
     (all.into_iter().map(|(candidate, _)| candidate).collect(), responsible)
 }
@@ -127,7 +127,7 @@ fn rise_of(facts: &Facts, group: &Group<'_>, resource: Resource) -> (f64, Option
     // Every program's memory grows when it starts.
     let is_start_up =
         resource == Resource::Memory && facts.scope.places.contains(&facts.place_of(group.node, group.name));
-    let from_nothing = born.filter(|_| !is_start_up && level >= resource.least());
+    let from_nothing = if !is_start_up && level >= resource.least() { born } else { None };
     let from_nothing =
         from_nothing.map(|at| Shift { from: at, at, mean: level, peak_at: at, ..Shift::default() });
     let rise = rise

@@ -85,7 +85,11 @@ pub fn outages(
 
     let list = |outages: &Outages| {
         let mut listed: Vec<Outage> = outages.all.iter().map(outage).collect();
-        if let Some(last) = listed.last_mut().filter(|_| outages.is_open && has_check && end >= now) {
+        if let Some(last) = listed.last_mut()
+            && outages.is_open
+            && has_check
+            && end >= now
+        {
             last.end = None;
         }
         listed
@@ -183,7 +187,8 @@ impl Outages {
     /// In a bucket that was partly down, that part is taken to end an open outage, or else to begin one.
     pub(super) fn add(&mut self, slice: Slice) {
         let is_all_down = slice.down_ms == slice.observed_ms;
-        match self.all.back_mut().filter(|_| self.is_open) {
+        let open = if self.is_open { self.all.back_mut() } else { None };
+        match open {
             _ if slice.down_ms == 0 => self.is_open = false,
             Some(open) => {
                 let to_ms = if is_all_down { slice.to_ms } else { slice.from_ms + slice.down_ms };

@@ -81,7 +81,8 @@ pub fn uptimes(store: &dyn Select, names: &[&str], earlier: &Hours, now: WallTim
         until_ms if until_ms == hour(until_ms) => until_ms.max(hour(now_ms) - HOUR_MS),
         until_ms => until_ms,
     };
-    let local = LocalHistory::new(store, names.first().copied().filter(|_| names.len() == 1));
+    let only_name = if names.len() == 1 { names.first().copied() } else { None };
+    let local = LocalHistory::new(store, only_name);
 
     let of_service = |((name, rollups), recent): ((&&str, Vec<Slice>), Vec<Slice>)| {
         // Either store can lack a part of an hour.

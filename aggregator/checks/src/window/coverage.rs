@@ -53,14 +53,17 @@ impl<'a> Coverage<'a> {
         // A node's own label `service` is on all its alerts, also on that of a full disk.
         let is_inherited = problem.is_empty()
             && snapshot.node(node).is_some_and(|it| it.member.labels().get("service") == Some(name));
-        if let Some(window) = self.of_service(name).filter(|_| !is_inherited) {
+        if let Some(window) = self.of_service(name)
+            && !is_inherited
+        {
             return Some(window);
         }
 
         // One alert stands for all endpoints of a remote check, and may keep the node of the first that failed.
         let is_shared = labels.get("location").is_empty()
             && [Kind::Down.as_str(), Kind::Degraded.as_str()].contains(&problem);
-        let found = services.binary_search_by(|it| it.name.as_str().cmp(name)).ok().filter(|_| is_shared);
+        let found =
+            if is_shared { services.binary_search_by(|it| it.name.as_str().cmp(name)).ok() } else { None };
         match found.and_then(|index| services.get(index)) {
             Some(service) if !service.failing_hosts.iter().all(|host| self.has_node(host)) => None,
             Some(service) if node.is_empty() => {
@@ -89,13 +92,13 @@ impl<'a> Coverage<'a> {
             let mut lost = nodes().filter(|node| node.is_folded || node.liveness == Liveness::Down);
             let is_planned =
                 (has_quorum || others.next().is_none()) && lost.all(|node| window_of(node).is_some());
-            return nodes().find_map(window_of).filter(|_| is_planned);
+            return if is_planned { nodes().find_map(window_of) } else { None };
         }
 
         let has_failed =
             |node: &NodeVerdict| node.findings().is_failed_voter.unwrap_or(node.health == Health::Unhealthy);
         let is_planned = others.all(|node| alert == "QuorumAtRisk" && !has_failed(node));
-        snapshot.voters(cluster).find_map(window_of).filter(|_| is_planned)
+        if is_planned { snapshot.voters(cluster).find_map(window_of) } else { None }
     }
 
     fn of_quorum(&self, alert: &str, quorum: &ServiceQuorum) -> Option<&'a MaintenanceWindow> {

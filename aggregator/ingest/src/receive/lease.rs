@@ -81,7 +81,8 @@ impl LeaseReporter {
         ) = &mut reply.message
         {
             let state = Some(replication(&self.leadership, self.node, epoch));
-            *field = state.filter(|_| std::mem::replace(&mut self.sent, state) != state);
+            *field = if state == self.sent { None } else { state };
+            self.sent = state;
         }
     }
 

@@ -184,8 +184,8 @@ impl Ingest {
         let limits = self.limits.borrow().agent;
         let arrival = Arrival { from: peer.address, at: now.boot };
         let Some(mut attached) = self.agents.attach(node, arrival).await else { return };
-        if let Some(swaps) =
-            attached.flapping.filter(|_| !attached.delivery.churn(Lane::Live).is_fragmenting())
+        if let Some(swaps) = attached.flapping
+            && !attached.delivery.churn(Lane::Live).is_fragmenting()
         {
             self.log_flapping(&caller, swaps);
         }

@@ -243,7 +243,10 @@ impl Intake {
             return;
         }
 
-        if let Some(churn) = churn.filter(|_| has_value && known.is_none() && active.count() < series_max)
+        if let Some(churn) = churn
+            && has_value
+            && known.is_none()
+            && active.count() < series_max
             && let Ok(new) = &*spec
             && self.is_charged(writer, new)
             && let Err(why) = churn.charge(new, 1, samples, WriteSettings { series_max, now })

@@ -119,7 +119,10 @@ impl Choice {
                     let mut exchange = Reader(rest);
                     choice.group = exchange.number()?;
                     exchange.vector(1)?;
-                    choice.signature = exchange.number().filter(|_| choice.version == TLS12).unwrap_or(0);
+                    choice.signature = match exchange.number() {
+                        Some(signature) if choice.version == TLS12 => signature,
+                        _ => 0,
+                    };
                     break;
                 }
                 (SERVER_KEY_EXCHANGE | SERVER_HELLO_DONE, _) => break,
@@ -186,7 +189,8 @@ impl<'a> Reader<'a> {
 
 fn client_hello(name: &ServerName<'_>, offers_others: bool) -> Vec<u8> {
     let list = |supported: &[u16], others: &[(u16, &str)]| -> Vec<u8> {
-        let others = others.iter().filter(|_| offers_others).map(|(code, _)| code);
+        let offered = if offers_others { others } else { &[] };
+        let others = offered.iter().map(|(code, _)| code);
         supported.iter().chain(others).flat_map(|code| code.to_be_bytes()).collect()
     };
     let extension = |kind: u16, value: Vec<u8>| [kind.to_be_bytes().to_vec(), vector(2, &value)].concat();

@@ -135,7 +135,7 @@ fn named_minimum(
     let path = std::iter::successors(Some(&leaf), |last| {
         let issuers = others.iter().filter(|other| other.subject().as_raw() == last.issuer().as_raw());
         let is_root = last.subject().as_raw() == last.issuer().as_raw();
-        issuers.max_by_key(|issuer| score(issuer.validity())).filter(|_| !is_root)
+        if is_root { None } else { issuers.max_by_key(|issuer| score(issuer.validity())) }
     });
     path.take(CHAIN_LENGTH_MAX).map(|certificate| score(certificate.validity())).min()
 }

@@ -141,7 +141,7 @@ pub(super) fn verify_name(leaf: &X509Certificate<'_>, host: &ServerName<'_>) -> 
     }
 
     let text = host.to_str();
-    let parent = text.split_once('.').map(|(_, parent)| parent).filter(|_| !is_address);
+    let parent = if is_address { None } else { text.split_once('.').map(|(_, parent)| parent) };
     let is_match = |name: &String| match name.strip_prefix("*.") {
         Some(suffix) => parent.is_some_and(|parent| parent.eq_ignore_ascii_case(suffix)),
         None => name.eq_ignore_ascii_case(&text),

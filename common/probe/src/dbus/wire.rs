@@ -68,7 +68,7 @@ impl<'a> Reply<'a> {
     pub fn decode(message: &'a [u8]) -> Result<Option<Reply<'a>>, BusError> {
         let message = Message::from_parts(message.to_vec(), &mut Vec::new()).map_err(malformed)?;
         let is_reply = matches!(message.message_type(), Type::MethodReturn | Type::Error);
-        let serial = message.header().reply_serial().filter(|_| is_reply);
+        let serial = if is_reply { message.header().reply_serial() } else { None };
         Ok(serial.map(|serial| Reply { serial: serial.get(), message, bytes: PhantomData }))
     }
 

@@ -49,7 +49,7 @@ impl DnsProbe {
             path => (Some(Endpoint::parse(text, Some(PORT)).map(|server| (server.host, server.port))?), path),
         };
         let is_name = !name.is_empty() && name.is_ascii() && name.parse::<IpAddr>().is_err();
-        let parsed = Name::new(&name).ok().filter(|_| is_name);
+        let parsed = if is_name { Name::new(&name).ok() } else { None };
         let parsed = parsed
             .ok_or("expected a name to look up, as in dns:example.com or dns://10.0.0.53/example.com")?;
 
@@ -151,7 +151,10 @@ impl DnsProbe {
                 Err(failure) => refusal = Some(failure),
             }
         }
-        refusal.filter(|_| allowed.is_empty()).map_or(Ok(allowed), Err)
+        match refusal {
+            Some(refusal) if allowed.is_empty() => Err(refusal),
+            _ => Ok(allowed),
+        }
     }
 }
 

@@ -333,7 +333,7 @@ fn live_name(stat: &[u8]) -> Option<&[u8]> {
     let threads = fields.nth(16)?;
     // A process whose main thread has exited is shown as a zombie while its other threads run.
     let is_dead = matches!(state, b"Z" | b"X") && matches!(threads, b"0" | b"1");
-    stat.get(open + 1..close).filter(|_| !is_dead)
+    if is_dead { None } else { stat.get(open + 1..close) }
 }
 
 fn uid_of(user: &str, rootfs: &Path) -> Result<u32, Failure> {

@@ -21,7 +21,7 @@ impl LoginBackoff {
         self.skipped += 1;
         let waits = self.skipped <= self.rejections / REJECTIONS_PER_STEP
             && interval.saturating_mul(self.skipped) < WAIT_MAX;
-        self.rejection.clone().filter(|_| waits)
+        if waits { self.rejection.clone() } else { None }
     }
 
     pub(super) fn record(&mut self, failure: Option<&FetchError>) {

@@ -103,7 +103,10 @@ impl<'a> Fields<'a> {
             let number = text[..digits].parse::<f64>().ok()?;
             let unit = text[digits..].replace("iB", "B");
             let power = ["B", "KB", "MB", "GB", "TB"].iter().position(|known| *known == unit);
-            let power = power.or((number == 0.0).then_some(0)).filter(|_| number >= 0.0)?;
+            if number < 0.0 {
+                return None;
+            }
+            let power = power.or((number == 0.0).then_some(0))?;
             Some((number * (1u64 << (10 * power)) as f64) as u64)
         })?;
         Ok(size.filter(|size| *size > 0))

@@ -48,7 +48,11 @@ impl Config {
         Ok(Config {
             host: host.ok_or_else(|| fields.node.invalid("`host` is missing"))?,
             client: ClientConfig::read_for_api(fields, dir)?,
-            filters: serde_json::to_string(&filters).ok().filter(|_| !filters.is_empty()).unwrap_or_default(),
+            filters: if filters.is_empty() {
+                String::new()
+            } else {
+                serde_json::to_string(&filters).unwrap_or_default()
+            },
             port: fields.port("port")?.unwrap_or(80),
             host_networking_host: fields.nonempty("host_networking_host")?.unwrap_or("localhost").to_owned(),
             match_first_network: fields.flag("match_first_network")?.unwrap_or(true),

@@ -108,12 +108,14 @@ async fn kubeconfig(file: &Path, plugin: &Plugin) -> Result<(Url, HttpConfig), I
         tls.key_file = path(&mut user, "client-key")?;
 
         let token_file = path(&mut user, "tokenFile")?;
-        http.bearer_token = user.nonempty("token")?.filter(|_| token_file.is_none()).map(Into::into);
+        let token = user.nonempty("token")?;
+        http.bearer_token = if token_file.is_none() { token.map(Into::into) } else { None };
         let has_token = token_file.is_some() || http.bearer_token.is_some();
 
         // As in kubectl, credentials in the file take precedence.
-        let exec =
-            user.table("exec")?.filter(|_| !has_token && tls.cert.is_none() && tls.cert_file.is_none());
+        let has_credentials = has_token || tls.cert.is_some() || tls.cert_file.is_some();
+        let exec = user.table("exec")?;
+        let exec = if has_credentials { None } else { exec };
         http.bearer_token_file = token_file.unwrap_or_default();
         user.get("extensions");
         user.finish().map_err(|error| Invalid {

@@ -131,7 +131,8 @@ impl Exec {
         let mut command = Command::new(&self.program);
         command.args(&self.args).envs(self.env.clone());
         run(command, TIMEOUT).await.map_err(|error| {
-            let hint = self.install_hint.as_ref().filter(|_| error.kind() == io::ErrorKind::NotFound);
+            let hint =
+                if error.kind() == io::ErrorKind::NotFound { self.install_hint.as_ref() } else { None };
             let hint = hint.map(|hint| format!("; {hint}")).unwrap_or_default();
             format!("`exec` plugin `{}` failed: {error}{hint}", self.program.display())
         })

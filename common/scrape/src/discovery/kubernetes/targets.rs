@@ -14,7 +14,7 @@ const CONTAINER_ID: &str = "__meta_kubernetes_pod_container_id";
 /// The groups of each namespace that is selected. One that cannot be read does not affect the others.
 pub(super) fn groups(role: Kind, store: &Store) -> Update {
     let part = |cache: &Cache| {
-        let objects = cache.objects.as_ref().filter(|_| store.is_complete(&cache.namespace));
+        let objects = if store.is_complete(&cache.namespace) { cache.objects.as_ref() } else { None };
         let groups =
             objects.map(|all| all.iter().flat_map(|(key, it)| of_object(role, key, it, store)).collect());
         (cache.namespace.clone(), groups)
