@@ -45,7 +45,10 @@ pub use probes::{QuorumCheck, split_address};
 pub use quorum::{Vote, quorum};
 pub use required_services::apply_required_services;
 pub use restored_state::{PreviousState, previous_states};
-pub use safety::{Safety, SafetyCheck};
+pub use safety::{
+    Listeners, RequiredServiceImpact, Safety, SafetyCheck, StopEvidence, UncheckedService, decide_stop,
+    unchecked_services,
+};
 pub use stability::{Stability, track_stability};
 
 use cluster::{Cluster, View};

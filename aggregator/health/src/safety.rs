@@ -5,8 +5,13 @@
 //! maintenance. The registry is read under its lock, so a snapshot that lacks the latest reservation does no harm.
 
 mod service;
+mod stop;
 #[cfg(test)]
 mod tests;
+mod unchecked;
+
+pub use stop::{RequiredServiceImpact, StopEvidence, decide_stop};
+pub use unchecked::{Listeners, UncheckedService, unchecked_services};
 
 use crate::stability::Stability;
 use crate::{Config, QuorumCheck};
@@ -137,6 +142,14 @@ impl<'a> SafetyCheck<'a> {
     pub fn results_valid_after(&self, name: &str) -> Option<WallTime> {
         let node = self.snapshot.node(name).filter(|node| node.liveness == Liveness::Up)?;
         Some(self.stability.timer(node.member.id)?.disturbed)
+    }
+
+    /// The same, for a node that others may rely on while they stop: `None` also if it is in maintenance.
+    pub fn reliable_after(&self, name: &str) -> Option<WallTime> {
+        if self.is_in_maintenance(name) {
+            return None;
+        }
+        self.results_valid_after(name)
     }
 
     /// Whether the checks of some node may still appear: its state is unknown, or it is an absent ephemeral peer.

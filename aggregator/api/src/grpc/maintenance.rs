@@ -1,5 +1,7 @@
 //! `MaintenanceService`: whether nodes are safe to stop, and maintenance that starts or ends only if that is safe.
 //!
+//! [`decide_stop`] gives the verdict. This module gathers its evidence, and stores the maintenance.
+//!
 //! A change is decided twice: on the cached members, so that callers who wait do not take the registry's lock, and
 //! again on the members that its own transaction reads. In between, the services on the nodes are read afresh.
 
@@ -10,7 +12,9 @@ use quorate_checks::{Checks, RequiredService};
 use quorate_common::clock::Clock;
 use quorate_common::model::node::{Maintenance, Member};
 use quorate_common::model::time::WallTime;
-use quorate_health::{Config, Safety, SafetyCheck, Stability};
+use quorate_health::{
+    Config, RequiredServiceImpact, Safety, SafetyCheck, Stability, StopEvidence, decide_stop,
+};
 use quorate_identity::auth_cache::AuthCache;
 use quorate_identity::registry::{Registry, RegistryError, Reservation, Reservations};
 use quorate_proto::current::maintenance_service_server::MaintenanceService;
@@ -22,7 +26,7 @@ use tonic::{Request, Response, Status};
 
 /// Maximum nodes per request.
 const NODES_MAX: usize = 1000;
-/// Maximum services named in the reasons, and in the notes.
+/// Maximum services named as not back.
 const SERVICES_MAX: usize = 20;
 /// The wait for fresh views. It is within the 8 s that another shard waits.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -39,7 +43,7 @@ pub struct MaintenanceHandler {
     causes: Option<Causes>,
 }
 
-/// What a decision rests on, besides the snapshot.
+/// The evidence that takes time to read, and so is read before the registry is locked.
 struct Evidence {
     /// The quorums on the stopping nodes.
     quorums: Vec<String>,
@@ -75,20 +79,25 @@ impl MaintenanceHandler {
 
     async fn evidence(&self, members: &[Member], stopping: &[&Member]) -> Evidence {
         let names = self.quorums_of(members, stopping);
-        let full_nodes = match self.quorums.as_ref().filter(|_| !names.is_empty()) {
-            Some(quorums) => quorums.full_nodes(&names).await,
-            None => Ok(Vec::new()),
+        let full_nodes = match &self.quorums {
+            Some(quorums) if !names.is_empty() => quorums.full_nodes(&names).await,
+            _ => Ok(Vec::new()),
         };
         Evidence { quorums: names, full_nodes, fresh: None }
     }
 
     /// Reads these quorums again, and returns those whose views arrive in time.
     async fn refresh(&self, names: &[String]) -> Vec<String> {
-        let Some(quorums) = self.quorums.as_ref().filter(|_| !names.is_empty()) else { return Vec::new() };
+        let Some(quorums) = &self.quorums else { return Vec::new() };
+        if names.is_empty() {
+            return Vec::new();
+        }
+
         let number = quorums.control().refresh(names.iter().map(String::as_str));
         let mut stability = self.stability.clone();
         let refreshed = stability.wait_for(|stability| stability.has_refreshed(names, number));
         drop(tokio::time::timeout(REFRESH_TIMEOUT, refreshed).await);
+
         let is_fresh = |name: &&String| stability.borrow().has_refreshed(std::slice::from_ref(name), number);
         names.iter().filter(is_fresh).cloned().collect()
     }
@@ -98,19 +107,6 @@ impl MaintenanceHandler {
         let stability = self.stability.borrow();
         let check = SafetyCheck::new(&stability, &config, members, &|_, _| None, self.clock.now().boot);
         check.iter().flat_map(|check| check.quorums_of(stopping)).map(|quorum| quorum.name.clone()).collect()
-    }
-
-    fn unchecked_notes(&self, stopping: &[&Member]) -> Vec<String> {
-        let services = self.quorums.iter().flat_map(|quorums| quorums.unchecked(stopping.iter().copied()));
-        let notes = services.map(|service| {
-            format!(
-                "this does not cover {} on {}, which has no quorum check: run `{}`",
-                service.kind,
-                service.nodes.join(", "),
-                service.command
-            )
-        });
-        notes.collect()
     }
 
     /// This shard's members. Without the database, reservations that were made elsewhere are unknown.
@@ -125,68 +121,36 @@ impl MaintenanceHandler {
         decide: impl FnOnce(&SafetyCheck<'_>, &[RequiredService]) -> Safety,
     ) -> v1::Safety {
         let services = self.checks.services();
-        let config = self.config.borrow();
-        let stability = self.stability.borrow();
         let agent_results = |check: &str, node: &str| {
             let results = &services.iter().find(|service| service.name == check)?.results;
             results.iter().filter(|result| result.location == node).filter_map(|it| it.checked_at).min()
         };
-        match SafetyCheck::new(&stability, &config, members, &agent_results, self.clock.now().boot) {
-            Ok(check) => {
-                let Safety { reasons, notes, is_permanent, .. } =
-                    decide(&check, &self.checks.required_services());
-                let mut safety = with_reasons(reasons);
-                safety.notes = notes;
-                safety.permanent = is_permanent;
-                safety
-            }
-            Err(reason) => with_reasons(vec![reason.to_owned()]),
-        }
+
+        let config = self.config.borrow();
+        let stability = self.stability.borrow();
+        let check =
+            match SafetyCheck::new(&stability, &config, members, &agent_results, self.clock.now().boot) {
+                Ok(check) => check,
+                Err(reason) => return with_reasons(vec![reason.to_owned()]),
+            };
+
+        let Safety { reasons, notes, is_permanent, .. } = decide(&check, &self.checks.required_services());
+        let mut safety = with_reasons(reasons);
+        safety.notes = notes;
+        safety.permanent = is_permanent;
+        safety
     }
 
-    fn can_stop(&self, members: &[Member], stopping: &[&Member], evidence: &Evidence) -> v1::Safety {
-        let unchecked = self.unchecked_notes(stopping);
+    fn can_stop(&self, members: &[Member], stopping: &[&Member], read: &Evidence) -> v1::Safety {
+        let listeners =
+            |node| self.quorums.as_ref().map(|quorums| quorums.listeners(node)).unwrap_or_default();
 
-        // This borrows the settings, so it must not run within `decide`.
-        let refusals: Vec<_> =
-            self.quorums.iter().flat_map(|quorums| quorums.unchecked_reasons(members, stopping)).collect();
         self.decide(members, |check, services| {
-            let full_nodes = evidence.full_nodes.as_deref().unwrap_or_default();
-            let mut safety = check.with_full_filesystems(full_nodes).without(stopping);
-            if let Err(error) = &evidence.full_nodes {
-                safety.reasons.push(format!("the nodes' filesystems cannot be checked: {error}"));
-            }
-
-            if let Some(fresh) = &evidence.fresh {
-                let stale =
-                    check.quorums_of(stopping).into_iter().filter(|quorum| !fresh.contains(&quorum.name));
-                safety.reasons.extend(stale.map(|quorum| {
-                    format!("quorum {}: its members gave no fresh views in time", quorum.title())
-                }));
-            }
-
-            for (why, is_permanent) in refusals {
-                safety.is_permanent |= is_permanent;
-                safety.reasons.push(why);
-            }
-
-            safety.notes.extend(unchecked);
-            let valid_after =
-                |name: &str| check.results_valid_after(name).filter(|_| !check.is_in_maintenance(name));
-            let lost =
-                services.iter().filter_map(|it| Some((it, it.why_lost_without(stopping, &valid_after)?)));
-            for (service, mut why) in lost.take(SERVICES_MAX) {
-                if service.always_needs(stopping) && !check.may_gain_checks(stopping) {
-                    safety.is_permanent = true;
-                    why.push_str("; it would be lost even with all other nodes up");
-                }
-                safety.reasons.push(why);
-            }
-
-            safety
-                .notes
-                .extend(services.iter().filter_map(|it| it.unplaced_note(stopping)).take(SERVICES_MAX));
-            safety
+            let mut evidence = StopEvidence::new(&listeners);
+            evidence.required = services.iter().map(|service| impact(service, check, stopping)).collect();
+            evidence.full_nodes.clone_from(&read.full_nodes);
+            evidence.fresh_quorums.clone_from(&read.fresh);
+            decide_stop(check, stopping, &evidence)
         })
     }
 
@@ -210,13 +174,16 @@ impl MaintenanceHandler {
         is_held: bool,
         evidence: &Evidence,
     ) -> v1::ReserveNodeResponse {
-        let name = &node.name;
+        let safety = match &node.maintenance {
+            Some(other) if !is_held => {
+                with_reasons(vec![format!("{} is already in {}", node.name, describe(other))])
+            }
+            _ => self.can_stop(members, &[node], evidence),
+        };
+
         let mut response = v1::ReserveNodeResponse::default();
         response.held = is_held;
-        response.safety = Some(match node.maintenance.as_ref().filter(|_| !response.held) {
-            Some(other) => with_reasons(vec![format!("{name} is already in {}", describe(other))]),
-            None => self.can_stop(members, &[node], evidence),
-        });
+        response.safety = Some(safety);
         response
     }
 
@@ -229,23 +196,29 @@ impl MaintenanceHandler {
         may_end: impl Fn(Reservation<'_>) -> bool,
     ) -> Result<v1::ReleaseNodeResponse, Status> {
         let node = find(members, &request.node)?;
-        let mut response = v1::ReleaseNodeResponse::default();
         let reservation = reservations.get(node.id);
-        let is_other = match &*request.holder {
-            "" => !reservation.is_none_or(may_end),
-            holder => reservation.is_none_or(|it| it.holder != holder),
+        let is_own = match &*request.holder {
+            "" => reservation.is_none_or(may_end),
+            holder => reservation.is_some_and(|it| it.holder == holder),
         };
-        let other = node.maintenance.as_ref().filter(|_| is_other);
-        let is_checked = request.if_back && other.is_none();
-        let safety = if is_checked { self.is_back(members, node) } else { with_reasons(Vec::new()) };
-        response.released = safety.safe && node.maintenance.is_some() && other.is_none();
 
-        let other = other.map(|other| {
+        let mut response = v1::ReleaseNodeResponse::default();
+        if let Some(other) = &node.maintenance
+            && !is_own
+        {
             let holder = reservation.map(|it| format!(" --holder {}", it.holder)).unwrap_or_default();
-            format!("{}; to end that: quorate nodes maintenance {} off{holder}", describe(other), node.name)
-        });
+            response.other_maintenance = format!(
+                "{}; to end that: quorate nodes maintenance {} off{holder}",
+                describe(other),
+                node.name
+            );
+            response.safety = Some(with_reasons(Vec::new()));
+            return Ok(response);
+        }
+
+        let safety = if request.if_back { self.is_back(members, node) } else { with_reasons(Vec::new()) };
+        response.released = safety.safe && node.maintenance.is_some();
         response.safety = Some(safety);
-        response.other_maintenance = other.unwrap_or_default();
         Ok(response)
     }
 }
@@ -380,6 +353,15 @@ fn find<'a>(members: &'a [Member], name: &str) -> Result<&'a Member, Status> {
 
 fn find_all<'a>(members: &'a [Member], names: &[String]) -> Result<Vec<&'a Member>, Status> {
     names.iter().map(|name| find(members, name)).collect()
+}
+
+/// What a stop does to a required service, according to its checks.
+fn impact(service: &RequiredService, check: &SafetyCheck<'_>, stopping: &[&Member]) -> RequiredServiceImpact {
+    let mut impact = RequiredServiceImpact::default();
+    impact.why_lost = service.why_lost_without(stopping, &|name| check.reliable_after(name));
+    impact.is_always_lost = impact.why_lost.is_some() && service.always_needs(stopping);
+    impact.note = service.unplaced_note(stopping);
+    impact
 }
 
 fn with_reasons(reasons: Vec<String>) -> v1::Safety {

@@ -1,5 +1,7 @@
 //! Tables of clusters, and timelines of a node's return.
 
+mod stop;
+
 use super::*;
 use crate::quorum::{Vote, quorum};
 use crate::tests::{at, member};
@@ -117,7 +119,6 @@ impl World {
         self
     }
 
-    /// `yes`, `no` or `never`, followed by the notes or the reasons.
     fn ask(&self, names: &str) -> String {
         let (results, now) = (|_: &str, _: &str| self.agent_result, at(self.now_ms).boot);
         let check = match SafetyCheck::new(&self.stability, &self.config, &self.registry, &results, now) {
@@ -125,25 +126,30 @@ impl World {
             Err(reason) => return format!("no; {reason}"),
         };
         let is_named = |member: &&Member| names.split(' ').any(|name| member.name.as_str() == name);
-        let Safety { reasons, notes, is_permanent } =
-            check.without(&self.registry.iter().filter(is_named).collect::<Vec<_>>());
-        let (word, lines) = match (reasons.is_empty(), is_permanent) {
-            (true, _) => ("yes", notes),
-            (false, false) => ("no", reasons),
-            (false, true) => ("never", reasons),
-        };
-        [vec![word.to_owned()], lines].concat().join("; ")
+        answer(check.without(&self.registry.iter().filter(is_named).collect::<Vec<_>>()))
     }
 
-    /// The answer must start with the first word of `expect`, and contain the rest.
     #[track_caller]
     fn check(&self, names: &str, expect: &str) {
-        let (answer, (word, text)) = (self.ask(names), expect.split_once(' ').unwrap_or((expect, "")));
-        assert!(
-            answer.split(';').next() == Some(word) && answer.contains(text),
-            "expected `{expect}`: {answer}"
-        );
+        assert_answer(&self.ask(names), expect);
     }
+}
+
+/// `yes`, `no` or `never`, followed by the notes or the reasons.
+fn answer(Safety { reasons, notes, is_permanent }: Safety) -> String {
+    let (word, lines) = match (reasons.is_empty(), is_permanent) {
+        (true, _) => ("yes", notes),
+        (false, false) => ("no", reasons),
+        (false, true) => ("never", reasons),
+    };
+    [vec![word.to_owned()], lines].concat().join("; ")
+}
+
+/// The answer must start with the first word of `expect`, and contain the rest.
+#[track_caller]
+fn assert_answer(answer: &str, expect: &str) {
+    let (word, text) = expect.split_once(' ').unwrap_or((expect, ""));
+    assert!(answer.split(';').next() == Some(word) && answer.contains(text), "expected `{expect}`: {answer}");
 }
 
 #[test]

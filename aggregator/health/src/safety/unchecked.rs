@@ -1,0 +1,205 @@
+//! Finds the clustered services among the nodes' listeners that no quorum covers. Pure.
+
+use crate::Config;
+use quorate_common::model::cluster::{QuorumStatus, Snapshot};
+use quorate_common::model::node::{Member, NodeId};
+use quorate_common::model::service_quorum::ServiceQuorum;
+use quorate_probe::ListeningService;
+use quorate_probe::adapter::clustered;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Looks up the listeners that a node's agent has reported.
+pub type Listeners<'a> = &'a dyn Fn(NodeId) -> Vec<ListeningService>;
+
+/// Gives the kind of a listener from its program and addresses.
+type Recognise<'a> = &'a dyn Fn(&str, &[String]) -> Option<&'static str>;
+
+/// A kind of clustered service that runs without a quorum check.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct UncheckedService {
+    /// The preset that would check it.
+    pub kind: &'static str,
+    /// The nodes on which it is unchecked.
+    pub nodes: Vec<String>,
+    /// The command that adds the check.
+    pub command: String,
+}
+
+/// What decides whether a service on a node has a quorum check.
+pub(super) struct Coverage<'a> {
+    pub snapshot: &'a Snapshot,
+    pub config: &'a Config,
+    pub listeners: Listeners<'a>,
+}
+
+/// One entry for each kind that runs unchecked on some of these nodes.
+pub fn unchecked_services(
+    snapshot: &Snapshot,
+    config: &Config,
+    nodes: &[&Member],
+    listeners: Listeners<'_>,
+) -> Vec<UncheckedService> {
+    Coverage { snapshot, config, listeners }.unchecked(nodes)
+}
+
+impl Coverage<'_> {
+    pub(super) fn unchecked(&self, nodes: &[&Member]) -> Vec<UncheckedService> {
+        self.find_unchecked(nodes, &clustered::kind)
+    }
+
+    /// A service quorum replaces the count of heartbeats, so nothing protects an unchecked cluster beside it. Its other
+    /// listeners are no evidence: a member that hangs keeps its own, and a closed one is reported late.
+    ///
+    /// Each reason comes with whether it is permanent.
+    pub(super) fn refusals(&self, members: &[Member], stopping: &[&Member]) -> BTreeMap<String, bool> {
+        let names: Vec<&str> = stopping.iter().map(|node| node.name.as_str()).collect();
+        let mut reasons = BTreeMap::new();
+
+        for quorum in self.snapshot.service_quorums() {
+            let is_related = |node: &&Member| quorum.clusters.contains(&*node.cluster);
+            if !stopping.iter().any(is_related) {
+                continue;
+            }
+
+            let related: Vec<&Member> = members.iter().filter(is_related).collect();
+            let recognise =
+                |program: &str, addresses: &[String]| shared_kind(&quorum.kind, program, addresses);
+            for service in self.find_unchecked(&related, &recognise) {
+                if let Some(why) = refusal(&quorum.kind, &service, &names) {
+                    reasons.insert(why, !self.may_become_covered(&service, &related));
+                }
+            }
+        }
+        reasons
+    }
+
+    fn find_unchecked(&self, nodes: &[&Member], recognise: Recognise<'_>) -> Vec<UncheckedService> {
+        let quorums: Vec<&ServiceQuorum> = self.snapshot.service_quorums().collect();
+        let mut services: BTreeMap<&str, UncheckedService> = BTreeMap::new();
+
+        for node in nodes {
+            let name = node.name.as_str();
+            let listeners = (self.listeners)(node.id);
+            let kinds: BTreeSet<&str> =
+                listeners.iter().filter_map(|it| recognise(&it.program, &it.addresses)).collect();
+
+            for kind in kinds {
+                if self.is_covered(node, kind, &quorums) {
+                    continue;
+                }
+                let service = services.entry(kind).or_insert_with(|| UncheckedService {
+                    kind,
+                    nodes: Vec::new(),
+                    command: clustered::add_command(kind, name),
+                });
+                service.nodes.push(name.to_owned());
+            }
+        }
+        services.into_values().collect()
+    }
+
+    fn is_covered(&self, node: &Member, kind: &str, quorums: &[&ServiceQuorum]) -> bool {
+        let name = node.name.as_str();
+        let vote = self.snapshot.node(name).and_then(|node| node.findings().vote.as_ref());
+        if vote.is_some_and(|vote| vote.check == kind) {
+            return true;
+        }
+
+        let mut checks = self.config.quorum.iter().filter(|(title, check)| check.is_for(title, kind));
+        checks.any(|(title, check)| {
+            let counts_its_passes = check.only_counts_passes() && check.declares(title, node);
+            counts_its_passes || quorums.iter().any(|it| it.name == *title && it.nodes.contains(name))
+        })
+    }
+
+    /// Whether a configured check of the `related` nodes may cover the service once it has been evaluated.
+    fn may_become_covered(&self, service: &UncheckedService, related: &[&Member]) -> bool {
+        let is_uncovered = |node: &Member| service.nodes.iter().any(|name| name == node.name.as_str());
+
+        self.config.quorum.iter().any(|(title, check)| {
+            if !check.is_for(title, service.kind) || check.only_counts_passes() {
+                return false;
+            }
+            let is_unread = may_gain_nodes(self.snapshot.service_quorums().find(|it| it.name == *title));
+            related.iter().any(|node| check.declares(title, node) && (is_unread || is_uncovered(node)))
+        })
+    }
+}
+
+/// The kind of a listener that other nodes may depend on. Patroni's members meet at their DCS's client port, so a
+/// cluster port on loopback excuses neither.
+fn shared_kind(checked_kind: &str, program: &str, addresses: &[String]) -> Option<&'static str> {
+    clustered::kind(program, addresses)
+        .filter(|kind| *kind == "patroni" || checked_kind == "patroni" && clustered::is_dcs(kind))
+        .or_else(|| clustered::reachable_kind(program, addresses))
+}
+
+/// Until a quorum has been read, its service may list nodes that it does not declare.
+fn may_gain_nodes(quorum: Option<&ServiceQuorum>) -> bool {
+    quorum.is_none_or(|quorum| quorum.quorum.status == QuorumStatus::Unknown)
+}
+
+/// A lone server may be the last of its cluster, because a dead peer has no listener.
+fn refusal(checked_kind: &str, service: &UncheckedService, stopping: &[&str]) -> Option<String> {
+    let UncheckedService { kind, nodes, command } = service;
+    let is_its_dcs = checked_kind == "patroni" && clustered::is_dcs(kind);
+    let is_needed = nodes.len() > 1 || !clustered::may_be_standalone(kind) || is_its_dcs;
+    let is_stopping = nodes.iter().any(|node| stopping.contains(&node.as_str()));
+    if !is_needed || !is_stopping {
+        return None;
+    }
+
+    Some(format!(
+        "{kind} has no quorum check, so it may not survive the stop: run `{command}`, \
+         add a quorum named `{kind}` with `expr`, or start the maintenance without `--if-safe` and `--wait`"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_of_an_unchecked_cluster_may_not_stop() {
+        for (checked, kind, nodes, is_refused) in [
+            ("patroni", "etcd", "a b c", true),
+            ("patroni", "consul", "a", true),
+            ("patroni", "etcd", "b c d", false),
+            ("etcd", "nats", "a", true),
+            ("etcd", "patroni", "a", true),
+            ("etcd", "galera", "a", true),
+            ("etcd", "sentinel", "a", true),
+            ("etcd", "zookeeper", "a", true),
+            ("galera", "etcd", "a", false),
+            ("etcd", "patroni", "a b", true),
+            ("etcd", "nats", "a b c d e", true),
+        ] {
+            let service = UncheckedService {
+                kind,
+                nodes: nodes.split(' ').map(str::to_owned).collect(),
+                command: clustered::add_command(kind, "a"),
+            };
+            let has_command = refusal(checked, &service, &["a"]).map(|why| why.contains(&service.command));
+            assert_eq!(has_command, is_refused.then_some(true), "{kind} on {nodes} beside {checked}");
+        }
+    }
+
+    #[test]
+    fn loopback_excuses_neither_patroni_nor_its_dcs() {
+        let etcd = ["0.0.0.0:2379".into(), "127.0.0.1:2380".into()];
+        assert_eq!(shared_kind("patroni", "etcd", &etcd), Some("etcd"));
+        assert_eq!(shared_kind("galera", "etcd", &etcd), None);
+        assert_eq!(shared_kind("etcd", "patroni", &["127.0.0.1:8008".into()]), Some("patroni"));
+    }
+
+    #[test]
+    fn only_an_unread_quorum_is_worth_waiting_for() {
+        assert!(may_gain_nodes(None));
+        let mut quorum = ServiceQuorum::default();
+        for (status, expect) in [(QuorumStatus::Unknown, true), (QuorumStatus::Available, false)] {
+            quorum.quorum.status = status;
+            assert_eq!(may_gain_nodes(Some(&quorum)), expect);
+        }
+    }
+}
