@@ -3,6 +3,7 @@
 #![allow(missing_docs, reason = "each item is documented under its current name")]
 
 pub(crate) mod extended;
+mod name_fields;
 
 pub use crate::atomic_file as durable;
 pub use crate::compress as pack;

@@ -53,8 +53,9 @@ impl Cluster {
         transitions: &mut Vec<Transition>,
     ) -> ClusterVerdict {
         let declared = self.settle(&view, now);
-        let counts =
-            |node: &&EvaluatedNode| node.verdict.member.role == MemberRole::Voter && !node.is_service_voter();
+        let counts = |node: &&EvaluatedNode| {
+            node.verdict.member.role == MemberRole::Voter && !node.verdict.is_service_voter()
+        };
         let own = Some(&declared).filter(|_| view.services.is_empty() || view.members.iter().any(counts));
         let all = view.services.iter().map(|service| &service.quorum).chain(own);
         let quorum = all.min_by_key(|quorum| rank(quorum)).unwrap_or(&declared).clone();
@@ -209,7 +210,7 @@ fn reasons(view: &View<'_>, quorum: Option<&Quorum>, probed: Vec<String>) -> Vec
     let absent = view.members.iter().filter(|j| j.verdict.liveness != Liveness::Up && !j.verdict.is_folded);
     let mut absent = absent.map(|evaluated| {
         let why = evaluated.verdict.reasons.first().map(String::as_str).unwrap_or_default();
-        let liveness = evaluated.findings.host.map_or(evaluated.verdict.liveness, |host| host.liveness);
+        let liveness = evaluated.verdict.liveness_detail();
         format!("{} {liveness}: {why}", evaluated.verdict.member.name)
     });
     lines.extend(absent.by_ref().take(NAMED_MAX));

@@ -12,6 +12,7 @@
 //! sweep, after it has checked whether the aggregator itself stalled.
 
 mod cluster;
+mod compat;
 mod component;
 mod config;
 mod control;
@@ -26,6 +27,7 @@ mod reason;
 mod required_services;
 mod restored_state;
 mod safety;
+mod snapshot;
 mod snapshot_diff;
 mod stability;
 mod stall;
@@ -37,6 +39,7 @@ pub mod task;
 #[cfg(test)]
 mod tests;
 
+pub use compat::track_stability;
 pub use config::Config;
 pub use control::{ExpressionResult, QuorumControl, TrialError};
 pub use expiry::Expiry;
@@ -49,15 +52,15 @@ pub use safety::{
     Listeners, RequiredServiceImpact, Safety, SafetyCheck, StopEvidence, UncheckedService, decide_stop,
     unchecked_services,
 };
-pub use stability::{Stability, track_stability};
+pub use snapshot::{HealthSnapshot, NodeHealth, NodeVote, VoteSource};
+pub use stability::Stability;
 
 use cluster::{Cluster, View};
 use liveness::{Finding, Grace};
 use mass_loss::{Limits, LostNodes, MassLosses, NodeLoss};
 use node::Node;
 use probes::Probes;
-use quorate_common::model::cluster::{ClusterVerdict, NodeVerdict, Snapshot, Transition};
-use quorate_common::model::findings::NodeFindings;
+use quorate_common::model::cluster::{ClusterVerdict, Transition};
 use quorate_common::model::node::{Health, Liveness, Member, NodeId};
 use quorate_common::model::stream::StreamEvent;
 use quorate_common::model::time::{BootTime, Now};
@@ -85,7 +88,8 @@ pub struct HealthEvaluator {
     sizes: BTreeMap<Arc<str>, usize>,
     mass_losses: MassLosses,
     probes: Probes,
-    last: Snapshot,
+    /// The latest snapshot that made a new revision.
+    last: Arc<HealthSnapshot>,
     /// Entries are removed as their nodes are declared.
     previous: BTreeMap<NodeId, PreviousState>,
 }
@@ -93,13 +97,12 @@ pub struct HealthEvaluator {
 /// One node's result in this sweep.
 #[derive(Debug)]
 struct EvaluatedNode {
-    verdict: NodeVerdict,
+    verdict: NodeHealth,
     found: Liveness,
     /// The aggregator cannot know whether the node still votes, whatever its liveness is.
     is_vote_unknown: bool,
     /// Its kernel closed the session.
     is_closed: bool,
-    findings: NodeFindings,
     /// Its vote, if a quorum check or a partition decides it.
     probed_vote: Option<Liveness>,
     /// It passes a check that it could not pass without a quorum.
@@ -109,8 +112,11 @@ struct EvaluatedNode {
 impl EvaluatedNode {
     /// Its liveness as the quorum counts it.
     fn vote(&self) -> Liveness {
-        let liveness = self.findings.host.map_or(self.verdict.liveness, |host| host.liveness);
-        self.probed_vote.unwrap_or(if self.is_vote_unknown { Liveness::Unknown } else { liveness })
+        match self.probed_vote {
+            Some(vote) => vote,
+            None if self.is_vote_unknown => Liveness::Unknown,
+            None => self.verdict.liveness_detail(),
+        }
     }
 
     /// Its liveness without the recovery delay.
@@ -121,16 +127,6 @@ impl EvaluatedNode {
     /// Whether its agent is connected, or was a moment ago.
     fn has_contact(&self) -> bool {
         matches!(self.verdict.liveness, Liveness::Up | Liveness::Suspect)
-    }
-
-    /// Whether its vote is that of a member of a service quorum.
-    fn is_service_voter(&self) -> bool {
-        self.findings.vote.as_ref().is_some_and(|vote| vote.is_from_service())
-    }
-
-    fn into_verdict(mut self) -> NodeVerdict {
-        self.verdict.set_findings(self.findings);
-        self.verdict
     }
 }
 
@@ -153,7 +149,7 @@ impl HealthEvaluator {
             sizes: BTreeMap::new(),
             mass_losses: MassLosses::default(),
             probes,
-            last: Snapshot::empty(),
+            last: Arc::default(),
             previous: BTreeMap::new(),
         }
     }
@@ -219,7 +215,7 @@ impl HealthEvaluator {
 
     /// Evaluates all nodes and clusters. Called every 250 ms; `facts` returns a node's measurements. The revision
     /// increases only on a user-visible change, which a new last-frame time alone is not.
-    pub fn sweep(&mut self, facts: &dyn Fn(NodeId) -> Option<NodeFacts>, now: Now) -> Snapshot {
+    pub fn evaluate(&mut self, facts: &dyn Fn(NodeId) -> Option<NodeFacts>, now: Now) -> Arc<HealthSnapshot> {
         self.advance(now);
         if let Some(pause) = self.lateness.notice(now.boot).filter(|pause| pause.is_long()) {
             self.grace.frames_from = pause.from;
@@ -230,13 +226,16 @@ impl HealthEvaluator {
         let facts: Vec<Option<NodeFacts>> = self.nodes.iter().map(|node| facts(node.member.id)).collect();
         let findings = self.measure(&facts, now);
         let findings = self.review_losses(findings, now);
+
         let mut transitions = Vec::new();
         let mut evaluated = self.settle(&facts, &findings, now, &mut transitions);
         self.probes.evaluate(&mut evaluated, &self.config, &self.lateness, now);
-
         let clusters = self.evaluate_clusters(&mut evaluated, now, &mut transitions);
-        let nodes = evaluated.into_iter().map(EvaluatedNode::into_verdict).collect();
-        self.publish(Snapshot { revision: self.last.revision, at: now.wall, clusters, nodes, transitions })
+
+        let quorums = self.probes.services.quorums_on(&evaluated);
+        let nodes = evaluated.into_iter().map(|node| node.verdict).collect();
+        let revision = self.last.revision;
+        self.publish(HealthSnapshot { revision, at: now.wall, clusters, nodes, quorums, transitions })
     }
 
     fn await_rejoins(&mut self, expired: &BTreeMap<NodeId, BootTime>) {
@@ -342,7 +341,7 @@ impl HealthEvaluator {
             let is_cut_off = self.mass_losses.is_cut_off(&node.member.cluster, node.member.id);
             let is_vote_unknown = is_unconfirmed || (is_cut_off && node.liveness == Liveness::Down);
 
-            let verdict = NodeVerdict {
+            let verdict = NodeHealth {
                 member: node.member.clone(),
                 liveness: node.liveness,
                 health: if is_unconfirmed { Health::Unknown } else { health },
@@ -352,6 +351,13 @@ impl HealthEvaluator {
                 flapping: node.flapping.check(now.boot),
                 facts: host,
                 is_folded: self.mass_losses.folds(&node.member.cluster, node.member.id),
+                // The probes add these.
+                address: None,
+                host: None,
+                vote: None,
+                links: BTreeMap::new(),
+                side: None,
+                is_failed_voter: None,
             };
 
             evaluated.push(EvaluatedNode {
@@ -359,7 +365,6 @@ impl HealthEvaluator {
                 found: finding.liveness,
                 is_vote_unknown,
                 is_closed: finding.loss.is_some_and(|loss| loss.closed),
-                findings: NodeFindings::default(),
                 probed_vote: None,
                 proves_quorum: false,
             });
@@ -398,12 +403,14 @@ impl HealthEvaluator {
     }
 
     /// Increments the revision if the snapshot visibly differs from the previous one.
-    fn publish(&mut self, mut snapshot: Snapshot) -> Snapshot {
-        if !snapshot_diff::same(&snapshot, &self.last) {
-            snapshot.revision += 1;
-            self.last = snapshot.clone();
+    fn publish(&mut self, mut snapshot: HealthSnapshot) -> Arc<HealthSnapshot> {
+        if snapshot_diff::same(&snapshot, &self.last) {
+            return Arc::new(snapshot);
         }
-        snapshot
+
+        snapshot.revision += 1;
+        self.last = Arc::new(snapshot);
+        self.last.clone()
     }
 }
 

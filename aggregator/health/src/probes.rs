@@ -25,10 +25,9 @@ pub(crate) use reason::{describe_member, reasons, service_reasons};
 pub(crate) use vote::mark_failed;
 
 use crate::stall::StallDetector;
-use crate::{Config, EvaluatedNode};
+use crate::{Config, EvaluatedNode, HealthSnapshot};
 use address::Addresses;
 use exchange::Exchange;
-use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::node::{Liveness, MemberRole, NodeId};
 use quorate_common::model::time::Now;
 use quorum_check::{Availability, Definition};
@@ -65,23 +64,22 @@ impl Probes {
 
     /// Continues from the last snapshot of an earlier run, which knows the addresses of nodes that cannot reconnect
     /// and which probes used to succeed.
-    pub(crate) fn restore(&mut self, snapshot: &Snapshot) {
+    pub(crate) fn restore(&mut self, snapshot: &HealthSnapshot) {
         self.services.restore(snapshot);
+
         for node in &snapshot.nodes {
             let id = node.member.id;
-            let findings = node.findings();
-            self.exchange.addresses.extend(findings.address.map(|address| (id, address)));
-
-            for host in &findings.host {
-                self.hosts.restore(id, *host);
+            if let Some(address) = node.address {
+                self.exchange.addresses.insert(id, address);
             }
-
-            for vote in &findings.vote {
+            if let Some(host) = node.host {
+                self.hosts.restore(id, host);
+            }
+            if let Some(vote) = &node.vote {
                 self.votes.restore(id, vote);
             }
-
-            for (peer, state) in &findings.links {
-                for peer in &snapshot.node(peer.as_str()) {
+            for (peer, state) in &node.links {
+                if let Some(peer) = snapshot.node(peer.as_str()) {
                     self.links.restore((id, peer.member.id), *state);
                 }
             }
@@ -113,12 +111,12 @@ impl Probes {
             let member = &node.verdict.member;
             let is_down = node.verdict.liveness == Liveness::Down;
             let is_voter = member.role == MemberRole::Voter;
-            node.findings.address = sweep
+            node.verdict.address = sweep
                 .exchange
                 .addresses
                 .get(&member.id)
                 .copied()
-                .filter(|_| is_voter || is_down || node.findings.vote.is_some());
+                .filter(|_| is_voter || is_down || node.verdict.vote.is_some());
             if is_voter {
                 clusters.entry(member.cluster.clone()).or_default().push(node);
             }
@@ -127,7 +125,7 @@ impl Probes {
         for (cluster, mut voters) in clusters {
             let check = self.definitions.get(&*cluster).filter(|_| !self.services.reads(&cluster));
             let has_matrix = (2..=link::VOTERS_MAX).contains(&voters.len());
-            let is_covered = check.is_none() && voters.iter().all(|node| node.is_service_voter());
+            let is_covered = check.is_none() && voters.iter().all(|node| node.verdict.is_service_voter());
             if is_covered {
                 for node in &mut voters {
                     vote::follow_service(node);

@@ -14,8 +14,8 @@ pub use stop::{RequiredServiceImpact, StopEvidence, decide_stop};
 pub use unchecked::{Listeners, UncheckedService, unchecked_services};
 
 use crate::stability::Stability;
-use crate::{Config, QuorumCheck};
-use quorate_common::model::cluster::{NodeVerdict, QuorumStatus, Snapshot};
+use crate::{Config, HealthSnapshot, NodeHealth, QuorumCheck};
+use quorate_common::model::cluster::QuorumStatus;
 use quorate_common::model::findings::{LinkState, VoteState};
 use quorate_common::model::node::{Liveness, Member, MemberRole};
 use quorate_common::model::service_quorum::basis;
@@ -48,7 +48,7 @@ type AgentResults<'a> = &'a dyn Fn(&str, &str) -> Option<WallTime>;
 /// The state that decisions are based on.
 pub struct SafetyCheck<'a> {
     stability: &'a Stability,
-    snapshot: &'a Snapshot,
+    snapshot: &'a HealthSnapshot,
     config: &'a Config,
     members: &'a [Member],
     agent_results: AgentResults<'a>,
@@ -107,8 +107,8 @@ impl<'a> SafetyCheck<'a> {
     pub fn why_not_back(&self, name: &str) -> Option<String> {
         let found = self.snapshot.node(name).and_then(|it| Some((it, self.stability.timer(it.member.id)?)));
         let Some((node, timer)) = found else { return Some(format!("{name} has not been evaluated yet")) };
-        let vote = node.findings().vote.as_ref();
-        let is_read = vote.is_some_and(|vote| vote.is_from_service());
+        let vote = node.vote.as_ref();
+        let is_read = node.is_service_voter();
 
         let check = self
             .config
@@ -154,7 +154,7 @@ impl<'a> SafetyCheck<'a> {
 
     /// Whether the checks of some node may still appear: its state is unknown, or it is an absent ephemeral peer.
     pub fn may_gain_checks(&self, stopping: &[&Member]) -> bool {
-        let is_peer = |node: &NodeVerdict| stopping.iter().any(|it| it.cluster == node.member.cluster);
+        let is_peer = |node: &NodeHealth| stopping.iter().any(|it| it.cluster == node.member.cluster);
         self.snapshot.nodes.iter().any(|node| node.is_awaited() || node.is_departed() && is_peer(node))
     }
 
@@ -184,7 +184,7 @@ impl<'a> SafetyCheck<'a> {
             return safety.reasons.push(format!("cluster {cluster}: it has not been evaluated yet"));
         };
 
-        let (stopped, others): (Vec<&NodeVerdict>, Vec<_>) =
+        let (stopped, others): (Vec<&NodeHealth>, Vec<_>) =
             self.snapshot.voters(cluster).partition(|node| stopping.iter().any(|it| it.id == node.member.id));
         let (left, missing) = self.certain_voters(&others);
 
@@ -205,10 +205,8 @@ impl<'a> SafetyCheck<'a> {
         } else if !matches!(quorum.status, QuorumStatus::Available | QuorumStatus::AtRisk) {
             safety.reasons.push(format!("cluster {cluster}: the quorum is {}", quorum.status));
         } else {
-            let leaders = stopped
-                .iter()
-                .filter(|node| node.findings().vote.as_ref().is_some_and(|vote| vote.is_leader));
-            let failover = |node: &&NodeVerdict| {
+            let leaders = stopped.iter().filter(|node| node.vote.as_ref().is_some_and(|vote| vote.is_leader));
+            let failover = |node: &&NodeHealth| {
                 format!("{} leads cluster {cluster}, so stopping it causes a failover", node.member.name)
             };
             safety.notes.push(votes(weigh(&left)));
@@ -217,7 +215,7 @@ impl<'a> SafetyCheck<'a> {
     }
 
     /// The voters that count, and why each other one does not.
-    fn certain_voters<'n>(&self, voters: &[&'n NodeVerdict]) -> (Vec<&'n NodeVerdict>, Vec<String>) {
+    fn certain_voters<'n>(&self, voters: &[&'n NodeHealth]) -> (Vec<&'n NodeHealth>, Vec<String>) {
         let mut left = Vec::new();
         let mut missing = Vec::new();
         for node in voters {
@@ -238,20 +236,19 @@ impl<'a> SafetyCheck<'a> {
 }
 
 /// The index of the lightest voter among those with the most broken links to the others.
-fn most_cut_off(voters: &[&NodeVerdict]) -> Option<usize> {
+fn most_cut_off(voters: &[&NodeHealth]) -> Option<usize> {
     // Large clusters have no links, and comparing all their pairs would be slow.
-    if voters.iter().all(|node| node.findings().links.is_empty()) {
+    if voters.iter().all(|node| node.links.is_empty()) {
         return None;
     }
-    let is_broken = |from: &NodeVerdict, to: &NodeVerdict| {
-        from.findings().links.get(&to.member.name) == Some(&LinkState::Broken)
-    };
+    let is_broken =
+        |from: &NodeHealth, to: &NodeHealth| from.links.get(&to.member.name) == Some(&LinkState::Broken);
     let broken =
-        |node: &NodeVerdict| voters.iter().filter(|it| is_broken(node, it) || is_broken(it, node)).count();
+        |node: &NodeHealth| voters.iter().filter(|it| is_broken(node, it) || is_broken(it, node)).count();
     let ranks = voters.iter().enumerate().map(|(at, node)| (broken(node), Reverse(node.member.weight), at));
     ranks.max().filter(|(broken, ..)| *broken > 0).map(|(.., at)| at)
 }
 
-fn weigh(voters: &[&NodeVerdict]) -> u64 {
+fn weigh(voters: &[&NodeHealth]) -> u64 {
     voters.iter().map(|node| u64::from(node.member.weight)).sum()
 }

@@ -1,10 +1,11 @@
-//! How long each node has kept its state. Pure, except for [`track_stability`].
+//! How long each node has kept its state. Pure, except for [`Stability::track`].
 //!
 //! A snapshot can call a node `up` and `voting` on evidence from before its reboot. Timers therefore start again when
 //! a node reboots or its maintenance starts or ends, and all of them when the snapshots were interrupted.
 
+use crate::{HealthSnapshot, NodeHealth};
 use quorate_common::clock::Clock;
-use quorate_common::model::cluster::{NodeVerdict, Snapshot, Transition};
+use quorate_common::model::cluster::Transition;
 use quorate_common::model::findings::VoteState;
 use quorate_common::model::node::{Liveness, NodeId};
 use quorate_common::model::time::{BootTime, Now, WallTime};
@@ -20,7 +21,7 @@ const AGE_MAX: Duration = Duration::from_secs(2);
 /// The latest snapshot, with a timer for each node.
 #[derive(Debug, Default)]
 pub struct Stability {
-    latest: Option<(Arc<Snapshot>, BootTime)>,
+    latest: Option<(Arc<HealthSnapshot>, BootTime)>,
     /// Since when snapshots have arrived without interruption.
     began: BootTime,
     nodes: HashMap<NodeId, Timer>,
@@ -40,8 +41,18 @@ pub(crate) struct Timer {
 }
 
 impl Stability {
+    /// Follows the snapshots until shutdown.
+    pub async fn track(
+        snapshots: watch::Receiver<Arc<HealthSnapshot>>,
+        clock: Arc<dyn Clock>,
+        publish: watch::Sender<Stability>,
+        shutdown: Shutdown,
+    ) {
+        follow_snapshots(snapshots, Stability::record, clock, publish, shutdown).await;
+    }
+
     /// Updates the timers from a snapshot that has just been published.
-    pub fn observe(&mut self, snapshot: Arc<Snapshot>, now: Now) {
+    pub(crate) fn record(&mut self, snapshot: Arc<HealthSnapshot>, now: Now) {
         let is_interrupted = self.snapshot(now.boot).is_none();
         if is_interrupted {
             self.began = now.boot;
@@ -59,8 +70,8 @@ impl Stability {
 
         for transition in &snapshot.transitions {
             if let Transition::Rebooted { node } = transition
-                && let Some(timer) =
-                    snapshot.node(node.as_str()).and_then(|it| self.nodes.get_mut(&it.member.id))
+                && let Some(node) = snapshot.node(node.as_str())
+                && let Some(timer) = self.nodes.get_mut(&node.member.id)
             {
                 timer.good_since = None;
                 timer.disturbed = now.wall;
@@ -77,7 +88,7 @@ impl Stability {
     }
 
     /// The latest snapshot, unless it is stale.
-    pub(crate) fn snapshot(&self, now: BootTime) -> Option<&Snapshot> {
+    pub(crate) fn snapshot(&self, now: BootTime) -> Option<&HealthSnapshot> {
         self.latest.as_ref().filter(|(_, at)| now.since(*at) <= AGE_MAX).map(|(snapshot, _)| &**snapshot)
     }
 
@@ -97,7 +108,7 @@ impl Stability {
 }
 
 impl Timer {
-    fn new(node: &NodeVerdict) -> Timer {
+    fn new(node: &NodeHealth) -> Timer {
         Timer {
             good_since: None,
             disturbed: WallTime(0),
@@ -107,29 +118,35 @@ impl Timer {
         }
     }
 
-    fn follow(&mut self, node: &NodeVerdict, now: Now) {
+    fn follow(&mut self, node: &NodeHealth, now: Now) {
         let is_in_maintenance = node.member.maintenance.is_some();
-        if std::mem::replace(&mut self.is_in_maintenance, is_in_maintenance) != is_in_maintenance {
+        if is_in_maintenance != self.is_in_maintenance {
             self.good_since = None;
             self.disturbed = now.wall;
             self.stale_heartbeat = node.last_heard;
         }
+        self.is_in_maintenance = is_in_maintenance;
 
         let is_out = matches!(node.liveness, Liveness::Down | Liveness::Left);
-        if !std::mem::replace(&mut self.is_out, is_out) && is_out {
+        if is_out && !self.is_out {
             self.disturbed = now.wall;
         }
+        self.is_out = is_out;
 
-        self.stale_heartbeat = self.stale_heartbeat.filter(|stale| node.last_heard == Some(*stale));
-        let is_voting = node.findings().vote.as_ref().is_none_or(|vote| vote.state == VoteState::Voting);
+        if node.last_heard != self.stale_heartbeat {
+            self.stale_heartbeat = None;
+        }
+
+        let is_voting = node.vote.as_ref().is_none_or(|vote| vote.state == VoteState::Voting);
         let is_good = node.liveness == Liveness::Up && is_voting;
         self.good_since = is_good.then(|| self.good_since.unwrap_or(now.boot));
     }
 }
 
-/// Follows the snapshots until shutdown.
-pub async fn track_stability(
-    mut snapshots: watch::Receiver<Arc<Snapshot>>,
+/// Passes each new snapshot to `record`, until shutdown.
+pub(crate) async fn follow_snapshots<S>(
+    mut snapshots: watch::Receiver<Arc<S>>,
+    record: fn(&mut Stability, Arc<S>, Now),
     clock: Arc<dyn Clock>,
     publish: watch::Sender<Stability>,
     shutdown: Shutdown,
@@ -139,7 +156,8 @@ pub async fn track_stability(
             () = shutdown.asked() => return,
             changed = snapshots.changed() => if changed.is_err() { return },
         }
+
         let snapshot = snapshots.borrow_and_update().clone();
-        publish.send_modify(|stability| stability.observe(snapshot, clock.now()));
+        publish.send_modify(|stability| record(stability, snapshot, clock.now()));
     }
 }

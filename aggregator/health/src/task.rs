@@ -2,10 +2,13 @@
 //!
 //! It owns the evaluator. Sessions report to it over a bounded channel; other components read the newest snapshot.
 
+#[doc(hidden)]
+pub use crate::compat::task::{resume, resume_with_probes, run, run_with, take_over};
+
 use crate::component::RequiredComponents;
 use crate::probes::Driver;
 use crate::sweep_timer::SweepTimer;
-use crate::{Config, HealthEvaluator, NodeFacts, PreviousState, QuorumControl};
+use crate::{Config, HealthEvaluator, HealthSnapshot, NodeFacts, PreviousState, QuorumControl};
 use quorate_common::clock::Clock;
 use quorate_common::model::cluster::{Snapshot, Transition};
 use quorate_common::model::findings::VoteState;
@@ -41,45 +44,6 @@ pub struct Inputs {
     pub pulse: Pulse,
 }
 
-/// Evaluates health until shutdown.
-pub async fn run(inputs: Inputs, publish: watch::Sender<Arc<Snapshot>>, shutdown: Shutdown) {
-    resume(inputs, BTreeMap::new(), publish, shutdown).await;
-}
-
-/// Like [`run`], starting from the node states of the aggregator's previous run.
-pub async fn resume(
-    inputs: Inputs,
-    previous: BTreeMap<NodeId, PreviousState>,
-    publish: watch::Sender<Arc<Snapshot>>,
-    shutdown: Shutdown,
-) {
-    resume_with_probes(inputs, (previous, Snapshot::empty()), FleetRecords::default(), publish, shutdown)
-        .await;
-}
-
-/// Like [`resume`], with probes from the agents of `fleet`. They continue from the previous run's last snapshot.
-pub async fn resume_with_probes(
-    inputs: Inputs,
-    previous: (BTreeMap<NodeId, PreviousState>, Snapshot),
-    fleet: FleetRecords,
-    publish: watch::Sender<Arc<Snapshot>>,
-    shutdown: Shutdown,
-) {
-    take_over(inputs, previous, (fleet, None), publish, shutdown).await;
-}
-
-/// Like [`resume_with_probes`], with the start grace of [`HealthEvaluator::after_takeover`].
-pub async fn take_over(
-    inputs: Inputs,
-    (previous, stored): (BTreeMap<NodeId, PreviousState>, Snapshot),
-    (fleet, reconnect): (FleetRecords, Option<Duration>),
-    publish: watch::Sender<Arc<Snapshot>>,
-    shutdown: Shutdown,
-) {
-    let options = Options { previous, stored: Some(stored), fleet, reconnect, ..Options::default() };
-    run_with(inputs, options, publish, shutdown).await;
-}
-
 /// What the task may get besides its [`Inputs`].
 #[derive(Default)]
 #[non_exhaustive]
@@ -96,30 +60,29 @@ pub struct Options {
     pub control: QuorumControl,
 }
 
-/// Like [`run`], with options.
-pub async fn run_with(
+/// Evaluates health until shutdown. Each snapshot goes to `publish`, and in its released form to `publish_released`.
+pub async fn run_evaluator(
     mut inputs: Inputs,
     options: Options,
-    publish: watch::Sender<Arc<Snapshot>>,
+    publish: watch::Sender<Arc<HealthSnapshot>>,
+    publish_released: watch::Sender<Arc<Snapshot>>,
     shutdown: Shutdown,
 ) {
     let Options { previous, stored, fleet, reconnect, control } = options;
     let mut components = RequiredComponents::new(&fleet, inputs.config.clone());
-    let mut needs = inputs.config.borrow().quorum_need.clone();
     let evaluator = HealthEvaluator::new(inputs.config.borrow_and_update().clone(), inputs.clock.now());
     let mut evaluator = evaluator.resume(previous).after_takeover(reconnect);
     if let Some(stored) = stored {
-        evaluator.probes.restore(&stored);
+        evaluator.probes.restore(&HealthSnapshot::from(&stored));
     }
 
     let mut driver = Driver::new(fleet.clone(), inputs.clock.clone());
-    let mut doubts = BTreeSet::new();
-
+    let mut warnings = BTreeSet::new();
     // The nodes whose address may have changed since the last sweep.
     let mut moved = Vec::new();
     inputs.roster.mark_changed();
-
     let mut sweep = SweepTimer::new();
+
     loop {
         tokio::select! {
             biased;
@@ -130,7 +93,6 @@ pub async fn run_with(
             }
             Ok(()) = inputs.config.changed() => {
                 let config = inputs.config.borrow_and_update().clone();
-                needs.clone_from(&config.quorum_need);
                 evaluator.configure(config);
                 driver.reconfigure();
                 inputs.roster.mark_changed();
@@ -140,22 +102,26 @@ pub async fn run_with(
                 evaluator.declare(auth_cache.members());
                 evaluator.probes.services.declare(auth_cache.foreign_members());
                 moved = auth_cache.members().iter().map(|member| member.id).collect();
-                let mut found = vote_doubts(auth_cache.members(), &needs);
+
+                let mut found = vote_doubts(auth_cache.members(), &evaluator.config.quorum_need);
                 found.extend(unused_checks(auth_cache.members(), &evaluator.config));
-                doubts = voice(found, &doubts);
+                warnings = log_new_warnings(found, &warnings);
             }
             () = sweep.tick() => {
                 driver.collect(&mut evaluator.probes, moved.drain(..), inputs.clock.now().boot);
                 evaluator.probes.services.receive(control.take());
                 components.refresh();
                 evaluator.await_rejoins(&fleet.take_expired_sessions());
-                let snapshot = evaluator.sweep(&|node| facts(&inputs.live, &components, node), inputs.clock.now());
+
+                let node_facts = |node| facts(&inputs.live, &components, node);
+                let snapshot = evaluator.evaluate(&node_facts, inputs.clock.now());
                 driver.apply(&mut evaluator.probes);
+
                 report(&snapshot);
                 report_votes(&publish.borrow(), &snapshot);
-                let revision = snapshot.revision;
-                publish.send_replace(Arc::new(snapshot));
-                sweep.published(revision);
+                publish.send_replace(snapshot.clone());
+                publish_released.send_replace(Arc::new(Snapshot::from(&*snapshot)));
+                sweep.published(snapshot.revision);
                 inputs.pulse.beat();
             }
         }
@@ -163,7 +129,7 @@ pub async fn run_with(
 }
 
 /// Logs the warnings that are not in `reported`, and returns the current set.
-fn voice(doubts: BTreeSet<String>, reported: &BTreeSet<String>) -> BTreeSet<String> {
+fn log_new_warnings(doubts: BTreeSet<String>, reported: &BTreeSet<String>) -> BTreeSet<String> {
     for doubt in doubts.difference(reported) {
         tracing::warn!(class = "health", "{doubt}");
     }
@@ -208,23 +174,18 @@ fn unused_checks<'a>(members: &'a [Member], config: &'a Config) -> impl Iterator
 }
 
 /// Logs the votes whose state changed, and a new explanation of an unknown one.
-fn report_votes(before: &Snapshot, now: &Snapshot) {
+fn report_votes(before: &HealthSnapshot, now: &HealthSnapshot) {
     for node in &now.nodes {
-        let Some(vote) = &node.findings().vote else { continue };
+        let Some(vote) = &node.vote else { continue };
         let node = node.member.name.as_str();
-        let check = &*vote.check;
-        let to = vote.state;
-        let detail = &*vote.detail;
+        let Some(old) = before.node(node).and_then(|node| node.vote.as_ref()) else { continue };
 
-        let Some(old) = before.node(node).and_then(|node| node.findings().vote.as_ref()) else { continue };
-        match to {
-            VoteState::Unknown if old.detail != detail => {
-                tracing::warn!(class = "health", node, check, detail, "vote is unknown")
-            }
-            _ if old.state != to => {
-                tracing::info!(class = "health", node, check, from = %old.state, %to, detail, "vote changed")
-            }
-            _ => {}
+        let check = &*vote.check;
+        let detail = &*vote.detail;
+        if vote.state == VoteState::Unknown && old.detail != detail {
+            tracing::warn!(class = "health", node, check, detail, "vote is unknown");
+        } else if old.state != vote.state {
+            tracing::info!(class = "health", node, check, from = %old.state, to = %vote.state, detail, "vote changed");
         }
     }
 }
@@ -243,7 +204,7 @@ fn facts(live: &Live, components: &RequiredComponents, node: NodeId) -> Option<N
     })
 }
 
-fn report(snapshot: &Snapshot) {
+fn report(snapshot: &HealthSnapshot) {
     for transition in &snapshot.transitions {
         match transition {
             Transition::Node { node, from, to, reason } => {

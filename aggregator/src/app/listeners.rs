@@ -134,6 +134,8 @@ pub(crate) struct Services {
     pub admin: Admin,
     /// Whether nodes are safe to stop.
     pub maintenance: MaintenanceHandler,
+    /// Where the health task publishes its snapshots.
+    pub health: tokio::sync::watch::Sender<Arc<quorate_health::HealthSnapshot>>,
     /// Quorum checks.
     pub quorums: quorate_api::quorums::Quorums,
     /// Alerts.

@@ -28,7 +28,7 @@ use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::stream::Observation;
 use quorate_common::shutdown::Shutdown;
 use quorate_common::systemd::Pulse;
-use quorate_health::{Stability, task};
+use quorate_health::{HealthSnapshot, Stability, task};
 use quorate_identity::init::StatePaths;
 use quorate_identity::registry::Registry;
 use quorate_ingest::connections::Agents;
@@ -119,10 +119,13 @@ impl Parts {
         let (archive, planner) = past(alerting, &store, &own, settings, shutdown);
         let notify = NotifyHandler { notify: self.notify, registry: registry.clone(), clock: own.clone() };
         let causes = super::alerting::causes::handler(&clusters, &board, &checks, listeners.page.clone());
+        let (health, evaluated) = watch::channel(Arc::default());
+        let stability = track_stability(evaluated, own.clone(), shutdown);
         let services = Services {
             web_pages: web_pages(&clusters, &checks, settings, shutdown),
-            maintenance: maintenance(&clusters, &checks, &quorums, settings, &wall, shutdown)
+            maintenance: maintenance(&clusters, &checks, &quorums, settings, &wall, stability)
                 .with_causes(causes.causes().clone()),
+            health,
             causes,
             quorums,
             ingest,
@@ -180,19 +183,26 @@ fn sessions(
 }
 
 /// Starts the task that follows how long nodes have been stable.
+fn track_stability(
+    snapshots: watch::Receiver<Arc<HealthSnapshot>>,
+    clock: Arc<dyn Clock>,
+    shutdown: &Shutdown,
+) -> watch::Receiver<Stability> {
+    let (publish, stability) = watch::channel(Stability::default());
+    shutdown.spawn("stability", Stability::track(snapshots, clock, publish, shutdown.clone()));
+    stability
+}
+
 fn maintenance(
     clusters: &Clusters,
     checks: &CheckHandler,
     quorums: &Quorums,
     settings: &Settings,
     wall: &Arc<dyn Clock>,
-    shutdown: &Shutdown,
+    stability: watch::Receiver<Stability>,
 ) -> MaintenanceHandler {
-    let Clusters { snapshots, registry, clock, .. } = clusters.clone();
-    let (publish, stability) = watch::channel(Stability::default());
-    shutdown.spawn("stability", quorate_health::track_stability(snapshots, clock, publish, shutdown.clone()));
     MaintenanceHandler::new(
-        registry,
+        clusters.registry.clone(),
         checks.checks().clone(),
         stability,
         settings.evaluate.subscribe(),

@@ -1,11 +1,11 @@
 //! A cluster: a named group of declared nodes, its health and its quorum.
 
-use super::findings::{LinkState, NodeFindings, Side};
+use super::findings::{LinkState, Side};
 use super::node::{Health, HostFacts, Liveness, Member, MemberRole, NodeName};
 use super::time::WallTime;
 use super::words;
 use std::collections::BTreeSet;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 words! {
     /// Whether enough of a cluster's voters are alive.
@@ -102,17 +102,6 @@ impl PartialEq for NodeVerdict {
 }
 
 impl NodeVerdict {
-    /// What checks and probes have found about it.
-    pub fn findings(&self) -> &NodeFindings {
-        static NONE: LazyLock<NodeFindings> = LazyLock::new(NodeFindings::default);
-        self.member.name.findings.as_deref().unwrap_or_else(|| &NONE)
-    }
-
-    /// Replaces its findings.
-    pub fn set_findings(&mut self, findings: NodeFindings) {
-        self.member.name.findings = (findings != NodeFindings::default()).then(|| Arc::new(findings));
-    }
-
     /// Its liveness, with `Down` refined to `AgentDead` or `Isolated` if probes reach its host.
     pub fn liveness_detail(&self) -> Liveness {
         self.findings().host.map_or(self.liveness, |host| host.liveness)

@@ -112,13 +112,6 @@ pub struct CheckedVote {
     pub answered_from: BTreeSet<Vantage>,
 }
 
-impl CheckedVote {
-    /// Whether it is the state of a member of a service quorum, instead of a pass that the cluster counts.
-    pub fn is_from_service(&self) -> bool {
-        self.fingerprint.is_empty()
-    }
-}
-
 /// Voters that reach each other and none of the others.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Side {

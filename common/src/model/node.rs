@@ -9,7 +9,7 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::str::FromStr;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 /// A node's row id in the registry. Stable for the life of the enrolment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -27,13 +27,12 @@ pub const NAME_RULE: &str =
 #[serde(transparent)]
 pub struct NodeName {
     text: Arc<str>,
-    /// The attributes of the [`Member`] that has this name. They cannot be a field of `Member`, because programs
-    /// written against a release construct it with a struct literal.
+    /// Only for `compat`, which keeps here what the released [`Member`] has no field for.
     #[serde(skip)]
-    attributes: Option<Arc<NodeAttributes>>,
-    /// The findings of the `NodeVerdict` that has this name, which cannot be a field for the same reason.
+    pub(crate) attributes: Option<Arc<NodeAttributes>>,
+    /// The same for the released `NodeVerdict`.
     #[serde(skip)]
-    pub(super) findings: Option<Arc<NodeFindings>>,
+    pub(crate) findings: Option<Arc<NodeFindings>>,
 }
 
 /// A string that is not a valid name.
@@ -190,19 +189,6 @@ pub struct Member {
 }
 
 impl Member {
-    /// The same member with these attributes.
-    #[must_use]
-    pub fn with_attributes(mut self, attributes: NodeAttributes) -> Member {
-        self.name.attributes = (attributes != NodeAttributes::default()).then(|| Arc::new(attributes));
-        self
-    }
-
-    /// Its labels and expiry.
-    pub fn attributes(&self) -> &NodeAttributes {
-        static NONE: LazyLock<NodeAttributes> = LazyLock::new(NodeAttributes::default);
-        self.name.attributes.as_deref().unwrap_or_else(|| &NONE)
-    }
-
     /// The labels that an admin gave it.
     pub fn labels(&self) -> &Labels {
         &self.attributes().labels
@@ -220,7 +206,7 @@ impl PartialEq for Member {
         (id, name, cluster, role) == (&other.id, &other.name, &other.cluster, &other.role)
             && (zone, weight, maintenance, barred)
                 == (&other.zone, &other.weight, &other.maintenance, &other.barred)
-            && self.name.attributes == other.name.attributes
+            && self.attributes() == other.attributes()
     }
 }
 

@@ -267,11 +267,6 @@ impl Peer {
 }
 
 impl Snapshot {
-    /// The quorums of all services.
-    pub fn service_quorums(&self) -> impl Iterator<Item = &ServiceQuorum> {
-        self.nodes.iter().flat_map(|node| &node.findings().quorums).map(|quorum| &**quorum)
-    }
-
     /// The quorums that have a member in a cluster.
     pub fn service_quorums_of<'a>(&'a self, cluster: &'a str) -> impl Iterator<Item = &'a ServiceQuorum> {
         self.service_quorums().filter(move |quorum| quorum.clusters.contains(cluster))

@@ -2,6 +2,7 @@
 
 use super::Quorums;
 use quorate_common::model::node::{Member, NodeId};
+use quorate_health::HealthSnapshot;
 use quorate_probe::ListeningService;
 use quorate_proto::current;
 
@@ -11,7 +12,8 @@ impl Quorums {
         &self,
         nodes: impl Iterator<Item = &'a Member>,
     ) -> Vec<current::UncheckedService> {
-        let snapshot = self.snapshots.borrow().clone();
+        let released = self.snapshots.borrow().clone();
+        let snapshot = HealthSnapshot::from(&*released);
         let config = self.merged.borrow().clone();
         let nodes: Vec<&Member> = nodes.collect();
 

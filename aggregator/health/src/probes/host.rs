@@ -75,7 +75,7 @@ impl Hosts {
             let Some(host) = self.0.get_mut(&node.verdict.member.id) else { continue };
             host.follow_round(node, sweep);
             if node.verdict.liveness == Liveness::Down {
-                node.findings.host = host.found;
+                node.verdict.host = host.found;
                 node.verdict.reasons.extend(host.reason.clone().filter(|_| node.found != Liveness::Up));
             }
         }

@@ -63,7 +63,7 @@ impl Links {
                 let Some(endpoint) = endpoint else { continue };
                 if let Some(state) = self.follow(voters[from], voters[to], endpoint, sweep) {
                     let peer = voters[to].verdict.member.name.clone();
-                    voters[from].findings.links.insert(peer, state);
+                    voters[from].verdict.links.insert(peer, state);
                 }
             }
         }

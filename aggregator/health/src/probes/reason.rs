@@ -9,15 +9,15 @@ use std::collections::BTreeSet;
 
 /// One line for a partition or else for each broken link, and one for each vote that is not certain to count.
 pub(crate) fn reasons(members: &[&EvaluatedNode]) -> Vec<String> {
-    let sides: BTreeSet<&Side> = members.iter().filter_map(|node| node.findings.side.as_ref()).collect();
+    let sides: BTreeSet<&Side> = members.iter().filter_map(|node| node.verdict.side.as_ref()).collect();
     let mut lines = if sides.iter().filter(|side| side.is_reachable).count() > 1 {
         vec![format!("partition: {}", sides.into_iter().map(side).collect::<Vec<_>>().join("; "))]
     } else {
         broken_links(members)
     };
 
-    for node in members.iter().filter(|node| !node.is_service_voter()) {
-        if let Some(vote) = node.findings.vote.as_ref().filter(|vote| vote.state != VoteState::Voting) {
+    for node in members.iter().filter(|node| !node.verdict.is_service_voter()) {
+        if let Some(vote) = node.verdict.vote.as_ref().filter(|vote| vote.state != VoteState::Voting) {
             lines.push(format!(
                 "{} on {} is {}: {}",
                 vote.check, node.verdict.member.name, vote.state, vote.detail
@@ -65,7 +65,7 @@ fn broken_links(members: &[&EvaluatedNode]) -> Vec<String> {
     let mut lines = Vec::new();
     for node in members {
         let broken = node
-            .findings
+            .verdict
             .links
             .iter()
             .filter(|(peer, state)| **state == LinkState::Broken && has_contact(peer));

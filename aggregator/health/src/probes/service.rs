@@ -21,16 +21,15 @@ use super::Sweep;
 use super::address::{Endpoint, Host};
 use super::quorum_check::ServiceDefinition;
 use crate::control::{Inbox, TrialError, TrialRequest};
-use crate::{Config, EvaluatedNode};
+use crate::{Config, EvaluatedNode, HealthSnapshot, NodeVote, VoteSource};
 use fleet::Fleet;
-use quorate_common::model::cluster::Snapshot;
-use quorate_common::model::findings::{CheckedVote, VoteState};
+use quorate_common::model::findings::VoteState;
 use quorate_common::model::node::{Member, MemberRole};
 use quorate_common::model::service_quorum::ServiceQuorum;
 use quorate_common::model::time::BootTime;
 use quorate_probe::{CheckConfig, Dialer};
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
@@ -81,7 +80,7 @@ impl Services {
         self.routine_at = BootTime::default();
     }
 
-    pub(super) fn restore(&mut self, snapshot: &Snapshot) {
+    pub(super) fn restore(&mut self, snapshot: &HealthSnapshot) {
         for tracker in self.trackers.values_mut() {
             tracker.restore(snapshot);
         }
@@ -167,16 +166,41 @@ impl Services {
         clusters
     }
 
-    /// Evaluates the quorums that may have changed, and adds all to the nodes.
+    /// The quorums that have a member on these nodes, in the order of their first nodes.
+    pub(crate) fn quorums_on(&self, nodes: &[EvaluatedNode]) -> Vec<Arc<ServiceQuorum>> {
+        let mut placed = Vec::new();
+        for quorum in self.trackers.values().filter_map(|tracker| tracker.published.as_ref()) {
+            if let Some(first) = quorum.nodes.iter().find_map(|name| fleet::position(nodes, name)) {
+                placed.push((first, quorum));
+            }
+        }
+
+        placed.sort_by_key(|(first, _)| *first);
+        placed.into_iter().map(|(_, quorum)| quorum.clone()).collect()
+    }
+
+    /// Evaluates the quorums that may have changed, and sets the votes of their nodes.
     pub(super) fn evaluate(&mut self, nodes: &mut [EvaluatedNode], sweep: &mut Sweep<'_>) {
+        self.update_trackers(nodes, sweep);
+
+        for tracker in self.trackers.values() {
+            if let Some(quorum) = &tracker.published {
+                set_votes(quorum, tracker.definition.check_name(), nodes);
+            }
+        }
+    }
+
+    fn update_trackers(&mut self, nodes: &[EvaluatedNode], sweep: &mut Sweep<'_>) {
         let is_routine = sweep.now.boot >= self.routine_at;
         if is_routine {
             self.routine_at = sweep.now.boot + ROUTINE_INTERVAL;
         }
 
-        let changed = std::mem::take(&mut sweep.exchange.changed_quorums);
+        // Most sweeps evaluate no quorum, and need no index of the nodes.
         let index = OnceCell::new();
         let fleet = |sweep: &Sweep<'_>| index.get_or_init(|| Fleet::new(nodes, &self.foreign, sweep));
+
+        let changed = std::mem::take(&mut sweep.exchange.changed_quorums);
         for (name, tracker) in &mut self.trackers {
             if is_routine || changed.contains(name) || !tracker.is_steady() {
                 tracker.evaluate(fleet(sweep), is_routine, sweep);
@@ -192,38 +216,29 @@ impl Services {
                 self.trials.push((tracker, reply));
             }
         }
-
-        drop(index);
-        for tracker in self.trackers.values() {
-            for quorum in &tracker.published {
-                attach(quorum, tracker.definition.check_name(), nodes);
-            }
-        }
     }
 }
 
-/// Adds a quorum to its first node, and each member's state to its node's vote.
-fn attach(quorum: &Arc<ServiceQuorum>, check: &str, nodes: &mut [EvaluatedNode]) {
-    if let Some(at) = quorum.nodes.iter().find_map(|name| fleet::position(nodes, name)) {
-        nodes[at].findings.quorums.push(quorum.clone());
-    }
+/// Makes each member's state the vote of its node, unless that has a worse one.
+fn set_votes(quorum: &ServiceQuorum, check: &str, nodes: &mut [EvaluatedNode]) {
+    let rank = |state: VoteState, is_leader: bool| (state.is_lost(), state, is_leader);
+
     for member in &quorum.members {
-        let Some(node) = fleet::position(nodes, &member.node).map(|at| &mut nodes[at]) else { continue };
-        let rank = |state: VoteState, is_leader: bool| (state.is_lost(), state, is_leader);
+        let Some(at) = fleet::position(nodes, &member.node) else { continue };
+        let node = &mut nodes[at].verdict;
+        if !member.is_needed && node.member.role != MemberRole::Voter {
+            continue;
+        }
+
         let is_leader = member.name == quorum.leader;
-        let is_worse = node
-            .findings
-            .vote
-            .as_ref()
-            .is_none_or(|vote| rank(member.state, is_leader) > rank(vote.state, vote.is_leader));
-        if is_worse && (member.is_needed || node.verdict.member.role == MemberRole::Voter) {
-            node.findings.vote = Some(CheckedVote {
+        let known = node.vote.as_ref().map(|vote| rank(vote.state, vote.is_leader));
+        if known.is_none_or(|known| rank(member.state, is_leader) > known) {
+            node.vote = Some(NodeVote {
                 check: check.to_owned(),
                 state: member.state,
                 detail: member.detail.clone(),
                 is_leader,
-                fingerprint: String::new(),
-                answered_from: BTreeSet::new(),
+                source: VoteSource::Service,
             });
         }
     }

@@ -13,7 +13,7 @@ use quorate_common::model::node::Liveness;
 pub(super) fn evaluate(voters: &mut [&mut EvaluatedNode], check: Option<Availability>, need: Option<u32>) {
     let has_contact: Vec<bool> = voters.iter().map(|node| node.has_contact()).collect();
     let link =
-        |from: usize, to: usize| voters[from].findings.links.get(&voters[to].verdict.member.name).copied();
+        |from: usize, to: usize| voters[from].verdict.links.get(&voters[to].verdict.member.name).copied();
     let split = split(&has_contact, link);
     if split.sides.len() + usize::from(!split.unreachable.is_empty()) < 2 {
         return;
@@ -41,7 +41,7 @@ pub(super) fn evaluate(voters: &mut [&mut EvaluatedNode], check: Option<Availabi
         split.sides.iter().enumerate().filter(|(index, _)| check.is_none() && Some(*index) != strongest);
     for &at in weaker.flat_map(|(_, side)| side) {
         voters[at].probed_vote = Some(Liveness::Down);
-        voters[at].findings.is_failed_voter = Some(true);
+        voters[at].verdict.is_failed_voter = Some(true);
     }
 }
 
@@ -69,6 +69,6 @@ fn assign(voters: &mut [&mut EvaluatedNode], side: &[usize], quorum: QuorumStatu
         is_reachable,
     };
     for at in side {
-        voters[*at].findings.side = Some(found.clone());
+        voters[*at].verdict.side = Some(found.clone());
     }
 }

@@ -146,7 +146,7 @@ impl World {
     fn restart(&mut self) {
         self.evaluator = HealthEvaluator::new(self.config.clone(), at(self.now_ms))
             .resume(previous_states(&self.shown, []));
-        self.evaluator.probes.restore(&self.shown);
+        self.evaluator.probes.restore(&(&self.shown).into());
         self.evaluator.declare(&self.members);
         self.facts.clear();
         self.seen.clear();

@@ -11,13 +11,14 @@ use super::Sweep;
 use super::address::Addresses;
 use super::evidence::{Evidence, Survey};
 use super::quorum_check::{Availability, Definition};
-use crate::EvaluatedNode;
 use crate::quorum::{Vote, quorum};
+use crate::{EvaluatedNode, NodeVote, VoteSource};
 use quorate_common::model::cluster::{Quorum, QuorumStatus};
-use quorate_common::model::findings::{CheckedVote, Vantage, VoteState};
+use quorate_common::model::findings::{Vantage, VoteState};
 use quorate_common::model::node::{Liveness, NodeId};
 use quorate_common::model::time::BootTime;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The checked votes of all clusters.
 #[derive(Debug, Default)]
@@ -28,7 +29,10 @@ pub(super) struct Votes {
 
 #[derive(Debug)]
 struct Tracker {
-    vote: CheckedVote,
+    /// Identifies the check's definition, for which alone the rest holds.
+    fingerprint: Arc<str>,
+    answered_from: BTreeSet<Vantage>,
+    state: VoteState,
     failing_since: Option<BootTime>,
 }
 
@@ -37,9 +41,11 @@ type Observed = (VoteState, String);
 
 impl Votes {
     /// Continues with the vantage points that worked in an earlier run. The state may have changed since.
-    pub(super) fn restore(&mut self, node: NodeId, vote: &CheckedVote) {
-        let vote = CheckedVote { state: VoteState::Unknown, ..vote.clone() };
-        self.current.insert(node, Tracker { vote, failing_since: None });
+    pub(super) fn restore(&mut self, node: NodeId, vote: &NodeVote) {
+        if let VoteSource::Check { fingerprint, answered_from } = &vote.source {
+            let tracker = Tracker { answered_from: answered_from.clone(), ..Tracker::new(fingerprint) };
+            self.current.insert(node, tracker);
+        }
     }
 
     /// Starts a sweep. Votes that it does not evaluate are forgotten.
@@ -55,82 +61,94 @@ impl Votes {
         addresses: &Addresses,
         sweep: &mut Sweep<'_>,
     ) {
-        let mut trackers: Vec<Tracker> =
-            voters.iter().map(|node| self.take(node.verdict.member.id, check)).collect();
         let shared: Vec<&EvaluatedNode> = voters.iter().map(|node| &**node).collect();
+        let mut trackers: Vec<Tracker> =
+            shared.iter().map(|node| self.take(node.verdict.member.id, check)).collect();
         let survey = Survey { check, voters: &shared, addresses };
-        let mut gather = |is_leader_check| -> Vec<Evidence> {
-            (0..shared.len()).map(|at| survey.evidence(at, is_leader_check, sweep)).collect()
-        };
-        let members = gather(false);
-        let leaders = (check.availability == Availability::Leader).then(|| gather(true));
+        let (observed, leaders) = observe(&survey, &mut trackers, sweep);
 
-        for (tracker, evidence) in trackers.iter_mut().zip(&members) {
-            tracker.vote.answered_from.extend(evidence.answered_from());
-        }
-
-        let proven: BTreeSet<Vantage> =
-            trackers.iter().flat_map(|it| &it.vote.answered_from).copied().collect();
-        let conclude =
-            |all: &[Evidence]| all.iter().map(|it| it.conclude(&proven)).collect::<Vec<Observed>>();
-        let mut observed = conclude(&members);
-        let leaders = leaders.as_deref().map(conclude);
-        doubt_lost_contact(&mut observed);
-
-        for leaders in &leaders {
-            require_leader(&mut observed, leaders);
-        }
-
-        for (tracker, observed) in trackers.iter_mut().zip(&observed) {
-            tracker.follow(observed, check, sweep);
+        for (tracker, (state, _)) in trackers.iter_mut().zip(&observed) {
+            tracker.follow(*state, check, sweep);
         }
 
         // Once the quorum is lost the grace protects nothing, and the notification should name the dead members.
         let is_lost = is_lost(&shared, &trackers, sweep);
-        for (at, (mut tracker, (state, _))) in trackers.into_iter().zip(observed).enumerate() {
+        for (at, (mut tracker, (state, detail))) in trackers.into_iter().zip(observed).enumerate() {
             if is_lost {
-                tracker.vote.state = state;
+                tracker.state = state;
             }
-            tracker.vote.is_leader =
-                leaders.as_ref().is_some_and(|leaders| leaders[at].0 == VoteState::Voting);
-            apply(voters[at], &tracker.vote, check.availability);
+
+            let vote = NodeVote {
+                check: check.name.clone(),
+                state: tracker.state,
+                detail,
+                is_leader: leaders.get(at).is_some_and(|(state, _)| *state == VoteState::Voting),
+                source: VoteSource::Check {
+                    fingerprint: tracker.fingerprint.clone(),
+                    answered_from: tracker.answered_from.clone(),
+                },
+            };
+            apply(voters[at], vote, check.availability);
             self.current.insert(voters[at].verdict.member.id, tracker);
         }
     }
 
     /// What an earlier definition of the check found does not hold for a new one.
     fn take(&mut self, node: NodeId, check: &Definition) -> Tracker {
-        let known =
-            self.before.remove(&node).filter(|tracker| *tracker.vote.fingerprint == *check.fingerprint);
-        let mut tracker = known.unwrap_or_else(|| Tracker {
-            vote: CheckedVote {
-                check: String::new(),
-                state: VoteState::Unknown,
-                detail: String::new(),
-                is_leader: false,
-                fingerprint: check.fingerprint.to_string(),
-                answered_from: BTreeSet::new(),
-            },
-            failing_since: None,
-        });
-        tracker.vote.check.clone_from(&check.name);
-        tracker
+        let known = self.before.remove(&node).filter(|tracker| tracker.fingerprint == check.fingerprint);
+        known.unwrap_or_else(|| Tracker::new(&check.fingerprint))
     }
 }
 
 impl Tracker {
-    fn follow(&mut self, (state, detail): &Observed, check: &Definition, sweep: &Sweep<'_>) {
+    fn new(fingerprint: &Arc<str>) -> Tracker {
+        Tracker {
+            fingerprint: fingerprint.clone(),
+            answered_from: BTreeSet::new(),
+            state: VoteState::Unknown,
+            failing_since: None,
+        }
+    }
+
+    fn follow(&mut self, observed: VoteState, check: &Definition, sweep: &Sweep<'_>) {
         let now = sweep.now.boot;
-        self.failing_since = state.is_lost().then(|| self.failing_since.unwrap_or(now));
+        self.failing_since = observed.is_lost().then(|| self.failing_since.unwrap_or(now));
+
         let is_early =
             self.failing_since.is_some_and(|since| now < sweep.lateness.deadline(since, check.grace));
-        self.vote.state = match self.vote.state {
+        self.state = match self.state {
             VoteState::Voting | VoteState::Suspect if is_early => VoteState::Suspect,
             VoteState::Unknown if is_early => VoteState::Unknown,
-            _ => *state,
+            _ => observed,
         };
-        self.vote.detail.clone_from(detail);
     }
+}
+
+/// Each voter's result of the quorum check, and of the leader check if there is one.
+fn observe(
+    survey: &Survey<'_>,
+    trackers: &mut [Tracker],
+    sweep: &mut Sweep<'_>,
+) -> (Vec<Observed>, Vec<Observed>) {
+    let needs_leader = survey.check.availability == Availability::Leader;
+    let mut gather = |is_leader_check| -> Vec<Evidence> {
+        (0..survey.voters.len()).map(|at| survey.evidence(at, is_leader_check, sweep)).collect()
+    };
+    let members = gather(false);
+    let leaders = if needs_leader { gather(true) } else { Vec::new() };
+
+    for (tracker, evidence) in trackers.iter_mut().zip(&members) {
+        tracker.answered_from.extend(evidence.answered_from());
+    }
+    let proven: BTreeSet<Vantage> = trackers.iter().flat_map(|it| &it.answered_from).copied().collect();
+
+    let mut members: Vec<Observed> = members.iter().map(|evidence| evidence.conclude(&proven)).collect();
+    let leaders: Vec<Observed> = leaders.iter().map(|evidence| evidence.conclude(&proven)).collect();
+    doubt_lost_contact(&mut members);
+    if needs_leader {
+        require_leader(&mut members, &leaders);
+    }
+    (members, leaders)
 }
 
 /// If no member responds at all, the fault may be in the path to them.
@@ -167,7 +185,7 @@ fn is_lost(voters: &[&EvaluatedNode], trackers: &[Tracker], sweep: &Sweep<'_>) -
     let vote = |(node, tracker): (&&EvaluatedNode, &Tracker)| Vote {
         weight: node.verdict.member.weight,
         zone: None,
-        state: as_liveness(tracker.vote.state),
+        state: as_liveness(tracker.state),
     };
     let need = voters.first().and_then(|node| sweep.config.need_of(&node.verdict.member.cluster));
     quorum(&voters.iter().zip(trackers).map(vote).collect::<Vec<_>>(), need).status == QuorumStatus::Lost
@@ -182,19 +200,19 @@ pub(super) fn as_liveness(state: VoteState) -> Liveness {
     }
 }
 
-fn apply(node: &mut EvaluatedNode, vote: &CheckedVote, availability: Availability) {
+fn apply(node: &mut EvaluatedNode, vote: NodeVote, availability: Availability) {
     node.probed_vote = Some(as_liveness(vote.state));
     node.proves_quorum = match availability {
         Availability::Majority => false,
         Availability::Consensus => vote.state == VoteState::Voting,
         Availability::Leader => vote.is_leader,
     };
-    node.findings.vote = Some(vote.clone());
+    node.verdict.vote = Some(vote);
 }
 
 /// Lets a voter count as its members do, for the sides of a partition.
 pub(super) fn follow_service(node: &mut EvaluatedNode) {
-    let Some(vote) = &node.findings.vote else { return };
+    let Some(vote) = &node.verdict.vote else { return };
     node.probed_vote = Some(as_liveness(vote.state));
     node.proves_quorum = vote.is_leader && vote.state == VoteState::Voting;
 }
@@ -203,7 +221,7 @@ pub(super) fn follow_service(node: &mut EvaluatedNode) {
 /// member that fails its check is no cause if the dead members and those in maintenance are enough to lose the quorum.
 pub(crate) fn mark_failed(members: &mut [&mut EvaluatedNode], quorum: &Quorum) {
     let state = |node: &EvaluatedNode| {
-        node.findings.vote.as_ref().filter(|_| node.probed_vote.is_some()).map(|vote| vote.state)
+        node.verdict.vote.as_ref().filter(|_| node.probed_vote.is_some()).map(|vote| vote.state)
     };
     let is_absent = |node: &EvaluatedNode| match state(node) {
         None | Some(VoteState::Voting) => false,
@@ -217,7 +235,7 @@ pub(crate) fn mark_failed(members: &mut [&mut EvaluatedNode], quorum: &Quorum) {
     let is_explained = quorum.status == QuorumStatus::Lost && (left < quorum.need || is_recovering);
     for node in members {
         if let Some(state) = state(node) {
-            node.findings.is_failed_voter = Some(state.is_lost() && (is_absent(node) || !is_explained));
+            node.verdict.is_failed_voter = Some(state.is_lost() && (is_absent(node) || !is_explained));
         }
     }
 }

@@ -165,7 +165,7 @@ impl<'a> SafetyCheck<'a> {
         let mut links = quorum.rules.broken_links.clone();
         let none = BTreeMap::new();
         for from in &quorum.members {
-            let probed = self.snapshot.node(&from.node).map_or(&none, |node| &node.findings().links);
+            let probed = self.snapshot.node(&from.node).map_or(&none, |node| &node.links);
             for (peer, _) in probed.iter().filter(|(_, state)| **state == LinkState::Broken) {
                 let cut_off = quorum.members.iter().filter(|to| to.node == peer.as_str());
                 links.extend(cut_off.map(|to| (from.id.clone(), to.id.clone())));

@@ -5,7 +5,7 @@ mod stop;
 use super::*;
 use crate::quorum::{Vote, quorum};
 use crate::tests::{at, member};
-use quorate_common::model::cluster::{ClusterVerdict, Transition};
+use quorate_common::model::cluster::{ClusterVerdict, NodeVerdict, Snapshot, Transition};
 use quorate_common::model::findings::{CheckedVote, NodeFindings};
 use quorate_common::model::node::{Health, Maintenance};
 use std::sync::Arc;

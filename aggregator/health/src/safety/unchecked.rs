@@ -1,7 +1,7 @@
 //! Finds the clustered services among the nodes' listeners that no quorum covers. Pure.
 
-use crate::Config;
-use quorate_common::model::cluster::{QuorumStatus, Snapshot};
+use crate::{Config, HealthSnapshot};
+use quorate_common::model::cluster::QuorumStatus;
 use quorate_common::model::node::{Member, NodeId};
 use quorate_common::model::service_quorum::ServiceQuorum;
 use quorate_probe::ListeningService;
@@ -28,14 +28,14 @@ pub struct UncheckedService {
 
 /// What decides whether a service on a node has a quorum check.
 pub(super) struct Coverage<'a> {
-    pub snapshot: &'a Snapshot,
+    pub snapshot: &'a HealthSnapshot,
     pub config: &'a Config,
     pub listeners: Listeners<'a>,
 }
 
 /// One entry for each kind that runs unchecked on some of these nodes.
 pub fn unchecked_services(
-    snapshot: &Snapshot,
+    snapshot: &HealthSnapshot,
     config: &Config,
     nodes: &[&Member],
     listeners: Listeners<'_>,
@@ -101,7 +101,7 @@ impl Coverage<'_> {
 
     fn is_covered(&self, node: &Member, kind: &str, quorums: &[&ServiceQuorum]) -> bool {
         let name = node.name.as_str();
-        let vote = self.snapshot.node(name).and_then(|node| node.findings().vote.as_ref());
+        let vote = self.snapshot.node(name).and_then(|node| node.vote.as_ref());
         if vote.is_some_and(|vote| vote.check == kind) {
             return true;
         }

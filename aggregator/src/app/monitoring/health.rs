@@ -57,7 +57,8 @@ pub(crate) fn start(
     options.stored = Some(stored);
     options.fleet = agents.records().clone();
     options.control = services.quorums.control().clone();
-    shutdown.spawn("judge", task::run_with(inputs, options, publish, shutdown.clone()));
+    let task = task::run_evaluator(inputs, options, services.health.clone(), publish, shutdown.clone());
+    shutdown.spawn("judge", task);
 }
 
 /// Classifies agents by their versions and sampling intervals.

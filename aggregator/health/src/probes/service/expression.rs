@@ -67,7 +67,7 @@ pub(super) fn observe(
 fn member(node: &EvaluatedNode, rows: &[(String, f64)]) -> QuorumMember {
     let name = node.verdict.member.name.as_str();
     let values = || rows.iter().filter(|(node, _)| node == name).map(|(_, value)| *value);
-    let (state, detail) = if node.findings.host.is_some_and(|host| host.liveness == Liveness::Down) {
+    let (state, detail) = if node.verdict.host.is_some_and(|host| host.liveness == Liveness::Down) {
         (VoteState::Unreachable, "its host is down")
     } else if values().any(|value| value == 0.0) {
         (VoteState::Failing, "`expr` is 0")

@@ -286,7 +286,7 @@ impl Reading<'_> {
         }
 
         let is_host_down =
-            self.node.and_then(|node| node.findings.host).is_some_and(|host| host.liveness == Liveness::Down);
+            self.node.and_then(|node| node.verdict.host).is_some_and(|host| host.liveness == Liveness::Down);
         let unsupported = self.outcomes().find(|outcome| outcome.reason() == reason::UNSUPPORTED);
         let (state, detail) = match concluded {
             (VoteState::Unknown, _) if is_host_down && !proven.is_empty() => {

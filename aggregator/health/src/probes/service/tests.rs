@@ -5,7 +5,9 @@ mod settings;
 use crate::probes::address::Host;
 use crate::probes::exchange::{MemberRun, Outcome, Request, Status, Target};
 use crate::tests::{at, member};
-use crate::{Config, HealthEvaluator, NodeFacts, QuorumControl, Safety, SafetyCheck, Stability};
+use crate::{
+    Config, HealthEvaluator, HealthSnapshot, NodeFacts, QuorumControl, Safety, SafetyCheck, Stability,
+};
 use proptest::prelude::*;
 use quorate_common::model::cluster::{QuorumStatus, Snapshot};
 use quorate_common::model::node::{Health, Maintenance, Member, MemberRole};
@@ -144,8 +146,10 @@ impl World {
             probes.exchange.addresses.extend(addresses);
             probes.services.receive(self.control.take());
             let facts = NodeFacts { last_frame: Some(now), frames: self.now_ms, ..NodeFacts::default() };
-            self.shown = Arc::new(self.evaluator.sweep(&|_| Some(facts.clone()), now));
-            self.stability.observe(self.shown.clone(), now);
+            let snapshot = self.evaluator.evaluate(&|_| Some(facts.clone()), now);
+            self.shown = Arc::new(Snapshot::from(&*snapshot));
+            assert_eq!(HealthSnapshot::from(&*self.shown), *snapshot, "the released form loses nothing");
+            self.stability.record(snapshot, now);
             statuses.insert(self.shown.clusters[0].quorum.status);
         }
         statuses
@@ -157,7 +161,7 @@ impl World {
             node.set_findings(serde_json::from_value(json!(node.findings())).unwrap());
         }
         self.evaluator = HealthEvaluator::new(self.evaluator.config.clone(), at(self.now_ms));
-        self.evaluator.probes.restore(&stored);
+        self.evaluator.probes.restore(&(&stored).into());
     }
 
     fn quorum(&self) -> &ServiceQuorum {

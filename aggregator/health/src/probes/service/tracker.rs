@@ -8,8 +8,8 @@ use super::settle::Timers;
 use crate::probes::Sweep;
 use crate::probes::exchange::Request;
 use crate::probes::quorum_check::ServiceDefinition;
-use crate::{EvaluatedNode, ExpressionResult};
-use quorate_common::model::cluster::{QuorumStatus, Snapshot};
+use crate::{EvaluatedNode, ExpressionResult, HealthSnapshot};
+use quorate_common::model::cluster::QuorumStatus;
 use quorate_common::model::findings::VoteState;
 use quorate_common::model::service_quorum::{QuorumMemory, ServiceQuorum, basis};
 use quorate_common::model::time::BootTime;
@@ -80,7 +80,7 @@ impl Tracker {
         Tracker::new(definition)
     }
 
-    pub(super) fn restore(&mut self, snapshot: &Snapshot) {
+    pub(super) fn restore(&mut self, snapshot: &HealthSnapshot) {
         let name = &*self.definition.name;
         self.counts_passes = snapshot.declared_basis(name) == Some(basis::CHECK);
         let is_same = |stored: &&ServiceQuorum| {
