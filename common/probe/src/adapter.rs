@@ -67,6 +67,10 @@ pub struct Adapter {
     pub port: u16,
     /// Longer than an election or a switchover with the service's default timings.
     pub grace: Duration,
+    /// Whether a member's [`View::side`] stands for its list of members, so that an outdated list looks like a split.
+    pub is_side_membership: bool,
+    /// What can prevent a failover although no member shows it, and what to do about that.
+    pub failover_caveat: Option<&'static str>,
     /// The unit of [`Standing::lag`].
     pub lag_unit: &'static str,
     /// The options of a check that it uses besides `tls`: `username`, `password`, `bearer_token` and `http`.

@@ -6,7 +6,8 @@ use quorate_common::model::findings::{LinkState, VoteState};
 use quorate_common::model::node::{Liveness, Member};
 use quorate_common::model::service_quorum::{QuorumMember, Requirement, ServiceQuorum};
 use quorate_common::terminal::text::abridge;
-use quorate_probe::adapter::clustered::is_dcs;
+use quorate_probe::adapter::Adapter;
+use quorate_probe::adapter::clustered::{is_dcs, needs_dcs};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl<'a> SafetyCheck<'a> {
@@ -88,7 +89,7 @@ impl<'a> SafetyCheck<'a> {
             safety.notes.extend(leader.map(|leader| line(&failover_note(&quorum.kind, &leader.name))));
 
             let mut all = self.snapshot.service_quorums();
-            if quorum.kind == "patroni" && !all.any(|other| is_dcs(&other.kind)) {
+            if needs_dcs(&quorum.kind) && !all.any(|other| is_dcs(&other.kind)) {
                 safety
                     .notes
                     .push(line("its DCS is not checked: add a quorum for its etcd, Consul or ZooKeeper"));
@@ -185,16 +186,9 @@ fn may_host_unplaced(quorum: &ServiceQuorum, node: &Member) -> bool {
 
 /// Names what can prevent the failover although no member shows it.
 fn failover_note(kind: &str, leader: &str) -> String {
-    let unchecked = match kind {
-        "zookeeper" => {
-            "; the followers' data directories are not checked for write access: restart the followers first"
-        }
-        "patroni" => {
-            "; `pre_promote` and `restore_command` in local files are not checked: switch over first"
-        }
-        _ => "",
-    };
-    format!("{leader} leads, so stopping it causes a failover{unchecked}")
+    let caveat = Adapter::named(kind).and_then(|adapter| adapter.failover_caveat);
+    let caveat = caveat.map(|caveat| format!("; {caveat}")).unwrap_or_default();
+    format!("{leader} leads, so stopping it causes a failover{caveat}")
 }
 
 fn tally(requirement: &Requirement, left: u64) -> String {

@@ -127,12 +127,17 @@ impl Coverage<'_> {
     }
 }
 
-/// The kind of a listener that other nodes may depend on. Patroni's members meet at their DCS's client port, so a
-/// cluster port on loopback excuses neither.
+/// The kind of a listener that other nodes may depend on. Members that need a DCS meet at its client port, so a
+/// cluster port on loopback excuses neither them nor it.
 fn shared_kind(checked_kind: &str, program: &str, addresses: &[String]) -> Option<&'static str> {
     clustered::kind(program, addresses)
-        .filter(|kind| *kind == "patroni" || checked_kind == "patroni" && clustered::is_dcs(kind))
+        .filter(|kind| clustered::needs_dcs(kind) || is_dcs_of(kind, checked_kind))
         .or_else(|| clustered::reachable_kind(program, addresses))
+}
+
+/// Whether `client` may keep its state in `kind`.
+fn is_dcs_of(kind: &str, client: &str) -> bool {
+    clustered::needs_dcs(client) && clustered::is_dcs(kind)
 }
 
 /// Until a quorum has been read, its service may list nodes that it does not declare.
@@ -143,7 +148,7 @@ fn may_gain_nodes(quorum: Option<&ServiceQuorum>) -> bool {
 /// A lone server may be the last of its cluster, because a dead peer has no listener.
 fn refusal(checked_kind: &str, service: &UncheckedService, stopping: &[&str]) -> Option<String> {
     let UncheckedService { kind, nodes, command } = service;
-    let is_its_dcs = checked_kind == "patroni" && clustered::is_dcs(kind);
+    let is_its_dcs = is_dcs_of(kind, checked_kind);
     let is_needed = nodes.len() > 1 || !clustered::may_be_standalone(kind) || is_its_dcs;
     let is_stopping = nodes.iter().any(|node| stopping.contains(&node.as_str()));
     if !is_needed || !is_stopping {

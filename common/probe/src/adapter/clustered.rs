@@ -43,6 +43,11 @@ pub fn is_dcs(kind: &str) -> bool {
     ["etcd", "consul", "zookeeper"].contains(&kind)
 }
 
+/// Whether this kind keeps its state in a DCS.
+pub fn needs_dcs(kind: &str) -> bool {
+    kind == "patroni"
+}
+
 /// The command that adds a quorum check for the service on a node.
 pub fn add_command(kind: &str, node: &str) -> String {
     format!("quorate quorum add {kind} localhost --node {node}")

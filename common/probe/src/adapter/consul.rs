@@ -13,6 +13,8 @@ pub(super) const ADAPTER: Adapter = Adapter {
     kind: "consul",
     port: 8500,
     grace: Duration::from_secs(20),
+    is_side_membership: false,
+    failover_caveat: None,
     lag_unit: "entries",
     options: &["username", "password", "bearer_token", "http"],
     reader: || Box::<read::ConsulReader>::default(),

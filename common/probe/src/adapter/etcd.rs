@@ -15,6 +15,8 @@ pub(super) const ADAPTER: Adapter = Adapter {
     kind: "etcd",
     port: 2379,
     grace: Duration::from_secs(5),
+    is_side_membership: false,
+    failover_caveat: None,
     lag_unit: "entries",
     options: &["username", "password", "bearer_token", "http"],
     reader: || Box::<read::EtcdReader>::default(),

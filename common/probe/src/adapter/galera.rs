@@ -15,6 +15,8 @@ pub(super) const ADAPTER: Adapter = Adapter {
     kind: "galera",
     port: 3306,
     grace: Duration::from_secs(15),
+    is_side_membership: true,
+    failover_caveat: None,
     lag_unit: "write sets",
     options: &["username", "password"],
     reader: || Box::<read::GaleraReader>::default(),

@@ -16,6 +16,8 @@ pub(super) const ADAPTER: Adapter = Adapter {
     kind: "mongodb",
     port: 27017,
     grace: Duration::from_secs(20),
+    is_side_membership: false,
+    failover_caveat: None,
     lag_unit: "seconds",
     options: &["username", "password"],
     reader: || Box::<read::MongodbReader>::default(),

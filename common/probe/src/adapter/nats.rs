@@ -19,6 +19,8 @@ pub(super) const ADAPTER: Adapter = Adapter {
     kind: "nats",
     port: 8222,
     grace: Duration::from_secs(20),
+    is_side_membership: false,
+    failover_caveat: None,
     lag_unit: "entries",
     options: &["username", "password", "bearer_token", "http"],
     reader: || Box::<read::NatsReader>::default(),

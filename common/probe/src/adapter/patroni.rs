@@ -14,6 +14,10 @@ pub(super) const ADAPTER: Adapter = Adapter {
     kind: "patroni",
     port: 8008,
     grace: Duration::from_secs(15),
+    is_side_membership: false,
+    failover_caveat: Some(
+        "`pre_promote` and `restore_command` in local files are not checked: switch over first",
+    ),
     lag_unit: "bytes",
     options: &["username", "password", "bearer_token", "http"],
     reader: || Box::<read::PatroniReader>::default(),

@@ -19,6 +19,8 @@ pub(super) const ADAPTER: Adapter = Adapter {
     kind: "rabbitmq",
     port: 15672,
     grace: Duration::from_secs(20),
+    is_side_membership: true,
+    failover_caveat: None,
     lag_unit: "",
     options: &["username", "password", "bearer_token", "http"],
     reader: || Box::<read::RabbitmqReader>::default(),

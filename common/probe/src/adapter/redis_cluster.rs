@@ -19,6 +19,8 @@ pub(super) const ADAPTER: Adapter = Adapter {
     kind: "redis-cluster",
     port: 6379,
     grace: Duration::from_secs(30),
+    is_side_membership: false,
+    failover_caveat: None,
     lag_unit: "bytes",
     options: &["username", "password"],
     reader: || Box::<read::ClusterReader>::default(),

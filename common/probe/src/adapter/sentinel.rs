@@ -17,6 +17,8 @@ pub(super) const ADAPTER: Adapter = Adapter {
     kind: "sentinel",
     port: 26379,
     grace: Duration::from_secs(40),
+    is_side_membership: false,
+    failover_caveat: None,
     lag_unit: "bytes",
     options: &["username", "password"],
     reader: || Box::<read::SentinelReader>::default(),

@@ -20,6 +20,10 @@ pub(super) const ADAPTER: Adapter = Adapter {
     kind: "zookeeper",
     port: 2181,
     grace: Duration::from_secs(15),
+    is_side_membership: false,
+    failover_caveat: Some(
+        "the followers' data directories are not checked for write access: restart the followers first",
+    ),
     lag_unit: "entries",
     options: &["username", "password"],
     reader: || Box::<read::ZooKeeperReader>::default(),

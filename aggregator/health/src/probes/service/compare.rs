@@ -1,7 +1,7 @@
 //! Compares the members' views, and separates the monitored cluster from those that have split off. Pure.
 
 use quorate_common::model::service_quorum::{Peer, QuorumMemory};
-use quorate_probe::adapter::View;
+use quorate_probe::adapter::{Adapter, View};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -60,24 +60,14 @@ pub(super) fn compare<'a>(views: &[&'a View], memory: &QuorumMemory, declared: u
 }
 
 /// Marks the outdated lists that have the right length, which their own members cannot notice.
-pub(super) fn doubt_outdated_lists<'a>(views: impl Iterator<Item = &'a mut Arc<View>>) {
-    let is_side_its_list = |view: &View| {
-        let ids = view.members.iter().map(|peer| peer.id.as_str());
-        view.side.as_ref().is_some_and(|side| side.split(',').eq(ids))
-    };
+pub(super) fn doubt_outdated_lists<'a>(adapter: &Adapter, views: impl Iterator<Item = &'a mut Arc<View>>) {
+    if !adapter.is_side_membership {
+        return;
+    }
     let views: Vec<&mut Arc<View>> =
-        views.filter(|view| !view.has_doubtful_members && is_side_its_list(view)).collect();
+        views.filter(|view| !view.has_doubtful_members && view.side.is_some()).collect();
 
-    // The sides of a split brain do not list each other, or only as unreachable.
-    let are_together = |one: &View, other: &View| {
-        one.cluster_id == other.cluster_id
-            && one.term == other.term
-            && lists(one, &other.id)
-            && lists(other, &one.id)
-            && !one.unreachable.contains(&other.id)
-            && !other.unreachable.contains(&one.id)
-    };
-
+    // The number of a list's members that confirm it.
     let support = |view: &View| {
         let confirms = |id: &str| views.iter().any(|other| other.id == id && are_together(view, other));
         view.members.iter().filter(|peer| confirms(&peer.id)).count()
@@ -89,9 +79,22 @@ pub(super) fn doubt_outdated_lists<'a>(views: impl Iterator<Item = &'a mut Arc<V
             && support(other) >= support(view)
     };
     let doubts: Vec<bool> = views.iter().map(|view| views.iter().any(|other| refutes(other, view))).collect();
-    for (view, _) in views.into_iter().zip(doubts).filter(|(_, is_doubtful)| *is_doubtful) {
-        Arc::make_mut(view).has_doubtful_members = true;
+
+    for (view, is_doubtful) in views.into_iter().zip(doubts) {
+        if is_doubtful {
+            Arc::make_mut(view).has_doubtful_members = true;
+        }
     }
+}
+
+/// The sides of a split brain do not list each other, or only as unreachable.
+fn are_together(one: &View, other: &View) -> bool {
+    one.cluster_id == other.cluster_id
+        && one.term == other.term
+        && lists(one, &other.id)
+        && lists(other, &one.id)
+        && !one.unreachable.contains(&other.id)
+        && !other.unreachable.contains(&one.id)
 }
 
 /// The new members in doubted lists, while no list is trusted. Their views can tell which one is current.
@@ -182,12 +185,21 @@ mod tests {
                 Arc::new(view)
             };
             let mut views: Vec<Arc<View>> = listings.split(' ').map(parse).collect();
-            doubt_outdated_lists(views.iter_mut());
+            doubt_outdated_lists(Adapter::named("galera").unwrap(), views.iter_mut());
             let views: Vec<&View> = views.iter().map(|view| &**view).collect();
             let found: String =
                 views.iter().filter(|view| view.has_doubtful_members).map(|view| &*view.id).collect();
             assert_eq!(found, doubted, "{listings}");
             assert_eq!(compare(&views, &QuorumMemory::default(), 3).strays.len(), strays, "{listings}");
+        }
+    }
+
+    #[test]
+    fn only_a_side_that_is_a_membership_can_be_outdated() {
+        for (kind, is_doubted) in [("galera", true), ("rabbitmq", true), ("etcd", false)] {
+            let mut views = [view("a", "abd", false), view("b", "abc", false)].map(Arc::new);
+            doubt_outdated_lists(Adapter::named(kind).unwrap(), views.iter_mut());
+            assert_eq!(views[0].has_doubtful_members, is_doubted, "{kind}");
         }
     }
 
@@ -199,7 +211,7 @@ mod tests {
             view.unreachable.extend([other.to_owned()]);
             Arc::new(view)
         });
-        doubt_outdated_lists(views.iter_mut());
+        doubt_outdated_lists(Adapter::named("galera").unwrap(), views.iter_mut());
         assert!(views.iter().all(|view| !view.has_doubtful_members));
     }
 

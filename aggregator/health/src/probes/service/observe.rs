@@ -94,7 +94,7 @@ pub(super) fn observe<'a>(
     gatherer: &mut Gatherer<'a, '_>,
 ) -> Observation {
     members::identify(readings, memory, gatherer);
-    doubt_outdated_lists(readings.iter_mut().filter_map(|reading| reading.view.as_mut()));
+    doubt_outdated_lists(adapter, readings.iter_mut().filter_map(|reading| reading.view.as_mut()));
     let possible = possible_peers(readings.iter().filter_map(|reading| reading.view.as_deref()), memory);
     if !possible.is_empty() {
         gatherer.read_peers(&possible, memory, readings);

@@ -132,6 +132,24 @@ fn an_unchecked_cluster_is_named_and_refuses_beside_a_quorum() {
 }
 
 #[test]
+fn the_notes_name_what_a_kind_leaves_unchecked() {
+    for (kind, expect) in [
+        (
+            "patroni",
+            "yes failover; `pre_promote` and `restore_command` in local files are not checked: switch over",
+        ),
+        ("patroni", "yes quorum db: its DCS is not checked"),
+        (
+            "zookeeper",
+            "yes failover; the followers' data directories are not checked for write access: restart",
+        ),
+        ("etcd", "yes n1 leads, so stopping it causes a failover; cluster a"),
+    ] {
+        Case::beside(kind).check(expect);
+    }
+}
+
+#[test]
 fn a_required_service_must_survive() {
     let assumed = vec![RequiredServiceImpact { note: Some("web is assumed".into()), ..Default::default() }];
 
