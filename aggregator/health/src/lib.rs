@@ -56,7 +56,7 @@ pub use snapshot::{HealthSnapshot, NodeHealth, NodeVote, VoteSource};
 pub use stability::Stability;
 
 use cluster::{Cluster, View};
-use liveness::{Finding, Grace};
+use liveness::{Grace, MeasuredLiveness};
 use mass_loss::{Limits, LostNodes, MassLosses, NodeLoss};
 use node::Node;
 use probes::Probes;
@@ -224,11 +224,11 @@ impl HealthEvaluator {
         }
 
         let facts: Vec<Option<NodeFacts>> = self.nodes.iter().map(|node| facts(node.member.id)).collect();
-        let findings = self.measure(&facts, now);
-        let findings = self.review_losses(findings, now);
+        let measurements = self.measure(&facts, now);
+        let measurements = self.review_losses(measurements, now);
 
         let mut transitions = Vec::new();
-        let mut evaluated = self.settle(&facts, &findings, now, &mut transitions);
+        let mut evaluated = self.settle(&facts, &measurements, now, &mut transitions);
         self.probes.evaluate(&mut evaluated, &self.config, &self.lateness, now);
         let clusters = self.evaluate_clusters(&mut evaluated, now, &mut transitions);
 
@@ -255,7 +255,7 @@ impl HealthEvaluator {
 
 /// The steps of a sweep, in order.
 impl HealthEvaluator {
-    fn measure(&mut self, facts: &[Option<NodeFacts>], now: Now) -> Vec<Finding> {
+    fn measure(&mut self, facts: &[Option<NodeFacts>], now: Now) -> Vec<MeasuredLiveness> {
         let streams = &self.streams;
         let lateness = &self.lateness;
         let grace = self.grace;
@@ -275,16 +275,17 @@ impl HealthEvaluator {
                 let streams = streams.get(&node.member.id);
                 // A node that has connected has the whole grace for its first frame.
                 let grace = if streams.is_some_and(Streams::is_open) { grace } else { shortened };
-                let finding = liveness::measure(&node.signs(streams), &node.grace(grace), lateness, now.boot);
-                node.recall(node.allow_rejoin(finding, lateness, now.boot), now)
+                let measured =
+                    liveness::measure(&node.signs(streams), &node.grace(grace), lateness, now.boot);
+                node.recall(node.allow_rejoin(measured, lateness, now.boot), now)
             })
             .collect()
     }
 
     /// Correlates losses. Silent nodes in a mass loss are temporarily `unknown`.
-    fn review_losses(&mut self, mut findings: Vec<Finding>, now: Now) -> Vec<Finding> {
+    fn review_losses(&mut self, mut measurements: Vec<MeasuredLiveness>, now: Now) -> Vec<MeasuredLiveness> {
         let losses: Vec<Option<NodeLoss>> =
-            self.nodes.iter().zip(&findings).map(|(node, finding)| node_loss(node, finding)).collect();
+            self.nodes.iter().zip(&measurements).map(|(node, measured)| node_loss(node, measured)).collect();
         let present: Vec<NodeLoss> = losses.iter().flatten().cloned().collect();
         let limits = Limits {
             nodes_min: self.config.mass_loss_nodes_min as usize,
@@ -295,7 +296,7 @@ impl HealthEvaluator {
         let shown = self.nodes.iter().filter(|node| !matches!(node.liveness, Liveness::Up | Liveness::Left));
         let shown = shown.map(|node| node.member.id).collect();
         let received =
-            self.nodes.iter().zip(&findings).filter(|(_, finding)| finding.liveness == Liveness::Up);
+            self.nodes.iter().zip(&measurements).filter(|(_, measured)| measured.liveness == Liveness::Up);
         let reachable = received.map(|(node, _)| &*node.member.cluster).collect();
         self.mass_losses.review_contact(&present, &reachable, now);
 
@@ -307,25 +308,25 @@ impl HealthEvaluator {
             now,
         );
 
-        for (finding, loss) in findings.iter_mut().zip(&losses) {
+        for (measured, loss) in measurements.iter_mut().zip(&losses) {
             if loss.as_ref().is_some_and(|loss| self.mass_losses.doubts(loss)) {
-                finding.liveness = Liveness::Unknown;
-                finding.cause = Cause::MassLoss;
+                measured.liveness = Liveness::Unknown;
+                measured.cause = Cause::MassLoss;
             }
         }
-        findings
+        measurements
     }
 
     fn settle(
         &mut self,
         facts: &[Option<NodeFacts>],
-        findings: &[Finding],
+        measurements: &[MeasuredLiveness],
         now: Now,
         transitions: &mut Vec<Transition>,
     ) -> Vec<EvaluatedNode> {
         let mut evaluated = Vec::with_capacity(self.nodes.len());
-        for ((node, facts), finding) in self.nodes.iter_mut().zip(facts).zip(findings) {
-            let (cause, transition) = node.settle(finding, now);
+        for ((node, facts), measured) in self.nodes.iter_mut().zip(facts).zip(measurements) {
+            let (cause, transition) = node.settle(measured, now);
             transitions.extend(transition);
             let streams = self.streams.get_mut(&node.member.id);
             let host = streams.as_ref().and_then(|streams| streams.facts.clone());
@@ -337,7 +338,7 @@ impl HealthEvaluator {
             let (health, mut reasons) = node::health(node.liveness, &cause, facts.as_ref(), &self.config);
             reasons.extend(node.member.barred.iter().map(|why| why.to_string()));
             let is_unconfirmed =
-                matches!(cause, Cause::Restored { .. }) && finding.liveness == Liveness::Unknown;
+                matches!(cause, Cause::Restored { .. }) && measured.liveness == Liveness::Unknown;
             let is_cut_off = self.mass_losses.is_cut_off(&node.member.cluster, node.member.id);
             let is_vote_unknown = is_unconfirmed || (is_cut_off && node.liveness == Liveness::Down);
 
@@ -362,9 +363,9 @@ impl HealthEvaluator {
 
             evaluated.push(EvaluatedNode {
                 verdict,
-                found: finding.liveness,
+                found: measured.liveness,
                 is_vote_unknown,
-                is_closed: finding.loss.is_some_and(|loss| loss.closed),
+                is_closed: measured.loss.is_some_and(|loss| loss.closed),
                 probed_vote: None,
                 proves_quorum: false,
             });
@@ -415,14 +416,14 @@ impl HealthEvaluator {
 }
 
 /// An ephemeral node, or one in maintenance, is expected to disappear, so it is no sign of a common cause.
-fn node_loss(node: &Node, finding: &Finding) -> Option<NodeLoss> {
+fn node_loss(node: &Node, measured: &MeasuredLiveness) -> Option<NodeLoss> {
     let is_expected = node.member.maintenance.is_some() || node.member.is_ephemeral();
-    finding.loss.filter(|_| !is_expected).map(|loss| NodeLoss {
+    measured.loss.filter(|_| !is_expected).map(|loss| NodeLoss {
         node: node.member.id,
         cluster: node.member.cluster.clone(),
         loss,
         window: node.loss_window(),
         was_down: node.liveness == Liveness::Down,
-        is_down: finding.liveness == Liveness::Down,
+        is_down: measured.liveness == Liveness::Down,
     })
 }

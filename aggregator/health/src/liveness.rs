@@ -76,7 +76,7 @@ pub(super) struct Loss {
 
 /// The measured liveness, before hysteresis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Finding {
+pub(super) struct MeasuredLiveness {
     pub(super) liveness: Liveness,
     pub(super) cause: Cause,
     /// Set if the node is suspect or down without a clean shutdown.
@@ -102,7 +102,7 @@ pub(super) fn measure(
     grace: &Grace,
     lateness: &StallDetector,
     now: BootTime,
-) -> Finding {
+) -> MeasuredLiveness {
     let end = signs.end.filter(|end| signs.last_frame.is_none_or(|last_frame| last_frame <= end.at));
     let last_frame = signs.last_frame.filter(|last_frame| *last_frame >= grace.frames_from);
     let last_frame = last_frame.filter(|_| !end.is_some_and(|end| is_stale(&end, grace, lateness)));
@@ -115,7 +115,7 @@ pub(super) fn measure(
                 (false, Some(_)) => Liveness::Suspect,
                 (false, None) => Liveness::Unknown,
             };
-            Finding { liveness, cause: Cause::Bye { reason, age: now.since(at) }, loss: None }
+            MeasuredLiveness { liveness, cause: Cause::Bye { reason, age: now.since(at) }, loss: None }
         }
         (end, None) => without_frame(&LivenessInputs { end, ..*signs }, grace, lateness, now),
         (Some(end), Some(last_frame)) => match overdue(signs, last_frame, lateness, now) {
@@ -142,7 +142,12 @@ fn is_stale(end: &End, grace: &Grace, lateness: &StallDetector) -> bool {
     end.opened < grace.began && end.at < lateness.deadline(grace.began, grace.allowed)
 }
 
-fn without_frame(signs: &LivenessInputs, grace: &Grace, lateness: &StallDetector, now: BootTime) -> Finding {
+fn without_frame(
+    signs: &LivenessInputs,
+    grace: &Grace,
+    lateness: &StallDetector,
+    now: BootTime,
+) -> MeasuredLiveness {
     let over = lateness.deadline(grace.began, grace.allowed);
 
     // A node with a long interval may not be due yet after a stall, so its own timeout applies.
@@ -154,16 +159,25 @@ fn without_frame(signs: &LivenessInputs, grace: &Grace, lateness: &StallDetector
     let is_awaited = connected
         .is_some_and(|since| now < lateness.deadline(since, signs.interval * SLOWDOWN_MAX + TRANSIT));
     if now < over || is_awaited || (signs.end.is_none() && signs.last_frame.is_some_and(due_later)) {
-        return Finding { liveness: Liveness::Unknown, cause: Cause::Awaited, loss: None };
+        return MeasuredLiveness { liveness: Liveness::Unknown, cause: Cause::Awaited, loss: None };
     }
 
     let cause = Cause::NeverCame { age: signs.last_frame.map(|last_frame| now.since(last_frame)) };
 
     // Not marked silent: the grace period has already given it time as `unknown`.
-    Finding { liveness: Liveness::Down, cause, loss: Some(Loss { at: over, silent: false, closed: false }) }
+    MeasuredLiveness {
+        liveness: Liveness::Down,
+        cause,
+        loss: Some(Loss { at: over, silent: false, closed: false }),
+    }
 }
 
-fn overdue(signs: &LivenessInputs, last_frame: BootTime, lateness: &StallDetector, now: BootTime) -> Finding {
+fn overdue(
+    signs: &LivenessInputs,
+    last_frame: BootTime,
+    lateness: &StallDetector,
+    now: BootTime,
+) -> MeasuredLiveness {
     let interval = signs.interval;
     let age = now.since(last_frame);
 
@@ -172,10 +186,10 @@ fn overdue(signs: &LivenessInputs, last_frame: BootTime, lateness: &StallDetecto
     } else if now >= lateness.deadline(last_frame, interval * 3 / 2 + TRANSIT) {
         Liveness::Suspect
     } else {
-        return Finding { liveness: Liveness::Up, cause: Cause::Beating, loss: None };
+        return MeasuredLiveness { liveness: Liveness::Up, cause: Cause::Beating, loss: None };
     };
 
-    Finding {
+    MeasuredLiveness {
         liveness,
         cause: Cause::Late { age, interval },
         loss: Some(Loss { at: last_frame, silent: true, closed: false }),
@@ -183,11 +197,17 @@ fn overdue(signs: &LivenessInputs, last_frame: BootTime, lateness: &StallDetecto
 }
 
 /// A stream ended without a Bye: the node is suspect at once, and down when the first of the two timers expires.
-fn ended(end: End, last_frame: BootTime, aged: Finding, lateness: &StallDetector, now: BootTime) -> Finding {
+fn ended(
+    end: End,
+    last_frame: BootTime,
+    aged: MeasuredLiveness,
+    lateness: &StallDetector,
+    now: BootTime,
+) -> MeasuredLiveness {
     let gone = aged.liveness == Liveness::Down || now >= lateness.deadline(end.at, RECONNECT);
     let age = now.since(end.at);
     let silent = end.how == StreamEndKind::Silent;
-    Finding {
+    MeasuredLiveness {
         liveness: if gone { Liveness::Down } else { Liveness::Suspect },
         cause: if silent { Cause::Silent { age } } else { Cause::Lost { age } },
         // A keepalive timeout fires long after the loss, so use the last frame's time.

@@ -2,7 +2,7 @@
 
 use crate::config::Config;
 use crate::hysteresis::{Flapping, Streak, beats_needed};
-use crate::liveness::{self, Finding, Grace, LivenessInputs};
+use crate::liveness::{self, Grace, LivenessInputs, MeasuredLiveness};
 use crate::reason::{Age, Cause};
 use crate::restored_state::PreviousState;
 use crate::stall::StallDetector;
@@ -110,10 +110,10 @@ impl Node {
         self.earlier_frame.is_some() && !self.is_restored
     }
 
-    /// Corrects the finding for a node without frames in this run, using the state from earlier runs.
-    pub(super) fn recall(&self, finding: Finding, now: Now) -> Finding {
-        if self.last_frame.is_some() || matches!(finding.cause, Cause::Bye { .. }) {
-            return finding;
+    /// Corrects the measurement for a node without frames in this run, using the state from earlier runs.
+    pub(super) fn recall(&self, measured: MeasuredLiveness, now: Now) -> MeasuredLiveness {
+        if self.last_frame.is_some() || matches!(measured.cause, Cause::Bye { .. }) {
+            return measured;
         }
 
         if self.is_restored {
@@ -124,13 +124,15 @@ impl Node {
             };
             // `unknown` changes no stored state; it marks the start grace, in which the node may still reconnect.
             let liveness =
-                if finding.liveness == Liveness::Unknown { Liveness::Unknown } else { self.liveness };
-            return Finding { liveness, cause, loss: None };
+                if measured.liveness == Liveness::Unknown { Liveness::Unknown } else { self.liveness };
+            return MeasuredLiveness { liveness, cause, loss: None };
         }
 
         match self.earlier_frame {
-            None => Finding { liveness: Liveness::Unknown, cause: Cause::NeverConnected, loss: None },
-            Some(_) => finding,
+            None => {
+                MeasuredLiveness { liveness: Liveness::Unknown, cause: Cause::NeverConnected, loss: None }
+            }
+            Some(_) => measured,
         }
     }
 
@@ -143,13 +145,18 @@ impl Node {
 
     /// Replaces a loss while the node has time to rejoin: the aggregator itself stopped the frames. It is not
     /// `suspect`, which would keep its vote alive and its last check results current.
-    pub(super) fn allow_rejoin(&self, finding: Finding, lateness: &StallDetector, now: BootTime) -> Finding {
-        if finding.loss.is_some()
+    pub(super) fn allow_rejoin(
+        &self,
+        measured: MeasuredLiveness,
+        lateness: &StallDetector,
+        now: BootTime,
+    ) -> MeasuredLiveness {
+        if measured.loss.is_some()
             && self.rejoining_since().is_some_and(|at| now < lateness.deadline(at, REJOIN))
         {
-            return Finding { liveness: Liveness::Unknown, cause: Cause::Rejoining, loss: None };
+            return MeasuredLiveness { liveness: Liveness::Unknown, cause: Cause::Rejoining, loss: None };
         }
-        finding
+        measured
     }
 
     fn rejoining_since(&self) -> Option<BootTime> {
@@ -176,22 +183,22 @@ impl Node {
         Grace { began: general.began.max(self.watched_from), ..general }
     }
 
-    /// Applies a finding. Returns the cause of the state, and the transition if it changed.
-    pub(super) fn settle(&mut self, finding: &Finding, now: Now) -> (Cause, Option<Transition>) {
+    /// Applies a measurement. Returns the cause of the state, and the transition if it changed.
+    pub(super) fn settle(&mut self, measured: &MeasuredLiveness, now: Now) -> (Cause, Option<Transition>) {
         let needed = beats_needed(self.interval);
-        let lasted = if finding.liveness == Liveness::Up {
+        let lasted = if measured.liveness == Liveness::Up {
             // The node may have recovered long ago, while the aggregator was not running.
             self.streak.good(now.boot, self.beats, needed) || std::mem::take(&mut self.is_restored)
         } else {
             self.streak.miss();
             false
         };
-        let to = liveness::settle(self.liveness, finding.liveness, lasted);
-        let cause = if finding.liveness == Liveness::Up && to != Liveness::Up {
+        let to = liveness::settle(self.liveness, measured.liveness, lasted);
+        let cause = if measured.liveness == Liveness::Up && to != Liveness::Up {
             let (lasted, beats) = self.streak.so_far(now.boot, self.beats);
             Cause::Recovering { lasted, beats, needed }
         } else {
-            finding.cause
+            measured.cause
         };
         (cause, self.turn(to, &cause, now))
     }

@@ -42,7 +42,7 @@ pub(crate) struct Probes {
     hosts: host::Hosts,
     links: link::Links,
     votes: vote::Votes,
-    pub(crate) services: service::Services,
+    pub(crate) services: service::ServiceQuorums,
 }
 
 /// What every step of one sweep needs.

@@ -46,7 +46,7 @@ type Reply = AssertUnwindSafe<oneshot::Sender<Result<ServiceQuorum, TrialError>>
 
 /// The state of all service quorums between sweeps.
 #[derive(Debug, Default)]
-pub(crate) struct Services {
+pub(crate) struct ServiceQuorums {
     trackers: BTreeMap<Arc<str>, Tracker>,
     trials: Vec<(Tracker, Reply)>,
     trial_count: u64,
@@ -55,7 +55,7 @@ pub(crate) struct Services {
     routine_at: BootTime,
 }
 
-impl Services {
+impl ServiceQuorums {
     pub(super) fn configure(&mut self, config: &Config) {
         let mut before = std::mem::take(&mut self.trackers);
         for mut definition in
