@@ -2,7 +2,7 @@
 
 use super::*;
 use proptest::prelude::*;
-use quorate_common::model::cluster::QuorumStatus;
+use quorate_common::model::cluster::{QuorumStatus, Snapshot};
 use quorate_common::model::node::{Health, Maintenance, MemberRole, NodeName};
 use quorate_common::model::node_attributes::NodeAttributes;
 use quorate_common::model::session::ByeReason;
