@@ -84,8 +84,10 @@ impl Journal {
 
     /// Buffers a record. It reaches the kernel with [`Journal::write`] and becomes durable with [`Journal::sync`].
     pub fn push(&mut self, kind: u8, payload: &[u8]) -> Result<(), JournalError> {
-        let length = u32::try_from(payload.len()).ok().filter(|_| payload.len() <= PAYLOAD_BYTES_MAX);
-        let length = length.ok_or(JournalError::Long(payload.len()))?;
+        let length = match u32::try_from(payload.len()) {
+            Ok(length) if payload.len() <= PAYLOAD_BYTES_MAX => length,
+            _ => return Err(JournalError::Long(payload.len())),
+        };
         let (head, end) = checks((self.salt, self.bytes()), (kind, length), payload);
         self.pending.push(kind);
         self.pending.extend_from_slice(&length.to_le_bytes());
@@ -151,7 +153,10 @@ pub fn parse_name(name: &OsStr) -> Option<(&str, u64)> {
     let (stem, salt) = name.to_str()?.strip_suffix(EXTENSION)?.rsplit_once('-')?;
     let is_ours =
         salt.len() == SALT_DIGITS && salt.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
-    Some((stem, u64::from_str_radix(salt, 16).ok().filter(|_| is_ours)?))
+    if !is_ours {
+        return None;
+    }
+    Some((stem, u64::from_str_radix(salt, 16).ok()?))
 }
 
 /// The format version of a journal written by a later release, which this one cannot read.

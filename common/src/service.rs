@@ -44,7 +44,11 @@ impl Service {
     pub fn config(self, given: Option<&Path>, dir: Option<&Path>) -> Option<PathBuf> {
         let variable = Environment::capture().get("QUORATE__STATE_DIR").map(PathBuf::from);
         let is_service = dir.or(variable.as_deref()).is_none_or(|dir| dir == self.default_dir());
-        given.map(Path::to_owned).or_else(|| self.default_config().filter(|_| is_service))
+        match given {
+            Some(path) => Some(path.to_owned()),
+            None if is_service => self.default_config(),
+            None => None,
+        }
     }
 
     /// One line for each configuration file that was found valid, or one that says there is none.
@@ -68,7 +72,10 @@ impl Service {
 
     /// The user that the service runs as with `dir`, also before it is set up; `None` for root.
     pub fn user(self, dir: &Path) -> Option<Account> {
-        Account::owner_of(dir).or_else(|| Account::named(&self.name()).filter(|_| dir == self.default_dir()))
+        match Account::owner_of(dir) {
+            None if dir == self.default_dir() => Account::named(&self.name()),
+            owner => owner,
+        }
     }
 
     /// Runs `work` as the owner of `dir`. An unused default directory is first given to the service user.

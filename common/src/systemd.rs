@@ -179,7 +179,9 @@ impl Notifier {
                 Some(part) => self.notify(&[State::Status(&format!("{part} is stalled, {sent}"))]),
             }
 
-            if let Some(part) = stalled.filter(|_| stalled != was) {
+            if stalled != was
+                && let Some(part) = stalled
+            {
                 tracing::error!(class = "failure", part, "task stalled, withholding watchdog pings");
             }
         }

@@ -40,7 +40,7 @@ pub(super) fn merge(into: &mut Table, from: Table, layer: Layer) {
     merge_below("", into, from, layer);
     // No units means all of them, so another file's list must not narrow it.
     let journal = into.get_mut("logs").and_then(|logs| logs.get_mut("journal")?.as_table_mut());
-    if let Some(journal) = journal.filter(|_| collects_all_units) {
+    if collects_all_units && let Some(journal) = journal {
         journal.remove("units");
     }
 }
@@ -81,7 +81,9 @@ pub(super) fn describe_conflict(key: &str, other_place: &str) -> String {
 fn merge_below(section: &str, into: &mut Table, from: Table, layer: Layer) {
     for (name, value) in from {
         let key = join(section, &name);
-        match (into.get_mut(&name), value, identity(&key).filter(|_| layer != Layer::Variable)) {
+        let identity = if layer == Layer::Variable { None } else { identity(&key) };
+
+        match (into.get_mut(&name), value, identity) {
             (Some(Value::Table(old)), Value::Table(new), _) => merge_below(&key, old, new, layer),
             (Some(Value::Array(old)), Value::Array(new), Some(identity)) => {
                 // Validation reports a check that is defined twice. Any other entry is overridden.

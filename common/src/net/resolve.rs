@@ -145,7 +145,8 @@ impl Resolver {
         let previous = names.remove(host).and_then(|entry| entry.last_good);
         let last_good = match &found {
             Ok(addresses) => Some(addresses.clone()),
-            Err(error) => previous.filter(|_| error.kind() != io::ErrorKind::NotFound),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            Err(_) => previous,
         };
         if last_good.is_some() {
             names.insert(host.to_owned(), Entry { last_good, running: None });

@@ -70,15 +70,27 @@ impl Requirement {
     /// The weight of the providers that work. Those with the most broken links are left out until none has one.
     pub fn remaining(&self, works: &dyn Fn(&str) -> bool, broken_links: &BTreeSet<(String, String)>) -> u64 {
         let mut left: Vec<&(String, u32)> = self.providers.iter().filter(|(id, _)| works(id)).collect();
-        let mut links: Vec<_> = broken_links.iter().filter(|_| self.needs_links).collect();
-        loop {
-            links.retain(|(from, to)| [from, to].iter().all(|end| left.iter().any(|(id, _)| id == *end)));
-            let broken = |id: &String| links.iter().filter(|(from, to)| from == id || to == id).count();
-            let worst = (0..left.len()).max_by_key(|at| (broken(&left[*at].0), Reverse(left[*at].1)));
-            match worst.filter(|_| !links.is_empty()) {
-                Some(at) => left.remove(at),
-                None => return left.iter().map(|(_, weight)| u64::from(*weight)).sum(),
-            };
+        if self.needs_links {
+            while let Some(at) = most_cut_off(&left, broken_links) {
+                left.remove(at);
+            }
         }
+        left.iter().map(|(_, weight)| u64::from(*weight)).sum()
     }
+}
+
+/// The index of the lightest provider among those with the most broken links to the others, if any link is broken.
+fn most_cut_off(providers: &[&(String, u32)], broken_links: &BTreeSet<(String, String)>) -> Option<usize> {
+    let is_provider = |id: &String| providers.iter().any(|(provider, _)| provider == id);
+    let links: Vec<_> =
+        broken_links.iter().filter(|(from, to)| is_provider(from) && is_provider(to)).collect();
+    if links.is_empty() {
+        return None;
+    }
+
+    (0..providers.len()).max_by_key(|at| {
+        let (id, weight) = providers[*at];
+        let broken = links.iter().filter(|(from, to)| from == id || to == id).count();
+        (broken, Reverse(*weight))
+    })
 }
