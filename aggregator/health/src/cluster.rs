@@ -11,14 +11,12 @@
 use crate::EvaluatedNode;
 use crate::hysteresis::{BEATS, Streak};
 use crate::quorum::{Vote, quorum};
+use crate::reason::name_first;
 use quorate_common::model::cluster::{ClusterVerdict, Quorum, QuorumStatus, Transition};
 use quorate_common::model::node::{Health, Liveness, MemberRole, NodeName};
 use quorate_common::model::service_quorum::ServiceQuorum;
 use quorate_common::model::time::{Now, WallTime};
 use std::sync::Arc;
-
-/// Maximum members named in a cluster's reasons; the rest are counted.
-const NAMED_MAX: usize = 20;
 
 /// A cluster's state between sweeps.
 #[derive(Debug, Default)]
@@ -44,6 +42,14 @@ pub(super) struct View<'a> {
     pub(super) mass_loss: Option<String>,
 }
 
+impl View<'_> {
+    /// Service quorums replace the count of the declared voters only if they cover them all.
+    fn counts_declared_voters(&self) -> bool {
+        let mut voters = self.members.iter().filter(|node| node.verdict.member.role == MemberRole::Voter);
+        self.services.is_empty() || voters.any(|node| !node.verdict.is_service_voter())
+    }
+}
+
 impl Cluster {
     /// Evaluates the cluster and appends its transitions.
     pub(super) fn evaluate(
@@ -53,37 +59,32 @@ impl Cluster {
         transitions: &mut Vec<Transition>,
     ) -> ClusterVerdict {
         let declared = self.settle(&view, now);
-        let counts = |node: &&EvaluatedNode| {
-            node.verdict.member.role == MemberRole::Voter && !node.verdict.is_service_voter()
-        };
-        let own = Some(&declared).filter(|_| view.services.is_empty() || view.members.iter().any(counts));
-        let all = view.services.iter().map(|service| &service.quorum).chain(own);
+        let counted = view.counts_declared_voters().then_some(&declared);
+        let all = view.services.iter().map(|service| &service.quorum).chain(counted);
         let quorum = all.min_by_key(|quorum| rank(quorum)).unwrap_or(&declared).clone();
 
-        let mut services = view.services.clone();
-        services.sort_by_key(|service| rank(&service.quorum));
-        let mut probed: Vec<String> = services.into_iter().flat_map(crate::probes::service_reasons).collect();
-        probed.extend(crate::probes::reasons(&view.members));
-
+        let probed = probed_reasons(&view);
+        let has_split_brain = view.services.iter().any(|service| !service.sides.is_empty());
         let health = match health(quorum.status, &view.members) {
-            _ if view.services.iter().any(|service| !service.sides.is_empty()) => Health::Unhealthy,
+            _ if has_split_brain => Health::Unhealthy,
             Health::Healthy if !probed.is_empty() => Health::Degraded,
             health => health,
         };
-        let reasons = if health == Health::Healthy { Vec::new() } else { reasons(&view, own, probed) };
-        self.turn(view.name, quorum.status, health, now, transitions);
+        let reasons = if health == Health::Healthy { Vec::new() } else { reasons(&view, counted, probed) };
+        self.record_changes(view.name, quorum.status, health, now, transitions);
 
-        let named = |health| names(&view.members, |evaluated| evaluated.verdict.health == health);
-        let responds = |evaluated: &&&EvaluatedNode| {
-            matches!(evaluated.verdict.health, Health::Healthy | Health::Degraded)
+        let nodes = || view.members.iter().map(|node| &node.verdict);
+        let named = |health| -> Vec<NodeName> {
+            nodes().filter(|node| node.health == health).map(|node| node.member.name.clone()).collect()
         };
+        let responding = nodes().filter(|node| matches!(node.health, Health::Healthy | Health::Degraded));
         ClusterVerdict {
             name: view.name.clone(),
             health,
             reasons,
             quorum,
             total_nodes: count(view.members.len()),
-            healthy_nodes: count(view.members.iter().filter(responds).count()),
+            healthy_nodes: count(responding.count()),
             degraded_nodes: named(Health::Degraded),
             unhealthy_nodes: named(Health::Unhealthy),
             unknown_nodes: named(Health::Unknown),
@@ -97,13 +98,13 @@ impl Cluster {
         self.sweeps += 1;
         let mut found = tally(view, EvaluatedNode::vote);
         let undelayed = tally(view, EvaluatedNode::undelayed_liveness);
-        let lasted = if is_there(undelayed.status) {
+        let lasted = if has_quorum(undelayed.status) {
             self.back.good(now.boot, self.sweeps, BEATS)
         } else {
             self.back.miss();
             false
         };
-        if self.is_lost && is_there(found.status) && !lasted {
+        if self.is_lost && has_quorum(found.status) && !lasted {
             found.status = QuorumStatus::Lost;
             found.margin = None;
             for zone in &mut found.zones {
@@ -115,7 +116,7 @@ impl Cluster {
         found
     }
 
-    fn turn(
+    fn record_changes(
         &mut self,
         name: &Arc<str>,
         quorum: QuorumStatus,
@@ -147,14 +148,14 @@ fn rank(quorum: &Quorum) -> (u8, Option<u32>) {
     (status, quorum.margin)
 }
 
-fn is_there(status: QuorumStatus) -> bool {
+fn has_quorum(status: QuorumStatus) -> bool {
     matches!(status, QuorumStatus::Available | QuorumStatus::AtRisk)
 }
 
 /// Counts the votes. A member that proves the quorum overrides the count, which then misses votes.
 fn tally(view: &View<'_>, state: impl Fn(&EvaluatedNode) -> Liveness) -> Quorum {
     let mut found = quorum(&votes(view, state), view.need);
-    if !is_there(found.status) && view.members.iter().any(|node| node.proves_quorum) {
+    if !has_quorum(found.status) && view.members.iter().any(|node| node.proves_quorum) {
         found.status = QuorumStatus::AtRisk;
         found.margin = Some(0);
     }
@@ -184,41 +185,39 @@ fn health(quorum: QuorumStatus, members: &[&EvaluatedNode]) -> Health {
     }
 }
 
+/// What services, votes and links show, starting with the service that is worst off.
+fn probed_reasons(view: &View<'_>) -> Vec<String> {
+    let mut services = view.services.clone();
+    services.sort_by_key(|service| rank(&service.quorum));
+
+    let mut lines: Vec<String> = services.into_iter().flat_map(crate::probes::service_reasons).collect();
+    lines.extend(crate::probes::reasons(&view.members));
+    lines
+}
+
 /// Why a cluster is not healthy: the incident, the quorum, and each member that is not up and not in the incident.
 fn reasons(view: &View<'_>, quorum: Option<&Quorum>, probed: Vec<String>) -> Vec<String> {
-    let mut lines: Vec<String> =
-        view.mass_loss.iter().cloned().chain(quorum.and_then(quorum_reason)).collect();
-    let more = probed.len().saturating_sub(NAMED_MAX);
-    lines.extend(probed.into_iter().take(NAMED_MAX));
+    let mut lines = Vec::from_iter(view.mass_loss.clone());
+    lines.extend(quorum.and_then(quorum_reason));
+    lines.extend(name_first(probed, "votes or links that fail"));
 
-    if more > 0 {
-        lines.push(format!("and {more} more votes or links that fail"));
-    }
     if view.members.is_empty() {
         lines.push("none of its ephemeral nodes is connected".to_owned());
     }
-
-    if let Some(quorum) = quorum
-        && let Some(need) = view.need.filter(|need| *need > quorum.total && quorum.total > 0)
+    if let Some(Quorum { total, .. }) = quorum
+        && let Some(need) = view.need
+        && need > *total
+        && *total > 0
     {
-        lines.push(format!(
-            "quorum_need is {need}, but the cluster has only {0} votes: using {0}",
-            quorum.total
-        ));
+        lines.push(format!("quorum_need is {need}, but the cluster has only {total} votes: using {total}"));
     }
 
-    let absent = view.members.iter().filter(|j| j.verdict.liveness != Liveness::Up && !j.verdict.is_folded);
-    let mut absent = absent.map(|evaluated| {
-        let why = evaluated.verdict.reasons.first().map(String::as_str).unwrap_or_default();
-        let liveness = evaluated.verdict.liveness_detail();
-        format!("{} {liveness}: {why}", evaluated.verdict.member.name)
+    let nodes = view.members.iter().map(|node| &node.verdict);
+    let absent = nodes.filter(|node| node.liveness != Liveness::Up && !node.is_folded).map(|node| {
+        let why = node.reasons.first().map(String::as_str).unwrap_or_default();
+        format!("{} {}: {why}", node.member.name, node.liveness_detail())
     });
-    lines.extend(absent.by_ref().take(NAMED_MAX));
-
-    match absent.count() {
-        0 => (),
-        more => lines.push(format!("and {more} more nodes that are not up")),
-    }
+    lines.extend(name_first(absent, "nodes that are not up"));
     lines
 }
 
@@ -236,14 +235,6 @@ fn quorum_reason(quorum: &Quorum) -> Option<String> {
         QuorumStatus::Lost => Some(format!("quorum lost: {votes}")),
         QuorumStatus::Unknown => Some(format!("quorum unknown: {votes}, {} unknown", quorum.unknown)),
     }
-}
-
-fn names(members: &[&EvaluatedNode], of: impl Fn(&EvaluatedNode) -> bool) -> Vec<NodeName> {
-    members
-        .iter()
-        .filter(|evaluated| of(evaluated))
-        .map(|evaluated| evaluated.verdict.member.name.clone())
-        .collect()
 }
 
 fn count(nodes: usize) -> u32 {

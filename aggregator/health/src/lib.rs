@@ -98,6 +98,7 @@ pub struct HealthEvaluator {
 #[derive(Debug)]
 struct EvaluatedNode {
     verdict: NodeHealth,
+    /// Its measured liveness, before hysteresis.
     found: Liveness,
     /// The aggregator cannot know whether the node still votes, whatever its liveness is.
     is_vote_unknown: bool,
@@ -256,30 +257,35 @@ impl HealthEvaluator {
 /// The steps of a sweep, in order.
 impl HealthEvaluator {
     fn measure(&mut self, facts: &[Option<NodeFacts>], now: Now) -> Vec<MeasuredLiveness> {
-        let streams = &self.streams;
-        let lateness = &self.lateness;
-        let grace = self.grace;
+        let shortened = self.shortened_grace(now);
+        let mut measurements = Vec::with_capacity(self.nodes.len());
 
-        let shortened = self.takeover.as_mut().and_then(|takeover| {
-            let expected = self.nodes.iter().filter(|node| node.is_expected());
-            takeover.review(expected.map(|node| streams.contains_key(&node.member.id)), lateness, now.boot)
-        });
-        let shortened = Grace { allowed: grace.allowed.min(shortened.unwrap_or(Duration::MAX)), ..grace };
+        for (node, facts) in self.nodes.iter_mut().zip(facts) {
+            if let Some(facts) = facts {
+                node.observe(facts);
+            }
 
-        let nodes = self.nodes.iter_mut().zip(facts);
-        nodes
-            .map(|(node, facts)| {
-                for facts in facts {
-                    node.observe(facts);
-                }
-                let streams = streams.get(&node.member.id);
-                // A node that has connected has the whole grace for its first frame.
-                let grace = if streams.is_some_and(Streams::is_open) { grace } else { shortened };
-                let measured =
-                    liveness::measure(&node.signs(streams), &node.grace(grace), lateness, now.boot);
-                node.recall(node.allow_rejoin(measured, lateness, now.boot), now)
-            })
-            .collect()
+            let streams = self.streams.get(&node.member.id);
+            // A node that has connected has the whole grace for its first frame.
+            let grace = if streams.is_some_and(Streams::is_open) { self.grace } else { shortened };
+            let measured =
+                liveness::measure(&node.signs(streams), &node.grace(grace), &self.lateness, now.boot);
+            let measured = node.allow_rejoin(measured, &self.lateness, now.boot);
+            measurements.push(node.recall(measured, now));
+        }
+        measurements
+    }
+
+    /// The start grace, which may end early after a takeover.
+    fn shortened_grace(&mut self, now: Now) -> Grace {
+        let Some(takeover) = &mut self.takeover else { return self.grace };
+        let expected = self.nodes.iter().filter(|node| node.is_expected());
+        let arrivals = expected.map(|node| self.streams.contains_key(&node.member.id));
+
+        match takeover.review(arrivals, &self.lateness, now.boot) {
+            Some(length) => Grace { allowed: self.grace.allowed.min(length), ..self.grace },
+            None => self.grace,
+        }
     }
 
     /// Correlates losses. Silent nodes in a mass loss are temporarily `unknown`.
@@ -298,15 +304,10 @@ impl HealthEvaluator {
         let received =
             self.nodes.iter().zip(&measurements).filter(|(_, measured)| measured.liveness == Liveness::Up);
         let reachable = received.map(|(node, _)| &*node.member.cluster).collect();
-        self.mass_losses.review_contact(&present, &reachable, now);
 
-        self.mass_losses.review(
-            LostNodes { losses: &present, shown: &shown },
-            &self.sizes,
-            limits,
-            &self.lateness,
-            now,
-        );
+        let lost = LostNodes { losses: &present, shown: &shown };
+        self.mass_losses.review_contact(&present, &reachable, now);
+        self.mass_losses.review(lost, &self.sizes, limits, &self.lateness, now);
 
         for (measured, loss) in measurements.iter_mut().zip(&losses) {
             if loss.as_ref().is_some_and(|loss| self.mass_losses.doubts(loss)) {
@@ -375,32 +376,36 @@ impl HealthEvaluator {
 
     fn evaluate_clusters(
         &mut self,
-        evaluated: &mut [EvaluatedNode],
+        nodes: &mut [EvaluatedNode],
         now: Now,
         transitions: &mut Vec<Transition>,
     ) -> Vec<ClusterVerdict> {
-        let mut members: BTreeMap<Arc<str>, Vec<&mut EvaluatedNode>> = BTreeMap::new();
-        for evaluated in evaluated {
-            let counted = members.entry(evaluated.verdict.member.cluster.clone()).or_default();
-            counted.extend(Some(evaluated).filter(|evaluated| !evaluated.verdict.is_departed()));
+        let mut by_cluster: BTreeMap<Arc<str>, Vec<&mut EvaluatedNode>> = BTreeMap::new();
+        for node in nodes {
+            // A cluster stays listed after all its nodes have departed.
+            let counted = by_cluster.entry(node.verdict.member.cluster.clone()).or_default();
+            if !node.verdict.is_departed() {
+                counted.push(node);
+            }
         }
 
         let mut services = self.probes.services.by_cluster();
-        members
-            .into_iter()
-            .map(|(name, mut counted)| {
-                let name = &name;
-                let need = self.config.need_of(name);
-                let members: Vec<&EvaluatedNode> = counted.iter().map(|node| &**node).collect();
-                let mass_loss = self.mass_losses.describe(name, members.len());
-                let cluster = self.clusters.entry(name.clone()).or_default();
-                let services = services.remove(&**name).unwrap_or_default();
-                let verdict =
-                    cluster.evaluate(View { name, members, services, need, mass_loss }, now, transitions);
-                probes::mark_failed(&mut counted, &verdict.quorum);
-                verdict
-            })
-            .collect()
+        let mut verdicts = Vec::with_capacity(by_cluster.len());
+        for (name, mut counted) in by_cluster {
+            let view = View {
+                name: &name,
+                members: counted.iter().map(|node| &**node).collect(),
+                services: services.remove(&*name).unwrap_or_default(),
+                need: self.config.need_of(&name),
+                mass_loss: self.mass_losses.describe(&name, counted.len()),
+            };
+            let cluster = self.clusters.entry(name.clone()).or_default();
+            let verdict = cluster.evaluate(view, now, transitions);
+
+            probes::mark_failed(&mut counted, &verdict.quorum);
+            verdicts.push(verdict);
+        }
+        verdicts
     }
 
     /// Increments the revision if the snapshot visibly differs from the previous one.
@@ -417,11 +422,14 @@ impl HealthEvaluator {
 
 /// An ephemeral node, or one in maintenance, is expected to disappear, so it is no sign of a common cause.
 fn node_loss(node: &Node, measured: &MeasuredLiveness) -> Option<NodeLoss> {
-    let is_expected = node.member.maintenance.is_some() || node.member.is_ephemeral();
-    measured.loss.filter(|_| !is_expected).map(|loss| NodeLoss {
+    if node.member.maintenance.is_some() || node.member.is_ephemeral() {
+        return None;
+    }
+
+    Some(NodeLoss {
+        loss: measured.loss?,
         node: node.member.id,
         cluster: node.member.cluster.clone(),
-        loss,
         window: node.loss_window(),
         was_down: node.liveness == Liveness::Down,
         is_down: measured.liveness == Liveness::Down,

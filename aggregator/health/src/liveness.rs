@@ -104,8 +104,10 @@ pub(super) fn measure(
     now: BootTime,
 ) -> MeasuredLiveness {
     let end = signs.end.filter(|end| signs.last_frame.is_none_or(|last_frame| last_frame <= end.at));
-    let last_frame = signs.last_frame.filter(|last_frame| *last_frame >= grace.frames_from);
-    let last_frame = last_frame.filter(|_| !end.is_some_and(|end| is_stale(&end, grace, lateness)));
+    let mut last_frame = signs.last_frame.filter(|last_frame| *last_frame >= grace.frames_from);
+    if end.is_some_and(|end| is_stale(&end, grace, lateness)) {
+        last_frame = None;
+    }
     match (end, last_frame) {
         (Some(End { how: StreamEndKind::Bye(reason), at, .. }), _) => {
             let is_back = reason == ByeReason::Drain && signs.open_since.is_some();

@@ -56,6 +56,7 @@ pub(super) struct MassLosses {
 struct Incident {
     began: BootTime,
     began_wall: WallTime,
+    /// Its silent members are still `unknown`.
     patient: bool,
     /// When a member last reconnected. While members are returning, the rest are not reported individually.
     returned: BootTime,
@@ -106,46 +107,50 @@ impl MassLosses {
     /// Updates the incidents. `sizes` is the number of declared nodes per cluster.
     pub(super) fn review(
         &mut self,
-        LostNodes { losses, shown }: LostNodes<'_>,
+        lost: LostNodes<'_>,
         sizes: &BTreeMap<Arc<str>, usize>,
         limits: Limits,
         lateness: &StallDetector,
         now: Now,
     ) {
-        let recent = together(losses);
-        let everywhere = is_mass(recent.len(), sizes.values().sum(), limits);
-        for (cluster, size) in sizes {
-            let here: Vec<NodeId> = recent.iter().filter(|l| l.cluster == *cluster).map(|l| l.node).collect();
-            if !here.is_empty() && (everywhere || is_mass(here.len(), *size, limits)) {
-                self.incidents
-                    .entry(cluster.clone())
-                    .or_insert_with(|| Incident::new(now))
-                    .members
-                    .extend(here);
-            }
-        }
+        let is_within = |since| now.boot < lateness.deadline(since, limits.silent);
+        self.open_incidents(lost.losses, sizes, limits, now);
 
-        let lost: BTreeMap<NodeId, Loss> = losses.iter().map(|loss| (loss.node, loss.loss)).collect();
+        let losses: BTreeMap<NodeId, Loss> = lost.losses.iter().map(|loss| (loss.node, loss.loss)).collect();
         for incident in self.incidents.values_mut() {
-            let before = incident.members.len();
-            incident.members.retain(|member| lost.contains_key(member) || shown.contains(member));
-            if incident.members.len() < before {
-                incident.returned = now.boot;
-            }
-            let is_silent = |member: &&NodeId| lost.get(*member).is_some_and(|loss| loss.silent);
-            incident.silent = incident.members.iter().filter(is_silent).count();
-            incident.patient = now.boot < lateness.deadline(incident.began, limits.silent);
+            incident.update_members(&losses, lost.shown, now.boot);
+            incident.patient = is_within(incident.began);
+            incident.is_cut_off = incident.lost_contact && is_within(incident.returned);
         }
 
         let members: usize = self.incidents.values().map(|incident| incident.members.len()).sum();
-        let everywhere = is_mass(members, sizes.values().sum(), limits);
+        let is_fleet_wide = is_mass(members, sizes.values().sum(), limits);
         self.incidents.retain(|cluster, incident| {
             let size = sizes.get(cluster).copied().unwrap_or(0);
-            let still = everywhere || is_mass(incident.members.len(), size, limits);
-            let may_return = now.boot < lateness.deadline(incident.returned, limits.silent);
-            incident.is_cut_off = incident.lost_contact && may_return;
-            !incident.members.is_empty() && (may_return || still)
+            let is_still_mass = is_fleet_wide || is_mass(incident.members.len(), size, limits);
+            !incident.members.is_empty() && (is_still_mass || is_within(incident.returned))
         });
+    }
+
+    /// Opens or extends the incident of each cluster that has a part in a mass loss.
+    fn open_incidents(
+        &mut self,
+        losses: &[NodeLoss],
+        sizes: &BTreeMap<Arc<str>, usize>,
+        limits: Limits,
+        now: Now,
+    ) {
+        let recent = together(losses);
+        let is_fleet_wide = is_mass(recent.len(), sizes.values().sum(), limits);
+
+        for (cluster, size) in sizes {
+            let here: Vec<NodeId> =
+                recent.iter().filter(|it| it.cluster == *cluster).map(|it| it.node).collect();
+            if !here.is_empty() && (is_fleet_wide || is_mass(here.len(), *size, limits)) {
+                let incident = self.incidents.entry(cluster.clone()).or_insert_with(|| Incident::new(now));
+                incident.members.extend(here);
+            }
+        }
     }
 
     /// Whether a silent node should still be reported as `unknown`.
@@ -188,6 +193,18 @@ impl Incident {
             lost_contact: false,
             is_cut_off: false,
         }
+    }
+
+    /// Drops the members that have returned, and counts those that are silent.
+    fn update_members(&mut self, losses: &BTreeMap<NodeId, Loss>, shown: &BTreeSet<NodeId>, now: BootTime) {
+        let before = self.members.len();
+        self.members.retain(|member| losses.contains_key(member) || shown.contains(member));
+        if self.members.len() < before {
+            self.returned = now;
+        }
+
+        let is_silent = |member: &&NodeId| losses.get(*member).is_some_and(|loss| loss.silent);
+        self.silent = self.members.iter().filter(is_silent).count();
     }
 }
 

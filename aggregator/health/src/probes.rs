@@ -102,56 +102,61 @@ impl Probes {
         self.exchange.requests.clear();
         self.links.begin();
         self.votes.begin();
+
         let mut sweep = Sweep { exchange: &mut self.exchange, config, lateness, now };
         self.hosts.evaluate(nodes, &mut sweep);
         self.services.evaluate(nodes, &mut sweep);
+        record_addresses(nodes, sweep.exchange);
 
-        let mut clusters: BTreeMap<Arc<str>, Vec<&mut EvaluatedNode>> = BTreeMap::new();
-        for node in nodes {
-            let member = &node.verdict.member;
-            let is_down = node.verdict.liveness == Liveness::Down;
-            let is_voter = member.role == MemberRole::Voter;
-            node.verdict.address = sweep
-                .exchange
-                .addresses
-                .get(&member.id)
-                .copied()
-                .filter(|_| is_voter || is_down || node.verdict.vote.is_some());
-            if is_voter {
-                clusters.entry(member.cluster.clone()).or_default().push(node);
-            }
-        }
-
-        for (cluster, mut voters) in clusters {
-            let check = self.definitions.get(&*cluster).filter(|_| !self.services.reads(&cluster));
-            let has_matrix = (2..=link::VOTERS_MAX).contains(&voters.len());
-            let is_covered = check.is_none() && voters.iter().all(|node| node.verdict.is_service_voter());
-            if is_covered {
+        for (cluster, mut voters) in voters_by_cluster(nodes) {
+            let check = if self.services.reads(&cluster) { None } else { self.definitions.get(&*cluster) };
+            let follows_services =
+                check.is_none() && voters.iter().all(|node| node.verdict.is_service_voter());
+            if follows_services {
                 for node in &mut voters {
                     vote::follow_service(node);
                 }
             }
 
+            let has_matrix = (2..=link::VOTERS_MAX).contains(&voters.len());
             if check.is_none() && !has_matrix {
                 continue;
             }
 
-            let addresses = Addresses::new(
-                voters.iter().map(|node| &**node),
-                &sweep.exchange.addresses,
-                &config.address_label,
-            );
+            let shared = voters.iter().map(|node| &**node);
+            let addresses = Addresses::new(shared, &sweep.exchange.addresses, &config.address_label);
             if let Some(check) = check {
                 self.votes.evaluate(&mut voters, check, &addresses, &mut sweep);
             }
+            if !has_matrix {
+                continue;
+            }
 
-            if has_matrix {
-                self.links.evaluate(&mut voters, &addresses, &mut sweep);
-                let availability =
-                    check.map(|check| check.availability).or(is_covered.then_some(Availability::Majority));
-                let need = config.need_of(&cluster).filter(|_| !is_covered);
-                side::evaluate(&mut voters, availability, need);
+            self.links.evaluate(&mut voters, &addresses, &mut sweep);
+            if follows_services {
+                side::evaluate(&mut voters, Some(Availability::Majority), None);
+            } else {
+                side::evaluate(&mut voters, check.map(|check| check.availability), config.need_of(&cluster));
             }
         }
     }
+}
+
+/// Adds the addresses that the next run needs, because it probes those nodes before they connect.
+fn record_addresses(nodes: &mut [EvaluatedNode], exchange: &Exchange) {
+    for node in nodes.iter_mut().map(|node| &mut node.verdict) {
+        if node.member.role == MemberRole::Voter || node.liveness == Liveness::Down || node.vote.is_some() {
+            node.address = exchange.addresses.get(&node.member.id).copied();
+        }
+    }
+}
+
+fn voters_by_cluster(nodes: &mut [EvaluatedNode]) -> BTreeMap<Arc<str>, Vec<&mut EvaluatedNode>> {
+    let mut clusters: BTreeMap<Arc<str>, Vec<&mut EvaluatedNode>> = BTreeMap::new();
+    for node in nodes {
+        if node.verdict.member.role == MemberRole::Voter {
+            clusters.entry(node.verdict.member.cluster.clone()).or_default().push(node);
+        }
+    }
+    clusters
 }

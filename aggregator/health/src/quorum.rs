@@ -43,8 +43,8 @@ pub fn quorum(voters: &[Vote], need: Option<u32>) -> Quorum {
     let need = needed(total, need);
     let alive = weigh(voters, Vote::is_alive);
     let unknown = weigh(voters, |vote| vote.state == Liveness::Unknown);
-    let there = total > 0 && alive >= need;
-    let margin = there.then(|| margin(voters, need));
+    let has_quorum = total > 0 && alive >= need;
+    let margin = has_quorum.then(|| margin(voters, need));
     let status = match margin {
         _ if total == 0 => QuorumStatus::NotApplicable,
         None if alive.saturating_add(unknown) < need => QuorumStatus::Lost,
@@ -53,7 +53,7 @@ pub fn quorum(voters: &[Vote], need: Option<u32>) -> Quorum {
         Some(_) => QuorumStatus::Available,
     };
 
-    let zones = zones(voters, |zone_alive| there && alive.saturating_sub(zone_alive) < need);
+    let zones = zones(voters, |zone_alive| has_quorum && alive.saturating_sub(zone_alive) < need);
     Quorum { status, total, need, alive, unknown, margin, zones }
 }
 
@@ -70,12 +70,17 @@ fn weigh(voters: &[Vote], counts: impl Fn(&Vote) -> bool) -> u32 {
 fn margin(voters: &[Vote], need: u32) -> u32 {
     let mut weights: Vec<u32> = voters.iter().filter(|vote| vote.is_firm()).map(|vote| vote.weight).collect();
     weights.sort_unstable_by(|a, b| b.cmp(a));
+
     let mut left = weigh(voters, Vote::is_firm);
-    let survived = weights.iter().take_while(|weight| {
-        left = left.saturating_sub(**weight);
-        left >= need
-    });
-    u32::try_from(survived.count()).unwrap_or(u32::MAX)
+    let mut survived = 0;
+    for weight in weights {
+        left = left.saturating_sub(weight);
+        if left < need {
+            break;
+        }
+        survived += 1;
+    }
+    survived
 }
 
 fn zones(voters: &[Vote], decides: impl Fn(u32) -> bool) -> Vec<ZoneRisk> {

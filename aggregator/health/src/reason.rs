@@ -1,4 +1,4 @@
-//! The one-line reason for a node's state.
+//! The one-line reason for a node's state, and the limit on lists of reasons.
 //!
 //! Ages get coarser as they grow (`3.6 s`, `20 s`, `4 min`, `2 h`), so that an old failure does not produce a new
 //! snapshot four times a second.
@@ -6,6 +6,9 @@
 use quorate_common::model::session::ByeReason;
 use std::fmt;
 use std::time::Duration;
+
+/// Maximum lines of one sort among the reasons for a verdict.
+pub(crate) const NAMED_MAX: usize = 20;
 
 /// The cause of a liveness state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +62,18 @@ impl fmt::Display for Cause {
             }
         }
     }
+}
+
+/// The first lines, and a count of the `others` if there are more than [`NAMED_MAX`].
+pub(crate) fn name_first(lines: impl IntoIterator<Item = String>, others: &str) -> Vec<String> {
+    let mut lines = lines.into_iter();
+    let mut named: Vec<String> = lines.by_ref().take(NAMED_MAX).collect();
+
+    let more = lines.count();
+    if more > 0 {
+        named.push(format!("and {more} more {others}"));
+    }
+    named
 }
 
 /// Formats a duration for display, rounded down.

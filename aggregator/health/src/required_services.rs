@@ -2,6 +2,7 @@
 //!
 //! Services are evaluated from node health, so they are applied to the evaluator's snapshots afterwards.
 
+use crate::reason::name_first;
 use quorate_common::model::cluster::{Snapshot, Transition};
 use quorate_common::model::node::Health;
 use quorate_common::model::time::WallTime;
@@ -9,9 +10,6 @@ use quorate_common::shutdown::Shutdown;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::watch;
-
-/// Maximum services named in a cluster's reasons; the rest are counted.
-const NAMED_MAX: usize = 20;
 
 /// One reason per required service that is down, by cluster name.
 type Reasons = BTreeMap<String, Vec<String>>;
@@ -64,11 +62,7 @@ impl Overlay {
         for cluster in &mut snapshot.clusters {
             if let Some(reasons) = self.applied.get(&*cluster.name) {
                 cluster.health = Health::Unhealthy;
-                let more = reasons.len().saturating_sub(NAMED_MAX);
-                cluster.reasons.extend(reasons.iter().take(NAMED_MAX).cloned());
-                if more > 0 {
-                    cluster.reasons.push(format!("and {more} more required services"));
-                }
+                cluster.reasons.extend(name_first(reasons.iter().cloned(), "required services"));
             }
             match self.published.get(&cluster.name).copied() {
                 Some((health, since)) if health == cluster.health => cluster.since = since,

@@ -13,6 +13,7 @@ mod unchecked;
 pub use stop::{RequiredServiceImpact, StopEvidence, decide_stop};
 pub use unchecked::{Listeners, UncheckedService, unchecked_services};
 
+use crate::reason::name_first;
 use crate::stability::Stability;
 use crate::{Config, HealthSnapshot, NodeHealth, QuorumCheck};
 use quorate_common::model::cluster::QuorumStatus;
@@ -27,8 +28,6 @@ use std::time::Duration;
 /// How long a node must have been up, unless a quorum check sets that. Also the time for services to be evaluated after
 /// a start.
 const SETTLE: Duration = Duration::from_secs(3);
-/// Maximum voters named per cluster; the rest are counted.
-const NAMED_MAX: usize = 20;
 
 /// Whether a step is safe. It is if there are no reasons.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -88,17 +87,9 @@ impl<'a> SafetyCheck<'a> {
         let mut safety = Safety::default();
         self.check_services(stopping, &mut safety);
 
-        for cluster in stopping.iter().map(|member| &*member.cluster).collect::<BTreeSet<_>>() {
-            let has_voter = stopping.iter().any(|it| *it.cluster == *cluster && it.role == MemberRole::Voter);
-            if let Some(reason) = self.why_unknown(cluster) {
-                safety.reasons.push(format!("cluster {cluster}: {reason}"));
-            } else if let Some(basis) = self.snapshot.declared_basis(cluster).filter(|_| has_voter) {
-                self.count_votes(cluster, stopping, &mut safety);
-                let counted = if basis == basis::CHECK { "the passes of a check" } else { "heartbeats" };
-                safety.notes.push(format!(
-                    "cluster {cluster}: this counts only {counted}; `quorate quorum add` asks the service itself"
-                ));
-            }
+        let clusters: BTreeSet<&str> = stopping.iter().map(|member| &*member.cluster).collect();
+        for cluster in clusters {
+            self.check_cluster(cluster, stopping, &mut safety);
         }
         safety
     }
@@ -107,35 +98,34 @@ impl<'a> SafetyCheck<'a> {
     pub fn why_not_back(&self, name: &str) -> Option<String> {
         let found = self.snapshot.node(name).and_then(|it| Some((it, self.stability.timer(it.member.id)?)));
         let Some((node, timer)) = found else { return Some(format!("{name} has not been evaluated yet")) };
-        let vote = node.vote.as_ref();
-        let is_read = node.is_service_voter();
 
-        let check = self
-            .config
-            .check_of(&node.member.cluster)
-            .filter(|_| node.member.role == MemberRole::Voter && !is_read);
-        let settle = check.map_or(SETTLE, QuorumCheck::settle_time);
-
-        let result = check.and_then(|check| (self.agent_results)(check.agent_check()?, name));
-        let why = if node.liveness != Liveness::Up {
-            format!("is {}", node.liveness_detail())
-        } else if let Some(why) = self.why_not_serving(name) {
+        if node.liveness != Liveness::Up {
+            return Some(format!("{name} is {}", node.liveness_detail()));
+        }
+        if let Some(why) = self.why_not_serving(name) {
             return Some(why);
-        } else if let Some(vote) = vote.filter(|vote| vote.state != VoteState::Voting) {
-            format!("is up, but its {} vote is {}", vote.check, vote.state)
-        } else if check.is_some() && vote.is_none() {
-            "has no result of the quorum check yet".to_owned()
-        } else if timer.good_since.is_none_or(|since| self.stability.lasted(since) < settle) {
-            format!("has not yet been stable for {settle:?}")
-        } else if timer.stale_heartbeat.is_some() {
-            "has sent no heartbeat since its maintenance changed".to_owned()
-        } else if result.is_some_and(|arrived| arrived <= timer.disturbed) {
-            "has not run the quorum check since it returned".to_owned()
-        } else {
-            return None;
-        };
+        }
 
-        Some(format!("{name} {why}"))
+        let check = self.counted_check(node);
+        match &node.vote {
+            Some(vote) if vote.state != VoteState::Voting => {
+                return Some(format!("{name} is up, but its {} vote is {}", vote.check, vote.state));
+            }
+            None if check.is_some() => return Some(format!("{name} has no result of the quorum check yet")),
+            _ => {}
+        }
+
+        let settle = check.map_or(SETTLE, QuorumCheck::settle_time);
+        if timer.good_since.is_none_or(|since| self.stability.lasted(since) < settle) {
+            return Some(format!("{name} has not yet been stable for {settle:?}"));
+        }
+        if timer.stale_heartbeat.is_some() {
+            return Some(format!("{name} has sent no heartbeat since its maintenance changed"));
+        }
+
+        let last_result = (self.agent_results)(check?.agent_check()?, name)?;
+        (last_result <= timer.disturbed)
+            .then(|| format!("{name} has not run the quorum check since it returned"))
     }
 
     /// The time after which results of checks describe a node's present state; `None` unless it is up.
@@ -166,6 +156,32 @@ impl<'a> SafetyCheck<'a> {
         stored.into_iter().chain(evaluated).any(|member| member.maintenance.is_some())
     }
 
+    /// The check whose passes decide a node's vote.
+    fn counted_check(&self, node: &NodeHealth) -> Option<&QuorumCheck> {
+        if node.member.role != MemberRole::Voter || node.is_service_voter() {
+            return None;
+        }
+        self.config.check_of(&node.member.cluster)
+    }
+
+    /// Counts a cluster's declared voters, unless none stops or service quorums cover them all.
+    fn check_cluster(&self, cluster: &str, stopping: &[&Member], safety: &mut Safety) {
+        if let Some(reason) = self.why_unknown(cluster) {
+            safety.reasons.push(format!("cluster {cluster}: {reason}"));
+            return;
+        }
+
+        let stops_voter = stopping.iter().any(|it| *it.cluster == *cluster && it.role == MemberRole::Voter);
+        if stops_voter && let Some(basis) = self.snapshot.declared_basis(cluster) {
+            self.count_votes(cluster, stopping, safety);
+
+            let counted = if basis == basis::CHECK { "the passes of a check" } else { "heartbeats" };
+            safety.notes.push(format!(
+                "cluster {cluster}: this counts only {counted}; `quorate quorum add` asks the service itself"
+            ));
+        }
+    }
+
     /// A node that is awaited may also run required checks that the aggregator does not know yet.
     fn why_unknown(&self, cluster: &str) -> Option<String> {
         let key = |member: &Member| (member.id, member.role, member.weight);
@@ -181,9 +197,9 @@ impl<'a> SafetyCheck<'a> {
 
     fn count_votes(&self, cluster: &str, stopping: &[&Member], safety: &mut Safety) {
         let Some(quorum) = self.snapshot.cluster(cluster).map(|cluster| &cluster.quorum) else {
-            return safety.reasons.push(format!("cluster {cluster}: it has not been evaluated yet"));
+            safety.reasons.push(format!("cluster {cluster}: it has not been evaluated yet"));
+            return;
         };
-
         let (stopped, others): (Vec<&NodeHealth>, Vec<_>) =
             self.snapshot.voters(cluster).partition(|node| stopping.iter().any(|it| it.id == node.member.id));
         let (left, missing) = self.certain_voters(&others);
@@ -192,25 +208,25 @@ impl<'a> SafetyCheck<'a> {
         let total = u32::try_from(weigh(&stopped) + weigh(&others)).unwrap_or(u32::MAX);
         let need = u64::from(crate::quorum::needed(total, self.config.need_of(cluster)));
         let votes = |left| format!("cluster {cluster}: {left} of {total} votes would remain, {need} needed");
+
         if weigh(&others) < need {
             safety.is_permanent = true;
             safety.reasons.push(format!("{}, even with all other voters up", votes(weigh(&others))));
         } else if weigh(&left) < need {
-            let more = missing.len().saturating_sub(NAMED_MAX);
             safety.reasons.push(votes(weigh(&left)));
-            safety.reasons.extend(missing.into_iter().take(NAMED_MAX));
-            if more > 0 {
-                safety.reasons.push(format!("and {more} more voters do not count"));
-            }
+            safety.reasons.extend(name_first(missing, "voters do not count"));
         } else if !matches!(quorum.status, QuorumStatus::Available | QuorumStatus::AtRisk) {
             safety.reasons.push(format!("cluster {cluster}: the quorum is {}", quorum.status));
         } else {
-            let leaders = stopped.iter().filter(|node| node.vote.as_ref().is_some_and(|vote| vote.is_leader));
-            let failover = |node: &&NodeHealth| {
-                format!("{} leads cluster {cluster}, so stopping it causes a failover", node.member.name)
-            };
             safety.notes.push(votes(weigh(&left)));
-            safety.notes.extend(leaders.map(failover));
+            for node in stopped {
+                if node.vote.as_ref().is_some_and(|vote| vote.is_leader) {
+                    let name = &node.member.name;
+                    safety
+                        .notes
+                        .push(format!("{name} leads cluster {cluster}, so stopping it causes a failover"));
+                }
+            }
         }
     }
 
@@ -220,16 +236,19 @@ impl<'a> SafetyCheck<'a> {
         let mut missing = Vec::new();
         for node in voters {
             let name = node.member.name.as_str();
-            let reserved = self.is_in_maintenance(name).then(|| format!("{name} is in maintenance"));
-            match reserved.or_else(|| self.why_not_back(name)) {
-                Some(why) => missing.push(why),
-                None => left.push(*node),
+            if self.is_in_maintenance(name) {
+                missing.push(format!("{name} is in maintenance"));
+            } else if let Some(why) = self.why_not_back(name) {
+                missing.push(why);
+            } else {
+                left.push(*node);
             }
         }
 
         // A stopped node may be the only one that reaches both ends of a broken link.
         while let Some(at) = most_cut_off(&left) {
-            missing.push(format!("{} has a broken link to another voter", left.remove(at).member.name));
+            let node = left.remove(at);
+            missing.push(format!("{} has a broken link to another voter", node.member.name));
         }
         (left, missing)
     }

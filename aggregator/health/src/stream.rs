@@ -55,7 +55,9 @@ impl Streams {
             }
             StreamEvent::Ended(end) => {
                 self.open = self.open.saturating_sub(1);
-                if let (0, Some(how)) = (self.open, parting(end)) {
+                if self.open == 0
+                    && let Some(how) = end_kind(end)
+                {
                     self.end = Some(End { how, at, opened: self.opened });
                 }
             }
@@ -79,7 +81,7 @@ impl Streams {
 }
 
 /// How a stream ended; `None` if the aggregator closed it.
-fn parting(end: StreamEnd) -> Option<StreamEndKind> {
+fn end_kind(end: StreamEnd) -> Option<StreamEndKind> {
     match end {
         StreamEnd::Lost => Some(StreamEndKind::Lost),
         StreamEnd::Silent => Some(StreamEndKind::Silent),

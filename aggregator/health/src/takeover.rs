@@ -31,14 +31,23 @@ impl TakeoverGrace {
         stalls: &StallDetector,
         now: BootTime,
     ) -> Option<Duration> {
-        if !self.is_over {
-            let (arrived, all) =
-                expected.fold((0, 0), |(arrived, all), is_here| (arrived + usize::from(is_here), all + 1));
-            if arrived > std::mem::replace(&mut self.arrived, arrived) {
-                self.length = self.length.max(now.since(self.began) + QUIET);
-            }
-            self.is_over = arrived * 2 >= all && now >= stalls.deadline(self.began, self.length);
+        if self.is_over {
+            return Some(self.length);
         }
+
+        let mut all = 0;
+        let mut arrived = 0;
+        for has_connected in expected {
+            all += 1;
+            arrived += usize::from(has_connected);
+        }
+
+        if arrived > self.arrived {
+            self.length = self.length.max(now.since(self.began) + QUIET);
+        }
+        self.arrived = arrived;
+
+        self.is_over = arrived * 2 >= all && now >= stalls.deadline(self.began, self.length);
         self.is_over.then_some(self.length)
     }
 }

@@ -3,7 +3,7 @@
 mod member;
 
 use super::Probes;
-use super::exchange::{Outcome, Request, Status, Target};
+use super::exchange::{Exchange, Outcome, Request, Status, Target};
 use super::quorum_check::digest;
 use quorate_common::appender::{AppendError, Appendable, Appender, SeriesList};
 use quorate_common::clock::Clock;
@@ -63,6 +63,36 @@ impl Reports {
     fn refresh(&mut self) -> bool {
         self.checks.refresh() | self.views.refresh()
     }
+
+    /// Replaces the outcome of a request with that of its latest report.
+    fn update_outcome(&self, request: &Request, report_id: &str, exchange: &mut Exchange, now: BootTime) {
+        let Some(report) = self.checks.get(report_id) else {
+            match missing(&request.target) {
+                Some(outcome) => exchange.outcomes.insert(request.clone(), outcome),
+                None => exchange.outcomes.remove(request),
+            };
+            return;
+        };
+        if !matches!(request.target, Target::Member { .. } | Target::AgentView { .. }) {
+            exchange.outcomes.insert(request.clone(), outcome(report));
+            return;
+        }
+
+        // A run that is already known keeps the time of its arrival.
+        let before = exchange.outcomes.get(request);
+        let known_run = before.and_then(|before| before.run.as_ref());
+        if known_run.is_some_and(|run| run.time_ms == report.report.time_ms) {
+            return;
+        }
+
+        let outcome = member::outcome(request, report, self.views.get(report_id), now);
+        if let Target::Member { quorum, .. } = &request.target
+            && before.is_none_or(|before| member::is_news(before, &outcome))
+        {
+            exchange.changed_quorums.insert(quorum.clone());
+        }
+        exchange.outcomes.insert(request.clone(), outcome);
+    }
 }
 
 struct Running {
@@ -115,11 +145,8 @@ impl Driver {
     ) {
         let exchange = &mut probes.exchange;
         exchange.addresses.extend(nodes.filter_map(|node| Some((node, self.fleet.get(node)?.address?))));
-        let mut changed = BTreeSet::from_iter(self.own_reports.refresh().then_some(None));
-        changed.extend(
-            self.agents.iter_mut().filter_map(|(node, agent)| agent.reports.refresh().then_some(Some(*node))),
-        );
 
+        let changed = self.refresh_reports();
         for (request, running) in &mut self.running {
             if !changed.contains(&request.from) && exchange.outcomes.contains_key(request) {
                 continue;
@@ -127,96 +154,102 @@ impl Driver {
 
             let agent = request.from.and_then(|node| self.agents.get(&node));
             let reports = agent.map_or(&self.own_reports, |agent| &agent.reports);
-            let outcome = match (reports.checks.get(&running.report_id), &request.target) {
-                (Some(report), Target::Member { .. } | Target::AgentView { .. }) => {
-                    let before = exchange.outcomes.get(request);
-                    if before
-                        .and_then(|before| before.run.as_ref())
-                        .is_some_and(|run| run.time_ms == report.report.time_ms)
-                    {
-                        continue;
-                    }
+            reports.update_outcome(request, &running.report_id, exchange, now);
 
-                    let outcome =
-                        member::outcome(request, report, reports.views.get(&running.report_id), now);
-                    if let Target::Member { quorum, .. } = &request.target
-                        && before.is_none_or(|before| member::is_news(before, &outcome))
-                    {
-                        exchange.changed_quorums.insert(quorum.clone());
-                    }
-                    Some(outcome)
-                }
-                (report, target) => report.map(outcome).or_else(|| missing(target)),
-            };
-
-            let is_denied = outcome.as_ref().is_some_and(|outcome| outcome.status == Status::Denied);
-            if std::mem::replace(&mut running.is_denied, is_denied) != is_denied {
+            let is_denied =
+                exchange.outcomes.get(request).is_some_and(|outcome| outcome.status == Status::Denied);
+            if is_denied != running.is_denied {
+                running.is_denied = is_denied;
                 self.outdated.insert(request.from);
             }
-
-            match outcome {
-                Some(outcome) => exchange.outcomes.insert(request.clone(), outcome),
-                None => exchange.outcomes.remove(request),
-            };
         }
+    }
+
+    /// Catches up with the reports, and returns the locations that have new ones.
+    fn refresh_reports(&mut self) -> BTreeSet<Option<NodeId>> {
+        let mut changed = BTreeSet::new();
+        if self.own_reports.refresh() {
+            changed.insert(None);
+        }
+        for (node, agent) in &mut self.agents {
+            if agent.reports.refresh() {
+                changed.insert(Some(*node));
+            }
+        }
+        changed
     }
 
     /// Starts the probes that the last sweep requested, and stops the others.
     pub(crate) fn apply(&mut self, probes: &mut Probes) {
-        let requests = &probes.exchange.requests;
-        if !self.running.keys().eq(requests) {
-            let mut before = std::mem::take(&mut self.running);
-            for request in requests {
-                let running = before.remove(request).unwrap_or_else(|| {
-                    self.outdated.insert(request.from);
-                    Running::new(request)
-                });
-                self.running.insert(request.clone(), running);
-            }
-            self.outdated.extend(before.keys().map(|request| request.from));
-            probes.exchange.outcomes.retain(|request, _| requests.contains(request));
+        let exchange = &mut probes.exchange;
+        if !self.running.keys().eq(&exchange.requests) {
+            self.replace_running(&exchange.requests);
+            exchange.outcomes.retain(|request, _| exchange.requests.contains(request));
         }
 
-        for name in std::mem::take(&mut probes.exchange.refreshed_quorums) {
-            let is_reader = |request: &&Request| matches!(&request.target, Target::Member { quorum, .. } if *quorum == name);
-            self.outdated.extend(self.running.keys().filter(is_reader).map(|request| request.from));
+        for name in std::mem::take(&mut exchange.refreshed_quorums) {
+            for request in self.running.keys() {
+                if matches!(&request.target, Target::Member { quorum, .. } if *quorum == name) {
+                    self.outdated.insert(request.from);
+                }
+            }
         }
 
         for location in std::mem::take(&mut self.outdated) {
-            self.assign(location, probes);
+            match location {
+                Some(node) => self.assign(node, probes),
+                None => self.run_own(probes),
+            }
         }
     }
 
-    fn assign(&mut self, location: Option<NodeId>, probes: &Probes) {
-        let here = || self.running.iter().filter(|(request, _)| request.from == location);
-        let checks = here().filter_map(|(request, running)| {
-            let mut check = check(&request.target, probes)?;
-            if running.is_denied {
-                check.interval = DENIED_INTERVAL;
+    fn replace_running(&mut self, requests: &BTreeSet<Request>) {
+        let mut before = std::mem::take(&mut self.running);
+        for request in requests {
+            if !before.contains_key(request) {
+                self.outdated.insert(request.from);
             }
-            Some((request, &running.id, CheckAssignment::new(check).without_series()))
-        });
-        let checks: Vec<(&Request, &String, CheckAssignment)> = checks.collect();
-        let Some(node) = location else {
-            let job = |(request, id, assigned): (&Request, &String, CheckAssignment)| {
-                let dialer = match &request.target {
-                    Target::Member { quorum, .. } => probes.services.dialer(quorum),
-                    _ => None,
-                };
-                let mut check = assigned.check;
-                check.name.clone_from(id);
-                Job::new(check).without_series().with_dialer(dialer.unwrap_or_default())
+            let running = before.remove(request).unwrap_or_else(|| Running::new(request));
+            self.running.insert(request.clone(), running);
+        }
+
+        self.outdated.extend(before.keys().map(|request| request.from));
+    }
+
+    /// Replaces the probes of the aggregator's own runner.
+    fn run_own(&mut self, probes: &Probes) {
+        let mut jobs = Vec::new();
+        for (request, running) in self.running.iter().filter(|(request, _)| request.from.is_none()) {
+            let Some(mut check) = running.check(request, probes) else { continue };
+            check.name.clone_from(&running.id);
+
+            let dialer = match &request.target {
+                Target::Member { quorum, .. } => probes.services.dialer(quorum),
+                _ => None,
             };
-            return self.runner.set(checks.into_iter().map(job));
-        };
+            jobs.push(Job::new(check).without_series().with_dialer(dialer.unwrap_or_default()));
+        }
+        self.runner.set(jobs);
+    }
+
+    /// Replaces the probes of one agent.
+    fn assign(&mut self, node: NodeId, probes: &Probes) {
+        let requested: Vec<_> =
+            self.running.iter().filter(|(request, _)| request.from == Some(node)).collect();
+        let mut assignments = Vec::new();
+        for (request, running) in &requested {
+            if let Some(check) = running.check(request, probes) {
+                assignments.push((running.id.as_str(), CheckAssignment::new(check).without_series()));
+            }
+        }
 
         let agent = self.agents.entry(node).or_insert_with(|| {
             let records = self.fleet.node(node);
             Agent { reports: Reports::new(&records.reported), assigned: records.assigned }
         });
-        agent.assigned.replace(PREFIX, checks.iter().map(|(_, id, check)| (id.as_str(), check)));
+        agent.assigned.replace(PREFIX, assignments.iter().map(|(id, assignment)| (*id, assignment)));
 
-        if here().next().is_none() {
+        if requested.is_empty() {
             self.agents.remove(&node);
         }
     }
@@ -232,6 +265,14 @@ impl Running {
             (Some(_), _) => CheckAssignment::report_id(&format!("{PREFIX}{id}"), 0),
         };
         Running { id, report_id, is_denied: false }
+    }
+
+    fn check(&self, request: &Request, probes: &Probes) -> Option<CheckConfig> {
+        let mut check = check(&request.target, probes)?;
+        if self.is_denied {
+            check.interval = DENIED_INTERVAL;
+        }
+        Some(check)
     }
 }
 

@@ -51,54 +51,66 @@ impl Survey<'_> {
         let check = self.check;
         let node = self.voters[at];
         let member = &node.verdict.member;
+
         let mut evidence = Evidence::default();
-        let mut ask = |vantage, from: Option<&EvaluatedNode>, target| {
-            let outcome = sweep.exchange.ask(from.map(|from| from.verdict.member.id), target);
-            // An agent's reports outlive its session.
-            let is_current = from.is_none_or(|from| matches!(from.found, Liveness::Up | Liveness::Suspect));
-            evidence.results.extend(outcome.filter(|_| is_current).map(|outcome| (vantage, outcome)));
-        };
         if let Some(name) = check.agent_check(is_leader_check) {
-            ask(Vantage::AgentCheck, Some(node), Target::AgentCheck(name.to_owned()));
+            evidence.ask(Vantage::AgentCheck, Some(node), Target::AgentCheck(name.to_owned()), sweep);
         }
         if !check.has_url(is_leader_check) {
             return evidence;
         }
 
-        let (host, port) = check.address_of(&member.name);
-        let target = |host: &Host| Target::Service {
-            cluster: member.cluster.clone(),
-            fingerprint: check.fingerprint.clone(),
-            endpoint: Endpoint { host: host.clone(), port },
-            is_leader_check,
-            is_fallback,
-        };
-
-        let host = host.map_or_else(|| self.addresses.of(node), Ok);
-        match &host {
-            Ok(host) if host.is_loopback() => ask(Vantage::Loopback, None, target(host)),
-            Ok(host) => ask(Vantage::Aggregator, None, target(host)),
-            Err(_) => {}
+        let (configured, port) = check.address_of(&member.name);
+        let host = configured.map_or_else(|| self.addresses.of(node), Ok);
+        for (vantage, from, host) in self.routes(at, host.as_ref().ok()) {
+            let target = Target::Service {
+                cluster: member.cluster.clone(),
+                fingerprint: check.fingerprint.clone(),
+                endpoint: Endpoint { host, port },
+                is_leader_check,
+                is_fallback,
+            };
+            evidence.ask(vantage, from, target, sweep);
         }
-
-        if check.is_assignable {
-            let loopback = host.as_ref().ok().filter(|host| host.is_loopback()).cloned();
-            ask(Vantage::Loopback, Some(node), target(&loopback.unwrap_or(Host::LOOPBACK)));
-        }
-
-        if let Some(host) = host.as_ref().ok().filter(|host| check.is_assignable && !host.is_loopback()) {
-            ask(Vantage::Agent, Some(node), target(host));
-            let peers = self.voters.iter().cycle().skip(at + 1).take(PEERS_MAX.min(self.voters.len() - 1));
-            for peer in peers {
-                ask(Vantage::Peer, Some(peer), target(host));
-            }
-        }
-
         Evidence { problem: host.err(), ..evidence }
+    }
+
+    /// Each vantage point for a voter, with the agent that checks from there and the host that it connects to.
+    fn routes(&self, at: usize, host: Option<&Host>) -> Vec<(Vantage, Option<&EvaluatedNode>, Host)> {
+        let mut routes = Vec::new();
+        if let Some(host) = host {
+            let vantage = if host.is_loopback() { Vantage::Loopback } else { Vantage::Aggregator };
+            routes.push((vantage, None, host.clone()));
+        }
+        if !self.check.is_assignable {
+            return routes;
+        }
+
+        let own_agent = Some(self.voters[at]);
+        let loopback = host.filter(|host| host.is_loopback()).unwrap_or(&Host::LOOPBACK);
+        routes.push((Vantage::Loopback, own_agent, loopback.clone()));
+
+        if let Some(host) = host.filter(|host| !host.is_loopback()) {
+            routes.push((Vantage::Agent, own_agent, host.clone()));
+            let peers = self.voters.iter().cycle().skip(at + 1).take(PEERS_MAX.min(self.voters.len() - 1));
+            routes.extend(peers.map(|peer| (Vantage::Peer, Some(*peer), host.clone())));
+        }
+        routes
     }
 }
 
 impl Evidence {
+    /// Requests a probe, and adds its latest result.
+    fn ask(&mut self, vantage: Vantage, from: Option<&EvaluatedNode>, target: Target, sweep: &mut Sweep<'_>) {
+        let outcome = sweep.exchange.ask(from.map(|from| from.verdict.member.id), target);
+
+        // An agent's reports outlive its session.
+        let is_current = from.is_none_or(|from| matches!(from.found, Liveness::Up | Liveness::Suspect));
+        if is_current && let Some(outcome) = outcome {
+            self.results.push((vantage, outcome));
+        }
+    }
+
     /// The vantage points to which the service responds.
     pub(super) fn answered_from(&self) -> impl Iterator<Item = Vantage> + '_ {
         self.results

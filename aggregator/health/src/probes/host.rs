@@ -52,6 +52,35 @@ struct Round {
     ends: BootTime,
 }
 
+/// What a round has found so far.
+struct RoundResults {
+    endpoint: Endpoint,
+    /// The result of the aggregator's own probe.
+    own: Option<Status>,
+    /// Whether a peer has probed the host.
+    has_peers: bool,
+    responds_to_peer: bool,
+    is_over: bool,
+}
+
+impl Round {
+    /// Requests its probes, and returns their latest results.
+    fn ask(&self, sweep: &mut Sweep<'_>) -> RoundResults {
+        let target = Target::Host { endpoint: self.endpoint.clone(), round: self.number };
+        let mut ask = |from| sweep.exchange.ask(from, target.clone()).map(|outcome| outcome.status);
+        let own = ask(None);
+        let peers: Vec<Status> = self.peers.iter().filter_map(|peer| ask(Some(*peer))).collect();
+
+        RoundResults {
+            endpoint: self.endpoint.clone(),
+            own,
+            has_peers: peers.iter().any(|status| *status <= Status::Silent),
+            responds_to_peer: peers.iter().any(|status| status.is_response()),
+            is_over: sweep.now.boot >= self.ends,
+        }
+    }
+}
+
 impl Hosts {
     /// Continues from an earlier run's result.
     pub(super) fn restore(&mut self, node: NodeId, found: HostProbe) {
@@ -76,29 +105,27 @@ impl Hosts {
             host.follow_round(node, sweep);
             if node.verdict.liveness == Liveness::Down {
                 node.verdict.host = host.found;
-                node.verdict.reasons.extend(host.reason.clone().filter(|_| node.found != Liveness::Up));
+                if node.found != Liveness::Up {
+                    node.verdict.reasons.extend(host.reason.clone());
+                }
             }
         }
     }
 
     fn start_rounds(&mut self, nodes: &[EvaluatedNode], sweep: &Sweep<'_>) {
         let addresses = Addresses::new(nodes.iter(), &sweep.exchange.addresses, &sweep.config.address_label);
-        let mut free = HOSTS_MAX.saturating_sub(self.0.values().filter(|host| host.round.is_some()).count());
-        let last_round = |node: &EvaluatedNode| Some(self.0.get(&node.verdict.member.id)?.last_round);
-        let mut due: Vec<_> = nodes.iter().filter_map(|node| Some((last_round(node)?, node))).collect();
-        due.retain(|(last, node)| {
-            node.found != Liveness::Up && last.is_none_or(|last| sweep.now.boot.since(last) >= EVERY)
-        });
-        due.sort_by_key(|(last, node)| (*last, node.verdict.member.role != MemberRole::Voter));
+        let running = self.0.values().filter(|host| host.round.is_some()).count();
+        let mut free = HOSTS_MAX.saturating_sub(running);
 
-        for (_, node) in due {
+        for node in self.due(nodes, sweep.now.boot) {
             let Some(lost) = self.0.get_mut(&node.verdict.member.id) else { continue };
             match addresses.of(node) {
                 // A loopback address always responds, so only the way the session ended says something.
-                _ if addresses.is_local(node) && node.is_closed => {
-                    lost.found = Some(HostProbe { liveness: Liveness::AgentDead, has_peers: false });
+                _ if addresses.is_local(node) => {
+                    if node.is_closed {
+                        lost.found = Some(HostProbe { liveness: Liveness::AgentDead, has_peers: false });
+                    }
                 }
-                _ if addresses.is_local(node) => {}
                 Ok(host) if host.is_loopback() => {}
                 Ok(_) if free == 0 => continue,
                 Ok(host) => {
@@ -111,9 +138,23 @@ impl Hosts {
                     lost.reason = Some(format!("host not probed, because {problem}"));
                 }
             }
-
             lost.last_round = Some(sweep.now.boot);
         }
+    }
+
+    /// The lost nodes whose next round is due: those that have waited longest first, and among them voters.
+    fn due<'n>(&self, nodes: &'n [EvaluatedNode], now: BootTime) -> Vec<&'n EvaluatedNode> {
+        let mut due = Vec::new();
+        for node in nodes.iter().filter(|node| node.found != Liveness::Up) {
+            if let Some(lost) = self.0.get(&node.verdict.member.id)
+                && lost.last_round.is_none_or(|last| now.since(last) >= EVERY)
+            {
+                due.push((lost.last_round, node));
+            }
+        }
+
+        due.sort_by_key(|(last, node)| (*last, node.verdict.member.role != MemberRole::Voter));
+        due.into_iter().map(|(_, node)| node).collect()
     }
 }
 
@@ -146,61 +187,66 @@ fn round(
 
 impl LostHost {
     fn follow_round(&mut self, node: &EvaluatedNode, sweep: &mut Sweep<'_>) {
-        let now = sweep.now.boot;
-        let Some(Round { endpoint, number, peers, ends }) = &self.round else { return };
-        let target = Target::Host { endpoint: endpoint.clone(), round: *number };
-        let mut ask = |from| sweep.exchange.ask(from, target.clone()).map(|outcome| outcome.status);
-        let own = ask(None);
+        let Some(round) = &self.round else { return };
+        let results = round.ask(sweep);
 
-        let peers: Vec<Option<Status>> = peers.iter().map(|peer| ask(Some(*peer))).collect();
-        let is_over = now >= *ends;
-        let has_peers = peers.iter().flatten().any(|status| *status <= Status::Silent);
-        let peer_reaches = peers.iter().flatten().any(|status| status.is_response());
-        let was_isolated = self.found.is_some_and(|found| found.liveness == Liveness::Isolated);
-        let found = match own {
-            _ if node.found == Liveness::Up => None,
-            Some(status) if status.is_response() => {
-                let since = *self.responding_since.get_or_insert(now);
-                (!was_isolated || now.since(since) >= RECONNECT).then(|| {
-                    (Liveness::AgentDead, format!("host responds at {endpoint}, but its agent does not"))
-                })
-            }
-            Some(_) if peer_reaches && node.is_closed => Some((
-                Liveness::AgentDead,
-                format!("host closed the session and responds to its peers at {endpoint}"),
-            )),
-            Some(_) if peer_reaches => Some((
-                Liveness::Isolated,
-                format!("host responds at {endpoint} to its peers, but not to the aggregator"),
-            )),
-            // An earlier result stands until the peers have reported.
-            Some(Status::Silent)
-                if is_over
-                    || self
-                        .found
-                        .is_none_or(|found| found.liveness == Liveness::Down && !found.has_peers) =>
-            {
-                let to = if has_peers {
-                    "the aggregator or its peers"
-                } else {
-                    "the aggregator; no peer probed it"
-                };
-                Some((Liveness::Down, format!("host does not respond at {endpoint} to {to}")))
-            }
-            _ => None,
-        };
-
-        if let Some((liveness, reason)) = found {
-            let has_peers = has_peers && liveness != Liveness::AgentDead;
+        if node.found != Liveness::Up
+            && let Some((liveness, reason)) = self.conclude(node, &results, sweep.now.boot)
+        {
+            let has_peers = results.has_peers && liveness != Liveness::AgentDead;
             self.found = Some(HostProbe { liveness, has_peers });
             self.reason = Some(reason);
         }
 
-        if own == Some(Status::Silent) {
+        if results.own == Some(Status::Silent) {
             self.responding_since = None;
         }
-        if is_over {
+        if results.is_over {
             self.round = None;
         }
+    }
+
+    /// The host's state and its reason; `None` while the earlier result stands.
+    fn conclude(
+        &mut self,
+        node: &EvaluatedNode,
+        results: &RoundResults,
+        now: BootTime,
+    ) -> Option<(Liveness, String)> {
+        let endpoint = &results.endpoint;
+        let own = results.own?;
+
+        if own.is_response() {
+            let since = *self.responding_since.get_or_insert(now);
+            let was_isolated = self.found.is_some_and(|found| found.liveness == Liveness::Isolated);
+            if was_isolated && now.since(since) < RECONNECT {
+                return None;
+            }
+            return Some((
+                Liveness::AgentDead,
+                format!("host responds at {endpoint}, but its agent does not"),
+            ));
+        }
+
+        if results.responds_to_peer && node.is_closed {
+            let reason = format!("host closed the session and responds to its peers at {endpoint}");
+            return Some((Liveness::AgentDead, reason));
+        }
+        if results.responds_to_peer {
+            let reason = format!("host responds at {endpoint} to its peers, but not to the aggregator");
+            return Some((Liveness::Isolated, reason));
+        }
+
+        // An earlier result stands until the peers have reported, unless it says no more than this one.
+        let knows_more = self.found.is_some_and(|found| found.liveness != Liveness::Down || found.has_peers);
+        if own != Status::Silent || (knows_more && !results.is_over) {
+            return None;
+        }
+        let to = if results.has_peers {
+            "the aggregator or its peers"
+        } else {
+            "the aggregator; no peer probed it"
+        };
+        Some((Liveness::Down, format!("host does not respond at {endpoint} to {to}")))
     }
 }

@@ -76,43 +76,64 @@ impl Links {
         endpoint: &Endpoint,
         sweep: &mut Sweep<'_>,
     ) -> Option<LinkState> {
-        let pair = (from.verdict.member.id, to.verdict.member.id);
-        let now = sweep.now;
-        let known =
-            self.before.remove(&pair).filter(|link| link.endpoint.as_ref().is_none_or(|old| old == endpoint));
-        let link = self.current.entry(pair).or_insert(known.unwrap_or_default());
-        link.endpoint.get_or_insert_with(|| endpoint.clone());
-        let outcome = sweep.exchange.ask(Some(pair.0), Target::Link(endpoint.clone()));
+        let prober = from.verdict.member.id;
+        let link = self.link_at((prober, to.verdict.member.id), endpoint);
+        let outcome = sweep.exchange.ask(Some(prober), Target::Link(endpoint.clone()));
 
         if from.found != Liveness::Up {
             link.failing_since = None;
             link.waiting_since = None;
-            return link.state.filter(|_| !is_out(from));
+            return if is_out(from) { None } else { link.state };
         }
 
         match outcome.map(|outcome| outcome.status) {
-            None if now.boot.since(*link.waiting_since.get_or_insert(now.boot)) < RESULT_WAIT => {}
-            Some(Status::Silent) => {
-                let since = *link.failing_since.get_or_insert(now);
-                // A peer that has just died is not out yet; a later heartbeat shows that it is alive.
-                let is_explained =
-                    is_out(to) || to.verdict.last_heard.is_some_and(|last_frame| last_frame > since.wall);
-                if is_explained && now.boot >= sweep.lateness.deadline(since.boot, BROKEN_AFTER) {
-                    let has_worked = matches!(link.state, Some(LinkState::Reachable | LinkState::Broken));
-                    link.state = Some(if has_worked { LinkState::Broken } else { LinkState::Blocked });
-                }
-            }
-            Some(status) if status.is_response() => {
-                link.state = Some(LinkState::Reachable);
-                link.failing_since = None;
-                link.waiting_since = None;
-            }
-            _ => {
-                link.state = None;
-                link.failing_since = None;
-            }
+            None => link.await_result(sweep.now.boot),
+            Some(Status::Silent) => link.fail(to, sweep),
+            Some(status) if status.is_response() => link.succeed(),
+            Some(_) => link.forget(),
         }
         link.state
+    }
+
+    /// Carries a link over into this sweep. One whose endpoint has changed starts afresh.
+    fn link_at(&mut self, pair: (NodeId, NodeId), endpoint: &Endpoint) -> &mut Link {
+        let known =
+            self.before.remove(&pair).filter(|link| link.endpoint.as_ref().is_none_or(|old| old == endpoint));
+        let link = self.current.entry(pair).or_insert(known.unwrap_or_default());
+        link.endpoint.get_or_insert_with(|| endpoint.clone());
+        link
+    }
+}
+
+impl Link {
+    fn await_result(&mut self, now: BootTime) {
+        let since = *self.waiting_since.get_or_insert(now);
+        if now.since(since) >= RESULT_WAIT {
+            self.forget();
+        }
+    }
+
+    fn fail(&mut self, peer: &EvaluatedNode, sweep: &Sweep<'_>) {
+        let since = *self.failing_since.get_or_insert(sweep.now);
+
+        // A peer that has just died is not out yet; a later heartbeat shows that it is alive.
+        let is_explained =
+            is_out(peer) || peer.verdict.last_heard.is_some_and(|last_frame| last_frame > since.wall);
+        if is_explained && sweep.now.boot >= sweep.lateness.deadline(since.boot, BROKEN_AFTER) {
+            let has_worked = matches!(self.state, Some(LinkState::Reachable | LinkState::Broken));
+            self.state = Some(if has_worked { LinkState::Broken } else { LinkState::Blocked });
+        }
+    }
+
+    fn succeed(&mut self) {
+        self.state = Some(LinkState::Reachable);
+        self.failing_since = None;
+        self.waiting_since = None;
+    }
+
+    fn forget(&mut self) {
+        self.state = None;
+        self.failing_since = None;
     }
 }
 

@@ -151,13 +151,7 @@ impl QuorumCheck {
     pub fn validate(&self) -> Result<(), String> {
         let urls = || self.url.iter().chain(&self.leader_url);
         let has_port = self.preset.is_some() && self.url.is_none() || urls().any(|url| url.contains(PORT));
-        let mut ports = Vec::from_iter(self.port.map(NonZeroU16::get));
-        for (node, text) in &self.addresses {
-            let parsed = Host::parse(text).filter(|(_, port)| *port != Some(0));
-            let problem =
-                || format!("`addresses`: the address of `{}` is not HOST or HOST:PORT", node.escape_debug());
-            ports.extend(parsed.ok_or_else(problem)?.1);
-        }
+        let sets_port = self.sets_port()?;
 
         let problems = [
             (
@@ -172,10 +166,7 @@ impl QuorumCheck {
                 "a URL must contain {address}, as in http://{address}:8080/ready; for a process or systemd check, use `agent_check`",
             ),
             (has_port && self.preset.is_none() && self.port.is_none(), "the URL contains {port}: set `port`"),
-            (
-                !has_port && !ports.is_empty(),
-                "a port in `port` or `addresses` needs `preset`, or {port} in `url`",
-            ),
+            (!has_port && sets_port, "a port in `port` or `addresses` needs `preset`, or {port} in `url`"),
             (
                 self.scheme.is_some() && (self.preset.is_none() || self.url.is_some()),
                 "`scheme` applies only to the URL of a preset",
@@ -199,13 +190,23 @@ impl QuorumCheck {
         }
 
         self.validate_service()?;
-        let definition = Definition::new(self);
-        let checks =
-            [false, true].into_iter().filter_map(|is_leader_check| definition.example(is_leader_check));
-        checks
-            .into_iter()
-            .try_for_each(|check| check.validate().and_then(|()| check.verify_files()))
-            .map_err(|error| error.message)
+
+        Definition::new(self).examples().try_for_each(|check| verify(&check))
+    }
+
+    /// Whether `port` or one of `addresses` has a port. Fails if an address is invalid.
+    fn sets_port(&self) -> Result<bool, String> {
+        let mut sets_port = self.port.is_some();
+        for (node, text) in &self.addresses {
+            let Some((_, port)) = Host::parse(text).filter(|(_, port)| *port != Some(0)) else {
+                return Err(format!(
+                    "`addresses`: the address of `{}` is not HOST or HOST:PORT",
+                    node.escape_debug()
+                ));
+            };
+            sets_port |= port.is_some();
+        }
+        Ok(sets_port)
     }
 
     /// The lag that a replica may have, if the members are checked as Patroni's.
@@ -275,9 +276,8 @@ impl Definition {
             is_assignable: false,
         };
 
-        let is_public = |check: CheckConfig| !check.reads_files() && check.redacted() == check;
-        definition.is_assignable =
-            [false, true].into_iter().filter_map(|it| definition.example(it)).all(is_public);
+        let is_assignable = definition.examples().all(|check| is_public(&check));
+        definition.is_assignable = is_assignable;
         definition
     }
 
@@ -314,36 +314,50 @@ impl Definition {
     ) -> Option<CheckConfig> {
         let url = self.config.template(is_leader_check)?;
         let mut url = url.replace(ADDRESS, &host.to_string()).replace(PORT, &port.to_string());
-        let QuorumCheck { interval, timeout, username, password, password_file, .. } = self.config.clone();
-        let QuorumCheck { bearer_token, bearer_token_file, tls, mut http, tcp, .. } = self.config.clone();
-        match self.config.preset.filter(|_| self.config.url.is_none() && !is_leader_check) {
-            Some(Preset::Etcd) => http.json.push(JsonCondition::equals("$.health", "true")),
-            Some(Preset::Consul) => http.body_matches.push(":[0-9]+".to_owned()),
-            _ => {}
-        }
+        let mut config = self.config.clone();
 
-        if let Some(lag) = self.config.patroni_lag().filter(|_| !is_leader_check) {
-            patroni::require_promotable(&mut url, &mut http, lag, is_fallback);
+        if config.url.is_none() && !is_leader_check {
+            match config.preset {
+                Some(Preset::Etcd) => config.http.json.push(JsonCondition::equals("$.health", "true")),
+                Some(Preset::Consul) => config.http.body_matches.push(":[0-9]+".to_owned()),
+                _ => {}
+            }
+            if let Some(lag) = config.patroni_lag() {
+                patroni::require_promotable(&mut url, &mut config.http, lag, is_fallback);
+            }
         }
 
         let mut check = CheckConfig::new(self.name.clone(), url);
-        check.interval = interval.unwrap_or(INTERVAL_DEFAULT);
-        check.timeout = Some(timeout.unwrap_or(TIMEOUT_DEFAULT));
-        check.username = username;
-        check.password = password;
-        check.password_file = password_file;
-        check.bearer_token = bearer_token;
-        check.bearer_token_file = bearer_token_file;
-        check.tls = tls;
-        check.http = http;
-        check.tcp = tcp;
+        check.interval = config.interval.unwrap_or(INTERVAL_DEFAULT);
+        check.timeout = Some(config.timeout.unwrap_or(TIMEOUT_DEFAULT));
+        check.username = config.username;
+        check.password = config.password;
+        check.password_file = config.password_file;
+        check.bearer_token = config.bearer_token;
+        check.bearer_token_file = config.bearer_token_file;
+        check.tls = config.tls;
+        check.http = config.http;
+        check.tcp = config.tcp;
         Some(check)
     }
 
-    /// The check for some member, to inspect and never to run.
-    fn example(&self, is_leader_check: bool) -> Option<CheckConfig> {
-        self.check(&Endpoint { host: Host::LOOPBACK, port: self.config.port() }, is_leader_check, false)
+    /// The checks for some member, to inspect and never to run.
+    fn examples(&self) -> impl Iterator<Item = CheckConfig> {
+        let endpoint = Endpoint { host: Host::LOOPBACK, port: self.config.port() };
+        [false, true]
+            .into_iter()
+            .filter_map(move |is_leader_check| self.check(&endpoint, is_leader_check, false))
     }
+}
+
+/// Validates a check, and reads the files that it names.
+fn verify(check: &CheckConfig) -> Result<(), String> {
+    check.validate().and_then(|()| check.verify_files()).map_err(|error| error.message)
+}
+
+/// Whether a check names no file and holds no secret.
+fn is_public(check: &CheckConfig) -> bool {
+    !check.reads_files() && check.redacted() == *check
 }
 
 /// FNV-1a. The result is stored, so it must not depend on the Rust release.

@@ -58,23 +58,18 @@ pub(crate) struct ServiceQuorums {
 impl ServiceQuorums {
     pub(super) fn configure(&mut self, config: &Config) {
         let mut before = std::mem::take(&mut self.trackers);
-        for mut definition in
-            config.quorum.iter().filter_map(|(name, check)| ServiceDefinition::new(name, check))
-        {
-            let name = definition.name.clone();
-            if definition
-                .config
-                .cluster(&name)
-                .is_some_and(|cluster| config.quorum_need.contains_key(cluster))
-            {
+
+        for (name, check) in &config.quorum {
+            let Some(mut definition) = ServiceDefinition::new(name, check) else { continue };
+            if check.cluster(name).is_some_and(|cluster| config.quorum_need.contains_key(cluster)) {
                 definition.notes.push("`health.quorum_need` does not apply to it".into());
             }
 
-            let tracker = match before.remove(&name) {
+            let tracker = match before.remove(&**name) {
                 Some(tracker) => tracker.redefined(definition),
                 None => Tracker::new(definition),
             };
-            self.trackers.insert(name, tracker);
+            self.trackers.insert(tracker.definition.name.clone(), tracker);
         }
 
         self.routine_at = BootTime::default();

@@ -7,6 +7,7 @@ use crate::quorum::{Vote, quorum};
 use quorate_common::model::cluster::{Quorum, QuorumStatus};
 use quorate_common::model::findings::Side;
 use quorate_common::model::node::Liveness;
+use std::cmp::Reverse;
 
 /// Adds its side to each voter of a split cluster. Votes that follow heartbeats then count only on the strongest side,
 /// because voters that cannot reach each other form no quorum together.
@@ -15,14 +16,15 @@ pub(super) fn evaluate(voters: &mut [&mut EvaluatedNode], check: Option<Availabi
     let link =
         |from: usize, to: usize| voters[from].verdict.links.get(&voters[to].verdict.member.name).copied();
     let split = split(&has_contact, link);
-    if split.sides.len() + usize::from(!split.unreachable.is_empty()) < 2 {
+    let groups = split.sides.len() + usize::from(!split.unreachable.is_empty());
+    if groups < 2 {
         return;
     }
 
     let counts: Vec<Quorum> =
         split.sides.iter().map(|side| count(voters, side, need, EvaluatedNode::vote)).collect();
+    let needs_leader = check == Some(Availability::Leader);
     for (side, count) in split.sides.iter().zip(&counts) {
-        let needs_leader = check == Some(Availability::Leader);
         let status = match count.status {
             _ if side.iter().any(|at| voters[*at].proves_quorum) => QuorumStatus::Available,
             _ if needs_leader && voters.iter().any(|node| node.proves_quorum) => QuorumStatus::Lost,
@@ -35,13 +37,24 @@ pub(super) fn evaluate(voters: &mut [&mut EvaluatedNode], check: Option<Availabi
     let unseen = count(voters, &split.unreachable, need, |_| Liveness::Unknown);
     assign(voters, &split.unreachable, unseen.status, false);
 
-    let strongest = counts.iter().enumerate().rev().max_by_key(|(_, count)| (count.alive, count.unknown));
-    let strongest = strongest.map(|(index, _)| index);
-    let weaker =
-        split.sides.iter().enumerate().filter(|(index, _)| check.is_none() && Some(*index) != strongest);
-    for &at in weaker.flat_map(|(_, side)| side) {
-        voters[at].probed_vote = Some(Liveness::Down);
-        voters[at].verdict.is_failed_voter = Some(true);
+    if check.is_none() {
+        discount_weaker_sides(voters, &split.sides, &counts);
+    }
+}
+
+/// Counts only the votes of the strongest side, or of the first among equals.
+fn discount_weaker_sides(voters: &mut [&mut EvaluatedNode], sides: &[Vec<usize>], counts: &[Quorum]) {
+    let strongest =
+        (0..counts.len()).min_by_key(|index| Reverse((counts[*index].alive, counts[*index].unknown)));
+
+    for (index, side) in sides.iter().enumerate() {
+        if Some(index) == strongest {
+            continue;
+        }
+        for &at in side {
+            voters[at].probed_vote = Some(Liveness::Down);
+            voters[at].verdict.is_failed_voter = Some(true);
+        }
     }
 }
 

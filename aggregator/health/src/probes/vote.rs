@@ -167,16 +167,17 @@ fn require_leader(observed: &mut [Observed], leaders: &[Observed]) {
         return;
     }
 
-    let may_lead = |(member, leader): (&Observed, &Observed)| {
-        member.0 == VoteState::Unknown || (member.0 == VoteState::Voting && leader.0 == VoteState::Unknown)
+    let may_lead = |((member, _), (leader, _)): (&Observed, &Observed)| {
+        *member == VoteState::Unknown || (*member == VoteState::Voting && *leader == VoteState::Unknown)
     };
-    let instead = if observed.iter().zip(leaders).any(may_lead) {
+    let (state, detail) = if observed.iter().zip(leaders).any(may_lead) {
         (VoteState::Unknown, "running, but the leader is not known")
     } else {
         (VoteState::Failing, "running, but the cluster has no leader")
     };
+
     for member in observed.iter_mut().filter(|(state, _)| *state == VoteState::Voting) {
-        *member = (instead.0, instead.1.to_owned());
+        *member = (state, detail.to_owned());
     }
 }
 
@@ -220,22 +221,29 @@ pub(super) fn follow_service(node: &mut EvaluatedNode) {
 /// Marks the voters that cause the missing votes, which decides whether maintenance accounts for an outage. A running
 /// member that fails its check is no cause if the dead members and those in maintenance are enough to lose the quorum.
 pub(crate) fn mark_failed(members: &mut [&mut EvaluatedNode], quorum: &Quorum) {
-    let state = |node: &EvaluatedNode| {
-        node.verdict.vote.as_ref().filter(|_| node.probed_vote.is_some()).map(|vote| vote.state)
-    };
-    let is_absent = |node: &EvaluatedNode| match state(node) {
+    let absent = members.iter().filter(|node| is_absent(node));
+    let left = absent.fold(quorum.total, |left, node| left.saturating_sub(node.verdict.member.weight));
+    let is_recovering = quorum.alive >= quorum.need || members.iter().any(|node| node.proves_quorum);
+    let is_explained = quorum.status == QuorumStatus::Lost && (left < quorum.need || is_recovering);
+
+    for node in members {
+        if let Some(state) = counted_state(node) {
+            node.verdict.is_failed_voter = Some(state.is_lost() && (is_absent(node) || !is_explained));
+        }
+    }
+}
+
+/// The state of a node's vote, if its cluster counts that instead of its heartbeats.
+fn counted_state(node: &EvaluatedNode) -> Option<VoteState> {
+    node.probed_vote?;
+    node.verdict.vote.as_ref().map(|vote| vote.state)
+}
+
+/// Whether a member is gone, or fails during its maintenance.
+fn is_absent(node: &EvaluatedNode) -> bool {
+    match counted_state(node) {
         None | Some(VoteState::Voting) => false,
         Some(VoteState::Dead | VoteState::Unreachable) => true,
         Some(_) => node.verdict.member.maintenance.is_some(),
-    };
-    let absent = members.iter().filter(|node| is_absent(node));
-    let left = absent.fold(quorum.total, |left, node| left.saturating_sub(node.verdict.member.weight));
-
-    let is_recovering = quorum.alive >= quorum.need || members.iter().any(|node| node.proves_quorum);
-    let is_explained = quorum.status == QuorumStatus::Lost && (left < quorum.need || is_recovering);
-    for node in members {
-        if let Some(state) = state(node) {
-            node.verdict.is_failed_voter = Some(state.is_lost() && (is_absent(node) || !is_explained));
-        }
     }
 }

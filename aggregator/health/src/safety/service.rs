@@ -1,14 +1,51 @@
 //! Decides whether a service keeps committing writes if some nodes stop. Pure.
 
-use super::{NAMED_MAX, Safety, SafetyCheck};
+use super::{Safety, SafetyCheck};
 use crate::probes::describe_member;
+use crate::reason::NAMED_MAX;
 use quorate_common::model::findings::{LinkState, VoteState};
 use quorate_common::model::node::{Liveness, Member};
-use quorate_common::model::service_quorum::{QuorumMember, Requirement, ServiceQuorum};
+use quorate_common::model::service_quorum::{QuorumMember, Requirement, ServiceQuorum, basis};
 use quorate_common::terminal::text::abridge;
 use quorate_probe::adapter::Adapter;
 use quorate_probe::adapter::clustered::{is_dcs, needs_dcs};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+
+/// The members of a service that are not on the stopping nodes.
+struct Remainder<'a> {
+    members: Vec<&'a QuorumMember>,
+    /// The IDs of those that can be relied on.
+    counted: BTreeSet<&'a str>,
+    /// Why each of the others cannot.
+    doubts: Vec<String>,
+    broken_links: BTreeSet<(String, String)>,
+}
+
+impl Remainder<'_> {
+    fn works(&self, id: &str) -> bool {
+        self.counted.contains(id)
+    }
+
+    fn meets(&self, requirement: &Requirement) -> bool {
+        requirement.is_met(&|id| self.works(id), &self.broken_links)
+    }
+
+    /// Whether it would meet a requirement if all its members worked and reached each other.
+    fn could_meet(&self, requirement: &Requirement) -> bool {
+        requirement.is_met(&|id| self.members.iter().any(|member| member.id == id), &BTreeSet::new())
+    }
+
+    fn tally(&self, requirement: &Requirement) -> String {
+        let Requirement { what, providers, need, .. } = requirement;
+        let total: u64 = providers.iter().map(|(_, weight)| u64::from(*weight)).sum();
+        if total == 0 {
+            return what.clone();
+        }
+
+        let left = requirement.remaining(&|id| self.works(id), &self.broken_links);
+        format!("{left} of {total} {what} would remain, {need} needed")
+    }
+}
 
 impl<'a> SafetyCheck<'a> {
     /// The service quorums that may have a member on these nodes.
@@ -23,15 +60,18 @@ impl<'a> SafetyCheck<'a> {
 
     pub(super) fn check_services(&self, stopping: &[&Member], safety: &mut Safety) {
         let quorums = self.quorums_of(stopping);
+
         for (name, check) in &self.config.quorum {
-            let is_missing = |node: &&Member| {
-                check.declares(name, node)
-                    && !quorums
-                        .iter()
-                        .any(|quorum| quorum.name == *name && quorum.nodes.contains(node.name.as_str()))
+            let is_evaluated = |node: &Member| {
+                quorums.iter().any(|quorum| quorum.name == *name && quorum.nodes.contains(node.name.as_str()))
             };
-            let counts_passes = || self.snapshot.declared_basis(name) == Some(super::basis::CHECK);
-            if stopping.iter().any(is_missing) && !(check.can_count_passes() && counts_passes()) {
+            if !stopping.iter().any(|node| check.declares(name, node) && !is_evaluated(node)) {
+                continue;
+            }
+
+            let counts_passes =
+                check.can_count_passes() && self.snapshot.declared_basis(name) == Some(basis::CHECK);
+            if !counts_passes {
                 safety.reasons.push(format!("quorum {name}: it has not been evaluated yet"));
             }
         }
@@ -39,81 +79,72 @@ impl<'a> SafetyCheck<'a> {
         for quorum in quorums {
             self.check_service(quorum, stopping, safety);
 
-            let notes = quorum.notes.iter().map(|note| format!("quorum {}: {note}", quorum.title()));
+            let notes = quorum.notes.iter().map(|note| about(quorum, note));
             safety.notes.extend(abridge(notes, NAMED_MAX));
         }
     }
 
     fn check_service(&self, quorum: &ServiceQuorum, stopping: &[&Member], safety: &mut Safety) {
-        let line = |text: &str| format!("quorum {}: {text}", quorum.title());
         if let Some(blocker) = &quorum.rules.blocker {
-            safety.reasons.push(line(blocker));
-            safety
-                .reasons
-                .extend(abridge(quorum.failed().map(|member| describe_member(quorum, member)), NAMED_MAX));
+            let failed = quorum.failed().map(|member| describe_member(quorum, member));
+            safety.reasons.push(about(quorum, blocker));
+            safety.reasons.extend(abridge(failed, NAMED_MAX));
             return;
         }
 
-        let is_stopping =
-            |member: &QuorumMember| stopping.iter().any(|node| node.name.as_str() == member.node);
-        let mut out =
-            stopping.iter().copied().chain(self.members.iter().filter(|node| node.maintenance.is_some()));
-        let possible_host = out.find(|node| may_host_unplaced(quorum, node));
-
-        let others = quorum.members.iter().filter(|member| !is_stopping(member));
-        let others: Vec<_> =
-            others.map(|member| (member, self.why_not_counted(quorum, member, possible_host))).collect();
-        let counted: BTreeSet<&str> =
-            others.iter().filter(|(_, why)| why.is_none()).map(|(member, _)| &*member.id).collect();
-        let works = |id: &str| counted.contains(id);
-        let links = self.broken_links(quorum);
-
-        let tally =
-            |requirement: &Requirement| line(&tally(requirement, requirement.remaining(&works, &links)));
-        let requirements = &quorum.rules.requirements;
+        let remainder = self.remainder(quorum, stopping);
         let unmet: Vec<&Requirement> =
-            requirements.iter().filter(|requirement| !requirement.is_met(&works, &links)).collect();
-        if unmet.is_empty() {
-            if let Some(why) = joiner_risk(quorum, &is_stopping, &works) {
-                safety.reasons.push(line(&why));
-                return;
+            quorum.rules.requirements.iter().filter(|it| !remainder.meets(it)).collect();
+
+        if !unmet.is_empty() {
+            refuse(quorum, &remainder, &unmet, safety);
+        } else if let Some(why) = joiner_risk(quorum, &remainder, stopping) {
+            safety.reasons.push(about(quorum, &why));
+        } else {
+            let notes = self.safe_notes(quorum, &remainder, stopping);
+            safety.notes.extend(notes.iter().map(|note| about(quorum, note)));
+        }
+    }
+
+    fn remainder<'q>(&self, quorum: &'q ServiceQuorum, stopping: &[&Member]) -> Remainder<'q> {
+        let in_maintenance = self.members.iter().filter(|node| node.maintenance.is_some());
+        let possible_host =
+            stopping.iter().copied().chain(in_maintenance).find(|it| may_host_unplaced(quorum, it));
+        let members: Vec<&QuorumMember> = quorum.members.iter().filter(|it| !is_on(it, stopping)).collect();
+
+        let mut counted = BTreeSet::new();
+        let mut doubts = Vec::new();
+        for member in &members {
+            if let Some(why) = self.why_not_counted(quorum, member, possible_host) {
+                doubts.push(why);
+            } else {
+                counted.insert(&*member.id);
             }
-
-            let applied = requirements
-                .iter()
-                .find(|requirement| !requirement.when_stopping.as_deref().is_some_and(works));
-            safety.notes.push(applied.map_or_else(|| line("its leader keeps accepting writes"), tally));
-
-            let leader =
-                quorum.members.iter().find(|member| member.name == quorum.leader && is_stopping(member));
-            safety.notes.extend(leader.map(|leader| line(&failover_note(&quorum.kind, &leader.name))));
-
-            let mut all = self.snapshot.service_quorums();
-            if needs_dcs(&quorum.kind) && !all.any(|other| is_dcs(&other.kind)) {
-                safety
-                    .notes
-                    .push(line("its DCS is not checked: add a quorum for its etcd, Consul or ZooKeeper"));
-            }
-            return;
         }
 
-        let stays = |id: &str| others.iter().any(|(member, _)| member.id == id);
-        let is_hopeless = |requirement: &&Requirement| {
-            requirement.is_fixed && !requirement.is_met(&stays, &BTreeSet::new())
-        };
+        Remainder { members, counted, doubts, broken_links: self.broken_links(quorum) }
+    }
 
-        // A service may have dropped a member that is going to return.
-        let is_whole = quorum.is_sound() && others.iter().all(|(member, _)| member.is_stable);
-        safety.is_permanent |= is_whole && unmet.iter().any(is_hopeless);
-        safety.reasons.extend(abridge(unmet.into_iter().map(tally), NAMED_MAX));
-        safety.reasons.extend(abridge(others.iter().filter_map(|(_, why)| why.clone()), NAMED_MAX));
-        safety.reasons.dedup();
+    /// What remains after a safe stop, and what that verdict does not cover.
+    fn safe_notes(
+        &self,
+        quorum: &ServiceQuorum,
+        remainder: &Remainder<'_>,
+        stopping: &[&Member],
+    ) -> Vec<String> {
+        let applies = |it: &&Requirement| it.when_stopping.as_deref().is_none_or(|id| !remainder.works(id));
+        let mut notes = vec![match quorum.rules.requirements.iter().find(applies) {
+            Some(requirement) => remainder.tally(requirement),
+            None => "its leader keeps accepting writes".to_owned(),
+        }];
 
-        let name =
-            |id: &str| quorum.members.iter().find(|member| member.id == id).map_or("", |member| &member.name);
-        let cut = links.iter().filter(|(from, to)| works(from) && works(to));
-        let cut = cut.map(|(from, to)| format!("{} cannot reach {}", name(from), name(to)));
-        safety.reasons.extend(abridge(cut, NAMED_MAX));
+        if quorum.members.iter().any(|member| member.name == quorum.leader && is_on(member, stopping)) {
+            notes.push(failover_note(&quorum.kind, &quorum.leader));
+        }
+        if needs_dcs(&quorum.kind) && !self.snapshot.service_quorums().any(|other| is_dcs(&other.kind)) {
+            notes.push("its DCS is not checked: add a quorum for its etcd, Consul or ZooKeeper".to_owned());
+        }
+        notes
     }
 
     fn why_not_counted(
@@ -135,7 +166,9 @@ impl<'a> SafetyCheck<'a> {
             Some(format!(
                 "{node} has a failed or full filesystem, so it may fail in an election: see `quorate node {node}`"
             ))
-        } else if let Some(host) = possible_host.filter(|_| node.is_empty()) {
+        } else if node.is_empty()
+            && let Some(host) = possible_host
+        {
             Some(format!(
                 "{} is on no known node, and may be on {}: set its node's address",
                 member.name, host.name
@@ -164,10 +197,9 @@ impl<'a> SafetyCheck<'a> {
     /// The links that the service reports as broken, and those between its hosts.
     fn broken_links(&self, quorum: &ServiceQuorum) -> BTreeSet<(String, String)> {
         let mut links = quorum.rules.broken_links.clone();
-        let none = BTreeMap::new();
         for from in &quorum.members {
-            let probed = self.snapshot.node(&from.node).map_or(&none, |node| &node.links);
-            for (peer, _) in probed.iter().filter(|(_, state)| **state == LinkState::Broken) {
+            let Some(node) = self.snapshot.node(&from.node) else { continue };
+            for (peer, _) in node.links.iter().filter(|(_, state)| **state == LinkState::Broken) {
                 let cut_off = quorum.members.iter().filter(|to| to.node == peer.as_str());
                 links.extend(cut_off.map(|to| (from.id.clone(), to.id.clone())));
             }
@@ -191,26 +223,41 @@ fn failover_note(kind: &str, leader: &str) -> String {
     format!("{leader} leads, so stopping it causes a failover{caveat}")
 }
 
-fn tally(requirement: &Requirement, left: u64) -> String {
-    let Requirement { what, providers, need, .. } = requirement;
-    match providers.iter().map(|(_, weight)| u64::from(*weight)).sum::<u64>() {
-        0 => what.clone(),
-        total => format!("{left} of {total} {what} would remain, {need} needed"),
-    }
+fn about(quorum: &ServiceQuorum, text: &str) -> String {
+    format!("quorum {}: {text}", quorum.title())
+}
+
+fn is_on(member: &QuorumMember, nodes: &[&Member]) -> bool {
+    nodes.iter().any(|node| node.name.as_str() == member.node)
+}
+
+/// Gives the unmet requirements, and the members and links that they lack.
+fn refuse(quorum: &ServiceQuorum, remainder: &Remainder<'_>, unmet: &[&Requirement], safety: &mut Safety) {
+    // A service may have dropped a member that is going to return.
+    let is_whole = quorum.is_sound() && remainder.members.iter().all(|member| member.is_stable);
+    safety.is_permanent |= is_whole && unmet.iter().any(|it| it.is_fixed && !remainder.could_meet(it));
+
+    let tallies = unmet.iter().map(|requirement| about(quorum, &remainder.tally(requirement)));
+    safety.reasons.extend(abridge(tallies, NAMED_MAX));
+    safety.reasons.extend(abridge(remainder.doubts.iter().cloned(), NAMED_MAX));
+    safety.reasons.dedup();
+
+    let name =
+        |id: &str| quorum.members.iter().find(|member| member.id == id).map_or("", |member| &member.name);
+    let cut = remainder.broken_links.iter().filter(|(from, to)| remainder.works(from) && remainder.works(to));
+    let cut = cut.map(|(from, to)| format!("{} cannot reach {}", name(from), name(to)));
+    safety.reasons.extend(abridge(cut, NAMED_MAX));
 }
 
 /// Why members that the service does not list may not stop, if they could be voting unseen.
-fn joiner_risk(
-    quorum: &ServiceQuorum,
-    is_stopping: &dyn Fn(&QuorumMember) -> bool,
-    works: &dyn Fn(&str) -> bool,
-) -> Option<String> {
-    let absent: Vec<_> =
-        quorum.members.iter().filter(|member| member.id.is_empty() && is_stopping(member)).collect();
-    let name = &absent.first()?.name;
+fn joiner_risk(quorum: &ServiceQuorum, remainder: &Remainder<'_>, stopping: &[&Member]) -> Option<String> {
+    let unlisted: Vec<_> =
+        quorum.members.iter().filter(|it| it.id.is_empty() && is_on(it, stopping)).collect();
+    let name = &unlisted.first()?.name;
+
     let is_at_risk = quorum.rules.requirements.iter().any(|requirement| {
-        let remaining = requirement.remaining(works, &quorum.rules.broken_links);
-        requirement.need_with_joiners(absent.len()).is_some_and(|need| remaining < need)
+        let remaining = requirement.remaining(&|id| remainder.works(id), &quorum.rules.broken_links);
+        requirement.need_with_joiners(unlisted.len()).is_some_and(|need| remaining < need)
     });
     is_at_risk.then(|| {
         format!(

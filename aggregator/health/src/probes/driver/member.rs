@@ -33,15 +33,16 @@ pub(super) fn outcome(request: &Request, run: &RunReport, view: Option<&View>, n
     // The view of an earlier run is removed only after the report of a failed one.
     let has_view = report.result == Some(RunResult::Pass) || cause == reason::NOT_SERVING;
     let duration = Duration::try_from_secs_f64(report.duration_seconds).unwrap_or_default();
+    let refresh = if is_agents_own {
+        None
+    } else {
+        report.labels.get(REFRESH_LABEL).and_then(|number| number.parse().ok())
+    };
     let run = MemberRun {
         view: view.filter(|view| has_view && view.members.len() <= View::MEMBERS_MAX).cloned().map(Arc::new),
         reason: cause.to_owned(),
         address: report.address.map(|address| address.ip()),
-        refresh: report
-            .labels
-            .get(REFRESH_LABEL)
-            .filter(|_| !is_agents_own)
-            .and_then(|number| number.parse().ok()),
+        refresh,
         url_count: report.endpoint_count,
         time_ms: report.time_ms,
         began: now - duration.saturating_add(TRANSIT),

@@ -1,6 +1,6 @@
 //! A quorum that is read from its service, or that follows an expression.
 
-use super::{INTERVAL_DEFAULT, Preset, QuorumCheck, TIMEOUT_DEFAULT, digest};
+use super::{INTERVAL_DEFAULT, Preset, QuorumCheck, TIMEOUT_DEFAULT, digest, is_public, verify};
 use crate::probes::address::{Endpoint, Host};
 use quorate_common::model::node::{Member, MemberRole, is_name};
 use quorate_probe::adapter::{Adapter, REFRESH_LABEL, TLS_SUFFIX};
@@ -59,9 +59,17 @@ impl QuorumCheck {
 
     /// Whether it checks this kind of service, given its name. Without a preset, it is named `KIND` or `KIND-…`.
     pub fn is_for(&self, name: &str, kind: &str) -> bool {
-        // A section that counts passes has its cluster's name, which says nothing about what it checks.
-        let name = self.name.as_deref().or(self.expr.as_ref().map(|_| name)).unwrap_or_default();
-        self.preset.map_or(name.split('-').next() == Some(kind), |preset| preset.kind() == kind)
+        if let Some(preset) = self.preset {
+            return preset.kind() == kind;
+        }
+
+        let name = match &self.name {
+            Some(own) => own,
+            None if self.expr.is_some() => name,
+            // A section that counts passes has its cluster's name, which says nothing about what it checks.
+            None => "",
+        };
+        name.split('-').next() == Some(kind)
     }
 
     /// Whether it always counts passes, and so never gives a service quorum.
@@ -78,8 +86,11 @@ impl QuorumCheck {
     /// The adapter that reads it. A URL or a condition of the user's own decides the votes instead.
     fn adapter(&self) -> Option<&'static Adapter> {
         let has_own_leader = self.leader_url.as_ref().is_some_and(|url| !url.ends_with("/standby-leader"));
-        let headers = HttpOptions { headers: self.http.headers.clone(), ..HttpOptions::default() };
-        self.preset.filter(|_| self.url.is_none() && !has_own_leader && self.http == headers)?.adapter()
+        let only_headers = HttpOptions { headers: self.http.headers.clone(), ..HttpOptions::default() };
+        if self.url.is_some() || has_own_leader || self.http != only_headers {
+            return None;
+        }
+        self.preset?.adapter()
     }
 
     pub(super) fn validate_service(&self) -> Result<(), String> {
@@ -126,10 +137,7 @@ impl QuorumCheck {
             return Err((*problem).to_owned());
         }
 
-        let mut checks = definition.iter().flat_map(ServiceDefinition::examples);
-        checks
-            .try_for_each(|check| check.validate().and_then(|()| check.verify_files()))
-            .map_err(|error| error.message)
+        definition.iter().flat_map(ServiceDefinition::examples).try_for_each(|check| verify(&check))
     }
 
     fn has_redis_login(&self) -> bool {
@@ -161,8 +169,8 @@ impl ServiceDefinition {
             start: None,
             notes: config.maximum_lag_on_failover.map(|_| lag.to_owned()).into_iter().collect(),
         };
-        let is_public = definition.examples().all(|check| !check.reads_files() && check.redacted() == check);
-        definition.is_assignable = is_public;
+        let is_assignable = definition.examples().all(|check| is_public(&check));
+        definition.is_assignable = is_assignable;
         Some(definition)
     }
 

@@ -20,31 +20,20 @@ pub(super) struct Sides<'a> {
 /// accepts no writes, and another has more members than half of the declared nodes.
 pub(super) fn compare<'a>(views: &[&'a View], memory: &QuorumMemory, declared: usize) -> Sides<'a> {
     let is_known = |view: &View| is_of(view, &memory.cluster_id) && !is_still_apart(view, memory);
-    let mut serving: BTreeMap<(&str, &str), Vec<&View>> = BTreeMap::new();
-    for view in views {
-        if let Some(side) = side_of(view, views) {
-            serving.entry((&view.cluster_id, side)).or_default().push(view);
-        }
-    }
 
-    let mut strays: Vec<Vec<&View>> = serving.into_values().collect();
-    let size = |group: &[&View]| {
-        let is_follower = |view: &&&View| {
-            view.side.is_none() && view.cluster_id == group[0].cluster_id && lists(group[0], &view.id)
-        };
-        group.len() + views.iter().filter(is_follower).count()
-    };
-
-    strays.sort_by_key(|group| {
+    // The group that is most likely the monitored cluster comes last.
+    let mut groups = serving_groups(views);
+    groups.sort_by_key(|group| {
         let has_leader = group.iter().any(|view| view.is_leader());
-        (is_known(group[0]), size(group), group.len(), has_leader, group[0].term)
+        (is_known(group[0]), size_with_followers(group, views), group.len(), has_leader, group[0].term)
     });
 
     let is_main = |group: &mut Vec<&View>| {
-        let is_first = memory.peers.is_empty();
-        size(group) * 2 > declared || is_known(group[0]) && !(is_first && is_outnumbered(group[0], views))
+        let has_majority = size_with_followers(group, views) * 2 > declared;
+        let is_doubtful_first = memory.peers.is_empty() && is_outnumbered(group[0], views);
+        has_majority || (is_known(group[0]) && !is_doubtful_first)
     };
-    let mut main = strays.pop_if(is_main).unwrap_or_default();
+    let mut main = groups.pop_if(is_main).unwrap_or_default();
 
     let idle = || views.iter().copied().filter(|view| view.side.is_none());
     let cluster_id = match main.first() {
@@ -55,8 +44,27 @@ pub(super) fn compare<'a>(views: &[&'a View], memory: &QuorumMemory, declared: u
         None => &memory.cluster_id,
     };
     let cluster_id = cluster_id.to_owned();
+
     main.extend(idle().filter(|view| is_of(view, &cluster_id)));
-    Sides { main, strays, cluster_id }
+    Sides { main, strays: groups, cluster_id }
+}
+
+/// The members that commit writes together. No group is empty.
+fn serving_groups<'a>(views: &[&'a View]) -> Vec<Vec<&'a View>> {
+    let mut groups: BTreeMap<(&str, &str), Vec<&View>> = BTreeMap::new();
+    for view in views {
+        if let Some(side) = side_of(view, views) {
+            groups.entry((&view.cluster_id, side)).or_default().push(view);
+        }
+    }
+    groups.into_values().collect()
+}
+
+/// Counts a group, and the members without a side that it lists.
+fn size_with_followers(group: &[&View], views: &[&View]) -> usize {
+    let first = group[0];
+    let idle = views.iter().filter(|view| view.side.is_none());
+    group.len() + idle.filter(|view| view.cluster_id == first.cluster_id && lists(first, &view.id)).count()
 }
 
 /// Marks the outdated lists that have the right length, which their own members cannot notice.

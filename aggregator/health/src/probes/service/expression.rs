@@ -16,52 +16,58 @@ pub(super) fn observe(
 ) -> Observation {
     let rows = results.first().and_then(|result| result.as_deref().ok()).unwrap_or_default();
     let members: Vec<QuorumMember> = nodes.iter().map(|node| member(node, rows)).collect();
-    let mut votes = Requirement::majority("votes", members.iter().map(|member| (&*member.id, member.votes)));
-    let needs = results
-        .get(1)
-        .map(|result| result.iter().flatten().map(|(_, value)| *value).filter(|need| *need >= 1.0));
-    let need = needs.map(|needs| needs.reduce(f64::max));
-    let majority = votes.need;
 
-    if let Some(Some(need)) = need {
-        votes.need = need.ceil() as u32;
+    let mut votes = Requirement::majority("votes", members.iter().map(|member| (&*member.id, member.votes)));
+    let majority = votes.need;
+    let need = results.get(1).and_then(highest_need);
+    votes.need = need.unwrap_or(majority);
+
+    let mut writes = count_votes(&members, votes.need);
+    if let Some(error) = results.iter().find_map(|result| result.as_ref().err()) {
+        writes = Writes::Unknown(format!("its expression fails: {}", text(error)));
+    } else if writes == Writes::Accepted && results.len() > 1 && need.is_none() {
+        writes = Writes::Unknown("`need_expr` has no result of 1 or more".into());
     }
 
-    let weigh = |state| {
-        members.iter().filter(|member| member.state == state).map(|member| u64::from(member.votes)).sum()
-    };
-    let voting: u64 = weigh(VoteState::Voting);
-    let writes = if let Some(error) = results.iter().find_map(|result| result.as_ref().err()) {
-        Writes::Unknown(format!("its expression fails: {}", text(error)))
-    } else if voting + weigh(VoteState::Unknown) < u64::from(votes.need) {
-        Writes::Refused("too few votes".into())
-    } else if voting < u64::from(votes.need) {
-        Writes::Unknown("too few nodes have a result of `expr`".into())
-    } else if need == Some(None) {
-        Writes::Unknown("`need_expr` has no result of 1 or more".into())
-    } else {
-        Writes::Accepted
-    };
     let mut observation = Observation::new(definition, writes);
-    observation.quorum.quorum.need = votes.need;
-
     let is_constant =
         definition.config.expressions().nth(1).is_some_and(|need| need.trim().parse::<f64>().is_ok());
     if votes.need > majority && !is_constant {
-        observation
-            .warnings
-            .push(format!("it needs {} votes, so it expects more than its declared nodes have", votes.need));
+        let warning =
+            format!("it needs {} votes, so it expects more than its declared nodes have", votes.need);
+        observation.warnings.push(warning);
     }
 
-    observation.quorum.members = members;
-    observation.quorum.rules.requirements.push(votes);
     let age = definition.config.period();
-    observation
-        .quorum
-        .notes
-        .push(format!("its votes follow an expression, on samples that are up to {age:?} old"));
+    let quorum = &mut observation.quorum;
+    quorum.quorum.need = votes.need;
+    quorum.members = members;
+    quorum.rules.requirements.push(votes);
+    quorum.notes.push(format!("its votes follow an expression, on samples that are up to {age:?} old"));
+
     observation.doubt_refusal(false);
     observation
+}
+
+/// The highest value of `need_expr`, if it has one of 1 or more.
+fn highest_need(result: &ExpressionResult) -> Option<u32> {
+    let needs = result.iter().flatten().map(|(_, value)| *value).filter(|need| *need >= 1.0);
+    needs.reduce(f64::max).map(|need| need.ceil() as u32)
+}
+
+fn count_votes(members: &[QuorumMember], need: u32) -> Writes {
+    let weigh = |state| -> u64 {
+        members.iter().filter(|member| member.state == state).map(|member| u64::from(member.votes)).sum()
+    };
+    let voting = weigh(VoteState::Voting);
+
+    if voting + weigh(VoteState::Unknown) < u64::from(need) {
+        Writes::Refused("too few votes".into())
+    } else if voting < u64::from(need) {
+        Writes::Unknown("too few nodes have a result of `expr`".into())
+    } else {
+        Writes::Accepted
+    }
 }
 
 fn member(node: &EvaluatedNode, rows: &[(String, f64)]) -> QuorumMember {

@@ -17,9 +17,35 @@ pub(super) struct Fleet<'a> {
     pub foreign: &'a [Member],
     label: String,
     pub addresses: Addresses,
-    /// By address label, source address, name and host name, in the order of trust. `None` if several share one.
-    indexes: OnceCell<[HashMap<String, Option<usize>>; 4]>,
+    indexes: OnceCell<Indexes>,
     by_cluster: BTreeMap<&'a str, Vec<&'a EvaluatedNode>>,
+}
+
+/// The keys by which a node is found, in the order of trust.
+#[derive(Default)]
+struct Indexes {
+    address_labels: Index,
+    sources: Index,
+    names: Index,
+    host_names: Index,
+}
+
+/// The position of the node that has a key; `None` if several share it.
+#[derive(Default)]
+struct Index(HashMap<String, Option<usize>>);
+
+impl Index {
+    fn add(&mut self, key: &str, at: usize) {
+        let key = key.to_lowercase();
+        if !key.is_empty() && key != "localhost" {
+            self.0.entry(key).and_modify(|known| *known = None).or_insert(Some(at));
+        }
+    }
+
+    /// `fallback` is asked only if this index lacks the key, and not if the key is ambiguous.
+    fn get_or(&self, fallback: &Index, key: &str) -> Option<usize> {
+        *self.0.get(key).or(fallback.0.get(key))?
+    }
 }
 
 pub(super) fn position(nodes: &[EvaluatedNode], name: &str) -> Option<usize> {
@@ -61,21 +87,15 @@ impl<'a> Fleet<'a> {
         resolved: Option<IpAddr>,
         definition: &ServiceDefinition,
     ) -> Option<&'a EvaluatedNode> {
-        let host = Host::parse(&peer.host).map(|(host, _)| host);
-        let configured = || {
-            definition
-                .addressed_nodes()
-                .filter(|node| host.is_some() && definition.address_of(node).0 == host)
-        };
-        let exact = configured().find(|node| Some(definition.address_of(node).1) == peer.port);
-        if let Some(node) = exact.or(configured().next().filter(|_| configured().count() == 1)) {
-            return self.node(node);
+        if let Some(name) = configured_node(peer, definition) {
+            return self.node(name);
         }
 
-        let [labels, sources, names, host_names] = self.indexes.get_or_init(|| self.index());
+        let Indexes { address_labels, sources, names, host_names } =
+            self.indexes.get_or_init(|| self.index());
         let addresses = [Some(peer.host.to_lowercase()), resolved.map(|ip| ip.to_string())];
-        let by_address = addresses.iter().flatten().find_map(|key| *labels.get(key).or(sources.get(key))?);
-        let by_name = || names_of(peer).find_map(|key| *names.get(&key).or(host_names.get(&key))?);
+        let by_address = addresses.iter().flatten().find_map(|key| address_labels.get_or(sources, key));
+        let by_name = || names_of(peer).find_map(|key| names.get_or(host_names, &key));
         by_address.or_else(by_name).map(|at| &self.nodes[at])
     }
 
@@ -88,28 +108,41 @@ impl<'a> Fleet<'a> {
         })
     }
 
-    fn index(&self) -> [HashMap<String, Option<usize>>; 4] {
-        let mut indexes: [HashMap<String, Option<usize>>; 4] = Default::default();
+    fn index(&self) -> Indexes {
+        let mut indexes = Indexes::default();
         for (at, node) in self.nodes.iter().enumerate() {
             let member = &node.verdict.member;
-            let keys = [
-                member.labels().get(&self.label).map(str::to_lowercase),
-                self.addresses.source_of(member.id).filter(|ip| !ip.is_loopback()).map(|ip| ip.to_string()),
-                Some(member.name.as_str().to_lowercase()),
-                node.verdict.facts.as_ref().map(|facts| facts.hostname.to_lowercase()),
-            ];
-            for (index, key) in indexes.iter_mut().zip(keys) {
-                if let Some(key) = key.filter(|key| !key.is_empty() && key != "localhost") {
-                    index.entry(key).and_modify(|known| *known = None).or_insert(Some(at));
-                }
+            indexes.names.add(member.name.as_str(), at);
+
+            if let Some(address) = member.labels().get(&self.label) {
+                indexes.address_labels.add(address, at);
+            }
+            if let Some(ip) = self.addresses.source_of(member.id).filter(|ip| !ip.is_loopback()) {
+                indexes.sources.add(&ip.to_string(), at);
+            }
+            if let Some(facts) = &node.verdict.facts {
+                indexes.host_names.add(&facts.hostname, at);
             }
         }
         indexes
     }
 }
 
+/// The node that `addresses` puts at a member's host and port, or else the only one at its host.
+fn configured_node<'d>(peer: &Peer, definition: &'d ServiceDefinition) -> Option<&'d str> {
+    let (host, _) = Host::parse(&peer.host)?;
+    let is_at_host = |node: &&str| definition.address_of(node).0.as_ref() == Some(&host);
+    let at_host: Vec<&str> = definition.addressed_nodes().filter(is_at_host).collect();
+
+    if let [only] = at_host[..] {
+        return Some(only);
+    }
+    at_host.into_iter().find(|node| Some(definition.address_of(node).1) == peer.port)
+}
+
 /// A member's host name, the same without its domain, and its name in the service.
 fn names_of(peer: &Peer) -> impl Iterator<Item = String> {
-    let short = peer.host.split('.').next().filter(|_| peer.host.parse::<IpAddr>().is_err());
+    let is_ip = peer.host.parse::<IpAddr>().is_ok();
+    let short = if is_ip { None } else { peer.host.split('.').next() };
     [Some(&*peer.host), short, Some(&*peer.name)].into_iter().flatten().map(str::to_lowercase)
 }

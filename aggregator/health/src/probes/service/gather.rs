@@ -65,9 +65,9 @@ impl<'a> Gatherer<'a, '_> {
         for node in self.declared.clone() {
             readings.extend(self.read_node(node));
         }
-        readings.extend(
-            self.definition.start.clone().map(|start| self.read(None, Ok(start.host), start.port, false)),
-        );
+        if let Some(start) = self.definition.start.clone() {
+            readings.push(self.read(None, Ok(start.host), start.port, false));
+        }
         self.read_peers(&memory.peers, memory, &mut readings);
         readings
     }
@@ -104,29 +104,36 @@ impl<'a> Gatherer<'a, '_> {
         }
     }
 
-    /// An agent's own check has one URL for each member on its node.
+    /// Reads a declared node through its agent's own check, or else at its address.
     fn read_node(&mut self, node: &'a EvaluatedNode) -> Vec<Reading<'a>> {
-        let mut readings: Vec<Reading<'a>> = Vec::new();
-        let mut count = 1;
-        while let Some(name) =
-            self.definition.config.agent_check().filter(|_| readings.len() < count as usize)
-        {
+        let readings = self.read_agent_check(node);
+        let is_plain_check = readings.iter().any(|reading| reading.is_unsupported);
+        if !readings.is_empty() && !is_plain_check {
+            return readings;
+        }
+
+        let (configured, port) = self.definition.address_of(node.verdict.member.name.as_str());
+        let host = configured.map_or_else(|| self.fleet.addresses.of(node), Ok);
+        let mut reading = self.read(Some(node), host, port, false);
+        reading.is_unsupported |= is_plain_check;
+        vec![reading]
+    }
+
+    /// An agent's own check has one URL for each member on its node. Each result says how many there are.
+    fn read_agent_check(&mut self, node: &'a EvaluatedNode) -> Vec<Reading<'a>> {
+        let Some(name) = self.definition.config.agent_check() else { return Vec::new() };
+        let mut readings = Vec::new();
+        let mut url_count = 1;
+
+        while readings.len() < url_count as usize {
             let target = Target::AgentView { name: name.to_owned(), index: readings.len() };
             let mut reading = Reading { node: Some(node), ..Reading::default() };
             self.ask(&mut reading, Vantage::AgentCheck, Some(node), target);
-            count =
-                reading.outcomes().find_map(|outcome| Some(outcome.run.as_ref()?.url_count)).unwrap_or(count);
-            count = count.min(AGENT_URLS_MAX);
-            readings.push(reading);
-        }
 
-        let is_plain_check = readings.iter().any(|reading| reading.is_unsupported);
-        if readings.is_empty() || is_plain_check {
-            let (host, port) = self.definition.address_of(node.verdict.member.name.as_str());
-            let mut reading =
-                self.read(Some(node), host.map_or_else(|| self.fleet.addresses.of(node), Ok), port, false);
-            reading.is_unsupported |= is_plain_check;
-            return vec![reading];
+            if let Some(run) = reading.outcomes().find_map(|outcome| outcome.run.as_ref()) {
+                url_count = run.url_count.min(AGENT_URLS_MAX);
+            }
+            readings.push(reading);
         }
         readings
     }
@@ -233,6 +240,21 @@ impl<'a> Gatherer<'a, '_> {
     }
 }
 
+/// The error and its fix, if the server responds, but not to the quorum's credentials or settings.
+fn why_unreadable(outcome: &Outcome, has_views: bool) -> Option<String> {
+    let advice = match outcome.reason() {
+        reason::DNS | reason::TIMEOUT | reason::LOCAL_RESOURCES => return None,
+        reason::AUTH | reason::CONFIG => "",
+        // What a port that has moved to TLS does, or one that wants a client certificate.
+        reason::CONNECTION_CLOSED if !has_views => ". If the service uses TLS, set `tls` in its quorum check",
+        _ if outcome.status == Status::Inconclusive => {
+            ". Check `port`, `scheme` and `tls` of its quorum check"
+        }
+        _ => return None,
+    };
+    Some(format!("{}{advice}", outcome.error))
+}
+
 /// A listed address gets the quorum's credentials, so it must be able to mean a member.
 fn listed_host(peer: &Peer, is_local: bool) -> Option<Host> {
     let (host, _) = Host::parse(&peer.host)?;
@@ -265,39 +287,27 @@ impl Reading<'_> {
 
     /// Why it has no view. `has_views` says whether other members respond to the same settings.
     pub(super) fn failure(&self, proven: &BTreeSet<Vantage>, has_views: bool) -> Failure {
-        let concluded = self.evidence.conclude(proven);
-        let unreadable = |outcome: &Outcome| match outcome.reason() {
+        let (state, detail) = self.evidence.conclude(proven);
+        for outcome in self.outcomes() {
             // Agents may read a member that the aggregator may not.
-            _ if outcome.status == Status::Denied && concluded.0.is_lost() => None,
-            reason::DNS | reason::TIMEOUT | reason::LOCAL_RESOURCES => None,
-            reason::AUTH | reason::CONFIG => Some(""),
-            // What a port that has moved to TLS does, or one that wants a client certificate.
-            reason::CONNECTION_CLOSED if !has_views => {
-                Some(". If the service uses TLS, set `tls` in its quorum check")
+            if outcome.status == Status::Denied && state.is_lost() {
+                continue;
             }
-            _ => (outcome.status == Status::Inconclusive)
-                .then_some(". Check `port`, `scheme` and `tls` of its quorum check"),
-        };
-
-        if let Some(detail) =
-            self.outcomes().find_map(|outcome| Some(format!("{}{}", outcome.error, unreadable(outcome)?)))
-        {
-            return Failure { state: VoteState::Unknown, detail, is_unreadable: true };
+            if let Some(detail) = why_unreadable(outcome, has_views) {
+                return Failure { state: VoteState::Unknown, detail, is_unreadable: true };
+            }
         }
 
-        let is_host_down =
-            self.node.and_then(|node| node.verdict.host).is_some_and(|host| host.liveness == Liveness::Down);
+        let host = self.node.and_then(|node| node.verdict.host);
+        let is_host_down = host.is_some_and(|host| host.liveness == Liveness::Down);
         let unsupported = self.outcomes().find(|outcome| outcome.reason() == reason::UNSUPPORTED);
-        let (state, detail) = match concluded {
+        let (state, detail) = match (state, unsupported) {
             (VoteState::Unknown, _) if is_host_down && !proven.is_empty() => {
                 (VoteState::Unreachable, "its host is down".into())
             }
-            (VoteState::Unknown, advice) => (
-                VoteState::Unknown,
-                unsupported.map_or(advice.clone(), |outcome| format!("{advice}; {}", outcome.error)),
-            ),
+            (VoteState::Unknown, Some(outcome)) => (state, format!("{detail}; {}", outcome.error)),
             (VoteState::Voting, _) => (VoteState::Unknown, "its view has not arrived".into()),
-            lost => lost,
+            _ => (state, detail),
         };
         Failure { state, detail, is_unreadable: false }
     }

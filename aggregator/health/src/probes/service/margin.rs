@@ -44,21 +44,21 @@ fn host(member: &QuorumMember) -> &str {
 
 /// Fails the host that costs a requirement most, until it no longer holds.
 fn margin(requirement: &Requirement, hosts: &Hosts<'_>, service: &ServiceQuorum) -> usize {
-    let links = &service.rules.broken_links;
-    let trigger = requirement.when_stopping.as_deref().and_then(|id| hosts.get(id));
+    // A requirement that applies only when one member stops starts with the failure of that member's host.
+    let first_failed = requirement.when_stopping.as_deref().and_then(|id| hosts.get(id));
+    let working_host = |id: &str| hosts.get(id).filter(|host| Some(*host) != first_failed);
+
     let mut weights: BTreeMap<&str, u64> = BTreeMap::new();
     for (id, weight) in &requirement.providers {
-        if let Some(host) = hosts.get(&**id).filter(|host| Some(*host) != trigger) {
+        if let Some(host) = working_host(id) {
             *weights.entry(host).or_default() += u64::from(*weight);
         }
     }
-
     let mut weights: Vec<u64> = weights.into_values().collect();
     weights.sort_unstable();
 
-    let mut left =
-        requirement.remaining(&|id| hosts.get(id).is_some_and(|host| Some(host) != trigger), links);
-    let mut failed = usize::from(trigger.is_some());
+    let mut left = requirement.remaining(&|id| working_host(id).is_some(), &service.rules.broken_links);
+    let mut failed = usize::from(first_failed.is_some());
     while left >= u64::from(requirement.need) {
         let Some(heaviest) = weights.pop() else { return hosts.len().saturating_sub(1) };
         left = left.saturating_sub(heaviest);

@@ -9,9 +9,11 @@ use super::gather::{Gatherer, Reading};
 use crate::probes::quorum_check::ServiceDefinition;
 use members::Matcher;
 use quorate_common::model::findings::VoteState;
-use quorate_common::model::service_quorum::{Peer, QuorumMemory, QuorumSide, ServiceQuorum, basis};
+use quorate_common::model::service_quorum::{
+    Peer, QuorumMember, QuorumMemory, QuorumSide, ServiceQuorum, basis,
+};
 use quorate_common::terminal::text::{abridge, clean};
-use quorate_probe::adapter::{Adapter, Survey, View, Writes};
+use quorate_probe::adapter::{Adapter, Assessment, Survey, View, Writes};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -57,23 +59,40 @@ impl Observation {
 
     /// A refusal is not certain while the members that cannot be seen could commit among themselves.
     pub(super) fn doubt_refusal(&mut self, has_serving_member: bool) {
-        let members = &self.quorum.members;
-        let unknown = members.iter().filter(|member| member.state == VoteState::Unknown);
-        let unknown_votes: u64 = unknown.map(|member| u64::from(member.votes)).sum();
-        let is_silent =
-            members.iter().all(|member| matches!(member.state, VoteState::Unreachable | VoteState::Unknown));
-
         if !matches!(self.writes, Writes::Refused(_)) || has_serving_member {
             return;
         }
 
+        let members = &self.quorum.members;
+        let is_unknown = |member: &&QuorumMember| member.state == VoteState::Unknown;
+        let unknown_votes: u64 =
+            members.iter().filter(is_unknown).map(|member| u64::from(member.votes)).sum();
+        let are_all_silent = match &members[..] {
+            [only] => is_unknown(&only),
+            _ => members
+                .iter()
+                .all(|member| matches!(member.state, VoteState::Unreachable | VoteState::Unknown)),
+        };
+
         if unknown_votes >= u64::from(self.quorum.quorum.need.max(1)) {
             self.writes = Writes::Unknown("too few members can be read".into());
-        } else if is_silent
-            && (members.len() > 1 || members.iter().all(|member| member.state == VoteState::Unknown))
-        {
+        } else if are_all_silent {
             // The fault may be in the path to them.
             self.writes = Writes::Unknown("no member can be read".into());
+        }
+    }
+
+    /// Copies what an adapter says about the whole service.
+    fn adopt(&mut self, assessment: &mut Assessment) {
+        self.warnings.extend(texts(&assessment.warnings));
+        self.failover_time = assessment.failover_time;
+        self.quorum.modes.extend(texts(&assessment.modes));
+        self.quorum.notes.extend(texts(&assessment.notes));
+        self.quorum.quorum.need = assessment.need;
+
+        self.quorum.rules.requirements = std::mem::take(&mut assessment.requirements);
+        for requirement in &mut self.quorum.rules.requirements {
+            requirement.what = text(&requirement.what);
         }
     }
 }
@@ -93,29 +112,11 @@ pub(super) fn observe<'a>(
     memory: &mut QuorumMemory,
     gatherer: &mut Gatherer<'a, '_>,
 ) -> Observation {
-    members::identify(readings, memory, gatherer);
-    doubt_outdated_lists(adapter, readings.iter_mut().filter_map(|reading| reading.view.as_mut()));
-    let possible = possible_peers(readings.iter().filter_map(|reading| reading.view.as_deref()), memory);
-    if !possible.is_empty() {
-        gatherer.read_peers(&possible, memory, readings);
-        members::identify(readings, memory, gatherer);
-    }
-    let mut views: Vec<&View> = readings.iter().filter_map(|reading| reading.view.as_deref()).collect();
-    views.sort_by_key(|view| (&view.id, &view.cluster_id, std::cmp::Reverse(&view.side)));
-    // Two readers of one member differ for a moment.
-    views.dedup_by_key(|view| (&view.id, &view.cluster_id));
+    complete_readings(adapter, readings, memory, gatherer);
+    let views = distinct_views(readings);
     let sides = compare(&views, memory, gatherer.declared.len());
-    let listed = View::most_trusted(sides.main.iter().copied()).map_or(&memory.peers, |view| &view.members);
-    let mut survey = Survey::new(&sides.main, listed);
-    survey.declared = gatherer.declared.len();
-    survey.weight_max = memory.weights.values().copied().max().unwrap_or(1);
-    let mut assessment = adapter.assess(&survey);
-    if assessment.members.len() > View::MEMBERS_MAX {
-        let limit = View::MEMBERS_MAX;
-        assessment.writes =
-            Writes::Unknown(format!("it has more than {limit} members: let its votes follow `expr`"));
-        assessment.members.truncate(limit);
-    }
+    let mut assessment = assess(adapter, &sides, memory, gatherer.declared.len());
+
     memory.cluster_id.clone_from(&sides.cluster_id);
     memory.peers = assessment.members.iter().map(|standing| standing.peer.clone()).collect();
     memory.peers.sort_by(|a, b| a.id.cmp(&b.id));
@@ -130,30 +131,69 @@ pub(super) fn observe<'a>(
         accepted => accepted.clone(),
     };
     let mut observation = Observation::new(gatherer.definition, writes);
-    observation.warnings.extend(texts(&assessment.warnings));
-    observation.failover_time = assessment.failover_time;
-    observation.quorum.modes.extend(texts(&assessment.modes));
-    observation.quorum.notes.extend(texts(&assessment.notes));
-    observation.quorum.quorum.need = assessment.need;
-    for requirement in &mut assessment.requirements {
-        requirement.what = text(&requirement.what);
-    }
-    observation.quorum.rules.requirements = std::mem::take(&mut assessment.requirements);
+    observation.adopt(&mut assessment);
+
     Matcher { readings, sides: &sides, memory, gatherer }.list_members(&assessment, &mut observation);
     remember_weights(&observation.quorum, memory);
+
     find_broken_links(&sides, &memory.peers, assessment.has_closed_link_ports, gatherer, &mut observation);
     describe_split(&sides, readings, &mut observation);
     observation.doubt_refusal(sides.main.iter().any(|view| view.side.is_some()));
     observation
 }
 
+/// Gives each view an ID, and also reads the members that only a doubted list has.
+fn complete_readings<'a>(
+    adapter: &Adapter,
+    readings: &mut Vec<Reading<'a>>,
+    memory: &QuorumMemory,
+    gatherer: &mut Gatherer<'a, '_>,
+) {
+    members::identify(readings, memory, gatherer);
+    doubt_outdated_lists(adapter, readings.iter_mut().filter_map(|reading| reading.view.as_mut()));
+
+    let possible = possible_peers(readings.iter().filter_map(|reading| reading.view.as_deref()), memory);
+    if !possible.is_empty() {
+        gatherer.read_peers(&possible, memory, readings);
+        members::identify(readings, memory, gatherer);
+    }
+}
+
+/// One view for each member. Two readers of a member differ for a moment, and a view with a side is preferred.
+fn distinct_views<'r>(readings: &'r [Reading<'_>]) -> Vec<&'r View> {
+    let mut views: Vec<&View> = readings.iter().filter_map(|reading| reading.view.as_deref()).collect();
+    views.sort_by_key(|view| (&view.id, &view.cluster_id, std::cmp::Reverse(&view.side)));
+    views.dedup_by_key(|view| (&view.id, &view.cluster_id));
+    views
+}
+
+fn assess(adapter: &Adapter, sides: &Sides<'_>, memory: &QuorumMemory, declared: usize) -> Assessment {
+    let listed = View::most_trusted(sides.main.iter().copied()).map_or(&memory.peers, |view| &view.members);
+    let mut survey = Survey::new(&sides.main, listed);
+    survey.declared = declared;
+    survey.weight_max = memory.weights.values().copied().max().unwrap_or(1);
+
+    let mut assessment = adapter.assess(&survey);
+    let limit = View::MEMBERS_MAX;
+    if assessment.members.len() > limit {
+        assessment.writes =
+            Writes::Unknown(format!("it has more than {limit} members: let its votes follow `expr`"));
+        assessment.members.truncate(limit);
+    }
+    assessment
+}
+
+/// Only a member that works can lower its remembered weight.
 fn remember_weights(quorum: &ServiceQuorum, memory: &mut QuorumMemory) {
     let before = std::mem::take(&mut memory.weights);
     for member in &quorum.members {
-        let works = member.state == VoteState::Voting;
-        let weight =
-            if works { Some(&member.votes) } else { before.get(&member.node).max(Some(&member.votes)) };
-        memory.weights.extend(weight.filter(|votes| **votes > 1).map(|votes| (member.node.clone(), *votes)));
+        let mut weight = member.votes;
+        if member.state != VoteState::Voting {
+            weight = weight.max(before.get(&member.node).copied().unwrap_or(0));
+        }
+        if weight > 1 {
+            memory.weights.insert(member.node.clone(), weight);
+        }
     }
 }
 
@@ -172,14 +212,20 @@ fn find_broken_links(
     for view in &sides.main {
         let Some(from) = row(&view.id) else { continue };
         let node = gatherer.fleet.node(&from.node);
-        let is_doubted = |peer: &&Peer| peer.link_port.is_some() || view.unreachable.contains(&peer.id);
-        for peer in peers.iter().filter(|peer| peer.id != view.id).filter(is_doubted) {
-            let Some(to) = row(&peer.id).filter(|_| sides.main.iter().any(|view| view.id == peer.id)) else {
+
+        for peer in peers.iter().filter(|peer| peer.id != view.id) {
+            let is_reported_broken = view.unreachable.contains(&peer.id);
+            let is_in_doubt = is_reported_broken || peer.link_port.is_some();
+            if !is_in_doubt || sides.main.iter().all(|other| other.id != peer.id) {
                 continue;
-            };
+            }
+            let Some(to) = row(&peer.id) else { continue };
+
             let reaches = node.and_then(|node| gatherer.reaches(node, peer, has_closed_ports));
-            untried_port = untried_port.or(peer.link_port.filter(|_| reaches.is_none()));
-            if reaches == Some(false) || view.unreachable.contains(&peer.id) {
+            if reaches.is_none() {
+                untried_port = untried_port.or(peer.link_port);
+            }
+            if reaches == Some(false) || is_reported_broken {
                 quorum.rules.broken_links.insert((view.id.clone(), peer.id.clone()));
                 broken.push(format!("{} cannot reach {}", from.name, to.name));
             }

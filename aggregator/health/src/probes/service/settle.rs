@@ -77,49 +77,60 @@ impl Timers {
         fleet: &Fleet<'_>,
         now: BootTime,
     ) -> ServiceQuorum {
-        let step = now.since(std::mem::replace(&mut self.evaluated_at, now)).min(STEP_MAX);
-        let in_maintenance =
-            |node: &str| fleet.node(node).is_some_and(|node| node.verdict.member.maintenance.is_some());
-        // A server that is starting or stopping may give any answer.
-        let unreadable = observation
-            .quorum
-            .failed()
-            .find(|member| observation.unreadable.contains(&member.name) && !in_maintenance(&member.node));
-        if let Some(member) = unreadable.filter(|_| observation.writes == Writes::Accepted) {
-            observation.writes = Writes::Unknown(format!("{} cannot be read", member.name));
-        }
+        let step = now.since(self.evaluated_at).min(STEP_MAX);
+        self.evaluated_at = now;
+
+        doubt_unreadable(&mut observation, fleet);
         let Observation { mut quorum, writes, warnings, differences, failover_time, .. } = observation;
         self.outage.follow(writes != Writes::Accepted, step);
         self.refusal.follow(matches!(writes, Writes::Refused(_)), step);
         self.split.follow(!quorum.sides.is_empty(), step);
+
         let (status, cause) = self.status(&writes, before.quorum.status, definition.grace);
-        let is_there = matches!(status, QuorumStatus::Available | QuorumStatus::AtRisk);
+        let has_quorum = matches!(status, QuorumStatus::Available | QuorumStatus::AtRisk);
+
         // Without a quorum the grace protects nothing, and the notification should name the dead members.
-        let member_grace = if is_there { definition.grace } else { Duration::ZERO };
+        let member_grace = if has_quorum { definition.grace } else { Duration::ZERO };
         let stable_after = if definition.adapter.is_some() { STABLE } else { definition.config.period() };
         self.follow_members(&mut quorum.members, before, member_grace, stable_after, step);
 
-        quorum.rules.blocker = split_reason(&quorum).or(cause.clone()).or(quorum.rules.blocker.take());
-        if before.sides.is_empty() && self.split.lasted < definition.grace {
-            quorum.sides.clear();
-        } else if quorum.sides.is_empty() && (!self.split.is_over() || matches!(writes, Writes::Unknown(_))) {
-            quorum.sides.clone_from(&before.sides);
+        // A split blocks stops at once, although it is shown only after the grace.
+        if let Some(blocker) = split_reason(&quorum).or(cause.clone()) {
+            quorum.rules.blocker = Some(blocker);
         }
-        quorum.quorum = margin::count(&quorum, is_there, fleet);
+        self.settle_sides(&mut quorum, before, &writes, definition.grace);
+
+        quorum.quorum = margin::count(&quorum, has_quorum, fleet);
         if status == QuorumStatus::AtRisk {
             quorum.quorum.margin = Some(0);
         }
+
         let has_fault = quorum.failed().next().is_some() || !warnings.is_empty();
-        let is_at_risk =
-            is_there && (quorum.quorum.margin == Some(0) && has_fault || !quorum.sides.is_empty());
-        quorum.quorum.status = if is_at_risk { QuorumStatus::AtRisk } else { status };
+        let is_at_risk = (quorum.quorum.margin == Some(0) && has_fault) || !quorum.sides.is_empty();
+        quorum.quorum.status = if has_quorum && is_at_risk { QuorumStatus::AtRisk } else { status };
         quorum.reasons =
             split_reason(&quorum).into_iter().chain(cause).chain(warnings).chain(differences).collect();
 
         let planned: BTreeSet<&str> =
-            quorum.nodes.iter().map(String::as_str).filter(|node| in_maintenance(node)).collect();
+            quorum.nodes.iter().map(String::as_str).filter(|node| is_in_maintenance(node, fleet)).collect();
         quorum.is_unplanned = is_unplanned(&quorum, &planned, self.outage, failover_time, definition.grace);
         quorum
+    }
+
+    /// Shows a split once it has outlasted the grace, and until it is known to be over.
+    fn settle_sides(
+        &self,
+        quorum: &mut ServiceQuorum,
+        before: &ServiceQuorum,
+        writes: &Writes,
+        grace: Duration,
+    ) {
+        let may_go_on = !self.split.is_over() || matches!(writes, Writes::Unknown(_));
+        if before.sides.is_empty() && self.split.lasted < grace {
+            quorum.sides.clear();
+        } else if quorum.sides.is_empty() && may_go_on {
+            quorum.sides.clone_from(&before.sides);
+        }
     }
 
     /// The status by writes alone, and why it is not `Available`.
@@ -174,15 +185,34 @@ impl Timers {
     }
 }
 
+fn is_in_maintenance(node: &str, fleet: &Fleet<'_>) -> bool {
+    fleet.node(node).is_some_and(|node| node.verdict.member.maintenance.is_some())
+}
+
+/// Makes the writes unknown while a needed member cannot be read. One in maintenance is excused, because a server that
+/// is starting or stopping may give any answer.
+fn doubt_unreadable(observation: &mut Observation, fleet: &Fleet<'_>) {
+    if observation.writes != Writes::Accepted {
+        return;
+    }
+
+    let mut unreadable =
+        observation.quorum.failed().filter(|member| observation.unreadable.contains(&member.name));
+    if let Some(member) = unreadable.find(|member| !is_in_maintenance(&member.node, fleet)) {
+        observation.writes = Writes::Unknown(format!("{} cannot be read", member.name));
+    }
+}
+
 fn split_reason(quorum: &ServiceQuorum) -> Option<String> {
+    if quorum.sides.is_empty() {
+        return None;
+    }
+
     let sides = quorum.sides.iter().map(|side| {
-        format!(
-            "{} ({})",
-            side.members.join(", "),
-            if side.accepts_writes { "accepts writes" } else { "accepts no writes" }
-        )
+        let writes = if side.accepts_writes { "accepts writes" } else { "accepts no writes" };
+        format!("{} ({writes})", side.members.join(", "))
     });
-    (!quorum.sides.is_empty()).then(|| format!("split brain: {}", sides.collect::<Vec<_>>().join(" | ")))
+    Some(format!("split brain: {}", sides.collect::<Vec<_>>().join(" | ")))
 }
 
 /// Maintenance accounts for the members on its nodes, and for a failover. It accounts for a longer outage only if it
@@ -194,30 +224,37 @@ fn is_unplanned(
     failover_time: Duration,
     grace: Duration,
 ) -> bool {
-    let is_out = outage.is_present;
+    let covers_all = !planned.is_empty() && planned.len() == quorum.nodes.len();
+    if covers_all {
+        return false;
+    }
+
+    let (stopped, others): (Vec<_>, Vec<_>) =
+        quorum.failed().partition(|member| planned.contains(&*member.node));
+    let has_stopped = !stopped.is_empty();
+    let is_other_gone =
+        others.iter().any(|member| matches!(member.state, VoteState::Dead | VoteState::Unreachable));
     let is_failing_over = outage.lasted < failover_time;
-    let mut others = quorum.failed().filter(|member| !planned.contains(&*member.node));
-    let is_gone = |member: &QuorumMember| matches!(member.state, VoteState::Dead | VoteState::Unreachable);
-    let has_stopped = quorum.failed().any(|member| planned.contains(&*member.node));
+
     match quorum.quorum.status {
-        _ if !planned.is_empty() && planned.len() == quorum.nodes.len() => false,
-        QuorumStatus::Lost if !is_out => false,
+        QuorumStatus::Lost if !outage.is_present => false,
         QuorumStatus::Lost => {
             let needs_all = quorum.members.len() <= 2 && quorum.quorum.need as usize >= quorum.members.len();
             let is_expected = has_stopped && (is_failing_over || needs_all);
-            !is_expected || others.any(is_gone)
+            !is_expected || is_other_gone
         }
         QuorumStatus::Unknown => !(has_stopped && is_failing_over),
         // The other members fail with their leader, and need time to follow the next one.
-        _ if has_stopped && outage.absent_for < grace => others.any(is_gone),
-        _ if others.any(|member| member.state != VoteState::Suspect) => true,
-        _ => {
-            let is_planned = |id: &String| {
-                quorum.members.iter().any(|member| member.id == *id && planned.contains(&*member.node))
-            };
-            let has_broken_link =
-                quorum.rules.broken_links.iter().any(|(from, to)| !is_planned(from) && !is_planned(to));
-            !is_out && (has_broken_link || planned.is_empty() && !quorum.reasons.is_empty())
-        }
+        _ if has_stopped && outage.absent_for < grace => is_other_gone,
+        _ if others.iter().any(|member| member.state != VoteState::Suspect) => true,
+        _ if outage.is_present => false,
+        _ if planned.is_empty() && !quorum.reasons.is_empty() => true,
+        _ => has_unplanned_broken_link(quorum, planned),
     }
+}
+
+fn has_unplanned_broken_link(quorum: &ServiceQuorum, planned: &BTreeSet<&str>) -> bool {
+    let is_planned =
+        |id: &str| quorum.members.iter().any(|member| member.id == id && planned.contains(&*member.node));
+    quorum.rules.broken_links.iter().any(|(from, to)| !is_planned(from) && !is_planned(to))
 }

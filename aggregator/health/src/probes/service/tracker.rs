@@ -32,8 +32,10 @@ pub(super) struct Tracker {
     pub requests: Vec<Request>,
     pub results: Option<(Vec<ExpressionResult>, BootTime)>,
     pub wanted_refresh: u64,
-    /// The number and start of the latest refresh, and the number of the latest that is complete.
-    refresh: (u64, BootTime),
+    /// The number of the latest refresh that has begun.
+    refresh: u64,
+    refresh_began: BootTime,
+    /// The number of the latest refresh that is complete.
     served_refresh: u64,
     memory: QuorumMemory,
     timers: Timers,
@@ -61,7 +63,8 @@ impl Tracker {
             requests: Vec::new(),
             results: None,
             wanted_refresh: 0,
-            refresh: (0, BootTime::default()),
+            refresh: 0,
+            refresh_began: BootTime::default(),
             served_refresh: 0,
             memory,
             timers: Timers::default(),
@@ -96,7 +99,7 @@ impl Tracker {
     }
 
     pub(super) fn refresh(&self) -> u64 {
-        self.refresh.0
+        self.refresh
     }
 
     /// Whether only a changed report can change it.
@@ -109,8 +112,9 @@ impl Tracker {
 
     pub(super) fn evaluate(&mut self, fleet: &Fleet<'_>, updates_lag: bool, sweep: &mut Sweep<'_>) {
         // Starting the readers again before they have ended could keep them from ever ending.
-        if self.wanted_refresh > self.refresh.0 && self.served_refresh == self.refresh.0 {
-            self.refresh = (self.wanted_refresh, sweep.now.boot);
+        if self.wanted_refresh > self.refresh && self.served_refresh == self.refresh {
+            self.refresh = self.wanted_refresh;
+            self.refresh_began = sweep.now.boot;
             sweep.exchange.refreshed_quorums.insert(self.definition.name.clone());
         }
 
@@ -132,9 +136,11 @@ impl Tracker {
         for member in &mut quorum.members {
             // Another shard could stop a node that this one does not know.
             member.is_stable &= !member.node.is_empty() || fleet.foreign.is_empty();
-            let known =
-                before.members.iter().find(|known| known.name == member.name).and_then(|known| known.lag);
-            member.lag = member.lag.map(|lag| known.filter(|_| !updates_lag).unwrap_or(lag));
+
+            if !updates_lag && member.lag.is_some() {
+                let known = before.members.iter().find(|known| known.name == member.name);
+                member.lag = known.and_then(|known| known.lag).or(member.lag);
+            }
         }
 
         quorum.memory = self.memory.clone();
@@ -172,8 +178,8 @@ impl Tracker {
 
     fn read_results(&mut self, fleet: &Fleet<'_>, now: BootTime) -> Observation {
         let results = self.results.as_ref().filter(|(_, began)| now.since(*began) < RESULT_AGE_MAX);
-        if results.is_none_or(|(_, began)| *began >= self.refresh.1) {
-            self.served_refresh = self.refresh.0;
+        if results.is_none_or(|(_, began)| *began >= self.refresh_began) {
+            self.served_refresh = self.refresh;
         }
         self.counts_passes = false;
         let results = results.map(|(results, _)| &results[..]).unwrap_or_default();
@@ -181,24 +187,18 @@ impl Tracker {
     }
 
     fn read_members(&mut self, fleet: &Fleet<'_>, sweep: &Sweep<'_>) -> Option<Observation> {
+        let adapter = self.definition.adapter?;
+        let declared = fleet.declared(&self.definition);
+        self.forget_if_replaced(&declared);
+
         let definition = &self.definition;
-        let adapter = definition.adapter?;
-        let declared = fleet.declared(definition);
-        let has_responded = |node: &&EvaluatedNode| {
-            self.memory.nodes.values().any(|name| name == node.verdict.member.name.as_str())
-        };
-
-        // With none of its earlier nodes, the section means another cluster, or none.
-        if !self.memory.nodes.is_empty() && !declared.iter().any(has_responded) {
-            self.memory = new_memory(definition);
-        }
-
         let mut gatherer = Gatherer { definition, fleet, sweep, declared, requests: Vec::new() };
         let mut readings = gatherer.gather(&self.memory);
-        let with_view = readings.iter().filter(|reading| reading.view.is_some());
-        self.memory
-            .answered_from
-            .extend(with_view.filter_map(|reading| Some(reading.evidence.results.last()?.0)));
+        for reading in readings.iter().filter(|reading| reading.view.is_some()) {
+            if let Some((vantage, _)) = reading.evidence.results.last() {
+                self.memory.answered_from.insert(*vantage);
+            }
+        }
 
         let began = *self.began.get_or_insert(sweep.now.boot);
         let is_late = sweep.now.boot.since(began) >= definition.config.period().saturating_mul(START_PERIODS);
@@ -207,12 +207,10 @@ impl Tracker {
         // The first member to respond may be one that has split off.
         let mut memory = self.memory.clone();
         let mut observation = observe(adapter, &mut readings, &mut memory, &mut gatherer);
-
         if !is_pending {
             self.is_started |= is_late || memory.peers.len() == self.memory.peers.len();
             self.memory = memory;
         }
-
         if !self.is_started {
             observation.writes = Writes::Unknown("its members have not been read yet".into());
         }
@@ -224,39 +222,55 @@ impl Tracker {
         Some(observation)
     }
 
+    /// With none of its earlier nodes, the section means another cluster, or none.
+    fn forget_if_replaced(&mut self, declared: &[&EvaluatedNode]) {
+        let has_responded = |node: &&EvaluatedNode| {
+            self.memory.nodes.values().any(|name| name == node.verdict.member.name.as_str())
+        };
+        if !self.memory.nodes.is_empty() && !declared.iter().any(has_responded) {
+            self.memory = new_memory(&self.definition);
+        }
+    }
+
     /// Whether a declared node can be seen only through the preset's health check.
     fn must_count_passes(&self, readings: &[Reading<'_>]) -> bool {
         let config = &self.definition.config;
-        let unread = readings.iter().filter(|reading| reading.peer.is_none() && reading.view.is_none());
-        let failures: Vec<_> =
-            unread.map(|reading| (reading, reading.failure(&self.memory.answered_from, false))).collect();
-        let is_blind = failures
-            .iter()
-            .any(|(reading, failure)| reading.is_unsupported && failure.state == VoteState::Unknown);
-        let is_refused =
-            config.agent_check().is_none() && failures.iter().any(|(_, failure)| failure.is_unreadable);
-        let has_never_read = self.counts_passes && self.memory.answered_from.is_empty();
+        if !config.can_count_passes() {
+            return false;
+        }
 
         // A section that worked without a login before an upgrade keeps working.
-        let is_upgraded = has_never_read && !self.definition.has_login();
-        config.can_count_passes() && (is_upgraded || !is_refused && (is_blind || has_never_read))
+        let has_never_read = self.counts_passes && self.memory.answered_from.is_empty();
+        if has_never_read && !self.definition.has_login() {
+            return true;
+        }
+
+        let mut is_blind = false;
+        for reading in readings.iter().filter(|reading| reading.peer.is_none() && reading.view.is_none()) {
+            let failure = reading.failure(&self.memory.answered_from, false);
+            // The health check would hide wrong credentials or settings.
+            if failure.is_unreadable && config.agent_check().is_none() {
+                return false;
+            }
+            is_blind |= reading.is_unsupported && failure.state == VoteState::Unknown;
+        }
+        is_blind || has_never_read
     }
 
     fn follow_refresh(&mut self, readings: &[Reading<'_>], observation: &mut Observation) {
-        let (number, began) = self.refresh;
         let runs = readings.iter().flat_map(Reading::outcomes).filter_map(|outcome| outcome.run.as_deref());
         let mut is_served = true;
         let mut slowest = None;
         for run in runs.filter(|run| run.view.is_some()) {
             match run.refresh {
-                Some(refresh) => is_served &= refresh == number,
-                None if run.interval <= AGENT_INTERVAL_MAX => is_served &= run.began >= began,
+                Some(refresh) => is_served &= refresh == self.refresh,
+                None if run.interval <= AGENT_INTERVAL_MAX => is_served &= run.began >= self.refresh_began,
                 None => slowest = slowest.max(Some(run.period)),
             }
         }
 
         if is_served {
-            self.served_refresh = number;
+            self.served_refresh = self.refresh;
         }
 
         if let Some(age) = slowest {

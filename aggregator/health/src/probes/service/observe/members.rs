@@ -22,17 +22,18 @@ pub(super) fn identify(readings: &mut [Reading<'_>], memory: &QuorumMemory, gath
         let reading = &readings[at];
         let Some(view) = reading.view.as_ref().filter(|view| view.id.is_empty()) else { continue };
 
-        let is_here = |peer: &&Peer| {
-            let is_at_port = reading.is_at_port_of(peer);
-            let is_at_host =
-                reading.endpoint.as_ref().is_some_and(|endpoint| endpoint.host.to_string() == peer.host);
-            let node = || node_of(peer, readings, memory, gatherer);
-            is_at_port && (is_at_host || reading.node.is_some() && node().as_deref() == reading.node_name())
+        let is_at_host =
+            |peer: &Peer| reading.endpoint.as_ref().is_some_and(|it| it.host.to_string() == peer.host);
+        let is_on_node = |peer: &Peer| {
+            reading.node.is_some()
+                && node_of(peer, readings, memory, gatherer).as_deref() == reading.node_name()
         };
+        let is_here = |peer: &&Peer| reading.is_at_port_of(peer) && (is_at_host(peer) || is_on_node(peer));
         let listed = || view.members.iter().chain(&memory.peers).find(is_here).map(|peer| peer.id.clone());
         let id = reading.peer.clone().or_else(listed).unwrap_or_else(|| name_of(reading));
-        for view in &mut readings[at].view {
-            Arc::make_mut(view).id.clone_from(&id);
+
+        if let Some(view) = &mut readings[at].view {
+            Arc::make_mut(view).id = id;
         }
     }
 }
@@ -84,40 +85,24 @@ fn node_of(
 impl<'a> Matcher<'a, '_> {
     /// Lists the service's members, and the declared nodes that it lacks.
     pub(super) fn list_members(&self, assessment: &Assessment, observation: &mut Observation) {
-        let peers = || assessment.members.iter().map(|standing| &standing.peer);
+        let peers = assessment.members.iter().map(|standing| &standing.peer);
         let nodes: Vec<_> =
-            peers().map(|peer| node_of(peer, self.readings, self.memory, self.gatherer)).collect();
-
+            peers.map(|peer| node_of(peer, self.readings, self.memory, self.gatherer)).collect();
         let providers =
             observation.quorum.rules.requirements.iter().flat_map(|requirement| &requirement.providers);
         let providers: BTreeSet<String> = providers.map(|(id, _)| id.clone()).collect();
         let mut unlisted: Vec<&Reading<'_>> =
             self.readings.iter().filter(|reading| reading.peer.is_none()).collect();
+
         for (standing, node) in assessment.members.iter().zip(&nodes) {
             let peer = &standing.peer;
             let own: Vec<_> =
-                self.readings.iter().filter(|reading| self.is_of(reading, peer, node.as_deref())).collect();
+                self.readings.iter().filter(|it| self.is_of(it, peer, node.as_deref())).collect();
             unlisted.retain(|reading| own.iter().all(|other| !std::ptr::eq(*other, *reading)));
 
-            let mut member = QuorumMember::default();
-            member.id.clone_from(&peer.id);
-            member.node = node.clone().unwrap_or_default();
-            member.role = text(&peer.role);
-            member.votes = peer.votes;
-
-            let label = text(
-                [&peer.name, &peer.host].into_iter().find(|label| !label.is_empty()).unwrap_or(&peer.id),
-            );
-            member.name = match node {
-                Some(node) if nodes.iter().flatten().filter(|other| *other == node).count() == 1 => {
-                    node.clone()
-                }
-                Some(node) => format!("{node}/{label}"),
-                None => label,
-            };
-
+            let mut member = new_member(peer, node.as_ref(), &nodes);
             let is_declared =
-                self.gatherer.declared.iter().any(|node| node.verdict.member.name.as_str() == member.node);
+                self.gatherer.declared.iter().any(|it| it.verdict.member.name.as_str() == member.node);
             member.is_needed = peer.votes > 0 || providers.contains(&peer.id) || is_declared;
             self.report_difference(&member, peer, is_declared, observation);
 
@@ -130,23 +115,25 @@ impl<'a> Matcher<'a, '_> {
 
         for reading in unlisted {
             // A node's member may listen at another port than the quorum's, or be of another role.
-            let has_member =
-                nodes.iter().any(|node| node.is_some() && node.as_deref() == reading.node_name());
-            if has_member && reading.view.is_none() {
-                continue;
+            let has_member = nodes.iter().flatten().any(|node| Some(&**node) == reading.node_name());
+            if !has_member || reading.view.is_some() {
+                self.list_non_member(reading, observation);
             }
-
-            let mut member = QuorumMember::default();
-            member.name = name_of(reading);
-            member.node = reading.node_name().unwrap_or_default().to_owned();
-            member.address = address_of(reading);
-            member.role = if self.memory.peers.is_empty() { "" } else { "not a member" }.into();
-            member.is_needed = true;
-            push(member, Some(self.failure(reading)), observation);
         }
 
         self.list_proxies(observation);
         observation.quorum.members.sort_by(|a, b| a.name.cmp(&b.name));
+    }
+
+    /// Lists a declared node, or the start of a trial, that the service does not list.
+    fn list_non_member(&self, reading: &Reading<'_>, observation: &mut Observation) {
+        let mut member = QuorumMember::default();
+        member.name = name_of(reading);
+        member.node = reading.node_name().unwrap_or_default().to_owned();
+        member.address = address_of(reading);
+        member.role = if self.memory.peers.is_empty() { "" } else { "not a member" }.into();
+        member.is_needed = true;
+        push(member, Some(self.failure(reading)), observation);
     }
 
     /// Lists the declared nodes at which only the member of another node responds.
@@ -262,6 +249,24 @@ pub(in crate::probes::service) fn spans_shards(node: &str) -> String {
     format!(
         "its node {node} is on another shard, which could stop it: put the clusters of all its nodes on one shard"
     )
+}
+
+/// A member is named after its node. `nodes` are those of all members, to tell whether it shares that.
+fn new_member(peer: &Peer, node: Option<&String>, nodes: &[Option<String>]) -> QuorumMember {
+    let label =
+        text([&peer.name, &peer.host].into_iter().find(|label| !label.is_empty()).unwrap_or(&peer.id));
+
+    let mut member = QuorumMember::default();
+    member.id.clone_from(&peer.id);
+    member.node = node.cloned().unwrap_or_default();
+    member.role = text(&peer.role);
+    member.votes = peer.votes;
+    member.name = match node {
+        Some(node) if nodes.iter().flatten().filter(|other| *other == node).count() == 1 => node.clone(),
+        Some(node) => format!("{node}/{label}"),
+        None => label,
+    };
+    member
 }
 
 fn failing(detail: &str) -> Failure {
