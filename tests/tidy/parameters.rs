@@ -11,7 +11,7 @@ const RELEASED: &[(&str, &str)] = &[
     ("aggregator/api/src/prometheus/api.rs", "new"),
     ("aggregator/api/src/shard.rs", "start"),
     ("aggregator/checks/src/history/outage.rs", "outages"),
-    ("aggregator/health/src/task.rs", "take_over"),
+    ("aggregator/health/src/compat/task.rs", "take_over"),
     ("aggregator/identity/src/registry/user.rs", "put_user"),
 ];
 
