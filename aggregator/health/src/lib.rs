@@ -12,6 +12,7 @@
 //! sweep, after it has checked whether the aggregator itself stalled.
 
 mod cluster;
+mod compat;
 mod component;
 mod config;
 mod control;
@@ -26,6 +27,7 @@ mod reason;
 mod required_services;
 mod restored_state;
 mod safety;
+mod snapshot;
 mod snapshot_diff;
 mod stability;
 mod stall;
@@ -37,6 +39,7 @@ pub mod task;
 #[cfg(test)]
 mod tests;
 
+pub use compat::track_stability;
 pub use config::Config;
 pub use control::{ExpressionResult, QuorumControl, TrialError};
 pub use expiry::Expiry;
@@ -45,16 +48,19 @@ pub use probes::{QuorumCheck, split_address};
 pub use quorum::{Vote, quorum};
 pub use required_services::apply_required_services;
 pub use restored_state::{PreviousState, previous_states};
-pub use safety::{Safety, SafetyCheck};
-pub use stability::{Stability, track_stability};
+pub use safety::{
+    Listeners, RequiredServiceImpact, Safety, SafetyCheck, StopEvidence, UncheckedService, decide_stop,
+    unchecked_services,
+};
+pub use snapshot::{HealthSnapshot, NodeHealth, NodeVote, VoteSource};
+pub use stability::Stability;
 
 use cluster::{Cluster, View};
-use liveness::{Finding, Grace};
+use liveness::{Grace, MeasuredLiveness};
 use mass_loss::{Limits, LostNodes, MassLosses, NodeLoss};
 use node::Node;
 use probes::Probes;
-use quorate_common::model::cluster::{ClusterVerdict, NodeVerdict, Snapshot, Transition};
-use quorate_common::model::findings::NodeFindings;
+use quorate_common::model::cluster::{ClusterVerdict, Transition};
 use quorate_common::model::node::{Health, Liveness, Member, NodeId};
 use quorate_common::model::stream::StreamEvent;
 use quorate_common::model::time::{BootTime, Now};
@@ -82,7 +88,8 @@ pub struct HealthEvaluator {
     sizes: BTreeMap<Arc<str>, usize>,
     mass_losses: MassLosses,
     probes: Probes,
-    last: Snapshot,
+    /// The latest snapshot that made a new revision.
+    last: Arc<HealthSnapshot>,
     /// Entries are removed as their nodes are declared.
     previous: BTreeMap<NodeId, PreviousState>,
 }
@@ -90,13 +97,13 @@ pub struct HealthEvaluator {
 /// One node's result in this sweep.
 #[derive(Debug)]
 struct EvaluatedNode {
-    verdict: NodeVerdict,
+    verdict: NodeHealth,
+    /// Its measured liveness, before hysteresis.
     found: Liveness,
     /// The aggregator cannot know whether the node still votes, whatever its liveness is.
     is_vote_unknown: bool,
     /// Its kernel closed the session.
     is_closed: bool,
-    findings: NodeFindings,
     /// Its vote, if a quorum check or a partition decides it.
     probed_vote: Option<Liveness>,
     /// It passes a check that it could not pass without a quorum.
@@ -106,8 +113,11 @@ struct EvaluatedNode {
 impl EvaluatedNode {
     /// Its liveness as the quorum counts it.
     fn vote(&self) -> Liveness {
-        let liveness = self.findings.host.map_or(self.verdict.liveness, |host| host.liveness);
-        self.probed_vote.unwrap_or(if self.is_vote_unknown { Liveness::Unknown } else { liveness })
+        match self.probed_vote {
+            Some(vote) => vote,
+            None if self.is_vote_unknown => Liveness::Unknown,
+            None => self.verdict.liveness_detail(),
+        }
     }
 
     /// Its liveness without the recovery delay.
@@ -118,16 +128,6 @@ impl EvaluatedNode {
     /// Whether its agent is connected, or was a moment ago.
     fn has_contact(&self) -> bool {
         matches!(self.verdict.liveness, Liveness::Up | Liveness::Suspect)
-    }
-
-    /// Whether its vote is that of a member of a service quorum.
-    fn is_service_voter(&self) -> bool {
-        self.findings.vote.as_ref().is_some_and(|vote| vote.is_from_service())
-    }
-
-    fn into_verdict(mut self) -> NodeVerdict {
-        self.verdict.set_findings(self.findings);
-        self.verdict
     }
 }
 
@@ -150,7 +150,7 @@ impl HealthEvaluator {
             sizes: BTreeMap::new(),
             mass_losses: MassLosses::default(),
             probes,
-            last: Snapshot::empty(),
+            last: Arc::default(),
             previous: BTreeMap::new(),
         }
     }
@@ -216,7 +216,7 @@ impl HealthEvaluator {
 
     /// Evaluates all nodes and clusters. Called every 250 ms; `facts` returns a node's measurements. The revision
     /// increases only on a user-visible change, which a new last-frame time alone is not.
-    pub fn sweep(&mut self, facts: &dyn Fn(NodeId) -> Option<NodeFacts>, now: Now) -> Snapshot {
+    pub fn evaluate(&mut self, facts: &dyn Fn(NodeId) -> Option<NodeFacts>, now: Now) -> Arc<HealthSnapshot> {
         self.advance(now);
         if let Some(pause) = self.lateness.notice(now.boot).filter(|pause| pause.is_long()) {
             self.grace.frames_from = pause.from;
@@ -225,15 +225,18 @@ impl HealthEvaluator {
         }
 
         let facts: Vec<Option<NodeFacts>> = self.nodes.iter().map(|node| facts(node.member.id)).collect();
-        let findings = self.measure(&facts, now);
-        let findings = self.review_losses(findings, now);
-        let mut transitions = Vec::new();
-        let mut evaluated = self.settle(&facts, &findings, now, &mut transitions);
-        self.probes.evaluate(&mut evaluated, &self.config, &self.lateness, now);
+        let measurements = self.measure(&facts, now);
+        let measurements = self.review_losses(measurements, now);
 
+        let mut transitions = Vec::new();
+        let mut evaluated = self.settle(&facts, &measurements, now, &mut transitions);
+        self.probes.evaluate(&mut evaluated, &self.config, &self.lateness, now);
         let clusters = self.evaluate_clusters(&mut evaluated, now, &mut transitions);
-        let nodes = evaluated.into_iter().map(EvaluatedNode::into_verdict).collect();
-        self.publish(Snapshot { revision: self.last.revision, at: now.wall, clusters, nodes, transitions })
+
+        let quorums = self.probes.services.quorums_on(&evaluated);
+        let nodes = evaluated.into_iter().map(|node| node.verdict).collect();
+        let revision = self.last.revision;
+        self.publish(HealthSnapshot { revision, at: now.wall, clusters, nodes, quorums, transitions })
     }
 
     fn await_rejoins(&mut self, expired: &BTreeMap<NodeId, BootTime>) {
@@ -253,36 +256,42 @@ impl HealthEvaluator {
 
 /// The steps of a sweep, in order.
 impl HealthEvaluator {
-    fn measure(&mut self, facts: &[Option<NodeFacts>], now: Now) -> Vec<Finding> {
-        let streams = &self.streams;
-        let lateness = &self.lateness;
-        let grace = self.grace;
+    fn measure(&mut self, facts: &[Option<NodeFacts>], now: Now) -> Vec<MeasuredLiveness> {
+        let shortened = self.shortened_grace(now);
+        let mut measurements = Vec::with_capacity(self.nodes.len());
 
-        let shortened = self.takeover.as_mut().and_then(|takeover| {
-            let expected = self.nodes.iter().filter(|node| node.is_expected());
-            takeover.review(expected.map(|node| streams.contains_key(&node.member.id)), lateness, now.boot)
-        });
-        let shortened = Grace { allowed: grace.allowed.min(shortened.unwrap_or(Duration::MAX)), ..grace };
+        for (node, facts) in self.nodes.iter_mut().zip(facts) {
+            if let Some(facts) = facts {
+                node.observe(facts);
+            }
 
-        let nodes = self.nodes.iter_mut().zip(facts);
-        nodes
-            .map(|(node, facts)| {
-                for facts in facts {
-                    node.observe(facts);
-                }
-                let streams = streams.get(&node.member.id);
-                // A node that has connected has the whole grace for its first frame.
-                let grace = if streams.is_some_and(Streams::is_open) { grace } else { shortened };
-                let finding = liveness::measure(&node.signs(streams), &node.grace(grace), lateness, now.boot);
-                node.recall(node.allow_rejoin(finding, lateness, now.boot), now)
-            })
-            .collect()
+            let streams = self.streams.get(&node.member.id);
+            // A node that has connected has the whole grace for its first frame.
+            let grace = if streams.is_some_and(Streams::is_open) { self.grace } else { shortened };
+            let measured =
+                liveness::measure(&node.signs(streams), &node.grace(grace), &self.lateness, now.boot);
+            let measured = node.allow_rejoin(measured, &self.lateness, now.boot);
+            measurements.push(node.recall(measured, now));
+        }
+        measurements
+    }
+
+    /// The start grace, which may end early after a takeover.
+    fn shortened_grace(&mut self, now: Now) -> Grace {
+        let Some(takeover) = &mut self.takeover else { return self.grace };
+        let expected = self.nodes.iter().filter(|node| node.is_expected());
+        let arrivals = expected.map(|node| self.streams.contains_key(&node.member.id));
+
+        match takeover.review(arrivals, &self.lateness, now.boot) {
+            Some(length) => Grace { allowed: self.grace.allowed.min(length), ..self.grace },
+            None => self.grace,
+        }
     }
 
     /// Correlates losses. Silent nodes in a mass loss are temporarily `unknown`.
-    fn review_losses(&mut self, mut findings: Vec<Finding>, now: Now) -> Vec<Finding> {
+    fn review_losses(&mut self, mut measurements: Vec<MeasuredLiveness>, now: Now) -> Vec<MeasuredLiveness> {
         let losses: Vec<Option<NodeLoss>> =
-            self.nodes.iter().zip(&findings).map(|(node, finding)| node_loss(node, finding)).collect();
+            self.nodes.iter().zip(&measurements).map(|(node, measured)| node_loss(node, measured)).collect();
         let present: Vec<NodeLoss> = losses.iter().flatten().cloned().collect();
         let limits = Limits {
             nodes_min: self.config.mass_loss_nodes_min as usize,
@@ -293,37 +302,32 @@ impl HealthEvaluator {
         let shown = self.nodes.iter().filter(|node| !matches!(node.liveness, Liveness::Up | Liveness::Left));
         let shown = shown.map(|node| node.member.id).collect();
         let received =
-            self.nodes.iter().zip(&findings).filter(|(_, finding)| finding.liveness == Liveness::Up);
+            self.nodes.iter().zip(&measurements).filter(|(_, measured)| measured.liveness == Liveness::Up);
         let reachable = received.map(|(node, _)| &*node.member.cluster).collect();
+
+        let lost = LostNodes { losses: &present, shown: &shown };
         self.mass_losses.review_contact(&present, &reachable, now);
+        self.mass_losses.review(lost, &self.sizes, limits, &self.lateness, now);
 
-        self.mass_losses.review(
-            LostNodes { losses: &present, shown: &shown },
-            &self.sizes,
-            limits,
-            &self.lateness,
-            now,
-        );
-
-        for (finding, loss) in findings.iter_mut().zip(&losses) {
+        for (measured, loss) in measurements.iter_mut().zip(&losses) {
             if loss.as_ref().is_some_and(|loss| self.mass_losses.doubts(loss)) {
-                finding.liveness = Liveness::Unknown;
-                finding.cause = Cause::MassLoss;
+                measured.liveness = Liveness::Unknown;
+                measured.cause = Cause::MassLoss;
             }
         }
-        findings
+        measurements
     }
 
     fn settle(
         &mut self,
         facts: &[Option<NodeFacts>],
-        findings: &[Finding],
+        measurements: &[MeasuredLiveness],
         now: Now,
         transitions: &mut Vec<Transition>,
     ) -> Vec<EvaluatedNode> {
         let mut evaluated = Vec::with_capacity(self.nodes.len());
-        for ((node, facts), finding) in self.nodes.iter_mut().zip(facts).zip(findings) {
-            let (cause, transition) = node.settle(finding, now);
+        for ((node, facts), measured) in self.nodes.iter_mut().zip(facts).zip(measurements) {
+            let (cause, transition) = node.settle(measured, now);
             transitions.extend(transition);
             let streams = self.streams.get_mut(&node.member.id);
             let host = streams.as_ref().and_then(|streams| streams.facts.clone());
@@ -335,11 +339,11 @@ impl HealthEvaluator {
             let (health, mut reasons) = node::health(node.liveness, &cause, facts.as_ref(), &self.config);
             reasons.extend(node.member.barred.iter().map(|why| why.to_string()));
             let is_unconfirmed =
-                matches!(cause, Cause::Restored { .. }) && finding.liveness == Liveness::Unknown;
+                matches!(cause, Cause::Restored { .. }) && measured.liveness == Liveness::Unknown;
             let is_cut_off = self.mass_losses.is_cut_off(&node.member.cluster, node.member.id);
             let is_vote_unknown = is_unconfirmed || (is_cut_off && node.liveness == Liveness::Down);
 
-            let verdict = NodeVerdict {
+            let verdict = NodeHealth {
                 member: node.member.clone(),
                 liveness: node.liveness,
                 health: if is_unconfirmed { Health::Unknown } else { health },
@@ -349,14 +353,20 @@ impl HealthEvaluator {
                 flapping: node.flapping.check(now.boot),
                 facts: host,
                 is_folded: self.mass_losses.folds(&node.member.cluster, node.member.id),
+                // The probes add these.
+                address: None,
+                host: None,
+                vote: None,
+                links: BTreeMap::new(),
+                side: None,
+                is_failed_voter: None,
             };
 
             evaluated.push(EvaluatedNode {
                 verdict,
-                found: finding.liveness,
+                found: measured.liveness,
                 is_vote_unknown,
-                is_closed: finding.loss.is_some_and(|loss| loss.closed),
-                findings: NodeFindings::default(),
+                is_closed: measured.loss.is_some_and(|loss| loss.closed),
                 probed_vote: None,
                 proves_quorum: false,
             });
@@ -366,53 +376,62 @@ impl HealthEvaluator {
 
     fn evaluate_clusters(
         &mut self,
-        evaluated: &mut [EvaluatedNode],
+        nodes: &mut [EvaluatedNode],
         now: Now,
         transitions: &mut Vec<Transition>,
     ) -> Vec<ClusterVerdict> {
-        let mut members: BTreeMap<Arc<str>, Vec<&mut EvaluatedNode>> = BTreeMap::new();
-        for evaluated in evaluated {
-            let counted = members.entry(evaluated.verdict.member.cluster.clone()).or_default();
-            counted.extend(Some(evaluated).filter(|evaluated| !evaluated.verdict.is_departed()));
+        let mut by_cluster: BTreeMap<Arc<str>, Vec<&mut EvaluatedNode>> = BTreeMap::new();
+        for node in nodes {
+            // A cluster stays listed after all its nodes have departed.
+            let counted = by_cluster.entry(node.verdict.member.cluster.clone()).or_default();
+            if !node.verdict.is_departed() {
+                counted.push(node);
+            }
         }
 
         let mut services = self.probes.services.by_cluster();
-        members
-            .into_iter()
-            .map(|(name, mut counted)| {
-                let name = &name;
-                let need = self.config.need_of(name);
-                let members: Vec<&EvaluatedNode> = counted.iter().map(|node| &**node).collect();
-                let mass_loss = self.mass_losses.describe(name, members.len());
-                let cluster = self.clusters.entry(name.clone()).or_default();
-                let services = services.remove(&**name).unwrap_or_default();
-                let verdict =
-                    cluster.evaluate(View { name, members, services, need, mass_loss }, now, transitions);
-                probes::mark_failed(&mut counted, &verdict.quorum);
-                verdict
-            })
-            .collect()
+        let mut verdicts = Vec::with_capacity(by_cluster.len());
+        for (name, mut counted) in by_cluster {
+            let view = View {
+                name: &name,
+                members: counted.iter().map(|node| &**node).collect(),
+                services: services.remove(&*name).unwrap_or_default(),
+                need: self.config.need_of(&name),
+                mass_loss: self.mass_losses.describe(&name, counted.len()),
+            };
+            let cluster = self.clusters.entry(name.clone()).or_default();
+            let verdict = cluster.evaluate(view, now, transitions);
+
+            probes::mark_failed(&mut counted, &verdict.quorum);
+            verdicts.push(verdict);
+        }
+        verdicts
     }
 
     /// Increments the revision if the snapshot visibly differs from the previous one.
-    fn publish(&mut self, mut snapshot: Snapshot) -> Snapshot {
-        if !snapshot_diff::same(&snapshot, &self.last) {
-            snapshot.revision += 1;
-            self.last = snapshot.clone();
+    fn publish(&mut self, mut snapshot: HealthSnapshot) -> Arc<HealthSnapshot> {
+        if snapshot_diff::same(&snapshot, &self.last) {
+            return Arc::new(snapshot);
         }
-        snapshot
+
+        snapshot.revision += 1;
+        self.last = Arc::new(snapshot);
+        self.last.clone()
     }
 }
 
 /// An ephemeral node, or one in maintenance, is expected to disappear, so it is no sign of a common cause.
-fn node_loss(node: &Node, finding: &Finding) -> Option<NodeLoss> {
-    let is_expected = node.member.maintenance.is_some() || node.member.is_ephemeral();
-    finding.loss.filter(|_| !is_expected).map(|loss| NodeLoss {
+fn node_loss(node: &Node, measured: &MeasuredLiveness) -> Option<NodeLoss> {
+    if node.member.maintenance.is_some() || node.member.is_ephemeral() {
+        return None;
+    }
+
+    Some(NodeLoss {
+        loss: measured.loss?,
         node: node.member.id,
         cluster: node.member.cluster.clone(),
-        loss,
         window: node.loss_window(),
         was_down: node.liveness == Liveness::Down,
-        is_down: finding.liveness == Liveness::Down,
+        is_down: measured.liveness == Liveness::Down,
     })
 }

@@ -42,6 +42,10 @@ pub struct Adapter {
     pub port: u16,
     /// Longer than an election or a switchover with the service's default timings.
     pub grace: Duration,
+    /// Whether a member's [`View::side`] stands for its list of members, so that an outdated list looks like a split.
+    pub is_side_membership: bool,
+    /// What can prevent a failover although no member shows it, and what to do about that.
+    pub failover_caveat: Option<&'static str>,
     /// The unit of [`Standing::lag`].
     pub lag_unit: &'static str,
     /// The programs of its members. An agent reports a known program by its name, another by that of its process, and

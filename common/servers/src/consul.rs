@@ -20,6 +20,8 @@ const ADAPTER: Adapter = Adapter {
     kind: NAME,
     port: PORT,
     grace: Duration::from_secs(20),
+    is_side_membership: false,
+    failover_caveat: None,
     lag_unit: "entries",
     programs: &["consul", ""],
     sign: Sign::SharedPort(8300),

@@ -28,6 +28,8 @@ const ADAPTER: Adapter = Adapter {
     kind: NAME,
     port: PORT,
     grace: Duration::from_secs(5),
+    is_side_membership: false,
+    failover_caveat: None,
     lag_unit: "entries",
     programs: &["etcd", ""],
     sign: Sign::SharedPort(PEER_PORT),

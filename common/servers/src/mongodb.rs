@@ -32,6 +32,8 @@ const ADAPTER: Adapter = Adapter {
     kind: NAME,
     port: PORT,
     grace: Duration::from_secs(20),
+    is_side_membership: false,
+    failover_caveat: None,
     lag_unit: "seconds",
     programs: &["mongodb"],
     sign: Sign::Process(is_member),

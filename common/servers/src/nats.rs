@@ -26,6 +26,8 @@ const ADAPTER: Adapter = Adapter {
     kind: NAME,
     port: PORT,
     grace: Duration::from_secs(20),
+    is_side_membership: false,
+    failover_caveat: None,
     lag_unit: "entries",
     programs: &["nats-server", ""],
     sign: Sign::Port(6222),

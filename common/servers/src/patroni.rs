@@ -30,6 +30,10 @@ const ADAPTER: Adapter = Adapter {
     kind: NAME,
     port: PORT,
     grace: Duration::from_secs(15),
+    is_side_membership: false,
+    failover_caveat: Some(
+        "`pre_promote` and `restore_command` in local files are not checked: switch over first",
+    ),
     lag_unit: "bytes",
     // An older agent takes Patroni for PostgreSQL.
     programs: &["patroni", "postgresql"],

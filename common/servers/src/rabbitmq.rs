@@ -26,6 +26,8 @@ const ADAPTER: Adapter = Adapter {
     kind: NAME,
     port: PORT,
     grace: Duration::from_secs(20),
+    is_side_membership: true,
+    failover_caveat: None,
     lag_unit: "",
     programs: &["beam.smp", ""],
     sign: Sign::PeerConnection(25672),

@@ -27,6 +27,10 @@ const ADAPTER: Adapter = Adapter {
     kind: NAME,
     port: PORT,
     grace: Duration::from_secs(15),
+    is_side_membership: false,
+    failover_caveat: Some(
+        "the followers' data directories are not checked for write access: restart the followers first",
+    ),
     lag_unit: "entries",
     programs: &["java", ""],
     sign: Sign::Port(3888),

@@ -16,6 +16,8 @@ pub(super) const ADAPTER: Adapter = Adapter {
     kind: "galera",
     port: super::PORT,
     grace: Duration::from_secs(15),
+    is_side_membership: true,
+    failover_caveat: None,
     lag_unit: "write sets",
     programs: &["mysql"],
     sign: Sign::Port(4567),

@@ -20,6 +20,8 @@ pub(super) const ADAPTER: Adapter = Adapter {
     kind: "redis-cluster",
     port: super::PORT,
     grace: Duration::from_secs(30),
+    is_side_membership: false,
+    failover_caveat: None,
     lag_unit: "bytes",
     programs: &["redis"],
     sign: Sign::Process(is_member),

@@ -18,6 +18,8 @@ pub(super) const ADAPTER: Adapter = Adapter {
     kind: "sentinel",
     port: 26379,
     grace: Duration::from_secs(40),
+    is_side_membership: false,
+    failover_caveat: None,
     lag_unit: "bytes",
     programs: &["redis", "redis-sentinel", "valkey-sentinel", ""],
     sign: Sign::Port(26379),

@@ -1,7 +1,7 @@
 //! Compares the members' views, and separates the monitored cluster from those that have split off. Pure.
 
 use quorate_common::model::service_quorum::{Peer, QuorumMemory};
-use quorate_probe::adapter::View;
+use quorate_probe::adapter::{Adapter, View};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -20,31 +20,20 @@ pub(super) struct Sides<'a> {
 /// accepts no writes, and another has more members than half of the declared nodes.
 pub(super) fn compare<'a>(views: &[&'a View], memory: &QuorumMemory, declared: usize) -> Sides<'a> {
     let is_known = |view: &View| is_of(view, &memory.cluster_id) && !is_still_apart(view, memory);
-    let mut serving: BTreeMap<(&str, &str), Vec<&View>> = BTreeMap::new();
-    for view in views {
-        if let Some(side) = side_of(view, views) {
-            serving.entry((&view.cluster_id, side)).or_default().push(view);
-        }
-    }
 
-    let mut strays: Vec<Vec<&View>> = serving.into_values().collect();
-    let size = |group: &[&View]| {
-        let is_follower = |view: &&&View| {
-            view.side.is_none() && view.cluster_id == group[0].cluster_id && lists(group[0], &view.id)
-        };
-        group.len() + views.iter().filter(is_follower).count()
-    };
-
-    strays.sort_by_key(|group| {
+    // The group that is most likely the monitored cluster comes last.
+    let mut groups = serving_groups(views);
+    groups.sort_by_key(|group| {
         let has_leader = group.iter().any(|view| view.is_leader());
-        (is_known(group[0]), size(group), group.len(), has_leader, group[0].term)
+        (is_known(group[0]), size_with_followers(group, views), group.len(), has_leader, group[0].term)
     });
 
     let is_main = |group: &mut Vec<&View>| {
-        let is_first = memory.peers.is_empty();
-        size(group) * 2 > declared || is_known(group[0]) && !(is_first && is_outnumbered(group[0], views))
+        let has_majority = size_with_followers(group, views) * 2 > declared;
+        let is_doubtful_first = memory.peers.is_empty() && is_outnumbered(group[0], views);
+        has_majority || (is_known(group[0]) && !is_doubtful_first)
     };
-    let mut main = strays.pop_if(is_main).unwrap_or_default();
+    let mut main = groups.pop_if(is_main).unwrap_or_default();
 
     let idle = || views.iter().copied().filter(|view| view.side.is_none());
     let cluster_id = match main.first() {
@@ -55,29 +44,38 @@ pub(super) fn compare<'a>(views: &[&'a View], memory: &QuorumMemory, declared: u
         None => &memory.cluster_id,
     };
     let cluster_id = cluster_id.to_owned();
+
     main.extend(idle().filter(|view| is_of(view, &cluster_id)));
-    Sides { main, strays, cluster_id }
+    Sides { main, strays: groups, cluster_id }
+}
+
+/// The members that commit writes together. No group is empty.
+fn serving_groups<'a>(views: &[&'a View]) -> Vec<Vec<&'a View>> {
+    let mut groups: BTreeMap<(&str, &str), Vec<&View>> = BTreeMap::new();
+    for view in views {
+        if let Some(side) = side_of(view, views) {
+            groups.entry((&view.cluster_id, side)).or_default().push(view);
+        }
+    }
+    groups.into_values().collect()
+}
+
+/// Counts a group, and the members without a side that it lists.
+fn size_with_followers(group: &[&View], views: &[&View]) -> usize {
+    let first = group[0];
+    let idle = views.iter().filter(|view| view.side.is_none());
+    group.len() + idle.filter(|view| view.cluster_id == first.cluster_id && lists(first, &view.id)).count()
 }
 
 /// Marks the outdated lists that have the right length, which their own members cannot notice.
-pub(super) fn doubt_outdated_lists<'a>(views: impl Iterator<Item = &'a mut Arc<View>>) {
-    let is_side_its_list = |view: &View| {
-        let ids = view.members.iter().map(|peer| peer.id.as_str());
-        view.side.as_ref().is_some_and(|side| side.split(',').eq(ids))
-    };
+pub(super) fn doubt_outdated_lists<'a>(adapter: &Adapter, views: impl Iterator<Item = &'a mut Arc<View>>) {
+    if !adapter.is_side_membership {
+        return;
+    }
     let views: Vec<&mut Arc<View>> =
-        views.filter(|view| !view.has_doubtful_members && is_side_its_list(view)).collect();
+        views.filter(|view| !view.has_doubtful_members && view.side.is_some()).collect();
 
-    // The sides of a split brain do not list each other, or only as unreachable.
-    let are_together = |one: &View, other: &View| {
-        one.cluster_id == other.cluster_id
-            && one.term == other.term
-            && lists(one, &other.id)
-            && lists(other, &one.id)
-            && !one.unreachable.contains(&other.id)
-            && !other.unreachable.contains(&one.id)
-    };
-
+    // The number of a list's members that confirm it.
     let support = |view: &View| {
         let confirms = |id: &str| views.iter().any(|other| other.id == id && are_together(view, other));
         view.members.iter().filter(|peer| confirms(&peer.id)).count()
@@ -89,9 +87,22 @@ pub(super) fn doubt_outdated_lists<'a>(views: impl Iterator<Item = &'a mut Arc<V
             && support(other) >= support(view)
     };
     let doubts: Vec<bool> = views.iter().map(|view| views.iter().any(|other| refutes(other, view))).collect();
-    for (view, _) in views.into_iter().zip(doubts).filter(|(_, is_doubtful)| *is_doubtful) {
-        Arc::make_mut(view).has_doubtful_members = true;
+
+    for (view, is_doubtful) in views.into_iter().zip(doubts) {
+        if is_doubtful {
+            Arc::make_mut(view).has_doubtful_members = true;
+        }
     }
+}
+
+/// The sides of a split brain do not list each other, or only as unreachable.
+fn are_together(one: &View, other: &View) -> bool {
+    one.cluster_id == other.cluster_id
+        && one.term == other.term
+        && lists(one, &other.id)
+        && lists(other, &one.id)
+        && !one.unreachable.contains(&other.id)
+        && !other.unreachable.contains(&one.id)
 }
 
 /// The new members in doubted lists, while no list is trusted. Their views can tell which one is current.
@@ -182,12 +193,21 @@ mod tests {
                 Arc::new(view)
             };
             let mut views: Vec<Arc<View>> = listings.split(' ').map(parse).collect();
-            doubt_outdated_lists(views.iter_mut());
+            doubt_outdated_lists(Adapter::named("galera").unwrap(), views.iter_mut());
             let views: Vec<&View> = views.iter().map(|view| &**view).collect();
             let found: String =
                 views.iter().filter(|view| view.has_doubtful_members).map(|view| &*view.id).collect();
             assert_eq!(found, doubted, "{listings}");
             assert_eq!(compare(&views, &QuorumMemory::default(), 3).strays.len(), strays, "{listings}");
+        }
+    }
+
+    #[test]
+    fn only_a_side_that_is_a_membership_can_be_outdated() {
+        for (kind, is_doubted) in [("galera", true), ("rabbitmq", true), ("etcd", false)] {
+            let mut views = [view("a", "abd", false), view("b", "abc", false)].map(Arc::new);
+            doubt_outdated_lists(Adapter::named(kind).unwrap(), views.iter_mut());
+            assert_eq!(views[0].has_doubtful_members, is_doubted, "{kind}");
         }
     }
 
@@ -199,7 +219,7 @@ mod tests {
             view.unreachable.extend([other.to_owned()]);
             Arc::new(view)
         });
-        doubt_outdated_lists(views.iter_mut());
+        doubt_outdated_lists(Adapter::named("galera").unwrap(), views.iter_mut());
         assert!(views.iter().all(|view| !view.has_doubtful_members));
     }
 
