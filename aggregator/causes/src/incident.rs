@@ -13,6 +13,7 @@ use crate::candidate::{Candidate, Role};
 use crate::errors::Shortage;
 use crate::map::{Map, Place};
 use quorate_alerting::Alert;
+use quorate_rules::built_in::{self, Failure};
 use root::Roots;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -22,16 +23,6 @@ use std::sync::Arc;
 const SPAN_NS: i64 = 300_000_000_000;
 /// The same, if only a shared service name relates them.
 pub(crate) const TOGETHER_NS: u64 = 60_000_000_000;
-const PARTITION: &str = "ClusterPartitioned";
-const OF_PARTITION: &[&str] = &[
-    PARTITION,
-    "QuorumLost",
-    "QuorumAtRisk",
-    "QuorumMemberDown",
-    "QuorumUnknown",
-    "QuorumSplitBrain",
-    "QuorumDegraded",
-];
 
 /// An alert, and its probable cause.
 pub(crate) struct Member<'a> {
@@ -141,7 +132,7 @@ pub(crate) fn group<'a>(map: &Map, members: &'a [Member<'a>]) -> Vec<Vec<&'a Mem
 fn own_root(map: &Map, alert: &Alert) -> Option<Root> {
     let [name, cluster, service, quorum] =
         ["alertname", "cluster", "service", "quorum"].map(|name| alert.labels.get(name));
-    if name == PARTITION {
+    if built_in::of(name).reports == Some(Failure::Partition) {
         return Some(Root::Partition(cluster.to_owned()));
     }
 
@@ -212,7 +203,10 @@ mod tests {
         check(&[("nginx", 0, Some("db")), ("db", 60, None)], &["db nginx"]);
         check(&[("a", 0, None), ("b", 0, None)], &["a b"]);
         check(&[("shop", 0, Some("")), ("blog", 0, Some(""))], &["blog shop"]);
-        check(&[("QuorumLost", 0, None), (PARTITION, 5, None)], &["ClusterPartitioned QuorumLost"]);
+        check(
+            &[("QuorumLost", 0, None), ("ClusterPartitioned", 5, None)],
+            &["ClusterPartitioned QuorumLost"],
+        );
     }
 
     #[test]

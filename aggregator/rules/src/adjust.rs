@@ -7,6 +7,7 @@ pub(crate) mod expression;
 #[cfg(test)]
 mod tests;
 
+use crate::built_in::{self, Unit};
 use crate::config::{Config, Percent};
 use crate::{Group, Kind, LogExpr, LogRecover, Origin, Rule, RuleSet, Template, parser, shipped};
 use expression::{Comparison, Labels};
@@ -17,38 +18,6 @@ use std::sync::Arc;
 
 /// In all thresholds of one rule. Each takes eight of the strings that an expression may have.
 const LABELS_MAX: usize = 120;
-/// The rules whose value is a percentage.
-const PERCENT_RULES: &[&str] = &[
-    "CpuUsageHigh",
-    "HighMemoryUsage",
-    "DiskUsageHigh",
-    "InodeUsageHigh",
-    "HostLimitReached",
-    "MemoryLimitNear",
-    "OpenFilesHigh",
-    "TasksHigh",
-    "PidsHigh",
-    "FileHandlesHigh",
-    "ConntrackHigh",
-    "TcpMemoryHigh",
-    "NeighborTableHigh",
-    "CommittedMemoryHigh",
-    "EphemeralPortsHigh",
-    "High CPU Usage",
-    "High Python Memory Usage",
-    "LowCacheHitRate",
-    "NginxServerErrors",
-    "NginxClientsGivingUp",
-    "NginxRequestsRejected",
-    "NginxRateLimiting",
-    "NginxMostRequestsLimited",
-    "NginxSizeRefused",
-];
-
-/// The rules whose value is a ratio.
-const RATIO_RULES: [&str; 3] = ["QueueFull", "ErrorRateElevated", "HighErrorRate"];
-/// The rules whose value is the seconds until an expiry.
-const EXPIRY_RULES: [&str; 3] = ["CertificateExpires", "AuthorityExpires", "TokenExpires"];
 
 /// The threshold of a built-in rule for the series with certain labels.
 #[derive(Clone, Debug, PartialEq, serde::Deserialize, serde::Serialize)]
@@ -145,8 +114,7 @@ impl BuiltInRules {
 /// `thresholds` are in order of precedence.
 fn adjust(rule: &mut Rule, thresholds: &[&LabelThreshold]) -> Result<(), String> {
     let condition = match &rule.logql {
-        // Its value is the outcome of the last reload.
-        Some(_) if rule.name.ends_with("ReloadFailed") => None,
+        _ if built_in::of(&rule.name).unit == Some(Unit::Outcome) => None,
         Some(logql) => Comparison::find_in_logql(&logql.condition),
         None => Comparison::find(&rule.expr, false),
     };
@@ -230,11 +198,12 @@ fn adjust_logql(
 }
 
 fn validate(rule: &Rule, condition: &Comparison, threshold: &LabelThreshold) -> Result<(), String> {
-    if PERCENT_RULES.contains(&&*rule.name) {
+    let unit = built_in::of(&rule.name).unit;
+    if unit == Some(Unit::Percent) {
         Percent::try_from(threshold.value)?;
-    } else if RATIO_RULES.contains(&&*rule.name) && threshold.value >= 1.0 {
+    } else if unit == Some(Unit::Ratio) && threshold.value >= 1.0 {
         return Err(format!("{} is not a ratio below 1, such as {}", threshold.value, condition.number));
-    } else if EXPIRY_RULES.contains(&&*rule.name) && threshold.value < 3_600.0 {
+    } else if unit == Some(Unit::SecondsLeft) && threshold.value < 3_600.0 {
         return Err(format!(
             "it is in seconds, and must be at least 3600; the default is {}",
             condition.number
@@ -266,7 +235,7 @@ fn validate(rule: &Rule, condition: &Comparison, threshold: &LabelThreshold) -> 
 fn recovery(rule: &Rule, threshold: f64) -> Option<f64> {
     let condition = Comparison::find(&rule.expr, false).filter(|_| rule.logql.is_none())?;
     let margin = Comparison::find(rule.recovery()?, true)?.number - condition.number;
-    let is_percent = PERCENT_RULES.contains(&&*rule.name);
+    let is_percent = built_in::of(&rule.name).unit == Some(Unit::Percent);
     let highest = if is_percent { (100.0 - threshold) / 2.0 } else { f64::MAX };
     let value = threshold + margin.max(-threshold / 2.0).min(highest);
     // Removes the rounding error of the sum.

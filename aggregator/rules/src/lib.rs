@@ -5,10 +5,12 @@
 //! ```
 //!
 //! [`document`] parses a file and [`field_reader`] reads its tables. `native_format`, `prometheus`, `manifest` and
-//! `simple` implement the formats, and `overlay` adds API-created rules. [`preset`] selects built-in rules, and [`template`]
-//! expands labels and annotations. Expressions are PromQL or, in a [`LogRule`], LogQL.
+//! `simple` implement the formats, and `overlay` adds API-created rules. [`built_in`] has what the built-in rules
+//! declare, [`preset`] selects among them, and [`template`] expands labels and annotations. Expressions are PromQL
+//! or, in a [`LogRule`], LogQL.
 
 mod adjust;
+pub mod built_in;
 mod compat;
 pub mod config;
 mod export;

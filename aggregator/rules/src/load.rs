@@ -1,5 +1,6 @@
 //! Loads the built-in rules and the rule files. Returns either the complete rule set or every error.
 
+use crate::built_in::{self, Setting};
 use crate::config::{Config, Percent};
 use crate::document::{self, Documents, Value};
 use crate::field_reader::{Findings, Table};
@@ -168,20 +169,28 @@ pub fn parse(file: &Path, text: &str, config: &Config) -> Result<Vec<Group>, Con
 /// # Errors
 /// Fails only if the built-in rules are invalid, which tests rule out.
 pub fn shipped(config: &Config) -> Result<Vec<Group>, ConfigError> {
+    built_in::validate()?;
     let mut groups = parse_shipped(config)?;
+
     for rule in groups.iter_mut().flat_map(|group| &mut group.rules) {
         // Callers edit their rules, so each gets a copy. Copies share their queries.
         let rule: &mut Rule = Arc::make_mut(rule);
-        match (&*rule.name, &mut rule.kind) {
-            ("NodeStopped", crate::Kind::Alert(condition)) => {
-                condition.for_ms = config.stop_grace.as_millis()
-            }
-            // The default of checks, for listings. A `severity` key would override that of each check.
-            ("ServiceDown", crate::Kind::Alert(condition)) => condition.severity = crate::meaning("critical"),
-            _ => {}
+        let crate::Kind::Alert(condition) = &mut rule.kind else { continue };
+
+        let declaration = built_in::of(&rule.name);
+        if declaration.setting == Some(Setting::StopGrace) {
+            condition.for_ms = config.stop_grace.as_millis();
+        }
+        if let Some(severity) = &declaration.listed_severity {
+            condition.severity = crate::meaning(severity);
         }
     }
     Ok(groups)
+}
+
+/// The text of the built-in rules.
+pub(crate) fn shipped_text() -> &'static str {
+    SHIPPED
 }
 
 /// Parses the built-in rules, unless the last call had the same settings.

@@ -3,7 +3,7 @@
 use crate::document::Node;
 use crate::field_reader::{Findings, Table};
 use crate::parser::{self, Format};
-use crate::{Group, Language, Origin, simple};
+use crate::{Group, Language, Origin, built_in, simple};
 use std::sync::Arc;
 
 /// Maximum evaluation interval: one day.
@@ -25,6 +25,9 @@ pub(crate) fn groups(
 ) -> Vec<Group> {
     let mut groups: Vec<Group> = Vec::new();
     for node in nodes {
+        // In any other file, the parser reports a declaration as an unknown key.
+        let node =
+            &if *origin == Origin::Shipped { built_in::without_declaration(node) } else { node.clone() };
         let rule = if simple::is_simple(node) {
             simple::rule(node, findings)
         } else {

@@ -4,61 +4,71 @@
 //! problem is bad enough.
 
 use crate::preset::{self, DefaultPresets};
-use crate::{Kind, Origin, Rule, RuleSet};
+use crate::{Kind, Origin, Rule, RuleSet, built_in};
 use promql_parser::parser::Expr;
 use promql_parser::parser::token::{T_EQLC, T_LAND, T_LOR, T_LSS, T_LTE, T_LUNLESS, T_NEQ};
-use quorate_common::catalog;
 use quorate_common::config::Problem;
 use quorate_promql::{Query, Selection};
+use serde::Deserialize;
+use std::collections::BTreeMap;
 
-/// Metrics that are 0 during an outage, with the built-in rule that reports it.
-const OUTAGES: [(&str, &str); 5] = [
-    (catalog::NODE_UP.name, "NodeDown"),
-    ("pg_up", "PostgreSQLDown"),
-    ("mysql_up", "MySQLDown"),
-    ("redis_up", "RedisDown"),
-    ("nginx_up", "NginxDown"),
-];
-/// Other metrics, with the built-in rule that alerts on them.
-const MEASURES: [(&str, &str); 10] = [
-    (catalog::MEMORY_MEM_AVAILABLE.name, "HighMemoryUsage"),
-    (catalog::MEMORY_MEM_FREE.name, "HighMemoryUsage"),
-    (catalog::FILESYSTEM_AVAIL.name, "DiskUsageHigh"),
-    (catalog::FILESYSTEM_FREE.name, "DiskUsageHigh"),
-    (catalog::MD_DISKS_REQUIRED.name, "RaidDegraded"),
-    (catalog::MD_DISKS.name, "RaidDiskFailed"),
-    (catalog::ZFS_ZPOOL_STATE.name, "ZfsPoolUnhealthy"),
-    (catalog::SYSTEMD_UNIT_STATE.name, "SystemdUnitFailed"),
-    (catalog::TIMEX_OFFSET_SECONDS.name, "ClockSkew"),
-    (catalog::CPU_SECONDS.name, "CpuUsageHigh"),
-];
+/// The job of the series of checks.
+const CHECK_JOB: &str = "check";
 /// Labels by which a rule selects a part of what a built-in rule covers.
 const SCOPES: [&str; 7] = ["node", "instance", "cluster", "zone", "mountpoint", "device", "name"];
+
+/// An entry of `overlaps` in a built-in rule's declaration: a condition by which another rule reports its problem.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Overlap {
+    /// A metric that the condition finds to be 0.
+    outage: Option<String>,
+    /// The jobs of which it must select that metric.
+    job: Option<Jobs>,
+    /// Metrics of which the condition reads one, in any way. The remaining keys narrow this.
+    metrics: Vec<String>,
+    /// For each label, values of which it must select one.
+    labels: BTreeMap<String, Vec<String>>,
+    /// Text that it must contain.
+    with: Option<String>,
+    /// Text that it must not contain.
+    without: Option<String>,
+    /// Whether it must read nothing else.
+    alone: bool,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Jobs {
+    Hosts,
+    NotHosts,
+    Checks,
+    NotChecks,
+}
 
 impl RuleSet {
     /// A warning for each rule in a file that overlaps enabled built-in rules. `host_job` is the job of agents' series.
     pub fn overlaps(&self, host_job: &str) -> Vec<Problem> {
         let mut groups = self.groups.clone();
-
         // Every installation has these. Which others `default` enables is stored in the registry.
         preset::select(&mut groups, &self.config, DefaultPresets::Core);
         let built_in = groups.iter().filter(|group| group.origin == Origin::Shipped).flat_map(|it| &it.rules);
         let enabled: Vec<&str> = built_in.map(|rule| &*rule.name).collect();
+
         let mut found = Vec::new();
         for group in &groups {
             let Origin::File(file) = &group.origin else { continue };
-            for rule in
-                group.rules.iter().filter(|it| matches!(it.kind, Kind::Alert(_)) && it.logql.is_none())
-            {
+            let on_metrics =
+                group.rules.iter().filter(|it| matches!(it.kind, Kind::Alert(_)) && it.logql.is_none());
+            for rule in on_metrics {
                 let mut names = overlapped(rule, host_job);
                 names.retain(|name| enabled.contains(name));
                 names.sort_unstable();
                 names.dedup();
+
                 if !names.is_empty() {
-                    found.push(Problem {
-                        place: format!("{}:{}", file.display(), rule.line),
-                        message: message(rule, &names),
-                    });
+                    let place = format!("{}:{}", file.display(), rule.line);
+                    found.push(Problem { place, message: message(rule, &names) });
                 }
             }
         }
@@ -116,49 +126,56 @@ fn outages(query: &Query, expr: &Expr, host_job: &str) -> Vec<&'static str> {
     let (Expr::VectorSelector(selector), Expr::NumberLiteral(number)) = (&*binary.lhs, &*binary.rhs) else {
         return Vec::new();
     };
-
     let is_outage = match binary.op.id() {
         T_EQLC | T_LTE => number.val == 0.0,
         T_LSS | T_NEQ => number.val == 1.0,
         _ => false,
     };
+    if !is_outage {
+        return Vec::new();
+    }
 
     let selection = query.selection(selector);
+    let Some(metric) = selection.metric() else { return Vec::new() };
     let selects = |job| may_have(&selection, "job", job);
     let selects_other =
         |job| selection.exact().iter().all(|(name, values)| *name != "job" || *values != [job]);
-    let candidates = match selection.metric().filter(|_| is_outage) {
-        Some("up") => vec![("NodeDown", selects(host_job)), ("TargetDown", selects_other(host_job))],
-        Some("probe_success") => {
-            vec![("ServiceDown", selects("check")), ("Critical Service Down", selects_other("check"))]
-        }
-        name => OUTAGES.iter().map(|(metric, rule)| (*rule, name == Some(*metric))).collect(),
+    let selects_any = |jobs| match jobs {
+        Jobs::Hosts => selects(host_job),
+        Jobs::NotHosts => selects_other(host_job),
+        Jobs::Checks => selects(CHECK_JOB),
+        Jobs::NotChecks => selects_other(CHECK_JOB),
     };
-    candidates.into_iter().filter_map(|(rule, applies)| applies.then_some(rule)).collect()
+    declaring(|overlap| overlap.outage.as_deref() == Some(metric) && overlap.job.is_none_or(selects_any))
 }
 
 /// For a condition on the usage or state of a host's resources.
 fn measures(expr: &Expr) -> Vec<&'static str> {
     let text = expr.to_string();
     let selections = Query::parse(&text).map(|query| query.selections()).unwrap_or_default();
-    let of_selection = |(selection, _): &(Selection, bool)| {
-        let name = selection.metric()?;
-        let rule = MEASURES.iter().find(|(metric, _)| *metric == name).map(|(_, rule)| *rule);
-        let may_have = |label, value| may_have(selection, label, value);
-        match rule.or((name == catalog::FILESYSTEM_READONLY.name && selections.len() == 1)
-            .then_some("FilesystemReadOnly"))?
-        {
-            "DiskUsageHigh" if text.contains("predict_linear(") => Some("DiskFullIn4Hours"),
-            // Time that is stolen or spent waiting for the disk is another problem.
-            "CpuUsageHigh" if !may_have("mode", "idle") && !may_have("mode", "user") => None,
-            // A bare count of CPUs, as in rules on the load.
-            "CpuUsageHigh" if !text.contains("rate(") => None,
-            "RaidDiskFailed" | "SystemdUnitFailed" if !may_have("state", "failed") => None,
-            rule => Some(rule),
-        }
-    };
 
-    selections.iter().filter_map(of_selection).collect()
+    declaring(|overlap| {
+        selections.iter().any(|(selection, _)| overlap.is_read_by(selection))
+            && overlap.with.as_ref().is_none_or(|part| text.contains(part))
+            && overlap.without.as_ref().is_none_or(|part| !text.contains(part))
+            && (!overlap.alone || selections.len() == 1)
+    })
+}
+
+/// The built-in rules that declare such an overlap.
+fn declaring(applies: impl Fn(&Overlap) -> bool) -> Vec<&'static str> {
+    let rules = built_in::all().filter(|(_, declaration)| declaration.overlaps.iter().any(&applies));
+    rules.map(|(name, _)| name).collect()
+}
+
+impl Overlap {
+    fn is_read_by(&self, selection: &Selection) -> bool {
+        let selects_one = |(label, values): (&String, &Vec<String>)| {
+            values.iter().any(|value| may_have(selection, label, value))
+        };
+        self.metrics.iter().any(|metric| selection.metric() == Some(metric))
+            && self.labels.iter().all(selects_one)
+    }
 }
 
 fn may_have(selection: &Selection, label: &str, value: &str) -> bool {

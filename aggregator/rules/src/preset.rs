@@ -1,59 +1,21 @@
 //! Presets: named sets of built-in rules, selected by `[rules] presets`.
 //!
-//! A rule's preset is its group unless [`EXCEPTIONS`] lists it. Rules cannot move to another group instead, because the
-//! group is part of the rule ID that stored alerts refer to.
+//! A rule's preset is its group, unless it [declares](crate::built_in) another.
 
 use crate::config::Config;
-use crate::{Group, Origin};
+use crate::{Group, Origin, built_in};
 use quorate_common::config::{Problem, nearest};
 
 /// Stands for the installation's [`DefaultPresets`].
 pub(crate) const DEFAULT: &str = "default";
 /// Stands for every preset.
 const ALL: &str = "all";
-/// The presets whose rules need only the agent and the aggregator.
-const CORE: [&str; 4] = ["cluster", "host", "quorate", "checks"];
-const PRESETS: [&str; 14] = [
-    "cluster",
-    "host",
-    "quorate",
-    "checks",
-    "host-extra",
-    "service",
-    "http",
-    "postgresql",
-    "redis",
-    "nginx",
-    "chat",
-    "scrape",
-    "mysql",
-    "coverage",
-];
-
-/// Rules that `default` enables whatever their preset. They cost nothing until their target is scraped, and scraping it
-/// is a request to be paged.
-const TARGET_RULES: [&str; 4] = ["TargetDown", "PostgreSQLDown", "RedisDown", "NginxDown"];
-
-/// Groups that `default` enables, for the same reason.
-const TARGET_GROUPS: [&str; 5] = ["postgresql", "mysql", "redis", "nginx", "coverage"];
-
-/// Rules whose preset is not their group.
-const EXCEPTIONS: [(&str, &[&str]); 8] = [
-    ("cluster", &["ComponentUnhealthy", "ComponentDegraded"]),
-    ("host-extra", &["High CPU Usage", "High Python Memory Usage"]),
-    ("nginx", &["NginxDown"]),
-    ("http", &["ErrorRateElevated", "HighErrorRate", "HighResponseTime"]),
-    ("postgresql", &["PostgreSQLDown"]),
-    ("redis", &["RedisDown", "LowCacheHitRate"]),
-    ("chat", &["Chat Service Down", "ChatAppDown", "HighMessageVolume", "HighUserRegistration"]),
-    ("scrape", &["TargetDown"]),
-];
 
 /// What `default` in `[rules] presets` stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DefaultPresets {
-    /// `cluster`, `host`, `quorate` and `checks`.
+    /// Every rule that is not opt-in. Those on a scraped target cost nothing until it is scraped.
     Core,
     /// Every preset, so that an installation that predates presets keeps its rules.
     All,
@@ -61,33 +23,29 @@ pub enum DefaultPresets {
 
 /// The preset of a rule in `group`; `None` unless the rule is built in.
 pub fn of(group: &Group, rule: &str) -> Option<&'static str> {
-    let listed = EXCEPTIONS.iter().find(|(_, rules)| rules.contains(&rule)).map(|(preset, _)| *preset);
-    let preset = listed.or_else(|| PRESETS.into_iter().find(|preset| **preset == *group.name));
-    preset.filter(|_| group.origin == Origin::Shipped)
+    if group.origin != Origin::Shipped {
+        return None;
+    }
+    let preset = built_in::of(rule).preset.as_deref().unwrap_or(&group.name);
+    built_in::presets().get(preset).map(String::as_str)
 }
 
 /// Removes the built-in rules that are neither in a selected preset nor enabled by name.
 pub fn select(groups: &mut Vec<Group>, config: &Config, default: DefaultPresets) {
-    let is_selected = |preset: &str| {
-        config.presets.iter().any(|name| match name.as_str() {
+    let is_selected = |rule: &str, preset: &str| {
+        let is_in_preset = config.presets.iter().any(|name| match name.as_str() {
             ALL => true,
-            DEFAULT => default == DefaultPresets::All || CORE.contains(&preset),
+            DEFAULT => default == DefaultPresets::All || !built_in::of(rule).opt_in,
             name => name == preset,
-        })
+        });
+        is_in_preset || config.enabled.iter().any(|name| name == rule)
     };
 
-    let has_default = config.presets.iter().any(|name| name == DEFAULT);
     for group in groups.iter_mut() {
         let mut rules = std::mem::take(&mut group.rules);
-        rules.retain(|rule| {
-            of(group, &rule.name).is_none_or(is_selected)
-                || has_default && TARGET_RULES.contains(&&*rule.name)
-                || has_default && TARGET_GROUPS.contains(&&*group.name)
-                || config.enabled.iter().any(|name| **name == *rule.name)
-        });
+        rules.retain(|rule| of(group, &rule.name).is_none_or(|preset| is_selected(&rule.name, preset)));
         group.rules = rules;
     }
-
     groups.retain(|group| !group.rules.is_empty());
 }
 
@@ -100,21 +58,26 @@ pub fn warning(config: &Config) -> Option<&'static str> {
 }
 
 /// Reports unknown names in `rules.presets` and `rules.enabled`: a typo would leave the intended rules disabled.
-pub(crate) fn problems(config: &Config, built_in: &[&str]) -> Vec<Problem> {
-    let problem = |key: &str, message| Problem { place: format!("rules.{key}"), message };
-    let valid = [&[DEFAULT, ALL][..], &PRESETS].concat();
-    let presets = config.presets.iter().filter(|name| !valid.contains(&name.as_str())).map(|name| {
-        problem("presets", format!("unknown preset `{name}`, expected one of {}", valid.join(", ")))
-    });
-    let rules = config.enabled.iter().filter(|name| !built_in.contains(&name.as_str())).map(|name| {
-        let advice = match nearest(name, built_in) {
-            _ if valid.contains(&name.as_str()) => ": it is a preset, add it to `rules.presets`".to_owned(),
+pub(crate) fn problems(config: &Config, rules: &[&str]) -> Vec<Problem> {
+    let mut presets = vec![DEFAULT, ALL];
+    presets.extend(built_in::presets().iter().map(String::as_str));
+    let mut problems = Vec::new();
+
+    for name in config.presets.iter().filter(|name| !presets.contains(&name.as_str())) {
+        let message = format!("unknown preset `{name}`, expected one of {}", presets.join(", "));
+        problems.push(Problem { place: "rules.presets".to_owned(), message });
+    }
+
+    for name in config.enabled.iter().filter(|name| !rules.contains(&name.as_str())) {
+        let advice = match nearest(name, rules) {
+            _ if presets.contains(&name.as_str()) => ": it is a preset, add it to `rules.presets`".to_owned(),
             Some(near) => format!(", did you mean `{near}`?"),
             None => ": `quorate rules presets` lists the built-in rules".to_owned(),
         };
-        problem("enabled", format!("unknown built-in rule `{name}`{advice}"))
-    });
-    presets.chain(rules).collect()
+        let message = format!("unknown built-in rule `{name}`{advice}");
+        problems.push(Problem { place: "rules.enabled".to_owned(), message });
+    }
+    problems
 }
 
 #[cfg(test)]
@@ -122,6 +85,15 @@ mod tests {
     use super::*;
     use crate::{disabled, load, revise, shipped};
     use std::collections::BTreeSet;
+
+    /// Configurations name these, so none may go.
+    const RELEASED: &str = "cluster host quorate checks host-extra service http postgresql redis nginx chat scrape mysql coverage";
+    /// The released presets of which a new installation has no rule.
+    const OPT_IN: [&str; 4] = ["host-extra", "service", "http", "chat"];
+
+    fn all_presets() -> Vec<&'static str> {
+        built_in::presets().iter().map(String::as_str).collect()
+    }
 
     fn config(presets: &[&str], enabled: &[&str], off: &[&str]) -> Config {
         let list = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
@@ -146,10 +118,10 @@ mod tests {
 
     #[test]
     fn every_built_in_rule_has_a_preset_and_every_preset_a_rule() {
-        let groups = shipped(&Config::default()).unwrap();
-        assert_eq!(presets(&groups), PRESETS.into());
-        for name in EXCEPTIONS.iter().flat_map(|(_, rules)| *rules) {
-            assert!(names(&groups).contains(name), "{name}");
+        let found = presets(&shipped(&Config::default()).unwrap());
+        assert_eq!(Vec::from_iter(found.iter().copied()), all_presets());
+        for preset in RELEASED.split(' ') {
+            assert!(found.contains(preset), "{preset}");
         }
     }
 
@@ -163,22 +135,14 @@ mod tests {
     fn default_depends_on_the_installation() {
         let check = |names: &[&str], default, expect: &[&str]| {
             let found = presets(&active(&config(names, &[], &[]), default));
-            let targets: &[&str] = if names.contains(&"default") {
-                &["scrape", "postgresql", "redis", "nginx", "mysql", "coverage"]
-            } else {
-                &[]
-            };
-            let expect = [expect, targets].concat();
             assert_eq!(found, expect.iter().copied().collect(), "{names:?}");
         };
-        check(&["default"], DefaultPresets::Core, &["cluster", "host", "quorate", "checks"]);
-        check(&["default"], DefaultPresets::All, &PRESETS);
-        check(
-            &["default", "redis"],
-            DefaultPresets::Core,
-            &["cluster", "host", "quorate", "checks", "redis"],
-        );
-        check(&["all"], DefaultPresets::Core, &PRESETS);
+        let all = all_presets();
+        let core: Vec<&str> = all.iter().copied().filter(|preset| !OPT_IN.contains(preset)).collect();
+        check(&["default"], DefaultPresets::Core, &core);
+        check(&["default"], DefaultPresets::All, &all);
+        check(&["default", "chat"], DefaultPresets::Core, &[&core[..], &["chat"]].concat());
+        check(&["all"], DefaultPresets::Core, &all);
         check(&["host"], DefaultPresets::All, &["host"]);
         check(&[], DefaultPresets::All, &[]);
     }
@@ -187,7 +151,7 @@ mod tests {
     fn a_new_installation_pages_for_targets_and_databases() {
         let groups = active(&Config { files: Vec::new(), ..Config::default() }, DefaultPresets::Core);
         let at = groups.iter().position(|group| &*group.name == "application").unwrap();
-        assert_eq!(names(&groups[at..=at]), TARGET_RULES);
+        assert_eq!(names(&groups[at..=at]), ["TargetDown", "PostgreSQLDown", "RedisDown", "NginxDown"]);
         assert!(names(&groups).contains(&"PostgreSQLConnectionsExhausted"));
     }
 
@@ -214,9 +178,9 @@ mod tests {
     #[test]
     fn unknown_names_are_errors() {
         let problems = load(&config(&["hosts"], &["RedisDwon", "redis"], &[])).unwrap_err().problems;
+        let valid = all_presets().join(", ");
         let expect = [
-            "rules.presets: unknown preset `hosts`, expected one of default, all, cluster, host, quorate, checks, \
-             host-extra, service, http, postgresql, redis, nginx, chat, scrape, mysql, coverage",
+            &format!("rules.presets: unknown preset `hosts`, expected one of default, all, {valid}"),
             "rules.enabled: unknown built-in rule `RedisDwon`, did you mean `RedisDown`?",
             "rules.enabled: unknown built-in rule `redis`: it is a preset, add it to `rules.presets`",
         ];

@@ -1,5 +1,6 @@
 //! The thresholds of the built-in CPU, memory and disk rules, which `[rules]` can change.
 
+use crate::built_in::{self, Setting};
 use crate::config::Config;
 use std::fmt;
 use std::str::FromStr;
@@ -57,20 +58,23 @@ impl fmt::Display for Percent {
 
 /// Writes the configured thresholds into the text of the built-in rules. That file holds the defaults.
 pub(crate) fn apply(shipped: &str, config: &Config) -> String {
-    let rules = [
-        ("CpuUsageHigh", Percent::CPU, config.cpu_threshold, "recover =", 5),
-        ("HighMemoryUsage", Percent::MEMORY, config.memory_threshold, "recover =", 5),
-        ("DiskUsageHigh", Percent::DISK, config.disk_threshold, "<=", 2),
-    ];
+    let rules: Vec<String> = shipped.split("[[rule]]").map(|rule| apply_to_rule(rule, config)).collect();
+    rules.join("[[rule]]")
+}
 
-    let edit = |text: &str| {
-        let rule = rules.iter().find(|(name, ..)| text.starts_with(&format!("\nname = \"{name}\"\n")));
-        let Some(&(_, old, new, recover, margin)) = rule else { return text.to_owned() };
-        let recovery = |threshold: Percent| format!("{recover} {}", threshold.recovery(margin));
-        let text = text.replacen(&format!("> {old}"), &format!("> {new}"), 1);
-        text.replacen(&recovery(old), &recovery(new), 1)
+/// `text` is that of one rule, whose first key is its name.
+fn apply_to_rule(text: &str, config: &Config) -> String {
+    let name = text.strip_prefix("\nname = \"").and_then(|rest| rest.split('"').next()).unwrap_or_default();
+    let (old, new, recover, margin) = match built_in::of(name).setting {
+        Some(Setting::CpuThreshold) => (Percent::CPU, config.cpu_threshold, "recover =", 5),
+        Some(Setting::MemoryThreshold) => (Percent::MEMORY, config.memory_threshold, "recover =", 5),
+        Some(Setting::DiskThreshold) => (Percent::DISK, config.disk_threshold, "<=", 2),
+        Some(Setting::StopGrace) | None => return text.to_owned(),
     };
-    shipped.split("[[rule]]").map(edit).collect::<Vec<_>>().join("[[rule]]")
+
+    let recovery = |threshold: Percent| format!("{recover} {}", threshold.recovery(margin));
+    let text = text.replacen(&format!("> {old}"), &format!("> {new}"), 1);
+    text.replacen(&recovery(old), &recovery(new), 1)
 }
 
 #[cfg(test)]

@@ -72,7 +72,7 @@ async fn explain_and_plan_reproduce_node_failure() {
     let received = sink.until(|received| !keys(received, "resolved", "n1").is_empty()).await;
     let really = [keys(&received, "firing", "n1").len(), keys(&received, "resolved", "n1").len()];
     let rules = cluster.dir().join("shipped.toml");
-    std::fs::write(&rules, include_str!("../../../aggregator/rules/src/shipped.toml")).unwrap();
+    std::fs::write(&rules, quorate_tests::built_in::as_rule_file().to_string()).unwrap();
     let planned = async || {
         let plan = client(&cluster, &["plan", rules.to_str().unwrap(), "--since", "1h"]).await;
         let of_rule = |rule: &&Value| rule["name"] == "NodeDown";

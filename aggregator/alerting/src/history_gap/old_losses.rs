@@ -6,6 +6,7 @@ use promql_parser::parser::Expr;
 use quorate_common::catalog;
 use quorate_promql::{Budget, LabelSet, Options, Query, Source};
 use quorate_rules::Rule;
+use quorate_rules::built_in::{self, LossCounter};
 use quorate_rules::config::Config;
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
@@ -42,14 +43,15 @@ fn growth(
     at_ms: i64,
     budget: &mut Budget<'_>,
 ) -> Option<HashMap<LabelSet, f64>> {
-    let (counter, labels, survives_restart) = loss_counter(&rule.name)?;
+    let LossCounter { metric: counter, by, survives_restart, .. } =
+        built_in::of(&rule.name).loss_counter.as_ref()?;
     let ago_s = (at_ms - gap_start_ms(source, at_ms - OFFSET_MS, budget)?) / 1_000;
 
     if !has_built_in_sum(rule) {
         return None;
     }
 
-    let sum = format!("sum by ({labels})");
+    let sum = format!("sum by ({})", by.join(", "));
     let before = |name: &str| format!("last_over_time({name}[5m] offset {ago_s}s)");
     let mut text = format!(
         "{sum} ({counter}) - {sum} ({}) >= 0 unless {sum} (resets({counter}[15m])) > 0",
@@ -64,23 +66,12 @@ fn growth(
     Some(rows.into_iter().collect())
 }
 
-/// A built-in rule's counter, the labels of its sum, and whether the counter survives a restart.
-fn loss_counter(rule: &str) -> Option<(&'static str, &'static str, bool)> {
-    Some(match rule {
-        "SamplesDropped" => (catalog::SAMPLES_DROPPED.name, "cluster, node, cause", true),
-        "SamplesRefused" => (catalog::WRITE_REFUSED.name, "writer, reason", false),
-        "LogLinesRejected" => (catalog::LOG_REJECTED.name, "reason", false),
-        "ExportDroppingData" => (catalog::EXPORT_DROPPED.name, "signal, reason", false),
-        _ => return None,
-    })
-}
-
 /// Whether a rule compares the same sum as its built-in namesake, with any threshold. A user's rule may have the name.
 fn has_built_in_sum(rule: &Rule) -> bool {
     static BUILT_IN: LazyLock<Vec<Arc<Rule>>> = LazyLock::new(|| {
         let groups = quorate_rules::shipped(&Config::default()).unwrap_or_default();
         let rules = groups.iter().flat_map(|group| &group.rules);
-        rules.filter(|rule| loss_counter(&rule.name).is_some()).cloned().collect()
+        rules.filter(|rule| built_in::of(&rule.name).loss_counter.is_some()).cloned().collect()
     });
     let sum = first_operand(rule.expr.expr());
     BUILT_IN.iter().any(|own| own.name == rule.name && first_operand(own.expr.expr()) == sum)

@@ -1,11 +1,12 @@
 //! Follows a failure to its root, with the rankings of all alerts. Pure.
 
 use super::shortage::Shortages;
-use super::{Member, OF_PARTITION, Root, SPAN_NS};
+use super::{Member, Root, SPAN_NS};
 use crate::candidate::{LOG, Role, wall_time};
 use crate::map::{EdgeState, Map, Origin, Place};
 use quorate_common::model::alert::Severity;
 use quorate_common::model::time::WallTime;
+use quorate_rules::built_in::{self, Failure};
 use std::collections::{BTreeSet, HashMap};
 
 const HOPS_MAX: usize = 6;
@@ -130,8 +131,10 @@ impl<'a> Roots<'a> {
                 .iter()
                 .any(|it| it.origin == Origin::Quorum && it.state > EdgeState::Ok)
         };
-        OF_PARTITION.contains(&member.alert.labels.get("alertname"))
-            || member.cause.is_some_and(|it| it.alert_id.as_deref() == Some(&*partition.alert.id))
+        matches!(
+            built_in::of(member.alert.labels.get("alertname")).reports,
+            Some(Failure::Partition | Failure::Quorum)
+        ) || member.cause.is_some_and(|it| it.alert_id.as_deref() == Some(&*partition.alert.id))
             || !member.is_decided() && matches!(&member.own, Some(Root::Service(own)) if is_lost_voter(own))
     }
 

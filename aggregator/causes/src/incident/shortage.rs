@@ -3,12 +3,8 @@
 use super::{Member, Root, TOGETHER_NS};
 use crate::errors::Shortage;
 use quorate_common::model::alert::Severity;
+use quorate_rules::built_in::{self, Failure};
 use std::collections::{BTreeMap, HashMap};
-
-const OF_MEMORY: &[&str] = &["HighMemoryUsage", "MemoryStalled", "SwapUsageHigh"];
-/// Any other alert may be about a filesystem that still accepts writes.
-const OF_BROKEN_FILESYSTEM: &[&str] =
-    &["FilesystemFull", "InodesExhausted", "FilesystemReadOnly", "FilesystemNotResponding"];
 
 /// An alert that shows a shortage.
 struct Witness<'a> {
@@ -109,7 +105,9 @@ pub(super) fn measured(member: &Member<'_>) -> Option<Shortage> {
         "pids" => Some(Shortage::Tasks),
         "conntrack" => Some(Shortage::Conntrack),
         "committed_memory" => Some(Shortage::Memory),
-        _ if OF_MEMORY.contains(&labels.get("alertname")) => Some(Shortage::Memory),
+        _ if built_in::of(labels.get("alertname")).reports == Some(Failure::MemoryShortage) => {
+            Some(Shortage::Memory)
+        }
         _ => (!labels.get("mountpoint").is_empty()).then_some(Shortage::Storage),
     }
 }
@@ -154,7 +152,9 @@ fn mount_of<'a>(victim: &Witness<'a>, all: &[Witness<'a>]) -> &'a str {
     let named = all.iter().filter(|it| !it.mount.is_empty() && it.covers(victim));
     let broken = named.filter(|it| {
         let labels = &it.member.alert.labels;
-        labels.get("mountpoint").is_empty() || OF_BROKEN_FILESYSTEM.contains(&labels.get("alertname"))
+        // Any other alert may be about a filesystem that still accepts writes.
+        let is_broken = built_in::of(labels.get("alertname")).reports == Some(Failure::BrokenFilesystem);
+        labels.get("mountpoint").is_empty() || is_broken
     });
     common_value(broken.map(|it| it.mount))
 }

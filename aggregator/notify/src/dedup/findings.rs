@@ -1,7 +1,9 @@
 //! Overlaps among the alerts about one server. Rules declare them with annotations.
 
-use super::{COLLECTOR_DOWN, Overlap, SERVICE_DOWN, annotation, has_annotation, overlap};
+use super::{Overlap, annotation, has_annotation};
 use crate::incidents::RoutedAlert;
+use quorate_alerting::Alert;
+use quorate_rules::built_in::{Failure, reporting};
 use std::cmp::Reverse;
 use std::time::Duration;
 
@@ -18,20 +20,21 @@ const ONSET_GAP_MAX: Duration = Duration::from_secs(300);
 const SERVER: &[&str] = &["service", "node"];
 
 /// An annotation stands for the alerts that have it.
-pub(super) const OVERLAPS: &[Overlap] = &[
-    Overlap { applies: reports_same_problem, ..overlap(GROUP, &[GROUP], SERVER) },
-    // A finding is held while its server is down, and must not hide that outage.
-    Overlap {
-        applies: |source, target| !target.is_called && explains(source, target),
-        ..overlap(EXPLAINS, &[SERVICE_DOWN], SERVER)
-    },
-    Overlap {
-        applies: |source, target| {
-            !target.is_called && explains(source, target) && agree(source, target, "instance")
-        },
-        ..overlap(EXPLAINS, COLLECTOR_DOWN, SERVER)
-    },
-];
+pub(super) fn overlaps() -> [Overlap; 3] {
+    let on_server = |source, targets, applies: fn(&RoutedAlert, &RoutedAlert) -> bool| Overlap {
+        source,
+        targets,
+        equal: SERVER.to_vec(),
+        applies: Box::new(applies),
+    };
+    [
+        on_server(GROUP, vec![GROUP], reports_same_problem),
+        on_server(EXPLAINS, reporting(Failure::ServiceDown).collect(), explains),
+        on_server(EXPLAINS, reporting(Failure::CollectorDown).collect(), |source, target| {
+            explains(source, target) && agree(source, target, "instance")
+        }),
+    ]
+}
 
 /// Which of these annotations an alert has.
 pub(super) fn markers(case: &RoutedAlert) -> impl Iterator<Item = &'static str> {
@@ -39,40 +42,53 @@ pub(super) fn markers(case: &RoutedAlert) -> impl Iterator<Item = &'static str> 
 }
 
 fn explains(source: &RoutedAlert, target: &RoutedAlert) -> bool {
-    annotation(&source.alert, EXPLAINS)
-        .split_whitespace()
-        .any(|code| code == annotation(&target.alert, REASON))
+    let reason = annotation(&target.alert, REASON);
+    // A finding is held while its server is down, and must not hide that outage.
+    !target.is_called && annotation(&source.alert, EXPLAINS).split_whitespace().any(|code| code == reason)
 }
 
 fn reports_same_problem(source: &RoutedAlert, target: &RoutedAlert) -> bool {
-    let [own, other] = [source, target].map(|case| annotation(&case.alert, GROUP).split_whitespace());
+    if target.is_called || has_annotation(&source.alert, SYMPTOM) {
+        return false;
+    }
 
-    // A finding says more than a count of log lines.
-    let [first, second] = [source, target].map(|RoutedAlert { alert, .. }| {
-        let is_finding = !alert.labels.get("finding").is_empty();
-        (
-            alert.severity,
-            !has_annotation(alert, SYMPTOM),
-            has_annotation(alert, EXPLAINS),
-            is_finding,
-            Reverse(alert.since),
-            alert.labels.get("alertname"),
-        )
-    });
+    let groups_of_target = annotation(&target.alert, GROUP).split_whitespace();
+    let mut groups = annotation(&source.alert, GROUP).split_whitespace();
+    let shares_group = groups.any(|word| groups_of_target.clone().any(|other| other == word));
 
     let subject = source.alert.labels.get("subject");
-
-    // This subject is a number of replicas, and names no part.
-    let is_count = |case: &RoutedAlert| case.alert.labels.get("finding") == "replica_missing";
     let is_same_part = !["", "server"].contains(&subject) && subject == target.alert.labels.get("subject");
     let gap = Duration::from_nanos(source.alert.since.0.abs_diff(target.alert.since.0));
-    !target.is_called
-        && !has_annotation(&source.alert, SYMPTOM)
-        && (is_same_part || gap <= ONSET_GAP_MAX)
-        && first > second
-        && own.into_iter().any(|word| other.clone().any(|other| other == word))
-        && (agree(source, target, "instance") || is_from_log(source) || is_from_log(target))
-        && (agree(source, target, "subject") || subject == "server" || is_count(source) || is_count(target))
+    let has_same_cause = is_same_part || gap <= ONSET_GAP_MAX;
+
+    let may_share_instance = agree(source, target, "instance") || is_from_log(source) || is_from_log(target);
+    let may_share_subject =
+        agree(source, target, "subject") || subject == "server" || is_count(source) || is_count(target);
+
+    shares_group
+        && has_same_cause
+        && may_share_instance
+        && may_share_subject
+        && rank(&source.alert) > rank(&target.alert)
+}
+
+/// Of two alerts on one problem, the higher is notified.
+fn rank(alert: &Alert) -> impl Ord + '_ {
+    // A finding says more than a count of log lines.
+    let is_finding = !alert.labels.get("finding").is_empty();
+    (
+        alert.severity,
+        !has_annotation(alert, SYMPTOM),
+        has_annotation(alert, EXPLAINS),
+        is_finding,
+        Reverse(alert.since),
+        alert.labels.get("alertname"),
+    )
+}
+
+/// Whether an alert's subject is a number of replicas, which names no part.
+fn is_count(case: &RoutedAlert) -> bool {
+    case.alert.labels.get("finding") == "replica_missing"
 }
 
 /// An alert on a log has its node as `instance`, without the server's port.

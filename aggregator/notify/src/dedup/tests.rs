@@ -11,6 +11,9 @@ use quorate_common::model::time::WallTime;
 use quorate_promql::LabelSet;
 
 const SECOND: i64 = 1_000_000_000;
+const SERVICE_DOWN: &str = "ServiceDown";
+const SERVICE_DEGRADED: &str = "ServiceDegraded";
+const UNIT_FAILED: &str = "SystemdUnitFailed";
 
 /// An alert that begins at this second. Pairs that start with `@` are annotations.
 fn firing(name: &str, second: i64, pairs: &[(&str, &str)]) -> Alert {
@@ -120,8 +123,8 @@ fn overlapping_shipped_rules_notify_once_per_subject() {
     let shipped = quorate_rules::shipped(&Default::default()).unwrap();
     let is_shipped =
         |name: &str| shipped.iter().flat_map(|group| &group.rules).any(|rule| *rule.name == *name);
-    for overlap in OVERLAPS {
-        for target in overlap.targets {
+    for overlap in declared::overlaps() {
+        for target in &overlap.targets {
             assert!(is_shipped(overlap.source) && is_shipped(target), "{} or {target}", overlap.source);
             let pair = |values: [&str; 2]| {
                 [(overlap.source, values[0]), (*target, values[1])].map(|(name, value)| {
