@@ -319,10 +319,7 @@ impl PageEditor for Notifications {
         let options = state.config.receiver.get(&*page.receiver);
         let with_excerpts = options.is_some_and(|it| it.include_excerpts);
 
-        // PagerDuty only logs a second trigger, and a template may not show the cause.
-        let wants_follow_up = options.is_none_or(|it| {
-            it.follow_up.unwrap_or_else(|| it.pagerduty.is_none() && it.template == Default::default())
-        });
+        let wants_follow_up = options.is_none_or(|it| it.wants_follow_up());
 
         // Most receivers show only the cause of the leading alert.
         let leading = page.alerts.iter().find(|alert| alert.resolved.is_none());

@@ -1,7 +1,7 @@
 //! Receivers: the destinations of notifications, one file per type.
 //!
 //! A receiver renders a page and makes one delivery attempt. Persistence and retries are the outbox's job. A new
-//! type implements `Destination`.
+//! type declares itself as `receiver_type` describes, implements `Destination`, and has a line in [`ReceiverConfig`].
 
 mod adapter;
 pub mod alertmanager;
@@ -23,6 +23,7 @@ mod pacer;
 pub mod pagerduty;
 mod post;
 mod reason;
+mod receiver_type;
 mod record;
 mod redact;
 pub mod redis;
@@ -41,6 +42,7 @@ pub use links::DashboardUrl;
 pub(crate) use links::Links;
 pub(crate) use notification::{Destination, Notification, Outcome};
 pub use reason::{Code, Reason};
+pub(crate) use receiver_type::ReceiverType;
 pub(crate) use summary::MESSAGES;
 
 use crate::egress::Egress;
@@ -49,6 +51,7 @@ use futures_util::future::BoxFuture;
 use quorate_alerting::Alert;
 use quorate_common::quantity::Period;
 use quorate_fetch::TlsOptions;
+use receiver_type::{Context, Section, Server, TypedSection, receiver_config};
 use std::sync::Arc;
 use std::time::Duration;
 use template::{NO_TEXTS, Texts};
@@ -190,101 +193,73 @@ pub enum Class {
     Permanent,
 }
 
-/// The section `[notify.receiver.NAME]`. It needs exactly one subsection, named after the receiver's type.
-#[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
-#[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
-pub struct ReceiverConfig {
-    /// Name of the receiver to notify instead while this one is failing; empty for none.
-    pub fallback: String,
-    /// Rate limit in notifications per minute; the excess is folded. New critical alerts have a reserve of the same size.
-    pub pages_per_minute_max: u32,
-    /// An absolute HTTP or HTTPS URL that notifications link to besides the web dashboard, such as Grafana; empty for none.
-    pub link: String,
-    /// How long the server may take for the TLS handshake and for each HTTP response, Redis reply or SMTP command:
-    /// `1s` to `10m`. Unset means `15s`, or `1m` for SMTP.
-    pub timeout: Option<Period>,
-    /// Whether to notify when alerts resolve.
-    pub send_resolved: bool,
-    /// For a webhook, the most alerts in one body; the others are counted in `truncatedAlerts`. 0 means 10,000.
-    pub max_alerts: usize,
-    /// Authentication, headers, proxy and TLS options of a receiver that uses HTTP.
-    pub http_config: Option<http_config::Config>,
-    /// TLS options of an SMTP or Redis receiver, with the keys of `http_config.tls_config`.
-    pub tls_config: Option<TlsOptions>,
-    /// Where a Redis receiver exports its keys.
-    pub redis_keys: Option<redis::KeysConfig>,
-    /// Sends to Slack.
-    pub slack: Option<slack::Config>,
-    /// Sends to a Telegram chat.
-    pub telegram: Option<telegram::Config>,
-    /// Sends to a Discord channel.
-    pub discord: Option<discord::Config>,
-    /// Sends to Microsoft Teams through a workflow.
-    pub teams: Option<teams::Config>,
-    /// Publishes to an ntfy topic.
-    pub ntfy: Option<ntfy::Config>,
-    /// Sends to a PagerDuty service.
-    pub pagerduty: Option<pagerduty::Config>,
-    /// Posts JSON to an HTTP endpoint.
-    pub webhook: Option<webhook::Config>,
-    /// Forwards alerts to an Alertmanager.
-    pub alertmanager: Option<alertmanager::Config>,
-    /// Sends email.
-    pub smtp: Option<smtp::Config>,
-    /// Publishes on a Redis channel.
-    pub redis: Option<redis::Config>,
-    /// Appends to a file.
-    pub log: Option<log::Config>,
-    /// Pings a dead man's switch, which alerts when the pings stop.
-    pub heartbeat: Option<heartbeat::Config>,
-    /// Whether notifications quote an error line and the start of a failed check's response. These can hold personal
-    /// data or secrets.
-    pub include_excerpts: bool,
-    /// Whether to send one reminder when the probable cause is found or improves after the first notification. By
-    /// default on, except for PagerDuty and receivers with a `template`.
-    pub follow_up: Option<bool>,
-    /// Templates that replace the default title and text, or a webhook's body.
-    pub template: template::Config,
-}
-
-impl Default for ReceiverConfig {
-    fn default() -> ReceiverConfig {
-        ReceiverConfig {
-            fallback: String::new(),
-            pages_per_minute_max: 20,
-            link: String::new(),
-            timeout: None,
-            send_resolved: true,
-            max_alerts: 0,
-            http_config: None,
-            tls_config: None,
-            redis_keys: None,
-            slack: None,
-            telegram: None,
-            discord: None,
-            teams: None,
-            ntfy: None,
-            pagerduty: None,
-            webhook: None,
-            alertmanager: None,
-            smtp: None,
-            redis: None,
-            log: None,
-            heartbeat: None,
-            include_excerpts: false,
-            follow_up: None,
-            template: template::Config::default(),
+receiver_config! {
+    /// The section `[notify.receiver.NAME]`. It needs exactly one subsection, named after the receiver's type.
+    #[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
+    #[serde(default, deny_unknown_fields)]
+    #[non_exhaustive]
+    pub struct ReceiverConfig {
+        /// Name of the receiver to notify instead while this one is failing; empty for none.
+        pub fallback: String = String::new(),
+        /// Rate limit in notifications per minute; the excess is folded. New critical alerts have a reserve of the same
+        /// size.
+        pub pages_per_minute_max: u32 = 20,
+        /// An absolute HTTP or HTTPS URL that notifications link to besides the web dashboard, such as Grafana; empty
+        /// for none.
+        pub link: String = String::new(),
+        /// How long the server may take for the TLS handshake and for each HTTP response, Redis reply or SMTP command:
+        /// `1s` to `10m`. Unset means `15s`, or `1m` for SMTP.
+        pub timeout: Option<Period> = None,
+        /// Whether to notify when alerts resolve.
+        pub send_resolved: bool = true,
+        /// For a webhook, the most alerts in one body; the others are counted in `truncatedAlerts`. 0 means 10,000.
+        pub max_alerts: usize = 0,
+        /// Authentication, headers, proxy and TLS options of a receiver that uses HTTP.
+        pub http_config: Option<http_config::Config> = None,
+        /// TLS options of an SMTP or Redis receiver, with the keys of `http_config.tls_config`.
+        pub tls_config: Option<TlsOptions> = None,
+        /// Where a Redis receiver exports its keys.
+        pub redis_keys: Option<redis::KeysConfig> = None,
+        types {
+            /// Sends to Slack.
+            pub slack: Option<slack::Config>,
+            /// Sends to a Telegram chat.
+            pub telegram: Option<telegram::Config>,
+            /// Sends to a Discord channel.
+            pub discord: Option<discord::Config>,
+            /// Sends to Microsoft Teams through a workflow.
+            pub teams: Option<teams::Config>,
+            /// Publishes to an ntfy topic.
+            pub ntfy: Option<ntfy::Config>,
+            /// Sends to a PagerDuty service.
+            pub pagerduty: Option<pagerduty::Config>,
+            /// Posts JSON to an HTTP endpoint.
+            pub webhook: Option<webhook::Config>,
+            /// Forwards alerts to an Alertmanager.
+            pub alertmanager: Option<alertmanager::Config>,
+            /// Sends email.
+            pub smtp: Option<smtp::Config>,
+            /// Publishes on a Redis channel.
+            pub redis: Option<redis::Config>,
+            /// Appends to a file.
+            pub log: Option<log::Config>,
+            /// Pings a dead man's switch, which alerts when the pings stop.
+            pub heartbeat: Option<heartbeat::Config>,
         }
+        /// Whether notifications quote an error line and the start of a failed check's response. These can hold
+        /// personal
+        /// data or secrets.
+        pub include_excerpts: bool = false,
+        /// Whether to send one reminder when the probable cause is found or improves after the first notification. By
+        /// default on, except for PagerDuty and receivers with a `template`.
+        pub follow_up: Option<bool> = None,
+        /// Templates that replace the default title and text, or a webhook's body.
+        pub template: template::Config = template::Config::default(),
     }
 }
 
 /// A receiver, or the name of the invalid field and the problem.
 type Opened = Result<Arc<dyn Receiver>, (&'static str, String)>;
-
-/// The section names of the receiver types.
-const KINDS: &str =
-    "slack, telegram, discord, teams, ntfy, pagerduty, webhook, alertmanager, smtp, redis, log or heartbeat";
 
 /// Why a retry for one recipient ends after a reload.
 const NO_RECIPIENT: &str = "the recipient was removed from the configuration";
@@ -295,6 +270,14 @@ const FILE_TIMEOUT: Duration = Duration::from_secs(10);
 fn checked_timeout(timeout: Period) -> Result<Duration, String> {
     let is_valid = (Period::from_secs(1)..=Period::from_secs(600)).contains(&timeout);
     if is_valid { Ok(timeout.duration()) } else { Err(format!("is {timeout}, expected 1s to 10m")) }
+}
+
+/// Joins words as in `a, b or c`.
+fn enumerate(words: &[&str], conjunction: &str) -> String {
+    match words {
+        [others @ .., last] if !others.is_empty() => format!("{} {conjunction} {last}", others.join(", ")),
+        _ => words.concat(),
+    }
 }
 
 impl ReceiverConfig {
@@ -322,43 +305,41 @@ impl ReceiverConfig {
         dashboard: Option<&DashboardUrl>,
     ) -> Result<Arc<dyn Receiver>, InvalidKey> {
         let egress = &Arc::new(options::apply(self, egress)?);
-        let keys = &self.redis_keys.clone().unwrap_or_default();
         escape::check_link(&self.link)?;
-
         let links = &Links { custom: self.link.clone(), dashboard: dashboard.cloned() };
-        let kinds = [
-            ("slack", self.slack.as_ref().map(|it| slack::open_with_links(it, links, egress))),
-            ("telegram", self.telegram.as_ref().map(|it| telegram::open(it, links, egress))),
-            ("discord", self.discord.as_ref().map(|it| discord::open(it, links, egress))),
-            ("teams", self.teams.as_ref().map(|it| teams::open(it, links, egress))),
-            ("ntfy", self.ntfy.as_ref().map(|it| ntfy::open(it, links, egress))),
-            ("pagerduty", self.pagerduty.as_ref().map(|it| pagerduty::open_with_links(it, links, egress))),
-            (
-                "webhook",
-                self.webhook.as_ref().map(|it| webhook::open_with_links(it, links, self.max_alerts, egress)),
-            ),
-            (
-                "alertmanager",
-                self.alertmanager.as_ref().map(|it| alertmanager::open_with_links(it, links, egress)),
-            ),
-            ("smtp", self.smtp.as_ref().map(|it| smtp::open_with_links(it, links, egress))),
-            ("redis", self.redis.as_ref().map(|it| redis::open_with_links(it, keys, links, egress))),
-            ("log", self.log.as_ref().map(|it| log::open_with_links(it, links))),
-            ("heartbeat", self.heartbeat.as_ref().map(|it| heartbeat::open(it, egress))),
-        ];
 
-        let mut found = kinds.into_iter().filter_map(|(kind, opened)| Some((kind, opened?)));
-        match (found.next(), found.next()) {
-            (Some((kind, opened)), None) => {
-                opened.map_err(|(field, problem)| InvalidKey::new(format!("{kind}.{field}"), problem))
+        match &self.sections()[..] {
+            [TypedSection { name, section, .. }] => section
+                .open(&Context { receiver: self, links, egress })
+                .map_err(|(field, problem)| InvalidKey::new(format!("{name}.{field}"), problem)),
+            [] => {
+                let names: Vec<&str> = Self::TYPES.iter().map(|(name, _)| *name).collect();
+                let expected = enumerate(&names, "or");
+                Err(InvalidKey::new("", format!("has no receiver type, expected a subsection: {expected}")))
             }
-            (None, _) => {
-                Err(InvalidKey::new("", format!("has no receiver type, expected a subsection: {KINDS}")))
-            }
-            (Some((one, _)), Some((other, _))) => {
-                Err(InvalidKey::new("", format!("is both {one} and {other}, expected one of them")))
-            }
+            [one, other, ..] => Err(InvalidKey::new(
+                "",
+                format!("is both {} and {}, expected one of them", one.name, other.name),
+            )),
         }
+    }
+
+    /// The keys of the types' sections that it has. A valid receiver has one.
+    pub fn type_names(&self) -> Vec<&'static str> {
+        self.sections().iter().map(|it| it.name).collect()
+    }
+
+    /// `follow_up`, or its default.
+    pub fn wants_follow_up(&self) -> bool {
+        // A template may not show the cause.
+        let has_template = self.template != template::Config::default();
+        self.follow_up.unwrap_or_else(|| !has_template && self.receiver_type().shows_follow_up)
+    }
+
+    /// The properties of its type, or the usual ones if it has none.
+    pub(crate) fn receiver_type(&self) -> &'static ReceiverType {
+        const UNTYPED: &ReceiverType = &ReceiverType::new("");
+        self.sections().first().map_or(UNTYPED, |it| it.of_type)
     }
 }
 

@@ -40,15 +40,8 @@ pub(crate) fn apply(loaded: &mut Loaded<AggregatorConfig>, environment: &Environ
 
 /// Whether a section only has options for the URL's server. Any other must keep its destination and its password.
 fn has_no_destination(section: &receiver::ReceiverConfig) -> bool {
-    let receiver::ReceiverConfig { slack, telegram, discord, teams, ntfy, pagerduty, .. } = section;
-    let receiver::ReceiverConfig { webhook, alertmanager, smtp, log, heartbeat, redis, .. } = section;
-    let chats = [slack.is_some(), telegram.is_some(), discord.is_some(), teams.is_some(), ntfy.is_some()];
-    let others = [pagerduty.is_some(), webhook.is_some(), alertmanager.is_some(), smtp.is_some()];
-    !chats.contains(&true)
-        && !others.contains(&true)
-        && log.is_none()
-        && heartbeat.is_none()
-        && redis.as_ref().is_none_or(|redis| redis.host.is_empty())
+    section.type_names().iter().all(|name| *name == "redis")
+        && section.redis.as_ref().is_none_or(|redis| redis.host.is_empty())
 }
 
 /// Adds the receiver to each route that notifies any, unless a route names it. A catch-all route of its own would

@@ -2,10 +2,7 @@
 
 use super::options::fields;
 use crate::tree::Tree;
-use quorate_notify::receiver::{
-    alertmanager, discord, heartbeat, http_config, log, ntfy, pagerduty, redis, slack, smtp, teams, telegram,
-    webhook,
-};
+use quorate_notify::receiver::{ReceiverConfig, http_config, redis};
 use serde::Serialize;
 use std::fmt::Write;
 use toml::Table;
@@ -20,24 +17,18 @@ separate files, which are read for each notification.
 |---|---|---|
 ";
 
-/// Every subsection, with its defaults.
-fn kinds() -> [(&'static str, Table); 14] {
-    [
-        ("slack", table(&slack::Config::default())),
-        ("telegram", table(&telegram::Config::default())),
-        ("discord", table(&discord::Config::default())),
-        ("teams", table(&teams::Config::default())),
-        ("ntfy", table(&ntfy::Config::default())),
-        ("pagerduty", table(&pagerduty::Config::default())),
-        ("webhook", table(&webhook::Config::default())),
-        ("alertmanager", table(&alertmanager::Config::default())),
-        ("smtp", table(&smtp::Config::default())),
-        ("redis", table(&redis::Config::default())),
-        ("log", table(&log::Config::default())),
-        ("heartbeat", table(&heartbeat::Config::default())),
-        ("http_config", table(&http_config::Config::default())),
-        ("redis_keys", table(&redis::KeysConfig::default())),
-    ]
+const RECEIVER_RS: &str = "aggregator/notify/src/receiver.rs";
+
+/// The section of each type, with its defaults.
+fn types(tree: &Tree) -> Vec<(String, Table)> {
+    let mut found = Vec::new();
+    for field in fields(&tree.0[RECEIVER_RS], "ReceiverConfig") {
+        let Ok(receiver) = toml::from_str::<ReceiverConfig>(&format!("[{}]", field.name)) else { continue };
+        if let [name] = receiver.type_names()[..] {
+            found.push((field.name, table(&table(&receiver)[name])));
+        }
+    }
+    found
 }
 
 fn table(config: &impl Serialize) -> Table {
@@ -47,17 +38,20 @@ fn table(config: &impl Serialize) -> Table {
 /// Adds a section for each kind.
 pub fn sections(text: &mut String, tree: &Tree) {
     text.push_str(HEAD);
-    let mut common = table(&quorate_notify::receiver::ReceiverConfig::default());
+    let mut common = table(&ReceiverConfig::default());
     // A subsection has no default to show.
     common.remove("template");
     rows(text, tree, "mod", &common);
-    for (kind, defaults) in kinds() {
+    let mut kinds = types(tree);
+    kinds.push(("http_config".to_owned(), table(&http_config::Config::default())));
+    kinds.push(("redis_keys".to_owned(), table(&redis::KeysConfig::default())));
+    for (kind, defaults) in kinds {
         write!(
             text,
             "\n#### [notify.receiver.NAME.{kind}]\n\n| Key | Default | Description |\n|---|---|---|\n"
         )
         .expect("writing to a String");
-        rows(text, tree, kind, &defaults);
+        rows(text, tree, &kind, &defaults);
     }
 }
 
@@ -65,11 +59,28 @@ fn rows(text: &mut String, tree: &Tree, file: &str, defaults: &Table) {
     let (path, name) = match file {
         "redis_keys" => ("aggregator/notify/src/receiver/redis.rs".to_owned(), "KeysConfig"),
         "http_config" => ("common/fetch/src/config.rs".to_owned(), "HttpConfig"),
-        "mod" => ("aggregator/notify/src/receiver.rs".to_owned(), "ReceiverConfig"),
+        "mod" => (RECEIVER_RS.to_owned(), "ReceiverConfig"),
         _ => (format!("aggregator/notify/src/receiver/{file}.rs"), "Config"),
     };
     for field in fields(&tree.0[&path], name) {
         let default = defaults.get(&field.name).map_or("none".to_owned(), |value| format!("`{value}`"));
         writeln!(text, "| `{}` | {default} | {} |", field.name, field.help).expect("writing to a String");
+    }
+}
+
+#[test]
+fn the_form_and_the_help_offer_every_type_that_can_be_stored() {
+    let tree = Tree::ours();
+    let read = |path| std::fs::read_to_string(crate::tree::root().join(path)).unwrap();
+    let form = read("aggregator/web/src/pages/admin/receiver-definition.ts");
+    let command = read("client/src/command/settings.rs");
+    let help = command.lines().find(|line| line.contains("/// slack, ")).unwrap();
+
+    let types = types(&tree);
+    assert!(types.len() >= 12);
+    for (name, _) in types {
+        let is_storable = !tree.0[&format!("aggregator/notify/src/receiver/{name}.rs")].contains("file_only: Some");
+        assert_eq!(form.contains(&format!("\n  {name}: {{")), is_storable, "{name} in the web form");
+        assert_eq!(help.contains(&format!(" {name}")), is_storable, "{name} in the command's help");
     }
 }

@@ -10,10 +10,12 @@
 
 use super::escape::is_link;
 use super::post::{bearer, post, within};
+use super::receiver_type::{Context, ReceiverType, Section, Server};
 use super::summary::test_alert;
 use super::webhook::{object, source};
 use super::{Delivery, DeliveryError, Destination, Links, Notification, Outcome, Receipt};
 use crate::egress::{Egress, Url};
+use crate::routing::Protocol;
 use quorate_alerting::Alert;
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::alert::Ending;
@@ -67,6 +69,23 @@ struct Resends {
     resolved: BTreeMap<LabelSet, (Arc<Alert>, u8)>,
 }
 
+pub(super) const TYPE: ReceiverType =
+    ReceiverType { protocol: Protocol::Alertmanager, ..ReceiverType::new("Alertmanager") };
+
+impl Section for Config {
+    fn open(&self, context: &Context<'_>) -> super::Opened {
+        open_with_links(self, context.links, context.egress)
+    }
+
+    fn server(&self) -> Option<(&'static str, Server<'_>)> {
+        Some(("alertmanager.url", Server::Url(self.url.as_ref()?)))
+    }
+
+    fn has_bearer_token(&self) -> bool {
+        !self.token_file.as_os_str().is_empty()
+    }
+}
+
 /// Creates the receiver from its config.
 ///
 /// # Errors
@@ -77,7 +96,7 @@ pub fn open(config: &Config, link: &str, egress: &Arc<Egress>) -> super::Opened 
 }
 
 /// As [`open`], with links to the web dashboard.
-pub(super) fn open_with_links(config: &Config, links: &Links, egress: &Arc<Egress>) -> super::Opened {
+fn open_with_links(config: &Config, links: &Links, egress: &Arc<Egress>) -> super::Opened {
     let url = config.url.as_ref().ok_or_else(|| ("url", "is missing".to_owned()))?.join("/api/v2/alerts");
     let links = links.clone();
     let egress = egress.clone();

@@ -1,33 +1,33 @@
 //! Finds receivers that the egress policy will block, before a notification is lost to it.
 
-use super::{ReceiverConfig, options};
+use super::{ReceiverConfig, Server, options};
 use crate::egress::{Egress, EgressError, Url};
 
 impl ReceiverConfig {
     /// The key that holds a receiver's blocked address, such as `webhook.url`, and the reason. Does no I/O, so it misses
     /// host names and URLs in files.
     pub fn blocked(&self, egress: &Egress) -> Option<(&'static str, EgressError)> {
-        let urls = [
-            ("telegram.api_url", self.telegram.as_ref().map(|it| &it.api_url)),
-            ("ntfy.url", self.ntfy.as_ref().map(|it| &it.url)),
-            ("pagerduty.url", self.pagerduty.as_ref().map(|it| &it.url)),
-            ("webhook.url", self.webhook.as_ref().and_then(|it| it.url.as_ref())),
-            ("alertmanager.url", self.alertmanager.as_ref().and_then(|it| it.url.as_ref())),
-            ("heartbeat.url", self.heartbeat.as_ref().and_then(|it| it.url.as_ref())),
-        ];
+        let own = options::apply(self, egress).ok();
+        let policy = own.as_ref().unwrap_or(egress);
 
         // A URL in a file is assumed to be public and to use HTTPS.
         let unknown = Url::https("example.org", "/");
-        let target = urls.iter().find_map(|(_, url)| *url).unwrap_or(&unknown);
-        let own = options::apply(self, egress).ok();
-        let proxy = own.as_ref().and_then(|own| own.http().proxy(target));
-        let others = [
-            ("smtp.host", self.smtp.as_ref().map(|it| &it.host)),
-            ("redis.host", self.redis.as_ref().map(|it| &it.host)),
-            ("http_config", proxy.map(|proxy| &proxy.host)),
-        ];
-        let mut hosts = urls.into_iter().map(|(key, url)| (key, url.map(|url| &url.host))).chain(others);
-        hosts.find_map(|(key, host)| Some((key, own.as_ref().unwrap_or(egress).blocks(host?)?)))
+        let mut target = &unknown;
+        for (key, server) in self.sections().iter().filter_map(|it| it.section.server()) {
+            let host = match server {
+                Server::Url(url) => {
+                    target = url;
+                    &url.host
+                }
+                Server::Host(host) => host,
+            };
+            if let Some(error) = policy.blocks(host) {
+                return Some((key, error));
+            }
+        }
+
+        let proxy = own.as_ref()?.http().proxy(target)?;
+        Some(("http_config", policy.blocks(&proxy.host)?))
     }
 }
 

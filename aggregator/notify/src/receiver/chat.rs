@@ -1,4 +1,4 @@
-//! Lays out a page for Telegram, Discord, Teams and ntfy, which differ only in markup and size limits.
+//! Lays out a page for the chat and push services that differ only in markup and size limits.
 //!
 //! ```text
 //!   page ─► Message ─► the service's markup ─► fits? ── yes ─► request body

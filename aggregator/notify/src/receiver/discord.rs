@@ -4,7 +4,8 @@ use super::chat::{Line, Message, fit, utf16_len};
 use super::escape::is_link;
 use super::pacer::Pacer;
 use super::post::{address, try_post, within};
-use super::template::Texts;
+use super::receiver_type::{Context, ReceiverType, Section, Server};
+use super::template::{Limit, Markup, TemplateSupport, Texts};
 use super::{Delivery, Destination, Links, Notification, Outcome, Receipt};
 use crate::egress::{Egress, Url};
 use crate::page::Page;
@@ -44,27 +45,43 @@ struct Discord {
     pacer: Pacer,
 }
 
-pub(super) fn open(config: &Config, links: &Links, egress: &Arc<Egress>) -> super::Opened {
-    if config.url_file.as_os_str().is_empty() {
-        return Err(("url_file", "is missing".to_owned()));
-    }
+pub(super) const TYPE: ReceiverType = ReceiverType {
+    templates: TemplateSupport::Text {
+        title: (Markup::DiscordTitle, Limit::Chars(256)),
+        text: (Markup::Discord, Limit::Chars(4000)),
+    },
+    ..ReceiverType::new("Discord")
+};
 
-    for (field, text, most) in
-        [("content", &config.content, CONTENT_CHARS_MAX), ("username", &config.username, USERNAME_CHARS_MAX)]
-    {
-        if text.chars().count() > most {
-            return Err((field, format!("is longer than {most} characters")));
+impl Section for Config {
+    fn open(&self, context: &Context<'_>) -> super::Opened {
+        if self.url_file.as_os_str().is_empty() {
+            return Err(("url_file", "is missing".to_owned()));
         }
+
+        for (field, text, most) in
+            [("content", &self.content, CONTENT_CHARS_MAX), ("username", &self.username, USERNAME_CHARS_MAX)]
+        {
+            if text.chars().count() > most {
+                return Err((field, format!("is longer than {most} characters")));
+            }
+        }
+
+        if !self.avatar_url.is_empty() && !is_link(&self.avatar_url) {
+            return Err(("avatar_url", "is not an absolute HTTP or HTTPS URL".to_owned()));
+        }
+
+        Ok(Arc::new(Discord {
+            config: self.clone(),
+            links: context.links.clone(),
+            egress: context.egress.clone(),
+            pacer: Pacer::default(),
+        }))
     }
 
-    if !config.avatar_url.is_empty() && !is_link(&config.avatar_url) {
-        return Err(("avatar_url", "is not an absolute HTTP or HTTPS URL".to_owned()));
+    fn server(&self) -> Option<(&'static str, Server<'_>)> {
+        None
     }
-
-    let config = config.clone();
-    let links = links.clone();
-    let egress = egress.clone();
-    Ok(Arc::new(Discord { config, links, egress, pacer: Pacer::default() }))
 }
 
 impl Destination for Discord {

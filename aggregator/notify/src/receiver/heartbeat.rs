@@ -4,6 +4,7 @@
 //! It accepts only test pages. Their arrival shows that rules are evaluated, and that pages are stored and sent.
 
 use super::post::{address, get, within};
+use super::receiver_type::{Context, ReceiverType, Section, Server};
 use super::{Delivery, DeliveryError, Destination, Notification, Outcome, Receipt};
 use crate::egress::{Egress, Url};
 use crate::page::Kind;
@@ -23,6 +24,18 @@ pub struct Config {
 struct Heartbeat {
     config: Config,
     egress: Arc<Egress>,
+}
+
+pub(super) const TYPE: ReceiverType = ReceiverType::new("heartbeat");
+
+impl Section for Config {
+    fn open(&self, context: &Context<'_>) -> super::Opened {
+        open(self, context.egress)
+    }
+
+    fn server(&self) -> Option<(&'static str, Server<'_>)> {
+        Some(("heartbeat.url", Server::Url(self.url.as_ref()?)))
+    }
 }
 
 /// Creates the receiver from its config.

@@ -3,6 +3,7 @@
 //! The file is reopened for each page, so log rotation needs no signal.
 
 use super::post::within;
+use super::receiver_type::{Context, ReceiverType, Section, Server};
 use super::record::records;
 use super::{Delivery, DeliveryError, Destination, Links, Notification, Outcome, Receipt};
 use std::fs::OpenOptions;
@@ -24,6 +25,23 @@ struct Log {
     links: Links,
 }
 
+pub(super) const TYPE: ReceiverType = ReceiverType {
+    uses_http: false,
+    is_unattended: true,
+    file_only: Some("writes a file of the host"),
+    ..ReceiverType::new("log")
+};
+
+impl Section for Config {
+    fn open(&self, context: &Context<'_>) -> super::Opened {
+        open_with_links(self, context.links)
+    }
+
+    fn server(&self) -> Option<(&'static str, Server<'_>)> {
+        None
+    }
+}
+
 /// Creates the receiver from its config.
 ///
 /// # Errors
@@ -34,7 +52,7 @@ pub fn open(config: &Config) -> super::Opened {
 }
 
 /// As [`open`], with links to the web dashboard.
-pub(super) fn open_with_links(config: &Config, links: &Links) -> super::Opened {
+fn open_with_links(config: &Config, links: &Links) -> super::Opened {
     if config.path.is_absolute() {
         Ok(Arc::new(Log { path: config.path.clone(), links: links.clone() }))
     } else {

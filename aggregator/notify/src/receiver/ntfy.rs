@@ -2,7 +2,8 @@
 
 use super::chat::{Line, fit};
 use super::post::{bearer, post, secret_text, within};
-use super::template::Texts;
+use super::receiver_type::{Context, ReceiverType, Section, Server};
+use super::template::{Limit, Markup, TemplateSupport, Texts};
 use super::{Delivery, DeliveryError, Destination, Links, Notification, Outcome, Receipt};
 use crate::egress::{Egress, Url};
 use crate::page::{Kind, Page};
@@ -48,18 +49,40 @@ struct Ntfy {
     egress: Arc<Egress>,
 }
 
-pub(super) fn open(config: &Config, links: &Links, egress: &Arc<Egress>) -> super::Opened {
-    if config.topic.is_empty() == config.topic_file.as_os_str().is_empty() {
-        return Err(("topic", "or `topic_file` must be set, but not both".to_owned()));
+pub(super) const TYPE: ReceiverType = ReceiverType {
+    templates: TemplateSupport::Text {
+        title: (Markup::Plain, Limit::Bytes(1000)),
+        text: (Markup::Plain, Limit::Bytes(4000)),
+    },
+    ..ReceiverType::new("ntfy")
+};
+
+impl Section for Config {
+    fn open(&self, context: &Context<'_>) -> super::Opened {
+        if self.topic.is_empty() == self.topic_file.as_os_str().is_empty() {
+            return Err(("topic", "or `topic_file` must be set, but not both".to_owned()));
+        }
+        if !self.topic.is_empty() && !is_topic(&self.topic) {
+            return Err(("topic", format!("is invalid, {TOPIC_FORM}")));
+        }
+        // ntfy cannot run below a path, and would publish the JSON itself to the topic that the path names.
+        if self.url.path.split('?').next() != Some("/") {
+            return Err(("url", "must not have a path: put the topic in `topic` or `topic_file`".to_owned()));
+        }
+        Ok(Arc::new(Ntfy {
+            config: self.clone(),
+            links: context.links.clone(),
+            egress: context.egress.clone(),
+        }))
     }
-    if !config.topic.is_empty() && !is_topic(&config.topic) {
-        return Err(("topic", format!("is invalid, {TOPIC_FORM}")));
+
+    fn server(&self) -> Option<(&'static str, Server<'_>)> {
+        Some(("ntfy.url", Server::Url(&self.url)))
     }
-    // ntfy cannot run below a path, and would publish the JSON itself to the topic that the path names.
-    if config.url.path.split('?').next() != Some("/") {
-        return Err(("url", "must not have a path: put the topic in `topic` or `topic_file`".to_owned()));
+
+    fn has_bearer_token(&self) -> bool {
+        !self.token_file.as_os_str().is_empty()
     }
-    Ok(Arc::new(Ntfy { config: config.clone(), links: links.clone(), egress: egress.clone() }))
 }
 
 impl Destination for Ntfy {

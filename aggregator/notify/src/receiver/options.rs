@@ -1,7 +1,6 @@
 //! Validates the options that stand beside a receiver's type. One that would have no effect is an error.
 
-use super::redis::RedisUrl;
-use super::{InvalidKey, ReceiverConfig, checked_timeout, smtp};
+use super::{InvalidKey, ReceiverConfig, checked_timeout};
 use crate::egress::Egress;
 use quorate_fetch::HttpSettings;
 
@@ -13,7 +12,7 @@ pub(super) fn apply(config: &ReceiverConfig, egress: &Egress) -> Result<Egress, 
 
     let timeout = config.timeout.map(checked_timeout).transpose();
     let timeout = timeout.map_err(|problem| InvalidKey::new("timeout", problem))?;
-    let default = if config.smtp.is_some() { smtp::COMMAND_TIMEOUT } else { egress.timeout() };
+    let default = config.receiver_type().timeout.unwrap_or(egress.timeout());
     let (tls, http) = match &config.http_config {
         Some(http) => {
             let settings = http
@@ -26,26 +25,18 @@ pub(super) fn apply(config: &ReceiverConfig, egress: &Egress) -> Result<Egress, 
     tls.validate().map_err(|problem| InvalidKey::new("tls_config", format!("is invalid: {problem}")))?;
     let egress = egress.with_options(timeout.unwrap_or(default), tls, http);
 
-    // Like `DATABASE_URL`, `REDIS_URL` comes from the host's administrator and names an internal server.
-    let is_from_url = config.redis.as_ref().and_then(|redis| RedisUrl::usable_by(redis, &egress)).is_some();
-    Ok(if is_from_url { egress.with_private_networks() } else { egress })
+    let is_internal = config.sections().iter().any(|it| it.section.is_internal(&egress));
+    Ok(if is_internal { egress.with_private_networks() } else { egress })
 }
 
 fn misplaced(config: &ReceiverConfig) -> Option<(&'static str, &'static str)> {
-    let is_http = config.smtp.is_none() && config.redis.is_none() && config.log.is_none();
-    let uses_tls = config.smtp.as_ref().is_some_and(|smtp| smtp.security != smtp::Security::None)
-        || config.redis.as_ref().is_some_and(|redis| redis.tls);
-
-    let token_files = [
-        config.slack.as_ref().map(|it| &it.token_file),
-        config.ntfy.as_ref().map(|it| &it.token_file),
-        config.webhook.as_ref().map(|it| &it.token_file),
-        config.alertmanager.as_ref().map(|it| &it.token_file),
-    ];
-    let has_token = token_files.into_iter().flatten().any(|file| !file.as_os_str().is_empty());
-
+    let sections = config.sections();
+    let is_http = sections.iter().all(|it| it.of_type.uses_http);
+    let uses_tls = sections.iter().any(|it| it.section.uses_tls_config());
+    let has_token = sections.iter().any(|it| it.section.has_bearer_token());
     let http = config.http_config.as_ref();
     let has_tls = config.tls_config.is_some();
+
     let rules = [
         (http.is_some() && !is_http, "http_config", "is only for receivers that use HTTP"),
         (

@@ -9,10 +9,13 @@ mod keys;
 pub(crate) use keys::Keys;
 
 use super::post::{post, secret_text, within};
+use super::receiver_type::{Context, ReceiverType, Section, Server};
 use super::summary::{Summary, common_labels, is_over, labels_beyond, others, ranked, rest};
+use super::template::{Limit, Markup, TemplateSupport};
 use super::{Delivery, DeliveryError, Destination, Links, Notification, Outcome, Receipt, escape};
 use crate::egress::{Egress, Url};
 use crate::page::{Kind, Page};
+use crate::routing::Protocol;
 use quorate_alerting::Alert;
 use quorate_common::model::alert::Severity;
 use quorate_common::tls::sha256;
@@ -55,6 +58,27 @@ struct PagerDuty {
     egress: Arc<Egress>,
 }
 
+pub(super) const TYPE: ReceiverType = ReceiverType {
+    protocol: Protocol::PagerDuty,
+    // It only logs a second trigger.
+    shows_follow_up: false,
+    templates: TemplateSupport::Text {
+        title: (Markup::Plain, Limit::Chars(1024)),
+        text: (Markup::Plain, Limit::Bytes(50_000)),
+    },
+    ..ReceiverType::new("PagerDuty")
+};
+
+impl Section for Config {
+    fn open(&self, context: &Context<'_>) -> super::Opened {
+        open_with_links(self, context.links, context.egress)
+    }
+
+    fn server(&self) -> Option<(&'static str, Server<'_>)> {
+        Some(("pagerduty.url", Server::Url(&self.url)))
+    }
+}
+
 /// Creates the receiver from its config.
 ///
 /// # Errors
@@ -65,7 +89,7 @@ pub fn open(config: &Config, egress: &Arc<Egress>) -> super::Opened {
 }
 
 /// As [`open`], with links to the web dashboard.
-pub(super) fn open_with_links(config: &Config, links: &Links, egress: &Arc<Egress>) -> super::Opened {
+fn open_with_links(config: &Config, links: &Links, egress: &Arc<Egress>) -> super::Opened {
     if config.routing_key_file.as_os_str().is_empty() {
         return Err(("routing_key_file", "is missing".to_owned()));
     }

@@ -5,6 +5,7 @@ mod url;
 pub use url::{RedisUrl, RedisUrlError};
 
 use super::post::{secret_text, within};
+use super::receiver_type::{Context, ReceiverType, Section, Server};
 use super::record::records;
 use super::{Cache, Class, Delivery, DeliveryError, Destination, Links, Notification, Outcome, Receipt};
 use crate::egress::Egress;
@@ -88,6 +89,29 @@ struct Redis {
     egress: Arc<Egress>,
 }
 
+pub(super) const TYPE: ReceiverType =
+    ReceiverType { uses_http: false, is_unattended: true, ..ReceiverType::new("Redis") };
+
+impl Section for Config {
+    fn open(&self, context: &Context<'_>) -> super::Opened {
+        let keys = context.receiver.redis_keys.clone().unwrap_or_default();
+        open_with_links(self, &keys, context.links, context.egress)
+    }
+
+    fn server(&self) -> Option<(&'static str, Server<'_>)> {
+        Some(("redis.host", Server::Host(&self.host)))
+    }
+
+    fn uses_tls_config(&self) -> bool {
+        self.tls
+    }
+
+    fn is_internal(&self, egress: &Egress) -> bool {
+        // Like `DATABASE_URL`, `REDIS_URL` comes from the host's administrator.
+        RedisUrl::usable_by(self, egress).is_some()
+    }
+}
+
 /// Creates the receiver from its config.
 ///
 /// # Errors
@@ -98,12 +122,7 @@ pub fn open(config: &Config, egress: &Arc<Egress>) -> super::Opened {
 }
 
 /// As [`open`], with links to the web dashboard and a place for the keys.
-pub(super) fn open_with_links(
-    config: &Config,
-    keys: &KeysConfig,
-    links: &Links,
-    egress: &Arc<Egress>,
-) -> super::Opened {
+fn open_with_links(config: &Config, keys: &KeysConfig, links: &Links, egress: &Arc<Egress>) -> super::Opened {
     for (field, value) in [("host", &config.host), ("channel", &config.channel)] {
         if value.is_empty() {
             return Err((field, "is missing".to_owned()));

@@ -10,11 +10,12 @@
 use super::edit::{CAUSE_FIELDS, PROBABLE_CAUSE};
 use super::pacer::Pacer;
 use super::post::{address, bearer, post, within};
+use super::receiver_type::{Context, ReceiverType, Section, Server};
 use super::summary::{
     Summary, acknowledged, annotation, caveats, common_labels, emoji, is_over, labels_beyond, lasted, ranked,
     rest,
 };
-use super::template::Texts;
+use super::template::{Limit, Markup, TemplateSupport, Texts};
 use super::{Class, Delivery, DeliveryError, Destination, Links, Notification, Outcome, Receipt, escape};
 use crate::egress::http::EgressResponse;
 use crate::egress::{Egress, Url};
@@ -72,6 +73,28 @@ struct Slack {
     pacer: Pacer,
 }
 
+pub(super) const TYPE: ReceiverType = ReceiverType {
+    templates: TemplateSupport::Text {
+        title: (Markup::Slack, Limit::Chars(1024)),
+        text: (Markup::Slack, Limit::Chars(30_000)),
+    },
+    ..ReceiverType::new("Slack")
+};
+
+impl Section for Config {
+    fn open(&self, context: &Context<'_>) -> super::Opened {
+        open_with_links(self, context.links, context.egress)
+    }
+
+    fn server(&self) -> Option<(&'static str, Server<'_>)> {
+        None
+    }
+
+    fn has_bearer_token(&self) -> bool {
+        !self.token_file.as_os_str().is_empty()
+    }
+}
+
 /// Creates the receiver from its config.
 ///
 /// # Errors
@@ -82,7 +105,7 @@ pub fn open(config: &Config, link: &str, egress: &Arc<Egress>) -> super::Opened 
 }
 
 /// As [`open`], with links to the web dashboard.
-pub(super) fn open_with_links(config: &Config, links: &Links, egress: &Arc<Egress>) -> super::Opened {
+fn open_with_links(config: &Config, links: &Links, egress: &Arc<Egress>) -> super::Opened {
     let is_bot = !config.token_file.as_os_str().is_empty();
     match (is_bot, config.url_file.as_os_str().is_empty()) {
         (true, false) => Err(("url_file", "cannot be combined with `token_file`".to_owned())),

@@ -11,6 +11,8 @@ pub(super) mod message;
 mod stream;
 
 use super::post::{secret_text, within};
+use super::receiver_type::{Context, ReceiverType, Section, Server};
+use super::template::{Limit, Markup, TEXT_BYTES_MAX, TemplateSupport};
 use super::{
     Class, Code, Delivery, DeliveryError, Destination, Links, NO_RECIPIENT, Notification, Outcome, Reason,
     Receipt, checked_timeout,
@@ -99,7 +101,7 @@ const STARTTLS: &str = "STARTTLS";
 const MAIL: &str = "the mail";
 const CREDENTIALS_REJECTED: u16 = 535;
 /// The default for the greeting and each command: some servers delay their replies on purpose.
-pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the connection stays open for the reply to QUIT.
 const QUIT_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -109,6 +111,39 @@ struct Smtp {
     to: Vec<Mailbox>,
     links: Links,
     egress: Arc<Egress>,
+}
+
+pub(super) const TYPE: ReceiverType = ReceiverType {
+    uses_http: false,
+    timeout: Some(COMMAND_TIMEOUT),
+    templates: TemplateSupport::Text {
+        title: (Markup::Plain, Limit::Chars(900)),
+        text: (Markup::Plain, Limit::Bytes(TEXT_BYTES_MAX)),
+    },
+    ..ReceiverType::new("SMTP")
+};
+
+impl Section for Config {
+    fn open(&self, context: &Context<'_>) -> super::Opened {
+        open_with_links(self, context.links, context.egress)
+    }
+
+    fn server(&self) -> Option<(&'static str, Server<'_>)> {
+        Some(("smtp.host", Server::Host(&self.host)))
+    }
+
+    fn uses_tls_config(&self) -> bool {
+        self.security != Security::None
+    }
+
+    fn validate_stored(&self, has_secrets: bool) -> Result<(), &'static str> {
+        let has_user = !self.user.is_empty();
+        if has_user == has_secrets {
+            Ok(())
+        } else {
+            Err("`user` must be set together with `password` or `token`")
+        }
+    }
 }
 
 /// Creates the receiver from its config.
@@ -121,7 +156,7 @@ pub fn open(config: &Config, link: &str, egress: &Arc<Egress>) -> super::Opened 
 }
 
 /// As [`open`], with links to the web dashboard.
-pub(super) fn open_with_links(config: &Config, links: &Links, egress: &Arc<Egress>) -> super::Opened {
+fn open_with_links(config: &Config, links: &Links, egress: &Arc<Egress>) -> super::Opened {
     if config.host.is_empty() {
         return Err(("host", "is missing".to_owned()));
     }

@@ -5,7 +5,8 @@
 use super::chat::{Line, Message, ascii_json_len, fit};
 use super::pacer::Pacer;
 use super::post::{address, try_post, within};
-use super::template::Texts;
+use super::receiver_type::{Context, ReceiverType, Section, Server};
+use super::template::{Limit, Markup, TemplateSupport, Texts};
 use super::{Delivery, Destination, Links, Notification, Outcome, Receipt};
 use crate::egress::Egress;
 use crate::page::Page;
@@ -37,14 +38,31 @@ struct Teams {
     pacer: Pacer,
 }
 
-pub(super) fn open(config: &Config, links: &Links, egress: &Arc<Egress>) -> super::Opened {
-    if config.url_file.as_os_str().is_empty() {
-        return Err(("url_file", "is missing".to_owned()));
+pub(super) const TYPE: ReceiverType = ReceiverType {
+    templates: TemplateSupport::Text {
+        title: (Markup::Plain, Limit::Chars(512)),
+        text: (Markup::Teams, Limit::AsciiBytes(15_000)),
+    },
+    ..ReceiverType::new("Teams")
+};
+
+impl Section for Config {
+    fn open(&self, context: &Context<'_>) -> super::Opened {
+        if self.url_file.as_os_str().is_empty() {
+            return Err(("url_file", "is missing".to_owned()));
+        }
+
+        Ok(Arc::new(Teams {
+            config: self.clone(),
+            links: context.links.clone(),
+            egress: context.egress.clone(),
+            pacer: Pacer::default(),
+        }))
     }
-    let config = config.clone();
-    let links = links.clone();
-    let egress = egress.clone();
-    Ok(Arc::new(Teams { config, links, egress, pacer: Pacer::default() }))
+
+    fn server(&self) -> Option<(&'static str, Server<'_>)> {
+        None
+    }
 }
 
 impl Destination for Teams {

@@ -3,7 +3,8 @@
 use super::chat::{Line, Message, fit, utf16_len};
 use super::pacer::Pacer;
 use super::post::{Reply, secret_text, try_post, within};
-use super::template::Texts;
+use super::receiver_type::{Context, ReceiverType, Section, Server};
+use super::template::{Limit, Markup, TemplateSupport, Texts};
 use super::{Delivery, DeliveryError, Destination, Links, Notification, Outcome, Receipt};
 use crate::egress::{Egress, Url};
 use crate::page::Page;
@@ -63,23 +64,42 @@ struct Telegram {
     pacer: Pacer,
 }
 
-pub(super) fn open(config: &Config, links: &Links, egress: &Arc<Egress>) -> super::Opened {
-    if config.token_file.as_os_str().is_empty() {
-        return Err(("token_file", "is missing".to_owned()));
-    }
+pub(super) const TYPE: ReceiverType = ReceiverType {
+    templates: TemplateSupport::Text {
+        title: (Markup::Telegram, Limit::Chars(512)),
+        text: (Markup::Telegram, Limit::Chars(3500)),
+    },
+    ..ReceiverType::new("Telegram")
+};
 
-    match &config.chat_id {
-        None | Some(ChatId::Number(0)) => return Err(("chat_id", "is missing".to_owned())),
-        Some(ChatId::Name(name)) if !name.starts_with('@') && name.parse::<i64>().is_err() => {
-            return Err(("chat_id", format!("is {name:?}, expected a number or a name such as \"@ops\"")));
+impl Section for Config {
+    fn open(&self, context: &Context<'_>) -> super::Opened {
+        if self.token_file.as_os_str().is_empty() {
+            return Err(("token_file", "is missing".to_owned()));
         }
-        Some(_) => {}
+
+        match &self.chat_id {
+            None | Some(ChatId::Number(0)) => return Err(("chat_id", "is missing".to_owned())),
+            Some(ChatId::Name(name)) if !name.starts_with('@') && name.parse::<i64>().is_err() => {
+                return Err((
+                    "chat_id",
+                    format!("is {name:?}, expected a number or a name such as \"@ops\""),
+                ));
+            }
+            Some(_) => {}
+        }
+
+        Ok(Arc::new(Telegram {
+            config: self.clone(),
+            links: context.links.clone(),
+            egress: context.egress.clone(),
+            pacer: Pacer::default(),
+        }))
     }
 
-    let config = config.clone();
-    let links = links.clone();
-    let egress = egress.clone();
-    Ok(Arc::new(Telegram { config, links, egress, pacer: Pacer::default() }))
+    fn server(&self) -> Option<(&'static str, Server<'_>)> {
+        Some(("telegram.api_url", Server::Url(&self.api_url)))
+    }
 }
 
 impl Destination for Telegram {

@@ -19,7 +19,10 @@ pub(crate) mod group;
 mod json;
 mod markup;
 
+pub(crate) use field::{Limit, TemplateSupport};
 pub use files::TemplateFiles;
+pub(super) use functions::TEXT_BYTES_MAX;
+pub(crate) use markup::Markup;
 
 use super::{DashboardUrl, Links, Receiver, ReceiverConfig, layer};
 use crate::config::NotifyConfig;

@@ -1,10 +1,13 @@
 //! The webhook receiver. Sends Alertmanager's widely supported payload, version 4.
 
 use super::post::{address, bearer, try_post, within};
+use super::receiver_type::{Context, ReceiverType, Section, Server};
 use super::summary::{Summary, annotation, common, is_over, test_alert};
+use super::template::TemplateSupport;
 use super::{Delivery, Destination, Links, Notification, Outcome, Receipt};
 use crate::egress::{Egress, Url};
 use crate::page::Page;
+use crate::routing::Protocol;
 use quorate_alerting::Alert;
 use quorate_alerting::external::SOURCE;
 use quorate_promql::LabelSet;
@@ -35,6 +38,26 @@ struct Webhook {
 /// The `endsAt` of an unresolved alert.
 pub const NEVER: &str = "0001-01-01T00:00:00Z";
 
+pub(super) const TYPE: ReceiverType = ReceiverType {
+    protocol: Protocol::Webhook,
+    templates: TemplateSupport::JsonBody,
+    ..ReceiverType::new("webhook")
+};
+
+impl Section for Config {
+    fn open(&self, context: &Context<'_>) -> super::Opened {
+        open_with_links(self, context.links, context.receiver.max_alerts, context.egress)
+    }
+
+    fn server(&self) -> Option<(&'static str, Server<'_>)> {
+        Some(("webhook.url", Server::Url(self.url.as_ref()?)))
+    }
+
+    fn has_bearer_token(&self) -> bool {
+        !self.token_file.as_os_str().is_empty()
+    }
+}
+
 /// Creates the receiver from its config.
 ///
 /// # Errors
@@ -45,12 +68,7 @@ pub fn open(config: &Config, link: &str, egress: &Arc<Egress>) -> super::Opened 
 }
 
 /// As [`open`], with links to the web dashboard and a limit on the alerts in a body.
-pub(super) fn open_with_links(
-    config: &Config,
-    links: &Links,
-    max_alerts: usize,
-    egress: &Arc<Egress>,
-) -> super::Opened {
+fn open_with_links(config: &Config, links: &Links, max_alerts: usize, egress: &Arc<Egress>) -> super::Opened {
     if config.url.is_some() != config.url_file.as_os_str().is_empty() {
         return Err(("url", "or `url_file` must be set, but not both".to_owned()));
     }

@@ -65,18 +65,13 @@ impl RoutingConfig {
 impl ReceiverConfig {
     /// Whether it writes to Redis or a file, for programs instead of people.
     pub(crate) fn is_unattended(&self) -> bool {
-        self.redis.is_some() || self.log.is_some()
+        self.receiver_type().is_unattended
     }
 }
 
 impl Protocol {
     pub(crate) fn of(config: &ReceiverConfig) -> Protocol {
-        match config {
-            ReceiverConfig { webhook: Some(_), .. } => Protocol::Webhook,
-            ReceiverConfig { pagerduty: Some(_), .. } => Protocol::PagerDuty,
-            ReceiverConfig { alertmanager: Some(_), .. } => Protocol::Alertmanager,
-            _ => Protocol::Message,
-        }
+        config.receiver_type().protocol
     }
 }
 

@@ -114,10 +114,8 @@ impl StoredReceiver {
 
     /// Refuses what [`ReceiverConfig::open`] accepts, but which would fail later.
     fn validate(&self) -> Result<(), String> {
-        if let Some(smtp) = &self.complete.smtp
-            && smtp.user.is_empty() != self.secret_files.is_empty()
-        {
-            return Err("`user` must be set together with `password` or `token`".to_owned());
+        for typed in self.complete.sections() {
+            typed.section.validate_stored(!self.secret_files.is_empty())?;
         }
         Ok(())
     }

@@ -5,9 +5,9 @@ use super::files::TemplateFiles;
 use super::functions::TEXT_BYTES_MAX;
 use super::json;
 use super::markup::{Markup, Writer};
-use crate::receiver::ReceiverConfig;
 use crate::receiver::chat::{ascii_json_len, utf16_len};
 use crate::receiver::escape::{cut, line};
+use crate::receiver::{ReceiverConfig, enumerate};
 use quorate_template::{Budget, Template};
 
 /// An error can quote a whole value.
@@ -28,6 +28,19 @@ pub(super) struct Field {
     parsed: Result<(Template, Format), String>,
 }
 
+/// The templates that a type of receiver can have.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum TemplateSupport {
+    None,
+    /// The key `body`.
+    JsonBody,
+    /// The keys `title` and `text`.
+    Text {
+        title: (Markup, Limit),
+        text: (Markup, Limit),
+    },
+}
+
 /// What a service accepts.
 #[derive(Clone, Copy, Debug)]
 enum Format {
@@ -37,7 +50,7 @@ enum Format {
 
 /// A size limit. Those of texts leave room for a title and links.
 #[derive(Clone, Copy, Debug)]
-enum Limit {
+pub(crate) enum Limit {
     /// In UTF-16 code units, as Telegram and Discord count.
     Chars(usize),
     /// In bytes of a JSON string.
@@ -55,26 +68,22 @@ impl Key {
         }
     }
 
-    fn format(self, receiver: &ReceiverConfig) -> Result<Format, &'static str> {
-        use Limit::{AsciiBytes, Bytes, Chars};
-        use Markup::{Discord, DiscordTitle, Plain, Slack, Teams, Telegram};
-
-        let (title, text) = match receiver {
-            ReceiverConfig { webhook: Some(_), .. } if self == Key::Body => return Ok(Format::Json),
-            _ if self == Key::Body => return Err("is only for webhooks"),
-            ReceiverConfig { webhook: Some(_), .. } => return Err("is not for webhooks: set `body` instead"),
-            ReceiverConfig { slack: Some(_), .. } => ((Slack, Chars(1024)), (Slack, Chars(30_000))),
-            ReceiverConfig { telegram: Some(_), .. } => ((Telegram, Chars(512)), (Telegram, Chars(3500))),
-            ReceiverConfig { discord: Some(_), .. } => ((DiscordTitle, Chars(256)), (Discord, Chars(4000))),
-            ReceiverConfig { teams: Some(_), .. } => ((Plain, Chars(512)), (Teams, AsciiBytes(15_000))),
-            ReceiverConfig { ntfy: Some(_), .. } => ((Plain, Bytes(1000)), (Plain, Bytes(4000))),
-            ReceiverConfig { smtp: Some(_), .. } => ((Plain, Chars(900)), (Plain, Bytes(TEXT_BYTES_MAX))),
-            ReceiverConfig { pagerduty: Some(_), .. } => ((Plain, Chars(1024)), (Plain, Bytes(50_000))),
-            _ => return Err("is only for Slack, Telegram, Discord, Teams, ntfy, SMTP and PagerDuty"),
-        };
-
-        let (markup, limit) = if self == Key::Title { title } else { text };
-        Ok(Format::Text(markup, limit))
+    fn format(self, receiver: &ReceiverConfig) -> Result<Format, String> {
+        match (self, receiver.receiver_type().templates) {
+            (Key::Body, TemplateSupport::JsonBody) => Ok(Format::Json),
+            (Key::Body, _) => Err("is only for webhooks".to_owned()),
+            (_, TemplateSupport::JsonBody) => Err("is not for webhooks: set `body` instead".to_owned()),
+            (Key::Title, TemplateSupport::Text { title: (markup, limit), .. })
+            | (Key::Text, TemplateSupport::Text { text: (markup, limit), .. }) => {
+                Ok(Format::Text(markup, limit))
+            }
+            (_, TemplateSupport::None) => {
+                let types = ReceiverConfig::TYPES.iter().map(|(_, of_type)| of_type);
+                let with_text = types.filter(|it| matches!(it.templates, TemplateSupport::Text { .. }));
+                let titles: Vec<&str> = with_text.map(|it| it.title).collect();
+                Err(format!("is only for {}", enumerate(&titles, "and")))
+            }
+        }
     }
 }
 
@@ -90,7 +99,7 @@ pub(super) enum RenderError {
 
 impl Field {
     pub(super) fn new(key: Key, source: &str, receiver: &ReceiverConfig, files: &TemplateFiles) -> Field {
-        let format = key.format(receiver).map_err(str::to_owned);
+        let format = key.format(receiver);
         Field { key, parsed: format.and_then(|format| Ok((files.parse(source)?, format))) }
     }
 

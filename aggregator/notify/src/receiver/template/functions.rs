@@ -13,7 +13,7 @@ use std::sync::Arc;
 pub(super) static ALERTMANAGER: Dialect = Dialect { functions: FUNCTIONS, variables: &[] };
 
 /// The longest string, and the longest output of a template.
-pub(super) const TEXT_BYTES_MAX: usize = 1 << 20;
+pub(crate) const TEXT_BYTES_MAX: usize = 1 << 20;
 /// How deep the results of `list` and `dict` may nest.
 const DEPTH_MAX: usize = 16;
 

@@ -11,7 +11,7 @@ const URL_CHARS_MAX: usize = 2000;
 
 /// How a service interprets a text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Markup {
+pub(crate) enum Markup {
     Plain,
     Slack,
     /// HTML.

@@ -6,21 +6,6 @@ use crate::stored::{Definition, decode};
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
-const TYPES: &[&str] = &[
-    "slack",
-    "smtp",
-    "pagerduty",
-    "telegram",
-    "discord",
-    "teams",
-    "ntfy",
-    "webhook",
-    "heartbeat",
-    "alertmanager",
-    "redis",
-];
-/// The type that writes a file.
-const LOG: &str = "log";
 /// Each key is decoded alone, whenever a setting changes.
 const KEYS_MAX: usize = 64;
 const IN_THE_FILE: &str = "define this receiver in the configuration file, as `[notify.receiver.NAME]`";
@@ -45,18 +30,12 @@ impl Schema {
     /// The schema of a definition's `type`.
     pub(super) fn of(definition: &Definition) -> Result<Schema, String> {
         let wanted = definition.get("type").and_then(Value::as_str).unwrap_or_default();
-        let Some(&type_name) = TYPES.iter().find(|name| **name == wanted) else {
-            let problem = format!("`type` must be one of {}", TYPES.join(", "));
-            if wanted == LOG {
-                return Err(format!("{problem}. A `log` writes a file of the host: {IN_THE_FILE}"));
-            }
-            return Err(problem);
-        };
+        let type_name = storable_type(wanted)?;
 
         let empty_section = Definition::from_iter([(type_name.to_owned(), Definition::new().into())]);
         let defaults = to_json(&decode::<ReceiverConfig>(empty_section)?);
         let mut options = names(&defaults);
-        options.retain(|name| name != LOG && !TYPES.contains(&name.as_str()));
+        options.retain(|name| ReceiverConfig::TYPES.iter().all(|(of_type, _)| of_type != name));
         Ok(Schema { type_name, section: names(&defaults[type_name]), options })
     }
 
@@ -169,6 +148,21 @@ impl Schema {
         names.extend(self.options.iter().map(String::as_str));
         names
     }
+}
+
+/// The name of a type, if it can be stored.
+fn storable_type(wanted: &str) -> Result<&'static str, String> {
+    let hint = match ReceiverConfig::TYPES.iter().find(|(name, _)| *name == wanted) {
+        Some((name, of_type)) => match of_type.file_only {
+            Some(reason) => format!(". A `{name}` {reason}: {IN_THE_FILE}"),
+            None => return Ok(name),
+        },
+        None => String::new(),
+    };
+
+    let storable = ReceiverConfig::TYPES.iter().filter(|(_, of_type)| of_type.file_only.is_none());
+    let names: Vec<&str> = storable.map(|(name, _)| *name).collect();
+    Err(format!("`type` must be one of {}{hint}", names.join(", ")))
 }
 
 /// Whether a key holds the URL that notifications are sent to.
