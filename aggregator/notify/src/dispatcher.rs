@@ -172,18 +172,13 @@ impl Dispatcher {
 
     /// Queues the pages that are due.
     pub fn advance(&mut self, quiet: &MuteInputs, now: WallTime) {
-        let silent = self.canaries.silent();
-        for transition in self_alerts::due((&self.state, &self.terms), (self.outbox.queues(), &silent), now) {
-            let transition = self.with_self_check_reasons(transition);
-            self.state.apply(&transition, &self.terms);
-        }
-
+        self.apply_self_alerts(now);
         self.pass_on(now);
-        self.clear(now);
+        self.drop_obsolete(now);
+
         let terms = self.terms.clone();
         let waiting = self.outbox.cases();
         self.context.queued = self.outbox.receivers_by_case();
-
         let mut holds = Holds::default();
         let policy = Policy { terms: &terms, quiet, removals: &mut self.removals };
         let mut drafts = self.state.plan_with(policy, &waiting, &self.context, &mut holds, now);
@@ -195,12 +190,21 @@ impl Dispatcher {
             let queued = self.write(draft, now);
             self.add(queued);
         }
-
         self.queue_missing(now);
         self.drop_unwanted_resolved(now);
+
         self.state.forget(&waiting);
         self.log_holds(holds, now);
         self.sing(now);
+    }
+
+    /// Raises and resolves the alerts about the dispatcher's own receivers.
+    fn apply_self_alerts(&mut self, now: WallTime) {
+        let silent = self.canaries.silent();
+        for transition in self_alerts::due((&self.state, &self.terms), (self.outbox.queues(), &silent), now) {
+            let transition = self.with_self_check_reasons(transition);
+            self.state.apply(&transition, &self.terms);
+        }
     }
 
     fn add(&mut self, queued: QueuedPage) {
@@ -213,26 +217,28 @@ impl Dispatcher {
     }
 
     /// Drops obsolete pages that cannot have been delivered.
-    fn clear(&mut self, now: WallTime) {
-        let is_over = |queued: &QueuedPage| {
-            let mut cases = queued.cases.iter().map(|key| self.state.cases.get(key));
-            match queued.page.kind {
-                Kind::Reminder => cases.all(|case| case.is_none_or(|case| case.is_over() || case.is_acked())),
-                Kind::Escalation | Kind::Acknowledged => {
-                    cases.all(|case| case.is_none_or(RoutedAlert::is_over))
-                }
-                Kind::Firing | Kind::Resolved | Kind::Test => false,
+    fn drop_obsolete(&mut self, now: WallTime) {
+        let in_flight: BTreeSet<u64> = self.outbox.in_flight().collect();
+        let mut obsolete = Vec::new();
+        for (number, queued) in self.outbox.waiting() {
+            let is_unseen = queued.attempts == 0 && !queued.may_have_arrived && !in_flight.contains(number);
+            if is_unseen && self.is_obsolete(queued) {
+                obsolete.push(*number);
             }
-        };
+        }
 
-        let unseen =
-            self.outbox.waiting().filter(|(_, queued)| queued.attempts == 0 && !queued.may_have_arrived);
-
-        let flying: BTreeSet<u64> = self.outbox.in_flight().collect();
-        let useless = unseen.filter(|(number, queued)| !flying.contains(number) && is_over(queued));
-        let useless: Vec<u64> = useless.map(|(number, _)| *number).collect();
-        for queued in useless.iter().filter_map(|number| self.outbox.letters.remove(number)) {
+        for queued in obsolete.iter().filter_map(|number| self.outbox.letters.remove(number)) {
             self.trail.page(&queued, (DeliveryEvent::Dropped, ""), now);
+        }
+    }
+
+    /// Whether a page asks for attention that none of its alerts still needs.
+    fn is_obsolete(&self, queued: &QueuedPage) -> bool {
+        let mut cases = queued.cases.iter().filter_map(|key| self.state.cases.get(key));
+        match queued.page.kind {
+            Kind::Reminder => cases.all(|case| case.is_over() || case.is_acked()),
+            Kind::Escalation | Kind::Acknowledged => cases.all(RoutedAlert::is_over),
+            Kind::Firing | Kind::Resolved | Kind::Test => false,
         }
     }
 
@@ -259,19 +265,21 @@ impl Dispatcher {
     /// Records the outcome of a delivery attempt.
     pub fn answer(&mut self, number: u64, answer: Result<Receipt, DeliveryError>, now: WallTime) {
         match answer {
-            Ok(receipt) => {
-                if let Some(queued) = self.outbox.taken(number) {
-                    if queued.page.kind == Kind::Test {
-                        self.canaries.taken(&queued.page.receiver);
-                    }
-                    self.trail.page(&queued, (DeliveryEvent::Sent, ""), now);
-                    self.arrived(&queued, receipt.thread);
-                    if queued.reports_firing() {
-                        self.state.record_last_page(&queued.cases, &queued.page.receiver, &queued.page.key);
-                    }
-                }
-            }
+            Ok(receipt) => self.accepted(number, receipt, now),
             Err(refused) => self.refused(number, &refused, now),
+        }
+    }
+
+    fn accepted(&mut self, number: u64, receipt: Receipt, now: WallTime) {
+        let Some(queued) = self.outbox.taken(number) else { return };
+        if queued.page.kind == Kind::Test {
+            self.canaries.taken(&queued.page.receiver);
+        }
+
+        self.trail.page(&queued, (DeliveryEvent::Sent, ""), now);
+        self.arrived(&queued, receipt.thread);
+        if queued.reports_firing() {
+            self.state.record_last_page(&queued.cases, &queued.page.receiver, &queued.page.key);
         }
     }
 
@@ -303,7 +311,7 @@ impl Dispatcher {
             return;
         }
         let is_keyed = self.terms.protocol(&queued.page.receiver) == Protocol::PagerDuty;
-        let thread = is_keyed.then(|| self.page(queued).thread).flatten();
+        let thread = if is_keyed { self.page(queued).thread } else { None };
         if queued.reports_firing() {
             self.arrived(queued, thread);
         } else {
@@ -356,22 +364,24 @@ impl Dispatcher {
 
     /// Takes the unwritten changes. Returns `None` while a batch is in flight or transitions are uncommitted.
     pub fn take(&mut self) -> Option<Arc<Batch>> {
-        let Incidents { incidents, cases, .. } = &mut self.state;
-        let pages = &mut self.outbox.letters;
-        let is_kept = !self.is_marked && incidents.are_kept() && cases.are_kept() && pages.are_kept();
-        let is_kept = is_kept && self.trail.is_empty();
-        if is_kept || self.flight.is_some() || !self.ahead.is_empty() {
+        let is_written = !self.is_marked
+            && self.state.incidents.are_kept()
+            && self.state.cases.are_kept()
+            && self.outbox.letters.are_kept()
+            && self.trail.is_empty();
+        if is_written || self.flight.is_some() || !self.ahead.is_empty() {
             return None;
         }
 
         self.is_marked = false;
-        let incidents = incidents.take();
-        let cases = cases.take();
-        let pages = pages.take();
-        let seq = self.seq;
-        let trail = self.trail.take();
-        let escalations = self.escalations.take();
-        let batch = Arc::new(Batch { seq, incidents, cases, letters: pages, trail, escalations });
+        let batch = Arc::new(Batch {
+            seq: self.seq,
+            incidents: self.state.incidents.take(),
+            cases: self.state.cases.take(),
+            letters: self.outbox.letters.take(),
+            trail: self.trail.take(),
+            escalations: self.escalations.take(),
+        });
         self.flight = Some(batch.clone());
         Some(batch)
     }

@@ -277,15 +277,22 @@ impl Incidents {
         // send a reminder for them.
         let failing = open.clone().filter(|(_, case, _)| !context.has_recovered(case));
         let by_failing = Mutes::new(terms, quiet, failing.map(|(.., alert)| alert), now);
-        let routes: BTreeMap<&Arc<str>, MuteReason> =
+
+        let by_route: BTreeMap<&Arc<str>, MuteReason> =
             terms.all().iter().filter_map(|route| Some((&route.name, route.muted(now)?))).collect();
-        let by_route = |key: &Arc<str>| routes.get(self.route_of(self.cases.get(key)?)?).cloned();
-        let why = |(key, case, alert): (&Arc<str>, &RoutedAlert, &Alert)| {
+
+        let mut muted = BTreeMap::new();
+        for (key, case, alert) in open {
             let mutes = if case.is_called && !case.has_risen() { &by_all } else { &by_failing };
-            let reason = mutes.why(alert).or_else(|| context.windows.why(alert, now));
-            Some((key.clone(), reason.or_else(|| by_route(key))?))
-        };
-        self.muted = open.filter_map(why).collect();
+            let reason = mutes
+                .why(alert)
+                .or_else(|| context.windows.why(alert, now))
+                .or_else(|| by_route.get(self.route_of(case)?).cloned());
+            if let Some(reason) = reason {
+                muted.insert(key.clone(), reason);
+            }
+        }
+        self.muted = muted;
     }
 
     /// The unresolved, unmuted cases, except lapsed ones that were never notified.
@@ -316,20 +323,19 @@ impl Incidents {
     fn acknowledged(&mut self, unmuted: &BTreeSet<Arc<str>>) -> Vec<Draft> {
         let mut drafts = Vec::new();
         for key in unmuted {
-            let ack = self.cases.get(key).filter(|case| case.is_acked()).and_then(|case| {
-                let at = case.alert.ack.as_ref()?.at;
-                case.told.values().any(|delivery| delivery.acked != Some(at)).then_some(at)
-            });
-            let Some((at, case)) = ack.and_then(|at| Some((at, self.cases.change(key)?))) else { continue };
+            let Some(case) = self.cases.get(key).filter(|case| case.is_acked()) else { continue };
+            let Some(at) = case.alert.ack.as_ref().map(|ack| ack.at) else { continue };
+            let is_unaware = |delivery: &DeliveryState| delivery.acked != Some(at);
+            if !case.told.values().any(is_unaware) {
+                continue;
+            }
 
+            let Some(case) = self.cases.change(key) else { continue };
             let mut pages = Grouped::default();
-            for (receiver, delivery) in
-                case.told.iter_mut().filter(|(_, delivery)| delivery.acked != Some(at))
-            {
+            for (receiver, delivery) in case.told.iter_mut().filter(|(_, delivery)| is_unaware(delivery)) {
                 delivery.acked = Some(at);
                 pages.add(receiver, &delivery.incident, key);
             }
-
             drafts.extend(pages.drafts(Kind::Acknowledged, at.as_millis()));
         }
         drafts
@@ -341,27 +347,30 @@ impl Incidents {
             case.is_over() && case.told.values().all(|delivery| delivery.is_past) && !waiting.contains(key)
         };
         let done = self.cases.all().iter().filter(|(key, case)| is_done(key, case));
-        let done: Vec<Arc<str>> = done.map(key).collect();
-        for key in &done {
-            drop(self.cases.remove(key));
+        for key in done.map(key).collect::<Vec<_>>() {
+            self.cases.remove(&key);
         }
 
-        let used: BTreeSet<&Arc<str>> =
-            self.cases.all().values().filter(|case| !case.is_over()).map(|case| &case.incident).collect();
+        self.forget_unused_incidents();
+    }
+
+    fn forget_unused_incidents(&mut self) {
+        let open = self.cases.all().values().filter(|case| !case.is_over());
+        let used: BTreeSet<&Arc<str>> = open.clone().map(|case| &case.incident).collect();
         let unused = self.incidents.all().keys().filter(|key| !used.contains(key));
         let unused: Vec<Arc<str>> = unused.cloned().collect();
 
         // Receivers may know a case by an incident that it has left. Their notifications still need its group labels.
-        let delivery =
-            self.cases.all().values().filter(|case| !case.is_over()).flat_map(|case| case.told.values());
-        let named: BTreeSet<&Arc<str>> = delivery.map(|delivery| &delivery.incident).collect();
+        let deliveries = open.flat_map(|case| case.told.values());
+        let named: BTreeSet<&Arc<str>> = deliveries.map(|delivery| &delivery.incident).collect();
+
         for key in &unused {
             if !named.contains(key) {
                 self.incidents.remove(key);
-            } else if self.incidents.get(key).is_some_and(|incident| !incident.clock.is_reset()) {
-                if let Some(incident) = self.incidents.change(key) {
-                    incident.clock.reset();
-                }
+            } else if self.incidents.get(key).is_some_and(|incident| !incident.clock.is_reset())
+                && let Some(incident) = self.incidents.change(key)
+            {
+                incident.clock.reset();
             }
         }
     }
@@ -369,9 +378,8 @@ impl Incidents {
     /// Records that a firing page reached a receiver, or may have.
     pub fn reached(&mut self, cases: &[Arc<str>], receiver: &Arc<str>, delivery: &DeliveryState) {
         for key in cases {
-            let known = self.cases.get(key).map(|case| case.told.get(receiver));
-            let is_new = known.is_some_and(|delivery| delivery.is_none_or(|delivery| delivery.is_past));
-            if let Some(case) = self.cases.change(key).filter(|_| is_new) {
+            let Some(case) = self.cases.change(key) else { continue };
+            if case.told.get(receiver).is_none_or(|earlier| earlier.is_past) {
                 case.told.insert(receiver.clone(), delivery.clone());
             }
         }
@@ -380,8 +388,7 @@ impl Incidents {
     /// Records that a resolved page was delivered to a receiver, or given up.
     pub fn ended(&mut self, cases: &[Arc<str>], receiver: &Arc<str>) {
         for key in cases {
-            let case = self.cases.change(key);
-            if let Some(delivery) = case.and_then(|case| case.told.get_mut(receiver)) {
+            if let Some(delivery) = self.cases.change(key).and_then(|case| case.told.get_mut(receiver)) {
                 delivery.is_past = true;
             }
         }

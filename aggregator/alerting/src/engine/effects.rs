@@ -5,6 +5,7 @@ use crate::database::DatabaseError;
 use crate::health_series::DataSource;
 use crate::recording::series;
 use crate::request::AlertError;
+use crate::state::Moment;
 use crate::worker::{GroupEvalState, Job, Workers, reads_logs};
 use crate::{Change, Transition};
 use quorate_common::error::chain;
@@ -79,22 +80,14 @@ impl Engine {
         let now = self.now();
         let transitions = self.active.journal.take_transitions();
         log(&transitions);
-
-        if self.write.is_none() && now.own_ms >= self.paused_ms {
-            self.write = self.active.journal.take(now).map(|batch| {
-                let database = self.inputs.database.clone();
-                let recent = self.recent.clone();
-                tokio::spawn(
-                    async move { database.write(&batch).await.map(|()| recent.push(&batch.transitions)) },
-                )
-            });
-        }
+        self.start_write(now);
 
         // Publish the snapshot first: the dispatcher reads both, and must not take a new alert for a lapsed one.
-        if self.active.take_changed() | self.rules.take_changed() {
+        let have_alerts_changed = self.active.take_changed();
+        let have_rules_changed = self.rules.take_changed();
+        if have_alerts_changed || have_rules_changed {
             self.show();
         }
-
         let news = self.active.journal.news(now);
         self.news.send_if_modified(|old| {
             let is_new = *old != news;
@@ -108,6 +101,27 @@ impl Engine {
             self.inputs.record.record("alerts", now.at, series(&self.shown.borrow().alerts));
         }
 
+        self.answer_waiting(now);
+    }
+
+    /// Starts writing the pending changes, unless a write is in flight or has just failed.
+    fn start_write(&mut self, now: Moment) {
+        if self.write.is_some() || now.own_ms < self.paused_ms {
+            return;
+        }
+        let Some(batch) = self.active.journal.take(now) else { return };
+
+        let database = self.inputs.database.clone();
+        let recent = self.recent.clone();
+        self.write = Some(tokio::spawn(async move {
+            database.write(&batch).await?;
+            recent.push(&batch.transitions);
+            Ok(())
+        }));
+    }
+
+    /// Answers the requests whose change is durable, or has taken too long.
+    fn answer_waiting(&mut self, now: Moment) {
         let journal = &self.active.journal;
         let is_over =
             |one: &mut Waiting| journal.has(one.change_count) || journal.is_overdue(one.since_ms, now);

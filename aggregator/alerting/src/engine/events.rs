@@ -14,11 +14,12 @@ use crate::history_gap::{Incomplete, PartialData};
 use crate::node_labels;
 use crate::request::AlertError;
 use crate::state::{Event, Finding, Moment};
-use crate::worker::{Outcome, RuleOutput};
+use crate::worker::{Job, Outcome, RuleOutput};
 use quorate_common::error::chain;
 use quorate_common::model::cluster::Snapshot;
 use quorate_common::model::node::Liveness;
 use quorate_common::model::time::WallTime;
+use quorate_promql::LabelSet;
 use quorate_query::remote::Coverage;
 use quorate_rules::Rule;
 use std::collections::HashMap;
@@ -88,6 +89,7 @@ impl Engine {
         }
     }
 
+    /// Handles a tick. `is_whole` says that the alert timers run too.
     pub(super) fn pass(&mut self, is_whole: bool) {
         let now = self.now();
         self.due.extend(self.rules.schedule.due(now.at.as_millis()));
@@ -101,28 +103,31 @@ impl Engine {
             self.prompt.extend(prompt.map(|(at, _)| at));
         }
 
-        if self
-            .health_evaluated_ms
-            .is_some_and(|evaluated| now.own_ms.saturating_sub(evaluated) >= VERDICTS_EVERY_MS)
-        {
+        let age_ms = |then_ms: u64| now.own_ms.saturating_sub(then_ms);
+        if self.health_evaluated_ms.is_some_and(|last| age_ms(last) >= VERDICTS_EVERY_MS) {
             self.health_evaluated_ms = None;
         }
 
-        let is_due = self.expired_ms.is_none_or(|last| now.own_ms.saturating_sub(last) >= EXPIRE_EVERY_MS);
-
         // The configured retention comes with the rules.
-        if is_due && self.rules.revision > 0 {
-            self.expired_ms = Some(now.own_ms);
-            let kept = self.inputs.clock.retention(self.rules.alerts_kept);
-            let kept_ns = i64::try_from(kept.as_nanos()).unwrap_or(i64::MAX);
-            let database = self.inputs.database.clone();
-            let before = WallTime(now.at.0.saturating_sub(kept_ns));
-            drop(tokio::spawn(async move {
-                if let Err(error) = database.expire(before).await {
-                    tracing::error!(class = "failure", error = chain(&error), "failed to delete old alerts");
-                }
-            }));
+        let has_rules = self.rules.revision > 0;
+        if has_rules && self.expired_ms.is_none_or(|last| age_ms(last) >= EXPIRE_EVERY_MS) {
+            self.start_expiry(now);
         }
+    }
+
+    /// Deletes old alerts in the background.
+    fn start_expiry(&mut self, now: Moment) {
+        self.expired_ms = Some(now.own_ms);
+        let kept = self.inputs.clock.retention(self.rules.alerts_kept);
+        let kept_ns = i64::try_from(kept.as_nanos()).unwrap_or(i64::MAX);
+        let before = WallTime(now.at.0.saturating_sub(kept_ns));
+
+        let database = self.inputs.database.clone();
+        drop(tokio::spawn(async move {
+            if let Err(error) = database.expire(before).await {
+                tracing::error!(class = "failure", error = chain(&error), "failed to delete old alerts");
+            }
+        }));
     }
 
     /// Starts evaluating a node's completed backfill, if the backfill worker has capacity.
@@ -207,79 +212,86 @@ impl Engine {
         }
 
         let now = self.now();
-        let mut made = Vec::new();
+        let mut recorded = Vec::new();
         let mut deferred = Vec::new();
         for (rule, (took, found)) in job.rules.iter().zip(found) {
-            if found.as_ref().err().and_then(Incomplete::of) == Some(&Incomplete::Deferred) {
+            let incomplete = found.as_ref().err().and_then(Incomplete::of);
+            if incomplete == Some(&Incomplete::Deferred) {
                 deferred.push(rule.clone());
                 continue;
             }
-
             // The local history may have become sufficient while the remote store was slow.
             if is_remote && self.rules.evaluated.get(&rule.id).is_some_and(|status| status.at > job.at) {
                 continue;
             }
 
+            let is_skipped = incomplete.is_some();
             if !job.is_prompt {
-                let error = found.as_ref().err().map(|error| {
-                    Incomplete::of(error).map_or_else(|| chain(error), ToString::to_string).into()
-                });
-                let error = error.or_else(|| self.logs.catch_up().failure(rule));
-                let is_skipped = found.as_ref().err().and_then(Incomplete::of).is_some();
+                let error = found
+                    .as_ref()
+                    .err()
+                    .map(|error| incomplete.map_or_else(|| chain(error), ToString::to_string));
+                let error = error.map(Into::into).or_else(|| self.logs.catch_up().failure(rule));
                 self.rules.set_skipped(rule, is_skipped);
                 self.rules.note(rule, RuleEvalStatus { at: job.at, took, error });
             }
 
             match found {
-                Ok(RuleOutput::Series(series)) => made.extend(series),
-                Ok(RuleOutput::Alerts(mut drafts, mut evaluation)) => {
-                    let at_ms = job.at.as_millis() - i64::from(job.offset_ms);
-                    if self.mark_partial(rule, &mut evaluation, at_ms, now) {
-                        drafts.retain(|labels, _| self.active.was_holding(&rule.id, labels));
-                    }
-
-                    let terms = self.rules.timings(&job, rule);
-
-                    // Use the current health state for rules on stored series: a node may have failed meanwhile.
-                    let world = if job.group.is_none() {
-                        &job.world
-                    } else {
-                        self.world.as_ref().unwrap_or(&job.world)
-                    };
-                    let verdicts =
-                        ConditionEvaluator { sight: &evaluation, world, is_mass_loss: is_mass_loss(rule) };
-                    self.active.late = self.logs.catch_up().late_keys(rule);
-                    verdicts.apply(&mut self.active, (&rule.id, terms), drafts, now);
+                Ok(RuleOutput::Series(series)) => recorded.extend(series),
+                Ok(RuleOutput::Alerts(drafts, evaluation)) => {
+                    self.apply_results(&job, rule, drafts, *evaluation, now)
                 }
-                Err(error) if is_remote || Incomplete::of(&error).is_some() => {
-                    let rule = (&rule.id, terms(rule));
-                    self.active.apply_evaluation(
-                        rule,
-                        HashMap::new(),
-                        &|_, _, _| Event::Seen(Finding::Unknown),
-                        now,
-                    );
-                }
+                Err(_) if is_remote || is_skipped => self.mark_unknown(rule, now),
                 Err(_) => {}
             }
         }
-
         if job.is_prompt {
             return;
         }
 
         if let Some(group) = job.group.and_then(|group| self.rules.groups.get(group)) {
             if is_remote {
-                return self.inputs.record.record(&remote_maker(&group.maker), job.at, made);
+                return self.inputs.record.record(&remote_maker(&group.maker), job.at, recorded);
             }
-            self.inputs.record.record(&group.maker, job.at, made);
+            self.inputs.record.record(&group.maker, job.at, recorded);
+        }
+        self.defer(&job, deferred);
+        self.answer_checks(&job);
+    }
+
+    /// Updates a rule's alerts with the results of its evaluation.
+    fn apply_results(
+        &mut self,
+        job: &Job,
+        rule: &Arc<Rule>,
+        mut drafts: HashMap<LabelSet, AlertContent>,
+        mut evaluation: EvalResult,
+        now: Moment,
+    ) {
+        let at_ms = job.at.as_millis() - i64::from(job.offset_ms);
+        if self.mark_partial(rule, &mut evaluation, at_ms, now) {
+            drafts.retain(|labels, _| self.active.was_holding(&rule.id, labels));
         }
 
-        self.defer(&job, deferred);
+        let timings = self.rules.timings(job, rule);
+        // Use the current health state for rules on stored series: a node may have failed meanwhile.
+        let world = if job.group.is_none() { &job.world } else { self.world.as_ref().unwrap_or(&job.world) };
+        let verdicts = ConditionEvaluator { sight: &evaluation, world, is_mass_loss: is_mass_loss(rule) };
+        self.active.late = self.logs.catch_up().late_keys(rule);
+        verdicts.apply(&mut self.active, (&rule.id, timings), drafts, now);
+    }
+
+    /// Records that it is unknown whether the conditions of a rule's alerts hold.
+    fn mark_unknown(&mut self, rule: &Rule, now: Moment) {
+        let rule = (&rule.id, terms(rule));
+        self.active.apply_evaluation(rule, HashMap::new(), &|_, _, _| Event::Seen(Finding::Unknown), now);
+    }
+
+    /// Answers the requests that waited only for this job.
+    fn answer_checks(&mut self, job: &Job) {
         for check in self.checks.iter_mut().filter(|check| check.since <= job.at) {
             check.groups.remove(&job.group);
         }
-
         for check in self.checks.extract_if(.., |check| check.groups.is_empty()) {
             check.answer.send(Ok(None)).ok();
         }

@@ -34,6 +34,27 @@ pub struct Group {
 }
 
 impl Group {
+    /// The rules of a group that read one source.
+    fn new(group: &quorate_rules::Group, source: DataSource, memory: &MemoryPool) -> Group {
+        let rules: Arc<[Arc<Rule>]> =
+            group.rules.iter().filter(|rule| worker::data_source(rule) == source).cloned().collect();
+        let fast_path = FastPath::with_memory(&rules, memory);
+        let (suffix, offset_ms) = match source {
+            DataSource::Logs => (", logs", group.offset_ms.max(log_eval::OFFSET_MS_MIN)),
+            _ => ("", group.offset_ms),
+        };
+
+        Group {
+            maker: format!("{}, every {} ms, {:?}{suffix}", group.name, group.interval_ms, group.origin)
+                .into(),
+            offset_ms,
+            limit: group.limit,
+            rules,
+            has_plain: fast_path.has_plain(),
+            glance: Arc::new(Mutex::new(fast_path)),
+        }
+    }
+
     /// For each rule, whether it is evaluated every second, regardless of the group's interval.
     pub fn is_prompt(&self, store: &dyn Select) -> Vec<bool> {
         self.glance.lock().unwrap_or_else(PoisonError::into_inner).is_prompt(store)
@@ -76,45 +97,32 @@ impl Default for Rules {
 impl Rules {
     /// Arranges `set` for evaluation.
     pub fn new(set: &RuleSet, revision: u64, now: WallTime) -> Rules {
-        let all = || set.groups.iter().flat_map(|group| &group.rules);
-        let is_prompt = |rule: &&Arc<Rule>| worker::data_source(rule) == DataSource::Verdicts;
-
-        let parts =
-            set.groups.iter().flat_map(|group| [(group, DataSource::History), (group, DataSource::Logs)]);
         let memory = MemoryPool::default();
-        let groups = parts.map(|(group, source)| {
-            let rules: Arc<[Arc<Rule>]> =
-                group.rules.iter().filter(|rule| worker::data_source(rule) == source).cloned().collect();
-            let fast_path = FastPath::with_memory(&rules, &memory);
-            let has_plain = fast_path.has_plain();
-            let fast_path = Arc::new(Mutex::new(fast_path));
+        let mut groups = Vec::new();
+        let mut intervals_ms = Vec::new();
+        let mut on_history = Vec::new();
+        for group in &set.groups {
+            for source in [DataSource::History, DataSource::Logs] {
+                let part = Group::new(group, source, &memory);
+                if !part.rules.is_empty() {
+                    on_history.extend(part.rules.iter().map(|rule| (rule.clone(), group.interval_ms)));
+                    intervals_ms.push(group.interval_ms);
+                    groups.push(part);
+                }
+            }
+        }
 
-            let (suffix, offset_ms) = match source {
-                DataSource::Logs => (", logs", group.offset_ms.max(log_eval::OFFSET_MS_MIN)),
-                _ => ("", group.offset_ms),
-            };
-            let maker =
-                format!("{}, every {} ms, {:?}{suffix}", group.name, group.interval_ms, group.origin).into();
-            let limit = group.limit;
-            (Group { maker, offset_ms, limit, rules, has_plain, glance: fast_path }, group.interval_ms)
-        });
-
-        let groups: Vec<(Group, u32)> = groups.filter(|(group, _)| !group.rules.is_empty()).collect();
-        let timed = |(group, interval_ms): &(Group, u32)| {
-            let interval_ms = *interval_ms;
-            group.rules.iter().map(move |rule| (rule.clone(), interval_ms)).collect::<Vec<_>>()
-        };
-        let on_history = groups.iter().flat_map(timed).collect();
-
-        let slots = groups.iter().map(|(group, interval_ms)| (&*group.maker, *interval_ms));
+        let all = || set.groups.iter().flat_map(|group| &group.rules);
+        let is_on_health = |rule: &&Arc<Rule>| worker::data_source(rule) == DataSource::Verdicts;
+        let slots = groups.iter().map(|group| &*group.maker).zip(intervals_ms);
         Rules {
             revision,
             external: Arc::new(External::from(&*set.config)),
             alerts_kept: set.config.alerts_kept.duration(),
-            on_verdicts: all().filter(is_prompt).cloned().collect(),
+            on_verdicts: all().filter(is_on_health).cloned().collect(),
             schedule: Schedule::new(slots, now.as_millis()),
-            on_history,
-            groups: groups.into_iter().map(|(group, _)| group).collect(),
+            on_history: on_history.into(),
+            groups,
             evaluated: Arc::default(),
             skipped: Arc::default(),
             ids: all().map(|rule| rule.id.clone()).collect(),
@@ -135,7 +143,9 @@ impl Rules {
             self.prompt_ids.insert(rule.id.clone());
         }
         let mut terms = terms(rule);
-        if let Some(group) = job.group.filter(|_| !self.prompt_ids.contains(&rule.id)) {
+        if let Some(group) = job.group
+            && !self.prompt_ids.contains(&rule.id)
+        {
             for ms in [&mut terms.for_ms, &mut terms.keep_firing_for_ms, &mut terms.recover_for_ms] {
                 *ms = self.schedule.allowing_jitter(group, *ms);
             }

@@ -20,44 +20,38 @@ use std::sync::Arc;
 /// A case that a receiver was notified of, with its key and delivery record.
 type Delivery<'a> = (&'a Arc<str>, &'a RoutedAlert, &'a DeliveryState);
 
+/// By case and receiver, the incident that a queued page names.
+type QueuedIncidents<'a> = BTreeMap<&'a Arc<str>, BTreeMap<&'a Arc<str>, &'a Arc<str>>>;
+
 impl Dispatcher {
     /// Adjusts drafts for receivers whose first notification of an alert is still in the outbox, and so is not in the
     /// delivery records. They are notified of a rise too, under the incident that they will know the alert by.
     pub(super) fn readdress(&self, drafts: Vec<Draft>) -> Vec<Draft> {
         let is_repeated =
             |draft: &Draft| matches!(draft.kind, Kind::Firing | Kind::Escalation) && draft.count != 0;
-        if !drafts.iter().any(is_repeated) {
+        let (repeated, mut drafts): (Vec<Draft>, Vec<Draft>) = drafts.into_iter().partition(is_repeated);
+        if repeated.is_empty() {
             return drafts;
         }
 
-        let mut pending: BTreeMap<&Arc<str>, BTreeMap<&Arc<str>, &Arc<str>>> = BTreeMap::new();
-        for (_, queued) in self.outbox.waiting().filter(|(_, queued)| queued.reports_firing()) {
-            let Page { receiver, incident, .. } = &queued.page;
-            let is_unknown = |key: &&Arc<str>| {
-                self.state.cases.get(key).is_some_and(|case| !case.told.contains_key(receiver))
-            };
-            for key in queued.cases.iter().filter(is_unknown) {
-                pending.entry(key).or_default().entry(receiver).or_insert(incident);
-            }
-        }
-
-        let (repeated, mut drafts): (Vec<Draft>, Vec<Draft>) = drafts.into_iter().partition(is_repeated);
+        // For each kind and count, the incident of each receiver and case.
         let mut addressed: BTreeMap<(Kind, i64), BTreeMap<_, &Arc<str>>> = BTreeMap::new();
+        let pending = self.first_notifications();
         for draft in &repeated {
-            let all = addressed.entry((draft.kind, draft.count)).or_default();
+            let incidents = addressed.entry((draft.kind, draft.count)).or_default();
             for key in &draft.cases {
-                all.entry((&draft.receiver, key)).or_insert(&draft.incident);
+                incidents.entry((&draft.receiver, key)).or_insert(&draft.incident);
                 for (&receiver, &incident) in pending.get(key).into_iter().flatten() {
                     if draft.kind == Kind::Firing || *receiver == draft.receiver {
-                        all.insert((receiver, key), incident);
+                        incidents.insert((receiver, key), incident);
                     }
                 }
             }
         }
 
-        for ((kind, count), all) in addressed {
+        for ((kind, count), incidents) in addressed {
             let mut pages = Grouped::default();
-            for ((receiver, key), incident) in all {
+            for ((receiver, key), incident) in incidents {
                 pages.add(receiver, incident, key);
             }
             drafts.extend(pages.drafts(kind, count));
@@ -65,22 +59,29 @@ impl Dispatcher {
         drafts
     }
 
-    pub(super) fn write(&self, draft: Draft, now: WallTime) -> QueuedPage {
-        let Draft { kind, receiver, incident, cases, count } = draft;
-        let rows: Vec<&RoutedAlert> = cases.iter().filter_map(|key| self.state.cases.get(key)).collect();
-        let numbers = count.to_string();
-        let begun =
-            rows.iter().filter(|_| kind == Kind::Resolved).filter_map(|case| case.told.get(&receiver));
-        let begun = begun.map(|delivery| &*delivery.page);
+    /// The queued notifications of cases that their receivers do not know yet.
+    fn first_notifications(&self) -> QueuedIncidents<'_> {
+        let mut pending = QueuedIncidents::new();
+        for (_, queued) in self.outbox.waiting().filter(|(_, queued)| queued.reports_firing()) {
+            let Page { receiver, incident, .. } = &queued.page;
+            for key in &queued.cases {
+                if self.state.cases.get(key).is_some_and(|case| !case.told.contains_key(receiver)) {
+                    pending.entry(key).or_default().entry(receiver).or_insert(incident);
+                }
+            }
+        }
+        pending
+    }
 
-        // A case that moved to another incident counts its reminders from one again, and may rise more than once.
-        let is_rise = kind == Kind::Firing && count != 0;
-        let moved = rows.iter().filter(|case| is_rise || case.incident != incident);
-        let moved = moved.flat_map(|case| [&*case.incident, case.alert.severity.as_str()]);
-        let texts = [kind.as_str(), &*receiver, &*incident, &*numbers];
+    pub(super) fn write(&self, draft: Draft, now: WallTime) -> QueuedPage {
+        let rows: Vec<&RoutedAlert> =
+            draft.cases.iter().filter_map(|key| self.state.cases.get(key)).collect();
+        let key = page_key(&draft, &rows);
+
+        let Draft { kind, receiver, incident, cases, count } = draft;
         let group = self.state.incidents.get(&incident).map(|incident| incident.group.clone());
         let page = Page {
-            key: digest(texts.into_iter().chain(cases.iter().map(|key| &**key)).chain(begun).chain(moved)),
+            key,
             kind,
             at: now,
             group: group.unwrap_or_default(),
@@ -96,7 +97,6 @@ impl Dispatcher {
             thread: None,
             is_possible_duplicate: false,
         };
-
         QueuedPage::new(page, cases)
     }
 
@@ -141,7 +141,7 @@ impl Dispatcher {
                 // An alert that has outlasted its root rings as if it were alone.
                 let is_alone =
                     page.kind == Kind::Firing && queued.cases.iter().any(|key| self.state.is_survivor(key));
-                let rest = others.iter().map(|alert| alert.severity).max().filter(|_| !is_alone);
+                let rest = if is_alone { None } else { others.iter().map(|alert| alert.severity).max() };
                 page.thread = Keys::plan(stored_keys(&known, &page), &page, rest).encode();
                 append(&mut page, others);
             }
@@ -225,6 +225,25 @@ impl Dispatcher {
             }
         }
     }
+}
+
+/// A key that is the same whenever this notification is drafted, and differs from that of any other.
+fn page_key(draft: &Draft, cases: &[&RoutedAlert]) -> Arc<str> {
+    let count = draft.count.to_string();
+    let mut texts = vec![draft.kind.as_str(), &*draft.receiver, &*draft.incident, &*count];
+    texts.extend(draft.cases.iter().map(|key| &**key));
+
+    if draft.kind == Kind::Resolved {
+        let deliveries = cases.iter().filter_map(|case| case.told.get(&draft.receiver));
+        texts.extend(deliveries.map(|delivery| &*delivery.page));
+    }
+
+    // A case that moved to another incident counts its reminders from one again, and may rise more than once.
+    let is_rise = draft.kind == Kind::Firing && draft.count != 0;
+    for case in cases.iter().filter(|case| is_rise || case.incident != draft.incident) {
+        texts.extend([&*case.incident, case.alert.severity.as_str()]);
+    }
+    digest(texts)
 }
 
 /// What PagerDuty holds of an incident; `None` if it holds nothing.

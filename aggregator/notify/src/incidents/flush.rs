@@ -7,7 +7,7 @@ use crate::hold::{HoldCause, Holds};
 use crate::page::Kind;
 use crate::routing::{Route, RoutingConfig};
 use crate::self_alerts;
-use crate::timers::{Due, later};
+use crate::timers::{Clock, Due, later};
 use quorate_common::model::time::WallTime;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,6 +15,9 @@ use std::time::Duration;
 
 /// A reminder yields to the `firing` of a flapping alert that is due within this time, and gives it as long to arrive.
 const RECURRENCE_WAIT: Duration = Duration::from_secs(90);
+
+/// A case with its key.
+type Keyed<'a> = (&'a Arc<str>, &'a RoutedAlert);
 
 /// One flush of one incident.
 pub(super) struct Turn<'a> {
@@ -30,85 +33,115 @@ impl Turn<'_> {
     pub(super) fn take(self, key: &Arc<str>, cases: &[Arc<str>], holds: &mut Holds) -> Vec<Draft> {
         let Some(incident) = self.incidents.incidents.get(key).cloned() else { return Vec::new() };
         let Some(route) = self.terms.route(&incident.route) else { return Vec::new() };
-        let open = cases.iter().filter_map(|key| Some((key, self.incidents.cases.get(key)?)));
-
-        // A self-alert is notified only once: the alert engine does not know it, so it cannot be acknowledged.
-        let is_duplicate = |case: &RoutedAlert| case.is_called && self_alerts::about(&case.alert).is_some();
-        let open = open.filter(|(_, case)| case.is_open() && !is_duplicate(case));
-        let (called, mut new): (Vec<_>, Vec<_>) =
-            open.partition(|(_, case)| case.is_called && !case.has_risen());
-
-        // Between the failures of a flapping alert its timers keep running, and what falls due waits for the next one.
-        let is_failing = |(_, case): &(&Arc<str>, &RoutedAlert)| !self.context.has_recovered(case);
-        let failing: Vec<_> = called.iter().copied().filter(is_failing).collect();
-        new.retain(is_failing);
+        let (notified, new) = self.notified_and_new(cases);
 
         let mut clock = incident.clock.clone();
-        clock.notified_early.retain(|key| {
-            self.incidents
-                .cases
-                .get(key)
-                .is_some_and(|case| case.is_open() && !self.context.has_recovered(case))
-        });
+        let is_failing = |case: &RoutedAlert| case.is_open() && !self.context.has_recovered(case);
+        clock.notified_early.retain(|key| self.incidents.cases.get(key).is_some_and(is_failing));
+        let mut drafts = self.repeat(key, &notified, route, &mut clock);
 
-        let mut drafts = Vec::new();
-        if called.is_empty() {
-            clock.rest();
-        } else if !failing.is_empty() {
-            let soon = later(self.now, RECURRENCE_WAIT);
-            let is_near =
-                |(_, case): &(_, &RoutedAlert)| self.context.recurs_at(case).is_some_and(|at| at <= soon);
-            if failing.iter().all(is_near) {
-                clock.postpone_reminder(route, later(soon, RECURRENCE_WAIT), self.now);
-            }
-            for due in clock.turn(route, self.now) {
-                drafts.extend(self.again(key, &failing, route, due));
-            }
-        }
+        if self.release_or_hold(&new, &notified, route, holds) {
+            clock.start(route, self.now);
+            drafts.extend(self.announce(key, &new, &route.audience(clock.steps)));
 
-        let mut fresh = Vec::new();
+            // The snapshot may still show the recurrence that a risen case is being notified of.
+            let early =
+                new.iter().filter(|(_, case)| !case.is_called && self.context.recurs_at(case).is_some());
+            clock.notified_early.extend(early.map(|(key, _)| (*key).clone()));
 
-        // The `due` of a notified case is the time of its notification.
-        let last = called.iter().map(|(_, case)| case.due).max().filter(|_| !route.group_interval.is_zero());
-        match new.iter().map(|(key, case)| release(route, key, case, last)).min() {
-            Some((at, cause)) if at > self.now => {
-                for (_, case) in &new {
-                    holds.add(&case.alert.id, &route.name, cause, Some(at));
-                }
-            }
-            Some(_) => {
-                clock.start(route, self.now);
-                drafts.extend(self.announce(key, &new, &route.audience(clock.steps)));
-                // The snapshot may still show the recurrence that a risen case is being notified of.
-                let early =
-                    new.iter().filter(|(_, case)| !case.is_called && self.context.recurs_at(case).is_some());
-                clock.notified_early.extend(early.map(|(key, _)| (*key).clone()));
-                fresh.extend(new.iter().map(|(key, _)| (*key).clone()));
-            }
-            None => {}
-        }
-
-        for key in &fresh {
-            let case = self.incidents.cases.change(key);
-            if let Some(case) = case {
+            let announced: Vec<Arc<str>> = new.iter().map(|(key, _)| (*key).clone()).collect();
+            for key in &announced {
+                let Some(case) = self.incidents.cases.change(key) else { continue };
                 case.is_called = true;
                 case.due = self.now;
             }
         }
 
-        if clock != incident.clock {
-            if let Some(incident) = self.incidents.incidents.change(key) {
-                incident.clock = clock.clone();
-            }
+        if clock != incident.clock
+            && let Some(incident) = self.incidents.incidents.change(key)
+        {
+            incident.clock = clock;
         }
         drafts
+    }
+
+    /// The open cases that have been notified, and the failing ones that need a `firing`.
+    fn notified_and_new<'a>(&'a self, cases: &'a [Arc<str>]) -> (Vec<Keyed<'a>>, Vec<Keyed<'a>>) {
+        let mut notified = Vec::new();
+        let mut new = Vec::new();
+        for key in cases {
+            let Some(case) = self.incidents.cases.get(key).filter(|case| case.is_open()) else { continue };
+            // A self-alert is notified only once: the alert engine does not know it, so it cannot be acknowledged.
+            if case.is_called && self_alerts::about(&case.alert).is_some() {
+                continue;
+            }
+
+            if case.is_called && !case.has_risen() {
+                notified.push((key, case));
+            } else if !self.context.has_recovered(case) {
+                new.push((key, case));
+            }
+        }
+        (notified, new)
+    }
+
+    /// Advances the incident's timers, and drafts the reminders and escalations that are due.
+    fn repeat(&self, key: &Arc<str>, notified: &[Keyed<'_>], route: &Route, clock: &mut Clock) -> Vec<Draft> {
+        if notified.is_empty() {
+            clock.rest();
+            return Vec::new();
+        }
+
+        // Between the failures of a flapping alert its timers keep running, and what falls due waits for the next one.
+        let failing: Vec<_> =
+            notified.iter().copied().filter(|(_, case)| !self.context.has_recovered(case)).collect();
+        if failing.is_empty() {
+            return Vec::new();
+        }
+
+        let soon = later(self.now, RECURRENCE_WAIT);
+        if failing.iter().all(|(_, case)| self.context.recurs_at(case).is_some_and(|at| at <= soon)) {
+            clock.postpone_reminder(route, later(soon, RECURRENCE_WAIT), self.now);
+        }
+
+        let mut drafts = Vec::new();
+        for due in clock.turn(route, self.now) {
+            drafts.extend(self.again(key, &failing, route, due));
+        }
+        drafts
+    }
+
+    /// Whether the new cases go out now, which they do together once one is due. Otherwise records why they wait.
+    fn release_or_hold(
+        &self,
+        new: &[Keyed<'_>],
+        notified: &[Keyed<'_>],
+        route: &Route,
+        holds: &mut Holds,
+    ) -> bool {
+        // The `due` of a notified case is the time of its notification.
+        let last = if route.group_interval.is_zero() {
+            None
+        } else {
+            notified.iter().map(|(_, case)| case.due).max()
+        };
+        let earliest = new.iter().map(|(key, case)| release(route, key, case, last)).min();
+        let Some((at, cause)) = earliest else { return false };
+        if at <= self.now {
+            return true;
+        }
+
+        for (_, case) in new {
+            holds.add(&case.alert.id, &route.name, cause, Some(at));
+        }
+        false
     }
 
     /// Firing notifications for the route's audience and, after a rise, for every receiver that was notified before.
     fn announce(
         &self,
         incident: &Arc<str>,
-        cases: &[(&Arc<str>, &RoutedAlert)],
+        cases: &[Keyed<'_>],
         audience: &BTreeSet<Arc<str>>,
     ) -> Vec<Draft> {
         let mut pages = self.address(incident, cases, audience);
@@ -123,13 +156,7 @@ impl Turn<'_> {
         pages.drafts(Kind::Firing, if has_risen { self.now.as_millis() } else { 0 })
     }
 
-    fn again(
-        &self,
-        key: &Arc<str>,
-        cases: &[(&Arc<str>, &RoutedAlert)],
-        route: &Route,
-        due: Due,
-    ) -> Vec<Draft> {
+    fn again(&self, key: &Arc<str>, cases: &[Keyed<'_>], route: &Route, due: Due) -> Vec<Draft> {
         match due {
             Due::Escalation(step) => {
                 let at = usize::try_from(step).unwrap_or(usize::MAX).saturating_sub(1);
@@ -143,21 +170,21 @@ impl Turn<'_> {
 
     /// Reminds the receivers that were notified. If there are none, or one was removed from the config, also notifies
     /// the rest of the route's audience, unless a page is already queued.
-    fn remind(&self, incident: &Arc<str>, cases: &[(&Arc<str>, &RoutedAlert)], route: &Route) -> Grouped {
-        let audience =
-            route.audience(self.incidents.incidents.get(incident).map_or(0, |own| own.clock.steps));
-        let is_there = |receiver: &Arc<str>| self.terms.receivers.contains_key(receiver);
+    fn remind(&self, incident: &Arc<str>, cases: &[Keyed<'_>], route: &Route) -> Grouped {
+        let steps = self.incidents.incidents.get(incident).map_or(0, |own| own.clock.steps);
+        let audience = route.audience(steps);
+        let exists = |receiver: &Arc<str>| self.terms.receivers.contains_key(receiver);
+
         let mut pages = Grouped::default();
         for (key, case) in cases {
-            let knowing = case.told.iter().filter(|(receiver, _)| is_there(receiver));
-            for (receiver, delivery) in knowing {
+            for (receiver, delivery) in case.told.iter().filter(|(receiver, _)| exists(receiver)) {
                 pages.add(receiver, &delivery.incident, key);
             }
-            let is_lost = case.told.is_empty() || !case.told.keys().all(is_there);
+
+            let is_lost = case.told.is_empty() || !case.told.keys().all(exists);
             // The stored route that notified a receiver in place of this one may have been removed.
             if (is_lost || self.terms.stored.contains(&route.name)) && !self.waiting.contains(*key) {
-                let others = audience.iter().filter(|receiver| !case.told.contains_key(*receiver));
-                for receiver in others {
+                for receiver in audience.iter().filter(|receiver| !case.told.contains_key(*receiver)) {
                     pages.add(receiver, incident, key);
                 }
             }
@@ -166,12 +193,7 @@ impl Turn<'_> {
     }
 
     /// Addresses every alert to every receiver, except a self-alert to the failing receiver.
-    fn address(
-        &self,
-        incident: &Arc<str>,
-        cases: &[(&Arc<str>, &RoutedAlert)],
-        receivers: &BTreeSet<Arc<str>>,
-    ) -> Grouped {
+    fn address(&self, incident: &Arc<str>, cases: &[Keyed<'_>], receivers: &BTreeSet<Arc<str>>) -> Grouped {
         let mut pages = Grouped::default();
         for (key, case) in cases {
             for receiver in &self.terms.addressees(&case.alert, receivers) {
@@ -200,7 +222,7 @@ impl Incidents {
             for (key, case) in alerts.iter().flat_map(|id| self.of(id)) {
                 let is_wanted =
                     case.is_open() && !self.muted.contains_key(key) && !context.has_recovered(case);
-                if let Some(delivery) = case.told.get(receiver).filter(|_| is_wanted) {
+                if is_wanted && let Some(delivery) = case.told.get(receiver) {
                     pages.add(receiver, &delivery.incident, key);
                 }
             }
@@ -216,18 +238,19 @@ pub(super) fn by_incident(
 ) -> BTreeMap<Arc<str>, Vec<Arc<str>>> {
     let mut incidents: BTreeMap<Arc<str>, Vec<Arc<str>>> = BTreeMap::new();
     for (key, case) in cases.all().iter().filter(|(_, case)| !case.is_over()) {
-        let received = unmuted.contains(key).then(|| key.clone());
-        incidents.entry(case.incident.clone()).or_default().extend(received);
+        let members = incidents.entry(case.incident.clone()).or_default();
+        if unmuted.contains(key) {
+            members.push(key.clone());
+        }
     }
     incidents
 }
 
 /// When a case may be notified, and what it waits for. `last` is the time of its incident's previous firing page.
 fn release(route: &Route, key: &str, case: &RoutedAlert, last: Option<WallTime>) -> (WallTime, HoldCause) {
-    let interval_end = last.filter(|_| !case.has_risen() && !route.is_urgent(&case.alert));
-    if let Some(end) =
-        interval_end.map(|last| later(last, route.group_interval)).filter(|end| *end > case.due)
-    {
+    let is_urgent = case.has_risen() || route.is_urgent(&case.alert);
+    let interval_end = last.map(|last| later(last, route.group_interval));
+    if !is_urgent && let Some(end) = interval_end.filter(|end| *end > case.due) {
         return (end, HoldCause::GroupInterval);
     }
     let routed_ms = key.split('/').nth(1).and_then(|ms| ms.parse::<i64>().ok()).unwrap_or_default();

@@ -15,7 +15,7 @@ use crate::mute::MuteReason;
 use crate::related::{Notified, Related};
 use crate::routing::RoutingConfig;
 use crate::self_alerts;
-use crate::timers::{Latecomer, later};
+use crate::timers::{Clock, Latecomer, later};
 use quorate_alerting::Alert;
 use quorate_common::model::time::WallTime;
 use quorate_promql::LabelSet;
@@ -37,51 +37,25 @@ type Key = Arc<str>;
 type Failures = HashMap<Key, Related>;
 /// The incident of a route and lead.
 type Homes = HashMap<(Key, Key), Key>;
+/// The keys of cases, by their lead.
+type Batch = BTreeMap<Option<Key>, Vec<Key>>;
 
 impl Incidents {
     /// Mutes new alerts whose confirmed root a person has acknowledged, if they bring no new receiver or severity.
     pub(super) fn mute_latecomers(&mut self, terms: &RoutingConfig, context: &AlertContext, now: WallTime) {
-        let is_attended = |case: &RoutedAlert| {
-            case.is_acked()
-                && case.alert.ack.as_ref().is_some_and(|ack| !ack.is_auto)
-                && !context.has_recovered(case)
-                && !context.lapsed.contains(&case.alert.id)
-        };
-
-        let all = self.cases.all();
-        let starts: BTreeSet<i64> =
-            all.values().filter(|it| is_attended(it)).map(|it| it.alert.since.0).collect();
-        let late = all.iter().filter(|(key, case)| {
-            !case.is_called
-                && is_near(&starts, case)
-                && self.may_join(case, terms)
-                && !self.muted.contains_key(*key)
-        });
-        let failures = self.failures(late.clone().map(|(_, case)| case), context).unwrap_or_default();
-        let covered = late.filter_map(|(key, case)| {
-            let lead = &failures.get(&case.alert.id).filter(|it| it.is_confirmed)?.lead;
-            let route = terms.route(self.route_of(case)?)?;
-            let is_covered = self.of(lead).any(|(_, root)| {
-                is_attended(root)
-                    && self.route_of(root) == Some(&route.name)
-                    && root.alert.severity >= case.alert.severity
-                    && route.receivers.iter().all(|name| root.told.contains_key(name))
-            });
-            is_covered.then(|| (key.clone(), Latecomer { lead: lead.clone(), until: None }))
-        });
-
-        let mut held: BTreeMap<Key, BTreeMap<Key, Latecomer>> = BTreeMap::new();
+        let covered = self.covered(terms, context);
+        let mut by_incident: BTreeMap<Key, BTreeMap<Key, Latecomer>> = BTreeMap::new();
         for (key, late) in self.recovering(context, now).into_iter().chain(covered) {
             if let Some(case) = self.cases.get(&key).filter(|case| case.is_open()) {
-                held.entry(case.incident.clone()).or_default().insert(key, late);
+                by_incident.entry(case.incident.clone()).or_default().insert(key, late);
             }
         }
-
+        // An incident that has no latecomers any more must forget its earlier ones.
         for (key, _) in self.incidents.all().iter().filter(|(_, it)| !it.clock.latecomers.is_empty()) {
-            held.entry(key.clone()).or_default();
+            by_incident.entry(key.clone()).or_default();
         }
 
-        for (incident, latecomers) in held {
+        for (incident, latecomers) in by_incident {
             for (key, late) in &latecomers {
                 self.muted.entry(key.clone()).or_insert_with(|| MuteReason::Inhibited(late.lead.clone()));
             }
@@ -93,19 +67,57 @@ impl Incidents {
         }
     }
 
+    /// The new cases that the acknowledgement of their confirmed root covers.
+    fn covered(&self, terms: &RoutingConfig, context: &AlertContext) -> Vec<(Key, Latecomer)> {
+        let is_attended = |case: &RoutedAlert| {
+            case.is_acked()
+                && case.alert.ack.as_ref().is_some_and(|ack| !ack.is_auto)
+                && !context.has_recovered(case)
+                && !context.lapsed.contains(&case.alert.id)
+        };
+        let all = self.cases.all();
+        let starts: BTreeSet<i64> =
+            all.values().filter(|it| is_attended(it)).map(|it| it.alert.since.0).collect();
+
+        let late = all.iter().filter(|(key, case)| {
+            !case.is_called
+                && is_near(&starts, case)
+                && self.may_join(case, terms)
+                && !self.muted.contains_key(*key)
+        });
+        let failures = self.failures(late.clone().map(|(_, case)| case), context).unwrap_or_default();
+
+        let mut covered = Vec::new();
+        for (key, case) in late {
+            let Some(failure) = failures.get(&case.alert.id).filter(|it| it.is_confirmed) else { continue };
+            let Some(route) = self.route_of(case).and_then(|name| terms.route(name)) else { continue };
+            let is_covered = self.of(&failure.lead).any(|(_, root)| {
+                is_attended(root)
+                    && self.route_of(root) == Some(&route.name)
+                    && root.alert.severity >= case.alert.severity
+                    && route.receivers.iter().all(|name| root.told.contains_key(name))
+            });
+            if is_covered {
+                covered.push((key.clone(), Latecomer { lead: failure.lead.clone(), until: None }));
+            }
+        }
+        covered
+    }
+
     /// The inhibited cases whose root has recovered, while they have time to do the same.
     fn recovering(&self, context: &AlertContext, now: WallTime) -> Vec<(Key, Latecomer)> {
         let latest = later(now, RECOVERY);
-        let all = self.incidents.all().values().flat_map(|it| &it.clock.latecomers);
-        all.filter_map(|(key, late)| {
+        let mut recovering = Vec::new();
+        for (key, late) in self.incidents.all().values().flat_map(|it| &it.clock.latecomers) {
             let has_recovered = context.lapsed.contains(&late.lead)
                 || self.of(&late.lead).all(|(_, root)| root.is_over() || context.has_recovered(root));
             // The clock may have stepped back.
             let until = late.until.unwrap_or(latest).min(latest);
-            (has_recovered && until > now)
-                .then(|| (key.clone(), Latecomer { lead: late.lead.clone(), until: Some(until) }))
-        })
-        .collect()
+            if has_recovered && until > now {
+                recovering.push((key.clone(), Latecomer { lead: late.lead.clone(), until: Some(until) }));
+            }
+        }
+        recovering
     }
 
     /// Moves the cases that this flush will notify, and repeats those that have outlasted their root.
@@ -117,63 +129,75 @@ impl Incidents {
         now: WallTime,
     ) {
         self.raise_survivors(unmuted, context, now);
+
         let failing = unmuted.iter().filter_map(|key| Some((key, self.cases.get(key)?)));
         let failing = failing.filter(|(_, case)| self.may_join(case, terms) && !context.has_recovered(case));
         let due = failing.clone().filter(|(_, case)| case.has_risen() || !case.is_called && case.due <= now);
-        let due: BTreeSet<&Key> = due.map(|(_, case)| &case.incident).collect();
-        if due.is_empty() {
+        let due_incidents: BTreeSet<&Key> = due.map(|(_, case)| &case.incident).collect();
+        if due_incidents.is_empty() {
             return;
         }
 
-        let new = failing.clone().filter(|(_, case)| !case.is_called && due.contains(&case.incident));
+        let new =
+            failing.clone().filter(|(_, case)| !case.is_called && due_incidents.contains(&case.incident));
         let failures = self.failures(new.clone().map(|(_, case)| case), context);
         let is_storm = failures.is_none();
         let failures = failures.unwrap_or_default();
         let lead_of = |case: &RoutedAlert| failures.get(&case.alert.id).map(|it| it.lead.clone());
-        let mut homes: Homes = failing
-            .filter(|(_, case)| case.is_called)
-            .filter_map(|(_, case)| {
-                Some(((self.route_of(case)?.clone(), lead_of(case)?), case.incident.clone()))
-            })
-            .collect();
 
-        let mut batches: BTreeMap<Key, BTreeMap<Option<Key>, Vec<Key>>> = BTreeMap::new();
-        for (key, case) in new {
-            batches
-                .entry(case.incident.clone())
-                .or_default()
-                .entry(lead_of(case))
-                .or_default()
-                .push(key.clone());
+        let mut homes = Homes::new();
+        for (_, case) in failing.filter(|(_, case)| case.is_called) {
+            if let Some(failure) = self.route_of(case).cloned().zip(lead_of(case)) {
+                homes.insert(failure, case.incident.clone());
+            }
         }
 
+        let mut batches: BTreeMap<Key, Batch> = BTreeMap::new();
+        for (key, case) in new {
+            let batch = batches.entry(case.incident.clone()).or_default();
+            batch.entry(lead_of(case)).or_default().push(key.clone());
+        }
+
+        for (incident, lead) in self.move_batches(batches, homes, is_storm, context, now) {
+            self.note_followers(&incident, &lead, &failures);
+        }
+    }
+
+    /// Moves the due cases of each incident to those of their leads. Returns each new incident with its lead.
+    fn move_batches(
+        &mut self,
+        batches: BTreeMap<Key, Batch>,
+        mut homes: Homes,
+        is_storm: bool,
+        context: &AlertContext,
+        now: WallTime,
+    ) -> BTreeSet<(Key, Key)> {
         let closed = self.closed();
         let mut moved = BTreeSet::new();
         for (source, mut batch) in batches {
             let is_mass = batch.len() > SPLITS_MAX;
             if is_mass {
-                batch = BTreeMap::from([(None, batch.into_values().flatten().collect())]);
+                batch = Batch::from([(None, batch.into_values().flatten().collect())]);
             }
 
             for (lead, cases) in batch {
-                let (target, is_full) = self
-                    .target(&cases, lead.as_ref(), &mut homes, &closed)
-                    .unwrap_or_else(|| (source.clone(), false));
+                let found = self.target(&cases, lead.as_ref(), &mut homes, &closed);
+                let (target, is_full) = found.unwrap_or_else(|| (source.clone(), false));
                 if is_storm || is_mass || is_full {
                     context.relations.grouping.count_fallbacks(cases.len());
                 }
+
                 for key in cases {
                     let Some(case) = self.cases.change(&key) else { continue };
                     case.incident = target.clone();
                     case.due = case.due.min(now);
                 }
-                moved.extend(lead.map(|lead| (target, lead)));
+                if let Some(lead) = lead {
+                    moved.insert((target, lead));
+                }
             }
         }
-
-        for (incident, lead) in &moved {
-            self.note_followers(incident, lead, &failures);
-        }
+        moved
     }
 
     /// An alert on several routes has the key of the first by name.
@@ -256,7 +280,7 @@ impl Incidents {
         }
 
         let service = case.alert.labels.get("service");
-        let split = lead.and_then(|_| self.split_group(&route, &group, service));
+        let split = if lead.is_some() { self.split_group(&route, &group, service) } else { None };
         let known = self.of_same_problem(cases, closed);
         let is_full = lead.is_some() && !service.is_empty() && split.is_none() && known.is_none();
 
@@ -267,7 +291,9 @@ impl Incidents {
         } else {
             self.incident(&route, split.unwrap_or(group), &format!("{key}/joined"), closed)
         };
-        homes.extend(failure.map(|failure| (failure, target.clone())));
+        if let Some(failure) = failure {
+            homes.insert(failure, target.clone());
+        }
         Some((target, is_full))
     }
 
@@ -325,29 +351,22 @@ impl Incidents {
         }
     }
 
+    /// Notifies the followers again that still fail some time after their lead has resolved.
     fn raise_survivors(&mut self, unmuted: &BTreeSet<Key>, context: &AlertContext, now: WallTime) {
         let led = self.incidents.all().iter().filter(|(_, it)| !it.clock.followers.is_empty());
         let led: Vec<_> = led.map(|(key, it)| (key.clone(), it.clock.clone())).collect();
-        for (incident, mut clock) in led {
-            clock.followers.retain(|key, _| self.cases.get(key).is_some_and(|case| !case.is_over()));
-            clock.survivors.retain(|key| self.cases.get(key).is_some());
-            let survivors =
-                clock.followers.iter().filter(|(_, lead)| self.of(lead).all(|(_, it)| it.is_over()));
-            let survivors: Vec<Key> = survivors.map(|(key, _)| key.clone()).collect();
-            let due = clock.survivors_due.unwrap_or(later(now, RECOVERY));
-            clock.survivors_due = (due > now && !survivors.is_empty()).then_some(due);
 
-            for key in survivors.iter().filter(|_| due <= now) {
-                clock.followers.remove(key);
+        for (incident, mut clock) in led {
+            for key in self.take_due_survivors(&mut clock, now) {
                 // The end of a mute or an acknowledgement has its own reminder.
-                if let Some(case) = self.cases.change(key)
+                if let Some(case) = self.cases.change(&key)
                     && case.is_called
                     && case.is_open()
-                    && unmuted.contains(key)
+                    && unmuted.contains(&key)
                     && !context.has_recovered(case)
                 {
                     case.due = RISEN;
-                    clock.survivors.insert(key.clone());
+                    clock.survivors.insert(key);
                 }
             }
 
@@ -357,6 +376,25 @@ impl Incidents {
                 incident.clock = clock;
             }
         }
+    }
+
+    /// Removes the followers whose lead has resolved, and returns them, once they have had time to resolve too.
+    fn take_due_survivors(&self, clock: &mut Clock, now: WallTime) -> Vec<Key> {
+        clock.followers.retain(|key, _| self.cases.get(key).is_some_and(|case| !case.is_over()));
+        clock.survivors.retain(|key| self.cases.get(key).is_some());
+        let survivors = clock.followers.iter().filter(|(_, lead)| self.of(lead).all(|(_, it)| it.is_over()));
+        let survivors: Vec<Key> = survivors.map(|(key, _)| key.clone()).collect();
+
+        let due = clock.survivors_due.take().unwrap_or(later(now, RECOVERY));
+        if due > now && !survivors.is_empty() {
+            clock.survivors_due = Some(due);
+            return Vec::new();
+        }
+
+        for key in &survivors {
+            clock.followers.remove(key);
+        }
+        survivors
     }
 }
 

@@ -11,7 +11,7 @@
 
 use super::{DeliveryState, Incidents, RoutedAlert};
 use crate::routing::{Protocol, Route, RoutingConfig};
-use quorate_alerting::Transition;
+use quorate_alerting::{Alert, Transition};
 use quorate_common::model::time::WallTime;
 use quorate_promql::LabelSet;
 use std::collections::BTreeSet;
@@ -46,30 +46,39 @@ impl DeliveryState {
 impl Incidents {
     /// Handles an alert that fired again while its cases `open` were still open.
     pub(super) fn rise(&mut self, open: &[Arc<str>], transition: &Transition, terms: &RoutingConfig) {
-        let alert = &transition.alert;
         for key in open {
-            let Some(case) = self.cases.change(key) else { continue };
-            if !case.is_called {
-                self.cases.remove(key);
-                continue;
-            }
+            self.mark_risen(key, &transition.alert, terms);
+        }
+        self.move_to_matching_routes(open, transition, terms);
+        self.enter(transition, terms);
+    }
 
-            let incident = self.incidents.change(&case.incident);
-            let is_notified = incident.is_some_and(|incident| incident.clock.notified_early.remove(key));
-            if is_notified && case.is_open() && alert.severity <= case.alert.severity {
-                continue;
-            }
-
-            for (receiver, delivery) in &mut case.told {
-                if terms.protocol(receiver) == Protocol::Alertmanager {
-                    delivery.supersede(&case.alert.labels);
-                }
-            }
-
-            case.alert = alert.clone();
-            case.due = RISEN;
+    /// Makes a notified case due again, and drops one that is not notified yet.
+    fn mark_risen(&mut self, key: &Arc<str>, alert: &Arc<Alert>, terms: &RoutingConfig) {
+        let Some(case) = self.cases.change(key) else { return };
+        if !case.is_called {
+            self.cases.remove(key);
+            return;
         }
 
+        let incident = self.incidents.change(&case.incident);
+        let is_notified = incident.is_some_and(|incident| incident.clock.notified_early.remove(key));
+        if is_notified && case.is_open() && alert.severity <= case.alert.severity {
+            return;
+        }
+
+        for (receiver, delivery) in &mut case.told {
+            if terms.protocol(receiver) == Protocol::Alertmanager {
+                delivery.supersede(&case.alert.labels);
+            }
+        }
+        case.alert = alert.clone();
+        case.due = RISEN;
+    }
+
+    /// Moves each case whose route no longer matches to one that does and that has no case yet.
+    fn move_to_matching_routes(&mut self, open: &[Arc<str>], transition: &Transition, terms: &RoutingConfig) {
+        let alert = &transition.alert;
         let routes = terms.routes(alert);
         let route_of = |key: &Arc<str>| self.route_of(self.cases.get(key)?).cloned();
         let current: Vec<(&Arc<str>, Arc<str>)> =
@@ -77,22 +86,22 @@ impl Incidents {
         let misplaced = current.iter().filter(|(_, name)| routes.iter().all(|route| route.name != *name));
 
         // An alert that no route takes at its new severity stays where it is, and keeps its reminders.
-        let is_vacant = |route: &&&Route| {
+        let mut vacant: Vec<&Route> = routes.to_vec();
+        vacant.retain(|route| {
             !route.receivers.is_empty() && current.iter().all(|(_, name)| route.name != *name)
-        };
-        let mut vacant: Vec<&Route> = routes.iter().filter(is_vacant).copied().collect();
+        });
+
         for (key, name) in misplaced {
             // An alert never moves between a stored route and one of the file.
             let is_stored = terms.stored.contains(name);
             let at = vacant.iter().position(|route| terms.stored.contains(&route.name) == is_stored);
             let Some(route) = at.map(|at| vacant.remove(at)) else { continue };
+
             let seed = format!("{key}/{}/{}", transition.at.as_millis(), route.name);
             let incident = self.incident(&route.name, route.group(alert), &seed, &BTreeSet::new());
             if let Some(case) = self.cases.change(key) {
-                case.incident = incident.clone();
+                case.incident = incident;
             }
         }
-
-        self.enter(transition, terms);
     }
 }
