@@ -61,7 +61,7 @@ impl ConditionEvaluator<'_> {
         let is_forgotten = !name.is_empty() && node.is_none() && value.is_none() && trace.is_none();
         let reads_logs = self.sight.ground == DataSource::Logs;
         let inputs = &self.sight.inputs;
-        let partial = inputs.partial.as_ref().filter(|_| value.is_none());
+        let partial = if value.is_none() { inputs.partial.as_ref() } else { None };
         if partial.is_some_and(|partial| partial.keeps(inputs, labels, life, is_forgotten && !reads_logs)) {
             return Event::Seen(Finding::Unknown);
         }

@@ -331,7 +331,9 @@ impl Source for InputTrackingSource<'_> {
             .name
             .as_deref()
             .filter(|name| health_series::is_present(name) || *name == health_series::UP);
-        if let Some(name) = present.filter(|_| self.source == DataSource::Verdicts) {
+        if let Some(name) = present
+            && self.source == DataSource::Verdicts
+        {
             return Ok(self.verdicts(selection, name));
         }
 
@@ -359,7 +361,9 @@ impl Source for InputTrackingSource<'_> {
         if (from_ms..=to_ms).contains(&self.context.at_ms) {
             self.add_made(selection, &mut read);
             // The snapshot says nothing about a time before it was taken.
-            if let Some(name) = present.filter(|_| world.snapshot.at.as_millis() <= self.context.at_ms) {
+            if let Some(name) = present
+                && world.snapshot.at.as_millis() <= self.context.at_ms
+            {
                 self.drop_outdated(selection, &mut read);
                 self.add_current(selection, name, &mut read);
             }

@@ -106,7 +106,9 @@ pub(crate) fn candidates(snapshot: &Snapshot, selection: &Selection, name: &str)
     };
     if let Some(node) = selected("node") {
         snapshot.node(node).map(|node| node_series(node, name)).unwrap_or_default()
-    } else if let Some(own) = selected("quorum").filter(|_| name.starts_with(service_quorum::PREFIX)) {
+    } else if name.starts_with(service_quorum::PREFIX)
+        && let Some(own) = selected("quorum")
+    {
         service_quorum::series(snapshot.service_quorums().filter(|quorum| quorum.name == *own), name)
     } else {
         series(snapshot, name)

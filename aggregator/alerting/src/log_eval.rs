@@ -109,13 +109,13 @@ pub fn evaluate(
     budget: &mut Budget<'_>,
 ) -> Result<EvalResult, Error> {
     let rows = rule.condition.instant(logs, at_ms, budget)?;
-    let recovered = match rule.recover.as_ref().filter(|_| !known.is_empty()) {
-        Some(recover) => {
+    let recovered = match &rule.recover {
+        Some(recover) if !known.is_empty() => {
             let values = recover.operand.instant(logs, at_ms, budget)?.into_iter();
             let values = values.map(|(labels, value)| (node_labels::key(&labels, nodes), value));
             Some(recovered(recover, values, known))
         }
-        None => None,
+        _ => None,
     };
     Ok(result(rows, recovered))
 }

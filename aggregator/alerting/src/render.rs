@@ -120,7 +120,9 @@ impl<'a> Expander<'a> {
         let mut draft = expand(self.rule, condition, &data, &mut self.budget);
 
         // The rule's own labels may name the node, as those of service alerts do. An empty one removes a label.
-        if let Some(nodes) = self.nodes.filter(|_| !self.rule.labels.is_empty()) {
+        if let Some(nodes) = self.nodes
+            && !self.rule.labels.is_empty()
+        {
             // What was added for the templates may describe another node than the one that the rule names.
             draft.labels = draft.labels.only(|name| {
                 ["alertname", "severity"].contains(&name)

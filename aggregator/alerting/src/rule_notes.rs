@@ -132,12 +132,12 @@ impl<'a> Checker<'a> {
         }
 
         let mut warnings = rule.warnings();
-        let queries = [Some(&rule.expr), rule.recovery()].into_iter().flatten();
-        for warning in
-            queries.filter(|_| !is_shipped && rule.logql.is_none()).flat_map(|it| self.short_ranges(it))
-        {
-            if !warnings.contains(&warning) {
-                warnings.push(warning);
+        if !is_shipped && rule.logql.is_none() {
+            let queries = [Some(&rule.expr), rule.recovery()].into_iter().flatten();
+            for warning in queries.flat_map(|it| self.short_ranges(it)) {
+                if !warnings.contains(&warning) {
+                    warnings.push(warning);
+                }
             }
         }
 
@@ -161,9 +161,10 @@ impl<'a> Checker<'a> {
 
     /// The stream selectors that match no recent stream. None if the query may be about missing lines.
     fn unmatched_streams(&self, expr: &LogExpr) -> Vec<String> {
-        let Some(logs) = self.logs.filter(|_| !expr.query().detects_absence()) else {
+        let Some(logs) = self.logs else { return Vec::new() };
+        if expr.query().detects_absence() {
             return Vec::new();
-        };
+        }
         let range = self.now.0.saturating_sub(RECENT_LOGS_NS)..i64::MAX;
         let unmatched = expr.selectors().into_iter().filter(|selector| {
             logs.streams(&|labels| selector.matches(labels), range.clone())
@@ -239,11 +240,11 @@ impl<'a> Checker<'a> {
     }
 
     fn derived(&mut self, name: String) -> &[(LabelSet, f64)] {
-        match self.snapshot.filter(|_| health_series::is_present(&name)) {
-            Some(snapshot) => {
+        match self.snapshot {
+            Some(snapshot) if health_series::is_present(&name) => {
                 self.derived.entry(name).or_insert_with_key(|name| health_series::series(snapshot, name))
             }
-            None => &[],
+            _ => &[],
         }
     }
 

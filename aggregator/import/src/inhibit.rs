@@ -38,7 +38,9 @@ fn rule(fields: &Fields<'_>) -> Table {
 /// A label that both alerts lack counts as equal, and alerts such as `QuorumLost` have no `instance`.
 fn report_built_in_sources(fields: &Fields<'_>) {
     let equal = fields.texts("equal");
-    if let Some(label) = equal.first().filter(|_| !equal.contains(&"alertname")) {
+    if let Some(label) = equal.first()
+        && !equal.contains(&"alertname")
+    {
         let text = format!(
             "lets a built-in alert without `{label}`, such as QuorumLost, inhibit every target without it; to prevent \
              that, add '{label}!=\"\"' to the source"

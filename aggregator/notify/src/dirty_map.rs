@@ -43,7 +43,7 @@ impl<K: Ord + Clone, V: Clone> DirtyMap<K, V> {
 
     /// Borrows a clean row without marking it dirty, to update fields that are not stored. `None` if the row is dirty.
     pub fn kept(&mut self, key: &K) -> Option<&mut V> {
-        self.rows.get_mut(key).filter(|_| !self.changed.contains(key))
+        if self.changed.contains(key) { None } else { self.rows.get_mut(key) }
     }
 
     /// Inserts or replaces a row.

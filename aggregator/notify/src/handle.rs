@@ -227,7 +227,7 @@ impl Notify {
         silence.check(is_forced, now)?;
         let _turn = self.changing.lock().await;
         let old = (!silence.id.is_empty()).then(|| self.running(&silence.id, now)).transpose()?;
-        let replaced = old.filter(|_| self.is_replicated.load(Ordering::Relaxed));
+        let replaced = if self.is_replicated.load(Ordering::Relaxed) { old } else { None };
         if silence.id.is_empty() || replaced.is_some() {
             if self.index().is_full(now) {
                 return Err(NotifyError::Full);

@@ -95,7 +95,8 @@ impl Holds {
                 (Some(known), until) if queued.not_before > now => {
                     known.filter(|known| *known >= queued.not_before).or(until)
                 }
-                (Some(known), until) => known.filter(|_| known == until),
+                (Some(known), until) if known == until => known,
+                (Some(_), _) => None,
             };
             self.0.insert(key, until);
         }

@@ -334,7 +334,9 @@ impl Outbox {
         queued.not_before = later(now, doubled(queued.attempts, PAGE_WAIT_MAX));
 
         let is_hopeless = refused.class == Class::Permanent || later(queued.page.at, LIFE) <= now;
-        if let Some(fallback) = fallback.filter(|_| is_hopeless || is_failing) {
+        if (is_hopeless || is_failing)
+            && let Some(fallback) = fallback
+        {
             return Some(FailureOutcome::Moved(queued.pass_on(fallback, now)));
         }
         if !is_hopeless {

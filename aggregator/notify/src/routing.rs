@@ -160,7 +160,8 @@ impl Route {
     pub fn muted(&self, now: WallTime) -> Option<MuteReason> {
         let is_inactive = !self.active_intervals.iter().any(|interval| interval.contains(now));
         let inside = self.mute_intervals.iter().find(|interval| interval.contains(now));
-        let cause = inside.or(self.active_intervals.first().filter(|_| is_inactive));
+        let outside = if is_inactive { self.active_intervals.first() } else { None };
+        let cause = inside.or(outside);
         cause.map(|interval| MuteReason::TimeInterval(interval.name.clone()))
     }
 
@@ -198,7 +199,7 @@ impl RoutingConfig {
             return;
         }
 
-        let catch_all = all.catch_all.filter(|_| !receivers.is_empty());
+        let catch_all = if receivers.is_empty() { None } else { all.catch_all };
         self.stored_catch_all =
             catch_all.map(|route| Route { name: "api:*everybody".into(), receivers, ..route });
         self.catch_all.take_if(|route| route.receivers.is_empty());
@@ -235,10 +236,10 @@ impl RoutingConfig {
             taken = self.below(None, &by_level, is_stored);
         }
 
-        if taken.is_empty() {
-            // A self-alert must be notified even if no route matches it.
+        // A self-alert must be notified even if no route matches it.
+        if taken.is_empty() && self_alerts::about(alert).is_some() {
             let catch_all = if is_stored { &self.stored_catch_all } else { &self.catch_all };
-            taken.extend(catch_all.as_ref().filter(|_| self_alerts::about(alert).is_some()));
+            taken.extend(catch_all);
         }
         taken
     }

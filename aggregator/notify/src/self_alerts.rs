@@ -60,7 +60,7 @@ pub fn about(alert: &Alert) -> Option<&str> {
 
 /// The receiver that must not get an alert. One with a failing template still works, and may be the only one.
 pub(crate) fn avoided(alert: &Alert) -> Option<&str> {
-    about(alert).filter(|_| !is(alert, TEMPLATE))
+    if is(alert, TEMPLATE) { None } else { about(alert) }
 }
 
 /// Whether this is the self-alert for a failing template.

@@ -233,7 +233,11 @@ fn validate(rule: &Rule, condition: &Comparison, threshold: &LabelThreshold) -> 
 
 /// Keeps the rule's distance between firing and resolving, but at most half the way to the end of the range.
 fn recovery(rule: &Rule, threshold: f64) -> Option<f64> {
-    let condition = Comparison::find(&rule.expr, false).filter(|_| rule.logql.is_none())?;
+    if rule.logql.is_some() {
+        return None;
+    }
+
+    let condition = Comparison::find(&rule.expr, false)?;
     let margin = Comparison::find(rule.recovery()?, true)?.number - condition.number;
     let is_percent = built_in::of(&rule.name).unit == Some(Unit::Percent);
     let highest = if is_percent { (100.0 - threshold) / 2.0 } else { f64::MAX };

@@ -149,7 +149,10 @@ fn decode(bytes: &[u8]) -> Result<String, String> {
     };
     let (pairs, odd) = rest.as_chunks::<2>();
     let text = String::from_utf16(&pairs.iter().copied().map(unit).collect::<Vec<_>>());
-    text.ok().filter(|_| odd.is_empty()).ok_or_else(|| "not valid UTF-16; save the file as UTF-8".to_owned())
+    match text {
+        Ok(text) if odd.is_empty() => Ok(text),
+        _ => Err("not valid UTF-16; save the file as UTF-8".to_owned()),
+    }
 }
 
 fn unreadable(path: &Path, error: &io::Error) -> Problem {

@@ -131,7 +131,7 @@ pub(crate) fn rule(
 fn refuse_alert_keys(table: &Table<'_>, findings: &mut Findings<'_>) {
     for key in OF_ALERTS.iter().filter(|key| table.has(key)) {
         let is_zero = key.ends_with("for") && table.period_ms(key, findings).is_none_or(|ms| ms == 0);
-        if let Some(node) = table.get(key).filter(|_| !is_zero) {
+        if !is_zero && let Some(node) = table.get(key) {
             findings
                 .add(node.place, format_args!("`{key}` of {}: not valid in a recording rule", table.what));
         }
@@ -153,8 +153,10 @@ fn expression(
 ) -> Option<(Arc<str>, Query, Option<LogRule>)> {
     let (text, place) = table.required("expr", findings)?;
     let is_lenient = matches!(format, Format::Prometheus(_)) && language != Some(Language::Logql);
-    let of_any_type =
-        |error| Query::parse(text).ok().filter(|_| is_lenient).map(|query| (query, None)).ok_or(error);
+    let of_any_type = |error| match Query::parse(text) {
+        Ok(query) if is_lenient => Ok((query, None)),
+        _ => Err(error),
+    };
     match log_rule::expression(text, language).or_else(of_any_type) {
         Ok((query, logql)) => {
             Some((text.into(), query, logql.map(|condition| LogRule { condition, recover: None })))

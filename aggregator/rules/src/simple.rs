@@ -190,8 +190,12 @@ fn threshold(table: &Table<'_>, findings: &mut Findings<'_>) -> Option<Threshold
     let has_all = [table.required("operator", findings), table.required("threshold", findings)];
     let operator = table.parsed(("operator", &format!("one of {}", operators.join(", "))), find, findings);
     let value = table.parsed(("threshold", "a number"), number, findings);
-    let ((operator, over), value) = operator.zip(value).filter(|_| has_all.iter().all(Option::is_some))?;
-    Some(Threshold { operator, over, value })
+    if has_all.iter().any(Option::is_none) {
+        return None;
+    }
+
+    let (operator, over) = operator?;
+    Some(Threshold { operator, over, value: value? })
 }
 
 fn number(text: &str) -> Option<f64> {

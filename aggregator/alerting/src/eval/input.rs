@@ -51,11 +51,11 @@ impl Inputs {
     /// The inputs whose labels do not conflict with the alert's.
     pub fn behind<'a>(&'a self, alert: &'a LabelSet) -> impl Iterator<Item = &'a Input> {
         let node = alert.get("node");
-        let of_node = self.by_node.get(node).into_iter().filter(move |_| !node.is_empty());
-        let of_all = self.by_node.values().filter(move |_| node.is_empty());
+        let of_node = if node.is_empty() { None } else { self.by_node.get(node) };
+        let of_all = if node.is_empty() { self.by_node.values() } else { Default::default() };
         let agrees =
             |input: &&Input| alert.iter().all(|(name, value)| ["", value].contains(&input.labels.get(name)));
-        of_node.chain(of_all).flatten().filter(agrees)
+        of_node.into_iter().chain(of_all).flatten().filter(agrees)
     }
 }
 

@@ -118,8 +118,8 @@ fn values(part: &Part, arrival: &Arrival<'_>) -> impl Iterator<Item = f64> {
     let row = arrival.decoder.row();
     let decoder = arrival.decoder;
     let value = move |(index, form): (Index, CellForm)| {
-        let cell = row.get(index as usize).filter(|_| decoder.group_of(index).is_some())?;
-        Some(plain(form.value(*cell)))
+        let cell = row.get(index as usize)?;
+        decoder.group_of(index).is_some().then(|| plain(form.value(*cell)))
     };
     part.columns.iter().map(move |column| column.cell.and_then(value).unwrap_or(ABSENT))
 }

@@ -89,7 +89,8 @@ impl LeafCache {
             let all = [&rule.expr].into_iter().chain(rule.recovery()).flat_map(|query| query.leaves());
             for leaf in all.filter(|leaf| leaf.back_ms <= BACK_MS_MAX && leaf.offset_ms >= 0) {
                 let selection = leaf.selection;
-                let reduction = leaf.reduction.filter(|_| selection.name.as_deref().is_some_and(is_stored));
+                let reduction =
+                    if selection.name.as_deref().is_some_and(is_stored) { leaf.reduction } else { None };
                 let keep = if leaf.is_latest { Keep::Newest } else { Keep::All };
                 let retention = reduction.map_or(Retention { back_ms: leaf.back_ms, keep }, Retention::of);
                 let shape = Shape { retention, offset_ms: leaf.offset_ms, reduction };
@@ -251,9 +252,9 @@ impl Node {
         for (part, window) in self.state.parts() {
             let all = window.view((i64::MIN, i64::MAX));
             let labels = part.columns.iter().enumerate().map(|(place, column)| {
-                let spec =
-                    specs.get(&column.id).filter(|_| column.cell.is_some() || all.has_samples(place))?;
-                Some(LabelSet::new(seen(member, spec)))
+                let spec = specs.get(&column.id)?;
+                let has_values = column.cell.is_some() || all.has_samples(place);
+                has_values.then(|| LabelSet::new(seen(member, spec)))
             });
             self.labels.push(labels.collect());
         }

@@ -95,7 +95,10 @@ impl<'a> Prefetcher<'a> {
         column: usize,
         is_kept: bool,
     ) {
-        let Some(leaf) = self.leaves.get_mut(leaf).filter(|_| view.has_samples(column)) else { return };
+        let Some(leaf) = self.leaves.get_mut(leaf) else { return };
+        if !view.has_samples(column) {
+            return;
+        }
         leaf.uncached += if is_kept { 0 } else { view.rows() };
         let Some(found) = &mut leaf.found else { return };
         let (value, age, samples) = match leaf.shape.reduction {
@@ -212,7 +215,9 @@ impl Prefetched {
         for (selection, _) in queries.flat_map(|query| query.selections()) {
             for Found { labels, age, .. } in self.series(&selection).into_iter().flat_map(|(_, all)| all) {
                 let node = labels.get("node");
-                if let Some(age) = age.filter(|_| is_any || nodes.contains(node)) {
+                if let Some(age) = *age
+                    && (is_any || nodes.contains(node))
+                {
                     result.inputs.insert(node, Input { labels: labels.clone(), age, is_past: false });
                 }
             }

@@ -66,7 +66,8 @@ impl Thresholds {
                 .collect();
 
             let is_alert = matches!(rule.kind, Kind::Alert(_));
-            let own = own.filter(|_| is_alert && rule.logql.is_none() && !rule.is_keyed_by_name());
+            let is_eligible = is_alert && rule.logql.is_none() && !rule.is_keyed_by_name();
+            let own = if is_eligible { own } else { None };
             all.is_plain.push(own.is_some());
             all.thresholds.extend(own.into_iter().flatten());
         }
@@ -126,9 +127,9 @@ impl Thresholds {
             let own = self.update(member, context);
             bytes += own.unwrap_or_default();
 
-            let Some(node) =
-                self.nodes.get(&member.id).filter(|_| own.is_some() && bytes <= memory::share(16, BYTES_MAX))
-            else {
+            let fits = own.is_some() && bytes <= memory::share(16, BYTES_MAX);
+            let node = if fits { self.nodes.get(&member.id) } else { None };
+            let Some(node) = node else {
                 if own.is_some() {
                     tracing::warn!(
                         class = "failure",

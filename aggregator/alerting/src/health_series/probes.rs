@@ -41,17 +41,25 @@ pub(super) fn of_node(
         return vec![(labels(&[("state", "frozen")]), 1.0)];
     }
 
-    if let Some(host) = findings.host.filter(|_| name == catalog::NODE_DOWN_INFO.name) {
+    if name == catalog::NODE_DOWN_INFO.name
+        && let Some(host) = findings.host
+    {
         let probed_by = if host.has_peers { "peers" } else { "aggregator" };
         return vec![(labels(&[("state", host.liveness.as_str()), ("probed_by", probed_by)]), 1.0)];
     }
 
-    if let Some(vote) = findings.vote.as_ref().filter(|_| name == catalog::QUORUM_VOTE_INFO.name) {
+    if name == catalog::QUORUM_VOTE_INFO.name
+        && let Some(vote) = &findings.vote
+    {
         return vec![(labels(&[("check", &vote.check), ("state", vote.state.as_str())]), 1.0)];
     }
 
-    let links = findings.links.iter().filter(|_| name == catalog::PEER_REACHABLE.name);
-    links
+    if name != catalog::PEER_REACHABLE.name {
+        return Vec::new();
+    }
+    findings
+        .links
+        .iter()
         .map(|(peer, state)| (labels(&[("peer", peer.as_str())]), yes(*state == LinkState::Reachable)))
         .collect()
 }

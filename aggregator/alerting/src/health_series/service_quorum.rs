@@ -22,9 +22,13 @@ pub(super) fn series<'a>(
 
 /// A quorum's own reasons leave out its failed members, which are the usual cause of a risk.
 fn causes(quorum: &ServiceQuorum) -> String {
-    let failed = quorum.failed().filter(|_| quorum.quorum.status == QuorumStatus::AtRisk);
-    let failed = failed.map(|member| format!("{} is {}: {}", member.name, member.state, member.detail));
-    quorum.reasons.iter().cloned().chain(failed).collect::<Vec<_>>().join("; ")
+    let mut causes = quorum.reasons.to_vec();
+    if quorum.quorum.status == QuorumStatus::AtRisk {
+        for member in quorum.failed() {
+            causes.push(format!("{} is {}: {}", member.name, member.state, member.detail));
+        }
+    }
+    causes.join("; ")
 }
 
 fn of_quorum(quorum: &ServiceQuorum, cluster: &str, name: &str) -> Vec<(LabelSet, f64)> {

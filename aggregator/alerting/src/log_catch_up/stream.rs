@@ -88,7 +88,10 @@ impl Stream {
     /// The times whose lines do not count.
     pub(super) fn history(&self, counts_uncertain: bool) -> [Range<i64>; 2] {
         let Range { start, end } = self.backlog.clone().unwrap_or_default();
-        let counted = self.uncertain.clone().filter(|_| counts_uncertain).unwrap_or(end..end);
+        let counted = match &self.uncertain {
+            Some(uncertain) if counts_uncertain => uncertain.clone(),
+            _ => end..end,
+        };
         [start..counted.start, counted.end..end]
     }
 

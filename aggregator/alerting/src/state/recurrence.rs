@@ -71,7 +71,9 @@ impl Lifecycle {
             return None;
         }
 
-        if let Some(clear_from) = self.clear_from.filter(|_| self.is_lapsed) {
+        if self.is_lapsed
+            && let Some(clear_from) = self.clear_from
+        {
             let is_complete =
                 self.is_flapping && now.own_ms.saturating_sub(clear_from) >= terms.recover_for_ms;
             let recovery = if is_complete { Recovery::Complete } else { Recovery::Brief };

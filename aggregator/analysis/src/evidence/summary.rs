@@ -17,15 +17,16 @@ pub fn lines(snapshot: &EvidenceSnapshot) -> Vec<String> {
 
     let then = snapshot.reason.as_ref().map(|_| format!("last seen at {}: ", evidence.at));
     let host = host(evidence);
-    [("CPU: ", busy.collect()), ("memory: ", large.collect()), ("host: ", host)]
-        .into_iter()
-        .filter(|(_, parts): &(_, Vec<String>)| !parts.is_empty())
-        .enumerate()
-        .map(|(at, (heading, parts))| {
-            let then = then.as_deref().filter(|_| at == 0).unwrap_or_default();
-            format!("{then}{heading}{}", parts.join(", "))
-        })
-        .collect()
+    let sections: [(&str, Vec<String>); 3] =
+        [("CPU: ", busy.collect()), ("memory: ", large.collect()), ("host: ", host)];
+    let filled = sections.into_iter().filter(|(_, parts)| !parts.is_empty());
+    let mut lines: Vec<String> =
+        filled.map(|(heading, parts)| format!("{heading}{}", parts.join(", "))).collect();
+
+    if let Some((then, first)) = then.zip(lines.first_mut()) {
+        first.insert_str(0, &then);
+    }
+    lines
 }
 
 /// The programs with the highest values of `of`.

@@ -276,7 +276,7 @@ fn event(transition: &Transition, before: Option<Change>) -> Reason {
         }
         Change::Lapsed => reason(Mark::Note, "acknowledgement expired".to_owned()),
         Change::Acknowledged => {
-            let ack = alert.ack.as_ref().filter(|_| alert.state == AlertState::Acknowledged);
+            let ack = if alert.state == AlertState::Acknowledged { alert.ack.as_ref() } else { None };
             let (by, text) =
                 ack.and_then(|ack| Some((alert.acknowledger()?, &*ack.message))).unwrap_or_default();
             let text = if text.is_empty() { String::new() } else { format!(": {text}") };

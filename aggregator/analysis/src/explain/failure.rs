@@ -113,7 +113,9 @@ impl<'a> Failure<'a> {
     /// Why no further page is due, if there is a reason besides a mute.
     fn stopped_by(&self) -> Option<String> {
         let last = self.last?;
-        if let Some(ack) = last.alert.ack.as_ref().filter(|_| last.change == Change::Acknowledged) {
+        if last.change == Change::Acknowledged
+            && let Some(ack) = &last.alert.ack
+        {
             let until = ack.until.map_or_else(|| "it recovers".to_owned(), |until| until.to_string());
             let by = last.alert.acknowledger()?;
             return Some(format!("{by} acknowledged it, which holds its pages until {until}"));

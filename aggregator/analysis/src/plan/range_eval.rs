@@ -93,7 +93,7 @@ pub(crate) fn courses(
     let recover = rule.recovery_text().unwrap_or_default();
     let key =
         (format!("{}\n{}\n{recover}", rule.language(), rule.text), grid.start_ms, grid.step_ms, is_open);
-    if let Some(found) = known.get(&key).filter(|_| !is_own) {
+    if !is_own && let Some(found) = known.get(&key) {
         return Ok(found.clone());
     }
 
@@ -142,7 +142,7 @@ impl RangeEval {
         if let Some(logql) = &rule.logql {
             let mut budget = Budget::new(scaled_limits(), stop);
             let rows = logql.condition.range(source.logs, grid.bounded()?, &mut budget)?;
-            let recover = logql.recover.as_ref().filter(|_| is_open || !rows.is_empty());
+            let recover = if is_open || !rows.is_empty() { logql.recover.as_ref() } else { None };
             let recovered =
                 recover.map(|recover| recover.operand.range(source.logs, grid, &mut budget)).transpose()?;
             return Ok(RangeEval { grid, rows, recovered, reads: Vec::new() });
@@ -151,7 +151,7 @@ impl RangeEval {
         let ask = |watched: &RecordingSource<'_>| {
             let mut budget = Budget::new(scaled_limits(), stop);
             let rows = rows_of(&rule.expr, watched, grid, &mut budget)?;
-            let recover = rule.recovery().filter(|_| is_open || !rows.is_empty());
+            let recover = if is_open || !rows.is_empty() { rule.recovery() } else { None };
             let recovered =
                 recover.map(|recover| rows_of(recover, watched, grid, &mut budget)).transpose()?;
             Ok::<_, Error>((rows, recovered))

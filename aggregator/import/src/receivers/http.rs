@@ -36,7 +36,7 @@ impl Integration<'_, '_> {
 
         // A configured header takes precedence over the URL's credentials.
         let is_configured = ["basic_auth", "authorization"].iter().any(|key| self.http.contains_key(*key));
-        if let Some((user, password)) = info.filter(|_| !is_configured) {
+        if !is_configured && let Some((user, password)) = info {
             let mut basic = Table::from_iter([("username".to_owned(), decode(user).into())]);
             if let Some(password) = password.filter(|password| !password.is_empty()) {
                 set(

@@ -50,11 +50,8 @@ impl<'a> Resources<'a> {
     /// The file that will hold a secret. Receivers with the same secret share one, but equal placeholders can
     /// stand for different secrets.
     pub(crate) fn store(&mut self, receiver: &str, purpose: &str, value: &str) -> String {
-        let known = self
-            .secrets
-            .iter()
-            .find(|(_, secret)| secret.matches(value.as_bytes()))
-            .filter(|_| !is_placeholder(value));
+        let same = self.secrets.iter().find(|(_, secret)| secret.matches(value.as_bytes()));
+        let known = if is_placeholder(value) { None } else { same };
         let path = known.map(|(path, _)| path.clone()).unwrap_or_else(|| {
             let path = self.new_path(receiver, purpose);
             self.secrets.push((path.clone(), Secret::new(value.as_bytes().to_vec())));

@@ -106,9 +106,11 @@ fn message(page: &Page, alerts: &[&Alert], shared: &LabelSet, links: &Links, bud
     let summary = Summary::of(page);
     let total = alerts.len().saturating_add(usize::try_from(page.folded).unwrap_or(usize::MAX));
     let listed = alerts.iter().take(budget.alerts);
-    let mut sections: Vec<Vec<Line>> = listed
-        .map(|alert| section(alert, shared, budget.url(links.alert(alert)).filter(|_| total > 1), budget))
-        .collect();
+    let mut sections: Vec<Vec<Line>> = Vec::new();
+    for alert in listed {
+        let url = if total > 1 { budget.url(links.alert(alert)) } else { None };
+        sections.push(section(alert, shared, url, budget));
+    }
     let unlisted = total.saturating_sub(sections.len());
 
     if alerts.is_empty() {
@@ -116,8 +118,10 @@ fn message(page: &Page, alerts: &[&Alert], shared: &LabelSet, links: &Links, bud
     }
 
     let shared = labels_beyond_title(shared);
-    let evidence =
-        alerts.first().filter(|_| !is_over(page)).map_or("", |alert| annotation(alert, "evidence"));
+    let evidence = match alerts.first() {
+        Some(alert) if !is_over(page) => annotation(alert, "evidence"),
+        _ => "",
+    };
 
     let state = match page.kind {
         Kind::Acknowledged => acknowledged(page),

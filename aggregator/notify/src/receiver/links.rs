@@ -67,7 +67,7 @@ impl Links {
         let is_several = page.alerts.len() > 1 || page.folded > 0;
         let is_listed = |alert: &Alert| alert.resolved.is_none() && self_alerts::about(alert).is_none();
         let has_listed = page.alerts.iter().any(|alert| is_listed(alert));
-        self.route(&format!("alerts{}", filter(&page.group))).filter(|_| is_several && has_listed)
+        if is_several && has_listed { self.route(&format!("alerts{}", filter(&page.group))) } else { None }
     }
 
     /// The most useful single page for a notification.
@@ -77,12 +77,15 @@ impl Links {
 
     /// Alertmanager's `externalURL`, to which templates append routes. A configured `link` takes precedence.
     pub(super) fn external_url(&self) -> &str {
-        self.dashboard.as_ref().filter(|_| self.custom.is_empty()).map_or(&self.custom, DashboardUrl::as_str)
+        match &self.dashboard {
+            Some(dashboard) if self.custom.is_empty() => dashboard.as_str(),
+            _ => &self.custom,
+        }
     }
 
     /// Prometheus' `generatorURL` for an alert that has none of its own. A configured `link` takes precedence.
     pub(super) fn generator_url(&self, alert: &Alert) -> String {
-        self.alert(alert).filter(|_| self.custom.is_empty()).unwrap_or_else(|| self.custom.clone())
+        if self.custom.is_empty() { self.alert(alert).unwrap_or_default() } else { self.custom.clone() }
     }
 
     fn route(&self, route: &str) -> Option<String> {

@@ -304,7 +304,9 @@ impl Smtp {
 
         // If none was accepted, one temporary rejection is enough to retry.
         let mildest = rejected.iter().min_by_key(|(_, refused)| refused.class == Class::Permanent);
-        if let Some((_, refused)) = mildest.filter(|_| rejected.len() == recipients.len()) {
+        if rejected.len() == recipients.len()
+            && let Some((_, refused)) = mildest
+        {
             return Err(refused.clone());
         }
 

@@ -142,7 +142,7 @@ fn has_figure(alert: &Alert, message: &str) -> bool {
 
 /// The message of a resolved alert, which was rendered while it fired. Only built-in texts are safe to reword.
 fn past(rule: &str, message: &str) -> String {
-    let clause = message.split(": ").next().filter(|_| is_shipped_name(rule)).unwrap_or_default();
+    let clause = if is_shipped_name(rule) { message.split(": ").next().unwrap_or_default() } else { "" };
     match [(" is ", " was "), (" are ", " were ")].into_iter().find(|(verb, _)| clause.contains(verb)) {
         Some((verb, past)) => message.replacen(verb, past, 1),
         None => format!("While firing: {message}"),

@@ -116,12 +116,14 @@ fn card(message: &Message, texts: &Texts) -> Value {
     .into();
 
     let mut body = vec![json!({ "type": "RichTextBlock", "inlines": [title] })];
-    body.extend(texts.text.iter().map(|text| json!({ "type": "TextBlock", "text": text, "wrap": true })));
-
-    for section in message.sections.iter().filter(|_| texts.text.is_none()) {
-        for (at, inlines) in section.iter().flat_map(paragraphs).enumerate() {
-            let spacing = if at == 0 { "Medium" } else { "None" };
-            body.push(json!({ "type": "RichTextBlock", "spacing": spacing, "inlines": inlines }));
+    if let Some(text) = &texts.text {
+        body.push(json!({ "type": "TextBlock", "text": text, "wrap": true }));
+    } else {
+        for section in &message.sections {
+            for (at, inlines) in section.iter().flat_map(paragraphs).enumerate() {
+                let spacing = if at == 0 { "Medium" } else { "None" };
+                body.push(json!({ "type": "RichTextBlock", "spacing": spacing, "inlines": inlines }));
+            }
         }
     }
 

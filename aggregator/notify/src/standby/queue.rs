@@ -190,7 +190,7 @@ fn without_open(queued: &QueuedPage, leader: &LeaderAlerts, protocol: Protocol) 
     }
 
     let labels: BTreeSet<&LabelSet> =
-        leader.open.values().filter(|_| protocol == Protocol::Alertmanager).collect();
+        if protocol == Protocol::Alertmanager { leader.open.values().collect() } else { BTreeSet::new() };
     let mut page = queued.page.clone();
     let count = u32::try_from(ids.len()).unwrap_or(u32::MAX);
     page.alerts.retain(|alert| {

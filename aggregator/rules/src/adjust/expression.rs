@@ -137,7 +137,9 @@ fn threshold(expr: &Expr, labels: &LabelSet) -> Option<Option<f64>> {
     match (call.func.name, &call.args.args.iter().map(|it| &**it).collect::<Vec<_>>()[..]) {
         ("vector", [value]) => Some(Some(constant(value)?)),
         ("label_replace", [inner, Expr::StringLiteral(name), Expr::StringLiteral(value), ..]) => {
-            Some(threshold(inner, labels)?.filter(|_| labels.get(&name.val) == value.val.replace("$$", "$")))
+            let found = threshold(inner, labels)?;
+            let has_label = labels.get(&name.val) == value.val.replace("$$", "$");
+            Some(if has_label { found } else { None })
         }
         _ => None,
     }

@@ -85,7 +85,8 @@ impl RedisUrl {
 
     /// The password, if `config` has the URL's user and would not send it with less protection.
     pub(super) fn password_for(self, config: &Config) -> Option<Zeroizing<String>> {
-        self.password.filter(|_| self.user == config.user && (config.tls || !self.tls))
+        let is_as_protected = config.tls || !self.tls;
+        if self.user == config.user && is_as_protected { self.password } else { None }
     }
 
     fn parse(text: &str) -> Result<RedisUrl, RedisUrlError> {

@@ -87,7 +87,7 @@ impl ReceiverTemplates {
 
         // A default text leaves the kind of page to the title. PagerDuty's summary never shows it.
         let needs_state = self.protocol == Protocol::Message && !matches!(text, Some(Ok(_)));
-        let state = Vec::from_iter(state(page).filter(|_| needs_state));
+        let state = if needs_state { Vec::from_iter(state(page)) } else { Vec::new() };
         let result = |field: &Field| match &text {
             Some(text) if field.key == Key::Text => text.clone(),
             _ => render(field, &state),

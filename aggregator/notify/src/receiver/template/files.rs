@@ -155,8 +155,10 @@ fn parse_file(path: &Path) -> Result<Template, String> {
         return Err(fail(&format!("it is larger than {FILE_BYTES_MAX} bytes")));
     }
 
-    let text = std::str::from_utf8(strip_bom(&bytes)).ok().filter(|_| !is_utf16(&bytes));
-    let text = text.ok_or_else(|| fail(&"it is not UTF-8"))?;
+    let text = match std::str::from_utf8(strip_bom(&bytes)) {
+        Ok(text) if !is_utf16(&bytes) => text,
+        _ => return Err(fail(&"it is not UTF-8")),
+    };
 
     // As in Go, a wrong call in one definition does not affect the others.
     let parsed = Template::parse_like_go(text, &ALERTMANAGER).map(|(template, _)| template);
