@@ -122,7 +122,7 @@ impl NodeBackfill {
             self.since_ms = own_ms;
         }
         let is_quiet = own_ms.saturating_sub(self.since_ms) >= QUIET_MS;
-        late.span.take_if(|_| is_quiet)
+        if is_quiet { late.span.take() } else { None }
     }
 }
 

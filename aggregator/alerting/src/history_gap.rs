@@ -195,6 +195,7 @@ impl HistoryGap {
         }
     }
 
+    /// How to evaluate a rule with the history that there is.
     fn strategy(
         &self,
         rule: &Rule,
@@ -202,74 +203,74 @@ impl HistoryGap {
         context: EvalContext<'_>,
         coverage: &Coverage,
     ) -> Strategy {
-        let is_early = takeover_after(context.store, context.at_ms.saturating_sub(lookback_ms())).is_some();
-        let partial = |since, proof| PartialData { since, proof, is_early, is_for_aggregates: false };
-
         // Built-in recording rules correct for missing history themselves.
-        let is_built_in = is_shipped_name(&rule.name);
-        if is_built_in
-            && matches!(rule.kind, Kind::Record)
-            && (rule.logql.is_some() || coverage.remote.is_none())
-        {
+        let corrects_itself = is_shipped_name(&rule.name) && matches!(rule.kind, Kind::Record);
+        if corrects_itself && (rule.logql.is_some() || coverage.remote.is_none()) {
             return Strategy::Local(None);
         }
+        let Some(logql) = &rule.logql else {
+            return self.strategy_for_series(rule, known, context, coverage);
+        };
 
-        if let Some(logql) = &rule.logql {
-            let from_ms = context.at_ms.saturating_sub(logql.lookback_ms());
-            return match coverage.since.filter(|since| from_ms < since.as_millis()) {
-                None => Strategy::Local(None),
-                Some(since) if analysis::is_monotonic_log_alert(rule) => {
-                    Strategy::Local(Some(partial(since, None)))
-                }
-                Some(since) => Strategy::Unknown(Incomplete::Takeover(since)),
-            };
+        let from_ms = context.at_ms.saturating_sub(logql.lookback_ms());
+        match coverage.since.filter(|since| from_ms < since.as_millis()) {
+            None => Strategy::Local(None),
+            Some(since) if analysis::is_monotonic_log_alert(rule) => {
+                let is_early = is_soon_after_takeover(context);
+                Strategy::Local(Some(PartialData { since, proof: None, is_early, is_for_aggregates: false }))
+            }
+            Some(since) => Strategy::Unknown(Incomplete::Takeover(since)),
         }
+    }
 
+    fn strategy_for_series(
+        &self,
+        rule: &Rule,
+        known: &[LabelSet],
+        context: EvalContext<'_>,
+        coverage: &Coverage,
+    ) -> Strategy {
         let mut reads = analysis::reads(rule, context.at_ms);
         let is_fleet_wide = reads_recent(context.store) && !stays_on_its_shard(rule, &reads);
         let is_known =
             |selection: &Selection| is_current(selection) || selection.metric().is_some_and(is_event);
         reads.retain(|read| read.is_past || !is_known(&read.selection));
 
-        let stored = TsdbSource { members: &context.world.members, store: context.store };
-        let is_missing = |read: &&Read| {
-            let span_ms = (read.from_ms, context.at_ms);
-            takeover_after(context.store, read.from_ms).is_some()
-                || stored.remote_part(Some(&read.selection), span_ms, (Extent::Missing, None)).is_some()
-        };
-        let missing: Vec<&Read> = reads.iter().filter(is_missing).collect();
-
+        // What a result from the local history alone is worth.
         let shape = Shape::of(rule.expr.expr(), &is_current);
-        let is_instant = reads.iter().all(|read| !read.is_past);
-        let is_exact = is_instant && shape <= Shape::PerSeries;
+        let is_exact = reads.iter().all(|read| !read.is_past) && shape <= Shape::PerSeries;
         let is_usable = is_exact || shape <= Shape::Growing && matches!(rule.kind, Kind::Alert(_));
+        let is_early = is_soon_after_takeover(context);
+        let partial = |since, proof| PartialData { since, proof, is_early, is_for_aggregates: false };
         let local = |since| is_usable.then(|| partial(since, is_exact.then(|| metrics(&reads))));
-
-        let or_unknown = |partial: Option<_>, reason| {
-            partial.map_or(Strategy::Unknown(reason), |it| Strategy::Local(Some(it)))
+        let local_or_unknown = |since, reason| match local(since) {
+            Some(partial) => Strategy::Local(Some(partial)),
+            None => Strategy::Unknown(reason),
         };
+
         if let Some(name) = self.unrecorded(&reads, context.at_ms) {
-            return or_unknown(local(ALWAYS), Incomplete::Recorded(name));
+            return local_or_unknown(ALWAYS, Incomplete::Recorded(name));
         }
         if is_fleet_wide {
             return Strategy::Remote(Extent::Configured, is_usable.then(|| partial(ALWAYS, None)));
         }
 
+        let missing: Vec<&Read> = reads.iter().filter(|read| lacks_history(read, context)).collect();
         if missing.is_empty() {
             return Strategy::Local(
                 coverage.since.and_then(|since| unseen_inputs(&reads, known, context, since)),
             );
         }
 
-        match (&coverage.remote, coverage.since.unwrap_or(ALWAYS)) {
-            (_, since) if is_usable && missing.iter().all(|read| !read.is_past) => {
-                Strategy::Local(local(since))
-            }
-            (Some(_), _) => Strategy::Remote(Extent::Missing, local(ALWAYS)),
-            (None, since) if is_built_in && metrics(&reads).iter().any(|it| is_shipped_name(it)) => {
-                Strategy::Local(Some(partial(since, None)))
-            }
-            (None, since) => or_unknown(local(since), Incomplete::Takeover(since)),
+        let since = coverage.since.unwrap_or(ALWAYS);
+        if is_usable && missing.iter().all(|read| !read.is_past) {
+            Strategy::Local(local(since))
+        } else if coverage.remote.is_some() {
+            Strategy::Remote(Extent::Missing, local(ALWAYS))
+        } else if is_shipped_name(&rule.name) && metrics(&reads).iter().any(|it| is_shipped_name(it)) {
+            Strategy::Local(Some(partial(since, None)))
+        } else {
+            local_or_unknown(since, Incomplete::Takeover(since))
         }
     }
 
@@ -309,6 +310,19 @@ fn stays_on_its_shard(rule: &Rule, reads: &[Read]) -> bool {
         |read: &Read| !read.is_past && read.selection.metric().is_some_and(health_series::is_about_liveness);
     is_shipped_name(&rule.name)
         || reads.iter().all(is_liveness) && Shape::of(rule.expr.expr(), &|_| false) <= Shape::PerSeries
+}
+
+/// Whether an instant selector still looks back to before a takeover.
+fn is_soon_after_takeover(context: EvalContext<'_>) -> bool {
+    takeover_after(context.store, context.at_ms.saturating_sub(lookback_ms())).is_some()
+}
+
+/// Whether a read begins before the local history does.
+fn lacks_history(read: &Read, context: EvalContext<'_>) -> bool {
+    let stored = TsdbSource { members: &context.world.members, store: context.store };
+    let span_ms = (read.from_ms, context.at_ms);
+    takeover_after(context.store, read.from_ms).is_some()
+        || stored.remote_part(Some(&read.selection), span_ms, (Extent::Missing, None)).is_some()
 }
 
 /// Whether a user's rule combines several series of the health state, which covers one shard even with `read_recent`.

@@ -30,6 +30,7 @@ use quorate_common::model::time::WallTime;
 use quorate_common::shutdown::Shutdown;
 use quorate_promql::labels::NAME;
 use quorate_promql::{Budget, Error, LabelSet, Limits, Stop};
+use quorate_query::remote::Extent;
 use quorate_query::tsdb_source::TsdbSource;
 use quorate_rules::{Kind, LogRule, Rule};
 use quorate_tsdb::Select;
@@ -155,7 +156,6 @@ fn run(
     logs: &Logs,
     gap: &HistoryGap,
 ) -> Vec<(Duration, Result<RuleOutput, Error>)> {
-    let mut made = Vec::new();
     let at_ms = job.at.as_millis() - i64::from(job.offset_ms);
     let world = job.world.clone();
     let store = &*tools.store;
@@ -170,58 +170,84 @@ fn run(
         evaluations.retain(Option::is_some);
     }
 
-    let options = EvalOptions { limit: job.limit, external: &job.external };
-
     // The rules' samples are read together, so they share the duration.
     let count = u32::try_from(job.rules.len()).unwrap_or(u32::MAX);
     let share = tools.clock.now().boot.since(began) / count.max(1);
-    let one = |(place, rule): (usize, &Arc<Rule>)| {
+
+    let runner = RuleRunner { job, clock: &*tools.clock, logs, gap, prefetched: &prefetched };
+    let mut made = Vec::new();
+    let mut results = Vec::with_capacity(job.rules.len());
+    for (place, rule) in job.rules.iter().enumerate() {
         let began = tools.clock.now().boot;
-        let context = EvalContext { world: &world, store, at_ms, made: &made };
         let known = job.held.as_ref().and_then(|held| held.known.get(place));
         let known = known.map(Vec::as_slice).unwrap_or_default();
-        let mut evaluation = evaluations.get_mut(place).and_then(Option::take);
-        let mut attempt = |remote| {
-            let began = tools.clock.now().boot;
-            let elapsed = || tools.clock.now().boot.since(began);
-            let stop = || (elapsed() > DEADLINE).then_some(Stop::Deadline);
-            match (evaluation.take(), &rule.logql) {
-                (Some(mut evaluation), _) => {
-                    node_labels::use_keys(&mut evaluation, &context.world.snapshot);
-                    find(rule, NamedResult { evaluation, names: None }, context, options, &stop)
-                }
-                (None, Some(logql)) => log_rule::evaluate(
-                    LogJob { rule, logql, known, offset_ms: job.offset_ms },
-                    context,
-                    logs,
-                    options,
-                    &elapsed,
-                ),
-                (None, None) => evaluate_prefetched(
-                    rule,
-                    known,
-                    Sources { context, prefetched: &prefetched, remote },
-                    options,
-                    &stop,
-                ),
-            }
-        };
+        let ready = evaluations.get_mut(place).and_then(Option::take);
 
-        let found = isolate(|| {
-            let is_plain = job.group.is_none() || rule.logql.is_some() && logs.takeover().is_some();
-            if is_plain { attempt(None) } else { gap.evaluate(rule, known, context, &mut attempt) }
-        });
-        if rule.logql.is_some() && found.as_ref().is_err_and(|error| Incomplete::of(error).is_some()) {
-            gap.mark_unrecorded(rule, at_ms);
-        }
+        let found = runner.evaluate(rule, known, ready, EvalContext { made: &made, ..context });
         if let Ok(RuleOutput::Series(series)) = &found {
             made.extend(series.iter().cloned());
         }
+        results.push((share + tools.clock.now().boot.since(began), found));
+    }
+    results
+}
 
-        (share + tools.clock.now().boot.since(began), found)
-    };
+/// What the rules of one job are evaluated with.
+struct RuleRunner<'a> {
+    job: &'a Job,
+    clock: &'a dyn Clock,
+    logs: &'a Logs,
+    gap: &'a HistoryGap,
+    prefetched: &'a Prefetched,
+}
 
-    job.rules.iter().enumerate().map(one).collect()
+impl RuleRunner<'_> {
+    /// Evaluates a rule, allowing for missing history. `ready` is its result from the fast path, if it has one.
+    fn evaluate(
+        &self,
+        rule: &Rule,
+        known: &[LabelSet],
+        mut ready: Option<EvalResult>,
+        context: EvalContext<'_>,
+    ) -> Result<RuleOutput, Error> {
+        let is_log_rule = rule.logql.is_some();
+        let mut attempt = |remote| self.attempt(rule, known, ready.take(), context, remote);
+        let found = isolate(|| {
+            let is_plain = self.job.group.is_none() || is_log_rule && self.logs.takeover().is_some();
+            if is_plain { attempt(None) } else { self.gap.evaluate(rule, known, context, &mut attempt) }
+        });
+
+        if is_log_rule && found.as_ref().is_err_and(|error| Incomplete::of(error).is_some()) {
+            self.gap.mark_unrecorded(rule, context.at_ms);
+        }
+        found
+    }
+
+    /// Evaluates a rule once, with a deadline of its own.
+    fn attempt(
+        &self,
+        rule: &Rule,
+        known: &[LabelSet],
+        ready: Option<EvalResult>,
+        context: EvalContext<'_>,
+        remote: Option<Extent>,
+    ) -> Result<RuleOutput, Error> {
+        let began = self.clock.now().boot;
+        let elapsed = || self.clock.now().boot.since(began);
+        let stop = || (elapsed() > DEADLINE).then_some(Stop::Deadline);
+        let options = EvalOptions { limit: self.job.limit, external: &self.job.external };
+
+        if let Some(mut evaluation) = ready {
+            node_labels::use_keys(&mut evaluation, &context.world.snapshot);
+            return find(rule, NamedResult { evaluation, names: None }, context, options, &stop);
+        }
+        if let Some(logql) = &rule.logql {
+            let job = LogJob { rule, logql, known, offset_ms: self.job.offset_ms };
+            return log_rule::evaluate(job, context, self.logs, options, &elapsed);
+        }
+        let sources = Sources { context, prefetched: self.prefetched, remote };
+        evaluate_prefetched(rule, known, sources, options, &stop)
+    }
 }
 
 /// Evaluates the threshold rules and, unless the job is only for those, prefetches the series of the others.

@@ -126,6 +126,25 @@ impl FailureOutcome {
 }
 
 impl Queue {
+    /// Records a failed attempt, and delays the next one.
+    fn back_off(&mut self, refused: &DeliveryError, now: WallTime) {
+        self.in_flight = None;
+        *self.refused.entry(refused.text.code).or_default() += 1;
+        self.error = refused.text.as_str().into();
+        self.refusals = self.refusals.saturating_add(1);
+
+        let asked = match refused.class {
+            Class::Retry { after } => after.map(|after| after.min(ASKED_MAX)),
+            Class::Permanent => None,
+        };
+        // A permanent error or a long backoff marks the receiver as failing at once.
+        if refused.class == Class::Permanent || asked.is_some_and(|asked| asked > PATIENCE) {
+            self.refusals = self.refusals.max(REFUSALS_MAX);
+        }
+
+        self.not_before = later(now, asked.unwrap_or_else(|| doubled(self.refusals, RECEIVER_WAIT_MAX)));
+    }
+
     /// Whether the receiver is failing. `None` if that is undecided, or if no attempt was made for an hour after the
     /// backoff ended.
     pub fn is_failing(&self, now: WallTime) -> Option<bool> {
@@ -311,23 +330,9 @@ impl Outbox {
     ) -> Option<FailureOutcome> {
         let receiver = self.letters.get(&number)?.page.receiver.clone();
         let queue = self.queue(&receiver);
-        queue.in_flight = None;
-        *queue.refused.entry(refused.text.code).or_default() += 1;
-        queue.error = refused.text.as_str().into();
-
-        let asked = match refused.class {
-            Class::Retry { after } => after.map(|after| after.min(ASKED_MAX)),
-            Class::Permanent => None,
-        };
-        queue.refusals = queue.refusals.saturating_add(1);
-
-        // A permanent error or a long backoff marks the receiver as failing at once.
-        if refused.class == Class::Permanent || asked.is_some_and(|asked| asked > PATIENCE) {
-            queue.refusals = queue.refusals.max(REFUSALS_MAX);
-        }
-
-        queue.not_before = later(now, asked.unwrap_or_else(|| doubled(queue.refusals, RECEIVER_WAIT_MAX)));
+        queue.back_off(refused, now);
         let is_failing = queue.refusals >= REFUSALS_MAX;
+
         let queued = self.letters.change(&number)?;
         queued.attempts = queued.attempts.saturating_add(1);
         queued.may_have_arrived |= refused.may_have_arrived;

@@ -9,7 +9,7 @@ mod tests;
 
 use crate::built_in::{self, Unit};
 use crate::config::{Config, Percent};
-use crate::{Group, Kind, LogExpr, LogRecover, Origin, Rule, RuleSet, Template, parser, shipped};
+use crate::{Condition, Group, Kind, LogExpr, LogRecover, Origin, Rule, RuleSet, Template, parser, shipped};
 use expression::{Comparison, Labels};
 use quorate_common::config::nearest;
 use std::cmp::Reverse;
@@ -131,48 +131,59 @@ fn adjust(rule: &mut Rule, thresholds: &[&LabelThreshold]) -> Result<(), String>
         return Err(format!("{} is set twice", twice.selector()));
     }
 
-    thresholds.iter().try_for_each(|threshold| validate(rule, &condition, threshold))?;
-    if rule.logql.is_some() {
-        return adjust_logql(rule, condition, thresholds)
-            .map_err(|error| format!("too many labels: {error}"));
+    for threshold in thresholds {
+        validate(rule, &condition, threshold)?;
     }
 
-    let rewrite = |comparison: &Comparison, value: &dyn Fn(f64) -> f64| {
-        let values: Vec<(&Labels, f64)> = thresholds.iter().map(|it| (&it.labels, value(it.value))).collect();
-        let text = comparison.rewrite(&values);
-        parser::query(&text).map(|query| (query, text)).map_err(|error| format!("too many labels: {error}"))
+    let adjusted = match rule.logql {
+        Some(_) => adjust_logql(rule, condition, thresholds),
+        None => adjust_promql(rule, &condition, thresholds),
     };
-    let (expr, text) = rewrite(&condition, &|value| value)?;
+    adjusted.map_err(|error| format!("too many labels: {error}"))?;
+    update_simple_definition(rule, thresholds);
+    Ok(())
+}
 
-    let recover = rule.recovery().and_then(|query| Comparison::find(query, true));
-    let recover =
-        recover.map(|it| rewrite(&it, &|value| recovery(rule, value).unwrap_or(value))).transpose()?;
-    if let (Kind::Alert(condition), Some((query, _))) = (&mut rule.kind, recover) {
-        for (recover, query) in condition.recover.iter_mut().zip([query]) {
+fn adjust_promql(
+    rule: &mut Rule,
+    comparison: &Comparison,
+    thresholds: &[&LabelThreshold],
+) -> Result<(), String> {
+    let values: Vec<(&Labels, f64)> = thresholds.iter().map(|it| (&it.labels, it.value)).collect();
+    let text = comparison.rewrite(&values);
+    let expr = parser::query(&text)?;
+
+    if let Some(comparison) = rule.recovery().and_then(|query| Comparison::find(query, true)) {
+        let values: Vec<(&Labels, f64)> =
+            thresholds.iter().map(|it| (&it.labels, recovery(rule, it.value).unwrap_or(it.value))).collect();
+        let query = parser::query(&comparison.rewrite(&values))?;
+        if let Kind::Alert(Condition { recover: Some(recover), .. }) = &mut rule.kind {
             recover.expr = Some(query);
         }
     }
 
     rule.expr = expr;
     rule.text = text.into();
+    Ok(())
+}
 
-    if let (Kind::Alert(condition), Some(_)) = (&mut rule.kind, &rule.simple) {
-        // The annotations of a simple rule state its default threshold, as in `… (> 85)`.
+/// A simple rule states its default threshold in its definition, and in its annotations as in `… (> 85)`.
+fn update_simple_definition(rule: &mut Rule, thresholds: &[&LabelThreshold]) {
+    let Some(simple) = &mut rule.simple else { return };
+    if let Kind::Alert(condition) = &mut rule.kind {
         condition.annotations.retain(|(name, _)| &**name != "threshold");
         for (_, template) in &mut condition.annotations {
             let shorter = template.text().rsplit_once(" (").and_then(|(text, _)| Template::parse(text).ok());
-            *template = shorter.unwrap_or_else(|| template.clone());
+            if let Some(shorter) = shorter {
+                *template = shorter;
+            }
         }
     }
 
-    let written = rule.simple.iter_mut().flat_map(|simple| &mut simple.condition);
-    for (_, value) in written.filter(|(key, _)| &**key == "threshold") {
-        thresholds
-            .last()
-            .filter(|it| it.labels.is_empty())
-            .inspect(|it| *value = it.value.to_string().into());
+    let Some(for_all) = thresholds.last().filter(|it| it.labels.is_empty()) else { return };
+    for (_, value) in simple.condition.iter_mut().filter(|(key, _)| &**key == "threshold") {
+        *value = for_all.value.to_string().into();
     }
-    Ok(())
 }
 
 /// `recover` changes only if it repeats the comparison. Otherwise it is in another unit.

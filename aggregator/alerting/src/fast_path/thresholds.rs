@@ -124,21 +124,17 @@ impl Thresholds {
         retain_members(&mut self.nodes, &context.world.members);
         let mut bytes = 0;
         for member in &context.world.members {
-            let own = self.update(member, context);
-            bytes += own.unwrap_or_default();
-
-            let fits = own.is_some() && bytes <= memory::share(16, BYTES_MAX);
+            let Some(own_bytes) = self.update(member, context) else { return self.disable(results.len()) };
+            bytes += own_bytes;
+            let fits = bytes <= memory::share(16, BYTES_MAX);
             let node = if fits { self.nodes.get(&member.id) } else { None };
             let Some(node) = node else {
-                if own.is_some() {
-                    tracing::warn!(
-                        class = "failure",
-                        bytes,
-                        "fast path disabled for a rule group: too many series"
-                    );
-                }
-                *self = Thresholds { is_plain: vec![false; results.len()], ..Thresholds::default() };
-                return vec![None; results.len()];
+                tracing::warn!(
+                    class = "failure",
+                    bytes,
+                    "fast path disabled for a rule group: too many series"
+                );
+                return self.disable(results.len());
             };
 
             for rule in &node.twins {
@@ -159,6 +155,12 @@ impl Thresholds {
             }
         }
         results
+    }
+
+    /// Leaves all rules to the evaluator from now on.
+    fn disable(&mut self, rule_count: usize) -> Vec<Option<EvalResult>> {
+        *self = Thresholds { is_plain: vec![false; rule_count], ..Thresholds::default() };
+        vec![None; rule_count]
     }
 
     /// Empty results for the rules that qualify, except those with alerts that have no node.

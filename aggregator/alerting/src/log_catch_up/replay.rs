@@ -16,6 +16,7 @@ use quorate_common::model::time::WallTime;
 use quorate_promql::{Budget, LabelSet};
 use quorate_rules::{Kind, LogExpr, Rule};
 use std::collections::{HashMap, HashSet};
+use std::fmt::Display;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
@@ -314,7 +315,7 @@ impl Replay {
     fn advance(&self, progress: &mut Progress, context: &ReplayContext<'_>, budget: &mut Budget<'_>) {
         let missed = self.take_missed(progress, context.at_ms);
         let Some(start_ms) = earliest(&missed, None) else {
-            lock(&self.failure).take_if(|_| progress.unread.is_empty());
+            self.clear_failure(progress);
             return;
         };
 
@@ -347,25 +348,38 @@ impl Replay {
                     *lock(&self.failure) =
                         Some(format!("failed to evaluate late log lines: {warning}").into());
                 }
-                lock(&self.failure).take_if(|_| progress.unread.is_empty());
+                self.clear_failure(progress);
                 end_ms
             }
             Err(error) => {
-                tracing::warn!(class = "failure", rule = self.name.as_str(), %error, "failed to evaluate late log lines");
-                if progress.failures + 1 < SLICES_MS.len() {
-                    progress.failures += 1;
-                } else {
-                    progress.retry_ms = context.at_ms + RETRY_MS;
-                    let since = WallTime(start_ms * 1_000_000);
-                    *lock(&self.failure) =
-                        Some(format!("failed to evaluate late log lines since {since}: {error}").into());
-                }
+                self.back_off(progress, &error, start_ms, context.at_ms);
                 start_ms
             }
         };
 
         for (node, range) in missed.iter().filter(|(_, range)| range.end > done_ms) {
             add(&mut progress.pass, node, &(range.start.max(done_ms)..range.end));
+        }
+    }
+
+    /// After a failed slice, tries a shorter one. Once there is none, waits and reports the failure.
+    fn back_off(&self, progress: &mut Progress, error: &dyn Display, start_ms: i64, now_ms: i64) {
+        tracing::warn!(class = "failure", rule = self.name.as_str(), %error, "failed to evaluate late log lines");
+        if progress.failures + 1 < SLICES_MS.len() {
+            progress.failures += 1;
+            return;
+        }
+
+        progress.retry_ms = now_ms + RETRY_MS;
+        let since = WallTime(start_ms * 1_000_000);
+        *lock(&self.failure) =
+            Some(format!("failed to evaluate late log lines since {since}: {error}").into());
+    }
+
+    /// A failure lasts while any range is unread.
+    fn clear_failure(&self, progress: &Progress) {
+        if progress.unread.is_empty() {
+            *lock(&self.failure) = None;
         }
     }
 }

@@ -185,7 +185,10 @@ impl RuleManager {
             )));
         }
 
-        changes.thresholds.into_iter().try_for_each(|change| own.change_threshold(name, change))?;
+        for change in changes.thresholds {
+            own.change_threshold(name, change)?;
+        }
+
         let configured = self.configured().into_iter().filter(|it| it.rule == **name).collect();
         let problems = BuiltInRules::new(&self.files.borrow().config.clone())
             .validate(&merge(configured, own.thresholds.clone()));

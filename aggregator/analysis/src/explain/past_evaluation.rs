@@ -59,24 +59,7 @@ impl PastEvaluation<'_> {
             }
         };
 
-        // The node may have been edited since, and its name identifies it.
-        let is_editable = |name: &str| {
-            let node = world.snapshot.node(about.get("node"));
-            node.is_some_and(|node| {
-                ["cluster", "zone"].contains(&name) || node.member.labels().get(name).is_some()
-            })
-        };
-        let stable = about.only(|name| !is_editable(name));
-        let row = evaluation
-            .rows
-            .iter()
-            .find(|(labels, _)| agree(&completed(labels, &world.snapshot), &stable))
-            .cloned();
-
-        let (labels, value) = row.map_or_else(
-            || (stable.without("alertname").without("severity"), None),
-            |(labels, value)| (labels, Some(value)),
-        );
+        let (labels, value) = find_result(&evaluation.rows, &about, &world);
         evaluation.written = written((context, &rule.expr), (&evaluation, std::slice::from_ref(&labels)));
 
         let is_mass_loss = is_mass_loss(&rule.expr);
@@ -90,14 +73,17 @@ impl PastEvaluation<'_> {
         let is_lost = evaluation.written.get(&labels) == Some(&WriterActivity::Lost);
         let is_unknown = is_lost || matches!(event, Event::Seen(Finding::Unknown | Finding::Missing));
         let is_gone = matches!(event, Event::Gone(_));
+        let doubt = if is_unknown {
+            doubt(&evaluation, &world, &labels)
+        } else if is_gone {
+            format!("{} was not an enrolled node", labels.get("node"))
+        } else {
+            String::new()
+        };
         let seen = ConditionResult {
             parts: self.measure(&rule, context, evaluation.ground, &labels),
             holds: (!is_unknown).then_some(value.is_some() && !is_gone),
-            doubt: match () {
-                () if is_unknown => doubt(&evaluation, &world, &labels),
-                () if is_gone => format!("{} was not an enrolled node", labels.get("node")),
-                () => String::new(),
-            },
+            doubt,
             error: String::new(),
             pending: self.pending(rule, &words, &labels),
         };
@@ -167,4 +153,25 @@ impl PastEvaluation<'_> {
 /// Whether no label has different values in the two sets.
 fn agree(one: &LabelSet, other: &LabelSet) -> bool {
     one.iter().all(|(name, value)| ["", value].contains(&other.get(name)))
+}
+
+/// The labels and value of the result that an alert is about. Without one, the labels that it would have.
+fn find_result(
+    rows: &[(LabelSet, f64)],
+    alert: &LabelSet,
+    world: &ClusterContext,
+) -> (LabelSet, Option<f64>) {
+    // The node may have been edited since, and its name identifies it.
+    let node = world.snapshot.node(alert.get("node"));
+    let is_editable = |name: &str| {
+        node.is_some_and(|node| {
+            ["cluster", "zone"].contains(&name) || node.member.labels().get(name).is_some()
+        })
+    };
+    let stable = alert.only(|name| !is_editable(name));
+
+    match rows.iter().find(|(labels, _)| agree(&completed(labels, &world.snapshot), &stable)) {
+        Some((labels, value)) => (labels.clone(), Some(*value)),
+        None => (stable.without("alertname").without("severity"), None),
+    }
 }

@@ -27,21 +27,7 @@ impl Integration<'_, '_> {
         set(&mut table, "port", i64::from(port));
 
         let user = text("auth_username");
-        let needs_tls =
-            fields.flag("require_tls").or_else(|| global.flag("smtp_require_tls")).unwrap_or(true);
-        let is_implicit =
-            fields.flag("force_implicit_tls").or_else(|| global.flag("smtp_force_implicit_tls"));
-        let security = match () {
-            () if is_implicit.unwrap_or(port == TLS_PORT) => "tls",
-            () if needs_tls => "starttls",
-            () if user.is_none() => "none",
-            () => {
-                let text =
-                    "logs in without TLS, which Quorate never does: check that the server offers STARTTLS";
-                fields.report_whole(Level::Action, text);
-                "starttls"
-            }
-        };
+        let security = self.smtp_security(port, user.is_some());
         set(&mut table, "security", security);
 
         if let Some(user) = user {
@@ -70,6 +56,25 @@ impl Integration<'_, '_> {
 
         fields.report_unread(|key| key.starts_with("auth_"), Level::Note, "is not needed for PLAIN or LOGIN");
         Ok(table)
+    }
+
+    /// The value of `smtp.security`.
+    fn smtp_security(&self, port: u16, has_user: bool) -> &'static str {
+        let flag = |key: &str| self.fields.flag(key).or_else(|| self.global.flag(&format!("smtp_{key}")));
+        let needs_tls = flag("require_tls").unwrap_or(true);
+        let is_implicit = flag("force_implicit_tls").unwrap_or(port == TLS_PORT);
+
+        if is_implicit {
+            "tls"
+        } else if needs_tls {
+            "starttls"
+        } else if has_user {
+            let text = "logs in without TLS, which Quorate never does: check that the server offers STARTTLS";
+            self.fields.report_whole(Level::Action, text);
+            "starttls"
+        } else {
+            "none"
+        }
     }
 }
 

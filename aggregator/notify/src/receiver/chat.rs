@@ -117,36 +117,18 @@ fn message(page: &Page, alerts: &[&Alert], shared: &LabelSet, links: &Links, bud
         sections.push(vec![Line::Heading(summary.message.to_string(), None)]);
     }
 
-    let shared = labels_beyond_title(shared);
-    let evidence = match alerts.first() {
-        Some(alert) if !is_over(page) => annotation(alert, "evidence"),
-        _ => "",
-    };
-
-    let state = match page.kind {
-        Kind::Acknowledged => acknowledged(page),
-        Kind::Resolved if !is_over(page) => format!("{} still firing", page.remaining),
-        _ => String::new(),
-    };
-
-    let mut last =
-        Vec::from_iter((unlisted > 0).then(|| Line::Field("Not listed", format!("{unlisted} more"))));
-
-    let fields = [
-        (if total > 1 { "Common labels" } else { "Labels" }, shared),
-        ("Evidence", evidence.to_owned()),
-        ("State", state),
-        ("Note", caveats(page).join("; ")),
-    ];
-    last.extend(fields.iter().filter_map(|(name, text)| budget.field(name, text)));
+    let mut last = Vec::new();
+    if unlisted > 0 {
+        last.push(Line::Field("Not listed", format!("{unlisted} more")));
+    }
+    let labels_title = if total > 1 { "Common labels" } else { "Labels" };
+    last.extend(budget.field(labels_title, &labels_beyond_title(shared)));
+    last.extend(closing_fields(page, alerts.first().copied(), budget));
 
     match sections.first_mut() {
         Some(only) if total <= 1 => only.extend(last),
-        _ => {
-            if !last.is_empty() {
-                sections.push(last);
-            }
-        }
+        _ if last.is_empty() => {}
+        _ => sections.push(last),
     }
 
     let all = [
@@ -161,6 +143,22 @@ fn message(page: &Page, alerts: &[&Alert], shared: &LabelSet, links: &Links, bud
         sections,
         links: all.into_iter().filter_map(|(label, url)| Some((label, budget.url(url)?))).collect(),
     }
+}
+
+/// The fields about a page as a whole. `leading` is its first alert.
+fn closing_fields(page: &Page, leading: Option<&Alert>, budget: Budget) -> Vec<Line> {
+    let evidence = match leading {
+        Some(alert) if !is_over(page) => annotation(alert, "evidence"),
+        _ => "",
+    };
+    let state = match page.kind {
+        Kind::Acknowledged => acknowledged(page),
+        Kind::Resolved if !is_over(page) => format!("{} still firing", page.remaining),
+        _ => String::new(),
+    };
+
+    let fields = [("Evidence", evidence.to_owned()), ("State", state), ("Note", caveats(page).join("; "))];
+    fields.iter().filter_map(|(name, text)| budget.field(name, text)).collect()
 }
 
 fn labels_beyond_title(labels: &LabelSet) -> String {
