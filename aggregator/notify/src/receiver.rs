@@ -42,7 +42,6 @@ pub use links::DashboardUrl;
 pub(crate) use links::Links;
 pub(crate) use notification::{Destination, Notification, Outcome};
 pub use reason::{Code, Reason};
-pub(crate) use receiver_type::ReceiverType;
 pub(crate) use summary::MESSAGES;
 
 use crate::egress::Egress;
@@ -51,7 +50,7 @@ use futures_util::future::BoxFuture;
 use quorate_alerting::Alert;
 use quorate_common::quantity::Period;
 use quorate_fetch::TlsOptions;
-use receiver_type::{Context, Section, Server, TypedSection, receiver_config};
+use receiver_type::{Context, ReceiverType, Server, TypedSection, receiver_config};
 use std::sync::Arc;
 use std::time::Duration;
 use template::{NO_TEXTS, Texts};
@@ -247,8 +246,7 @@ receiver_config! {
             pub heartbeat: Option<heartbeat::Config>,
         }
         /// Whether notifications quote an error line and the start of a failed check's response. These can hold
-        /// personal
-        /// data or secrets.
+        /// personal data or secrets.
         pub include_excerpts: bool = false,
         /// Whether to send one reminder when the probable cause is found or improves after the first notification. By
         /// default on, except for PagerDuty and receivers with a `template`.

@@ -155,9 +155,9 @@ impl StandbyNotifier {
                     None => (self.ask_leader)().await.map(|open| LeaderAlerts { open, cases: None }),
                     stored => stored,
                 };
-                open.inspect(|open| {
-                    self.sender.queue.withdraw(open, &settings.terms, SystemClock.now().wall)
-                });
+                if let Some(open) = &open {
+                    self.sender.queue.withdraw(open, &settings.terms, SystemClock.now().wall);
+                }
             }
 
             self.sender.turn(&status, settings).await;

@@ -56,7 +56,7 @@ pub fn with_kept_name(mut labels: LabelSet, query: &Query) -> LabelSet {
                 if binary.lhs.value_type() == ValueType::Scalar { &binary.rhs } else { &binary.lhs }
             }
             Expr::VectorSelector(selector) => {
-                for name in &selector.name {
+                if let Some(name) = &selector.name {
                     labels.set(NAME, name);
                 }
                 return labels;

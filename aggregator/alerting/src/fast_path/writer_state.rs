@@ -182,7 +182,7 @@ impl WriterState {
 
             read(store, self.id, &self.collector, batch, at_ms);
             for series in batch.iter_mut() {
-                for window in &mut series.window {
+                if let Some(window) = &mut series.window {
                     window.expire(at_ms);
                 }
                 if series.has_ended() {

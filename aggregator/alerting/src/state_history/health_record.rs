@@ -121,7 +121,7 @@ fn portrait(node: &NodeVerdict) -> StoredNodeState {
     let mut findings = node.findings().clone();
 
     // A check's error may differ in every run.
-    for vote in &mut findings.vote {
+    if let Some(vote) = &mut findings.vote {
         vote.detail.clear();
     }
 

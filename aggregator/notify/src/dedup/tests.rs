@@ -359,7 +359,7 @@ fn a_service_and_its_own_unit_notify_once() {
 #[test]
 fn symptoms_of_an_instance_get_time_to_follow_its_recovery() {
     let pairs = [("node", "a"), ("service", "s")];
-    for target in INSTANCE_SYMPTOMS {
+    for target in ["InstanceProcessHalted", "InstancePortClosed", "ApplicationErrorsRising"] {
         for (end, is_paged) in [(260, false), (999, true)] {
             let alerts = [(firing(SERVICE_DOWN, 0, &pairs), 200), (firing(target, 60, &pairs), end)];
             assert_eq!(!paged_at(target, &alerts).is_empty(), is_paged, "{target} {end}");

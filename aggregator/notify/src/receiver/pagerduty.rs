@@ -103,10 +103,10 @@ impl Destination for PagerDuty {
             let routing_key = secret_text(&self.egress, &self.config.routing_key_file).await?;
             let (mut events, receipt) = events(page, &routing_key, &self.links);
             for payload in events.iter_mut().filter_map(|event| event.get_mut("payload")) {
-                for title in &texts.title {
+                if let Some(title) = &texts.title {
                     payload["summary"] = title.as_str().into();
                 }
-                for text in &texts.text {
+                if let Some(text) = &texts.text {
                     payload["custom_details"]["text"] = text.as_str().into();
                 }
             }
