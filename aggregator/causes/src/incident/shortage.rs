@@ -233,7 +233,7 @@ mod tests {
             (Shortage::Files, "finding", "file_handles", 1),
             (Shortage::Tasks, "finding", "pids", 1),
             (Shortage::Conntrack, "finding", "conntrack", 1),
-            (Shortage::Memory, "alertname", OF_MEMORY[0], 1),
+            (Shortage::Memory, "alertname", "HighMemoryUsage", 1),
             (Shortage::Files, "finding", "pids", 3),
         ] {
             assert_eq!(count(kind, &[(name, value, 0.0, Severity::High)], &services), expected, "{value}");
