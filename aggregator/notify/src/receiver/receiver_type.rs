@@ -97,7 +97,7 @@ pub(crate) struct TypedSection<'a> {
 macro_rules! receiver_config {
     (
         $(#[$attribute:meta])*
-        pub struct $config:ident {
+        $visibility:vis struct $config:ident {
             $($(#[$first_doc:meta])* pub $first:ident: $first_type:ty = $first_default:expr,)*
             types {
                 $($(#[$doc:meta])* pub $name:ident: Option<$module:ident::Config>,)*
@@ -106,7 +106,7 @@ macro_rules! receiver_config {
         }
     ) => {
         $(#[$attribute])*
-        pub struct $config {
+        $visibility struct $config {
             $($(#[$first_doc])* pub $first: $first_type,)*
             $($(#[$doc])* pub $name: Option<$module::Config>,)*
             $($(#[$last_doc])* pub $last: $last_type,)*
