@@ -7,8 +7,9 @@ pub(crate) mod expression;
 #[cfg(test)]
 mod tests;
 
+use crate::built_in::{self, Unit};
 use crate::config::{Config, Percent};
-use crate::{Group, Kind, LogExpr, LogRecover, Origin, Rule, RuleSet, Template, parser, shipped};
+use crate::{Condition, Group, Kind, LogExpr, LogRecover, Origin, Rule, RuleSet, Template, parser, shipped};
 use expression::{Comparison, Labels};
 use quorate_common::config::nearest;
 use std::cmp::Reverse;
@@ -17,38 +18,6 @@ use std::sync::Arc;
 
 /// In all thresholds of one rule. Each takes eight of the strings that an expression may have.
 const LABELS_MAX: usize = 120;
-/// The rules whose value is a percentage.
-const PERCENT_RULES: &[&str] = &[
-    "CpuUsageHigh",
-    "HighMemoryUsage",
-    "DiskUsageHigh",
-    "InodeUsageHigh",
-    "HostLimitReached",
-    "MemoryLimitNear",
-    "OpenFilesHigh",
-    "TasksHigh",
-    "PidsHigh",
-    "FileHandlesHigh",
-    "ConntrackHigh",
-    "TcpMemoryHigh",
-    "NeighborTableHigh",
-    "CommittedMemoryHigh",
-    "EphemeralPortsHigh",
-    "High CPU Usage",
-    "High Python Memory Usage",
-    "LowCacheHitRate",
-    "NginxServerErrors",
-    "NginxClientsGivingUp",
-    "NginxRequestsRejected",
-    "NginxRateLimiting",
-    "NginxMostRequestsLimited",
-    "NginxSizeRefused",
-];
-
-/// The rules whose value is a ratio.
-const RATIO_RULES: [&str; 3] = ["QueueFull", "ErrorRateElevated", "HighErrorRate"];
-/// The rules whose value is the seconds until an expiry.
-const EXPIRY_RULES: [&str; 3] = ["CertificateExpires", "AuthorityExpires", "TokenExpires"];
 
 /// The threshold of a built-in rule for the series with certain labels.
 #[derive(Clone, Debug, PartialEq, serde::Deserialize, serde::Serialize)]
@@ -145,8 +114,7 @@ impl BuiltInRules {
 /// `thresholds` are in order of precedence.
 fn adjust(rule: &mut Rule, thresholds: &[&LabelThreshold]) -> Result<(), String> {
     let condition = match &rule.logql {
-        // Its value is the outcome of the last reload.
-        Some(_) if rule.name.ends_with("ReloadFailed") => None,
+        _ if built_in::of(&rule.name).unit == Some(Unit::Outcome) => None,
         Some(logql) => Comparison::find_in_logql(&logql.condition),
         None => Comparison::find(&rule.expr, false),
     };
@@ -163,48 +131,59 @@ fn adjust(rule: &mut Rule, thresholds: &[&LabelThreshold]) -> Result<(), String>
         return Err(format!("{} is set twice", twice.selector()));
     }
 
-    thresholds.iter().try_for_each(|threshold| validate(rule, &condition, threshold))?;
-    if rule.logql.is_some() {
-        return adjust_logql(rule, condition, thresholds)
-            .map_err(|error| format!("too many labels: {error}"));
+    for threshold in thresholds {
+        validate(rule, &condition, threshold)?;
     }
 
-    let rewrite = |comparison: &Comparison, value: &dyn Fn(f64) -> f64| {
-        let values: Vec<(&Labels, f64)> = thresholds.iter().map(|it| (&it.labels, value(it.value))).collect();
-        let text = comparison.rewrite(&values);
-        parser::query(&text).map(|query| (query, text)).map_err(|error| format!("too many labels: {error}"))
+    let adjusted = match rule.logql {
+        Some(_) => adjust_logql(rule, condition, thresholds),
+        None => adjust_promql(rule, &condition, thresholds),
     };
-    let (expr, text) = rewrite(&condition, &|value| value)?;
+    adjusted.map_err(|error| format!("too many labels: {error}"))?;
+    update_simple_definition(rule, thresholds);
+    Ok(())
+}
 
-    let recover = rule.recovery().and_then(|query| Comparison::find(query, true));
-    let recover =
-        recover.map(|it| rewrite(&it, &|value| recovery(rule, value).unwrap_or(value))).transpose()?;
-    if let (Kind::Alert(condition), Some((query, _))) = (&mut rule.kind, recover) {
-        for (recover, query) in condition.recover.iter_mut().zip([query]) {
+fn adjust_promql(
+    rule: &mut Rule,
+    comparison: &Comparison,
+    thresholds: &[&LabelThreshold],
+) -> Result<(), String> {
+    let values: Vec<(&Labels, f64)> = thresholds.iter().map(|it| (&it.labels, it.value)).collect();
+    let text = comparison.rewrite(&values);
+    let expr = parser::query(&text)?;
+
+    if let Some(comparison) = rule.recovery().and_then(|query| Comparison::find(query, true)) {
+        let values: Vec<(&Labels, f64)> =
+            thresholds.iter().map(|it| (&it.labels, recovery(rule, it.value).unwrap_or(it.value))).collect();
+        let query = parser::query(&comparison.rewrite(&values))?;
+        if let Kind::Alert(Condition { recover: Some(recover), .. }) = &mut rule.kind {
             recover.expr = Some(query);
         }
     }
 
     rule.expr = expr;
     rule.text = text.into();
+    Ok(())
+}
 
-    if let (Kind::Alert(condition), Some(_)) = (&mut rule.kind, &rule.simple) {
-        // The annotations of a simple rule state its default threshold, as in `… (> 85)`.
+/// A simple rule states its default threshold in its definition, and in its annotations as in `… (> 85)`.
+fn update_simple_definition(rule: &mut Rule, thresholds: &[&LabelThreshold]) {
+    let Some(simple) = &mut rule.simple else { return };
+    if let Kind::Alert(condition) = &mut rule.kind {
         condition.annotations.retain(|(name, _)| &**name != "threshold");
         for (_, template) in &mut condition.annotations {
             let shorter = template.text().rsplit_once(" (").and_then(|(text, _)| Template::parse(text).ok());
-            *template = shorter.unwrap_or_else(|| template.clone());
+            if let Some(shorter) = shorter {
+                *template = shorter;
+            }
         }
     }
 
-    let written = rule.simple.iter_mut().flat_map(|simple| &mut simple.condition);
-    for (_, value) in written.filter(|(key, _)| &**key == "threshold") {
-        thresholds
-            .last()
-            .filter(|it| it.labels.is_empty())
-            .inspect(|it| *value = it.value.to_string().into());
+    let Some(for_all) = thresholds.last().filter(|it| it.labels.is_empty()) else { return };
+    for (_, value) in simple.condition.iter_mut().filter(|(key, _)| &**key == "threshold") {
+        *value = for_all.value.to_string().into();
     }
-    Ok(())
 }
 
 /// `recover` changes only if it repeats the comparison. Otherwise it is in another unit.
@@ -230,11 +209,12 @@ fn adjust_logql(
 }
 
 fn validate(rule: &Rule, condition: &Comparison, threshold: &LabelThreshold) -> Result<(), String> {
-    if PERCENT_RULES.contains(&&*rule.name) {
+    let unit = built_in::of(&rule.name).unit;
+    if unit == Some(Unit::Percent) {
         Percent::try_from(threshold.value)?;
-    } else if RATIO_RULES.contains(&&*rule.name) && threshold.value >= 1.0 {
+    } else if unit == Some(Unit::Ratio) && threshold.value >= 1.0 {
         return Err(format!("{} is not a ratio below 1, such as {}", threshold.value, condition.number));
-    } else if EXPIRY_RULES.contains(&&*rule.name) && threshold.value < 3_600.0 {
+    } else if unit == Some(Unit::SecondsLeft) && threshold.value < 3_600.0 {
         return Err(format!(
             "it is in seconds, and must be at least 3600; the default is {}",
             condition.number
@@ -264,9 +244,13 @@ fn validate(rule: &Rule, condition: &Comparison, threshold: &LabelThreshold) -> 
 
 /// Keeps the rule's distance between firing and resolving, but at most half the way to the end of the range.
 fn recovery(rule: &Rule, threshold: f64) -> Option<f64> {
-    let condition = Comparison::find(&rule.expr, false).filter(|_| rule.logql.is_none())?;
+    if rule.logql.is_some() {
+        return None;
+    }
+
+    let condition = Comparison::find(&rule.expr, false)?;
     let margin = Comparison::find(rule.recovery()?, true)?.number - condition.number;
-    let is_percent = PERCENT_RULES.contains(&&*rule.name);
+    let is_percent = built_in::of(&rule.name).unit == Some(Unit::Percent);
     let highest = if is_percent { (100.0 - threshold) / 2.0 } else { f64::MAX };
     let value = threshold + margin.max(-threshold / 2.0).min(highest);
     // Removes the rounding error of the sum.

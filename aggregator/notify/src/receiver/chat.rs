@@ -1,4 +1,4 @@
-//! Lays out a page for Telegram, Discord, Teams and ntfy, which differ only in markup and size limits.
+//! Lays out a page for the chat and push services that differ only in markup and size limits.
 //!
 //! ```text
 //!   page ─► Message ─► the service's markup ─► fits? ── yes ─► request body
@@ -106,43 +106,29 @@ fn message(page: &Page, alerts: &[&Alert], shared: &LabelSet, links: &Links, bud
     let summary = Summary::of(page);
     let total = alerts.len().saturating_add(usize::try_from(page.folded).unwrap_or(usize::MAX));
     let listed = alerts.iter().take(budget.alerts);
-    let mut sections: Vec<Vec<Line>> = listed
-        .map(|alert| section(alert, shared, budget.url(links.alert(alert)).filter(|_| total > 1), budget))
-        .collect();
+    let mut sections: Vec<Vec<Line>> = Vec::new();
+    for alert in listed {
+        let url = if total > 1 { budget.url(links.alert(alert)) } else { None };
+        sections.push(section(alert, shared, url, budget));
+    }
     let unlisted = total.saturating_sub(sections.len());
 
     if alerts.is_empty() {
         sections.push(vec![Line::Heading(summary.message.to_string(), None)]);
     }
 
-    let shared = labels_beyond_title(shared);
-    let evidence =
-        alerts.first().filter(|_| !is_over(page)).map_or("", |alert| annotation(alert, "evidence"));
-
-    let state = match page.kind {
-        Kind::Acknowledged => acknowledged(page),
-        Kind::Resolved if !is_over(page) => format!("{} still firing", page.remaining),
-        _ => String::new(),
-    };
-
-    let mut last =
-        Vec::from_iter((unlisted > 0).then(|| Line::Field("Not listed", format!("{unlisted} more"))));
-
-    let fields = [
-        (if total > 1 { "Common labels" } else { "Labels" }, shared),
-        ("Evidence", evidence.to_owned()),
-        ("State", state),
-        ("Note", caveats(page).join("; ")),
-    ];
-    last.extend(fields.iter().filter_map(|(name, text)| budget.field(name, text)));
+    let mut last = Vec::new();
+    if unlisted > 0 {
+        last.push(Line::Field("Not listed", format!("{unlisted} more")));
+    }
+    let labels_title = if total > 1 { "Common labels" } else { "Labels" };
+    last.extend(budget.field(labels_title, &labels_beyond_title(shared)));
+    last.extend(closing_fields(page, alerts.first().copied(), budget));
 
     match sections.first_mut() {
         Some(only) if total <= 1 => only.extend(last),
-        _ => {
-            if !last.is_empty() {
-                sections.push(last);
-            }
-        }
+        _ if last.is_empty() => {}
+        _ => sections.push(last),
     }
 
     let all = [
@@ -157,6 +143,22 @@ fn message(page: &Page, alerts: &[&Alert], shared: &LabelSet, links: &Links, bud
         sections,
         links: all.into_iter().filter_map(|(label, url)| Some((label, budget.url(url)?))).collect(),
     }
+}
+
+/// The fields about a page as a whole. `leading` is its first alert.
+fn closing_fields(page: &Page, leading: Option<&Alert>, budget: Budget) -> Vec<Line> {
+    let evidence = match leading {
+        Some(alert) if !is_over(page) => annotation(alert, "evidence"),
+        _ => "",
+    };
+    let state = match page.kind {
+        Kind::Acknowledged => acknowledged(page),
+        Kind::Resolved if !is_over(page) => format!("{} still firing", page.remaining),
+        _ => String::new(),
+    };
+
+    let fields = [("Evidence", evidence.to_owned()), ("State", state), ("Note", caveats(page).join("; "))];
+    fields.iter().filter_map(|(name, text)| budget.field(name, text)).collect()
 }
 
 fn labels_beyond_title(labels: &LabelSet) -> String {
