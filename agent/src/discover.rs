@@ -27,6 +27,7 @@ mod trial;
 mod worker;
 
 pub(crate) use blind_spots::{blind_spots, lacks_runtime_socket, spot_series};
+pub(crate) use cluster::follow_peers;
 pub(crate) use coverage::{Coverage, port_of};
 pub(crate) use drift::Drift;
 pub(crate) use instance::{InstanceConfig, Instances, info_series};
@@ -108,7 +109,7 @@ pub(crate) fn services(sockets: &[Socket], config: &AgentConfig) -> Vec<Service>
         service.has_sibling = programs.iter().filter(|it| Some(**it) == service.program).count() > 1;
         service.ephemeral = service.ephemeral_ports(config);
         service.logs = logs::find(service, paths);
-        service.member_of = cluster::membership(service, &processes, paths);
+        service.member_of = cluster::membership(service, sockets, &processes, paths);
     }
     all
 }

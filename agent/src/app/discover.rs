@@ -5,9 +5,9 @@ use super::sources::Sources;
 use crate::cli::Common;
 use crate::config::AgentConfig;
 use crate::discover::{
-    Coverage, Drift, Instances, Recipe, Service, Socket, blind_spots, can_search, info_series, journal_grant,
-    lacks_runtime_socket, listening, log_grant, mount_grants, paragraph, reads_everything, services,
-    spot_series,
+    Coverage, Drift, Instances, Recipe, Service, Socket, blind_spots, can_search, follow_peers, info_series,
+    journal_grant, lacks_runtime_socket, listening, log_grant, mount_grants, paragraph, reads_everything,
+    services, spot_series,
 };
 use quorate_common::appender::Appendable;
 use quorate_common::config::drop_in_directory;
@@ -16,8 +16,8 @@ use quorate_common::shutdown::Shutdown;
 use quorate_common::terminal::text::{clean, quoted};
 use quorate_common::{account, atomic_file, service};
 use quorate_probe::ListeningService;
-use quorate_probe::adapter::clustered;
-use std::collections::BTreeSet;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -232,10 +232,13 @@ pub(super) async fn report(Sources { mut config, reported, samples, .. }: Source
 
         let scan = move || {
             let sockets = listening(&current.path);
+            let earlier = known.1.clone();
             // Reading all processes costs far more than reading the sockets.
             if round == 0 || sockets != known.0 || current.instance != known.2 {
                 known = (sockets.clone(), services(&sockets, &current), current.instance.clone());
             }
+            follow_peers(&mut known.1, &earlier, &current.path);
+
             let coverage = Coverage::of(&current);
             let spots = blind_spots(&known.1, &coverage, false);
             (known.1.iter().map(|service| coverage.describe(service)).collect::<Vec<_>>(), Some(spots), known)
@@ -378,12 +381,18 @@ fn install_acl(grants: &mut Vec<String>, exists: impl Fn(&str) -> bool) {
 
 /// Quorum checks are on the aggregator, so the agent cannot tell whether there is one.
 fn print_clustered(services: &[ListeningService]) {
-    let kinds: BTreeSet<&str> = services.iter().filter_map(ListeningService::clustered_kind).collect();
-    for kind in kinds {
+    let mut kinds: BTreeMap<&str, &ListeningService> = BTreeMap::new();
+    for service in services {
+        if let Some(kind) = service.clustered_kind() {
+            kinds.entry(kind).or_insert(service);
+        }
+    }
+
+    for (kind, service) in kinds {
         print(&format!(
             "\n{kind} needs a quorum check. If `quorate quorum` lists none, run this with the node's name:"
         ));
-        print(&format!("  {}", clustered::add_command(kind, "NODE")));
+        print(&format!("  {}", service.add_command(kind, "NODE")));
     }
 }
 

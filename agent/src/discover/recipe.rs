@@ -246,7 +246,9 @@ impl Recipe {
         };
         match tried {
             Ok(drafts) => {
-                drafts.iter().for_each(|it| self.add_check(context, &suffix, &it.with("labels.site", site)))
+                for draft in &drafts {
+                    self.add_check(context, &suffix, &draft.with("labels.site", site));
+                }
             }
             Err(rejection) => {
                 self.is_failing |= !rejection.reason.is_empty();

@@ -97,6 +97,42 @@ fn tells_the_members_of_clusters_from_standalone_servers() {
     }
 }
 
+#[test]
+fn a_member_of_another_user_says_nothing_about_a_server() {
+    let mut host = Host::new();
+    host.start(10, "redis-server", "redis.service", &[6379]);
+    host.write("proc/10/cmdline", "redis-server *:6379");
+    host.write("proc/11/cmdline", "redis-server *:7000 [cluster]");
+    let paths = host.config().path;
+
+    let service = Service { addresses: vec![host.1[0].address], ..Service::named("redis-server") };
+    let membership = |uid| {
+        let other = Process { pid: 11, name: "redis-server".into(), uid, ..Process::default() };
+        cluster::membership(&service, &host.1, &[other], &paths)
+    };
+    assert_eq!(membership(host.1[0].uid), Some("redis-cluster"));
+    assert_eq!(membership(host.1[0].uid + 1), None);
+}
+
+#[test]
+fn a_peer_is_noticed_between_scans_and_remembered() {
+    let mut host = Host::new();
+    host.start(10, "beam.smp", "rabbitmq.service", &[25672]);
+    let config = host.config();
+    let mut first = services(&host.1, &config);
+    assert_eq!(first[0].member_of, None);
+
+    let end = |last: u8, port: u16| format!("{:08X}:{port:04X}", u32::from_ne_bytes([10, 0, 0, last]));
+    host.write("proc/net/tcp", &format!("header\n0: {} {} 01 0 0 0 0 0 1", end(1, 40000), end(2, 25672)));
+    follow_peers(&mut first, &[], &config.path);
+    assert_eq!(first[0].member_of, Some("rabbitmq"));
+
+    host.write("proc/net/tcp", "");
+    let mut second = services(&host.1, &config);
+    follow_peers(&mut second, &first, &config.path);
+    assert_eq!(second[0].member_of, Some("rabbitmq"));
+}
+
 struct Host(tempfile::TempDir, Vec<Socket>);
 
 impl Host {

@@ -83,8 +83,11 @@ impl Sampler for Cpu {
             Ok(())
         })?;
 
-        self.cores
-            .finish(|core| core.modes.iter().filter_map(|mode| mode.0).for_each(|slot| out.retire(slot)));
+        self.cores.finish(|core| {
+            for slot in core.modes.iter().filter_map(|mode| mode.0) {
+                out.retire(slot);
+            }
+        });
         self.scalars.finish(|slot| out.retire(slot));
         if has_core { Ok(()) } else { Err(lines.error("no line `cpu0`")) }
     }

@@ -67,7 +67,11 @@ impl Sampler for Memory {
         for (slot, cell) in &self.parsed {
             out.set(*slot, *cell);
         }
-        self.fields.finish(|slot| slot.into_iter().for_each(|slot| out.retire(slot)));
+        self.fields.finish(|slot| {
+            if let Some(slot) = slot {
+                out.retire(slot);
+            }
+        });
         Ok(())
     }
 }

@@ -92,7 +92,11 @@ impl Sampler for Scalars {
         }
 
         for source in &mut self.sources {
-            source.fields.finish(|slot| slot.into_iter().for_each(|slot| out.retire(slot)));
+            source.fields.finish(|slot| {
+                if let Some(slot) = slot {
+                    out.retire(slot);
+                }
+            });
         }
         Ok(())
     }

@@ -84,7 +84,11 @@ impl Sampler for Softnet {
         for (slot, cell) in &self.parsed {
             out.set(*slot, *cell);
         }
-        self.cores.finish(|slots| slots.into_iter().for_each(|slot| out.retire(slot)));
+        self.cores.finish(|slots| {
+            for slot in slots {
+                out.retire(slot);
+            }
+        });
         Ok(())
     }
 }

@@ -193,7 +193,9 @@ impl Events {
                 let events = self.clone();
                 tokio::task::spawn_blocking(move || events.sweep(None)).await.ok();
                 let written = self.flush().await;
-                if let (false, Err(error)) = (std::mem::replace(&mut is_failing, written.is_err()), written) {
+                let was_failing = is_failing;
+                is_failing = written.is_err();
+                if !was_failing && let Err(error) = written {
                     tracing::error!(
                         class = "failure",
                         error = chain(&error),

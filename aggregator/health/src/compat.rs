@@ -121,6 +121,7 @@ fn from_checked_vote(vote: CheckedVote) -> NodeVote {
 
 impl HealthEvaluator {
     /// [`HealthEvaluator::evaluate`], with the result in its released form.
+    #[doc(hidden)]
     pub fn sweep(&mut self, facts: &dyn Fn(NodeId) -> Option<NodeFacts>, now: Now) -> Snapshot {
         Snapshot::from(&*self.evaluate(facts, now))
     }

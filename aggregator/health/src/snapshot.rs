@@ -1,4 +1,4 @@
-//! The result of one sweep. Its types can gain fields, unlike the released `Snapshot` that is derived from them.
+//! The result of one sweep. It, its nodes and their votes can gain fields, unlike the released `Snapshot`.
 
 use quorate_common::model::cluster::{ClusterVerdict, Transition};
 use quorate_common::model::findings::{HostProbe, LinkState, Side, Vantage, VoteState};

@@ -45,16 +45,22 @@ impl ListeningService {
 
     /// The kind of clustered service of which it is a member.
     pub fn clustered_kind(&self) -> Option<&'static str> {
-        self.reported_kind().or_else(|| clustered::kind(&self.program, &self.addresses))
+        // A port is certain, while an agent without root may confuse the processes of one user.
+        clustered::kind(&self.program, &self.addresses).or_else(|| self.reported_kind())
     }
 
     /// The same, if other hosts can reach it.
     pub fn reachable_clustered_kind(&self) -> Option<&'static str> {
-        let is_reachable = self.addresses.iter().any(|address| clustered::is_reachable(address));
-        match self.reported_kind() {
-            Some(kind) if is_reachable => Some(kind),
-            _ => clustered::reachable_kind(&self.program, &self.addresses),
+        if let Some(kind) = clustered::reachable_kind(&self.program, &self.addresses) {
+            return Some(kind);
         }
+        let is_reachable = self.addresses.iter().any(|address| clustered::is_reachable(address));
+        if is_reachable { self.reported_kind() } else { None }
+    }
+
+    /// The command that adds a quorum check of this kind for it.
+    pub fn add_command(&self, kind: &str, node: &str) -> String {
+        clustered::add_command_at(kind, node, &self.addresses)
     }
 
     fn reported_kind(&self) -> Option<&'static str> {
@@ -64,4 +70,32 @@ impl ListeningService {
 
 impl Record for ListeningService {
     const KIND: &'static str = "listening_service";
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn member(address: &str) -> ListeningService {
+        ListeningService {
+            program: "redis".into(),
+            addresses: vec![address.into()],
+            member_of: "redis-cluster".into(),
+            ..ListeningService::default()
+        }
+    }
+
+    #[test]
+    fn a_port_counts_before_the_report_of_an_agent() {
+        let sentinel = member("0.0.0.0:26379");
+        assert_eq!(sentinel.clustered_kind(), Some("sentinel"));
+        assert_eq!(sentinel.reachable_clustered_kind(), Some("sentinel"));
+    }
+
+    #[test]
+    fn the_command_names_a_port_that_is_not_the_default() {
+        let command = |address: &str| member(address).add_command("redis-cluster", "a");
+        assert_eq!(command("0.0.0.0:6379"), "quorate quorum add redis-cluster localhost --node a");
+        assert_eq!(command("0.0.0.0:7000"), "quorate quorum add redis-cluster localhost:7000 --node a");
+    }
 }

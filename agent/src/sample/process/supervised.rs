@@ -126,7 +126,10 @@ impl Supervised {
             && self.parents.values().all(|parent| parent.programs.is_empty())
         {
             let children = self.parents.values_mut().flat_map(|parent| &mut parent.children);
-            return children.for_each(|child| child.age_s = now_s.saturating_sub(child.start_s));
+            for child in children {
+                child.age_s = now_s.saturating_sub(child.start_s);
+            }
+            return;
         }
 
         let is_parent = |one: &&Process| {

@@ -142,8 +142,17 @@ impl MaintenanceHandler {
     }
 
     fn can_stop(&self, members: &[Member], stopping: &[&Member], read: &Evidence) -> v1::Safety {
-        let listeners =
-            |node| self.quorums.as_ref().map(|quorums| quorums.listeners(node)).unwrap_or_default();
+        // Decoding them must not delay the task that waits for the locks of `decide`.
+        let decoded = self
+            .quorums
+            .as_ref()
+            .map(|quorums| quorums.listeners_near(members, stopping))
+            .unwrap_or_default();
+        let listeners = |node| match (decoded.get(&node), &self.quorums) {
+            (Some(listeners), _) => listeners.clone(),
+            (None, Some(quorums)) => quorums.listeners(node),
+            (None, None) => Vec::new(),
+        };
 
         self.decide(members, |check, services| {
             let mut evidence = StopEvidence::new(&listeners);

@@ -62,8 +62,14 @@ impl Quorums {
     /// The nodes of these quorums that have a full filesystem, or one that has turned read-only.
     pub(crate) async fn full_nodes(&self, names: &[String]) -> Result<Vec<String>, String> {
         let snapshot = self.snapshots.borrow().clone();
-        let named = snapshot.service_quorums().filter(|quorum| names.contains(&quorum.name));
-        let nodes: Vec<&str> = named.flat_map(|quorum| &quorum.nodes).map(String::as_str).collect();
+        let mut nodes: Vec<&str> = Vec::new();
+        for name in names {
+            // This snapshot can be older than the one that named the quorum.
+            let quorum = snapshot.service_quorums().find(|quorum| quorum.name == *name);
+            let quorum = quorum.ok_or_else(|| format!("quorum {name} has not been evaluated yet"))?;
+            nodes.extend(quorum.nodes.iter().map(String::as_str));
+        }
+
         let matchers = format!("node=~{:?},{DATA_FILESYSTEMS}", nodes.join("|"));
         let text = FULL_FILESYSTEMS.replace("DATA", &matchers);
 

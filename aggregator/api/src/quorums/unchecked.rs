@@ -5,6 +5,7 @@ use quorate_common::model::node::{Member, NodeId};
 use quorate_health::HealthSnapshot;
 use quorate_probe::ListeningService;
 use quorate_proto::current;
+use std::collections::{BTreeMap, BTreeSet};
 
 impl Quorums {
     /// One entry for each kind that runs unchecked on some of these nodes.
@@ -20,6 +21,25 @@ impl Quorums {
         let services =
             quorate_health::unchecked_services(&snapshot, &config, &nodes, &|node| self.listeners(node));
         services.into_iter().map(to_message).collect()
+    }
+
+    /// The listeners of the stopping nodes, and of the members in the clusters with which they share a quorum.
+    pub(crate) fn listeners_near(
+        &self,
+        members: &[Member],
+        stopping: &[&Member],
+    ) -> BTreeMap<NodeId, Vec<ListeningService>> {
+        let snapshot = self.snapshots.borrow().clone();
+        let mut clusters: BTreeSet<&str> = BTreeSet::new();
+        for quorum in snapshot.service_quorums() {
+            if stopping.iter().any(|node| quorum.clusters.contains(&*node.cluster)) {
+                clusters.extend(quorum.clusters.iter().map(|cluster| &**cluster));
+            }
+        }
+
+        let related = members.iter().filter(|node| clusters.contains(&*node.cluster));
+        let nodes = related.chain(stopping.iter().copied());
+        nodes.map(|node| (node.id, self.listeners(node.id))).collect()
     }
 
     /// The listeners that a node's agent has reported.

@@ -6,7 +6,7 @@ use quorate_common::model::node::{Member, NodeId};
 use quorate_common::model::service_quorum::ServiceQuorum;
 use quorate_probe::ListeningService;
 use quorate_probe::adapter::clustered;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Looks up the listeners that a node's agent has reported.
 pub type Listeners<'a> = &'a dyn Fn(NodeId) -> Vec<ListeningService>;
@@ -63,8 +63,7 @@ impl Coverage<'_> {
             }
 
             let related: Vec<&Member> = members.iter().filter(is_related).collect();
-            let recognise =
-                |listener: &ListeningService| shared_kind(&quorum.kind, listener);
+            let recognise = |listener: &ListeningService| shared_kind(&quorum.kind, listener);
             for service in self.find_unchecked(&related, &recognise) {
                 if let Some(why) = refusal(&quorum.kind, &service, &names) {
                     reasons.insert(why, !self.may_become_covered(&service, &related));
@@ -81,17 +80,21 @@ impl Coverage<'_> {
         for node in nodes {
             let name = node.name.as_str();
             let listeners = (self.listeners)(node.id);
-            let kinds: BTreeSet<&str> =
-                listeners.iter().filter_map(recognise).collect();
+            let mut kinds: BTreeMap<&str, &ListeningService> = BTreeMap::new();
+            for listener in &listeners {
+                if let Some(kind) = recognise(listener) {
+                    kinds.entry(kind).or_insert(listener);
+                }
+            }
 
-            for kind in kinds {
+            for (kind, listener) in kinds {
                 if self.is_covered(node, kind, &quorums) {
                     continue;
                 }
                 let service = services.entry(kind).or_insert_with(|| UncheckedService {
                     kind,
                     nodes: Vec::new(),
-                    command: clustered::add_command(kind, name),
+                    command: listener.add_command(kind, name),
                 });
                 service.nodes.push(name.to_owned());
             }
@@ -177,7 +180,10 @@ mod tests {
             ("etcd", "galera", "a", true),
             ("etcd", "sentinel", "a", true),
             ("etcd", "zookeeper", "a", true),
-            ("etcd", "mongodb", "a", true),("etcd", "rabbitmq", "a", true),("etcd", "redis-cluster", "a", true),("galera", "etcd", "a", false),
+            ("etcd", "mongodb", "a", true),
+            ("etcd", "rabbitmq", "a", true),
+            ("etcd", "redis-cluster", "a", true),
+            ("galera", "etcd", "a", false),
             ("etcd", "patroni", "a b", true),
             ("etcd", "nats", "a b c d e", true),
         ] {

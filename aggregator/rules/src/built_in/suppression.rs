@@ -55,7 +55,8 @@ impl Suppression {
         names
     }
 
-    /// Lower numbers apply first, and one without a number last. A suppressed alert suppresses no other, so an alert
+    /// Lower numbers apply first, and one without a number last. An alert that is suppressed before it is
+    /// notified suppresses no other, so an alert
     /// must be a target before it is a source.
     pub(super) fn order(&self) -> u32 {
         self.order.unwrap_or(u32::MAX)

@@ -59,7 +59,23 @@ pub fn needs_dcs(kind: &str) -> bool {
 
 /// The command that adds a quorum check for the service on a node.
 pub fn add_command(kind: &str, node: &str) -> String {
-    format!("quorate quorum add {kind} localhost --node {node}")
+    add_command_at(kind, node, &[])
+}
+
+/// The same for a member with these addresses. One that is recognised by its process can have any port.
+pub fn add_command_at(kind: &str, node: &str, addresses: &[String]) -> String {
+    let sockets = addresses.iter().flat_map(|text| text.parse::<SocketAddr>());
+    let ports: Vec<u16> = sockets.map(|address| address.port()).collect();
+
+    let mut host = "localhost".to_owned();
+    if let Some(adapter) = Adapter::named(kind)
+        && matches!(adapter.sign, Sign::Process(_))
+        && !ports.contains(&adapter.port)
+        && let Some(port) = ports.iter().min()
+    {
+        host = format!("localhost:{port}");
+    }
+    format!("quorate quorum add {kind} {host} --node {node}")
 }
 
 /// How a kind relates to a distributed configuration store.

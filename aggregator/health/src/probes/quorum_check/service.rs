@@ -69,7 +69,7 @@ impl QuorumCheck {
             // A section that counts passes has its cluster's name, which says nothing about what it checks.
             None => "",
         };
-        name.split('-').next() == Some(kind)
+        name.strip_prefix(kind).is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
     }
 
     /// Whether it always counts passes, and so never gives a service quorum.

@@ -370,6 +370,8 @@ fn a_check_that_is_named_after_a_kind_protects_it_beside_a_preset() {
     let checks = &world.evaluator.config.quorum;
     assert_eq!(checks["nats-a"].validate(), Ok(()));
     assert!(checks["nats-a"].is_for("nats-a", "nats") && !checks["a"].is_for("nats", "nats"));
+    assert!(checks["nats-a"].is_for("redis-cluster", "redis-cluster"));
+    assert!(!checks["nats-a"].is_for("natsu", "nats"));
     assert_eq!(world.shown.service_quorums().filter(|quorum| quorum.nodes.contains("n1")).count(), 2);
     assert!(world.refusal(&[1]).contains("nats-a"));
 
