@@ -44,10 +44,6 @@ const REMAINING: &[(&str, &[&str])] = &[
     // The health URLs of three presets, and the name of Sentinel's master.
     ("aggregator/health/src/probes/quorum_check/preset.rs", &["consul", "etcd", "patroni"]),
     ("aggregator/health/src/probes/quorum_check/service.rs", &["redis"]),
-    // Advice on a stop.
-    ("aggregator/health/src/safety/service.rs", &["patroni", "zookeeper"]),
-    // The presets of rules.
-    ("aggregator/rules/src/preset.rs", &["mysql", "nginx", "postgresql", "redis"]),
 ];
 
 /// Each file outside a kind's folder that names it, with the kind.

@@ -17,7 +17,7 @@ use quorate_common::terminal::text::{clean, quoted};
 use quorate_common::{account, atomic_file, service};
 use quorate_probe::ListeningService;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;

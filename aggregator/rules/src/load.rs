@@ -188,7 +188,7 @@ pub fn shipped(config: &Config) -> Result<Vec<Group>, ConfigError> {
 
 /// The text of the built-in rules.
 pub(crate) fn shipped_text() -> &'static str {
-    SHIPPED
+    &SHIPPED
 }
 
 /// Parses the built-in rules, unless the last call had the same settings.

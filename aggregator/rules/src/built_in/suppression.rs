@@ -56,8 +56,7 @@ impl Suppression {
     }
 
     /// Lower numbers apply first, and one without a number last. An alert that is suppressed before it is
-    /// notified suppresses no other, so an alert
-    /// must be a target before it is a source.
+    /// notified suppresses no other, so an alert must be a target before it is a source.
     pub(super) fn order(&self) -> u32 {
         self.order.unwrap_or(u32::MAX)
     }
