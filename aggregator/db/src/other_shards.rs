@@ -20,7 +20,7 @@ pub async fn last_frames_on_other_shards(
                WHERE tablename = 'heard' AND starts_with(schemaname, 'quorate_shard_') AND schemaname::text <> $1";
     let schemas: Vec<String> = query_scalar(sql).bind(own).fetch_all(pool).await?;
     if !nodes.is_empty() {
-        for schema in schemas.iter() {
+        for schema in &schemas {
             let mut sql = query(format!(
                 "SELECT node, heard.at_ms, due_ms, ran.at_ms AS ran_ms FROM {schema}.heard, {schema}.ran WHERE node IN "
             ));

@@ -131,7 +131,7 @@ impl<'a> Starts<'a> {
     pub(super) fn of(&mut self, level: Level, services: &[usize], budget: &Budget<'_>) -> Result<i64, Error> {
         let mut start_ns = if level >= Level::Error { self.search(None, budget)? } else { i64::MAX };
         if level < Level::Error {
-            for service in services.iter() {
+            for service in services {
                 start_ns = start_ns.min(self.search(Some(*service), budget)?);
             }
         }

@@ -127,7 +127,7 @@ fn every_second(over: &StopFlag, failure: &str, mut work: impl FnMut() -> Vec<Se
             return;
         }
         if !is_failing {
-            for error in errors.iter() {
+            for error in &errors {
                 tracing::error!(class = "failure", error = chain(error), "{failure}");
             }
         }
