@@ -79,7 +79,8 @@ fn the_form_and_the_help_offer_every_type_that_can_be_stored() {
     let types = types(&tree);
     assert!(types.len() >= 12);
     for (name, _) in types {
-        let is_storable = !tree.0[&format!("aggregator/notify/src/receiver/{name}.rs")].contains("file_only: Some");
+        let is_storable =
+            !tree.0[&format!("aggregator/notify/src/receiver/{name}.rs")].contains("file_only: Some");
         assert_eq!(form.contains(&format!("\n  {name}: {{")), is_storable, "{name} in the web form");
         assert_eq!(help.contains(&format!(" {name}")), is_storable, "{name} in the command's help");
     }

@@ -57,7 +57,7 @@ impl StateFile {
             }),
         });
         let written = write.await.map_err(io::Error::from).flatten();
-        if let (Err(error), false) = (&written, had_failed) {
+        if !had_failed && let Err(error) = &written {
             let path = self.path.display();
             tracing::warn!(class = "failure", %path, %error, "failed to save pending notifications");
         }
