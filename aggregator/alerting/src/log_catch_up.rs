@@ -48,7 +48,10 @@ const NODES_MAX: usize = 10_000;
 /// The most alerts of one rule that are read at the start.
 const PAST_MAX: usize = 50_000;
 
-/// A range of milliseconds for each node. The empty name stands for all nodes.
+/// The key in [`NodeRanges`] whose range applies to every node.
+const ALL_NODES: &str = "";
+
+/// A range of milliseconds for each node, or for [`ALL_NODES`].
 type NodeRanges = HashMap<String, Range<i64>>;
 
 /// Shared by the engine, the workers and the log store's writer. A query locks it only for lookups. The file has
@@ -71,7 +74,7 @@ struct State {
     /// When a backlog last began, if that is recent.
     backlog_ms: Option<i64>,
     /// Whether a change has to be stored before the lines that caused it.
-    is_changed: bool,
+    must_store: bool,
     rules: HashMap<Arc<str>, Arc<Replay>>,
 }
 
@@ -107,7 +110,7 @@ impl LogCatchUp {
             state.streams.insert(id, stream);
         }
 
-        state.note_outage("", outage);
+        state.note_outage(ALL_NODES, outage);
     }
 
     /// Reads the previous run's checkpoint. May block.
@@ -122,15 +125,17 @@ impl LogCatchUp {
         let mut file = lock(&self.1);
         let mut state = lock(&self.0);
         let is_ready = state.resumed_ms.is_none() && !state.streams.is_empty();
+        if !is_ready {
+            return;
+        }
 
         // Only the periodic save retries after a failure, so that a full disk does not slow appends down.
-        let Some(file) = file.as_mut().filter(|it| is_ready && (with_progress || !it.is_failing)) else {
-            return;
-        };
+        let Some(file) = file.as_mut().filter(|it| with_progress || !it.is_failing) else { return };
 
         let is_covered =
             state.rules.values().all(|it| it.pending_ms().is_none_or(|ms| file.covers(it.id, ms)));
-        if std::mem::take(&mut state.is_changed) || with_progress || !is_covered {
+        let must_store = std::mem::take(&mut state.must_store);
+        if must_store || with_progress || !is_covered {
             let checkpoint = state.checkpoint();
             drop(state);
             file.write(checkpoint);
@@ -177,7 +182,7 @@ impl LogCatchUp {
     pub(crate) fn observe(&self, snapshot: &Snapshot, now_ms: i64) {
         let mut state = lock(&self.0);
         state.tick(now_ms);
-        let start_ms = state.outages.get("").map_or(now_ms, |own| own.start + DETECTION_MS);
+        let start_ms = state.outages.get(ALL_NODES).map_or(now_ms, |own| own.start + DETECTION_MS);
         for node in
             snapshot.nodes.iter().filter(|node| node.liveness != Liveness::Up && !node.never_connected())
         {
@@ -220,7 +225,7 @@ impl LogCatchUp {
             }
         }
 
-        if is_late || state.is_changed {
+        if is_late || state.must_store {
             drop(state);
             self.save(false);
         }
@@ -264,7 +269,7 @@ impl State {
 
     fn tick(&mut self, now_ms: i64) {
         if let Some(last_ms) = self.tick_ms.replace(now_ms).filter(|last_ms| now_ms - last_ms > STALL_MS) {
-            self.note_outage("", last_ms..now_ms);
+            self.note_outage(ALL_NODES, last_ms..now_ms);
         }
     }
 
@@ -276,12 +281,11 @@ impl State {
     fn receive(&mut self, labels: &Labels, times: &[i64], now_ms: i64) {
         let id = fingerprint(labels.iter());
         if self.streams.len() >= STREAMS_MAX {
-            let mut times: Vec<i64> = self.streams.values().map(|stream| stream.received_ms).collect();
-            let median_ms = *times.select_nth_unstable(STREAMS_MAX / 2).1;
-            self.streams.retain(|_, stream| stream.received_ms > median_ms);
+            self.forget_older_streams();
         }
 
-        let outages = ["", labels.get("node").unwrap_or_default()].map(|node| self.outages.get(node));
+        let node = labels.get("node").unwrap_or_default();
+        let outages = [self.outages.get(ALL_NODES), self.outages.get(node)];
         let outage_end_ms = outages.iter().flatten().map(|outage| outage.end).max();
         let is_new = !self.streams.contains_key(&id);
         let stream = self.streams.entry(id).or_insert_with(|| {
@@ -290,20 +294,25 @@ impl State {
         });
 
         let had_backlog = stream.backlog.is_some();
-        let phase = stream.phase();
+        let phase_before = stream.phase();
         let tail = stream.receive(times, outage_end_ms.unwrap_or(0), now_ms);
         let begins_backlog = !had_backlog && stream.backlog.is_some();
-        let is_changed = if is_new {
+        let must_store = if is_new {
             // A restart would take the lines of an outage for the backlog of an unlisted stream.
+            let lists_streams = begins_backlog || self.backlog_ms.is_some();
             let outage = stream.since_ms..now_ms - DETECTION_MS;
-            (begins_backlog || self.backlog_ms.is_some()) && times.iter().any(|at_ms| outage.contains(at_ms))
+            lists_streams && times.iter().any(|at_ms| outage.contains(at_ms))
         } else {
-            begins_backlog || tail.is_some() || phase != stream.phase()
+            begins_backlog || tail.is_some() || phase_before != stream.phase()
         };
 
-        if (is_changed || begins_backlog) && self.rules.values().any(|replay| replay.reads(labels)) {
-            let is_first = begins_backlog && self.backlog_ms.replace(now_ms).is_none();
-            self.is_changed |= is_changed || is_first;
+        let is_read_by_rule = || self.rules.values().any(|replay| replay.reads(labels));
+        if (must_store || begins_backlog) && is_read_by_rule() {
+            let is_first_backlog = begins_backlog && self.backlog_ms.is_none();
+            self.must_store |= must_store || is_first_backlog;
+            if begins_backlog {
+                self.backlog_ms = Some(now_ms);
+            }
         }
 
         if stream.is_ending() {
@@ -314,9 +323,16 @@ impl State {
         }
     }
 
+    /// Forgets the half of the streams with the oldest deliveries. There must be at least [`STREAMS_MAX`].
+    fn forget_older_streams(&mut self) {
+        let mut times: Vec<i64> = self.streams.values().map(|stream| stream.received_ms).collect();
+        let (_, &mut median_ms, _) = times.select_nth_unstable(STREAMS_MAX / 2);
+        self.streams.retain(|_, stream| stream.received_ms > median_ms);
+    }
+
     /// Schedules the tails of the backlogs that have been read.
     fn settle(&mut self, now_ms: i64) {
-        let outage_end_ms = self.outages.get("").map_or(0, |own| own.end);
+        let outage_end_ms = self.outages.get(ALL_NODES).map_or(0, |own| own.end);
         for (id, labels) in std::mem::take(&mut self.ending) {
             let Some(stream) = self.streams.get_mut(&id) else { continue };
             if let Some(tail) = stream.settle(outage_end_ms, now_ms) {
@@ -341,7 +357,7 @@ impl State {
 
     fn schedule(&mut self, labels: &Labels, lines: &Range<i64>, is_readable: bool) {
         for replay in self.rules.values().filter(|replay| replay.reads(labels)) {
-            self.is_changed |= replay.add_lines(labels, lines, is_readable);
+            self.must_store |= replay.add_lines(labels, lines, is_readable);
         }
     }
 }
@@ -356,7 +372,7 @@ fn replayed_ids(rules: &RuleSet) -> Vec<Arc<str>> {
 }
 
 fn add(ranges: &mut NodeRanges, node: &str, range: &Range<i64>) {
-    let node = if ranges.len() < NODES_MAX || ranges.contains_key(node) { node } else { "" };
+    let node = if ranges.len() < NODES_MAX || ranges.contains_key(node) { node } else { ALL_NODES };
     widen(ranges.entry(node.to_owned()).or_insert_with(|| range.clone()), range);
 }
 

@@ -12,24 +12,16 @@ const UNITS_MAX: usize = 4096;
 /// The time of each unit's last entry. journald writes its notice only when the unit logs again, maybe hours later.
 #[derive(Default)]
 pub(super) struct Suppressions {
-    first_ns: Option<i64>,
+    /// A unit that is not in `last_ns` has logged nothing since then.
+    tracked_since_ns: Option<i64>,
     last_ns: HashMap<String, i64>,
 }
 
 impl Suppressions {
     /// Notes an entry. Returns the loss that it reports, unless that unit is not collected.
     pub(super) fn observe(&mut self, entry: &Entry, at_ns: i64, settings: &JournalSettings) -> Option<Gap> {
-        let first_ns = *self.first_ns.get_or_insert(at_ns);
-        let unit = entry.unit();
-        let has_room = self.last_ns.len() < UNITS_MAX;
-        match self.last_ns.get_mut(&*unit) {
-            Some(last_ns) => *last_ns = at_ns,
-            None if has_room => drop(self.last_ns.insert(unit.into_owned(), at_ns)),
-            None => {
-                self.first_ns = Some(at_ns);
-                self.last_ns = HashMap::new();
-            }
-        }
+        let tracked_since_ns = *self.tracked_since_ns.get_or_insert(at_ns);
+        self.note_entry(entry, at_ns);
 
         let message = entry.is_from_journald().then(|| entry.message())?;
         let (lines, unit, cause, detail) = match message.split(' ').collect::<Vec<_>>()[..] {
@@ -50,21 +42,37 @@ impl Suppressions {
             _ => return None,
         };
 
-        // The containers of Docker share its limit, and may be selected by their own names.
         let name = if unit.is_empty() { "kernel" } else { unit };
-        if !settings.collects(&[name]) && (unit != "docker.service" || settings.excludes(unit)) {
+        // The containers of Docker share its limit, and may be selected by their own names.
+        let may_affect_containers = unit == "docker.service" && !settings.excludes(unit);
+        let is_wanted = settings.collects(&[name]) || may_affect_containers;
+        if !is_wanted {
             return None;
         }
 
+        let last_entry_ns = self.last_ns.get(unit).copied().unwrap_or(tracked_since_ns);
         let label = unit_label(unit);
         let labels = [("unit", &*label)].into_iter().chain(settings.labels.iter());
         Some(Gap {
             cause: cause.to_owned(),
             detail: detail.to_owned(),
             stream: labels.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
-            from_ns: self.last_ns.get(unit).unwrap_or(&first_ns).saturating_sub(INTERVAL_NS),
+            from_ns: last_entry_ns.saturating_sub(INTERVAL_NS),
             to_ns: at_ns,
             lines: lines.parse().ok(),
         })
+    }
+
+    /// Records the time of a unit's entry. With too many units, tracking starts again.
+    fn note_entry(&mut self, entry: &Entry, at_ns: i64) {
+        let unit = entry.unit();
+        if let Some(last_ns) = self.last_ns.get_mut(&*unit) {
+            *last_ns = at_ns;
+        } else if self.last_ns.len() < UNITS_MAX {
+            self.last_ns.insert(unit.into_owned(), at_ns);
+        } else {
+            self.tracked_since_ns = Some(at_ns);
+            self.last_ns = HashMap::new();
+        }
     }
 }

@@ -6,7 +6,7 @@ use super::checkpoint::{RuleRecord, fingerprint};
 use super::late_result::LateResult;
 use super::past::PastAlerts;
 use super::stream::WithoutHistory;
-use super::{AGE_MS_MAX, NodeRanges, STREAMS_MAX, add, lock};
+use super::{AGE_MS_MAX, ALL_NODES, NodeRanges, STREAMS_MAX, add, lock};
 use crate::eval::EvalResult;
 use crate::log_eval::{Logs, OFFSET_MS_MIN};
 use episode::Slice;
@@ -148,7 +148,7 @@ impl Replay {
     ) {
         let record = record.unwrap_or_else(|| lock(&self.record).clone());
         if let Some(start_ms) = record.pending_ms {
-            add(&mut lock(&self.missed), "", &(start_ms..i64::MAX));
+            add(&mut lock(&self.missed), ALL_NODES, &(start_ms..i64::MAX));
         }
 
         *lock(&self.unsettled_ms) = Some(resumed_ms - self.interval_ms - i64::from(OFFSET_MS_MIN));
@@ -241,7 +241,7 @@ impl Replay {
 
         let mut previous_ms = progress.evaluated_ms.replace(at_ms).or(resumed_ms);
         if let Some(from_ms) = previous_ms.take_if(|ms| at_ms - *ms > self.interval_ms + JITTER_MS) {
-            add(&mut lock(&self.missed), "", &(from_ms..at_ms));
+            add(&mut lock(&self.missed), ALL_NODES, &(from_ms..at_ms));
         }
 
         progress.since_ms = progress.since_ms.max(at_ms - AGE_MS_MAX);

@@ -27,48 +27,61 @@ pub(super) struct Failure<'a> {
     holds: Vec<&'a Hold>,
 }
 
+/// A range of time, compared in milliseconds.
+struct Span {
+    start: WallTime,
+    /// Exclusive; `None` if there is no end yet.
+    end: Option<WallTime>,
+}
+
+impl Span {
+    fn contains(&self, at: WallTime) -> bool {
+        self.start.as_millis() <= at.as_millis()
+            && self.end.is_none_or(|end| at.as_millis() < end.as_millis())
+    }
+}
+
 impl<'a> Failure<'a> {
     /// The failure at the time in question; `None` if the alert was not firing then.
     pub(super) fn of(account: &'a Account<'a>, holds: &'a [Hold]) -> Option<Failure<'a>> {
-        let is_fired = |one: &&Transition| one.change == Change::Fired;
+        let alert = account.fired()?;
+        let firings = account.history.iter().filter(|one| one.change == Change::Fired).map(|one| one.at);
         let is_past = |at: WallTime| at.as_millis() <= account.at.as_millis();
-        let fired = account.history.iter().filter(is_fired).map(|one| one.at).rfind(|at| is_past(*at));
-        let fired = fired.or(account.fired()?.fired)?;
-        let next = account.history.iter().filter(is_fired).map(|one| one.at).find(|at| !is_past(*at));
-        let since = |from: WallTime, at: WallTime| {
-            from.as_millis() <= at.as_millis() && next.is_none_or(|next| at.as_millis() < next.as_millis())
-        };
+        let fired = firings.clone().rfind(|at| is_past(*at)).or(alert.fired)?;
+        let next_fired = firings.clone().find(|at| !is_past(*at));
+        let firing_span = Span { start: fired, end: next_fired };
+
         let is_flap = |hold: &Hold| matches!(hold.cause, HoldCause::FlapRecovery | HoldCause::FlapRecurrence);
         let mut flaps: Vec<&Hold> =
-            holds.iter().filter(|hold| is_flap(hold) && since(fired, hold.at)).collect();
+            holds.iter().filter(|hold| is_flap(hold) && firing_span.contains(hold.at)).collect();
 
         // A reload or restart logs the current holds again, so only the first of a run has the time of the change.
         flaps.dedup_by_key(|hold| hold.cause);
         let recurred = flaps.iter().rfind(|hold| hold.cause == HoldCause::FlapRecurrence).map(|hold| hold.at);
-        let is_repeated = |hold: &Hold| {
-            hold.cause == HoldCause::FlapRecovery && flaps.iter().all(|flap| flap.at != hold.at)
-        };
+        let begins_run = |hold: &Hold| flaps.iter().any(|flap| flap.at == hold.at);
+        let is_repeated_recovery = |hold: &Hold| hold.cause == HoldCause::FlapRecovery && !begins_run(hold);
 
-        let start = recurred.unwrap_or(fired);
+        let failure_span = Span { start: recurred.unwrap_or(fired), end: next_fired };
         let queued = account.steps.iter().filter(|step| {
             let is_firing = matches!(step.kind, Some(Kind::Firing | Kind::Reminder | Kind::Escalation));
-            step.deed == DeliveryEvent::QUEUED && is_firing && since(start, step.at)
+            step.deed == DeliveryEvent::QUEUED && is_firing && failure_span.contains(step.at)
         });
         let pages: Vec<_> = queued.map(|step| &step.page).collect();
         let steps = account.steps.iter().filter(|step| match step.deed {
-            DeliveryEvent::Routed => since(fired, step.at),
+            DeliveryEvent::Routed => firing_span.contains(step.at),
             // A mute is logged when it begins, which may be during an earlier failure.
             DeliveryEvent::Muted | DeliveryEvent::UNMUTED => true,
             _ => pages.contains(&&step.page),
         });
 
         let mut latest: Vec<&Hold> = Vec::new();
-        for hold in holds.iter().filter(|hold| since(start, hold.at) && !is_repeated(hold)) {
+        for hold in holds.iter().filter(|hold| failure_span.contains(hold.at) && !is_repeated_recovery(hold))
+        {
             latest.retain(|other| (other.cause, &other.by) != (hold.cause, &hold.by));
             latest.push(hold);
         }
 
-        let last = account.history.iter().rfind(|one| since(fired, one.at));
+        let last = account.history.iter().rfind(|one| firing_span.contains(one.at));
         let has_ended = last.is_some_and(|last| last.change == Change::Resolved && last.at < account.at);
         let steps = steps.cloned().collect();
         (!has_ended).then_some(Failure { account, fired, recurred, last, steps, holds: latest })

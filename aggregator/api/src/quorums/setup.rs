@@ -41,20 +41,22 @@ impl Quorums {
         }
 
         let mut first = Definition::new(request, port.unwrap_or(adapter.port));
-        let start = request.node.is_empty().then_some(&*request.address);
+        let is_node_named = !request.node.is_empty();
+        if is_node_named {
+            let is_new = first.nodes.insert(request.node.clone());
 
-        // Without an address a node is read at its usual one, and then on loopback by its agent.
-        if start.is_none()
-            && first.nodes.insert(request.node.clone())
-            && !matches!(&*host, "localhost" | "127.0.0.1")
-        {
-            first.addresses.insert(request.node.clone(), host.clone());
+            // Without an address a node is read at its usual one, and then on loopback by its agent.
+            let is_loopback = matches!(&*host, "localhost" | "127.0.0.1");
+            if is_new && !is_loopback {
+                first.addresses.insert(request.node.clone(), host.clone());
+            }
         }
 
         first.nodes.iter().try_for_each(|node| self.require_own(node))?;
         let usual_hosts = self.usual_hosts();
         require_own_addresses(&first, &usual_hosts)?;
 
+        let start = if is_node_named { None } else { Some(&*request.address) };
         let found = self.try_check(&first, start).await?;
         if listed(&found).next().is_none() {
             return Err(unreadable(&found));
@@ -68,9 +70,12 @@ impl Quorums {
             )));
         }
 
-        // The start may be a load balancer, or an address that only this aggregator has.
+        // The start may be a load balancer, or an address that only this aggregator has, so try without it.
         let mut direct = definition.clone();
-        direct.addresses.retain(|node, address| *address != host || first.addresses.contains_key(node));
+        direct.addresses.retain(|node, address| {
+            let is_inferred_from_start = *address == host && !first.addresses.contains_key(node);
+            !is_inferred_from_start
+        });
 
         if direct != definition
             && let Ok(again) = self.try_check(&direct, None).await

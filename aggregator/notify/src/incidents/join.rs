@@ -132,7 +132,8 @@ impl Incidents {
 
         let failing = unmuted.iter().filter_map(|key| Some((key, self.cases.get(key)?)));
         let failing = failing.filter(|(_, case)| self.may_join(case, terms) && !context.has_recovered(case));
-        let due = failing.clone().filter(|(_, case)| case.has_risen() || !case.is_called && case.due <= now);
+        let is_first_page_due = |case: &RoutedAlert| !case.is_called && case.due <= now;
+        let due = failing.clone().filter(|(_, case)| case.has_risen() || is_first_page_due(case));
         let due_incidents: BTreeSet<&Key> = due.map(|(_, case)| &case.incident).collect();
         if due_incidents.is_empty() {
             return;
@@ -145,11 +146,12 @@ impl Incidents {
         let failures = failures.unwrap_or_default();
         let lead_of = |case: &RoutedAlert| failures.get(&case.alert.id).map(|it| it.lead.clone());
 
+        // A new case joins the incident in which its failure has already been notified.
         let mut homes = Homes::new();
         for (_, case) in failing.filter(|(_, case)| case.is_called) {
-            if let Some(failure) = self.route_of(case).cloned().zip(lead_of(case)) {
-                homes.insert(failure, case.incident.clone());
-            }
+            let Some(route) = self.route_of(case) else { continue };
+            let Some(lead) = lead_of(case) else { continue };
+            homes.insert((route.clone(), lead), case.incident.clone());
         }
 
         let mut batches: BTreeMap<Key, Batch> = BTreeMap::new();
@@ -274,8 +276,8 @@ impl Incidents {
         let key = cases.iter().find(is_lead).or(cases.first())?;
         let case = self.cases.get(key)?;
         let Incident { route, group, .. } = self.incidents.get(&case.incident)?.clone();
-        let failure = lead.map(|lead| (route.clone(), lead.clone()));
-        if let Some(home) = failure.as_ref().and_then(|failure| homes.get(failure)) {
+        let route_and_lead = lead.map(|lead| (route.clone(), lead.clone()));
+        if let Some(home) = route_and_lead.as_ref().and_then(|pair| homes.get(pair)) {
             return Some((home.clone(), false));
         }
 
@@ -291,8 +293,8 @@ impl Incidents {
         } else {
             self.incident(&route, split.unwrap_or(group), &format!("{key}/joined"), closed)
         };
-        if let Some(failure) = failure {
-            homes.insert(failure, target.clone());
+        if let Some(route_and_lead) = route_and_lead {
+            homes.insert(route_and_lead, target.clone());
         }
         Some((target, is_full))
     }

@@ -193,8 +193,12 @@ pub(in crate::app) async fn open(
     let own_removed = removed.clone();
     let wrap = move |merged: &MergedSettings| {
         own_causes.set_config(&merged.config);
+        // Each layer wraps the receivers of the one before, so a notification passes the last layer first.
+        let gated = gate.wrap(merged.settings.clone());
+        let with_removals = own_removed.wrap(gated);
+        let with_causes = own_causes.wrap(with_removals);
         // Causes are added after the wait for evidence, which gives their ranking that time too.
-        witness.before(own_causes.wrap(own_removed.wrap(gate.wrap(merged.settings.clone()))))
+        witness.before(with_causes)
     };
     let settings = wrap(&stored.merged());
     let (handle, owner) = task::open(settings, inputs).await.map_err(|error| Failure::failed(&error))?;

@@ -9,6 +9,26 @@ const LISTED_MAX: usize = 10;
 /// The length of a span ID. Trace IDs and UUIDs are longer.
 const ID_CHARS_MIN: usize = 16;
 
+/// The values that a selector allows for one label.
+enum Allowed {
+    /// The selector is a regex, so only the presence of the label is checked.
+    Any,
+    OneOf(Vec<String>),
+}
+
+impl Allowed {
+    fn contains(&self, value: &str) -> bool {
+        match self {
+            Allowed::Any => true,
+            Allowed::OneOf(values) => values.iter().any(|allowed| allowed == value),
+        }
+    }
+
+    fn is_only(&self, value: &str) -> bool {
+        matches!(self, Allowed::OneOf(values) if *values == [value])
+    }
+}
+
 /// Why the selectors match none of the stored streams, if one label explains it.
 pub(super) fn selector_problem(search: &LogSearch, stored: &LogStreamList) -> Option<String> {
     if stored.omitted > 0 {
@@ -16,16 +36,10 @@ pub(super) fn selector_problem(search: &LogSearch, stored: &LogStreamList) -> Op
     }
 
     let streams = || stored.streams.iter().map(|stream| &stream.labels);
-    let typed = if search.kind() == Kind::Text { Vec::new() } else { required_labels(&search.input) };
+    let wanted = wanted_labels(search);
 
-    // Each label with its allowed values; none for a regex.
-    let mut wanted: Vec<(&str, Vec<String>)> =
-        typed.into_iter().map(|(name, value)| (name, Vec::from_iter(value))).collect();
-    wanted.extend(search.labels.iter().filter(|(_, values)| !values.is_empty()).cloned());
-
-    let allows = |values: &[String], value: &String| values.is_empty() || values.contains(value);
     let has_match = streams().any(|labels| {
-        wanted.iter().all(|(name, values)| labels.get(*name).is_some_and(|value| allows(values, value)))
+        wanted.iter().all(|(name, allowed)| labels.get(*name).is_some_and(|value| allowed.contains(value)))
     });
     if !has_match && wanted.iter().any(|(name, _)| ["level", LEVEL_LABEL].contains(name)) {
         return Some(format!(
@@ -33,16 +47,17 @@ pub(super) fn selector_problem(search: &LogSearch, stored: &LogStreamList) -> Op
         ));
     }
 
-    wanted.iter().filter(|(_, values)| *values != [GAP_JOB]).find_map(|(name, values)| {
+    wanted.iter().filter(|(_, allowed)| !allowed.is_only(GAP_JOB)).find_map(|(name, allowed)| {
         let known: BTreeSet<&String> = streams().filter_map(|labels| labels.get(*name)).collect();
         if known.is_empty() {
             let names = streams().flat_map(|labels| labels.keys()).collect();
             return Some(format!("no stream has the label {name}; the labels are {}", list(&names)));
         }
-        if known.iter().any(|value| allows(values, value)) {
+        if known.iter().any(|value| allowed.contains(value)) {
             return None;
         }
 
+        let Allowed::OneOf(values) = allowed else { return None };
         let value = values.first()?;
         Some(format!("no stream has {name}={value:?}; the values are {}", list(&known)))
     })
@@ -55,6 +70,26 @@ pub(super) fn metadata_advice(search: &LogSearch) -> Option<String> {
     is_id.then(|| {
         format!("if the ID is structured metadata, try: quorate logs '| trace_id=\"{id}\"' --since 7d")
     })
+}
+
+/// The labels that the query and the flags require.
+fn wanted_labels(search: &LogSearch) -> Vec<(&str, Allowed)> {
+    let mut wanted = Vec::new();
+    if search.kind() != Kind::Text {
+        for (name, value) in required_labels(&search.input) {
+            match value {
+                Some(value) => wanted.push((name, Allowed::OneOf(vec![value]))),
+                None => wanted.push((name, Allowed::Any)),
+            }
+        }
+    }
+
+    for (name, values) in &search.labels {
+        if !values.is_empty() {
+            wanted.push((*name, Allowed::OneOf(values.clone())));
+        }
+    }
+    wanted
 }
 
 fn list(items: &BTreeSet<&String>) -> String {

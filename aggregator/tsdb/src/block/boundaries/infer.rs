@@ -53,11 +53,13 @@ impl FirstRows {
         let last = WallTime(period.end().0.saturating_sub(1));
         let sources = blocks.of(period.start(), last, |_| true);
         for block in sources.iter().filter(|block| resolution(block.contents) == finer) {
-            for entry in blocks.index(block)?.1 {
-                for ids in entry.series.chunk_by(|one, next| place(*one).0 == place(*next).0) {
-                    let page = firsts.0.entry((entry.node, place(ids[0]).0)).or_insert([ABSENT; PAGE]);
+            let (_, entries) = blocks.index(block)?;
+            for entry in entries {
+                for ids in entry.series.chunk_by(|one, next| page_of(*one) == page_of(*next)) {
+                    let page = firsts.0.entry((entry.node, page_of(ids[0]))).or_insert([ABSENT; PAGE]);
                     for id in ids {
-                        page[place(*id).1] = page[place(*id).1].min(entry.first);
+                        let slot = slot_of(*id);
+                        page[slot] = page[slot].min(entry.first);
                     }
                 }
             }
@@ -65,40 +67,50 @@ impl FirstRows {
         Ok(firsts)
     }
 
+    /// The time of a series' first row, or [`ABSENT`].
+    fn get(&self, node: NodeId, id: SeriesId) -> WallTime {
+        self.0.get(&(node, page_of(id))).map_or(ABSENT, |page| page[slot_of(id)])
+    }
+
     /// Whether every series of a rollup has rows in its first bucket.
     fn covers(&self, blocks: &BlockStore, rollup: &BlockMeta) -> io::Result<bool> {
         let Some(own) = resolution(rollup.contents) else { return Ok(true) };
-        for entry in blocks.index(rollup)?.1 {
-            let first = |id: &SeriesId| {
-                self.0.get(&(entry.node, place(*id).0)).map_or(ABSENT, |page| page[place(*id).1])
-            };
-            if entry.series.iter().any(|id| first(id) == ABSENT) {
+        let (_, entries) = blocks.index(rollup)?;
+        for entry in entries {
+            if entry.series.iter().any(|id| self.get(entry.node, *id) == ABSENT) {
                 return Ok(false);
             }
 
             // The index has one start for all series of a chunk, so only its buckets tell when the later ones began.
-            let late: Vec<_> = entry.series.iter().filter(|id| own.floor(first(id)) > entry.first).collect();
+            let chunk_start = entry.first;
+            let covered_from = |id: SeriesId| own.floor(self.get(entry.node, id));
+            let late: Vec<SeriesId> =
+                entry.series.iter().copied().filter(|id| covered_from(*id) > chunk_start).collect();
             if late.is_empty() {
                 continue;
             }
 
-            let wanted = late.iter().map(|id| **id).collect();
+            let wanted = late.iter().copied().collect();
             let mut lists = vec![Vec::new(); late.len()];
             let chunk = blocks.chunk(rollup, &entry)?.ok_or(io::ErrorKind::InvalidData)?;
-            buckets(&chunk, &wanted, (entry.first, entry.last), &mut lists).map_err(io::Error::other)?;
+            buckets(&chunk, &wanted, (chunk_start, entry.last), &mut lists).map_err(io::Error::other)?;
 
-            let mut begins =
-                late.into_iter().zip(&lists).filter_map(|(id, list)| Some((id, list.first()?.at)));
-            if begins.any(|(id, at)| at < own.floor(first(id))) {
-                return Ok(false);
+            for (id, list) in late.into_iter().zip(&lists) {
+                if list.first().is_some_and(|bucket| bucket.at < covered_from(id)) {
+                    return Ok(false);
+                }
             }
         }
         Ok(true)
     }
 }
 
-fn place(id: SeriesId) -> (usize, usize) {
-    (id.0 as usize / PAGE, id.0 as usize % PAGE)
+fn page_of(id: SeriesId) -> usize {
+    id.0 as usize / PAGE
+}
+
+fn slot_of(id: SeriesId) -> usize {
+    id.0 as usize % PAGE
 }
 
 fn resolution(contents: Contents) -> Option<Resolution> {
