@@ -93,10 +93,10 @@ impl Files {
         let mut visited = BTreeSet::new();
         let mut omitted = 0_usize;
         while let Some(Root { service, path, depth }) = queue.pop_front() {
-            if path.ends_with(['~', '#'])
-                || has_extension(&path, ROUTINE)
-                || !visited.insert((service, path.clone(), depth))
-            {
+            if path.ends_with(['~', '#']) || has_extension(&path, ROUTINE) {
+                continue;
+            }
+            if !visited.insert((service, path.clone(), depth)) {
                 continue;
             }
 

@@ -102,7 +102,8 @@ impl Observer {
     pub(super) fn has_services(&self) -> bool {
         let has_others = !self.owners.isolated.is_empty()
             || self.table.listeners.reported.values().any(|listener| !listener.owner.service.is_empty());
-        !self.config.instance.is_empty() || has_others && !self.config.map.instances_only
+        let maps_others = has_others && !self.config.map.instances_only;
+        !self.config.instance.is_empty() || maps_others
     }
 
     /// Starts a round. `credit` is the CPU time left for optional work.
@@ -223,10 +224,11 @@ impl Observer {
 
     /// Scans the owners again if a socket's creator is new, at most once a round.
     pub(super) fn learn(&mut self, creator: Creator) {
-        if self.may_rescan
-            && !self.owners.knows(creator)
-            && self.strangers.insert((creator.cgroup, creator.uid))
-        {
+        if !self.may_rescan || self.owners.knows(creator) {
+            return;
+        }
+
+        if self.strangers.insert((creator.cgroup, creator.uid)) {
             self.scan_owners();
         }
     }

@@ -85,7 +85,8 @@ impl Senders {
         };
 
         let stream = sink.stream(&labels);
-        let mut in_private_key = !self.in_private_key.is_empty() && self.in_private_key.remove(&labels);
+        let mut in_private_key =
+            if self.in_private_key.is_empty() { false } else { self.in_private_key.remove(&labels) };
         sink.push_corrected(stream, &line, &mut in_private_key, &mut self.counts);
 
         if in_private_key {

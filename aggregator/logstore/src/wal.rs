@@ -147,7 +147,7 @@ impl Wal {
                 content.map(<[u8]>::to_vec).ok_or_else(|| io::Error::other("the record is corrupt"))
             });
 
-        let is_removed = at == 0 && shared.disk.remove(journal.path()).is_ok();
+        let is_removed = if at == 0 { shared.disk.remove(journal.path()).is_ok() } else { false };
 
         // Lines must not follow a record that cannot be read.
         if !is_removed && read.is_ok() {

@@ -140,8 +140,11 @@ impl Runner {
                 }
 
                 // A local and an assigned check may be the same, but a series can have only one source.
-                let store_series = job.store_series
-                    && stored.insert((key.1.clone(), key.2.clone(), job.check.labels.clone()));
+                let store_series = if job.store_series {
+                    stored.insert((key.1.clone(), key.2.clone(), job.check.labels.clone()))
+                } else {
+                    false
+                };
                 let delay_ms = started / STARTS_PER_SLOT * SLOT_MS % job.check.interval.as_millis().max(1);
                 let plan = Plan {
                     job: job.clone(),

@@ -280,6 +280,10 @@ impl Threshold {
 
 fn has_twins(term: &Term, member: &Member, context: EvalContext<'_>) -> bool {
     let found = term.select(context.store, member, context.at_ms);
+    if found.len() <= 1 {
+        return false;
+    }
+
     let mut labels = HashSet::new();
-    found.len() > 1 && !found.iter().all(|(_, spec)| labels.insert(LabelSet::new(seen(member, spec))))
+    found.iter().any(|(_, spec)| !labels.insert(LabelSet::new(seen(member, spec))))
 }

@@ -91,13 +91,13 @@ impl Causes {
 
         let notified = lock(&self.notifications).grouping().notified();
         let key = notified.get(&alert.id);
-        let mut seen = HashSet::new();
         alerts.retain(|it| {
-            (it.id == alert.id
-                || key.is_some() && notified.get(&it.id) == key
-                || (from..to).contains(&it.since) && overlap(it, &alert))
-                && seen.insert(it.id.clone())
+            let is_notified_together = key.is_some() && notified.get(&it.id) == key;
+            let is_concurrent = || (from..to).contains(&it.since) && overlap(it, &alert);
+            it.id == alert.id || is_notified_together || is_concurrent()
         });
+        let mut seen = HashSet::new();
+        alerts.retain(|it| seen.insert(it.id.clone()));
 
         let mut causes = lock(&self.notifications).causes_of(&alerts);
         for (member, cause) in alerts.iter().zip(&mut causes) {

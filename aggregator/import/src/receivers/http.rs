@@ -113,9 +113,9 @@ impl Integration<'_, '_> {
         }
 
         let scheme = authorization.text("type");
-        if let Some(file) =
-            self.secret((&authorization, "credentials"))?.or(self.secret((fields, "bearer_token"))?)
-        {
+        let credentials_file = self.secret((&authorization, "credentials"))?;
+        let token_file = self.secret((fields, "bearer_token"))?;
+        if let Some(file) = credentials_file.or(token_file) {
             let mut table = Table::from_iter(scheme.map(|scheme| ("type".to_owned(), scheme.into())));
             set(&mut table, "credentials_file", file);
             set(&mut self.http, "authorization", table);

@@ -38,8 +38,12 @@ impl Incidents {
             };
             draft.cases.retain(|key| match self.cases.get(key) {
                 Some(case) if is_shared(case) && !is_known(key, case) => {
-                    !self.of(&case.alert.id).any(|(key, other)| is_shared(other) && is_known(key, other))
-                        && drafted.insert((receiver.clone(), case.alert.id.clone()))
+                    let is_known_on_other_route =
+                        self.of(&case.alert.id).any(|(key, other)| is_shared(other) && is_known(key, other));
+                    if is_known_on_other_route {
+                        return false;
+                    }
+                    drafted.insert((receiver.clone(), case.alert.id.clone()))
                 }
                 _ => true,
             });

@@ -186,9 +186,9 @@ fn event_links(page: &Page, links: &Links) -> Vec<Value> {
     let named = ranked(page).into_iter().take(1 + OTHERS_MAX).map(Summary::of_alert);
     let runbooks = named.map(|summary| (summary.runbook.trim(), format!("Runbook: {}", name(summary.name))));
     let all = pages.chain(runbooks).chain([(links.custom.as_str(), "More".to_owned())]);
-    let usable =
-        all.filter(|(href, _)| escape::is_link(href) && href.len() <= LINK_BYTES_MAX && seen.insert(*href));
-    usable.map(|(href, text)| json!({ "href": href, "text": text })).collect()
+    let usable = all.filter(|(href, _)| escape::is_link(href) && href.len() <= LINK_BYTES_MAX);
+    let distinct = usable.filter(|(href, _)| seen.insert(*href));
+    distinct.map(|(href, text)| json!({ "href": href, "text": text })).collect()
 }
 
 fn name(text: &str) -> String {

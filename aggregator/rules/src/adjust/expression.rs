@@ -131,7 +131,9 @@ fn unwrap<'e>(expr: &'e Expr, labels: &LabelSet) -> Option<(&'e Expr, Option<f64
 /// The threshold for `labels` in a union. `None` if the expression is no such union.
 fn threshold(expr: &Expr, labels: &LabelSet) -> Option<Option<f64>> {
     if let Some(BinaryExpr { lhs, rhs, .. }) = binary(expr).filter(|it| it.op.id() == T_LOR) {
-        return Some(threshold(lhs, labels)?.or(threshold(rhs, labels)?));
+        let left = threshold(lhs, labels)?;
+        let right = threshold(rhs, labels)?;
+        return Some(left.or(right));
     }
     let Expr::Call(call) = bare(expr) else { return None };
     match (call.func.name, &call.args.args.iter().map(|it| &**it).collect::<Vec<_>>()[..]) {

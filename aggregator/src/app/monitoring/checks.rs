@@ -30,7 +30,13 @@ pub(crate) fn complete(loaded: &mut Loaded<AggregatorConfig>, environment: &Envi
     for check in &loaded.value.check {
         let valid = check.validate().and_then(|()| quorate_checks::validate_central(check));
         let twice = "the name is used twice: rename one, or list both endpoints in `urls`";
-        let error = valid.err().or_else(|| (!names.insert(check.name.clone())).then(|| check.error(twice)));
+        let error = match valid {
+            Err(error) => Some(error),
+            Ok(()) => {
+                let is_new = names.insert(check.name.clone());
+                if is_new { None } else { Some(check.error(twice)) }
+            }
+        };
         let key = format!("check.{}", check.name);
         problems.extend(error.map(|error| loaded.problem("aggregator", &key, &error.to_string())));
     }

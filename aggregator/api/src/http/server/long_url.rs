@@ -36,9 +36,9 @@ struct LongQuery(Bytes);
 impl RemovedQuery {
     /// Attaches the query string to its request, for [`into_form`].
     pub(super) fn attach<B>(&self, request: &mut Request<B>) {
-        if let Some(query) = self.replace(None)
-            && request.headers_mut().remove(PADDING_HEADER).is_some()
-        {
+        let Some(query) = self.replace(None) else { return };
+        let padding = request.headers_mut().remove(PADDING_HEADER);
+        if padding.is_some() {
             request.extensions_mut().insert(LongQuery(query));
         }
     }
@@ -103,7 +103,13 @@ impl<S> LongUrlStream<S> {
     /// Whether the bytes just read begin a request. A pipelined request is not recognized, and keeps hyper's limit.
     fn is_request_start(&mut self) -> bool {
         let before = self.activity.requests_begun();
-        (before == 0 || self.activity.is_idle()) && self.inspected.replace(before) != Some(before)
+        let is_between_requests = before == 0 || self.activity.is_idle();
+        if !is_between_requests {
+            return false;
+        }
+
+        let last_inspected = self.inspected.replace(before);
+        last_inspected != Some(before)
     }
 
     fn release(&mut self, mut bytes: Vec<u8>) {

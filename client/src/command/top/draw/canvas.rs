@@ -194,7 +194,10 @@ impl<'a> Canvas<'a> {
                 let mut starts_line = used + length > width && indent + length <= width;
                 for c in word.chars() {
                     let columns = c.width().unwrap_or(0);
-                    if std::mem::take(&mut starts_line) && length > 0 || used + columns > width && c != ' ' {
+                    let wraps_word = starts_line && length > 0;
+                    starts_line = false;
+                    let overflows = used + columns > width && c != ' ';
+                    if wraps_word || overflows {
                         lines.push(std::mem::replace(&mut current, Line::raw(" ".repeat(indent))));
                         used = indent;
                     }
