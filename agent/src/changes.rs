@@ -149,7 +149,9 @@ impl Detector {
         let was_edited = self.edited.remove(&service);
         // Quorate's own reloads already have events.
         let is_own = kind == "reload" && unit.starts_with("quorate-ag");
-        if is_own || is_rotation && !was_edited || needs_instance && instance.is_none() {
+        let is_mere_rotation = is_rotation && !was_edited;
+        let lacks_instance = needs_instance && instance.is_none();
+        if is_own || is_mere_rotation || lacks_instance {
             return None;
         }
         Some((Change { kind, service, subject: unit, to: result, ..Change::default() }, at))

@@ -75,7 +75,8 @@ impl ReceiverConfig {
 
         let is_wrong =
             |(at, address): (usize, &SocketAddr)| address.port() == 0 || self.listen[..at].contains(address);
-        if self.enabled && self.listen.is_empty() || self.listen.iter().enumerate().any(is_wrong) {
+        let lacks_address = self.enabled && self.listen.is_empty();
+        if lacks_address || self.listen.iter().enumerate().any(is_wrong) {
             return Err(ConfigError::Addresses);
         }
         if !self.enabled && !self.expected_components.is_empty() {

@@ -48,9 +48,10 @@ pub(super) fn all(config: &AgentConfig) -> Vec<Root<'_>> {
             for entry in &etc {
                 // `/etc/shop-admin` is not the shop's if there is such an instance.
                 let stem = entry.split('.').next().unwrap_or_default();
-                if entry.strip_prefix(name).is_some_and(|rest| !rest.starts_with(char::is_alphabetic))
-                    && (stem == name || !config.instance.contains_key(stem))
-                {
+                let is_of_other_instance = stem != name && config.instance.contains_key(stem);
+                let starts_with_name =
+                    entry.strip_prefix(name).is_some_and(|rest| !rest.starts_with(char::is_alphabetic));
+                if starts_with_name && !is_of_other_instance {
                     add(format!("/etc/{entry}"), DEPTH_MAX);
                 }
             }

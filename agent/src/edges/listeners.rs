@@ -65,7 +65,8 @@ impl Listeners {
         }
 
         let is_new = !self.reported.contains_key(&address);
-        if *ownership == Ownership::Ignored || is_new && !is_notable {
+        let is_worth_reporting = is_notable || !is_new;
+        if *ownership == Ownership::Ignored || !is_worth_reporting {
             return None;
         }
 

@@ -109,7 +109,10 @@ impl Observer {
             .busy()
             .map(|(remote, rate)| (self.table.has_short_client(remote), remote, rate))
             .collect();
-        busy.retain(|(has_client, _, rate)| !has_client || may_revisit && *rate >= 3.0);
+        busy.retain(|(has_client, _, rate)| {
+            let is_worth_revisiting = may_revisit && *rate >= 3.0;
+            !has_client || is_worth_revisiting
+        });
         busy.sort_by_key(|(has_client, remote, _)| {
             (*has_client, self.table.destinations.get(remote).map(|it| it.backoff.delay))
         });

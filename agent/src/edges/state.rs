@@ -38,7 +38,9 @@ impl Tally {
         self.all += 1;
         let traffic = socket.traffic;
         let is_closed = socket.state == CLOSED;
-        if traffic.retransmits > u8::from(socket.state != SYN_SENT) || is_closed && !traffic.has_connected {
+        let is_retransmitting = traffic.retransmits > u8::from(socket.state != SYN_SENT);
+        let failed_to_connect = is_closed && !traffic.has_connected;
+        if is_retransmitting || failed_to_connect {
             self.failed += 1;
             return;
         }
@@ -49,7 +51,8 @@ impl Tally {
         // Within one tick of the kernel's clock, only a delayed acknowledgement shows that no answer followed.
         let has_sent_last = sent < received
             || sent == received && DELAYED_ACK_MS.contains(&sent.saturating_sub(traffic.acknowledged_ms));
-        if has_sent_last && (WAITING_MS.contains(&sent) || is_closed && sent >= PROMPT_MS) {
+        let closed_after_wait = is_closed && sent >= PROMPT_MS;
+        if has_sent_last && (WAITING_MS.contains(&sent) || closed_after_wait) {
             self.waiting += 1;
         } else if u128::from(received) <= interval.as_millis() {
             self.answered += 1;

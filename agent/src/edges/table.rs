@@ -281,7 +281,8 @@ impl Table {
                 let Address::Tcp(remote) = address else { return true };
                 // The agent's checks may run before they are reported.
                 let is_own = self.own.within(*remote, INTERVAL) > 0 && !busy.contains(remote);
-                edge.open.all > 0 || !is_own && !self.has_client(*remote)
+                let is_attributed = || is_own || self.has_client(*remote);
+                edge.open.all > 0 || !is_attributed()
             });
             self.edges.insert(String::new(), edges);
         }
@@ -301,10 +302,10 @@ impl Table {
         let claimed: BTreeSet<Address> =
             self.all().filter(|(_, edge)| edge.is_short).map(|(address, _)| address.clone()).collect();
         for (address, edge) in self.edges.values_mut().flatten() {
-            if let Address::Tcp(remote) = address
-                && let Some(destination) = self.destinations.get(remote)
-                && (edge.is_short || !claimed.contains(address) && destination.explained.is_none())
-            {
+            let Address::Tcp(remote) = address else { continue };
+            let Some(destination) = self.destinations.get(remote) else { continue };
+            let counts_for_all = || !claimed.contains(address) && destination.explained.is_none();
+            if edge.is_short || counts_for_all() {
                 edge.open.add_closed(destination.closed, self.own.within(*remote, interval));
             }
         }

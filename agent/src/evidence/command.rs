@@ -67,7 +67,8 @@ fn redacted<'a>(arguments: impl Iterator<Item = &'a str>) -> String {
 /// Whether the next word is a secret: `--password x`, `Authorization: x`, `-p x`.
 fn announces(word: &str) -> bool {
     let is_name = word.starts_with('-') || word.ends_with(':');
-    word == "-p" || is_name && is_secret(word) && !word.contains('=')
+    let names_secret = is_name && is_secret(word) && !word.contains('=');
+    word == "-p" || names_secret
 }
 
 fn is_secret(name: &str) -> bool {

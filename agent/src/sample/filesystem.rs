@@ -241,8 +241,12 @@ fn is_forced_read_only(
         Some(device) if mount.is_read_only => device,
         _ => return mount.is_emergency_read_only,
     };
-    mount.is_emergency_read_only
-        || !writable.contains(&*mount.device) && (was_writable || has_ext4_errors(root, device))
+    if mount.is_emergency_read_only {
+        return true;
+    }
+
+    let is_writable_elsewhere = writable.contains(&*mount.device);
+    !is_writable_elsewhere && (was_writable || has_ext4_errors(root, device))
 }
 
 /// Whether ext4 has recorded errors on a device. This finds a remount from before the agent started.

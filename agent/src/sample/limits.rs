@@ -82,8 +82,8 @@ impl Limits {
             let (source, port) = words.next()?.split_once(':')?;
             let destination = words.next()?;
             let is_local = destination.starts_with(source) || source.ends_with("0100007F");
-            let is_reusable =
-                words.next()? == TIME_WAIT && (reuse == Some(1) || reuse == Some(2) && is_local);
+            let allows_reuse = reuse == Some(1) || (reuse == Some(2) && is_local);
+            let is_reusable = words.next()? == TIME_WAIT && allows_reuse;
             let is_ephemeral = range.contains(&u64::from_str_radix(port, 16).ok()?);
             (is_ephemeral && !is_reusable).then(|| format!("{source}{destination}"))
         };

@@ -70,7 +70,9 @@ impl RevertDetector {
         let known = welcome.above.iter().map(|range| range.last).fold(welcome.durable, u64::max);
 
         // The maximum means that another process has ended the epoch, for which the agent exits.
-        if known == u64::MAX || known <= self.offered && !has_foreign {
+        let is_epoch_ended = known == u64::MAX;
+        let is_consistent = known <= self.offered && !has_foreign;
+        if is_epoch_ended || is_consistent {
             return false;
         }
 

@@ -198,10 +198,9 @@ impl TimeSearch<'_> {
         // A number in `time` may be a duration, and `datetime` may be about something else.
         let may_be_duration =
             !context.is_near(at_ns) && (is_named("time") || is_named("t")) && value.parse::<f64>().is_ok();
-        if !parser.time_field.is_empty()
-            || parser.regex.is_some()
-            || !may_be_duration && !is_named("datetime")
-        {
+        let is_doubtful = may_be_duration || is_named("datetime");
+        let is_configured = !parser.time_field.is_empty() || parser.regex.is_some();
+        if is_configured || !is_doubtful {
             self.certain_ns = Some(at_ns);
         } else if context.is_plausible(at_ns) || may_be_duration && value.len() != 10 {
             // From 1 to 10 s in nanoseconds has ten digits.

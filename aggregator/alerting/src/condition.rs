@@ -62,10 +62,11 @@ impl ConditionEvaluator<'_> {
         let reads_logs = self.sight.ground == DataSource::Logs;
         let inputs = &self.sight.inputs;
         let partial = if value.is_none() { inputs.partial.as_ref() } else { None };
-        if partial.is_some_and(|partial| partial.keeps(inputs, labels, life, is_forgotten && !reads_logs)) {
+        let is_node_gone = is_forgotten && !reads_logs;
+        if partial.is_some_and(|partial| partial.keeps(inputs, labels, life, is_node_gone)) {
             return Event::Seen(Finding::Unknown);
         }
-        if is_forgotten && !reads_logs || self.is_cluster_gone(labels, value) {
+        if is_node_gone || self.is_cluster_gone(labels, value) {
             return Event::Gone(Ending::NodeGone);
         }
 
@@ -229,7 +230,8 @@ impl ConditionEvaluator<'_> {
         if !is_of_node {
             let has_fresh = own.iter().any(|input| input.age <= AGE_MAX);
             let is_hidden = inputs.is_hidden && labels.get("node").is_empty();
-            return !has_fresh && (!own.is_empty() || is_hidden);
+            let has_inputs = !own.is_empty() || is_hidden;
+            return has_inputs && !has_fresh;
         }
         own.iter().any(|old| {
             old.age > AGE_MAX && !own.iter().any(|new| new.age <= AGE_MAX && metric(new) == metric(old))

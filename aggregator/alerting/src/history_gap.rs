@@ -142,11 +142,15 @@ impl PartialData {
     ) -> bool {
         let is_read =
             |name: &String| inputs.behind(labels).any(|input| name.is_empty() || input.labels.name() == name);
-        life.is_active()
-            && life.began < self.since
-            && (self.is_early || !is_forgotten)
-            && (!self.is_for_aggregates || labels.get("node").is_empty())
-            && !self.proof.as_ref().is_some_and(|names| names.iter().all(is_read))
+        let predates_gap = life.is_active() && life.began < self.since;
+        let is_node_gone = is_forgotten && !self.is_early;
+        let is_affected = !self.is_for_aggregates || labels.get("node").is_empty();
+        if !predates_gap || is_node_gone || !is_affected {
+            return false;
+        }
+
+        let is_proven = self.proof.as_ref().is_some_and(|names| names.iter().all(is_read));
+        !is_proven
     }
 }
 
@@ -239,7 +243,8 @@ impl HistoryGap {
         // What a result from the local history alone is worth.
         let shape = Shape::of(rule.expr.expr(), &is_current);
         let is_exact = reads.iter().all(|read| !read.is_past) && shape <= Shape::PerSeries;
-        let is_usable = is_exact || shape <= Shape::Growing && matches!(rule.kind, Kind::Alert(_));
+        let is_growing_alert = shape <= Shape::Growing && matches!(rule.kind, Kind::Alert(_));
+        let is_usable = is_exact || is_growing_alert;
         let is_early = is_soon_after_takeover(context);
         let partial = |since, proof| PartialData { since, proof, is_early, is_for_aggregates: false };
         let local = |since| is_usable.then(|| partial(since, is_exact.then(|| metrics(&reads))));

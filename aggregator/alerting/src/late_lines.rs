@@ -58,7 +58,8 @@ fn is_prompt(alert: &LabelSet, delays: &[(LabelSet, f64)], reads: impl Fn(&str) 
     !delays.iter().any(|(delay, _)| {
         let node = delay.get("node");
         let source = delay.get("source");
-        (node.is_empty() || node == alert.get("node")) && (source.is_empty() || reads(source))
+        let is_of_node = node.is_empty() || node == alert.get("node");
+        is_of_node && (source.is_empty() || reads(source))
     })
 }
 

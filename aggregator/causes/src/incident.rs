@@ -59,7 +59,8 @@ impl<'a> Member<'a> {
         let root = self.confirmed();
         // The acknowledgement of an old resource alert must not inhibit a new outage.
         let is_news = shortage::measured(lead).is_some() && !self.is_near(lead);
-        is_known && !is_news && root.is_some() && (root == lead.own || root == lead.confirmed())
+        let shares_root = || root.is_some() && (root == lead.own || root == lead.confirmed());
+        is_known && !is_news && shares_root()
     }
 
     fn confirmed(&self) -> Option<Root> {
@@ -75,7 +76,8 @@ impl<'a> Member<'a> {
     fn is_near(&self, other: &Member<'_>) -> bool {
         let apart = self.alert.since.0.abs_diff(other.alert.since.0);
         let span = SPAN_NS.unsigned_abs();
-        apart <= span || apart < 2 * span && (self.shares_cause(other) || other.shares_cause(self))
+        let is_related = || self.shares_cause(other) || other.shares_cause(self);
+        apart <= span || (apart < 2 * span && is_related())
     }
 
     /// Whether its cause is `other`, or the cause of that.

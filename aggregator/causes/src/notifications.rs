@@ -235,10 +235,13 @@ impl State {
             // A finding has the root and kind of the hanging requests that it explains.
             let is_stronger =
                 cause.strength > sent.strength && cause.kind == ALERT && cause.alert_id != sent.alert_id;
-            (cause.path.last() != sent.path.last() || cause.kind != sent.kind || is_stronger)
-                && (cause.path.len() > sent.path.len() || cause.score() >= sent.score())
+            let is_different =
+                cause.path.last() != sent.path.last() || cause.kind != sent.kind || is_stronger;
+            let is_deeper = cause.path.len() > sent.path.len();
+            is_different && (is_deeper || cause.score() >= sent.score())
         });
-        (is_better || is_withdrawn) && (cause.score() >= STRONG || age_ns >= WEAK_WAIT_NS)
+        let is_ready = cause.score() >= STRONG || age_ns >= WEAK_WAIT_NS;
+        (is_better || is_withdrawn) && is_ready
     }
 
     fn cause(&self, alert: &Alert) -> Option<&Candidate> {
@@ -357,9 +360,10 @@ impl PageEditor for Notifications {
         }
 
         // A retry is edited again.
-        state
-            .waiting
-            .retain(|waiting| !is_own(waiting) || waiting.page != page.key && !waiting.alerts.is_empty());
+        state.waiting.retain(|waiting| {
+            let is_obsolete = waiting.page == page.key || waiting.alerts.is_empty();
+            !(is_own(waiting) && is_obsolete)
+        });
 
         // Pages without a cause need the room more.
         let most = if has_cause { WAITING_MAX / 2 } else { WAITING_MAX };

@@ -225,7 +225,8 @@ impl Series {
     fn query(&self) -> String {
         let is_plain = quorate_common::model::label::is_legacy_metric_name(self.name());
         let shown = |(name, _): &(&str, &str)| {
-            !["cluster", "zone"].contains(name) && (*name != "__name__" || !is_plain)
+            let precedes_braces = *name == "__name__" && is_plain;
+            !["cluster", "zone"].contains(name) && !precedes_braces
         };
         let selector = link::selector(self.labels.iter().filter(shown));
         let selector = format!("{}{selector}", if is_plain { self.name() } else { "" });

@@ -127,7 +127,8 @@ impl Schedule {
         let is_match = self.next_civil(clock.checked_sub(MINUTE).ok()?) == Some(clock);
         let is_repeated = self.zone.to_ambiguous_timestamp(clock).earlier().ok()? < time;
         let was_skipped = next < clock;
-        Some((time, if self.is_fixed_time { was_skipped || is_match && !is_repeated } else { is_match }))
+        let is_first_match = is_match && !is_repeated;
+        Some((time, if self.is_fixed_time { was_skipped || is_first_match } else { is_match }))
     }
 
     /// The first matching minute after a time on the clock.
@@ -143,7 +144,8 @@ impl Schedule {
         let [_, _, days, months, weekdays] = self.bits;
         let day = has(days, date.day());
         let weekday = has(weekdays, date.weekday().to_sunday_zero_offset());
-        has(months, date.month()) && if self.is_either_day { day || weekday } else { day && weekday }
+        let matches_day = if self.is_either_day { day || weekday } else { day && weekday };
+        has(months, date.month()) && matches_day
     }
 }
 

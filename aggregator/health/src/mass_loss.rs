@@ -146,7 +146,11 @@ impl MassLosses {
         for (cluster, size) in sizes {
             let here: Vec<NodeId> =
                 recent.iter().filter(|it| it.cluster == *cluster).map(|it| it.node).collect();
-            if !here.is_empty() && (is_fleet_wide || is_mass(here.len(), *size, limits)) {
+            if here.is_empty() {
+                continue;
+            }
+
+            if is_fleet_wide || is_mass(here.len(), *size, limits) {
                 let incident = self.incidents.entry(cluster.clone()).or_insert_with(|| Incident::new(now));
                 incident.members.extend(here);
             }

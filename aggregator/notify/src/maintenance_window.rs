@@ -141,7 +141,9 @@ impl Schedule {
             Weekday::Sunday => Day::Sunday,
         };
         let has_date = self.dates.iter().any(|one| i8::try_from(*one) == Ok(date.day()));
-        (self.days.is_empty() || self.days.contains(&day)) && (self.dates.is_empty() || has_date)
+        let allows_day = self.days.is_empty() || self.days.contains(&day);
+        let allows_date = self.dates.is_empty() || has_date;
+        allows_day && allows_date
     }
 
     /// The occurrence that starts on this date; `None` if a DST transition skips all of it.

@@ -125,7 +125,8 @@ impl<'a> TsdbSource<'a> {
 
         let is_retained = |resolution| from_ms >= self.store.thinned(resolution).as_millis();
         let is_after_takeover = from_ms >= coverage.since_ms();
-        if is_after_takeover && (is_retained(None) || rollups.is_some() && is_retained(rollups)) {
+        let are_rollups_retained = || rollups.is_some() && is_retained(rollups);
+        if is_after_takeover && (is_retained(None) || are_rollups_retained()) {
             return None;
         }
 

@@ -172,7 +172,8 @@ fn is_local([device, mountpoint, fstype]: [&str; 3]) -> bool {
     let is_disk = device
         .strip_prefix("/dev/")
         .is_some_and(|name| !["fuse", "loop", "sr", "zram"].iter().any(|prefix| name.starts_with(prefix)));
-    is_disk || fstype == "zfs" && !device.contains('@') || mountpoint == "/"
+    let is_zfs_dataset = fstype == "zfs" && !device.contains('@');
+    is_disk || is_zfs_dataset || mountpoint == "/"
 }
 
 fn current<'a>(source: Source<'a>, metric: &str) -> Vec<Found<'a>> {

@@ -147,7 +147,8 @@ fn reveal_directives(shadow: &str, start: char, is_inside: fn(char) -> bool) -> 
     let mut is_open = false;
     let next = |hidden: char| {
         let c = reveal(hidden);
-        let is_syntax = c == start || is_open && (is_inside(c) || c == '}');
+        let continues_directive = is_open && (is_inside(c) || c == '}');
+        let is_syntax = c == start || continues_directive;
         is_open = if is_open && c != start { is_inside(c) } else { c == start && !is_open };
         if is_syntax { c } else { hidden }
     };

@@ -77,9 +77,10 @@ fn parse(line: &HeaderValue, url: &Url) -> Option<RawCookie<'static>> {
     let mut cookie = RawCookie::parse(format!("{pair};{attributes}")).ok()?;
     let is_host_bound = cookie.name().starts_with("__Host-");
     let needs_secure = is_host_bound || cookie.name().starts_with("__Secure-");
-    let is_refused = cookie.name().chars().chain(cookie.value().chars()).count() >= COOKIE_BYTES_MAX
-        || if cookie.secure() == Some(true) { url.scheme() != "https" } else { needs_secure }
-        || is_host_bound && (cookie.domain().is_some() || cookie.path() != Some("/"));
+    let is_too_long = cookie.name().chars().chain(cookie.value().chars()).count() >= COOKIE_BYTES_MAX;
+    let is_insecure = if cookie.secure() == Some(true) { url.scheme() != "https" } else { needs_secure };
+    let breaks_host_binding = is_host_bound && (cookie.domain().is_some() || cookie.path() != Some("/"));
+    let is_refused = is_too_long || is_insecure || breaks_host_binding;
 
     let domain = cookie.domain().map(|domain| domain.trim_start_matches(['.', ' ', '\t']).to_lowercase());
     if let Some(domain) = domain.filter(|domain| is_public(domain)) {

@@ -39,7 +39,12 @@ fn reference(mut text: &str) -> Option<(&str, &str)> {
     let has_braces = take_prefix(&mut text, "{");
     let end = text.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(text.len());
     let (name, mut after) = text.split_at(end);
-    (!name.is_empty() && (!has_braces || take_prefix(&mut after, "}"))).then_some((name, after))
+    if name.is_empty() {
+        return None;
+    }
+
+    let is_closed = if has_braces { take_prefix(&mut after, "}") } else { true };
+    is_closed.then_some((name, after))
 }
 
 fn group<'t>(regex: &Regex, captures: &Captures<'t>, name: &str) -> Option<&'t str> {

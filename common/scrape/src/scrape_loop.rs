@@ -273,7 +273,8 @@ impl ScrapeLoop {
         }
 
         let honors = job.settings.honor_timestamps;
-        let is_timestamped = honors && body.has_timestamps() || !self.timestamped.is_empty();
+        let honors_any = honors && body.has_timestamps();
+        let is_timestamped = honors_any || !self.timestamped.is_empty();
         let lines = is_timestamped.then(|| body.samples(&self.cache, honors));
         let counts = [body.scraped(), body.kept, added];
         let mut scraped = Scraped { values, lines, counts, warning, failure, ..Scraped::default() };

@@ -90,7 +90,9 @@ fn merge_below(section: &str, into: &mut Table, from: Table, layer: Layer) {
                 let is_overridden =
                     |entry: &Value| new.iter().any(|it| it.get(identity) == entry.get(identity));
                 let is_cleared = layer == Layer::File && new.is_empty();
-                old.retain(|entry| key == "check" || !is_cleared && !is_overridden(entry));
+                if key != "check" {
+                    old.retain(|entry| !is_cleared && !is_overridden(entry));
+                }
                 old.extend(new);
             }
             (Some(Value::Array(old)), Value::Array(mut new), _)

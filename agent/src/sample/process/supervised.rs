@@ -235,10 +235,13 @@ impl Parent {
             let stable = named(&self.children, name).filter(|child| child.age_s >= STABLE_S).count();
             // A job's short runs must be remembered during a long one, which would otherwise look like a server's.
             let is_job = self.is_shell && it.normal_s < STABLE_S && it.ends < ENDS_MIN;
-            let is_over = !is_job && stable >= it.processes && now_s >= it.ended_s + STABLE_S
-                || self.is_shell && self.children.iter().any(|child| child.name != *name);
+            let has_recovered = !is_job && stable >= it.processes && now_s >= it.ended_s + STABLE_S;
+            let has_moved_on = self.is_shell && self.children.iter().any(|child| child.name != *name);
+            let is_over = has_recovered || has_moved_on;
             let kept_s = if it.ends >= ENDS_MIN && !self.is_shell { DEAD_S } else { ABSENT_S };
-            (now_s < it.ended_s + kept_s || is_job && stable > 0) && !is_over
+            let is_recent = now_s < it.ended_s + kept_s;
+            let is_in_long_run = is_job && stable > 0;
+            (is_recent || is_in_long_run) && !is_over
         });
     }
 
@@ -266,9 +269,11 @@ impl Parent {
 
         // With slow sampling, it may have run long after it was last seen.
         let run_s_max = now_s.saturating_sub(start_s);
-        let is_crash = run_s_max <= SHORT_S && !self.is_shell
-            || it.normal_s >= STABLE_S && run_s_max <= (it.normal_s / 4).min(STABLE_S / 2)
-            || run_s_max < STABLE_S && (it.ends >= ENDS_MIN || !self.is_shell && it.normal_s >= 2 * STABLE_S);
+        let is_short = run_s_max <= SHORT_S && !self.is_shell;
+        let is_far_below_normal = it.normal_s >= STABLE_S && run_s_max <= (it.normal_s / 4).min(STABLE_S / 2);
+        let normally_lasts = !self.is_shell && it.normal_s >= 2 * STABLE_S;
+        let is_unstable = run_s_max < STABLE_S && (it.ends >= ENDS_MIN || normally_lasts);
+        let is_crash = is_short || is_far_below_normal || is_unstable;
         match is_crash {
             // Workers that run side by side count once.
             true => it.ends += u32::from(start_s + 1 >= it.ended_s && now_s > it.ended_s),

@@ -204,8 +204,9 @@ impl Table {
             || descriptor::usage(process.descriptors, process.descriptors_max).is_some();
         let rounds = if is_busy { BUSY_LIMIT_ROUNDS } else { LIMIT_ROUNDS };
 
+        let is_limit_due = process.descriptors_max.is_none() || turn.is_multiple_of(rounds);
         // Defer the limit for a new process, which may be short-lived.
-        if !is_new && (process.descriptors_max.is_none() || turn.is_multiple_of(rounds)) {
+        if is_limit_due && !is_new {
             process.descriptors_max = descriptor::most(directory, process.pid);
         }
     }

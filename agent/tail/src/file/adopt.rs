@@ -162,11 +162,13 @@ impl FileSource {
 
     /// Returns whether the file holds a generation of some log.
     fn adopt(&mut self, found: &Found, linked_ns: Option<i64>, sink: &mut Sink) -> io::Result<bool> {
-        let is_old = self.is_old_rotation(found)
-            || !found.is_matched && linked_ns.is_some_and(|linked_ns| found.stat.modified_ns <= linked_ns);
+        let predates_link =
+            !found.is_matched && linked_ns.is_some_and(|linked_ns| found.stat.modified_ns <= linked_ns);
+        let is_old = self.is_old_rotation(found) || predates_link;
 
         // The kubelet gives an old file a new modification time when it compresses it, so that one needs a cursor.
-        let needs_cursor = linked_ns.is_some() || found.target.is_some() && !found.is_compressed;
+        let is_plain_link = found.target.is_some() && !found.is_compressed;
+        let needs_cursor = linked_ns.is_some() || is_plain_link;
         let is_wanted = !found.log.is_empty() && (!is_old || needs_cursor);
         if !is_wanted && !self.cursors.iter().any(|cursor| self.is_sought_by(cursor, found)) {
             return Ok(false);
@@ -234,13 +236,15 @@ impl FileSource {
         let since_ns = self.since_ns(&found.log);
         let born_ns = found.stat.id.born_ns;
         let is_first_scan = since_ns == sink.now.wall.0;
-        let is_skipped =
-            is_old || self.settings.start == Start::End && is_first_scan && !candidate.head.bytes.is_empty();
+        let starts_at_end =
+            self.settings.start == Start::End && is_first_scan && !candidate.head.bytes.is_empty();
+        let is_skipped = is_old || starts_at_end;
         let generations = || self.cursors.iter().filter(|cursor| cursor.position.log == found.log);
 
         // A renamed file is older than its successor, and a copy is younger than its original.
         let is_copy = generations().find(|cursor| cursor.is_at_log_path()).is_some_and(|current| {
-            current.position.follows_truncation || !found.is_compressed && born_ns > current.stat.id.born_ns
+            let is_younger = !found.is_compressed && born_ns > current.stat.id.born_ns;
+            current.position.follows_truncation || is_younger
         });
         let position = Position {
             log: found.log.clone(),

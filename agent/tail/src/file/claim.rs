@@ -172,7 +172,8 @@ impl Cursor {
             Ok(false) | Err(_) => return Ok(Some(Claim::Unconfirmed)),
         }
 
-        if tail.len() < position.tail.0 || !found.is_compressed && found.stat.size < position.offset {
+        let ends_before_offset = !found.is_compressed && found.stat.size < position.offset;
+        if tail.len() < position.tail.0 || ends_before_offset {
             return Ok(Some(Claim::Shorter));
         }
 
@@ -212,7 +213,9 @@ impl Cursor {
         }
         // A move to another filesystem keeps the modification time.
         let is_moved = found.stat.modified_ns < found.stat.id.born_ns;
-        is_replaced && (is_open || !position.is_drained)
-            || is_distinctive && (is_moved || !is_open && !position.is_drained)
+        let is_lost_unread = !is_open && !position.is_drained;
+        let follows_replacement = is_replaced && (is_open || is_lost_unread);
+        let is_recognised = is_distinctive && (is_moved || is_lost_unread);
+        follows_replacement || is_recognised
     }
 }

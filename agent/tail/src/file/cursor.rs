@@ -120,7 +120,8 @@ impl Cursor {
     }
 
     pub(crate) fn is_at_end(&self) -> bool {
-        self.position.is_finished || !self.is_compressed && self.unread_bytes() == 0
+        let is_plain_and_read = !self.is_compressed && self.unread_bytes() == 0;
+        self.position.is_finished || is_plain_and_read
     }
 
     /// Opens the file if it has changed, and returns whether it still holds this generation.
@@ -142,7 +143,10 @@ impl Cursor {
             return Err(io::ErrorKind::NotFound.into());
         }
 
-        if !position.fingerprint.is_kept_in(&head) || !self.is_compressed && !position.has_tail_in(content)? {
+        if !position.fingerprint.is_kept_in(&head) {
+            return Ok(false);
+        }
+        if !self.is_compressed && !position.has_tail_in(content)? {
             return Ok(false);
         }
 
@@ -279,8 +283,11 @@ impl Cursor {
 
         // Checked after the read, so that the bytes are known to be of this generation.
         let is_same = position.tail.is_prefix_of(buffer);
-        if !(self.is_compressed || is_same && position.fingerprint.is_kept_in(&content.head()?)) {
-            return Ok(Some(Turn::Truncated));
+        if !self.is_compressed {
+            let is_intact = is_same && position.fingerprint.is_kept_in(&content.head()?);
+            if !is_intact {
+                return Ok(Some(Turn::Truncated));
+            }
         }
 
         if std::mem::take(&mut position.is_unconfirmed) && !is_same {

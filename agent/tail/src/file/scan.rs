@@ -101,7 +101,8 @@ impl FileSource {
 
         for Cursor { position, lost, path, content, .. } in &self.cursors {
             let is_sought = lost.map_or(path.is_some() || content.is_none(), |lost| {
-                now.boot.since(lost.boot) < COPY_WAIT || !position.is_drained && !position.is_declared_lost
+                let awaits_lines = !position.is_drained && !position.is_declared_lost;
+                now.boot.since(lost.boot) < COPY_WAIT || awaits_lines
             });
             if is_sought && !listing.has(position.file) {
                 files.extend(listing.search(position));
@@ -137,7 +138,8 @@ impl FileSource {
         let was_closed = cursor.content.is_none();
         let was_empty = cursor.position.fingerprint.is_empty();
         let is_restored = was_closed && cursor.path.is_none() && cursor.lost.is_none();
-        let was_current = cursor.is_current || is_restored && !cursor.position.is_drained;
+        let is_restored_unread = is_restored && !cursor.position.is_drained;
+        let was_current = cursor.is_current || is_restored_unread;
 
         match found {
             // Without a fingerprint or a time of birth, a reused inode would go unnoticed.
@@ -163,7 +165,8 @@ impl FileSource {
         let is_changed = !is_lost && cursor.verify(now).is_ok_and(|is_same| !is_same);
 
         // An empty file shows no truncation.
-        let is_rotated = !cursor.is_at_log_path() || was_empty && cursor.stat.written_ns() != written_ns;
+        let may_be_truncated = was_empty && cursor.stat.written_ns() != written_ns;
+        let is_rotated = !cursor.is_at_log_path() || may_be_truncated;
         if was_current && is_rotated {
             let log = cursor.position.log.clone();
             self.note_rotation(log, written_ns);
@@ -250,7 +253,8 @@ impl FileSource {
             let is_moved_away = cursor.path.is_none() && !cursor.stat.is_deleted;
             let is_quiet =
                 now.boot.since(cursor.changed) >= if is_moved_away { ABSENT_MAX } else { ROTATED_IDLE };
-            if cursor.position.is_finished || cursor.position.is_drained && cursor.is_at_end() && is_quiet {
+            let is_exhausted = cursor.position.is_drained && cursor.is_at_end() && is_quiet;
+            if cursor.position.is_finished || is_exhausted {
                 cursor.content = None;
             }
 

@@ -108,14 +108,17 @@ impl FileSource {
         }
 
         later.retain(|it| {
-            it.is_current || !it.position.is_drained && it.stat.modified_ns >= newest.written_ns
+            let has_later_lines = !it.position.is_drained && it.stat.modified_ns >= newest.written_ns;
+            it.is_current || has_later_lines
         });
 
         let next_ns = later.iter().map(|it| it.stat.created_ns().min(it.stat.modified_ns)).min();
         let written_ns =
             if is_refilled { newest.written_ns } else { stat.written_ns().max(newest.written_ns) };
         let scanned_ns = self.scanned.map_or(0, |last| last.wall.0);
-        if later.len() > 1 || later.iter().any(|it| !it.is_current) && (is_gone || is_late) {
+        let has_rotated_successor = later.iter().any(|it| !it.is_current);
+        let may_have_missed = has_rotated_successor && (is_gone || is_late);
+        if later.len() > 1 || may_have_missed {
             let to_ns = next_ns.filter(|next_ns| *next_ns > written_ns)?;
             // The filesystem may have another clock.
             let from_ns = if scanned_ns < to_ns { written_ns.max(scanned_ns) } else { written_ns };

@@ -173,7 +173,7 @@ pub(super) fn unit_label(unit: &str) -> Cow<'_, str> {
     match (name.split_once('@'), name.split_once('-')) {
         (Some((template, instance)), _) if is_connection(instance) => format!("{template}@.{kind}").into(),
         (None, Some((prefix, _)))
-            if kind == "scope" || kind == "mount" && name.len() > 40 || prefix == "run" =>
+            if kind == "scope" || (kind == "mount" && name.len() > 40) || prefix == "run" =>
         {
             format!("{prefix}.{kind}").into()
         }

@@ -123,7 +123,8 @@ fn after_colon(text: &[u8], name: &Name<'_>, at: usize) -> Option<Span> {
     let last_word = name.before.rsplit(|byte| *byte == b' ').next().unwrap_or_default();
     let is_pam_service = last_word.starts_with(b"pam_") && last_word.ends_with(b"(");
     let is_path = text[at..].starts_with(b":") || memmem::find(last_word, b"arn:").is_some();
-    if is_pam_service || is_joined && is_path || last_word.ends_with(b"/etc/") {
+    let is_in_path = is_joined && is_path;
+    if is_pam_service || is_in_path || last_word.ends_with(b"/etc/") {
         return None;
     }
 
@@ -134,7 +135,9 @@ fn after_colon(text: &[u8], name: &Name<'_>, at: usize) -> Option<Span> {
     if is_line_number {
         return None;
     }
-    if name.known == b"cookie" && value.contains(&b'=') || value == b"digest" || value.starts_with(b"aws4-") {
+    let is_cookie_list = name.known == b"cookie" && value.contains(&b'=');
+    let has_parameters = value == b"digest" || value.starts_with(b"aws4-");
+    if is_cookie_list || has_parameters {
         return Some(at..until(text, at, |byte| byte == b'\n'));
     }
 
@@ -145,8 +148,9 @@ fn after_colon(text: &[u8], name: &Name<'_>, at: usize) -> Option<Span> {
         [b' ', rest @ ..] | [b',', b' ', rest @ ..] => starts_pair(rest),
         _ => true,
     };
-    (!is_prose || (is_last || is_joined) && (name.known.starts_with(b"pass") || name.known == b"_pass"))
-        .then_some(span)
+    let names_password = name.known.starts_with(b"pass") || name.known == b"_pass";
+    let may_be_password = names_password && (is_last || is_joined);
+    (!is_prose || may_be_password).then_some(span)
 }
 
 /// The argument in `--password secret`, also as the next item of a list.

@@ -129,9 +129,10 @@ impl LeafCache {
     pub(crate) fn activate(&mut self, is_needed: impl Fn(usize) -> bool) {
         let mut is_changed = false;
         for (term, leaf) in self.terms.iter_mut().zip(&self.leaves) {
-            let is_active =
-                !leaf.is_oversized && (term.is_active || leaf.uses.iter().any(|(rule, _)| is_needed(*rule)));
-            is_changed |= std::mem::replace(&mut term.is_active, is_active) != is_active;
+            let has_needing_rule = || leaf.uses.iter().any(|(rule, _)| is_needed(*rule));
+            let is_active = !leaf.is_oversized && (term.is_active || has_needing_rule());
+            is_changed |= term.is_active != is_active;
+            term.is_active = is_active;
         }
         if is_changed {
             self.nodes.clear();

@@ -72,12 +72,14 @@ impl LogTakeover {
 
         let is_local = !is_unsettled && range.start >= since.0;
         let selectors: Vec<&Selector> = job.logql.queries().flat_map(LogExpr::selectors).collect();
-        let is_whole = is_local || !is_unsettled && self.has_no_gap(&selectors, logs, &range);
+        let is_gapless = || !is_unsettled && self.has_no_gap(&selectors, logs, &range);
+        let is_whole = is_local || is_gapless();
         if !is_whole && !analysis::is_monotonic_log_alert(job.rule) {
             return Err(Error::Source(Incomplete::Takeover(since).into()));
         }
 
-        if !(is_local || is_whole && self.has_remote) {
+        let is_whole_with_remote = is_whole && self.has_remote;
+        if !is_local && !is_whole_with_remote {
             let since = if is_unsettled { ALWAYS } else { since };
             result.inputs.partial =
                 Some(PartialData { since, proof: None, is_early: true, is_for_aggregates: false });

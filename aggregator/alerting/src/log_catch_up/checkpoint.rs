@@ -61,9 +61,9 @@ impl RuleRecord {
         past: &PastAlerts,
     ) -> bool {
         self.reports_of(key).iter().any(|report| {
-            overlaps(&report.episode, times)
-                && (is_uncertain || !report.is_uncertain)
-                && (report.is_of_this_run || !past.during(key, &report.shown).is_empty())
+            let is_certain_enough = is_uncertain || !report.is_uncertain;
+            let took_effect = || report.is_of_this_run || !past.during(key, &report.shown).is_empty();
+            overlaps(&report.episode, times) && is_certain_enough && took_effect()
         })
     }
 

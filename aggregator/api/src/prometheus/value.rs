@@ -21,7 +21,9 @@ pub(crate) fn put_number(out: &mut Vec<u8>, value: f64) -> Result<(), serde_json
     let whole = value as i64;
     out.push(b'"');
 
-    if whole as f64 == value && (whole != 0 || value.is_sign_positive()) && size < EXACT_MAX {
+    let is_integer = whole as f64 == value;
+    let would_lose_sign = whole == 0 && value.is_sign_negative();
+    if is_integer && !would_lose_sign && size < EXACT_MAX {
         serde_json::to_writer(&mut *out, &whole)?;
     } else if (1e-5..EXACT_MAX).contains(&size) {
         serde_json::to_writer(&mut *out, &value)?;

@@ -169,7 +169,9 @@ impl Watcher {
             let is_near = |at: WallTime| (at.as_secs_f64() - sample.value).abs() < TAKEOVER_S;
             let was_missed =
                 sign == Sign::BootTime && before.is_none() && source.took_over.is_some_and(is_near);
-            if !sign.is_change(before, sample) && !was_missed || sign == Sign::CpuTime && was_absent {
+            let has_changed = sign.is_change(before, sample) || was_missed;
+            let is_cpu_time_after_gap = sign == Sign::CpuTime && was_absent;
+            if !has_changed || is_cpu_time_after_gap {
                 continue;
             }
 
@@ -196,7 +198,8 @@ impl Watcher {
             });
 
             // A reboot restarts everything.
-            if !is_reported && (event.kind != RESTART || since > self.booted) {
+            let is_part_of_reboot = event.kind == RESTART && since <= self.booted;
+            if !is_reported && !is_part_of_reboot {
                 self.reported.insert(key, (event.at, watched.id));
                 events.push(event);
             }

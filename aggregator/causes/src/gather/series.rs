@@ -308,10 +308,10 @@ impl<'a> Reader<'a> {
         let mut searched = 0;
         let scope = Some(Scope::all(wall_time(range.start), wall_time(range.end)));
         self.store.search(owner.id(), Search { scope, ..Search::default() }, &mut |id, spec| {
-            if (is_host && !is_of_other_host(spec) || is_there(spec) || self.is_own(spec))
-                && (meaning(spec).is_some() || !is_ignored(&spec.metric.name))
-                && (meaning(spec).is_some() || !self.subject.is_symptom(owner, spec))
-            {
+            let is_of_host = is_host && !is_of_other_host(spec);
+            let is_related = is_of_host || is_there(spec) || self.is_own(spec);
+            let is_noise = || is_ignored(&spec.metric.name) || self.subject.is_symptom(owner, spec);
+            if is_related && (meaning(spec).is_some() || !is_noise()) {
                 listed.push((id, spec.clone()));
             }
             searched += 1;

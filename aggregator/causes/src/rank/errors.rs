@@ -115,9 +115,11 @@ pub(super) fn listed(ranker: &Ranker<'_>, trends: &Trends<'_>) -> (Vec<ErrorPatt
     let facts = ranker.facts;
     let is_shown = |(pattern, trend): &&(&Pattern, Trend)| {
         let last = pattern.lines.buckets.values().next().map_or(0.0, |bucket| bucket.last);
-        (pattern.level != Level::Warn || *trend != Trend::Steady)
-            && last >= facts.window.earliest - 300.0
-            && (!facts.has_own_logs || relation(ranker, pattern).weight() > Relation::Neighbour.weight())
+        let is_steady_warning = pattern.level == Level::Warn && *trend == Trend::Steady;
+        let is_recent = last >= facts.window.earliest - 300.0;
+        let is_relevant =
+            || !facts.has_own_logs || relation(ranker, pattern).weight() > Relation::Neighbour.weight();
+        !is_steady_warning && is_recent && is_relevant()
     };
     let mut shown: Vec<_> = trends.iter().filter(is_shown).collect();
     shown.sort_by_cached_key(|(pattern, trend)| {

@@ -161,7 +161,8 @@ fn alert(ranker: &Ranker<'_>, alert: &Alert, place: &Place) -> Option<Candidate>
     let [name, finding] = ["alertname", "finding"].map(|label| alert.labels.get(label));
     let kind = facts.rule_kinds.get(&alert.rule).copied();
     let is_finding = kind == Some(RuleKind::BuiltIn) && !finding.is_empty();
-    let is_specific = is_finding && !UNSPECIFIC.contains(&finding) || kind == Some(RuleKind::Partition);
+    let is_specific_finding = is_finding && !UNSPECIFIC.contains(&finding);
+    let is_specific = is_specific_finding || kind == Some(RuleKind::Partition);
 
     // Alerts of one rule share a cause rather than cause each other.
     if name == subject.labels.get("alertname") && !is_specific {

@@ -256,7 +256,8 @@ fn is_independent(facts: &Facts, signs: &Signs<'_>, root: &Candidate, change: &C
             .errors
             .iter()
             .any(|it| it.source == change.place && it.blame().is_none_or(|blame| blame == Blame::Own));
-        return root.role == Role::Fault && (root.kind != LOG || is_state) && !has_own_errors;
+        let is_mere_log = root.kind == LOG && !is_state;
+        return root.role == Role::Fault && !is_mere_log && !has_own_errors;
     }
 
     let is_earlier = root.at.as_secs_f64() + weights::DEPLOY_REACH.delay < change.at.as_secs_f64();
@@ -268,5 +269,6 @@ fn is_independent(facts: &Facts, signs: &Signs<'_>, root: &Candidate, change: &C
             .dependents(&root.place)
             .iter()
             .any(|it| it.state == EdgeState::Failing && is_broken(facts, it));
-    is_state || root.kind == ALERT && (is_earlier || is_lost)
+    let is_independent_alert = root.kind == ALERT && (is_earlier || is_lost);
+    is_state || is_independent_alert
 }

@@ -90,11 +90,11 @@ fn victim(facts: &Facts, kill: &Event, interval: f64) -> Option<Place> {
         let place = facts.place_of(&change.node, &change.service);
         let at = change.at.as_secs_f64();
         let has_failed = matches!(change.kind, ChangeKind::Exit | ChangeKind::StartFailed);
+        let has_ended = has_failed || matches!(change.kind, ChangeKind::Stop);
+        let has_failed_recently = has_failed && at >= facts.window.earliest - SAME_KILL_S;
         if has_failed && has_any(&change.to, &KILLED) {
             ends.push((place, at));
-        } else if (has_failed || matches!(change.kind, ChangeKind::Stop))
-            && (apart(at) <= reach || at >= facts.window.earliest - SAME_KILL_S && has_failed)
-        {
+        } else if has_ended && (apart(at) <= reach || has_failed_recently) {
             explained.push(place);
         }
     }

@@ -105,7 +105,8 @@ fn restarts(ranker: &Ranker<'_>, group: &Group<'_>, is_own: bool) -> Option<Find
     let first = *recent.first()?;
     let last = *recent.last()?;
 
-    if !is_own && (is_job || recent.len() < starts.len()) {
+    let is_routine = is_job || recent.len() < starts.len();
+    if is_routine && !is_own {
         return None;
     }
 

@@ -300,7 +300,8 @@ fn drop_ended(facts: &Facts, conditions: &[Condition], errors: &mut Vec<NewError
         // A client may log a single rejection and then give up.
         let repeats = error.blame() == Some(Blame::Unreachable) || lasted > 0.0 && has_recovered;
         let is_outlasted = repeats && !fails(server) && outlasts(facts, error.first, error.last, silence);
-        !(is_replaced || is_outlasted || has_recovered && has_rival())
+        let is_superseded = || has_recovered && has_rival();
+        !(is_replaced || is_outlasted || is_superseded())
     });
 }
 
@@ -396,10 +397,12 @@ fn alerts(facts: &Facts) -> Vec<(&Alert, Place)> {
     let counts = |alert: &&Alert| {
         let [node, finding] = ["node", "finding"].map(|name| alert.labels.get(name));
         let is_blip = alert.fired.is_none() && finding.is_empty();
-        alert.resolved.is_none_or(|(end, _)| end.as_secs_f64() >= facts.window.onset && !is_blip)
-            && alert.labels.get("problem").is_empty()
-            && !["missing_grant", "query_failing", "log_setting"].contains(&finding)
-            && (node.is_empty() || facts.subject.node().is_empty() || nodes.contains(node))
+        let is_current =
+            alert.resolved.is_none_or(|(end, _)| end.as_secs_f64() >= facts.window.onset && !is_blip);
+        let is_of_check = !alert.labels.get("problem").is_empty();
+        let is_about_access = ["missing_grant", "query_failing", "log_setting"].contains(&finding);
+        let is_nearby = node.is_empty() || facts.subject.node().is_empty() || nodes.contains(node);
+        is_current && !is_of_check && !is_about_access && is_nearby
     };
     let all = facts.alerts.iter().map(|alert| &**alert).filter(counts);
     all.map(|alert| (alert, facts.place_of_alert(&alert.labels))).collect()

@@ -228,7 +228,8 @@ pub(crate) fn mark_failed(members: &mut [&mut EvaluatedNode], quorum: &Quorum) {
 
     for node in members {
         if let Some(state) = counted_state(node) {
-            node.verdict.is_failed_voter = Some(state.is_lost() && (is_absent(node) || !is_explained));
+            let is_excused = is_explained && !is_absent(node);
+            node.verdict.is_failed_voter = Some(state.is_lost() && !is_excused);
         }
     }
 }

@@ -57,7 +57,10 @@ pub fn sync_server(
         let Ok(chain) = load_certificates(&paths.server_chain) else { return Ok(false) };
         let Ok(peer) = peer_identity(&chain) else { return Ok(false) };
         let wanted: BTreeSet<String> = server_names(hosts).into_iter().collect();
-        if !authority.has_issued(&chain)? || has_key && chain.first().and_then(names_in) == Some(wanted) {
+        if !authority.has_issued(&chain)? {
+            return Ok(false);
+        }
+        if has_key && chain.first().and_then(names_in) == Some(wanted) {
             return Ok(false);
         }
         name = peer.identity.name;

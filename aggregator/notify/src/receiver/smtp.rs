@@ -168,7 +168,8 @@ fn open_with_links(config: &Config, links: &Links, egress: &Arc<Egress>) -> supe
     }
 
     let has_password = !config.password_file.as_os_str().is_empty();
-    if !config.token_file.as_os_str().is_empty() && (config.user.is_empty() || has_password) {
+    let has_token = !config.token_file.as_os_str().is_empty();
+    if has_token && (config.user.is_empty() || has_password) {
         return Err(("token_file", "needs `user`, and cannot be combined with `password_file`".to_owned()));
     }
 

@@ -38,7 +38,9 @@ fn shown(key: &str, value: Option<&Value>) -> String {
         return "<secret>".to_owned();
     }
 
-    if !key.starts_with("notify.receiver.") && !key.starts_with("login.") || value.is_null() || *value == "" {
+    let may_be_sensitive = key.starts_with("notify.receiver.") || key.starts_with("login.");
+    let is_unset = value.is_null() || *value == "";
+    if !may_be_sensitive || is_unset {
         return value.to_string();
     }
 

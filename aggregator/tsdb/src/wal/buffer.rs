@@ -282,7 +282,9 @@ impl Log {
 
     /// Wakes the commit thread only if it waits for a first record, and when the size threshold is crossed.
     fn wake(&self, before: usize, gathered: &BufferState) {
-        if (before == 0 && gathered.is_idle) || (before < COMMIT_BYTES && gathered.bytes >= COMMIT_BYTES) {
+        let ends_idle_wait = before == 0 && gathered.is_idle;
+        let crosses_threshold = before < COMMIT_BYTES && gathered.bytes >= COMMIT_BYTES;
+        if ends_idle_wait || crosses_threshold {
             self.changed.notify_all();
         }
     }

@@ -138,7 +138,8 @@ impl Args {
             _ => self.search().kind(),
         };
         let start = self.since.map_or(end.before(kind.default_range()), |since| since.stamp(now));
-        if start > end || start == end && !self.follow {
+        let is_ordered = if self.follow { start <= end } else { start < end };
+        if !is_ordered {
             return Err(UsageError(format!("--since ({start}) must be before the end of the range ({end})")));
         }
         Ok(start..end)

@@ -69,8 +69,8 @@ pub(super) fn find(line: &str) -> Option<Marker> {
             }
             // JSON is the message only directly after a header, and then only its fields count.
             [b'{', b'"', ..] => {
-                let is_message =
-                    words == 0 || words <= 2 && matches!(bytes[..start], [.., b':' | b'|', b' ']);
+                let follows_header = words <= 2 && matches!(bytes[..start], [.., b':' | b'|', b' ']);
+                let is_message = words == 0 || follows_header;
                 if is_message && let Some(level) = in_fields(json_log_fields(line.get(start..)?), true) {
                     return Some(Marker { level, is_certain });
                 }

@@ -145,7 +145,8 @@ impl ProcessProbe {
             || options.cmdline.is_some()
             || options.pid_file.is_some()
             || options.user.is_some();
-        if name.is_empty() || name.starts_with('/') || name.contains('?') || name == "*" && !is_narrowed {
+        let matches_everything = name == "*" && !is_narrowed;
+        if name.is_empty() || name.starts_with('/') || name.contains('?') || matches_everything {
             return Err("expected a program name without a path, such as process:nginx, or process:* with \
                         `process.cmdline`, `process.pid_file` or `process.user`"
                 .into());

@@ -119,8 +119,8 @@ impl Replay {
         let times = report.episode.start - step_ms..report.episode.end + step_ms;
         let due = times.start + offset_ms..times.end + offset_ms;
         let covers = |timely: &Range<i64>| {
-            overlaps(timely, &times)
-                && (self.has_fired(timely) || report.is_uncertain && timely.end == context.at_ms)
+            let is_uncertain_and_ongoing = report.is_uncertain && timely.end == context.at_ms;
+            overlaps(timely, &times) && (self.has_fired(timely) || is_uncertain_and_ongoing)
         };
 
         let past = progress.past.during(key, &due);

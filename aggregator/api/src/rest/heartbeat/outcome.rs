@@ -178,9 +178,10 @@ impl Reader {
                 let is_code = name.to_ascii_lowercase().starts_with("exit");
                 let is_in_url = query.is_some_and(|query| query < offset);
                 let mut one = Reader::default();
-                if one.field(name, &decoded(value))
-                    && if is_code { is_last || !is_in_url } else { !is_in_url && one.doubt.is_none() }
-                {
+                let is_field = one.field(name, &decoded(value));
+                let is_credible =
+                    if is_code { is_last || !is_in_url } else { !is_in_url && one.doubt.is_none() };
+                if is_field && is_credible {
                     self.field(name, &decoded(value));
                     start = start.min(at + offset);
                 }

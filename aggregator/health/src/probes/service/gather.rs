@@ -265,7 +265,8 @@ fn listed_host(peer: &Peer, is_local: bool) -> Option<Host> {
         },
         Host::Name(_) => false,
     };
-    (!is_special && (is_local || !host.is_loopback())).then_some(host)
+    let is_foreign_loopback = !is_local && host.is_loopback();
+    if is_special || is_foreign_loopback { None } else { Some(host) }
 }
 
 impl Reading<'_> {

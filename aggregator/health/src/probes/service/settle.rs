@@ -106,7 +106,9 @@ impl Timers {
         }
 
         let has_fault = quorum.failed().next().is_some() || !warnings.is_empty();
-        let is_at_risk = (quorum.quorum.margin == Some(0) && has_fault) || !quorum.sides.is_empty();
+        let has_spent_margin = quorum.quorum.margin == Some(0) && has_fault;
+        let is_split = !quorum.sides.is_empty();
+        let is_at_risk = has_spent_margin || is_split;
         quorum.quorum.status = if has_quorum && is_at_risk { QuorumStatus::AtRisk } else { status };
         quorum.reasons =
             split_reason(&quorum).into_iter().chain(cause).chain(warnings).chain(differences).collect();

@@ -77,7 +77,8 @@ impl FieldBuilder {
         let field = self.parsers[parser as usize].get(name, name_hash);
         let is_known =
             field.is_some_and(|field| field.add(self.entries, name, value, || value_key(name_hash, value)));
-        if is_escaped || !is_known && is_keyed(value) {
+        let lacks_key = || !is_known && is_keyed(value);
+        if is_escaped || lacks_key() {
             self.keys.push(value_key(name_hash, value));
         }
     }

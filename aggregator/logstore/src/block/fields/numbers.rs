@@ -46,7 +46,8 @@ fn split(value: &str) -> (u64, Option<u8>, &str) {
     let count = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count();
     let whole = count(value);
     let decimals = value[whole..].strip_prefix('.').map_or(0, count);
-    if whole == 0 || whole > 1 && value.starts_with('0') || whole + decimals > DIGITS_MAX {
+    let has_leading_zero = whole > 1 && value.starts_with('0');
+    if whole == 0 || has_leading_zero || whole + decimals > DIGITS_MAX {
         return (0, None, value);
     }
     let (number, rest) = value.split_at(whole + decimals + usize::from(decimals > 0));

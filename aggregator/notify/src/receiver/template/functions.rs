@@ -103,7 +103,8 @@ fn title(text: &str) -> String {
     let mut was_joiner = false;
     let next = |c: char| {
         let is_joiner = ".:'’".contains(c);
-        let continues = c.is_alphanumeric() || c == '_' || is_joiner && !was_joiner;
+        let is_first_joiner = is_joiner && !was_joiner;
+        let continues = c.is_alphanumeric() || c == '_' || is_first_joiner;
         was_joiner = is_joiner;
         is_inside &= continues;
         match c.is_lowercase() || c.is_uppercase() {

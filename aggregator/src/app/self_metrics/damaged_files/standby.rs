@@ -73,7 +73,8 @@ pub(crate) async fn report(
         let rows: Vec<String> = found.into_iter().chain(unrenewed()).filter_map(encode).collect();
 
         // An operator or a failover of the database may have removed the rows.
-        let is_due = reads_blocks || inspects && !rows.is_empty();
+        let has_fresh_rows = inspects && !rows.is_empty();
+        let is_due = reads_blocks || has_fresh_rows;
         if !is_due && stored.as_ref() == Some(&rows) {
             continue;
         }
