@@ -26,6 +26,7 @@ pub mod setup;
 // The kinds.
 mod consul;
 mod etcd;
+mod memcached;
 mod mongodb;
 pub mod mysql;
 mod nats;
@@ -53,4 +54,5 @@ pub static KINDS: &[&Kind] = &[
     &nats::KIND,
     &mongodb::KIND,
     &rabbitmq::KIND,
+    &memcached::KIND,
 ];

@@ -17,11 +17,6 @@ static OTHERS: &[Program] = &[
         proxy_requests: Some("haproxy_frontend_http_requests_total"),
         ..Program::new("haproxy", &["haproxy"], WEB_PORTS)
     },
-    Program {
-        exporter: Some(9150),
-        exchange: Some(("version\r\n", "^VERSION ")),
-        ..Program::new("memcached", &["memcached"], &[11211])
-    },
     Program::new("sshd", &["sshd"], &[22]),
 ];
 

@@ -15,8 +15,19 @@ async fn client(cluster: &Cluster, args: &[&str]) -> Value {
     serde_json::from_str(&ended.stdout).unwrap()
 }
 
-const DEFAULT_PRESETS: [&str; 10] =
-    ["checks", "cluster", "host", "quorate", "scrape", "postgresql", "redis", "nginx", "mysql", "coverage"];
+const DEFAULT_PRESETS: [&str; 11] = [
+    "checks",
+    "cluster",
+    "host",
+    "quorate",
+    "scrape",
+    "postgresql",
+    "redis",
+    "nginx",
+    "mysql",
+    "memcached",
+    "coverage",
+];
 
 async fn values(cluster: &Cluster, field: &str) -> BTreeSet<String> {
     let rules = client(cluster, &["rules"]).await["rules"].take();
