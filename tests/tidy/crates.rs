@@ -43,7 +43,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("aggregator/query", &["common", "fetch", "tsdb", "promql"]),
     ("aggregator/export", &["common", "fetch", "tsdb", "promql", "query", "logs", "logstore"]),
     ("aggregator/rules", &["common", "document", "promql", "template", "logs", "logql", "servers"]),
-    ("aggregator/ingest", &["common", "proto", "tsdb", "promql", "query", "identity", "limits"]),
+    ("aggregator/ingest", &["common", "proto", "tsdb", "promql", "query", "identity", "limits", "servers"]),
     (
         "aggregator/alerting",
         &["common", "tsdb", "promql", "query", "rules", "identity", "logs", "logql", "db", "regexp"],

@@ -22,7 +22,7 @@ pub struct RulesConfig {
     /// Evaluation interval for rules that do not set their own.
     pub interval: Period,
     /// Presets of built-in rules to enable: `cluster`, `host`, `quorate`, `checks`, `host-extra`, `service`, `http`,
-    /// `postgresql`, `mysql`, `redis`, `nginx`, `coverage`, `chat`, `scrape`, or `all`. `default` stands for all but
+    /// `coverage`, `chat`, `scrape`, a kind of server such as `postgresql`, or `all`. `default` stands for all but
     /// `host-extra`, `service`, `http`, `chat` and the rule `LowCacheHitRate`, or for all if the state directory was created
     /// by version 0.1.0.
     pub presets: Vec<String>,

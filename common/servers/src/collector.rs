@@ -88,6 +88,11 @@ pub(crate) trait Collector: Sized + Send + 'static {
 }
 
 impl CollectorKind {
+    /// Whether a collector writes this metric to say that its server answers.
+    pub fn is_up_metric(name: &str) -> bool {
+        crate::KINDS.iter().filter_map(|kind| kind.collector.as_ref()).any(|collector| collector.up == name)
+    }
+
     /// A collector without options or credentials.
     pub(crate) const fn new<C: Collector>(up: &'static str) -> CollectorKind {
         CollectorKind {

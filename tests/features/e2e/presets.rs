@@ -15,19 +15,15 @@ async fn client(cluster: &Cluster, args: &[&str]) -> Value {
     serde_json::from_str(&ended.stdout).unwrap()
 }
 
-const DEFAULT_PRESETS: [&str; 11] = [
-    "checks",
-    "cluster",
-    "host",
-    "quorate",
-    "scrape",
-    "postgresql",
-    "redis",
-    "nginx",
-    "mysql",
-    "memcached",
-    "coverage",
-];
+/// The general ones, and that of each kind of server with rules.
+fn default_presets() -> BTreeSet<String> {
+    let kinds = quorate_servers::KINDS.iter().filter(|kind| !kind.rules.is_empty()).map(|kind| kind.name);
+    ["checks", "cluster", "host", "quorate", "scrape", "coverage"]
+        .into_iter()
+        .chain(kinds)
+        .map(String::from)
+        .collect()
+}
 
 async fn values(cluster: &Cluster, field: &str) -> BTreeSet<String> {
     let rules = client(cluster, &["rules"]).await["rules"].take();
@@ -39,7 +35,7 @@ async fn reload_applies_presets_and_resolves_alerts_of_removed_rules() {
     let cluster = Cluster::configured(programs!(), &[], Some("")).await;
     cluster.enrol("n1", MemberRole::Observer, "").await;
     let agent = cluster.start_agent("n1");
-    assert_eq!(values(&cluster, "preset").await, DEFAULT_PRESETS.map(String::from).into());
+    assert_eq!(values(&cluster, "preset").await, default_presets());
     let presets = client(&cluster, &["rules", "presets"]).await["presets"].take();
     let redis = presets.as_array().unwrap().iter().find(|preset| preset["name"] == "redis").unwrap();
     assert!(redis["enabled_rules"].as_array().unwrap().contains(&json!("RedisDown")), "{redis}");
@@ -82,7 +78,7 @@ async fn new_installation_stays_new_after_restore() {
     let restored = cluster.run_aggregator(&["restore", "--force", backup]).await;
     assert_eq!(restored.code, Some(0), "{}", restored.stderr);
     let cluster = cluster.revive_aggregator().await;
-    assert_eq!(values(&cluster, "preset").await, DEFAULT_PRESETS.map(String::from).into());
+    assert_eq!(values(&cluster, "preset").await, default_presets());
 
     cluster.configure("[notify.receiver.hook.webhook]\nurl = 'http://127.0.0.1:9/'\n");
     let config = cluster.dir().join("aggregator.toml");

@@ -1,4 +1,4 @@
-//! Each built-in Redis and nginx rule fires on its input, and resolves without it.
+//! Each built-in Redis, nginx and memcached rule fires on its input, and resolves without it.
 
 use super::postgresql_tests::{check_groups, check_rule, group_with_only};
 use quorate_rules::{BuiltInRules, LabelThreshold, RuleSet};
@@ -84,6 +84,16 @@ fn findings_fire_and_resolve() {
     }
     let reload = json!({"series": "quorate_finding{kind='host',finding='unit_reload_failed'}", "values": "1x18 stale"});
     check_rule("SystemdUnitReloadFailed", json!({"input_series": [reload]}), [true, false]);
+}
+
+#[test]
+fn memcached_rules_fire_and_resolve() {
+    let series = "quorate_finding{kind='memcached',finding='connections_exhausted'}";
+    let full = json!({"series": series, "values": "3x18 stale"});
+    check_rule("MemcachedConnectionsExhausted", json!({"input_series": [full]}), [true, false]);
+
+    let down = json!({"series": "memcached_up{instance='a:11211'}", "values": "0x18 1x30"});
+    check_rule("MemcachedDown", json!({"input_series": [down]}), [true, false]);
 }
 
 #[test]

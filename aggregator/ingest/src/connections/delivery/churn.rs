@@ -7,6 +7,7 @@
 use super::Delivery;
 use quorate_common::model::series::SeriesSpec;
 use quorate_common::model::time::BootTime;
+use quorate_servers::collector::CollectorKind;
 use quorate_tsdb::Lane;
 use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard, PoisonError};
@@ -20,7 +21,7 @@ const JOBS_MAX: usize = 64;
 /// The series that an instance may add to a full bucket, so that it can start while another one churns.
 const RESERVE_SERIES: u32 = 2_000;
 const RESERVES_MAX: usize = 64;
-/// Metrics that report the state of a target.
+/// Metrics that report the state of a target, besides that of each collector.
 const EXEMPT_METRICS: &[&str] = &[
     "up",
     "scrape_duration_seconds",
@@ -31,10 +32,6 @@ const EXEMPT_METRICS: &[&str] = &[
     quorate_common::catalog::SERIES_CHURN_REFUSED.name,
     quorate_common::catalog::SAMPLES_DROPPED.name,
     quorate_common::catalog::SAMPLES_ALREADY_OLD.name,
-    "mysql_up",
-    "nginx_up",
-    "pg_up",
-    "redis_up",
 ];
 /// A time that goes back further is a clock step.
 const REORDERED_MAX: Duration = Duration::from_secs(60);
@@ -132,8 +129,9 @@ impl ChurnBudget {
     /// The bucket of a series; `None` if it is exempt.
     fn job_of<'a>(&self, spec: &'a SeriesSpec) -> Option<&'a str> {
         let job = spec.labels.get("job").unwrap_or("(none)");
+        let name = &*spec.metric.name;
         // Pages depend on these.
-        if job == "check" || EXEMPT_METRICS.contains(&&*spec.metric.name) {
+        if job == "check" || EXEMPT_METRICS.contains(&name) || CollectorKind::is_up_metric(name) {
             return None;
         }
         Some(if self.jobs.len() < JOBS_MAX || self.jobs.contains_key(job) { job } else { "(others)" })
