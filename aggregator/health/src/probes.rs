@@ -8,7 +8,6 @@ mod evidence;
 mod exchange;
 mod host;
 mod link;
-mod patroni;
 mod quorum_check;
 mod reason;
 mod service;

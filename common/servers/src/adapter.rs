@@ -9,6 +9,7 @@
 pub(crate) mod access;
 mod assessment;
 pub mod clustered;
+mod health_url;
 pub(crate) mod history;
 pub(crate) mod http_api;
 mod member;
@@ -19,6 +20,7 @@ pub(crate) mod version;
 mod view;
 
 pub use assessment::{Assessment, Standing, Survey, Writes};
+pub use health_url::{Conditions, HealthUrl, LagLimit};
 pub use member::MemberReader;
 pub use view::View;
 
@@ -53,6 +55,12 @@ pub struct Adapter {
     pub programs: &'static [&'static str],
     /// How its members are recognised, so that a stop is refused while they have no quorum check.
     pub sign: Sign,
+    /// What is asked of a member whose view cannot be read.
+    pub health_url: Option<HealthUrl>,
+    /// How long a member can pass its check before it has a vote.
+    pub settle_time: Duration,
+    /// The keys of a quorum section that only this preset takes.
+    pub own_keys: &'static [&'static str],
     pub(crate) dcs: Dcs,
     /// The options of a check that it uses besides `tls`: `username`, `password`, `bearer_token` and `http`.
     pub(crate) options: &'static [&'static str],
@@ -78,6 +86,33 @@ pub(crate) trait Reader: Send {
 }
 
 impl Adapter {
+    /// An adapter whose members `R` reads, without options, a health URL or a relation to a DCS.
+    pub(crate) const fn new<R: Reader + Default + 'static>(
+        kind: &'static str,
+        port: u16,
+        programs: &'static [&'static str],
+        sign: Sign,
+        assess: fn(&Survey<'_>) -> serde_json::Result<Assessment>,
+    ) -> Adapter {
+        Adapter {
+            kind,
+            port,
+            grace: Duration::from_secs(20),
+            is_side_membership: false,
+            failover_caveat: None,
+            lag_unit: "",
+            programs,
+            sign,
+            health_url: None,
+            settle_time: Duration::ZERO,
+            own_keys: &[],
+            dcs: Dcs::Unrelated,
+            options: &[],
+            reader: || Box::<R>::default(),
+            assess,
+        }
+    }
+
     /// All kinds.
     pub fn all() -> impl Iterator<Item = &'static Adapter> {
         KINDS.iter().flat_map(|kind| kind.adapters)

@@ -6,7 +6,7 @@ mod settings;
 
 use crate::Kind;
 use crate::adapter::clustered::{Dcs, Sign};
-use crate::adapter::{Adapter, Assessment, Survey, Writes};
+use crate::adapter::{Adapter, Assessment, Conditions, HealthUrl, Survey, Writes};
 use quorate_common::model::service_quorum::Requirement;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -17,18 +17,18 @@ const PORT: u16 = 8500;
 pub(crate) const KIND: Kind = Kind { adapters: &[ADAPTER], ..Kind::new(NAME, PORT) };
 
 const ADAPTER: Adapter = Adapter {
-    kind: NAME,
-    port: PORT,
     grace: Duration::from_secs(20),
-    is_side_membership: false,
-    failover_caveat: None,
     lag_unit: "entries",
-    programs: &["consul", ""],
-    sign: Sign::SharedPort(8300),
     dcs: Dcs::Provides,
     options: &["username", "password", "bearer_token", "http"],
-    reader: || Box::<read::ConsulReader>::default(),
-    assess,
+    // It returns the leader's address, or an empty string. It needs no ACL token.
+    health_url: Some(HealthUrl::new(
+        "/v1/status/leader",
+        Conditions { body_matches: &[":[0-9]+"], ..Conditions::NONE },
+    )),
+    // By default, autopilot takes up to 20 s to give a healthy server its vote.
+    settle_time: Duration::from_secs(30),
+    ..Adapter::new::<read::ConsulReader>(NAME, PORT, &["consul", ""], Sign::SharedPort(8300), assess)
 };
 
 #[derive(Default, Serialize, Deserialize)]

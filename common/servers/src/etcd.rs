@@ -8,7 +8,7 @@ mod read;
 
 use crate::Kind;
 use crate::adapter::clustered::{Dcs, Sign};
-use crate::adapter::{Adapter, Assessment, Survey, Writes};
+use crate::adapter::{Adapter, Assessment, Conditions, HealthUrl, Survey, Writes};
 use crate::program::Program;
 use quorate_common::model::service_quorum::Requirement;
 use serde::{Deserialize, Serialize};
@@ -25,18 +25,16 @@ pub(crate) const KIND: Kind = Kind {
 };
 
 const ADAPTER: Adapter = Adapter {
-    kind: NAME,
-    port: PORT,
     grace: Duration::from_secs(5),
-    is_side_membership: false,
-    failover_caveat: None,
     lag_unit: "entries",
-    programs: &["etcd", ""],
-    sign: Sign::SharedPort(PEER_PORT),
     dcs: Dcs::Provides,
     options: &["username", "password", "bearer_token", "http"],
-    reader: || Box::<read::EtcdReader>::default(),
-    assess,
+    // It reads through Raft, so it passes only on a member that is part of a quorum.
+    health_url: Some(HealthUrl::new(
+        "/health",
+        Conditions { json_equals: &[("$.health", "true")], ..Conditions::NONE },
+    )),
+    ..Adapter::new::<read::EtcdReader>(NAME, PORT, &["etcd", ""], Sign::SharedPort(PEER_PORT), assess)
 };
 
 #[derive(Default, Serialize, Deserialize)]

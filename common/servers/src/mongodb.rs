@@ -7,7 +7,7 @@ mod read;
 mod scram;
 
 use crate::Kind;
-use crate::adapter::clustered::{Dcs, Sign};
+use crate::adapter::clustered::Sign;
 use crate::adapter::{Adapter, Assessment, Standing, Survey, View, Writes};
 use crate::program::Program;
 use quorate_common::model::service_quorum::{Peer, Requirement};
@@ -29,18 +29,10 @@ pub(crate) const KIND: Kind = Kind {
 };
 
 const ADAPTER: Adapter = Adapter {
-    kind: NAME,
-    port: PORT,
     grace: Duration::from_secs(20),
-    is_side_membership: false,
-    failover_caveat: None,
     lag_unit: "seconds",
-    programs: &["mongodb"],
-    sign: Sign::Process(is_member),
-    dcs: Dcs::Unrelated,
     options: &["username", "password"],
-    reader: || Box::<read::MongodbReader>::default(),
-    assess,
+    ..Adapter::new::<read::MongodbReader>(NAME, PORT, &["mongodb"], Sign::Process(is_member), assess)
 };
 
 /// An idle primary writes every 10 to 20 s, so a sound member can seem that far behind.

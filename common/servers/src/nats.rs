@@ -11,7 +11,7 @@ mod rules;
 
 use crate::Kind;
 use crate::adapter::Adapter;
-use crate::adapter::clustered::{Dcs, Sign};
+use crate::adapter::clustered::Sign;
 use inventory::Replicas;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,18 +23,10 @@ const PORT: u16 = 8222;
 pub(crate) const KIND: Kind = Kind { adapters: &[ADAPTER], ..Kind::new(NAME, PORT) };
 
 const ADAPTER: Adapter = Adapter {
-    kind: NAME,
-    port: PORT,
     grace: Duration::from_secs(20),
-    is_side_membership: false,
-    failover_caveat: None,
     lag_unit: "entries",
-    programs: &["nats-server", ""],
-    sign: Sign::Port(6222),
-    dcs: Dcs::Unrelated,
     options: &["username", "password", "bearer_token", "http"],
-    reader: || Box::<read::NatsReader>::default(),
-    assess: rules::assess,
+    ..Adapter::new::<read::NatsReader>(NAME, PORT, &["nats-server", ""], Sign::Port(6222), rules::assess)
 };
 
 /// The details of the members that respond, by ID.

@@ -1,6 +1,7 @@
 //! PostgreSQL under Patroni. It needs no majority: writes take a primary and its synchronous standbys, and a failover
 //! takes a replica that Patroni would promote.
 
+mod health_url;
 mod read;
 mod rules;
 mod settings;
@@ -27,21 +28,22 @@ pub(crate) const KIND: Kind = Kind {
 };
 
 const ADAPTER: Adapter = Adapter {
-    kind: NAME,
-    port: PORT,
     grace: Duration::from_secs(15),
-    is_side_membership: false,
     failover_caveat: Some(
         "`pre_promote` and `restore_command` in local files are not checked: switch over first",
     ),
     lag_unit: "bytes",
-    // An older agent takes Patroni for PostgreSQL.
-    programs: &["patroni", "postgresql"],
-    sign: Sign::Port(PORT),
     dcs: Dcs::Needs,
     options: &["username", "password", "bearer_token", "http"],
-    reader: || Box::<read::PatroniReader>::default(),
-    assess: rules::assess,
+    health_url: Some(health_url::HEALTH_URL),
+    // An older agent takes Patroni for PostgreSQL.
+    ..Adapter::new::<read::PatroniReader>(
+        NAME,
+        PORT,
+        &["patroni", "postgresql"],
+        Sign::Port(PORT),
+        rules::assess,
+    )
 };
 
 #[derive(Default, Serialize, Deserialize)]

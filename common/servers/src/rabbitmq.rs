@@ -9,7 +9,7 @@ mod queues;
 mod read;
 
 use crate::Kind;
-use crate::adapter::clustered::{Dcs, Sign};
+use crate::adapter::clustered::Sign;
 use crate::adapter::{Adapter, Assessment, Survey, View, Writes};
 use queues::Group;
 use quorate_common::model::service_quorum::Requirement;
@@ -23,18 +23,10 @@ const PORT: u16 = 15672;
 pub(crate) const KIND: Kind = Kind { adapters: &[ADAPTER], ..Kind::new(NAME, PORT) };
 
 const ADAPTER: Adapter = Adapter {
-    kind: NAME,
-    port: PORT,
     grace: Duration::from_secs(20),
     is_side_membership: true,
-    failover_caveat: None,
-    lag_unit: "",
-    programs: &["beam.smp", ""],
-    sign: Sign::PeerConnection(25672),
-    dcs: Dcs::Unrelated,
     options: &["username", "password", "bearer_token", "http"],
-    reader: || Box::<read::RabbitmqReader>::default(),
-    assess,
+    ..Adapter::new::<read::RabbitmqReader>(NAME, PORT, &["beam.smp", ""], Sign::PeerConnection(25672), assess)
 };
 
 const LOGIN: &str =

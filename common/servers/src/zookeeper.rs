@@ -24,20 +24,14 @@ const PORT: u16 = 2181;
 pub(crate) const KIND: Kind = Kind { adapters: &[ADAPTER], ..Kind::new(NAME, PORT) };
 
 const ADAPTER: Adapter = Adapter {
-    kind: NAME,
-    port: PORT,
     grace: Duration::from_secs(15),
-    is_side_membership: false,
     failover_caveat: Some(
         "the followers' data directories are not checked for write access: restart the followers first",
     ),
     lag_unit: "entries",
-    programs: &["java", ""],
-    sign: Sign::Port(3888),
     dcs: Dcs::Provides,
     options: &["username", "password"],
-    reader: || Box::<read::ZooKeeperReader>::default(),
-    assess,
+    ..Adapter::new::<read::ZooKeeperReader>(NAME, PORT, &["java", ""], Sign::Port(3888), assess)
 };
 
 #[derive(Default, Serialize, Deserialize)]

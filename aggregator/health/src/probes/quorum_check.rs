@@ -6,13 +6,13 @@ mod service;
 pub(super) use service::ServiceDefinition;
 
 use super::address::{Endpoint, Host};
-use super::patroni;
 use preset::Preset;
 use quorate_common::model::node::NodeName;
 use quorate_common::quantity::{Period, Size};
 use quorate_probe::{
     AllowList, CheckConfig, FailureDetail, HttpOptions, JsonCondition, SecretText, TcpOptions, TlsOptions,
 };
+use quorate_servers::adapter::{Conditions, HealthUrl, LagLimit};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::num::NonZeroU16;
@@ -25,8 +25,6 @@ const PORT: &str = "{port}";
 const INTERVAL_DEFAULT: Period = Period::from_secs(1);
 /// For an expression, `interval` is that of its samples.
 const SAMPLE_INTERVAL_DEFAULT: Period = Period::from_secs(15);
-/// A Consul server passes its health check before autopilot gives it a vote, which takes up to 20 s by default.
-const CONSUL_PROMOTION: Duration = Duration::from_secs(30);
 const GRACE_DEFAULT: Duration = Duration::from_secs(5);
 const TIMEOUT_DEFAULT: Period = Period::from_secs(2);
 
@@ -137,7 +135,8 @@ impl QuorumCheck {
 
     /// How long a voter must have passed to be relied on.
     pub(crate) fn settle_time(&self) -> Duration {
-        self.period().max(if self.preset == Some(Preset::Consul) { CONSUL_PROMOTION } else { Duration::ZERO })
+        let adapter = self.preset.and_then(Preset::adapter);
+        self.period().max(adapter.map_or(Duration::ZERO, |adapter| adapter.settle_time))
     }
 
     pub(crate) fn agent_check(&self) -> Option<&str> {
@@ -172,7 +171,7 @@ impl QuorumCheck {
                 "`scheme` applies only to the URL of a preset",
             ),
             (
-                self.maximum_lag_on_failover.is_some() && self.patroni_lag().is_none(),
+                self.maximum_lag_on_failover.is_some() && self.lag_limit().is_none(),
                 "`maximum_lag_on_failover` applies only to the URL of the preset `patroni`",
             ),
             (
@@ -209,25 +208,35 @@ impl QuorumCheck {
         Ok(sets_port)
     }
 
-    /// The lag that a replica may have, if the members are checked as Patroni's.
-    fn patroni_lag(&self) -> Option<Size> {
-        let is_patroni = self.preset == Some(Preset::Patroni) && self.url.is_none();
-        is_patroni.then(|| self.maximum_lag_on_failover.unwrap_or(patroni::LAG_DEFAULT))
+    fn health_url(&self) -> Option<&'static HealthUrl> {
+        self.preset?.adapter()?.health_url.as_ref()
+    }
+
+    /// The preset's limit on lag, unless `url` replaces the preset's URL.
+    fn lag_limit(&self) -> Option<&'static LagLimit> {
+        if self.url.is_some() {
+            return None;
+        }
+        self.health_url()?.lag_limit.as_ref()
+    }
+
+    fn lag_max(&self, limit: &LagLimit) -> Size {
+        self.maximum_lag_on_failover.unwrap_or(limit.default)
     }
 
     fn has_leader(&self) -> bool {
-        self.preset == Some(Preset::Patroni) || self.leader_url.is_some() || self.agent_leader_check.is_some()
+        let has_leader_path = self.health_url().is_some_and(|health| health.leader_path.is_some());
+        has_leader_path || self.leader_url.is_some() || self.agent_leader_check.is_some()
     }
 
     fn template(&self, is_leader_check: bool) -> Option<String> {
         let own = if is_leader_check { &self.leader_url } else { &self.url };
-        let path = match (self.preset, is_leader_check) {
-            _ if own.is_some() => return own.clone(),
-            (Some(Preset::Etcd | Preset::Patroni), false) => "/health",
-            (Some(Preset::Consul), false) => "/v1/status/leader",
-            (Some(Preset::Patroni), true) => "/primary",
-            _ => return None,
-        };
+        if own.is_some() {
+            return own.clone();
+        }
+
+        let health = self.health_url()?;
+        let path = if is_leader_check { health.leader_path? } else { health.path };
         Some(format!("{}://{ADDRESS}:{PORT}{path}", if self.is_secure() { "https" } else { "http" }))
     }
 
@@ -297,12 +306,13 @@ impl Definition {
 
     /// Whether a member that fails the quorum check can pass a second one instead.
     pub(super) fn has_fallback(&self) -> bool {
-        self.config.patroni_lag().is_some()
+        self.config.lag_limit().is_some()
     }
 
     /// The error of a member's quorum check in the service's terms, if the preset knows it.
     pub(super) fn explain(&self, failure: &FailureDetail) -> Option<String> {
-        patroni::explain(failure, self.config.patroni_lag()?)
+        let limit = self.config.lag_limit()?;
+        (limit.explain)(failure.status, failure.json_path.as_deref(), self.config.lag_max(limit))
     }
 
     /// The quorum check, its fallback or the leader check of one member.
@@ -316,14 +326,18 @@ impl Definition {
         let mut url = url.replace(ADDRESS, &host.to_string()).replace(PORT, &port.to_string());
         let mut config = self.config.clone();
 
-        if config.url.is_none() && !is_leader_check {
-            match config.preset {
-                Some(Preset::Etcd) => config.http.json.push(JsonCondition::equals("$.health", "true")),
-                Some(Preset::Consul) => config.http.body_matches.push(":[0-9]+".to_owned()),
-                _ => {}
-            }
-            if let Some(lag) = config.patroni_lag() {
-                patroni::require_promotable(&mut url, &mut config.http, lag, is_fallback);
+        if let Some(health) = config.health_url()
+            && config.url.is_none()
+            && !is_leader_check
+        {
+            require(&mut config.http, &health.conditions);
+            match &health.lag_limit {
+                Some(limit) if is_fallback => require(&mut config.http, &limit.fallback),
+                Some(limit) => {
+                    let origin = url.trim_end_matches(health.path);
+                    url = format!("{origin}{}{}", limit.path, config.lag_max(limit).bytes());
+                }
+                None => {}
             }
         }
 
@@ -347,6 +361,22 @@ impl Definition {
         [false, true]
             .into_iter()
             .filter_map(move |is_leader_check| self.check(&endpoint, is_leader_check, false))
+    }
+}
+
+fn require(http: &mut HttpOptions, conditions: &Conditions) {
+    for (path, value) in conditions.json_equals {
+        http.json.push(JsonCondition::equals(*path, *value));
+    }
+    for path in conditions.json_absent {
+        http.json.push(JsonCondition {
+            path: (*path).to_owned(),
+            exists: Some(false),
+            ..JsonCondition::default()
+        });
+    }
+    for pattern in conditions.body_matches {
+        http.body_matches.push((*pattern).to_owned());
     }
 }
 

@@ -5,7 +5,7 @@
 
 mod read;
 
-use crate::adapter::clustered::{Dcs, Sign};
+use crate::adapter::clustered::Sign;
 use crate::adapter::{Adapter, Assessment, Survey, View, Writes};
 use quorate_common::model::service_quorum::Requirement;
 use serde::{Deserialize, Serialize};
@@ -13,18 +13,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub(super) const ADAPTER: Adapter = Adapter {
-    kind: "galera",
-    port: super::PORT,
     grace: Duration::from_secs(15),
     is_side_membership: true,
-    failover_caveat: None,
     lag_unit: "write sets",
-    programs: &["mysql"],
-    sign: Sign::Port(4567),
-    dcs: Dcs::Unrelated,
     options: &["username", "password"],
-    reader: || Box::<read::GaleraReader>::default(),
-    assess,
+    ..Adapter::new::<read::GaleraReader>("galera", super::PORT, &["mysql"], Sign::Port(4567), assess)
 };
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ mod read;
 mod slots;
 
 use super::server::{DETECTION_SPREAD_MS_MAX, Replica, Server, assess_replicas};
-use crate::adapter::clustered::{Dcs, Sign};
+use crate::adapter::clustered::Sign;
 use crate::adapter::{Adapter, Assessment, Survey, View, Writes};
 use quorate_common::model::service_quorum::{Peer, Requirement};
 use serde::{Deserialize, Serialize};
@@ -17,18 +17,16 @@ const REPLICA: &str = "replica";
 const SLOTS: u32 = 16384;
 
 pub(super) const ADAPTER: Adapter = Adapter {
-    kind: "redis-cluster",
-    port: super::PORT,
     grace: Duration::from_secs(30),
-    is_side_membership: false,
-    failover_caveat: None,
     lag_unit: "bytes",
-    programs: &["redis"],
-    sign: Sign::Process(is_member),
-    dcs: Dcs::Unrelated,
     options: &["username", "password"],
-    reader: || Box::<read::ClusterReader>::default(),
-    assess,
+    ..Adapter::new::<read::ClusterReader>(
+        "redis-cluster",
+        super::PORT,
+        &["redis"],
+        Sign::Process(is_member),
+        assess,
+    )
 };
 
 #[derive(Default, Serialize, Deserialize)]

@@ -4,7 +4,7 @@
 mod read;
 
 use super::server::{DETECTION_SPREAD_MS_MAX, Replica, Server, assess_replicas};
-use crate::adapter::clustered::{Dcs, Sign};
+use crate::adapter::clustered::Sign;
 use crate::adapter::{Adapter, Assessment, Survey, View, Writes};
 use quorate_common::model::service_quorum::{Peer, Requirement};
 use serde::{Deserialize, Serialize};
@@ -15,18 +15,17 @@ use std::time::Duration;
 const PROMOTION_TIME: Duration = Duration::from_secs(15);
 
 pub(super) const ADAPTER: Adapter = Adapter {
-    kind: "sentinel",
-    port: 26379,
     grace: Duration::from_secs(40),
-    is_side_membership: false,
-    failover_caveat: None,
     lag_unit: "bytes",
-    programs: &["redis", "redis-sentinel", "valkey-sentinel", ""],
-    sign: Sign::Port(26379),
-    dcs: Dcs::Unrelated,
     options: &["username", "password"],
-    reader: || Box::<read::SentinelReader>::default(),
-    assess,
+    own_keys: &["master_name", "redis_username", "redis_password", "redis_password_file"],
+    ..Adapter::new::<read::SentinelReader>(
+        "sentinel",
+        26379,
+        &["redis", "redis-sentinel", "valkey-sentinel", ""],
+        Sign::Port(26379),
+        assess,
+    )
 };
 
 #[derive(Serialize, Deserialize)]

@@ -4,31 +4,17 @@ use quorate_probe::adapter::Adapter;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::sync::LazyLock;
 
-/// A kind of service. The named ones also have a health URL, for members whose views cannot be read: behind an older
-/// agent or a plain `agent_check`, or at etcd's port for metrics.
+/// A kind of service, by the name of its adapter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Preset {
-    /// `/health` reads through Raft, so it passes only on a member that is part of a quorum.
-    Etcd,
-    /// `/primary` passes on the member that holds the leader lock.
-    Patroni,
-    /// `/v1/status/leader` returns the leader's address, or an empty string. It needs no ACL token.
-    Consul,
-    Other(&'static str),
-}
+pub(super) struct Preset(&'static str);
 
 impl Preset {
     pub(super) fn kind(self) -> &'static str {
-        match self {
-            Preset::Etcd => "etcd",
-            Preset::Patroni => "patroni",
-            Preset::Consul => "consul",
-            Preset::Other(kind) => kind,
-        }
+        self.0
     }
 
     pub(super) fn adapter(self) -> Option<&'static Adapter> {
-        Adapter::named(self.kind())
+        Adapter::named(self.0)
     }
 }
 
@@ -43,10 +29,8 @@ impl<'de> Deserialize<'de> for Preset {
         static KINDS: LazyLock<Vec<&str>> =
             LazyLock::new(|| Adapter::all().map(|adapter| adapter.kind).collect());
         let text = String::deserialize(deserializer)?;
-        let kind =
-            Adapter::named(&text).ok_or_else(|| serde::de::Error::unknown_variant(&text, &KINDS))?.kind;
-        let named =
-            [Preset::Etcd, Preset::Patroni, Preset::Consul].into_iter().find(|preset| preset.kind() == kind);
-        Ok(named.unwrap_or(Preset::Other(kind)))
+        let adapter =
+            Adapter::named(&text).ok_or_else(|| serde::de::Error::unknown_variant(&text, &KINDS))?;
+        Ok(Preset(adapter.kind))
     }
 }

@@ -79,7 +79,7 @@ impl QuorumCheck {
 
     /// Whether it can count the voters of the cluster of its name that pass a check.
     pub(crate) fn can_count_passes(&self) -> bool {
-        let has_url = !matches!(self.preset, Some(Preset::Other(_)));
+        let has_url = self.preset.is_none() || self.health_url().is_some();
         has_url && self.cluster.is_none() && self.nodes.is_empty() && self.expr.is_none()
     }
 
@@ -109,7 +109,6 @@ impl QuorumCheck {
         };
 
         let definition = ServiceDefinition::new("example", self);
-        let is_sentinel = self.preset.is_some_and(|preset| preset.kind() == "sentinel");
         let problems = [
             (self.cluster.is_some() && !self.nodes.is_empty(), "set only one of `cluster` and `nodes`"),
             (!self.nodes.iter().all(|node| is_name(node)), "`nodes` has an entry that is not a node's name"),
@@ -124,7 +123,7 @@ impl QuorumCheck {
                  cluster that the section is named after: remove `cluster`, `nodes` and `preset`, or use `expr`",
             ),
             (
-                !is_sentinel && (self.master_name.is_some() || self.has_redis_login()),
+                self.has_key_of_other_preset(),
                 "`master_name` and the `redis_` keys apply only to the preset `sentinel`",
             ),
             (
@@ -138,6 +137,17 @@ impl QuorumCheck {
         }
 
         definition.iter().flat_map(ServiceDefinition::examples).try_for_each(|check| verify(&check))
+    }
+
+    fn has_key_of_other_preset(&self) -> bool {
+        let own_keys = self.preset.and_then(Preset::adapter).map_or(&[][..], |adapter| adapter.own_keys);
+        let keys = [
+            ("master_name", self.master_name.is_some()),
+            ("redis_username", self.redis_username.is_some()),
+            ("redis_password", self.redis_password.is_some()),
+            ("redis_password_file", self.redis_password_file.is_some()),
+        ];
+        keys.iter().any(|(key, is_set)| *is_set && !own_keys.contains(key))
     }
 
     fn has_redis_login(&self) -> bool {
