@@ -14,11 +14,9 @@ mod drift;
 mod instance;
 mod logs;
 mod mounts;
-mod nginx;
 mod owners;
 mod process;
 mod recipe;
-mod redis;
 mod script;
 mod sockets;
 #[cfg(test)]
@@ -35,6 +33,7 @@ pub(crate) use logs::{journal_grant, log_grant};
 pub(crate) use mounts::{can_search, mount_grants, mount_table, reads_everything};
 pub(crate) use owners::{Creator, Owner, Owners, Ownership, is_on_host_network};
 pub(crate) use process::unit_file;
+pub(crate) use quorate_servers::discovery::host::{entries, read_text};
 pub(crate) use recipe::Recipe;
 pub(crate) use script::paragraph;
 pub(crate) use sockets::{Socket, listening};
@@ -43,17 +42,17 @@ use crate::config::AgentConfig;
 use crate::sample::HostPaths;
 use process::Process;
 use quorate_probe::ListeningService;
+use quorate_servers::Kind;
 use quorate_servers::collector::CollectorKind;
+use quorate_servers::discovery::host::{expand, matches_glob, name_of};
 use quorate_servers::program::Program;
+use quorate_servers::setup::LocalServer;
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Read;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 const ADDRESSES_MAX: usize = 32;
 const PROCESSES_MAX: usize = 16;
-const ENTRIES_MAX: usize = 4_096;
-const FILE_BYTES_MAX: u64 = 4 << 20;
 /// gRPC's customary port is in the ephemeral range.
 const GRPC_PORT: u16 = 50_051;
 
@@ -259,9 +258,27 @@ impl Service {
         instances.iter().find(|(_, it)| is_same(it))
     }
 
+    fn kind(&self) -> Option<&'static Kind> {
+        self.program?.kind()
+    }
+
+    /// What its kind needs to read its configuration. Blocks.
+    fn local_server<'a>(&self, paths: &'a HostPaths) -> LocalServer<'a> {
+        let mut server = LocalServer::new(move |path| paths.join(path));
+        server.process.clone_from(&self.process);
+        server.unit.clone_from(&self.unit);
+        server.pid = self.pid();
+        server.uid = self.uid;
+        server.user = name_of("/etc/passwd", self.uid);
+        server.ip = self.address_of(self.port()).ip();
+        server.port = self.port();
+        server.is_in_container = !self.container.is_empty();
+        server
+    }
+
     /// The built-in collector of its program.
     fn collector(&self) -> Option<&'static CollectorKind> {
-        self.program?.kind()?.collector.as_ref()
+        self.kind()?.collector.as_ref()
     }
 
     /// Whether `port`, on which `other` listens, is only where this server meets its peers.
@@ -324,40 +341,7 @@ impl Service {
     }
 }
 
-/// Empty unless it is a readable regular file.
-pub(crate) fn read_text(path: &Path) -> String {
-    let mut bytes = Vec::new();
-    if path.is_file() {
-        std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)).ok();
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
-}
-
 /// Where the agent sees an absolute path of the host.
 pub(crate) fn host_path(paths: &HostPaths, path: &str) -> PathBuf {
     paths.join(path.trim_start_matches('/'))
-}
-
-pub(crate) fn entries(directory: &Path) -> Vec<PathBuf> {
-    let all = std::fs::read_dir(directory).into_iter().flatten().flatten();
-    let mut paths: Vec<PathBuf> = all.take(ENTRIES_MAX).map(|entry| entry.path()).collect();
-    paths.sort();
-    paths
-}
-
-/// The files of a pattern whose last part may have `*`.
-fn expand(pattern: &Path) -> Vec<PathBuf> {
-    let mut paths = pattern.parent().map(entries).unwrap_or_default();
-    paths.retain(|path| matches_glob(&pattern.to_string_lossy(), &path.to_string_lossy()));
-    paths
-}
-
-fn matches_glob(pattern: &str, path: &str) -> bool {
-    let Some((head, tail)) = pattern.split_once('*') else { return pattern == path };
-    let Some(rest) = path.strip_prefix(head) else { return false };
-    let (tail, end) = match tail.strip_prefix("*/") {
-        Some(tail) => (tail, rest.len()),
-        None => (tail, rest.find('/').unwrap_or(rest.len())),
-    };
-    (0..=end).filter_map(|at| rest.get(at..)).any(|rest| matches_glob(tail, rest))
 }

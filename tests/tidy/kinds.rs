@@ -32,20 +32,6 @@ const ALLOWED: &[(&str, &str)] = &[
     ("client/src/command/logs/args.rs", "nginx"),
 ];
 
-/// Files that still name kinds, each with those kinds. Add none: give `Kind` a field instead.
-const REMAINING: &[(&str, &[&str])] = &[
-    // Discovery reads the configuration files of nginx and Redis, and tries the protocols of unknown ports.
-    ("agent/src/discover/blind_spots.rs", &["nginx"]),
-    ("agent/src/discover/collector.rs", &["nginx", "redis"]),
-    ("agent/src/discover/coverage.rs", &["nginx"]),
-    ("agent/src/discover/recipe.rs", &["nginx", "postgresql"]),
-    ("agent/src/discover/redis.rs", &["redis"]),
-    ("agent/src/discover/trial.rs", &["mysql", "postgresql", "redis"]),
-    // The health URLs of three presets, and the name of Sentinel's master.
-    ("aggregator/health/src/probes/quorum_check/preset.rs", &["consul", "etcd", "patroni"]),
-    ("aggregator/health/src/probes/quorum_check/service.rs", &["redis"]),
-];
-
 /// Each file outside a kind's folder that names it, with the kind.
 fn mentions(tree: &Tree) -> Vec<(&str, &'static str)> {
     let mut mentions = Vec::new();
@@ -93,26 +79,15 @@ fn numbers(code: &str) -> impl Iterator<Item = u16> {
     plain.filter_map(|token| token.replace('_', "").parse().ok())
 }
 
-fn problems(tree: &Tree, remaining: &[(&str, &[&str])]) -> Vec<String> {
-    let found = mentions(tree);
-    let mut listed = Vec::new();
-    for (path, kinds) in remaining {
-        listed.extend(kinds.iter().map(|kind| (*path, *kind)));
-    }
-
-    let mut problems = Vec::new();
-    for (path, kind) in found.iter().filter(|mention| !listed.contains(mention)) {
-        problems.push(format!("{path}: names `{kind}` or its port: move that to {SERVERS}{kind}.rs"));
-    }
-    for (path, kind) in listed.iter().filter(|entry| !found.contains(entry)) {
-        problems.push(format!("{path}: no longer names `{kind}`: remove it from tests/tidy/kinds.rs"));
-    }
-    problems
+fn problems(tree: &Tree) -> Vec<String> {
+    let problem =
+        |(path, kind)| format!("{path}: names `{kind}` or its port: move that to {SERVERS}{kind}.rs");
+    mentions(tree).into_iter().map(problem).collect()
 }
 
 #[test]
 fn repository_passes() {
-    assert_none(problems(&Tree::ours(), REMAINING));
+    assert_none(problems(&Tree::ours()));
 }
 
 #[test]
@@ -130,13 +105,6 @@ fn detects_planted_violations() {
         ("agent/src/a.rs", "#[cfg(test)]\nmod tests { f(3306) }", 0),
         ("agent/src/compat.rs", "f(3306)", 0),
     ] {
-        assert_eq!(problems(&Tree::planted(&[(path, text)]), &[]).len(), expect, "{path}: {text}");
+        assert_eq!(problems(&Tree::planted(&[(path, text)])).len(), expect, "{path}: {text}");
     }
-}
-
-#[test]
-fn each_listed_file_must_still_name_its_kinds() {
-    let tree = Tree::planted(&[("agent/src/a.rs", "f(3306)")]);
-    let stale = "agent/src/a.rs: no longer names `redis`: remove it from tests/tidy/kinds.rs";
-    assert_eq!(problems(&tree, &[("agent/src/a.rs", &["mysql", "redis"])]), [stale]);
 }

@@ -3,7 +3,6 @@
 //! `doctor` prints the list. The running agent reports it as series, for the CLI and the web UI.
 
 use super::mounts::{can_search, mount_grants};
-use super::nginx::Nginx;
 use super::{Coverage, Service, entries, host_path};
 use crate::config::AgentConfig;
 use quorate_common::appender::{SeriesList, series};
@@ -105,11 +104,11 @@ fn of_service(service: &Service, coverage: &Coverage<'_>) -> Vec<Finding> {
         );
     }
 
-    if service.program_name() == quorate_servers::nginx::NAME
-        && Nginx::read(service, &coverage.config.path).hides_statuses()
+    if let Some(find_gap) = service.kind().and_then(|kind| kind.discovery.log_gap)
+        && let Some(gap) = find_gap(&service.local_server(&coverage.config.path))
     {
-        let fix = "add an `access_log` in the format `combined`, without `buffer`";
-        spots.push(Finding::warning("logs", format!("the 5xx answers of {name} are not seen")).advise(fix));
+        spots
+            .push(Finding::warning("logs", format!("{} of {name} are not seen", gap.unseen)).advise(gap.fix));
     }
 
     if row.logs == Some(false) {

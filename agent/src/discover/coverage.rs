@@ -1,13 +1,13 @@
 //! Compares the services of a host with the agent's own configuration.
 
-use super::nginx::STATUS_PORTS;
 use super::{Service, matches_glob};
 use crate::config::AgentConfig;
 use crate::sample::hostname;
 use quorate_fetch::{Url, host_of};
 use quorate_probe::{CheckConfig, ListeningService};
-use quorate_servers::{Kind, nginx};
+use quorate_servers::Kind;
 use std::net::IpAddr;
+use std::ops::Range;
 use std::path::Path;
 
 /// What a configuration monitors.
@@ -87,11 +87,11 @@ impl Coverage<'_> {
                 && site.is_none_or(|site| host == site || site.is_empty() && host == "localhost")
         };
 
-        self.checked.iter().any(asks)
-            || self
-                .scraped
-                .iter()
-                .any(|(url, by)| *by == Some(nginx::NAME) && is_at(url) && STATUS_PORTS.contains(&port))
+        let reads_status_page = |(url, collector): &(Url, Option<&str>)| {
+            is_at(url) && collector.and_then(status_ports).is_some_and(|ports| ports.contains(&port))
+        };
+
+        self.checked.iter().any(asks) || self.scraped.iter().any(reads_status_page)
     }
 
     /// Whether the service's exporter is scraped, but its built-in collector, which has the findings, is not.
@@ -114,8 +114,8 @@ impl Coverage<'_> {
             })
     }
 
-    pub(super) fn scrapes_port(&self, port: u16) -> bool {
-        self.scraped.iter().any(|(url, _)| url.port() == Some(port))
+    pub(super) fn scraped_ports(&self) -> impl Iterator<Item = u16> {
+        self.scraped.iter().filter_map(|(url, _)| url.port())
     }
 
     /// The log files of a service that no source reads.
@@ -133,9 +133,10 @@ impl Coverage<'_> {
     fn is_scraped_at(&self, url: &Url, collector: Option<&str>, service: &Service) -> bool {
         let exporter = service.program.and_then(|program| program.exporter);
         let is_elsewhere = match collector {
-            // The status page usually has a port of its own.
-            Some(nginx::NAME) => service.program_name() == nginx::NAME && !service.has_sibling,
-            Some(_) => false,
+            // A status page usually has a port of its own.
+            Some(name) => {
+                status_ports(name).is_some() && service.program_name() == name && !service.has_sibling
+            }
             None => exporter.is_some() && url.port() == exporter,
         };
         let has_job =
@@ -175,6 +176,11 @@ impl Coverage<'_> {
 /// The job of an instance's collector beside an exporter, whose job may have the instance's name.
 pub(super) fn findings_job(instance: &str) -> String {
     format!("{instance}-findings")
+}
+
+/// The ports that `discover` gives the status page of a collector, if it reads one.
+fn status_ports(collector: &str) -> Option<&'static Range<u16>> {
+    Kind::named(collector)?.discovery.status_ports.as_ref()
 }
 
 pub(crate) fn port_of(url: &Url) -> Option<u16> {

@@ -1,7 +1,7 @@
 //! Finds a service's log files, and the grants that the agent needs to read them and the journal.
 
-use super::recipe::{agent_user, name_of};
-use super::{Coverage, Service, entries, expand, host_path, matches_glob, process, read_text, redis};
+use super::recipe::agent_user;
+use super::{Coverage, Service, entries, expand, host_path, matches_glob, name_of, process, read_text};
 use crate::sample::HostPaths;
 use quorate_common::terminal::text::quoted;
 use rustix::fs::OFlags;
@@ -22,10 +22,9 @@ pub(super) fn find(service: &Service, paths: &HostPaths) -> Vec<String> {
 
     let open = service.pids.iter().flat_map(|pid| open_logs(&paths.join(format!("proc/{pid}"))));
 
-    // Redis opens its log for each line.
-    let named = redis::setting(service, "logfile", paths)
-        .map(|(_, value)| value)
-        .filter(|path| path.starts_with('/'));
+    let read_setting = service.kind().and_then(|kind| kind.discovery.log_file);
+    let named =
+        read_setting.and_then(|read| read(&service.local_server(paths))).filter(|path| path.starts_with('/'));
     let named = named.and_then(|path| real_path(&path, paths)).filter(|path| {
         host_path(paths, path).symlink_metadata().is_ok_and(|it| it.is_file() && it.uid() == service.uid)
     });

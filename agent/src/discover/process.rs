@@ -3,6 +3,7 @@
 use super::sockets::Socket;
 use super::{entries, expand, host_path, read_text};
 use crate::sample::HostPaths;
+use quorate_servers::discovery::host;
 use quorate_servers::program::Program;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -155,10 +156,9 @@ pub(super) fn descriptors(directory: &Path) -> Vec<(u32, String)> {
     all.take(DESCRIPTORS_MAX).filter_map(read).collect()
 }
 
-/// The word after a flag in a command line. A server that sets its title joins the words with spaces.
+/// The word after a flag in a command line.
 pub(super) fn argument(pid: u32, flag: &str, paths: &HostPaths) -> Option<String> {
-    let text = read_text(&paths.join(format!("proc/{pid}/cmdline")));
-    text.split(['\0', ' ']).skip_while(|word| *word != flag).nth(1).map(String::from)
+    host::argument(&paths.join(format!("proc/{pid}/cmdline")), flag)
 }
 
 /// The Unix sockets on which a process listens, if they are visible on the host.

@@ -2,10 +2,10 @@
 
 use super::draft::{Draft, Rejection};
 use super::mounts::volumes;
-use super::nginx::Nginx;
 use super::trial::Trial;
-use super::{Coverage, Service, Socket};
+use super::{Coverage, Service, Socket, name_of};
 use quorate_common::terminal::text::clean;
+use quorate_servers::discovery::Site;
 use serde_json::json;
 use std::fmt::Write;
 use std::net::{Ipv4Addr, Ipv6Addr, TcpListener};
@@ -94,11 +94,9 @@ impl Recipe {
             recipe.add_instance(service, coverage);
         }
 
-        let nginx = (service.program_name() == quorate_servers::nginx::NAME)
-            .then(|| Nginx::read(service, &coverage.config.path));
-        let nginx = nginx.unwrap_or_default();
+        let sites = sites(service, coverage);
         for port in service.ports() {
-            recipe.add_port(&context, &nginx, port);
+            recipe.add_port(&context, &sites, port);
         }
 
         if recipe.checks.is_empty() && !row.check && !recipe.is_failing {
@@ -111,15 +109,9 @@ impl Recipe {
         if is_idle && !row.metrics && (service.program.is_none() || service.collector().is_some()) {
             recipe.note("metrics", "it was not running before its check; repeat `--write`");
         } else if recipe.is_beside_exporter || !row.metrics && !has_job {
-            recipe.add_collector(&context, &nginx);
-        } else if is_new && has_job && service.program_name() == quorate_servers::postgresql::NAME {
-            // An earlier release printed fewer grants for this job.
-            recipe.repeat_grants(&context);
-        } else if is_new && has_job && service.program_name() == quorate_servers::nginx::NAME {
-            recipe.note(
-                "connection limit",
-                &format!("its job needs `connections_max = {}`", nginx.connections_max()),
-            );
+            recipe.add_collector(&context);
+        } else if is_new && has_job {
+            recipe.upgrade_job(&context);
         }
 
         recipe.add_logs(service, coverage);
@@ -178,11 +170,11 @@ impl Recipe {
         }
     }
 
-    fn add_port(&mut self, context: &Context<'_>, nginx: &Nginx, port: u16) {
+    fn add_port(&mut self, context: &Context<'_>, sites: &[Site], port: u16) {
         let Context { service, coverage, runtime, .. } = *context;
-        let sites = nginx.sites(service, port);
+        let sites: Vec<&Site> = sites.iter().filter(|site| site.address.port() == port).collect();
         if sites.is_empty() && !coverage.checks_port(service, port, None) {
-            let tried = match self.redis_login(context, port) {
+            let tried = match self.check_with_login(context, port) {
                 Some(login) => Ok(vec![login]),
                 None => context.trial(port).port(service.program_name()),
             };
@@ -286,6 +278,13 @@ impl Recipe {
     }
 }
 
+/// The virtual hosts on all ports of a service.
+fn sites(service: &Service, coverage: &Coverage<'_>) -> Vec<Site> {
+    let Some(read) = service.kind().and_then(|kind| kind.discovery.sites) else { return Vec::new() };
+    let addresses: Vec<_> = service.ports().into_iter().map(|port| service.address_of(port)).collect();
+    read(&service.local_server(&coverage.config.path), &addresses)
+}
+
 /// With these labels, the causes of a check's alert include what happened to the unit or container.
 fn labelled(draft: &Draft, Service { unit, container, .. }: &Service) -> Draft {
     let container = if unit.is_empty() { container.as_str() } else { "" };
@@ -339,11 +338,4 @@ fn plain_name(text: &str) -> String {
 pub(super) fn agent_user(coverage: &Coverage<'_>) -> String {
     let owner = coverage.config.state_dir.metadata().ok().and_then(|it| name_of("/etc/passwd", it.uid()));
     owner.unwrap_or_else(|| SERVICE_USER.to_owned())
-}
-
-/// The name of a user or group.
-pub(super) fn name_of(file: &str, id: u32) -> Option<String> {
-    let text = std::fs::read_to_string(file).ok()?;
-    let id = id.to_string();
-    text.lines().find(|line| line.split(':').nth(2) == Some(&id))?.split(':').next().map(String::from)
 }

@@ -5,12 +5,13 @@
 //! ```
 
 use super::draft::{Draft, Rejection};
-use super::nginx::is_host_name;
 use http::header::{HOST, LOCATION};
 use quorate_fetch::{Dialer, HttpClient, HttpOptions, Request, TlsOptions, Trace, Url};
 use quorate_probe::reason;
-use quorate_servers::Kind;
+use quorate_servers::discovery::Protocol;
+use quorate_servers::discovery::host::is_host_name;
 use quorate_servers::program::Program;
+use quorate_servers::{KINDS, Kind};
 use serde_json::json;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -33,7 +34,6 @@ const UNTOUCHED_PORTS: &[u16] = &[
 type Exchange = (&'static str, &'static str);
 /// sshd logs an error for a client without a version.
 const SSH: Exchange = ("SSH-2.0-quorate_check\r\n", "SSH-");
-const LOCKED_REDIS: Exchange = ("PING\r\n", r"^(\+PONG|-NOAUTH)");
 /// The preface and SETTINGS, which a server answers with its own.
 const HTTP2: Exchange = ("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0", r"(?s)^\x00\x00.\x04");
 /// A query for `version.bind` with the ID `qr`. It needs no zone or upstream server, and a refusal is an answer.
@@ -53,17 +53,18 @@ impl Trial<'_> {
             return Ok(vec![self.exchange(exchange).run(self.runtime)?]);
         }
 
+        let known = kind_at(program, self.address.port());
         let draft = match (program, self.address.port()) {
-            ("postgresql", _) | ("", 5432) => self.postgres(),
-            ("redis", _) | ("", 6379) => self.redis(),
+            _ if let Some(kind) = known
+                && kind.discovery.protocol.serves_every_port =>
+            {
+                self.server(kind)
+            }
             ("sshd", _) => self.exchange(SSH).seldom().run(self.runtime),
             (_, port) if UNTOUCHED_PORTS.contains(&port) => Err(Rejection::new(
                 "not tried, because the usual protocol of this port has no harmless request",
             )),
-            ("mysql", _) => self.draft("mysql").seldom().run(self.runtime),
-            _ if let Some(scheme) = Kind::named(program).and_then(|kind| kind.schemes().first()) => {
-                self.draft(scheme).run(self.runtime)
-            }
+            _ if let Some(kind) = known => self.server(kind),
             (_, 25 | 587) => self.mail("smtp"),
             (_, 53) => self.exchange(DNS).run(self.runtime),
             _ => match self.ask("", GREETING_WAIT).map_err(Rejection::new)?.as_slice() {
@@ -167,7 +168,13 @@ impl Trial<'_> {
         is_here.then(|| to.query().map_or_else(|| to.path().to_owned(), |it| format!("{}?{it}", to.path())))
     }
 
-    pub(super) fn draft(&self, scheme: &str) -> Draft {
+    /// The usual check of a kind, or a mere connection if it has none.
+    pub(super) fn draft_for(&self, kind: &Kind) -> Draft {
+        let draft = self.draft(kind.schemes().first().unwrap_or(&"tcp"));
+        if kind.discovery.protocol.logs_connections { draft.seldom() } else { draft }
+    }
+
+    fn draft(&self, scheme: &str) -> Draft {
         Draft::new(format!("{scheme}://{}", self.address))
     }
 
@@ -186,9 +193,8 @@ impl Trial<'_> {
             [b'4' | b'5', b'0'..=b'9', b'0'..=b'9', b' ', ..] => self.mail("smtp"),
             [b'*', b' ', ..] => self.mail("imap"),
             [b'+', b'O', b'K', ..] => self.mail("pop3"),
-            [b'-', b'E', b'R', b'R', ..] => self.redis(),
+            _ if let Some(kind) = kinds_with(|it| (it.is_greeting)(greeting)).next() => self.server(kind),
             [0, 0, _, 4, ..] => self.http2(),
-            [_, _, 0, 0, 10 | 0xff, ..] => self.draft("mysql").seldom().run(self.runtime),
             [b'R', b'F', b'B', b' ', ..] => {
                 Err(Rejection::new("VNC blocks a client that connects without logging in"))
             }
@@ -213,11 +219,14 @@ impl Trial<'_> {
         // Redis logs an attack if it sees a `Host` header.
         let draft = match self.ask("GET / HTTP/1.0\r\n\r\n", REPLY_WAIT).unwrap_or_default().as_slice() {
             [b'H', b'T', b'T', b'P', b'/', ..] => return self.http(false, ""),
-            [b'-' | b'$', ..] => self.redis(),
+            reply if let Some(kind) = kinds_with(|it| (it.is_reply_to_http)(reply)).next() => {
+                self.server(kind)
+            }
             [0, 0, _, 4 | 7, ..] => self.http2(),
             _ => {
                 let exchanges = Program::all().filter_map(|program| program.exchange).chain([FASTCGI, DNS]);
-                let all = [self.draft("postgres")].into_iter().chain(exchanges.map(|it| self.exchange(it)));
+                let checks = kinds_with(|it| it.is_silent).map(|kind| self.draft_for(kind));
+                let all = checks.chain(exchanges.map(|it| self.exchange(it)));
                 self.first(all)
                     .or_else(|| self.http2().ok())
                     .ok_or_else(|| Rejection::new("it answers no known request"))
@@ -236,7 +245,9 @@ impl Trial<'_> {
             995 => with_scheme("pop3s").seldom().run(self.runtime)?,
             _ => match self.http(true, "") {
                 Err(it) if it.status.is_none() && it.reason != reason::TIMEOUT => {
-                    self.first(["grpcs", "rediss"].map(with_scheme)).unwrap_or_else(|| handshake.clone())
+                    let of_kinds = KINDS.iter().filter_map(|kind| kind.discovery.protocol.tls_scheme);
+                    let schemes = ["grpcs"].into_iter().chain(of_kinds);
+                    self.first(schemes.map(with_scheme)).unwrap_or_else(|| handshake.clone())
                 }
                 answered => return answered,
             },
@@ -276,23 +287,27 @@ impl Trial<'_> {
         })
     }
 
-    fn postgres(&self) -> Result<Draft, Rejection> {
-        let plain = self.draft("postgres");
-        // By default, clients accept a certificate that has already expired.
-        plain.with("cert_validity_min", "1s").run(self.runtime).or_else(|_| plain.run(self.runtime))
-    }
+    /// The best variant of a kind's check that passes.
+    fn server(&self, kind: &Kind) -> Result<Draft, Rejection> {
+        let protocol = &kind.discovery.protocol;
+        let plain = self.draft_for(kind);
+        if let Some((key, value)) = protocol.stricter_key
+            && let Ok(strict) = plain.with(key, value).run(self.runtime)
+        {
+            return Ok(strict);
+        }
 
-    fn redis(&self) -> Result<Draft, Rejection> {
-        self.draft("redis").run(self.runtime).or_else(|it| {
-            if it.reason == reason::AUTH {
-                return self.exchange(LOCKED_REDIS).run(self.runtime);
-            }
-            let handshake = self.tls("").map_err(|_| it)?;
-            Ok(handshake
-                .with("url", format!("rediss://{}", self.address))
-                .run(self.runtime)
-                .unwrap_or(handshake))
-        })
+        let Err(rejection) = plain.run(self.runtime) else { return Ok(plain) };
+        if let Some(exchange) = protocol.locked_exchange
+            && rejection.reason == reason::AUTH
+        {
+            return self.exchange(exchange).run(self.runtime);
+        }
+
+        let Some(scheme) = protocol.tls_scheme else { return Err(rejection) };
+        let Ok(handshake) = self.tls("") else { return Err(rejection) };
+        let secure = handshake.with("url", format!("{scheme}://{}", self.address));
+        Ok(secure.run(self.runtime).unwrap_or(handshake))
     }
 
     fn http2(&self) -> Result<Draft, Rejection> {
@@ -323,4 +338,16 @@ impl Trial<'_> {
         let length = stream.read(&mut reply).unwrap_or(0);
         Ok(reply[..length].to_vec())
     }
+}
+
+/// The kind of a program, if it has a check. That of an unknown program may follow from its port.
+fn kind_at(program: &str, port: u16) -> Option<&'static Kind> {
+    if program.is_empty() {
+        return kinds_with(|it| it.claims_default_port).find(|kind| kind.port == port);
+    }
+    Kind::named(program).filter(|kind| kind.check.is_some())
+}
+
+fn kinds_with(accepts: impl Fn(&Protocol) -> bool) -> impl Iterator<Item = &'static Kind> {
+    KINDS.iter().copied().filter(move |kind| accepts(&kind.discovery.protocol))
 }

@@ -4,6 +4,7 @@ use crate::KINDS;
 use crate::adapter::Adapter;
 use crate::check::CheckKind;
 use crate::collector::CollectorKind;
+use crate::discovery::Discovery;
 use crate::errors::Errors;
 use crate::program::Program;
 
@@ -16,6 +17,8 @@ pub struct Kind {
     pub port: u16,
     /// How the agent recognises it on a host.
     pub program: Option<Program>,
+    /// How the agent reads its configuration and tries its ports.
+    pub discovery: Discovery,
     /// Its URL schemes, and their check.
     pub check: Option<CheckKind>,
     /// What reads its metrics and findings.
@@ -35,6 +38,7 @@ impl Kind {
             name,
             port,
             program: None,
+            discovery: Discovery::DEFAULT,
             check: None,
             collector: None,
             adapters: &[],

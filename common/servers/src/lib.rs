@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   Kind ─┬─ program ───► the agent's discovery
+//!         ├─ discovery ─► its trials and drop-in files
 //!         ├─ check ─────► quorate-probe, which schedules it
 //!         ├─ collector ─► quorate-scrape, which schedules it
 //!         ├─ adapters ──► quorum checks
@@ -17,6 +18,7 @@ pub mod check;
 pub mod client;
 pub mod collector;
 mod compat;
+pub mod discovery;
 pub mod errors;
 mod kind;
 pub mod program;
@@ -29,7 +31,7 @@ mod etcd;
 mod mongodb;
 pub mod mysql;
 mod nats;
-pub mod nginx;
+mod nginx;
 mod patroni;
 pub mod postgresql;
 mod rabbitmq;

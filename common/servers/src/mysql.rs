@@ -16,6 +16,7 @@ pub use client::MysqlClient;
 use crate::Kind;
 use crate::check::{CheckKind, ServerCheck};
 use crate::collector::{CollectorKind, KeyType, Transport};
+use crate::discovery::{Discovery, Protocol};
 use crate::program::Program;
 
 const NAME: &str = "mysql";
@@ -30,6 +31,15 @@ pub(crate) const KIND: Kind = Kind {
         is_database: true,
         ..Program::new(NAME, &["mysqld", "mariadbd"], &[PORT])
     }),
+    discovery: Discovery {
+        protocol: Protocol {
+            // A first packet, with the protocol's version or an error.
+            is_greeting: |greeting| matches!(greeting, [_, _, 0, 0, 10 | 0xff, ..]),
+            logs_connections: true,
+            ..Protocol::DEFAULT
+        },
+        ..Discovery::DEFAULT
+    },
     check: Some(CheckKind {
         schemes: &["mysql", "mysql+tls"],
         tls_schemes: &["mysql+tls"],

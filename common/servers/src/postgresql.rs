@@ -16,10 +16,10 @@ pub use session::fuzz_login;
 use crate::Kind;
 use crate::check::{CheckKind, ServerCheck};
 use crate::collector::{CollectorKind, KeyType, Transport};
+use crate::discovery::{Discovery, Protocol};
 use crate::program::Program;
 
-/// The name of the kind.
-pub const NAME: &str = "postgresql";
+const NAME: &str = "postgresql";
 const PORT: u16 = 5432;
 
 pub(crate) const KIND: Kind = Kind {
@@ -33,6 +33,18 @@ pub(crate) const KIND: Kind = Kind {
         fills_open_files: true,
         ..Program::new(NAME, &["postgres", "postmaster"], &[PORT])
     }),
+    discovery: Discovery {
+        protocol: Protocol {
+            claims_default_port: true,
+            serves_every_port: true,
+            is_silent: true,
+            // By default, clients accept a certificate that has already expired.
+            stricter_key: Some(("cert_validity_min", "1s")),
+            ..Protocol::DEFAULT
+        },
+        upgrade: Some(grants::upgrade),
+        ..Discovery::DEFAULT
+    },
     check: Some(CheckKind {
         schemes: &["postgres", "postgresql"],
         tls_schemes: &["postgres", "postgresql"],

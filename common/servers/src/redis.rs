@@ -4,6 +4,7 @@ mod check;
 mod client;
 mod cluster;
 mod collector;
+mod discovery;
 mod errors;
 mod sentinel;
 mod server;
@@ -17,8 +18,7 @@ use crate::check::{CheckKind, ServerCheck};
 use crate::collector::{CollectorKind, KeyType, Transport};
 use crate::program::Program;
 
-/// The name of the kind.
-pub const NAME: &str = "redis";
+const NAME: &str = "redis";
 const PORT: u16 = 6379;
 
 pub(crate) const KIND: Kind = Kind {
@@ -32,6 +32,7 @@ pub(crate) const KIND: Kind = Kind {
         peer_port_offset: Some(10_000),
         ..Program::new(NAME, &["redis-server", "valkey-server"], &[PORT])
     }),
+    discovery: discovery::DISCOVERY,
     check: Some(CheckKind {
         schemes: &["redis", "rediss"],
         tls_schemes: &["rediss"],
@@ -41,6 +42,7 @@ pub(crate) const KIND: Kind = Kind {
         transport: Transport::TcpWithLogin { needs_username: false, has_unix_targets: true },
         keys: &[("tls", KeyType::TlsSwitch)],
         finding_series: &["redis_next_replica"],
+        setup: discovery::setup,
         ..CollectorKind::new::<RedisClient>("redis_up")
     }),
     adapters: &[sentinel::ADAPTER, cluster::ADAPTER],

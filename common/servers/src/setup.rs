@@ -1,14 +1,17 @@
 //! What `quorate-agent discover` proposes for the collector of a server on its host.
 
+use crate::discovery::host;
 use quorate_common::terminal::text::quoted;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 /// A server on the agent's host. Paths are as the agent sees them.
 pub struct LocalServer<'a> {
     /// The name of its process.
     pub process: String,
-    /// Its ID.
+    /// Its systemd unit; empty if it has none.
+    pub unit: String,
+    /// Its process's ID.
     pub pid: u32,
     /// Its user's ID.
     pub uid: u32,
@@ -18,15 +21,25 @@ pub struct LocalServer<'a> {
     pub ip: IpAddr,
     /// Its first TCP port; 0 if it has none.
     pub port: u16,
-    /// The Unix sockets on which it listens.
-    pub sockets: Vec<PathBuf>,
     /// Whether it runs in a container, whose paths are not the host's.
     pub is_in_container: bool,
+    resolve: Box<dyn Fn(&str) -> PathBuf + 'a>,
 
+    // Only a setup or an upgrade is given the rest.
+    /// The Unix sockets on which it listens.
+    pub sockets: Vec<PathBuf>,
+    /// Where this host reaches each of its TCP ports.
+    pub addresses: Vec<SocketAddr>,
+    /// The ports on which anything listens, or which a job scrapes.
+    pub used_ports: Vec<u16>,
     /// The user that the agent runs as.
     pub agent_user: String,
-    resolve: &'a dyn Fn(&str) -> PathBuf,
+    /// Runs its kind's check without credentials. Blocks.
+    pub run_check: RunCheck<'a>,
 }
+
+/// Returns the [`reason`](crate::reason) for which the check of an address fails.
+pub type RunCheck<'a> = Box<dyn Fn(SocketAddr) -> Option<String> + 'a>;
 
 /// The job of a collector, and the access that it needs.
 #[derive(Default)]
@@ -34,34 +47,45 @@ pub struct LocalServer<'a> {
 pub struct Setup {
     /// The port of the job's target.
     pub port: u16,
+    /// The job's target, if it is not the server's usual address with `port`.
+    pub target: Option<String>,
     /// The lines of the collector's table.
     pub keys: String,
     /// Shell commands for root, and comments on them. A command can be run twice, and on a replica.
     pub grants: Vec<String>,
-    /// Whether the table also needs a `password_file`, which the user fills.
+    /// Whether the table also needs a `password_file`.
     pub needs_password: bool,
 }
 
 impl<'a> LocalServer<'a> {
     /// A server of which nothing is known yet. `resolve` says where the agent sees a path below the host's `/`.
-    pub fn new(resolve: &'a dyn Fn(&str) -> PathBuf) -> LocalServer<'a> {
+    pub fn new(resolve: impl Fn(&str) -> PathBuf + 'a) -> LocalServer<'a> {
         LocalServer {
             process: String::new(),
+            unit: String::new(),
             pid: 0,
             uid: 0,
             user: None,
             ip: Ipv4Addr::LOCALHOST.into(),
             port: 0,
-            sockets: Vec::new(),
             is_in_container: false,
+            resolve: Box::new(resolve),
+            sockets: Vec::new(),
+            addresses: Vec::new(),
+            used_ports: Vec::new(),
             agent_user: String::new(),
-            resolve,
+            run_check: Box::new(|_| Some(crate::reason::UNSUPPORTED.to_owned())),
         }
     }
 
     /// Where the agent sees a path below the host's `/`.
     pub(crate) fn host_path(&self, path: &str) -> PathBuf {
-        (self.resolve)(path)
+        (self.resolve)(path.trim_start_matches('/'))
+    }
+
+    /// The word after a flag in its command line.
+    pub(crate) fn argument(&self, flag: &str) -> Option<String> {
+        host::argument(&self.host_path(&format!("proc/{}/cmdline", self.pid)), flag)
     }
 }
 

@@ -39,7 +39,7 @@ pub(super) fn setup(server: &LocalServer<'_>) -> Result<Setup, &'static str> {
         port: if server.port == 0 { PORT } else { server.port },
         keys: format!("username = {:?}\n{}", server.agent_user, path_key("socket", socket)),
         grants,
-        needs_password: false,
+        ..Setup::default()
     })
 }
 

@@ -1,6 +1,7 @@
 //! The role of the collector. Over its Unix socket, the server accepts the role with the name of the agent's user
 //! without a password.
 
+use crate::discovery::Upgrade;
 use crate::setup::{LocalServer, Setup, path_key, shell_word};
 use quorate_common::terminal::text::quoted;
 use std::os::unix::fs::MetadataExt;
@@ -24,7 +25,7 @@ pub(super) fn setup(server: &LocalServer<'_>) -> Result<Setup, &'static str> {
             port,
             keys: username + &path_key("socket_directory", &directory),
             grants: grants(server, &role, &directory, port),
-            needs_password: false,
+            ..Setup::default()
         });
     }
     if server.port == 0 {
@@ -33,7 +34,15 @@ pub(super) fn setup(server: &LocalServer<'_>) -> Result<Setup, &'static str> {
 
     let create =
         format!("# In psql, as a superuser: CREATE ROLE {role} LOGIN IN ROLE pg_monitor PASSWORD '...';");
-    Ok(Setup { port: server.port, keys: username, grants: vec![create], needs_password: true })
+    Ok(Setup { port: server.port, keys: username, grants: vec![create], needs_password: true, target: None })
+}
+
+/// An earlier release printed fewer grants. A job that logs in with a password gets none.
+pub(super) fn upgrade(server: &LocalServer<'_>) -> Upgrade {
+    match setup(server) {
+        Ok(setup) if !setup.needs_password => Upgrade { grants: setup.grants, ..Upgrade::default() },
+        _ => Upgrade::default(),
+    }
 }
 
 /// The directory of the server's socket, and the port in its name.

@@ -1,7 +1,8 @@
 //! Reads nginx's configuration. `nginx -T` would run another user's program as root.
 
-use super::{Service, expand, host_path, process, read_text};
-use crate::sample::HostPaths;
+use crate::discovery::Site;
+use crate::discovery::host::{expand, is_host_name, read_text};
+use crate::setup::LocalServer;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -13,17 +14,8 @@ pub(super) const DEFAULT_FILE: &str = "/etc/nginx/nginx.conf";
 const FILES_MAX: usize = 2_000;
 const DEPTH_MAX: usize = 8;
 
-/// A virtual host on one port.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) struct Site {
-    pub address: SocketAddr,
-    /// Empty if it has no usable name.
-    pub name: String,
-    pub is_tls: bool,
-}
-
 #[derive(Default)]
-pub(super) struct Nginx {
+pub(super) struct Config {
     /// The main file, on the host.
     pub file: String,
     /// A directory whose `*.conf` files are included in `http`.
@@ -48,17 +40,18 @@ struct Server {
     names: Vec<String>,
 }
 
-impl Nginx {
+impl Config {
     /// Blocks.
-    pub(super) fn read(service: &Service, paths: &HostPaths) -> Nginx {
-        let argument = |flag| process::argument(service.pid(), flag, paths);
-        let file = argument("-c").unwrap_or_else(|| DEFAULT_FILE.to_owned());
-        let file = Path::new(&argument("-p").unwrap_or_default()).join(file).to_string_lossy().into_owned();
-        let mut nginx = Nginx { file: file.clone(), ..Nginx::default() };
-        if service.container.is_empty() {
-            nginx.include(&file, paths, 0);
+    pub(super) fn read(local: &LocalServer<'_>) -> Config {
+        let file = local.argument("-c").unwrap_or_else(|| DEFAULT_FILE.to_owned());
+        let prefix = local.argument("-p").unwrap_or_default();
+        let file = Path::new(&prefix).join(file).to_string_lossy().into_owned();
+
+        let mut config = Config { file: file.clone(), ..Config::default() };
+        if !local.is_in_container {
+            config.include(&file, local, 0);
         }
-        nginx
+        config
     }
 
     /// Whether the rules on status codes have nothing to read.
@@ -72,13 +65,13 @@ impl Nginx {
             / if self.is_proxy { 2 } else { 1 }
     }
 
-    /// The sites on one of the service's ports, each under its first exact name.
-    pub(super) fn sites(&self, service: &Service, port: u16) -> Vec<Site> {
+    /// The sites on the port of `usual`, each under its first exact name. Those without an address of their own are there.
+    pub(super) fn sites(&self, usual: SocketAddr) -> Vec<Site> {
+        let port = usual.port();
         let address_of = |text: &str| {
             let full = text.parse::<SocketAddr>().or_else(|_| format!("{text}:80").parse()).ok();
             let own = full.map(|it| it.port()).or_else(|| text.rsplit(':').next()?.parse().ok())?;
-            (own == port)
-                .then(|| full.filter(|it| !it.ip().is_unspecified()).unwrap_or(service.address_of(port)))
+            (own == port).then(|| full.filter(|it| !it.ip().is_unspecified()).unwrap_or(usual))
         };
 
         // `ssl` in one server applies to all on that port.
@@ -101,7 +94,7 @@ impl Nginx {
         sites
     }
 
-    fn include(&mut self, pattern: &str, paths: &HostPaths, depth: usize) {
+    fn include(&mut self, pattern: &str, local: &LocalServer<'_>, depth: usize) {
         let pattern = Path::new(&self.file).with_file_name("").join(pattern);
         if self.blocks == ["http"]
             && self.drop_ins.is_none()
@@ -110,7 +103,7 @@ impl Nginx {
             self.drop_ins = pattern.parent().map(PathBuf::from);
         }
 
-        for file in expand(&host_path(paths, &pattern.to_string_lossy())) {
+        for file in expand(&local.host_path(&pattern.to_string_lossy())) {
             self.files += 1;
             if self.files > FILES_MAX || depth > DEPTH_MAX {
                 return;
@@ -124,14 +117,14 @@ impl Nginx {
 
             for (words, end) in statements(&text) {
                 match &words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-                    ["include", pattern] => self.include(pattern, paths, depth + 1),
-                    words => self.apply(words, end, paths),
+                    ["include", pattern] => self.include(pattern, local, depth + 1),
+                    words => self.apply(words, end, local),
                 }
             }
         }
     }
 
-    fn apply(&mut self, words: &[&str], end: char, paths: &HostPaths) {
+    fn apply(&mut self, words: &[&str], end: char, local: &LocalServer<'_>) {
         let is_in_server = self.blocks == ["http", "server"];
         let server = if is_in_server { self.servers.last_mut() } else { None };
         match (end, words, server) {
@@ -143,7 +136,7 @@ impl Nginx {
             }
             ('}', ..) => drop(self.blocks.pop()),
             (_, ["worker_processes", "auto"], _) => {
-                let stat = read_text(&paths.join("proc/stat"));
+                let stat = read_text(&local.host_path("proc/stat"));
                 self.workers = Some(stat.matches("\ncpu").count().max(1));
             }
             (_, ["worker_processes", count], _) => self.workers = count.parse().ok(),
@@ -172,12 +165,6 @@ impl Nginx {
             _ => {}
         }
     }
-}
-
-pub(super) fn is_host_name(text: &str) -> bool {
-    text.starts_with(|c: char| c.is_ascii_alphanumeric())
-        && text.len() <= 253
-        && text.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
 }
 
 /// The words before each `;`, `{` and `}`.
@@ -213,18 +200,18 @@ mod tests {
 
     #[test]
     fn proxies_and_unreadable_access_logs_are_recognized() {
-        let paths = crate::config::AgentConfig::default().path;
+        let local = LocalServer::new(|path| Path::new("/").join(path));
         for (text, expect) in [
             ("access_log /a; server { access_log off; }", (false, 512)),
             ("access_log off; server { location / { proxy_pass http://a; } }", (true, 256)),
             ("log_format short '$status'; access_log /a short;", (true, 512)),
             ("access_log /a combined buffer=64k;", (true, 512)),
         ] {
-            let mut nginx = Nginx::default();
+            let mut config = Config::default();
             for (words, end) in statements(&format!("http {{ {text} }}")) {
-                nginx.apply(&words.iter().map(String::as_str).collect::<Vec<_>>(), end, &paths);
+                config.apply(&words.iter().map(String::as_str).collect::<Vec<_>>(), end, &local);
             }
-            assert_eq!((nginx.hides_statuses(), nginx.connections_max()), expect, "{text}");
+            assert_eq!((config.hides_statuses(), config.connections_max()), expect, "{text}");
         }
     }
 }
