@@ -28,6 +28,7 @@ impl Coverage<'_> {
         Coverage { config, hostname: hostname(&config.path), checked, scraped }
     }
 
+    /// A service, and what is monitored of it.
     pub(crate) fn describe(&self, service: &Service) -> ListeningService {
         let saved = service.saved(&self.config.instance);
         let mut row = ListeningService::default();
@@ -37,29 +38,51 @@ impl Coverage<'_> {
         row.unit = service.unit.clone();
         row.container = service.container.clone();
         row.addresses = service.addresses.iter().map(ToString::to_string).collect();
-        row.check = self.checks_of(service).next().is_some();
-        row.unchecked_ports = service.ports();
-        row.unchecked_ports.retain(|port| !service.is_transient && !self.checks_port(service, *port, None));
+
+        row.check = self.checks_of(service).next().is_some() || self.reports_exit_of(service);
+        row.unchecked_ports = self.unchecked_ports(service);
         row.metrics =
             self.scraped.iter().any(|(url, collector)| self.is_scraped_at(url, *collector, service));
-        row.journal = saved.is_some_and(|(_, it)| it.journal);
 
-        let sources = self.config.logs.file.iter().filter(|it| it.labels.get("service") == Some(&row.name));
-        row.log_files = sources.flat_map(|source| source.paths.clone()).collect();
-        row.logs = match service.logs.is_empty() {
-            true => (row.journal || !row.log_files.is_empty()).then_some(true),
-            false => Some(self.missing_logs(service).is_empty()),
-        };
+        row.journal = saved.is_some_and(|(_, instance)| instance.journal);
+        row.log_files = self.log_files_of(&row.name);
+        let has_log_source = row.journal || !row.log_files.is_empty();
+        let lacks_logs = !self.missing_logs(service).is_empty();
+        let knows_logs = has_log_source || !service.logs.is_empty();
+        row.logs = if knows_logs { Some(!lacks_logs) } else { None };
 
-        let lacks_metrics = service.collector().is_some() && !row.metrics || self.has_only_exporter(service);
-
-        // `ContainerDead` reports the failure of a saved container.
-        row.check |= saved.is_some()
-            && service.worker.as_ref().is_some_and(|it| it.may_finish)
-            && !self.config.containers.socket.as_os_str().is_empty();
-        row.built_in = service.is_instance()
-            && (saved.is_none() || !row.check || row.logs == Some(false) || lacks_metrics);
+        // `built_in` is the released name for "`discover --write` has something to add".
+        let lacks_metrics = service.collector().is_some() && !row.metrics;
+        let lacks_findings = self.has_only_exporter(service);
+        let is_incomplete = saved.is_none() || !row.check || lacks_logs || lacks_metrics || lacks_findings;
+        row.built_in = service.is_instance() && is_incomplete;
         row
+    }
+
+    /// Whether it is a saved container that may finish. It needs no check, because `ContainerDead` reports its failure.
+    fn reports_exit_of(&self, service: &Service) -> bool {
+        let may_finish = service.worker.as_ref().is_some_and(|worker| worker.may_finish);
+        let sees_containers = !self.config.containers.socket.as_os_str().is_empty();
+        may_finish && sees_containers && service.saved(&self.config.instance).is_some()
+    }
+
+    /// The ports that need a check and have none. A transient service needs none.
+    fn unchecked_ports(&self, service: &Service) -> Vec<u16> {
+        if service.is_transient {
+            return Vec::new();
+        }
+        service.ports().into_iter().filter(|port| !self.checks_port(service, *port, None)).collect()
+    }
+
+    /// The paths of the log sources that are labelled with an instance's name.
+    fn log_files_of(&self, instance: &str) -> Vec<String> {
+        let mut paths = Vec::new();
+        for source in &self.config.logs.file {
+            if source.labels.get("service").is_some_and(|name| name == instance) {
+                paths.extend_from_slice(&source.paths);
+            }
+        }
+        paths
     }
 
     /// The names of a service's checks.

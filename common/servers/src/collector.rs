@@ -10,6 +10,7 @@ mod replicas;
 mod server;
 
 pub use collected::Collected;
+pub(crate) use collected::ReplicaCount;
 pub(crate) use finding::Finding;
 pub use options::{CollectorOptions, Key, KeyType, OptionValue};
 pub use server::ServerCollector;

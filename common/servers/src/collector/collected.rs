@@ -15,8 +15,15 @@ pub struct Collected {
     pub failure: Option<FetchError>,
     /// They count even if the run then fails.
     pub(crate) findings: Vec<Finding>,
-    /// The number of replicas, and whether the server is a primary.
-    pub(crate) replicas: Option<(usize, bool)>,
+    /// `None` if the replicas could not be counted.
+    pub(crate) replicas: Option<ReplicaCount>,
+}
+
+/// How many replicas a server has, and its own role.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ReplicaCount {
+    pub count: usize,
+    pub is_primary: bool,
 }
 
 impl Collected {

@@ -2,7 +2,7 @@
 
 use super::finding::{Finding, Findings};
 use super::replicas::Replicas;
-use super::{Collected, Collector, CollectorKind, CollectorOptions, Run, Target};
+use super::{Collected, Collector, CollectorKind, CollectorOptions, ReplicaCount, Run, Target};
 use crate::reason;
 use futures_util::future::BoxFuture;
 use quorate_common::catalog::{COLLECTOR_FAILURE, FINDING};
@@ -81,7 +81,7 @@ impl ServerCollector {
             out.add(COLLECTOR_FAILURE.name, &[("reason", reason)], 1.0);
         }
 
-        if let Some((count, is_primary)) = out.replicas {
+        if let Some(ReplicaCount { count, is_primary }) = out.replicas {
             out.findings.extend(self.replicas.assess(count, is_primary, interval.as_secs_f64()));
             if is_primary {
                 // Rules look up whether this many replicas were connected before the agent restarted.

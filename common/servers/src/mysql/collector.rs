@@ -10,7 +10,7 @@ mod tests;
 
 use super::MysqlClient;
 use crate::collector::finding::Recurring;
-use crate::collector::{Collected, Collector, Finding, Run, Target};
+use crate::collector::{Collected, Collector, Finding, ReplicaCount, Run, Target};
 use crate::reason;
 use answers::{Answers, Record, number};
 use quorate_common::clock::{Clock, SystemClock};
@@ -207,46 +207,74 @@ impl History {
         self.batches().saturating_sub(self.batches_read)
     }
 
+    /// Writes the latest answers as metrics.
     fn convert(&self, out: &mut Collected) {
-        let answers = &self.answers;
+        self.add_gaps(out);
+        add_variables(&self.answers.variables, out);
+        add_status(&self.answers.status, out);
+        for channel in self.answers.rows("channels") {
+            add_channel(channel, out);
+        }
+        self.add_replicas(out);
+    }
 
-        // Holds the alerts on tables after a restart of the agent.
+    /// What has not been read. These series hold the alerts that depend on it, also after a restart of the agent.
+    fn add_gaps(&self, out: &mut Collected) {
         if self.batches_unvisited() > 0 {
             out.add("mysql_table_batches_unvisited", &[], f64::from(self.batches_unvisited()));
         }
-
         for &query in self.failures.keys() {
             out.add("mysql_queries_failing", &[("query", query)], 1.0);
         }
+    }
 
-        out.add("mysql_version_info", &[("version", answers.variables.text("version"))], 1.0);
-        for (name, value) in numbers(&answers.variables) {
-            out.add(&format!("mysql_global_variables_{name}"), &[], value);
-        }
-
-        for (name, value) in
-            numbers(&answers.status).filter(|(name, value)| *value > 0.0 || !name.starts_with("com_"))
-        {
-            if let Some(&(prefix, family, label)) = FAMILIES.iter().find(|it| name.starts_with(it.0)) {
-                out.add(&format!("mysql_global_status_{family}"), &[(label, &name[prefix.len()..])], value);
-            } else if STATUS.split(' ').any(|prefix| name.starts_with(prefix)) {
-                out.add(&format!("mysql_global_status_{name}"), &[], value);
-            }
-        }
-
-        for channel in answers.rows("channels") {
-            let labels = ["channel_name", "connection_name", "master_host", "master_uuid"]
-                .map(|it| (it, channel.text(it)));
-            for (name, value) in numbers(channel).filter(|(name, _)| !name.ends_with("_name")) {
-                out.add(&format!("mysql_slave_status_{name}"), &labels, value);
-            }
-        }
-
+    fn add_replicas(&self, out: &mut Collected) {
         // Without PROCESS, which the query on transactions needs, other sessions are hidden.
-        if !["sessions", "transactions", "channels"].iter().any(|name| self.failures.contains_key(name)) {
-            let count = answers.sum("sessions", "replicas");
-            out.add("mysql_replication_replicas", &[], count);
-            out.replicas = Some((count as usize, answers.rows("channels").is_empty()));
+        let needed_queries = ["sessions", "transactions", "channels"];
+        if needed_queries.iter().any(|query| self.failures.contains_key(query)) {
+            return;
+        }
+
+        let count = self.answers.sum("sessions", "replicas");
+        let has_source = !self.answers.rows("channels").is_empty();
+        out.add("mysql_replication_replicas", &[], count);
+        out.replicas = Some(ReplicaCount { count: count as usize, is_primary: !has_source });
+    }
+}
+
+fn add_variables(variables: &Record, out: &mut Collected) {
+    out.add("mysql_version_info", &[("version", variables.text("version"))], 1.0);
+    for (name, value) in numbers(variables) {
+        out.add(&format!("mysql_global_variables_{name}"), &[], value);
+    }
+}
+
+fn add_status(status: &Record, out: &mut Collected) {
+    for (name, value) in numbers(status) {
+        // Most of the many commands are never used.
+        let has_counted = value > 0.0;
+        if name.starts_with("com_") && !has_counted {
+            continue;
+        }
+
+        let family = FAMILIES.iter().find(|(prefix, ..)| name.starts_with(prefix));
+        if let Some(&(prefix, metric, label)) = family {
+            let member = &name[prefix.len()..];
+            out.add(&format!("mysql_global_status_{metric}"), &[(label, member)], value);
+        } else if STATUS.split(' ').any(|prefix| name.starts_with(prefix)) {
+            out.add(&format!("mysql_global_status_{name}"), &[], value);
+        }
+    }
+}
+
+/// The state of the replication from one source.
+fn add_channel(channel: &Record, out: &mut Collected) {
+    let label_names = ["channel_name", "connection_name", "master_host", "master_uuid"];
+    let labels = label_names.map(|name| (name, channel.text(name)));
+    for (column, value) in numbers(channel) {
+        // A name can look like a number.
+        if !column.ends_with("_name") {
+            out.add(&format!("mysql_slave_status_{column}"), &labels, value);
         }
     }
 }

@@ -9,7 +9,7 @@ use assessment::History;
 
 use super::RedisClient;
 use crate::client::ClientOptions;
-use crate::collector::{Collected, Collector, Finding, Run, Target};
+use crate::collector::{Collected, Collector, Finding, ReplicaCount, Run, Target};
 use crate::reason;
 use info::Info;
 use quorate_fetch::{FetchError, Trace, Url};
@@ -123,7 +123,7 @@ async fn collect(client: &mut RedisClient, history: &mut History, run: Run<'_>) 
 
     // A cluster moves spare replicas between its masters.
     let needed = if info.text("cluster_enabled") == "1" { replicas.min(1) } else { replicas };
-    out.replicas = Some((needed, info.text("role") == "master"));
+    out.replicas = Some(ReplicaCount { count: needed, is_primary: info.text("role") == "master" });
 
     // A Sentinel has no data, and no CONFIG.
     if info.text("loading") == "0" {

@@ -5,7 +5,7 @@
 use super::assessment::{Assessor, Facts};
 use super::{Access, Session};
 use crate::client::Rows;
-use crate::collector::{Collected, Finding};
+use crate::collector::{Collected, Finding, ReplicaCount};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::model::time::BootTime;
 use quorate_fetch::FetchError;
@@ -130,7 +130,8 @@ impl History {
         }
 
         if let Some(role) = role {
-            out.replicas = Some((self.assessor.replicas(), role == "primary"));
+            out.replicas =
+                Some(ReplicaCount { count: self.assessor.replicas(), is_primary: role == "primary" });
             out.add("pg_replication_replicas", &[("server_role", role)], self.assessor.replicas() as f64);
         }
     }
