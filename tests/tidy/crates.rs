@@ -39,7 +39,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("aggregator/db", &["common", "fetch"]),
     ("aggregator/identity", &["common", "db"]),
     ("aggregator/limits", &["common", "identity"]),
-    ("aggregator/health", &["common", "component", "probe", "tsdb", "identity"]),
+    ("aggregator/health", &["common", "component", "probe", "servers", "tsdb", "identity"]),
     ("aggregator/query", &["common", "fetch", "tsdb", "promql"]),
     ("aggregator/export", &["common", "fetch", "tsdb", "promql", "query", "logs", "logstore"]),
     ("aggregator/rules", &["common", "document", "promql", "template", "logs", "logql", "servers"]),
