@@ -2,8 +2,9 @@
 
 use super::*;
 use quorate_common::config::{Environment, load_with_drop_ins};
-use std::io::Write;
+use std::io::{Read, Write};
 use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 
 #[test]
 fn finds_owners_without_access_to_their_descriptors() {

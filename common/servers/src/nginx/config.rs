@@ -65,7 +65,7 @@ impl Config {
             / if self.is_proxy { 2 } else { 1 }
     }
 
-    /// The sites on the port of `usual`, each under its first exact name. Those without an address of their own are there.
+    /// The sites on the port of `usual`, each under its first exact name. `usual` replaces a wildcard address.
     pub(super) fn sites(&self, usual: SocketAddr) -> Vec<Site> {
         let port = usual.port();
         let address_of = |text: &str| {
