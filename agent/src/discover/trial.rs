@@ -168,9 +168,14 @@ impl Trial<'_> {
         is_here.then(|| to.query().map_or_else(|| to.path().to_owned(), |it| format!("{}?{it}", to.path())))
     }
 
-    /// The usual check of a kind, or a mere connection if it has none.
+    /// The usual check of a kind, or else its program's exchange, or else a mere connection.
     pub(super) fn draft_for(&self, kind: &Kind) -> Draft {
-        let draft = self.draft(kind.schemes().first().unwrap_or(&"tcp"));
+        let exchange = kind.program.as_ref().and_then(|program| program.exchange);
+        let draft = match (kind.schemes().first(), exchange) {
+            (Some(scheme), _) => self.draft(scheme),
+            (None, Some(exchange)) => self.exchange(exchange),
+            (None, None) => self.draft("tcp"),
+        };
         if kind.discovery.protocol.logs_connections { draft.seldom() } else { draft }
     }
 

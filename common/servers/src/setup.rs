@@ -91,10 +91,10 @@ impl<'a> LocalServer<'a> {
 
 /// The setup of a collector that needs nothing but the server's port.
 pub(crate) fn without_login(server: &LocalServer<'_>) -> Result<Setup, &'static str> {
-    if server.port == 0 {
-        return Err("the server has no TCP port");
-    }
-    Ok(Setup { port: server.port, ..Setup::default() })
+    // A job that cannot work would report the server as down.
+    let open = server.addresses.iter().find(|address| (server.run_check)(**address).is_none());
+    let open = open.ok_or("no TCP port answers without a login or TLS")?;
+    Ok(Setup { port: open.port(), ..Setup::default() })
 }
 
 /// One word for a shell.
@@ -105,4 +105,19 @@ pub fn shell_word(text: &str) -> String {
 /// A line of TOML that sets `key` to a path.
 pub fn path_key(key: &str, path: &Path) -> String {
     format!("{key} = {}\n", serde_json::json!(path.to_string_lossy()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_collector_without_login_gets_only_a_port_that_answers() {
+        let mut server = LocalServer::new(|path| PathBuf::from(path));
+        server.addresses = vec![([127, 0, 0, 1], 1).into(), ([127, 0, 0, 1], 2).into()];
+        assert!(without_login(&server).is_err());
+
+        server.run_check = Box::new(|address| (address.port() != 2).then(String::new));
+        assert_eq!(without_login(&server).map(|setup| setup.port), Ok(2));
+    }
 }
