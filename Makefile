@@ -137,7 +137,7 @@ swarm: ## Runs virtual agents against a running aggregator; flags in SWARM, such
 	$(CARGO_RELEASE) build $(RELEASE) -p quorate-tests --bin swarm
 	$(TARGET)/release/swarm $(SWARM)
 
-tidy: ## Runs the repository checks (file size, dependencies, generated docs)
+tidy: ## Runs the repository checks (statements, sizes, dependencies, generated docs)
 	$(NEXTEST) -p quorate-tests --test tidy
 
 documents: ## Generates the reference pages, deploy/config, the OpenAPI document and the list of public Rust items

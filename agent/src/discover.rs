@@ -108,7 +108,7 @@ pub(crate) fn services(sockets: &[Socket], config: &AgentConfig) -> Vec<Service>
         service.has_sibling = programs.iter().filter(|it| Some(**it) == service.program).count() > 1;
         service.ephemeral = service.ephemeral_ports(config);
         service.logs = logs::find(service, paths);
-        service.member_of = cluster::membership(service, sockets, &processes, paths);
+        service.member_of = cluster::membership(service, &processes, paths);
     }
     all
 }
@@ -165,10 +165,15 @@ impl Service {
         if let Some((name, saved)) = config.instance.iter().find(|(_, it)| it.ports.contains(&port)) {
             let unit = saved.unit.clone();
             let container = saved.container.clone();
-            return (name.clone(), Service { unit, container, ..Service::named(&saved.process) });
+            return (
+                name.clone(),
+                Service { unit, container, uid: socket.uid, ..Service::named(&saved.process) },
+            );
         }
 
         let mut service = Service::named(process::likely_owner(socket, processes).unwrap_or_default());
+        // Its user decides which files and passwords it is trusted with.
+        service.uid = socket.uid;
         let of_user: Vec<&Process> = processes.iter().filter(|it| it.uid == socket.uid).collect();
         let units: BTreeSet<&str> =
             of_user.iter().filter(|it| it.name == service.process).map(|it| it.unit()).collect();
@@ -284,6 +289,11 @@ impl Service {
     /// Whether `port`, on which `other` listens, is only where this server meets its peers.
     fn has_peer_port(&self, other: &Service, port: u16) -> bool {
         let Some(offset) = self.program.and_then(|program| program.peer_port_offset) else { return false };
+        if self.pids.is_empty() && cluster::is_sign_of_member(other, port) {
+            // It may as well belong to another server of the same user.
+            return false;
+        }
+
         self.program == other.program
             && self.pids == other.pids
             && port.checked_sub(offset) == Some(self.port())

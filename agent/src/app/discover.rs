@@ -17,7 +17,7 @@ use quorate_common::terminal::text::{clean, quoted};
 use quorate_common::{account, atomic_file, service};
 use quorate_probe::ListeningService;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -216,9 +216,19 @@ fn print_limits(config: &AgentConfig) {
     }
 }
 
+/// What the last scan of the host found, and what it was based on.
+#[derive(Default)]
+struct LastScan {
+    sockets: Vec<Socket>,
+    instances: Instances,
+    services: Vec<Service>,
+    /// The kinds of which a server has ever been connected to a peer.
+    met_peers: BTreeSet<&'static str>,
+}
+
 /// Reports the services until shutdown.
 pub(super) async fn report(Sources { mut config, reported, samples, .. }: Sources, shutdown: Shutdown) {
-    let mut known = (Vec::<Socket>::new(), Vec::<Service>::new(), Instances::new());
+    let mut known = LastScan::default();
     let mut appender = None;
     let mut spot_appender = samples.appender(REPORT_INTERVAL);
     for round in (0..RESCAN_ROUNDS).cycle() {
@@ -232,16 +242,19 @@ pub(super) async fn report(Sources { mut config, reported, samples, .. }: Source
 
         let scan = move || {
             let sockets = listening(&current.path);
-            let earlier = known.1.clone();
+
             // Reading all processes costs far more than reading the sockets.
-            if round == 0 || sockets != known.0 || current.instance != known.2 {
-                known = (sockets.clone(), services(&sockets, &current), current.instance.clone());
+            if round == 0 || sockets != known.sockets || current.instance != known.instances {
+                known.services = services(&sockets, &current);
+                known.sockets = sockets;
+                known.instances = current.instance.clone();
             }
-            follow_peers(&mut known.1, &earlier, &current.path);
+            follow_peers(&mut known.services, &mut known.met_peers, &current.path);
 
             let coverage = Coverage::of(&current);
-            let spots = blind_spots(&known.1, &coverage, false);
-            (known.1.iter().map(|service| coverage.describe(service)).collect::<Vec<_>>(), Some(spots), known)
+            let spots = blind_spots(&known.services, &coverage, false);
+            let rows: Vec<_> = known.services.iter().map(|service| coverage.describe(service)).collect();
+            (rows, Some(spots), known)
         };
 
         let scanned = tokio::select! {

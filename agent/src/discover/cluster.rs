@@ -1,22 +1,22 @@
 //! Recognises the members of clustered services whose listening ports are those of a standalone server.
 
 use super::process::Process;
-use super::{Service, Socket, host_path, read_text, sockets};
+use super::{Service, host_path, read_text, sockets};
 use crate::sample::HostPaths;
 use quorate_servers::adapter::Adapter;
 use quorate_servers::adapter::clustered::{IsMember, Sign};
+use std::collections::BTreeSet;
 
 /// The kind of the service's cluster. Blocks.
 pub(super) fn membership(
     service: &Service,
-    sockets: &[Socket],
     processes: &[Process],
     paths: &HostPaths,
 ) -> Option<&'static str> {
     let has_sign = |adapter: &&Adapter| match adapter.sign {
         Sign::PeerConnection(port) => has_peer(service, port, paths),
         Sign::Process(is_member) => {
-            owners(service, sockets, processes).into_iter().any(|process| accepts(is_member, process, paths))
+            owners(service, processes).into_iter().any(|process| accepts(is_member, service, process, paths))
         }
         // The aggregator sees the ports itself.
         _ => false,
@@ -24,17 +24,25 @@ pub(super) fn membership(
     adapters(service).find(has_sign).map(|adapter| adapter.kind)
 }
 
-/// Marks the services that have met a peer. A member keeps its mark, because the last survivor has no peer. Blocks.
-pub(crate) fn follow_peers(services: &mut [Service], earlier: &[Service], paths: &HostPaths) {
-    for service in services.iter_mut().filter(|service| service.member_of.is_none()) {
+/// Marks the services that have met a peer. Blocks.
+///
+/// `met` remembers their kinds, because the last survivor has no peer, nor has the first that starts again.
+pub(crate) fn follow_peers(services: &mut [Service], met: &mut BTreeSet<&'static str>, paths: &HostPaths) {
+    for service in services {
         for adapter in adapters(service) {
             let Sign::PeerConnection(port) = adapter.sign else { continue };
-            let was_member = earlier.iter().any(|old| old.member_of == Some(adapter.kind));
-            if (was_member && listens_on(service, port)) || has_peer(service, port, paths) {
+            let was_member = met.contains(adapter.kind) && listens_on(service, port);
+            if was_member || service.member_of == Some(adapter.kind) || has_peer(service, port, paths) {
                 service.member_of = Some(adapter.kind);
+                met.insert(adapter.kind);
             }
         }
     }
+}
+
+/// Whether only a member of a cluster listens on this port.
+pub(super) fn is_sign_of_member(service: &Service, port: u16) -> bool {
+    adapters(service).any(|adapter| matches!(adapter.sign, Sign::Port(sign) if sign == port))
 }
 
 fn adapters(service: &Service) -> impl Iterator<Item = &'static Adapter> + use<> {
@@ -51,26 +59,22 @@ fn has_peer(service: &Service, port: u16, paths: &HostPaths) -> bool {
 }
 
 /// Its first process. Only root can see which one has a socket, so otherwise any of its name and user may be it.
-fn owners<'a>(service: &Service, sockets: &[Socket], processes: &'a [Process]) -> Vec<&'a Process> {
+fn owners<'a>(service: &Service, processes: &'a [Process]) -> Vec<&'a Process> {
     if let Some(pid) = service.pids.first() {
         return processes.iter().filter(|process| process.pid == *pid).collect();
     }
 
-    let own_sockets = sockets.iter().filter(|socket| service.addresses.contains(&socket.address));
-    let users: Vec<u32> = own_sockets.map(|socket| socket.uid).collect();
-    processes
-        .iter()
-        .filter(|process| process.name == service.process && users.contains(&process.uid))
-        .collect()
+    processes.iter().filter(|process| process.name == service.process && process.uid == service.uid).collect()
 }
 
-fn accepts(is_member: IsMember, process: &Process, paths: &HostPaths) -> bool {
+fn accepts(is_member: IsMember, service: &Service, process: &Process, paths: &HostPaths) -> bool {
     let line = read_text(&paths.join(format!("proc/{}/cmdline", process.pid)));
     let words: Vec<&str> = line.split(['\0', ' ']).collect();
 
     let read = |file: &str| {
         // A container's paths are not the host's.
-        if !file.starts_with('/') || process.container_id().is_some() {
+        let is_in_container = !service.container.is_empty() || process.container_id().is_some();
+        if !file.starts_with('/') || is_in_container {
             return String::new();
         }
         read_text(&host_path(paths, file))

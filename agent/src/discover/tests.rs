@@ -106,13 +106,24 @@ fn a_member_of_another_user_says_nothing_about_a_server() {
     host.write("proc/11/cmdline", "redis-server *:7000 [cluster]");
     let paths = host.config().path;
 
-    let service = Service { addresses: vec![host.1[0].address], ..Service::named("redis-server") };
+    let service = Service { uid: 102, ..Service::named("redis-server") };
     let membership = |uid| {
         let other = Process { pid: 11, name: "redis-server".into(), uid, ..Process::default() };
-        cluster::membership(&service, &host.1, &[other], &paths)
+        cluster::membership(&service, &[other], &paths)
     };
-    assert_eq!(membership(host.1[0].uid), Some("redis-cluster"));
-    assert_eq!(membership(host.1[0].uid + 1), None);
+    assert_eq!(membership(102), Some("redis-cluster"));
+    assert_eq!(membership(1000), None);
+}
+
+#[test]
+fn a_socket_without_a_known_holder_keeps_its_user_and_its_sign() {
+    let processes = [Process { name: "redis-server".into(), uid: 102, ..Process::default() }];
+    let sockets =
+        [16379, 26379].map(|port| Socket { address: ([0, 0, 0, 0], port).into(), uid: 102, inode: 1 });
+
+    let found = group(&sockets, &processes, &AgentConfig::default());
+    let found: Vec<(u16, u32)> = found.iter().map(|service| (service.port(), service.uid)).collect();
+    assert_eq!(found, [(16379, 102), (26379, 102)]);
 }
 
 #[test]
@@ -125,12 +136,14 @@ fn a_peer_is_noticed_between_scans_and_remembered() {
 
     let end = |last: u8, port: u16| format!("{:08X}:{port:04X}", u32::from_ne_bytes([10, 0, 0, last]));
     host.write("proc/net/tcp", &format!("header\n0: {} {} 01 0 0 0 0 0 1", end(1, 40000), end(2, 25672)));
-    follow_peers(&mut first, &[], &config.path);
+    let mut met = BTreeSet::new();
+    follow_peers(&mut first, &mut met, &config.path);
     assert_eq!(first[0].member_of, Some("rabbitmq"));
 
     host.write("proc/net/tcp", "");
+    follow_peers(&mut [], &mut met, &config.path);
     let mut second = services(&host.1, &config);
-    follow_peers(&mut second, &first, &config.path);
+    follow_peers(&mut second, &mut met, &config.path);
     assert_eq!(second[0].member_of, Some("rabbitmq"));
 }
 
