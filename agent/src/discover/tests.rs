@@ -423,8 +423,10 @@ fn a_server_that_accepts_and_never_answers_gets_no_check() {
     let port = listener.local_addr().unwrap().port();
     host.start(10, "memcached", "memcached.service", &[port]);
     let notes = host.discover().notes;
-    assert!(matches!(&notes[..], [one] if one.starts_with(&format!("memcached, port {port}:"))), "{notes:?}");
+    let subjects: Vec<&str> = notes.iter().filter_map(|note| note.split(':').next()).collect();
+    assert_eq!(subjects, [format!("memcached, port {port}").as_str(), "memcached, metrics"]);
     assert!(host.config().check.is_empty());
+    assert!(!host.config().scrape.jobs().has("memcached"));
 }
 
 #[test]
