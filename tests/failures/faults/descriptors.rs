@@ -1,4 +1,4 @@
-//! An aggregator limited to 72 descriptors, with 65 agents: connected agents stay, the rest are rejected at once, and
+//! An aggregator limited to 72 descriptors, with 55 agents: connected agents stay, the rest are rejected at once, and
 //! all connect once descriptors are available.
 
 use quorate_proto::v1::Role;
@@ -15,8 +15,8 @@ use tokio::net::TcpStream;
 
 /// The aggregator needs about thirty for itself.
 const FILES: usize = 72;
-/// The first swarm fits within the limit; both together do not.
-const FIRST: usize = 35;
+/// Each swarm fits within the limit, with room for an enrolment and its database connections. Both together do not.
+const FIRST: usize = 25;
 const SECOND: usize = 30;
 
 /// Wraps the aggregator with a low file descriptor limit.
