@@ -118,6 +118,7 @@ impl LogStore {
     }
 
     /// Like [`LogStore::append_held`]. Also returns the highest number of the spool that was stored before, or 0.
+    /// It is `u64::MAX` if this batch has that number, but other content.
     pub async fn append_spooled(
         &self,
         batch: Vec<u8>,

@@ -162,7 +162,7 @@ impl Engine {
         errors
     }
 
-    /// The windows that are to be sealed now, oldest first.
+    /// The windows that are to be sealed now.
     fn due(&self, upkeep: &mut Upkeep, nodes: &Nodes, now: Now) -> Vec<Span> {
         let mut frames: BTreeMap<Span, usize> = BTreeMap::new();
         let mut backfilled = HashSet::new();
