@@ -1,10 +1,8 @@
 //! Remembers the services that have just ended. Their clusters may not have noticed yet.
 
 use quorate_common::model::time::WallTime;
+use quorate_probe::host_services::HostServices;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// Longer than a cluster takes to give up on a silent member.
-const NOTICE_S_MAX: f64 = 60.0;
 
 /// The name and the program of a service.
 pub(super) type Names = [String; 2];
@@ -19,7 +17,7 @@ pub(super) struct Losses {
 impl Losses {
     /// Takes the services that run now, and returns the names of those that have just been lost.
     pub(super) fn follow(&mut self, running: BTreeSet<Names>, now: WallTime) -> BTreeSet<String> {
-        let is_recent = |at: &WallTime| now.as_secs_f64() - at.as_secs_f64() < NOTICE_S_MAX;
+        let is_recent = |at: &WallTime| now.as_secs_f64() - at.as_secs_f64() < HostServices::NOTICE_S_MAX;
         self.lost.retain(|names, at| is_recent(at) && !running.contains(names));
 
         for names in self.running.difference(&running) {

@@ -48,6 +48,8 @@ pub struct HostServices {
 impl HostServices {
     /// The most services of one host.
     pub const SERVICES_MAX: usize = 200;
+    /// Longer than a cluster takes to give up on a silent member.
+    pub const NOTICE_S_MAX: f64 = 60.0;
 }
 
 impl Record for HostServices {

@@ -52,6 +52,8 @@ def sound_stack(trial: Trial) -> None:
 @case
 def keepalived_pair(trial: Trial) -> None:
     trial.start(dict.fromkeys(("web-1", "web-2"), "start_unit nginx; start_keepalived"), SITE)
+    refusal = trial.expect_refusal("ok-to-stop web-1", {"nginx": "unknown"}, "no check shows")
+    trial.follow(refusal, "nginx", "ssh web-2 sudo quorate-agent discover")
     trial.expect_safe(reserve("web-1"), covered("nginx", "keepalived"))
     trial.expect_refusal(reserve("web-2"), {"keepalived": "interrupts"}, "web-1 is in maintenance")
 
@@ -63,11 +65,26 @@ def keepalived_pair(trial: Trial) -> None:
 
 
 @case
+def failing_standby(trial: Trial) -> None:
+    """The standby listens, and fails every request."""
+    start = "start_unit nginx; start_keepalived"
+    fault = "echo 'server { listen 80; return 502; }' > /etc/nginx/sites-enabled/default"
+    trial.start({"web-1": start, "web-2": f"{fault}; {start}"}, SITE)
+    refusal = trial.expect_refusal("ok-to-stop web-1", {"nginx": "unknown"}, "no check shows")
+    trial.follow(refusal, "nginx", "ssh web-2 sudo quorate-agent discover")
+    trial.expect_refusal("ok-to-stop web-1", {"nginx": "interrupts"}, "fails")
+
+    trial.stop("web-1")
+    trial.expect_outage(SITE)
+
+
+@case
 def required_floating_address(trial: Trial) -> None:
     """The check protects the address even though its servers may be interrupted."""
     trial.start(dict.fromkeys(("web-1", "web-2"), "start_unit nginx; start_keepalived"), SITE)
     trial.quorate("services add site http://192.0.2.100/ --interval 2s --set required=true --set cluster=prod")
     trial.quorate("stops accept '*'")
+    trial.quorate("services add standby http://web-2/ --interval 2s")
     trial.until("ok-to-stop web-1", lambda verdict: verdict.is_safe and verdict.has({"keepalived": "accepted"}))
     trial.expect_refusal("ok-to-stop web-1 web-2", {}, "required service site")
 

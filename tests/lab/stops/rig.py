@@ -126,7 +126,11 @@ class Trial(Stack):
         """Runs the command that a refusal prints for a service."""
         command = verdict.instance(service)["command"]
         assert command.startswith(expected), f"the command for {service} should start with `{expected}`: {command}"
-        self.quorate(command.removeprefix("quorate "))
+        if command.startswith("ssh "):
+            _, host, script = command.split(" ", 2)
+            self.run("follow", {host: script})
+        else:
+            self.quorate(command.removeprefix("quorate "))
 
     def stop(self, *hosts: str) -> None:
         """Stops their agents and services, as a shutdown does."""

@@ -13,6 +13,7 @@ mod floating;
 mod gates;
 mod peers;
 mod replica;
+mod working;
 
 pub use answer::{Answer, InstanceAnswer};
 pub use fleet::{EndpointCheck, HostEvidence};

@@ -1,6 +1,6 @@
 //! The nodes' reports, indexed for one decision.
 
-use super::answer::{Answer, Verdict, text};
+use super::working::Doubts;
 use crate::SafetyCheck;
 use quorate_common::model::node::{Liveness, Member, NodeId};
 use quorate_common::model::time::WallTime;
@@ -8,9 +8,6 @@ use quorate_probe::host_services::{HostService, HostServices, Pool, ServicesRequ
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
-
-/// Longer than a cluster takes to give up on a silent member.
-const NOTICE_S_MAX: f64 = 60.0;
 
 /// What the agents and the checks say about the hosts' services.
 #[derive(Default)]
@@ -36,6 +33,8 @@ pub struct EndpointCheck {
     pub host: String,
     /// Its port.
     pub port: u16,
+    /// Whether it may pass without an answer to a request.
+    pub only_connects: bool,
     /// Whether its last run has failed.
     pub is_failing: bool,
     /// When its last run ended; `None` if it runs too rarely to be waited for.
@@ -50,15 +49,6 @@ enum Place<'a> {
     Name(&'a str),
     /// The loopback of a node.
     Local(&'a str),
-}
-
-/// Why the peers that a verdict has tried do not count.
-#[derive(Clone, Copy, Default)]
-struct Doubts {
-    /// One has no fresh report.
-    has_missed_report: bool,
-    /// One is out or at fault, so that its return settles the verdict.
-    has_absent_peer: bool,
 }
 
 /// A service on a node.
@@ -91,7 +81,7 @@ pub(in crate::safety) struct Fleet<'a> {
     checks: HashMap<(Place<'a>, u16), Vec<&'a EndpointCheck>>,
     /// The other nodes on whose reports the verdict depends.
     consulted: RefCell<BTreeSet<NodeId>>,
-    doubts: Cell<Doubts>,
+    pub(super) doubts: Cell<Doubts>,
 }
 
 impl<'a> Fleet<'a> {
@@ -151,28 +141,6 @@ impl<'a> Fleet<'a> {
         self.consulted.borrow().clone()
     }
 
-    /// Runs `judge`, and adjusts its verdict to why the peers that it tried do not count.
-    pub(super) fn with_doubts(&self, judge: impl FnOnce() -> Verdict) -> Verdict {
-        let outer = self.doubts.take();
-        let mut verdict = judge();
-        let doubts = self.doubts.replace(outer);
-
-        if doubts.has_missed_report && verdict.answer == Answer::Interrupts {
-            verdict.answer = Answer::Unknown;
-        }
-        // An acceptance would outlast the peer's absence.
-        if doubts.has_absent_peer {
-            verdict.command.get_or_insert_default();
-        }
-        verdict
-    }
-
-    /// Records that a peer is out or at fault.
-    pub(super) fn absent(&self, why: String) -> String {
-        self.doubts.set(Doubts { has_absent_peer: true, ..self.doubts.get() });
-        why
-    }
-
     pub(super) fn report(&self, node: &Member) -> Option<&'a HostServices> {
         self.evidence.reports.get(&node.id).copied()
     }
@@ -208,7 +176,8 @@ impl<'a> Fleet<'a> {
     pub(super) fn is_gone(&self, node: &Member) -> bool {
         let snapshot = self.check.snapshot;
         let last_heard = snapshot.node(node.name.as_str()).and_then(|node| node.last_heard);
-        let is_long_ago = |at: WallTime| snapshot.at.as_secs_f64() - at.as_secs_f64() >= NOTICE_S_MAX;
+        let is_long_ago =
+            |at: WallTime| snapshot.at.as_secs_f64() - at.as_secs_f64() >= HostServices::NOTICE_S_MAX;
         !self.is_up(node) && last_heard.is_none_or(is_long_ago)
     }
 
@@ -294,85 +263,6 @@ impl<'a> Fleet<'a> {
         let ports: BTreeSet<u16> = instance.service.listeners.iter().map(SocketAddr::port).collect();
         let keys = places.iter().flat_map(|place| ports.iter().map(move |port| (*place, *port)));
         keys.filter_map(|key| self.checks.get(&key)).flatten().copied().collect()
-    }
-
-    /// Whether the server that accepts an address on a node has a check.
-    pub(super) fn has_check(&self, node: &'a Member, address: SocketAddr) -> bool {
-        self.services_of(node).into_iter().any(|it| it.accepts(address) && !self.checks_of(it).is_empty())
-    }
-
-    /// Whether a node keeps running a wanted service that can take over work, or else why not.
-    pub(super) fn working_on(
-        &self,
-        name: &str,
-        is_wanted: impl Fn(Instance<'a>) -> bool,
-    ) -> Result<(), String> {
-        let members = self.check.members;
-        let found = members.binary_search_by(|member| member.name.as_str().cmp(name));
-        let node = found.ok().and_then(|at| members.get(at)).ok_or(format!("{name} is not a known node"))?;
-        if let Some(why) = self.why_out(node) {
-            return Err(self.absent(why));
-        }
-
-        self.running_on(node, is_wanted)
-    }
-
-    /// The same for the moment, also if the node is in maintenance.
-    pub(super) fn running_on(
-        &self,
-        node: &'a Member,
-        is_wanted: impl Fn(Instance<'a>) -> bool,
-    ) -> Result<(), String> {
-        let name = &node.name;
-        let services = self.services_of(node);
-        if !self.report(node).is_some_and(|report| self.is_fresh(report)) {
-            self.doubts.set(Doubts { has_missed_report: true, ..self.doubts.get() });
-            return Err(self.absent(format!("the agent of {name} has not listed its services")));
-        }
-
-        let mut wanted = services.into_iter().filter(|peer| is_wanted(*peer)).peekable();
-        if wanted.peek().is_none() {
-            return Err(self.absent(format!("it does not run on {name}")));
-        }
-        match wanted.find_map(|peer| self.problem(peer)) {
-            Some(problem) => Err(self.absent(format!("on {name}, {problem}"))),
-            None => Ok(()),
-        }
-    }
-
-    fn problem(&self, peer: Instance<'a>) -> Option<String> {
-        if peer.service.is_halted {
-            return Some("its process is halted".to_owned());
-        }
-        if let Some(problem) = &peer.service.problem {
-            return Some(text(problem));
-        }
-        if let Some(pool) = self.dead_pool(peer) {
-            return Some(format!("no server of its pool {} works", text(&pool.name)));
-        }
-
-        let checks = self.checks_of(peer);
-        if let Some(failing) = checks.iter().find(|endpoint| endpoint.is_failing) {
-            return Some(format!("its check {} fails", failing.name));
-        }
-
-        let latest = checks.iter().max_by_key(|endpoint| endpoint.checked_at)?;
-        let is_outdated = latest.checked_at? <= self.check.results_valid_after(peer.node.name.as_str())?;
-        is_outdated.then(|| format!("its check {} has not run since the node returned", latest.name))
-    }
-
-    /// A pool without a working server, whose namesake in a stopping proxy has one.
-    fn dead_pool(&self, proxy: Instance<'a>) -> Option<&'a Pool> {
-        // Health checks run only for a request.
-        self.evidence.request?;
-
-        let is_dead = |pool: &&Pool| !pool.members.is_empty() && pool.failing == pool.members;
-        let works_on_stopping = |pool: &&Pool| {
-            let services =
-                self.stopping.iter().filter_map(|node| self.report(node)).flat_map(|it| &it.services);
-            services.flat_map(|service| &service.pools).any(|own| own.name == pool.name && !is_dead(&own))
-        };
-        proxy.service.pools.iter().filter(is_dead).find(works_on_stopping)
     }
 }
 

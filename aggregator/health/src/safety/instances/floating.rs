@@ -3,7 +3,7 @@
 use super::answer::Verdict;
 use super::cluster::propose_peers;
 use super::fleet::{Fleet, Instance};
-use super::peers::{UNTESTED, worst};
+use super::peers::{by_untested_peers, worst};
 use super::{StopDeclaration, has_gate_or_peers};
 use quorate_common::model::node::Member;
 use quorate_common::terminal::text::abridge;
@@ -56,6 +56,10 @@ fn successors<'a>(fleet: &Fleet<'a>, address: IpAddr) -> Result<Vec<&'a str>, St
         }
     }
 
+    // A standby is known only while it runs, and an acceptance would outlast its absence.
+    if fleet.takers_of(address).len() == 1 {
+        doubts.push(fleet.absent("start its standby, or accept the interruption if it has none".to_owned()));
+    }
     if names.is_empty() { Err(abridge(doubts, 4).join("; ")) } else { Ok(names) }
 }
 
@@ -65,9 +69,21 @@ pub(super) fn by_floating_address<'a>(
     address: SocketAddr,
 ) -> Verdict {
     match served_by(fleet, address, |peer| peer.is_like(instance)) {
-        Ok(basis) => Verdict::covered(basis),
+        Ok(basis) => by_untested_peers(fleet, instance, &untested_takers(fleet, address))
+            .unwrap_or(Verdict::covered(basis)),
         Err(why) => Verdict::interrupts(why),
     }
+}
+
+/// The nodes to which the stop may move an address, and whose server only listens.
+fn untested_takers<'a>(fleet: &Fleet<'a>, address: SocketAddr) -> Vec<(&'a Member, SocketAddr)> {
+    if fleet.node_at(address.ip()).is_some_and(|holder| fleet.why_out(holder).is_none()) {
+        return Vec::new();
+    }
+
+    let mut takers = other_takers(fleet, address.ip());
+    takers.retain(|node| fleet.is_up(node) && !fleet.is_tested(node, address));
+    takers.into_iter().map(|node| (node, address)).collect()
 }
 
 /// Any node that is up may get the address, also one in maintenance, so each must serve it.
@@ -77,15 +93,11 @@ fn served_by<'a>(
     is_wanted: impl Fn(Instance<'a>) -> bool,
 ) -> Result<String, String> {
     let names = successors(fleet, address.ip())?;
-    let mut caveat = "";
     for node in other_takers(fleet, address.ip()).into_iter().filter(|node| fleet.is_up(node)) {
         let works = fleet.running_on(node, |peer| peer.accepts(address) && is_wanted(peer));
         works.map_err(|why| format!("{} would not serve {address}: {why}", node.name))?;
-        if !fleet.has_check(node, address) {
-            caveat = UNTESTED;
-        }
     }
-    Ok(format!("{} can serve the floating address {address}{caveat}", names.join(", ")))
+    Ok(format!("{} can serve the floating address {address}", names.join(", ")))
 }
 
 /// Whether a server has a gate, or a declared peer whose floating addresses cannot be read.
@@ -112,7 +124,14 @@ pub(in crate::safety) fn why_address_ends(
 
     let has_unseen_taker = servers.iter().any(|server| may_have_unseen_taker(fleet, *server, declared));
     if is_taker_stopping && (takers.len() > 1 || !has_unseen_taker) {
-        return Some(served_by(fleet, address, |_| true));
+        let is_declared = servers.iter().any(|server| has_gate_or_peers(*server, declared));
+        return Some(served_by(fleet, address, |_| true).and_then(|basis| match untested_takers(fleet, address).first() {
+            Some((node, _)) if !is_declared => Err(format!(
+                "{} would take {address}, but no check shows that it answers requests: add one, or run `quorate stops peers`",
+                node.name
+            )),
+            _ => Ok(basis),
+        }));
     }
 
     let Some(holder) = holder else {

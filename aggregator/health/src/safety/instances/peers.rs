@@ -4,6 +4,7 @@ use super::answer::{Answer, Verdict};
 use super::cluster::{propose_likes, propose_peers};
 use super::fleet::{Fleet, Instance, ProxyPool};
 use super::floating::{by_floating_address, judge_holder};
+use quorate_common::model::node::Member;
 use quorate_common::terminal::text::abridge;
 use quorate_probe::host_services::ServiceClient;
 use quorate_servers::program::Program;
@@ -12,8 +13,6 @@ use std::net::{IpAddr, SocketAddr};
 
 /// The peers that are read again for one use. The first may turn out not to work.
 const CANDIDATES_MAX: usize = 8;
-/// Ends the basis that rests on a peer's listener alone.
-pub(super) const UNTESTED: &str = ", but no check shows that it answers well";
 
 /// How other hosts reach an instance.
 #[derive(Default)]
@@ -151,7 +150,7 @@ impl<'a> Uses<'a> {
     fn verdicts(&self, fleet: &Fleet<'a>, instance: Instance<'a>) -> Vec<Verdict> {
         let mut verdicts = Vec::new();
         for pool in &self.pools {
-            verdicts.push(fleet.with_doubts(|| by_pool(fleet, *pool)));
+            verdicts.push(fleet.with_doubts(|| by_pool(fleet, instance, *pool)));
         }
         for address in &self.floating {
             verdicts.push(fleet.with_doubts(|| by_floating_address(fleet, instance, *address)));
@@ -178,15 +177,19 @@ fn is_partner<'a>(fleet: &Fleet<'a>, client: &ServiceClient, instance: Instance<
         && fleet.services_of(node).iter().any(connects)
 }
 
-fn by_pool<'a>(fleet: &Fleet<'a>, ProxyPool { proxy, pool }: ProxyPool<'a>) -> Verdict {
+fn by_pool<'a>(
+    fleet: &Fleet<'a>,
+    instance: Instance<'a>,
+    ProxyPool { proxy, pool }: ProxyPool<'a>,
+) -> Verdict {
     // Asking the proxy's agent makes it repeat the pool's health checks.
     fleet.consult(proxy.node);
     let is_final = fleet.evidence.request.is_some();
     let has_results = is_final && fleet.is_fresh(proxy.report);
     let has_passed = |member: &SocketAddr| has_results && pool.passing.contains(member);
+    let is_checked = |member: &SocketAddr| pool.failing.contains(member) || pool.passing.contains(member);
     let lacks_pass = |member: &SocketAddr| {
-        let is_checked = pool.failing.contains(member) || pool.passing.contains(member);
-        is_checked && is_final && fleet.is_up(proxy.node) && !has_passed(member)
+        is_checked(member) && is_final && fleet.is_up(proxy.node) && !has_passed(member)
     };
     let title = format!("pool {} of {} on {}", pool.name, proxy.service.name, proxy.node.name);
 
@@ -196,6 +199,7 @@ fn by_pool<'a>(fleet: &Fleet<'a>, ProxyPool { proxy, pool }: ProxyPool<'a>) -> V
 
     let mut doubts = Vec::new();
     let mut has_unseen = false;
+    let mut untested = Vec::new();
     for member in &pool.members {
         let node = if member.ip().is_loopback() { Some(proxy.node) } else { fleet.node_at(member.ip()) };
         let name = node.map_or_else(|| member.to_string(), |node| node.name.to_string());
@@ -221,21 +225,58 @@ fn by_pool<'a>(fleet: &Fleet<'a>, ProxyPool { proxy, pool }: ProxyPool<'a>) -> V
                 Err(format!("{name} is on no known node"))
             }
         };
-        match works {
-            Ok(()) => {
-                let is_tested = has_passed(member) || node.is_some_and(|node| fleet.has_check(node, *member));
-                let caveat = if is_tested { "" } else { UNTESTED };
-                return Verdict::covered(format!("{name} stays in {title}{caveat}"));
+        if let Err(why) = works {
+            doubts.push(why);
+            continue;
+        }
+
+        match node {
+            Some(node) if !is_checked(member) && !fleet.is_tested(node, *member) => {
+                untested.push((node, *member))
             }
-            Err(why) => doubts.push(why),
+            _ => return Verdict::covered(format!("{name} stays in {title}")),
         }
     }
 
+    if let Some(verdict) = by_untested_peers(fleet, instance, &untested) {
+        return verdict;
+    }
     if doubts.is_empty() {
         return Verdict::interrupts(format!("no other server is known to take over in {title}"));
     }
     let basis = format!("no other server is known to work in {title}: {}", abridge(doubts, 3).join("; "));
     if has_unseen { Verdict::unknown(basis) } else { Verdict::interrupts(basis) }
+}
+
+/// The verdict if the peers at these addresses only listen; `None` if there are none.
+pub(super) fn by_untested_peers<'a>(
+    fleet: &Fleet<'a>,
+    instance: Instance<'a>,
+    untested: &[(&'a Member, SocketAddr)],
+) -> Option<Verdict> {
+    let mut peers = Vec::new();
+    for (node, address) in untested {
+        peers.extend(fleet.services_of(node).into_iter().filter(|peer| peer.accepts(*address)));
+    }
+
+    let name = &untested.first()?.0.name;
+    let mut verdict = Verdict::unknown(format!(
+        "{name} would take over, but no check shows that it answers requests, and it is no declared peer"
+    ));
+    if peers.first().is_some_and(|peer| fleet.checks_of(*peer).is_empty()) {
+        verdict.command = Some(discover_command(name.as_str()));
+        return Some(verdict);
+    }
+
+    // An acceptance would let all of them stop at once.
+    verdict.command = Some(String::new());
+    peers.push(instance);
+    Some(propose_peers(instance, &peers, verdict))
+}
+
+/// Gives the servers on a node their checks and collectors.
+pub(super) fn discover_command(node: &str) -> String {
+    format!("ssh {node} sudo quorate-agent discover --write")
 }
 
 /// A server on the proxy's loopback is not reported, so the proxy stands for it if its health check passes.

@@ -67,7 +67,7 @@ fn commits_go_on<'a>(fleet: &Fleet<'a>, source: Instance<'a>, address: SocketAdd
         let basis =
             format!("it is a replica of {name}, whose commits may wait for it, and no collector reads that");
         let mut verdict = Verdict::unknown(basis);
-        verdict.command = Some(format!("ssh {name} sudo quorate-agent discover --write"));
+        verdict.command = Some(peers::discover_command(name));
         return verdict;
     };
 

@@ -22,6 +22,8 @@ struct Table {
     declared: &'static [&'static str],
     /// The address of the required service `site`, which its checks place on no node.
     required: Option<&'static str>,
+    /// The time since the last heartbeats.
+    silence_ms: u64,
 }
 
 impl Table {
@@ -93,6 +95,9 @@ impl Table {
             world.nodes[0].set_findings(findings);
         }
         world.pass(4000);
+
+        world.heartbeat_ms = u64::MAX;
+        world.pass(self.silence_ms);
         world
     }
 }

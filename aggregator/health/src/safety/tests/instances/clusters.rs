@@ -112,7 +112,9 @@ fn nothing_replaces_a_primary() {
 #[test]
 fn a_replica_may_stop_unless_commits_or_readers_need_it() {
     let hosts = |own: &str, primary: &str, third: &str| {
-        format!("postgresql:5432 server=2:5432 {own} | postgresql:5432 client=1,3 {primary} | {third}")
+        format!(
+            "postgresql:5432 server=2:5432 {own} | postgresql:5432 client=1,3 check=up {primary} | {third}"
+        )
     };
     let replica = "postgresql:5432 server=2:5432";
     let proxy = "haproxy:5432 pool=1:5432,2:5432";

@@ -40,6 +40,10 @@ fn a_gate_counts_only_once_its_service_can_have_noticed_a_loss() {
         ("@gate=open | @gate=open; @stale; @down", "n1", "no", "n2 does not answer"),
         ("@gate=open | @lost=ceph-osd", "n1", "yes", "is open"),
     ]);
+    Table { silence_ms: 61_000, ..Table::lenient() }.check(&[
+        ("@gate=open | @gate=open; @stale; @down", "n1", "yes", "is open"),
+        ("@gate=open | @gate=open; @stale", "n1", "no", "n2 does not answer"),
+    ]);
 }
 
 #[test]

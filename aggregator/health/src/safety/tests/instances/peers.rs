@@ -5,13 +5,12 @@ use super::Table;
 #[test]
 fn another_working_server_of_a_pool_covers_an_instance() {
     let hosts = |peer: &str, proxy: &str| format!("shop:8000 client=3 | {peer} | haproxy:80 {proxy}");
-    let peer = "shop:8000 client=3";
+    let peer = "shop:8000 client=3 check=up";
     let pool = "pool=1:8000,2:8000";
     let lost = "no shop=interrupts";
 
     Table::default().check(&[
         (&hosts(peer, pool), "n1", "yes shop=covered", "n2 stays in pool"),
-        (&hosts("shop:8000", pool), "n1", "yes shop=covered", "on n3, but no check shows"),
         (&hosts(peer, pool), "n1 n2", "no shop=interrupts shop=interrupts", "no other server"),
         (&hosts(peer, "pool=1:8000 pool=2:8000"), "n1", lost, "no other server"),
         (&hosts(peer, "pool=1:8000,2:8000 pool=1:8000"), "n1", lost, "no other server"),
@@ -34,7 +33,12 @@ fn another_working_server_of_a_pool_covers_an_instance() {
         (&hosts("shop:8000 halted", pool), "n1", lost, "halted"),
         (&hosts("", "pool=1:8000,9:8000"), "n1", "no shop=unknown", "no known node"),
         (&hosts("", "pool=1:8000,9:8000 passing=9:8000"), "n1", "yes shop=covered", "10.0.0.9:8000"),
-        ("shop:8000 client=3,9 | shop:8000 | haproxy:80 pool=1:8000,2:8000", "n1", lost, "10.0.0.9 uses it"),
+        (
+            "shop:8000 client=3,9 | shop:8000 check=up | haproxy:80 pool=1:8000,2:8000",
+            "n1",
+            lost,
+            "10.0.0.9 uses it",
+        ),
     ]);
 }
 
@@ -53,7 +57,9 @@ fn stale_evidence_of_a_peer_is_unknown() {
 #[test]
 fn evidence_that_an_agent_has_left_out_is_unknown() {
     let hosts = |own: &str, proxy: &str| {
-        format!("shop:8000 client=3 {own} | shop:8000 client=3 | haproxy:80 pool=1:8000,2:8000 {proxy}")
+        format!(
+            "shop:8000 client=3 {own} | shop:8000 client=3 check=up | haproxy:80 pool=1:8000,2:8000 {proxy}"
+        )
     };
 
     Table::default().check(&[
@@ -67,7 +73,9 @@ fn evidence_that_an_agent_has_left_out_is_unknown() {
 fn a_client_that_uses_two_instances_makes_no_peers() {
     let lost = "no dns=interrupts";
     let pooled = |peer: &str| {
-        format!("dns:53 client=9 | dns:53 client=9 {peer} | dns:53 | haproxy:53 pool=1:53,2:53,3:53")
+        format!(
+            "dns:53 client=9 | dns:53 client=9 check=up {peer} | dns:53 check=up | haproxy:53 pool=1:53,2:53,3:53"
+        )
     };
 
     Table::default().check(&[
@@ -87,7 +95,7 @@ fn a_client_that_uses_two_instances_makes_no_peers() {
 
 const HOLDER: &str = "@holds=100; keepalived floats=100; nginx:80 client=9>100";
 const DEAD_POOL: &str = "pool=9:80 failing=9:80";
-const STANDBY: &str = "keepalived floats=100; nginx:80";
+const STANDBY: &str = "keepalived floats=100; nginx:80 check=up";
 
 #[test]
 fn a_floating_address_needs_a_node_that_takes_and_serves_it() {
@@ -99,7 +107,7 @@ fn a_floating_address_needs_a_node_that_takes_and_serves_it() {
     Table::default().check(&[
         (&with(STANDBY), "n1", covered, "n2 can serve the floating address 10.0.0.100:80"),
         (
-            &with("keepalived floats=100 conditional; nginx:80"),
+            &with("keepalived floats=100 conditional; nginx:80 check=up"),
             "n1",
             "no keepalived=unknown nginx=covered",
             "stops peers",
@@ -157,4 +165,36 @@ fn a_required_address_is_found_on_its_holder() {
         (&format!("@maintenance; {HOLDER} | {STANDBY} | "), "n3", "yes", "n2 can serve"),
         ("@holds=100; nginx:80 | ", "n1", "no nginx=interrupts", "does not run on n2"),
     ]);
+}
+
+#[test]
+fn a_peer_that_only_listens_covers_nothing() {
+    let pooled = |peer: &str, results: &str| {
+        format!("shop:8000 client=3 | shop:8000 {peer} | haproxy:80 pool=1:8000,2:8000 {results}")
+    };
+    let floating = |peer: &str| format!("{HOLDER} | keepalived floats=100; nginx:80 {peer}");
+    let untested = "no keepalived=covered nginx=unknown";
+
+    Table::default().check(&[
+        (&pooled("", ""), "n1", "no shop=unknown", "run `ssh n2 sudo quorate-agent discover --write`"),
+        (&pooled("check=connects", ""), "n1", "no shop=unknown", "stops peers shop --node n1 --node n2"),
+        (&pooled("", "passing=2:8000"), "n1", "yes shop=covered", "n2 stays in pool"),
+        (&floating(""), "n1", untested, "no check shows that it answers"),
+        (&floating("pool=9:80"), "n1", untested, "no check shows that it answers"),
+        (&floating("pool=9:80 passing=9:80 pool=8:80"), "n1", untested, "no check shows that it answers"),
+        (&floating("pool=9:80 passing=9:80"), "n1", "yes keepalived=covered nginx=covered", "n2 can serve"),
+    ]);
+    Table { required: Some("100:80"), ..Table::lenient() }.check(&[(
+        &floating(""),
+        "n1",
+        untested,
+        "site: n2 would take",
+    )]);
+}
+
+#[test]
+fn a_stopped_standby_is_not_settled_by_an_acceptance() {
+    let safety = Table::default().decide(&super::parse(&format!("{HOLDER} | nginx:80")), "n1");
+    let commands: Vec<&str> = safety.instances.iter().map(|it| it.command.as_str()).collect();
+    assert_eq!(commands, ["", ""]);
 }
