@@ -1,10 +1,21 @@
-# Reboots each host once enough other voters pass their check. Read docs/operate/maintenance.md first for what that misses.
+# Reboots each host once it is safe to stop, leaders last. Read docs/operate/maintenance.md first for what that misses.
 #
 #   ansible-playbook -i INVENTORY rolling-reboot.yml --limit db
 #
 # The control node needs the `quorate` CLI with an operator's credential.
-- name: Reboot hosts while enough votes remain
+- name: Order the hosts as a rollout would
   hosts: all
+  gather_facts: false
+  strategy: linear
+  tasks:
+    - name: Fill the group quorate_reboot_order
+      ansible.builtin.import_role:
+        name: quorate_reboot
+        tasks_from: order.yml
+      tags: always
+
+- name: Reboot hosts while enough votes remain
+  hosts: quorate_reboot_order
   become: true
   gather_facts: false
   serial: "{{ quorate_reboot_serial | default(1) }}"

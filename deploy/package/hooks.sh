@@ -79,9 +79,15 @@ restart_if_valid() {
   fi
 }
 
-before_remove() {
+turn_off() {
   control_service "$1" stop
   if command -v systemctl > /dev/null; then systemctl --quiet disable "$1.service" || true; fi
+}
+
+# No other hook touches quorate-rollout, which may itself be running the upgrade.
+before_remove() {
+  [ "$1" != quorate-agent ] || turn_off quorate-rollout
+  turn_off "$1"
 }
 
 after_remove() {
@@ -89,5 +95,8 @@ after_remove() {
   [ -d "/var/lib/$1" ] || return 0
   directories="/var/lib/$1 /var/cache/$1"
   [ "$1" = quorate-agent ] || directories="$directories /var/log/quorate"
+  if [ "$1" = quorate-agent ] && [ -d /var/lib/quorate-rollout ]; then
+    directories="$directories /var/lib/quorate-rollout"
+  fi
   echo "Kept the keys and data of $1. To delete them: rm -r $directories && userdel $1"
 }

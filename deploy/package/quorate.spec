@@ -15,7 +15,7 @@ Requires: systemd
 Requires(post): systemd coreutils grep
 %endif
 %if "%{pkg_name}" == "quorate-agent"
-Suggests: acl
+Suggests: acl socat
 %endif
 %if "%{pkg_name}" == "quorate-aggregator"
 Recommends: ca-certificates tzdata

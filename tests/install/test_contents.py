@@ -82,6 +82,8 @@ def test_make_uninstall_leaves_only_the_config(tmp_path):
     make("install", f"DESTDIR={tmp_path}", "PREFIX=/opt/q")
     unit = (tmp_path / "opt/q/lib/systemd/system/quorate-agent.service").read_text()
     assert "ExecStart=/opt/q/bin/quorate-agent run" in unit
+    rollout = (tmp_path / "opt/q/lib/systemd/system/quorate-rollout.service").read_text()
+    assert "ExecStart=/opt/q/bin/quorate-agent rollout run" in rollout
     check_manual(tmp_path / "opt/q/share/doc/quorate")
     make("uninstall", f"DESTDIR={tmp_path}", "PREFIX=/opt/q")
     assert not os.listdir(tmp_path / "opt/q/share/doc")

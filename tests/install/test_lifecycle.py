@@ -147,6 +147,22 @@ def test_upgrade_leaves_a_stopped_or_misconfigured_service_alone(installed):
     node.run("systemctl start quorate-agent")
 
 
+def test_rollout_service_is_off_by_default_and_outlives_an_upgrade(installed):
+    _, node, _ = installed
+    assert node.unit("quorate-rollout", "UnitFileState") == "disabled"
+    assert node.unit("quorate-rollout", "ActiveState") == "inactive"
+
+    # A stopped process cannot exit by itself, as the service does when its program is replaced.
+    node.run("quorate-agent rollout enable && systemctl kill --signal STOP quorate-rollout")
+    process = node.unit("quorate-rollout", "MainPID")
+    upgrade(node, "quorate-agent")
+    assert node.unit("quorate-rollout", "MainPID") == process != "0"
+
+    node.run("apt-get remove -y quorate-agent && apt-get install -y ./quorate-agent_*.deb")
+    assert node.unit("quorate-rollout", "UnitFileState") == "disabled"
+    assert node.unit("quorate-rollout", "ActiveState") == "inactive"
+
+
 def test_agent_shares_the_aggregators_host(installed):
     aggregator = installed[0]
     aggregator.run(f"apt-get install -y ./quorate-agent_*.deb && quorate-agent enroll --token {join_token(aggregator)}")

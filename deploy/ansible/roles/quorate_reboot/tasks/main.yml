@@ -1,25 +1,27 @@
-# A host that fails keeps its reservation until that expires, because it may still be about to reboot.
-- name: Reserve the node once it is safe to stop
+# A guard is always strict, so it would refuse stops that another installation permits.
+- name: Ask whether stops are strict
   ansible.builtin.command:
-    argv: >-
-      {{ quorate_reboot_cli + ['nodes', 'maintenance', quorate_reboot_node | string, 'on', '--if-safe', '--wait',
-         '--wait-timeout=' ~ quorate_reboot_wait, '--for=' ~ quorate_reboot_maintenance,
-         '--reason=' ~ quorate_reboot_reason, '--output=json'] }}
+    argv: "{{ quorate_reboot_cli + ['stops', '--output=json'] }}"
   delegate_to: localhost
   become: false
-  register: quorate_reboot_reservation
-  changed_when: quorate_reboot_reservation.rc == 0
+  register: quorate_reboot_stops
+  when:
+    - quorate_reboot_guard | bool
+    - quorate_reboot_has_plan | default(true)
+  check_mode: false
+  changed_when: false
+  failed_when: false
 
-- name: Run the reboot tasks
-  ansible.builtin.include_tasks: "{{ quorate_reboot_tasks }}"
+- name: Ask whether the agent has a guard
+  ansible.builtin.command: quorate-agent guard --help
+  register: quorate_reboot_help
+  when:
+    - quorate_reboot_stops.rc | default(1) == 0
+    - (quorate_reboot_stops.stdout | from_json).strict
+  check_mode: false
+  changed_when: false
+  failed_when: false
 
-- name: Release the node once it is back
-  ansible.builtin.command:
-    argv: >-
-      {{ quorate_reboot_cli + ['nodes', 'maintenance', quorate_reboot_node | string, 'off', '--wait',
-         '--wait-timeout=' ~ quorate_reboot_timeout ~ 's',
-         '--holder=' ~ (quorate_reboot_reservation.stdout | from_json).holder] }}
-  delegate_to: localhost
-  become: false
-  when: not ansible_check_mode
-  changed_when: true
+- name: Take the node's turn
+  ansible.builtin.include_tasks: >-
+    {{ 'guard.yml' if '--begin' in quorate_reboot_help.stdout | default('') else 'reserve.yml' }}
