@@ -107,17 +107,17 @@ class Host:
         # The shutdown may kill the command that asked for it.
         self.run("systemctl poweroff", check=False)
         self.nspawn.wait(timeout=120)
-        self._remove_cgroups()
+        self.remove_cgroups()
 
     def destroy(self):
         if self.nspawn and self.nspawn.poll() is None:
             os.kill(int(self.init or self.nspawn.pid), signal.SIGKILL)
             self.nspawn.wait()
-        self._remove_cgroups()
+        self.remove_cgroups()
         run("ip", "netns", "delete", self.netns)
         run("umount", "--lazy", self.root)
 
-    def _remove_cgroups(self):
+    def remove_cgroups(self):
         for cgroup in self.cgroups:
             for directory, _, _ in os.walk(cgroup, topdown=False):
                 os.rmdir(directory)

@@ -23,6 +23,8 @@ from .defaults import catalog, rig
 from .hosts import LOGS, ROOT, create_network
 from .lab import Lab
 from .report import Result, print_counts, print_result, write_reports
+from .rollouts import rig as rollout_rig
+from .rollouts.cases import CASES as ROLLOUT_CASES
 from .scenarios import SCENARIOS, Scenario
 from .service import Service
 from .stops import rig as stop_rig
@@ -43,7 +45,8 @@ def parse_options() -> argparse.Namespace:
         description="Breaks real clusters, and exits with 1 if Quorate disagrees with a client that keeps writing.",
         epilog=f"Services: {', '.join(SERVICES)}. `defaults` breaks single servers that `discover` has set up. "
         "`causes` breaks a stack of services, and judges the probable causes. "
-        "`stops` compares the answers of `ok-to-stop` with real stops.",
+        "`stops` compares the answers of `ok-to-stop` with real stops. "
+        "`rollouts` upgrades and reboots hosts.",
     )
     add = parser.add_argument
     add("patterns", nargs="*", default=["*"], metavar="SERVICE[/SCENARIO]", help="globs (default: all)")
@@ -57,7 +60,7 @@ def parse_options() -> argparse.Namespace:
     add("--jobs", type=int, default=4, metavar="N", help="runs at the same time (default: 4)")
     add("--newer", action="store_true", help="use the newer etcd, Patroni and NATS")
     add("--quorum-add", action="store_true", help="set quorums up with `quorate quorum add`")
-    add("--script", type=absolute, metavar="FILE", help="call the file's `run(lab, service)` instead of scenarios")
+    add("--script", type=absolute, metavar="FILE", help="call the file's `run(lab, service)`, or `run(fleet)`")
     add("--cases", type=absolute, default=catalog.BUILT_IN, metavar="DIR", help="has the TOML files of `defaults`")
     add("--causes", type=absolute, default=cause_catalog.BUILT_IN, metavar="FILE", help="has the cases of `causes`")
     add("--no-quorate", action="store_true", help="with --script: start only the service and its writer")
@@ -85,7 +88,10 @@ def parse_options() -> argparse.Namespace:
         options.cause_catalog = cause_catalog.load(options.causes)
     except (OSError, ValueError) as error:
         parser.error(f"`{options.causes}`: {error}")
-    options.case_names = [*options.catalog, *options.cause_catalog, *STOP_CASES]
+    options.rollout_catalog = ROLLOUT_CASES
+    if options.script:
+        options.rollout_catalog = {"rollouts/script": lambda fleet: runpy.run_path(str(options.script))["run"](fleet)}
+    options.case_names = [*options.catalog, *options.cause_catalog, *STOP_CASES, *options.rollout_catalog]
     for pattern in [options.inside] if options.inside else options.patterns:
         names = select(pattern, options.script) + matching(options.case_names, pattern)
         if not names:
@@ -192,6 +198,8 @@ def main() -> int:
         results += cause_rig.run_cases(options, causes)
     if stops := {name: STOP_CASES[name] for name in options.names if name in STOP_CASES}:
         results += stop_rig.run_cases(options, stops)
+    if rollouts := {name: options.rollout_catalog[name] for name in options.names if name in options.rollout_catalog}:
+        results += rollout_rig.run_cases(options, rollouts)
     write_reports(results, options.results)
     return int(any(result.failures for result in results))
 

@@ -1,4 +1,4 @@
-"""The hosts of one case, on a site of their own because service names repeat. `causes` and `stops` build on it."""
+"""The hosts of one case, on a site of their own because service names repeat. Several suites build on it."""
 
 import argparse
 import shutil

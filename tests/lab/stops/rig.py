@@ -128,7 +128,9 @@ class Trial(Stack):
         assert command.startswith(expected), f"the command for {service} should start with `{expected}`: {command}"
         if command.startswith("ssh "):
             _, host, script = command.split(" ", 2)
-            self.run("follow", {host: script})
+            printed = self.shell(host, script)
+            self.note(f"follow on {host}: {printed}")
+            self.run("follow", {host: printed.partition("Now run as root:")[2]})
         else:
             self.quorate(command.removeprefix("quorate "))
 

@@ -6,11 +6,13 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import psycopg2
 
 
-def commit() -> bool:
+def commit(path: str) -> bool:
     try:
         with closing(psycopg2.connect(host="floating", user="postgres", connect_timeout=2)) as connection:
             # A replica refuses to assign a transaction ID.
             connection.cursor().execute("SELECT txid_current()")
+            if path.startswith("/orders/"):
+                connection.cursor().execute("INSERT INTO orders VALUES (%s)", [path.removeprefix("/orders/")])
             connection.commit()
     except psycopg2.Error:
         return False
@@ -19,7 +21,7 @@ def commit() -> bool:
 
 class Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
-        self.send_response(200 if self.path == "/health" or commit() else 503)
+        self.send_response(200 if self.path == "/health" or commit(self.path) else 503)
         self.end_headers()
 
     def log_message(self, format: str, *args: object) -> None:

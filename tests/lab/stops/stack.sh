@@ -90,17 +90,18 @@ start_haproxy() {
   start_unit haproxy
 }
 
+# Usage: start_balancer [LINE...]
 start_balancer() {
-  start_haproxy 'listen shop' 'bind :80' 'option httpchk GET /health' \
+  start_haproxy "$@" 'listen shop' 'bind :80' 'option httpchk GET /health' \
     'server app-1 app-1:8000 check' 'server app-2 app-2:8000 check' \
     'listen database' 'bind :5432' 'mode tcp' 'option httpchk GET /primary' \
     'server db-1 db-1:5432 check port 8008' 'server db-2 db-2:5432 check port 8008' 'server db-3 db-3:5432 check port 8008'
 }
 
-# The host whose name ends in 1 holds the address while it runs.
+# Usage: start_keepalived [SETTING...]. The host whose name ends in 1 holds the address while it runs.
 start_keepalived() {
   printf '%s\n' 'vrrp_instance site {' 'interface eth0' 'virtual_router_id 51' "priority $((100 - ${HOSTNAME##*-}))" \
-    'virtual_ipaddress {' 192.0.2.100/24 '}' '}' > /etc/keepalived/keepalived.conf
+    "$@" 'virtual_ipaddress {' 192.0.2.100/24 '}' '}' > /etc/keepalived/keepalived.conf
   start_unit keepalived
 }
 

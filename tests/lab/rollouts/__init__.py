@@ -1,0 +1,1 @@
+"""Rolls hosts that really upgrade and reboot, while writers and a webhook watch."""
