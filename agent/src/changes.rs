@@ -9,6 +9,8 @@ mod roots;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use packages::{read_fields, rpm};
+
 use crate::config::AgentConfig;
 use crate::sample::{ChangeFeed, Transition};
 use quorate_common::appender::Appendable;

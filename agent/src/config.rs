@@ -56,6 +56,17 @@ pub struct AgentConfig {
     pub map: MapConfig,
     /// Changes of units, packages and files; see `docs/guides/events.md`.
     pub changes: ChangesConfig,
+    /// What would keep the host from coming back; see `docs/reference/upkeep.md`.
+    pub obstacles: ObstaclesConfig,
+}
+
+/// The section `[obstacles]`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ObstaclesConfig {
+    /// The IDs of obstacles that do not block a stop, such as `mount:/mnt/*`. A `*` stands for any text.
+    pub ignore: Vec<String>,
 }
 
 /// The section `[map]`.
@@ -171,6 +182,7 @@ impl Default for AgentConfig {
             containers: crate::containers::Config::default(),
             map: MapConfig::default(),
             changes: ChangesConfig::default(),
+            obstacles: ObstaclesConfig::default(),
         }
     }
 }

@@ -26,15 +26,17 @@ mod trial;
 mod worker;
 
 pub(crate) use blind_spots::{blind_spots, lacks_runtime_socket, spot_series};
-pub(crate) use census::{Census, Identity, ServerId};
+pub(crate) use census::{Census, Identity, ServerId, service_processes};
 pub(crate) use cluster::follow_peers;
 pub(crate) use coverage::Coverage;
 pub(crate) use drift::Drift;
 pub(crate) use instance::{InstanceConfig, Instances, info_series};
 pub(crate) use logs::{journal_grant, log_grant};
-pub(crate) use mounts::{can_search, mount_grants, mount_table, reads_everything};
+pub(crate) use mounts::{
+    can_search, host_mounts, lasting_volumes, mount_grants, mount_table, reads_everything,
+};
 pub(crate) use owners::{Creator, Owner, Owners, Ownership, is_on_host_network};
-pub(crate) use process::unit_file;
+pub(crate) use process::{boot_time_s, unit_file};
 pub(crate) use quorate_servers::discovery::host::{entries, read_text};
 pub(crate) use recipe::Recipe;
 pub(crate) use script::paragraph;

@@ -33,8 +33,8 @@ use std::time::Duration;
 const SETTLE: Duration = Duration::from_secs(10);
 /// The servers to which one service is connected.
 const SERVERS_MAX: usize = 256;
-/// Below the limit of a record.
-const REPORT_BYTES_MAX: usize = 120 << 10;
+/// Below the limit of a record, with room for obstacles and failed units.
+const REPORT_BYTES_MAX: usize = 110 << 10;
 
 /// What one reading of the host has found.
 pub(crate) struct Reading {
@@ -51,6 +51,7 @@ pub(crate) struct Reader {
     losses: Losses,
     /// The listeners for which the census was taken.
     inodes: Option<BTreeSet<u32>>,
+    listening: Vec<(ServerId, u16)>,
 }
 
 /// A server, and its port if that is all that tells it from others.
@@ -58,7 +59,24 @@ type Key = (ServerId, Option<u16>);
 
 impl Reader {
     pub(crate) fn new(names: ContainerNames, clients: ClientLog) -> Reader {
-        Reader { names, clients, census: Census::default(), losses: Losses::default(), inodes: None }
+        Reader {
+            names,
+            clients,
+            census: Census::default(),
+            losses: Losses::default(),
+            inodes: None,
+            listening: Vec::new(),
+        }
+    }
+
+    /// The processes of the latest reading.
+    pub(crate) fn census(&self) -> &Census {
+        &self.census
+    }
+
+    /// Its services that accept TCP connections from other hosts or move addresses, each with its first port or 0.
+    pub(crate) fn listening(&self) -> &[(ServerId, u16)] {
+        &self.listening
     }
 
     /// Makes the next reading list the processes again. Otherwise only a changed listener does.
@@ -104,6 +122,7 @@ impl Reader {
         report.sees_short_connections = clients.is_complete() && containers.is_empty();
         self.add_containers(&mut services, containers, &mut report, now);
 
+        self.listening.clear();
         let mut health_checks = Vec::new();
         for ((server, _), mut service) in services {
             let identity = self.census.identity(&server);
@@ -121,6 +140,9 @@ impl Reader {
             if identity.known.is_some_and(|program| program.is_database) {
                 service.replication =
                     service.reachable_ports().iter().find_map(|it| replication.get(it)).cloned();
+            }
+            if service.floating.is_some() || !service.reachable_ports().is_empty() {
+                self.listening.push((server, first_port(&service)));
             }
             report.services.push(service);
         }

@@ -47,7 +47,7 @@ impl Table {
     }
 
     /// Adds a row. Missing cells stay empty and surplus cells are ignored.
-    pub(crate) fn row<const N: usize>(&mut self, cells: [Text; N]) {
+    pub(crate) fn row(&mut self, cells: impl Into<Vec<Text>>) {
         self.rows.push(cells.into());
     }
 

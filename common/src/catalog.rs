@@ -371,6 +371,7 @@ catalog! {
     EDGE_CONNECTIONS = Gauge "quorate_edge_connections" FLOAT "connections" Other "Connections from a `service` to an `address` that are open, or closed in the last interval.";
     MAP_UNSEEN = Gauge "quorate_map_unseen" FLOAT "" Other "What the dependency map lacks on a host, by `reason` and `subject`.";
     CHANGE_TIME = Gauge "quorate_change_time_seconds" FLOAT "seconds" Other "When a unit, package or file changed, in seconds since the Unix epoch; absent after 10 minutes.";
+    HOST_DUE = Gauge "quorate_host_due" FLOAT "" Other "What is due on a host, by `work`: 0 or 1 for `reboot` and `kernel`, otherwise a count; absent if unknown.";
     CONTAINER_RESTARTS = Counter "quorate_container_restarts_total" COUNT "restarts" Other "Restarts of a container by its restart policy.";
     CONTAINER_START = Gauge "quorate_container_start_time_seconds" FLOAT "seconds" Other "When a running container started, in seconds since the Unix epoch.";
     CONTAINER_OOM_KILL_AGE = Gauge "quorate_container_oom_kill_age_seconds" FLOAT "seconds" Other "Time since the OOM killer ended a process of a container; absent after an hour.";
@@ -525,6 +526,7 @@ catalog! {
     DATABASE_QUERY_SECONDS = Counter "quorate_database_query_seconds_total" FLOAT "seconds" Other "Time that those statements took, including the wait for a connection.";
     REDIS_OPERATIONS = Counter "quorate_redis_operations_total" COUNT "operations" Other "Batches of commands that the aggregator sent to Redis, by `operation` and `result`.";
     REDIS_OPERATION_SECONDS = Counter "quorate_redis_operation_seconds_total" FLOAT "seconds" Other "Time that those batches took, including connecting and logging in.";
+    ROLLOUT_HALTED = Gauge "quorate_rollout_halted" COUNT "" Other "Set to 1 for a `rollout` that has halted, with the `reason`, the step's `output`, and the start of the `attempt`. Stored, but not at `/metrics`.";
     RULE_FAILING = Gauge "quorate_rule_failing" COUNT "" Other "Set to 1 for a `rule` that keeps failing or being skipped. Stored, but not at `/metrics`.";
     RULE_EVALUATION_SECONDS = Gauge "quorate_rule_evaluation_seconds" FLOAT "seconds" Other "Duration of the last evaluation of each rule, summed over all rules.";
 

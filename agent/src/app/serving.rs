@@ -6,6 +6,7 @@ use crate::edges::ClientLog;
 use crate::gate;
 use crate::sample::ContainerNames;
 use crate::serving::{Reader, Reading, SavedClients, check_pools};
+use crate::upkeep::Findings;
 use quorate_common::clock::Clock;
 use quorate_common::records::Records;
 use quorate_common::shutdown::Shutdown;
@@ -26,6 +27,7 @@ const CENSUS_ROUNDS: u32 = 10;
 /// What the blocking part of a round needs.
 struct Host {
     reader: Reader,
+    findings: Findings,
     saved: Option<SavedClients>,
     clients: ClientLog,
     reported: Records,
@@ -43,7 +45,14 @@ pub(super) async fn run(sources: Sources, names: ContainerNames, clients: Client
 async fn report(sources: Sources, names: ContainerNames, clients: ClientLog) {
     let Sources { mut config, reported, assigned, clock, .. } = sources;
     let reader = Reader::new(names, clients.clone());
-    let mut host = Host { reader, saved: None, clients, reported: reported.clone(), clock };
+    let mut host = Host {
+        reader,
+        findings: Findings::default(),
+        saved: None,
+        clients,
+        reported: reported.clone(),
+        clock,
+    };
 
     let mut requests = assigned.view::<ServicesRequest>();
     let mut served = ServicesRequest::default();
@@ -62,7 +71,7 @@ async fn report(sources: Sources, names: ContainerNames, clients: ClientLog) {
             host.reader.forget_processes();
         }
 
-        let read = tokio::task::spawn_blocking(move || (host.read(&current), host));
+        let read = tokio::task::spawn_blocking(move || (host.read(&current, is_asked), host));
         // The report then grows old, and no stop relies on it.
         let Ok((reading, returned)) = read.await else { return };
         host = returned;
@@ -113,13 +122,20 @@ fn roles(reported: &Records) -> BTreeMap<u16, Replication> {
 
 impl Host {
     /// Blocks.
-    fn read(&mut self, config: &AgentConfig) -> Reading {
+    fn read(&mut self, config: &AgentConfig, is_asked: bool) -> Reading {
         let now = self.clock.now();
         let restore = || SavedClients::restore(&config.state_dir, self.clients.clone(), now.boot);
         let saved = self.saved.get_or_insert_with(restore);
 
-        let reading = self.reader.read(config, &roles(&self.reported), now.wall);
+        let mut reading = self.reader.read(config, &roles(&self.reported), now.wall);
+        reading.report.boot_id = crate::epoch::boot_id_at(&config.path.procfs).ok();
         saved.save_if_due(now);
+
+        if is_asked {
+            self.findings.refresh(config, &self.reader, now.wall);
+        }
+        reading.report.obstacles.clone_from(&self.findings.obstacles);
+        reading.report.failed_units.clone_from(&self.findings.failed_units);
         reading
     }
 }

@@ -1,5 +1,7 @@
 //! Starts the application sources: everything that the agent collects besides host metrics.
 
+mod upkeep;
+
 use crate::config::AgentConfig;
 use crate::edges::ClientLog;
 use crate::requests::RequestHandler;
@@ -63,6 +65,7 @@ impl Sources {
         shutdown.spawn("changes", self.clone().report_changes(shutdown.clone()));
         shutdown.spawn("services", super::discover::report(self.clone(), shutdown.clone()));
         shutdown.spawn("instances", super::discover::report_drift(self.clone(), shutdown.clone()));
+        shutdown.spawn("upkeep", upkeep::run(self.clone(), shutdown.clone()));
         super::scrape::start(self, shutdown);
     }
 

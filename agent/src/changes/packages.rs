@@ -143,7 +143,7 @@ fn dpkg_list(name: &str, paths: &HostPaths) -> PathBuf {
     paths.join(format!("var/lib/dpkg/info/{name}.list"))
 }
 
-fn read_fields(path: &Path, mut visit: impl FnMut(&str, &str)) -> Option<()> {
+pub(crate) fn read_fields(path: &Path, mut visit: impl FnMut(&str, &str)) -> Option<()> {
     for line in BufReader::new(std::fs::File::open(path).ok()?).split(b'\n') {
         let line = line.ok()?;
         if let Some((key, value)) = str::from_utf8(&line).ok().and_then(|it| it.split_once(':')) {
@@ -154,7 +154,7 @@ fn read_fields(path: &Path, mut visit: impl FnMut(&str, &str)) -> Option<()> {
 }
 
 /// In a container, `rpm` would list the container's packages.
-fn rpm(arguments: &[&str], paths: &HostPaths) -> Option<String> {
+pub(crate) fn rpm(arguments: &[&str], paths: &HostPaths) -> Option<String> {
     if paths.has_rootfs() {
         return None;
     }

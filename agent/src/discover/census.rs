@@ -3,6 +3,10 @@
 //! Unlike the map's owners, it also tells apart processes without a unit, and leaves out no session or job. It never
 //! merges servers that may be separate: one covered service would then hide the other.
 
+mod origin;
+
+pub(crate) use origin::service_processes;
+
 use super::owners::SHORT_ID;
 use super::process::{self, Process};
 use super::worker::{self, Worker};
@@ -250,7 +254,7 @@ impl Census {
         // A reload replaces a proxy's workers.
         let own =
             self.processes.iter().filter(|it| it.name == local.process && self.server_with(it) == *server);
-        local.started = own.filter_map(|process| process.started(&self.paths)).max();
+        local.started = process::latest_start(own, &self.paths);
         local
     }
 

@@ -24,16 +24,23 @@ pub(crate) fn mount_table(text: &str) -> impl Iterator<Item = (String, &str)> {
 }
 
 /// The host's mount table; empty if it is unreadable. Blocks.
-pub(super) fn host_mounts(paths: &HostPaths) -> String {
+pub(crate) fn host_mounts(paths: &HostPaths) -> String {
     let mut tables = ["proc/1/mounts", "proc/self/mounts"].into_iter().map(|it| read_text(&paths.join(it)));
     tables.find(|it| !it.is_empty()).unwrap_or_default()
 }
 
 /// The mount points of the block devices and network filesystems that are meant to stay. Blocks.
 pub(super) fn volumes(paths: &HostPaths) -> Vec<String> {
+    let declared = declared_mounts(paths);
+    let mut all = lasting_volumes(paths);
+    all.retain(|at| declared.get(Path::new(at)).copied().unwrap_or(!Path::new(at).starts_with("/mnt")));
+    all
+}
+
+/// Those that belong to no session, container or automounter, whether or not they are declared. Blocks.
+pub(crate) fn lasting_volumes(paths: &HostPaths) -> Vec<String> {
     const PASSING: &str = "/media /snap /dev /proc /sys /etc /tmp /var/lib/docker /var/lib/snapd";
     let table = &host_mounts(paths);
-    let declared = declared_mounts(paths);
 
     // An automounter unmounts what is idle.
     let automatic: Vec<String> = mount_table(table).filter(|it| it.1 == "autofs").map(|it| it.0).collect();
@@ -45,7 +52,6 @@ pub(super) fn volumes(paths: &HostPaths) -> Vec<String> {
         let is_passing =
             IGNORED.split(' ').chain(PASSING.split(' ')).any(|it| at.starts_with(&format!("{it}/")))
                 || ["/containers/", "/.zfs/"].into_iter().any(|it| at.contains(it))
-                || !declared.get(Path::new(&at)).copied().unwrap_or(!Path::new(&at).starts_with("/mnt"))
                 || automatic.iter().any(|it| Path::new(&at).starts_with(it));
         (is_storage && !is_passing && at != "/" && !at.contains(char::is_control)).then_some(at)
     };

@@ -72,18 +72,6 @@ impl Process {
         self.ancestors(all).find(|it| it.name == "conmon")
     }
 
-    /// When it started, up to a second early. Blocks.
-    pub(super) fn started(&self, paths: &HostPaths) -> Option<SystemTime> {
-        let stat = read_text(&paths.join(format!("proc/{}/stat", self.pid)));
-        let after_name = stat.rsplit(')').next()?;
-        let ticks: u64 = after_name.split_whitespace().nth(START_FIELD)?.parse().ok()?;
-        let since_boot_ms = ticks.checked_mul(1000)?.checked_div(rustix::param::clock_ticks_per_second())?;
-
-        let of_host = read_text(&paths.join("proc/stat"));
-        let boot_s: u64 = of_host.lines().find_map(|line| line.strip_prefix("btime "))?.parse().ok()?;
-        Some(SystemTime::UNIX_EPOCH + Duration::from_secs(boot_s) + Duration::from_millis(since_boot_ms))
-    }
-
     /// The name of the container that it runs in, or whose port it publishes, unless it is removed on exit. Blocks.
     pub(super) fn container(&self, port: u16, all: &[Process], paths: &HostPaths) -> Option<String> {
         if self.name == "conmon" {
@@ -123,6 +111,30 @@ impl Process {
     }
 }
 
+/// When the newest of some processes started, up to a second early. Blocks.
+pub(super) fn latest_start<'a>(
+    processes: impl Iterator<Item = &'a Process>,
+    paths: &HostPaths,
+) -> Option<SystemTime> {
+    let start_ticks = |process: &Process| {
+        let stat = read_text(&paths.join(format!("proc/{}/stat", process.pid)));
+        stat.rsplit(')').next()?.split_whitespace().nth(START_FIELD)?.parse::<u64>().ok()
+    };
+    let ticks = processes.filter_map(start_ticks).max()?;
+
+    let since_boot_ms = ticks.checked_mul(1000)?.checked_div(rustix::param::clock_ticks_per_second())?;
+    Some(
+        SystemTime::UNIX_EPOCH
+            + Duration::from_secs(boot_time_s(paths)?)
+            + Duration::from_millis(since_boot_ms),
+    )
+}
+
+/// When the host booted, in seconds since the Unix epoch. Blocks.
+pub(crate) fn boot_time_s(paths: &HostPaths) -> Option<u64> {
+    read_text(&paths.join("proc/stat")).lines().find_map(|line| line.strip_prefix("btime "))?.parse().ok()
+}
+
 /// The configuration of the Docker container in `directory`, unless it is removed on exit and no unit creates it again.
 fn permanent_config(directory: &Path, all: &[Process], paths: &HostPaths) -> Option<Value> {
     let config: Value = serde_json::from_str(&read_text(&directory.join("config.v2.json"))).ok()?;
@@ -136,12 +148,12 @@ fn permanent_config(directory: &Path, all: &[Process], paths: &HostPaths) -> Opt
     is_recreated.then_some(config)
 }
 
-fn docker_name(config: &Value) -> Option<&str> {
+pub(super) fn docker_name(config: &Value) -> Option<&str> {
     config["Name"].as_str().map(|name| name.trim_start_matches('/'))
 }
 
 /// Whether a unit that is not a job runs `docker` with this container's name.
-fn is_run_by_unit(name: &str, all: &[Process], paths: &HostPaths) -> bool {
+pub(super) fn is_run_by_unit(name: &str, all: &[Process], paths: &HostPaths) -> bool {
     let mut clients = all.iter().filter(|it| it.name == "docker" && !it.unit().is_empty());
     clients.any(|client| {
         let words = read_text(&paths.join(format!("proc/{}/cmdline", client.pid))).replace('=', "\0");

@@ -3,6 +3,7 @@
 pub mod alert;
 pub mod alert_view;
 pub(crate) mod component;
+pub(crate) mod due;
 pub mod evidence;
 pub(crate) mod listener;
 pub(crate) mod service;

@@ -128,6 +128,10 @@ fn draw(detail: &NodeDetail, condition: Condition, now: Option<Stamp>, marks: Ma
         lines.extend(host(facts));
     }
 
+    for (name, text) in detail.node.due.iter().flat_map(super::nodes::due::fields) {
+        lines.push(field(name).with(Style::Plain, text));
+    }
+
     lines.extend(detail.identity.iter().flat_map(identity));
     if let Some(delivery) = &detail.delivery {
         lines.extend(samples(delivery));

@@ -1,5 +1,6 @@
 //! `quorate nodes`: lists the declared nodes; its subcommands change them.
 
+pub(super) mod due;
 mod maintenance;
 mod ok_to_stop;
 
@@ -122,7 +123,8 @@ pub(crate) fn label_list(labels: &BTreeMap<String, String>) -> String {
 }
 
 fn draw(list: &NodeList, firing: &Firing, now: Option<Stamp>, marks: Marks) -> Vec<Text> {
-    let mut table = Table::new(&[
+    let has_due = list.nodes.iter().filter_map(|node| node.due.as_ref()).any(due::has_work);
+    let mut columns = vec![
         left("NODE"),
         left("CLUSTER"),
         left("ROLE"),
@@ -134,12 +136,16 @@ fn draw(list: &NodeList, firing: &Firing, now: Option<Stamp>, marks: Marks) -> V
         right("MEMORY").extra(),
         left("AGENT").extra(),
         left("LABELS"),
-        left("NOTES"),
-    ]);
+    ];
+    if has_due {
+        columns.push(left("DUE"));
+    }
+    columns.push(left("NOTES"));
 
+    let mut table = Table::new(&columns);
     for node in &list.nodes {
         let facts = node.facts.as_ref();
-        table.row([
+        let mut cells = vec![
             Text::new().with(Style::Bold, &node.name),
             Text::plain(&node.cluster),
             Text::plain(role(node)),
@@ -151,8 +157,12 @@ fn draw(list: &NodeList, firing: &Firing, now: Option<Stamp>, marks: Marks) -> V
             Text::plain(facts.map_or_else(|| "-".to_owned(), |facts| bytes(facts.memory_bytes))),
             Text::plain(facts.map_or("-", |facts| &facts.agent_version)),
             Text::plain(if node.labels.is_empty() { "-".to_owned() } else { label_list(&node.labels) }),
-            Text::plain(notes(node, &[])),
-        ]);
+        ];
+        if has_due {
+            cells.push(Text::plain(due::cell(node.due.as_ref())));
+        }
+        cells.push(Text::plain(notes(node, &[])));
+        table.row(cells);
     }
     table.lines(marks)
 }

@@ -4,7 +4,7 @@ use super::Stamp;
 use super::wire::{FromWire, Nullable, views};
 use quorate_common::model::node::{Health, HostFacts, Liveness, MemberRole};
 use quorate_common::model::resource::ResourceType;
-use quorate_proto::v1;
+use quorate_proto::{current, v1};
 use std::collections::BTreeMap;
 
 views! {
@@ -42,6 +42,17 @@ views! {
         expire_after_seconds: Option<f64> = expire_after,
         #[serde(skip_serializing_if = "BTreeMap::is_empty")]
         labels: BTreeMap<String, String>,
+        due: Option<Due> => |_| None,
+    }
+
+    /// The work that a host needs. Null means unknown.
+    struct Due from current::Due {
+        reboot: Nullable<bool> => |it| it.reboot,
+        kernel: Nullable<bool> => |it| it.kernel,
+        outdated_services: Nullable<Vec<String>> => |due| due.outdated_services.clone().map(|it| it.units),
+        updates: Nullable<u32> => |it| it.updates,
+        security_updates: Nullable<u32> => |it| it.security_updates,
+        broken_packages: Nullable<u32> => |it| it.broken_packages,
     }
 
     /// A node with its components, resources, delivery counts and identity.

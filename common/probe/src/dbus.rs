@@ -167,6 +167,18 @@ impl Bus {
         &mut self,
         wanted: &[(&str, &str, &str)],
     ) -> Result<Vec<Option<Property>>, BusError> {
+        self.get(wanted, |reply| optional(reply.property())).await
+    }
+
+    /// As [`Bus::properties`], for strings and lists of strings. A missing property is an empty list.
+    ///
+    /// # Errors
+    /// systemd is not on the bus, or the connection failed.
+    pub async fn texts(&mut self, wanted: &[(&str, &str, &str)]) -> Result<Vec<Vec<String>>, BusError> {
+        self.get(wanted, |reply| optional(reply.texts()).map(Option::unwrap_or_default)).await
+    }
+
+    async fn get<T>(&mut self, wanted: &[(&str, &str, &str)], decode: Decode<T>) -> Result<Vec<T>, BusError> {
         let mut values = Vec::with_capacity(wanted.len());
         for batch in wanted.chunks(PENDING_MAX) {
             let first = self.serial + 1;
@@ -183,7 +195,7 @@ impl Bus {
             }
 
             self.stream.write_all(&calls).await?;
-            values.extend(self.replies(first, optional_property).await?);
+            values.extend(self.replies(first, decode).await?);
         }
         Ok(values)
     }
@@ -266,12 +278,12 @@ impl Bus {
 
 type Decode<T> = fn(Reply<'_>) -> Result<T, BusError>;
 
-fn optional_property(reply: Reply<'_>) -> Result<Option<Property>, BusError> {
+fn optional<T>(value: Result<T, BusError>) -> Result<Option<T>, BusError> {
     let is_missing = |name: &str| {
         let ends = [".UnknownProperty", ".UnknownInterface", ".UnknownObject", ".NoSuchUnit", ".InvalidArgs"];
         ends.iter().any(|end| name.ends_with(end))
     };
-    match reply.property() {
+    match value {
         Err(BusError::Failed { name, .. }) if is_missing(&name) => Ok(None),
         other => other.map(Some),
     }

@@ -2,6 +2,7 @@
 
 use super::watch::cluster::HealthWatch;
 use super::watch::{Outbox, WatchHub, WatchSource};
+use crate::dto::due::Due;
 use quorate_common::clock::Clock;
 use quorate_common::model::cluster::{NodeVerdict, Snapshot};
 use quorate_common::model::component::ComponentHealth;
@@ -90,6 +91,10 @@ impl Clusters {
         Some(u32::try_from(count).unwrap_or(u32::MAX))
     }
 
+    fn due(&self, node: &NodeVerdict) -> Option<current::Due> {
+        Due::of(self.agents.records(), &node.member).map(Due::into_message)
+    }
+
     fn components(&self, node: &NodeVerdict) -> Vec<ComponentHealth> {
         let activity = self.live.get(node.member.id).map(|row| row.facts());
         let at =
@@ -156,15 +161,17 @@ impl ClusterService for Clusters {
         let mut rest = snapshot.nodes.iter().filter(|node| {
             in_cluster(node, &request.cluster) && node.member.name.as_str() > request.page_token.as_str()
         });
-        let nodes: Vec<v1::Node> = rest.by_ref().take(size).map(Into::into).collect();
+        let nodes: Vec<&NodeVerdict> = rest.by_ref().take(size).collect();
         let more = rest.next().is_some();
         let next_page_token = match nodes.last() {
-            Some(last) if more => last.name.clone(),
+            Some(last) if more => last.member.name.to_string(),
             _ => String::new(),
         };
 
         let mut response = current::ListNodesResponse::default();
-        response.nodes = nodes;
+        response.due =
+            nodes.iter().filter_map(|it| Some((it.member.name.to_string(), self.due(it)?))).collect();
+        response.nodes = nodes.into_iter().map(Into::into).collect();
         response.lists_unreported_nodes = true;
         response.next_page_token = next_page_token;
         Ok(Response::new(response))
@@ -173,7 +180,7 @@ impl ClusterService for Clusters {
     async fn get_node(
         &self,
         request: Request<v1::GetNodeRequest>,
-    ) -> Result<Response<v1::GetNodeResponse>, Status> {
+    ) -> Result<Response<current::GetNodeResponse>, Status> {
         let name = request.into_inner().name;
         let snapshot = self.snapshot();
         let node = known_node(&snapshot, &name, "name")?;
@@ -192,11 +199,15 @@ impl ClusterService for Clusters {
             series: u32::try_from(series).unwrap_or(u32::MAX),
         });
 
-        let identity = self.identity(&name);
-        let gaps_of_day = self.gaps_of_day(node.member.id, now).await;
-        let node = Some(node.into());
-        let answer = v1::GetNodeResponse { node, components, resources, delivery, identity, gaps_of_day };
-        Ok(Response::new(answer))
+        let mut response = current::GetNodeResponse::default();
+        response.node = Some(node.into());
+        response.components = components;
+        response.resources = resources;
+        response.delivery = delivery;
+        response.identity = self.identity(&name);
+        response.gaps_of_day = self.gaps_of_day(node.member.id, now).await;
+        response.due = self.due(node);
+        Ok(Response::new(response))
     }
 
     async fn watch(

@@ -8,6 +8,7 @@ use super::extract::{Path, Query, limit};
 use super::host_stats::HostStats;
 use super::hostname::{hostname_of, resolve};
 use crate::dto::component::{ComponentState, observation_record, observations, reported};
+use crate::dto::due::Due;
 use crate::dto::listener::{Listener, listeners};
 use crate::http::envelope::{Failure, Success};
 use axum::extract::State;
@@ -87,6 +88,15 @@ pub(crate) struct Node {
     /// Its operating system.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub os: Option<String>,
+    /// What is due on it. Only `/api/v1/nodes` has it, and only if its agent has reported it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub due: Option<Due>,
+}
+
+impl Node {
+    fn with_due(node: &NodeVerdict, rest: &Rest) -> Node {
+        Node { due: Due::of(rest.agents.records(), &node.member), ..Node::from(node) }
+    }
 }
 
 impl From<&NodeVerdict> for Node {
@@ -115,6 +125,7 @@ impl From<&NodeVerdict> for Node {
             last_heard: node.last_heard.map(|at| at.to_string()),
             agent_version: facts.map(|facts| facts.agent_version.clone()),
             os: facts.map(|facts| facts.os.clone()),
+            due: None,
         }
     }
 }
@@ -151,7 +162,7 @@ pub(crate) async fn list(
     let after = asked.after.as_deref().unwrap_or("");
     let all: Vec<&NodeVerdict> =
         snapshot.nodes.iter().filter(of).filter(|node| node.member.name.as_str() > after).collect();
-    let mut answer = Success::of(all.iter().take(most).map(|node| Node::from(*node)).collect());
+    let mut answer = Success::of(all.iter().take(most).map(|node| Node::with_due(node, &rest)).collect());
     if all.len() > most {
         answer.infos.push(format!("{} more nodes match: repeat the request with `after`", all.len() - most));
     }
@@ -172,7 +183,7 @@ pub(crate) async fn get(
         let (listeners, portless_instances) =
             listeners(rest.agents.records(), &node.member).into_iter().partition(Listener::has_address);
         NodeDetail {
-            node: Node::from(&node),
+            node: Node::with_due(&node, rest),
             metrics: HostStats::read(rest, &node),
             components: reported(rest.agents.records(), &node).into_iter().map(Into::into).collect(),
             reports: (observations(rest.agents.records(), &node.member).iter())

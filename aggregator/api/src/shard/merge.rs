@@ -37,11 +37,13 @@ pub(super) fn nodes(nodes: &mut Vec<v1::Node>, wanted: NodePage<'_>, unknown: &U
 }
 
 pub(super) fn node_pages(
-    pages: Vec<current::ListNodesResponse>,
+    mut pages: Vec<current::ListNodesResponse>,
     wanted: NodePage<'_>,
     unknown: &Unknown<'_>,
 ) -> current::ListNodesResponse {
     let had_more = pages.iter().any(|page| !page.next_page_token.is_empty());
+    let mut due: std::collections::HashMap<_, _> =
+        pages.iter_mut().flat_map(|page| page.due.drain()).collect();
     let mut all: Vec<v1::Node> = pages.into_iter().flat_map(|page| page.nodes).collect();
     let reported: HashSet<String> = all.iter().map(|node| node.name.clone()).collect();
     let has_more = nodes(&mut all, wanted, unknown) || had_more;
@@ -52,6 +54,7 @@ pub(super) fn node_pages(
     response.unreported_nodes =
         all.iter().map(|node| &node.name).filter(|name| !reported.contains(*name)).cloned().collect();
     response.lists_unreported_nodes = true;
+    response.due = all.iter().filter_map(|node| due.remove_entry(&node.name)).collect();
     response.nodes = all;
     response.unreachable_shards = unknown.unreachable.to_vec();
     response

@@ -175,6 +175,7 @@ fn new_node(series: &PromqlSeries) -> Node {
         since: None,
         last_heard: None,
         is_unreported: false,
+        due: None,
         facts: None,
         ephemeral: false,
         expire_after_seconds: None,

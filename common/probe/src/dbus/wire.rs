@@ -86,6 +86,18 @@ impl<'a> Reply<'a> {
         }
     }
 
+    /// The result of `Get`, for a string or a list of strings.
+    pub(super) fn texts(self) -> Result<Vec<String>, BusError> {
+        let text = |value: &Variant<'_>| match value {
+            Variant::Str(text) => Ok(text.to_string()),
+            _ => Err(malformed(Error::IncorrectType)),
+        };
+        match self.body()?.deserialize::<Variant<'_>>().map_err(malformed)? {
+            Variant::Array(values) => values.iter().map(text).collect(),
+            value => Ok(vec![text(&value)?]),
+        }
+    }
+
     /// The result of `ListUnits`.
     ///
     /// # Errors
