@@ -17,6 +17,7 @@ mod member;
 pub(crate) mod memory;
 #[cfg(test)]
 mod recorded;
+pub(crate) mod switchover;
 #[cfg(test)]
 pub(crate) mod testing;
 pub(crate) mod version;
@@ -80,6 +81,7 @@ pub struct Adapter {
     pub(crate) offers_store: &'static [Store],
     /// The options of a check that it uses besides `tls`: `username`, `password`, `bearer_token` and `http`.
     pub(crate) options: &'static [&'static str],
+    pub(crate) switchover: Option<switchover::Switchover>,
     pub(crate) reader: fn() -> Box<dyn Reader>,
     pub(crate) assess: fn(&Survey<'_>) -> serde_json::Result<Assessment>,
 }
@@ -130,6 +132,7 @@ impl Adapter {
             needs_store: None,
             offers_store: &[],
             options: &[],
+            switchover: None,
             reader: || Box::<R>::default(),
             assess,
         }
@@ -154,6 +157,16 @@ impl Adapter {
     /// Whether it uses this option of a check.
     pub fn uses_option(&self, key: &str) -> bool {
         self.options.contains(&key)
+    }
+
+    /// Whether [`MemberReader::switch_over`] can move its leader.
+    pub fn can_switch_over(&self) -> bool {
+        self.switchover.is_some()
+    }
+
+    /// Whether its switchover follows a preference for the successor.
+    pub fn chooses_successor(&self) -> bool {
+        self.switchover.as_ref().is_some_and(|switchover| switchover.chooses_successor)
     }
 
     /// Applies the service's rules to the views of one cluster.

@@ -5,6 +5,7 @@
 mod api;
 mod flags;
 mod read;
+mod switchover;
 
 use crate::Kind;
 use crate::adapter::clustered::{Sign, Store};
@@ -34,6 +35,7 @@ const ADAPTER: Adapter = Adapter {
         "/health",
         Conditions { json_equals: &[("$.health", "true")], ..Conditions::NONE },
     )),
+    switchover: Some(switchover::SWITCHOVER),
     ..Adapter::new::<read::EtcdReader>(NAME, PORT, &["etcd", ""], Sign::SharedPort(PEER_PORT), assess)
 };
 

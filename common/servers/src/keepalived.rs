@@ -1,15 +1,21 @@
 //! keepalived, which moves addresses between hosts. It is a program and no kind, because it has no port.
 
 use crate::program::Program;
+use crate::program::config_test::{command, is_protected};
 use crate::redundancy::Floating;
 use crate::redundancy::files::{DEPTH_MAX, Files};
 use crate::setup::LocalServer;
 use std::path::Path;
 
-pub(crate) const PROGRAM: Program = Program::new("keepalived", &["keepalived"], &[]);
+pub(crate) const PROGRAM: Program =
+    Program { config_test, ..Program::new("keepalived", &["keepalived"], &[]) };
 
 const DEFAULT_FILE: &str = "/etc/keepalived/keepalived.conf";
 const INCLUDES: [&str; 6] = ["include", "includea", "includeb", "includem", "includer", "includew"];
+/// Its test also fails on warnings with which many working servers run. This passes if it prints only those.
+const TEST_SCRIPT: &str = "output=$(keepalived -t -f \"$1\" 2>&1) || ! echo \"$output\" | grep -v \
+    -e 'script_security not enabled' -e keepalived_script -e 'Truncating auth_pass' \
+    -e 'nopreempt is incompatible' -e 'nopreempt will not work' >&2";
 
 /// What it moves; `None` unless the whole configuration is understood. Blocks.
 pub(crate) fn floating(server: &LocalServer<'_>) -> Option<Floating> {
@@ -21,6 +27,12 @@ pub(crate) fn floating(server: &LocalServer<'_>) -> Option<Floating> {
     // A reload keeps its processes, so nothing shows whether it has read a newer file.
     config.floating.is_conditional |= files.has_newer;
     config.blocks.is_empty().then_some(config.floating)
+}
+
+fn config_test(server: &LocalServer<'_>) -> Option<Vec<String>> {
+    let arguments = server.arguments();
+    let file = main_file(&arguments)?;
+    is_protected(server, file).then(|| command(&["sh", "-c", TEST_SCRIPT, "sh", file]))
 }
 
 fn main_file(arguments: &[String]) -> Option<&str> {

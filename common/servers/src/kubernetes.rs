@@ -115,6 +115,13 @@ mod tests {
     }
 
     #[test]
+    fn notes_that_a_pod_without_a_budget_may_stop() {
+        let assessment = testing::assess(&ADAPTER, &[testing::view("a", json!({"budgets": []}))]);
+        assert_eq!(testing::stoppable(&assessment), "abc");
+        assert!(assessment.notes.concat().contains("a pod without a PodDisruptionBudget may stop"));
+    }
+
+    #[test]
     fn names_an_api_server_without_a_host() {
         for (hostless, is_named) in [(json!([]), false), (json!([1]), true)] {
             let view = testing::view("a", json!({"budgets": [], "hostless_servers": hostless}));

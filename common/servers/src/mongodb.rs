@@ -5,6 +5,7 @@ mod connection;
 mod latent;
 mod read;
 mod scram;
+mod switchover;
 
 use crate::Kind;
 use crate::adapter::clustered::Sign;
@@ -32,6 +33,7 @@ const ADAPTER: Adapter = Adapter {
     grace: Duration::from_secs(20),
     lag_unit: "seconds",
     options: &["username", "password"],
+    switchover: Some(switchover::SWITCHOVER),
     ..Adapter::new::<read::MongodbReader>(NAME, PORT, &["mongodb"], Sign::Process(is_member), assess)
 };
 

@@ -3,6 +3,7 @@
 //! A client runs workloads, for which this quorum does not answer. So the adapter has no `gossip_port`.
 
 mod read;
+mod switchover;
 
 use crate::Kind;
 use crate::adapter::autopilot::{self, Autopilot};
@@ -27,6 +28,7 @@ pub(crate) const KIND: Kind = Kind {
 const ADAPTER: Adapter = Adapter {
     lag_unit: "entries",
     options: &["bearer_token", "http"],
+    switchover: Some(switchover::SWITCHOVER),
     ..Adapter::new::<read::NomadReader>(NAME, PORT, &[NAME, ""], Sign::SharedPort(GOSSIP_PORT), assess)
 };
 

@@ -5,6 +5,7 @@ mod health_url;
 mod read;
 mod rules;
 mod settings;
+mod switchover;
 
 use crate::Kind;
 use crate::adapter::Adapter;
@@ -39,6 +40,7 @@ const ADAPTER: Adapter = Adapter {
     options: &["username", "password", "bearer_token", "http"],
     manages: &[MANAGED],
     health_url: Some(health_url::HEALTH_URL),
+    switchover: Some(switchover::SWITCHOVER),
     // An older agent takes Patroni for PostgreSQL.
     ..Adapter::new::<read::PatroniReader>(NAME, PORT, &[NAME, MANAGED], Sign::Port(PORT), rules::assess)
 };

@@ -18,6 +18,8 @@ use crate::check::{CheckKind, ServerCheck};
 use crate::collector::{CollectorKind, KeyType, Transport};
 use crate::discovery::{Discovery, Protocol};
 use crate::program::Program;
+use crate::program::config_test::{command, is_protected};
+use crate::setup::LocalServer;
 
 pub(crate) const NAME: &str = "postgresql";
 const PORT: u16 = 5432;
@@ -32,6 +34,7 @@ pub(crate) const KIND: Kind = Kind {
         is_database: true,
         has_one_port: true,
         fills_open_files: true,
+        config_test,
         ..Program::new(NAME, &["postgres", "postmaster"], &[PORT])
     }),
     discovery: Discovery {
@@ -65,3 +68,19 @@ pub(crate) const KIND: Kind = Kind {
     rules: include_str!("postgresql/rules.toml"),
     ..Kind::new(NAME, PORT)
 };
+
+/// `-C` reads all settings to print one. It does not read `pg_hba.conf`.
+fn config_test(server: &LocalServer<'_>) -> Option<Vec<String>> {
+    let cmdline = server.process_file("cmdline");
+    let program = cmdline.split('\0').next()?;
+    let is_server = program.ends_with("/postgres") || program.ends_with("/postmaster");
+    let has_directory = server.argument("-D")?.starts_with('/');
+    if server.uid == 0 || !is_server || !has_directory || !is_protected(server, program) {
+        return None;
+    }
+
+    // The server's user controls the files, so the test runs as that user.
+    let mut test = command(&["runuser", "-u", server.user.as_deref()?, "--", program, "-C", "port"]);
+    test.extend(server.arguments());
+    Some(test)
+}

@@ -1,5 +1,8 @@
 //! The programs that the agent recognises on its host.
 
+pub(crate) mod config_test;
+
+use crate::setup::LocalServer;
 use crate::{KINDS, Kind};
 
 /// The usual ports of a web server.
@@ -10,16 +13,18 @@ static OTHERS: &[Program] = &[
     Program {
         exporter: Some(9117),
         logs: &["apache2"],
+        config_test: config_test::apache,
         ..Program::new("apache", &["apache2", "httpd"], WEB_PORTS)
     },
     Program { logs: &["caddy"], ..Program::new("caddy", &["caddy"], WEB_PORTS) },
     crate::keepalived::PROGRAM,
     crate::kubernetes::KUBELET,
-    Program::new("sshd", &["sshd"], &[22]),
+    Program { config_test: config_test::sshd, ..Program::new("sshd", &["sshd"], &[22]) },
 ];
 
 /// How a server looks on its host.
 #[derive(Debug, PartialEq, Eq)]
+#[allow(unpredictable_function_pointer_comparisons, reason = "each program exists once, in a static")]
 #[non_exhaustive]
 pub struct Program {
     /// The name of its kind, if it has one.
@@ -50,6 +55,8 @@ pub struct Program {
     pub fills_open_files: bool,
     /// If it is a proxy, the metric that counts its requests.
     pub proxy_requests: Option<&'static str>,
+    pub(crate) config_test: fn(&LocalServer<'_>) -> Option<Vec<String>>,
+    pub(crate) needs_person: fn(&LocalServer<'_>) -> Option<&'static str>,
 }
 
 impl Program {
@@ -73,6 +80,8 @@ impl Program {
             shares_user: false,
             fills_open_files: false,
             proxy_requests: None,
+            config_test: |_| None,
+            needs_person: |_| None,
         }
     }
 
@@ -94,6 +103,18 @@ impl Program {
     /// Whether it is a web server or a proxy, whose connections to its like are requests.
     pub fn is_web_server(&self) -> bool {
         self.ports == WEB_PORTS
+    }
+
+    /// The command with which root tests the server's configuration. It exits with 0 if that is valid. Blocks.
+    ///
+    /// `None` if there is no test that is both reliable and safe for root.
+    pub fn config_test(&self, server: &LocalServer<'_>) -> Option<Vec<String>> {
+        if server.is_in_container { None } else { (self.config_test)(server) }
+    }
+
+    /// Why the server does not work after a restart until a person acts, as a clause. Blocks.
+    pub fn needs_person(&self, server: &LocalServer<'_>) -> Option<&'static str> {
+        (self.needs_person)(server)
     }
 
     /// Its kind, if it has a folder.

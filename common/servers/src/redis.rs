@@ -8,6 +8,7 @@ mod discovery;
 mod errors;
 mod sentinel;
 mod server;
+mod session;
 
 #[doc(hidden)]
 pub use check::verify_reply;

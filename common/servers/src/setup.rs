@@ -94,8 +94,12 @@ impl<'a> LocalServer<'a> {
 
     /// The words of its command line, without the program.
     pub(crate) fn arguments(&self) -> Vec<String> {
-        let cmdline = host::read_text(&self.host_path(&format!("proc/{}/cmdline", self.pid)));
-        cmdline.split_terminator('\0').skip(1).map(String::from).collect()
+        self.process_file("cmdline").split_terminator('\0').skip(1).map(String::from).collect()
+    }
+
+    /// A file of its process in `/proc`; empty if it is unreadable.
+    pub(crate) fn process_file(&self, name: &str) -> String {
+        host::read_text(&self.host_path(&format!("proc/{}/{name}", self.pid)))
     }
 }
 

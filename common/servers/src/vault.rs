@@ -2,6 +2,8 @@
 //! voter that autopilot calls healthy.
 
 mod read;
+mod seal;
+mod switchover;
 
 use crate::Kind;
 use crate::adapter::autopilot::{self, Autopilot};
@@ -17,7 +19,10 @@ const CLUSTER_PORT: u16 = 8201;
 const INTEGRATED_STORAGE: &str = "raft";
 
 pub(crate) const KIND: Kind = Kind {
-    program: Some(Program::new(NAME, &[NAME, "bao"], &[PORT, CLUSTER_PORT])),
+    program: Some(Program {
+        needs_person: seal::needs_person,
+        ..Program::new(NAME, &[NAME, "bao"], &[PORT, CLUSTER_PORT])
+    }),
     adapters: &[ADAPTER],
     ..Kind::new(NAME, PORT)
 };
@@ -29,6 +34,7 @@ const ADAPTER: Adapter = Adapter {
     options: &["bearer_token", "http"],
     needs_tls: true,
     add_arguments: Some("HOST --ca-file FILE --token-file FILE"),
+    switchover: Some(switchover::SWITCHOVER),
     ..Adapter::new::<read::VaultReader>(NAME, PORT, &[NAME, ""], Sign::SharedPort(CLUSTER_PORT), assess)
 };
 

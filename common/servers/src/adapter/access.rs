@@ -3,6 +3,7 @@
 use crate::client::{ClientOptions, Endpoint, excerpt};
 use crate::reason;
 use quorate_common::clock::{Clock, SystemClock};
+use quorate_common::model::service_quorum::Peer;
 use quorate_common::model::time::BootTime;
 use quorate_common::net::Stream;
 use quorate_fetch::{Dialer, FetchError, SecretText, TlsOptions, Trace, Url, host_of};
@@ -32,6 +33,14 @@ impl Access {
         trace: &mut Trace,
     ) -> Result<Box<dyn Stream>, FetchError> {
         self.endpoint.connect(&self.dialer, self.tls.as_ref(), alpn, trace).await
+    }
+
+    /// The same access to another member. It does not apply to [`Access::http_url`].
+    pub(crate) fn at(&self, peer: &Peer) -> Access {
+        let mut access = self.clone();
+        access.endpoint.host.clone_from(&peer.host);
+        access.endpoint.port = peer.port.unwrap_or(self.endpoint.port);
+        access
     }
 
     pub(crate) fn username(&self) -> Option<String> {

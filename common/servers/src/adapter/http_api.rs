@@ -3,7 +3,7 @@
 use super::access::{Access, unreadable};
 use crate::client::{excerpt, header_map};
 use crate::reason;
-use http::HeaderMap;
+use http::{HeaderMap, Method};
 use quorate_fetch::{FetchError, HttpClient, HttpOptions, Request, Trace, Url};
 use serde::de::DeserializeOwned;
 
@@ -29,6 +29,22 @@ impl HttpApi {
         path: &str,
         trace: &mut Trace,
     ) -> Result<Answer, FetchError> {
+        self.send(access, Method::GET, path, String::new(), trace).await
+    }
+
+    /// Sends one `POST` over a new connection, so that it is never repeated.
+    pub(crate) async fn post(access: &Access, path: &str, body: String) -> Result<Answer, FetchError> {
+        HttpApi::default().send(access, Method::POST, path, body, &mut Trace::default()).await
+    }
+
+    async fn send(
+        &mut self,
+        access: &Access,
+        method: Method,
+        path: &str,
+        body: String,
+        trace: &mut Trace,
+    ) -> Result<Answer, FetchError> {
         let invalid = |cause: String| FetchError::new(reason::CONFIG, cause);
         let url = Url::parse(&access.http_url(path)).map_err(|error| invalid(error.to_string()))?;
         let path = url.path().to_owned();
@@ -36,7 +52,9 @@ impl HttpApi {
         let request = Request {
             headers: header_map(&access.options.headers).map_err(invalid)?,
             auth: access.endpoint.auth(&access.options),
-            ..Request::get(url)
+            method,
+            url,
+            body: body.into(),
         };
 
         let client = self.0.get_or_insert_with(|| {
@@ -78,6 +96,11 @@ impl Answer {
         };
 
         Err(FetchError::new(reason, format!("{path} answers HTTP {status}: {}", excerpt(&self.body))))
+    }
+
+    /// As [`Answer::json`], for a response whose body does not matter.
+    pub(crate) fn verify(&self, login: &str) -> Result<(), FetchError> {
+        if matches!(self.status, 200 | 204) { Ok(()) } else { self.json(login) }
     }
 
     /// Decodes the body, whatever the status.

@@ -3,12 +3,14 @@
 use super::access::{Access, now};
 use super::history::History;
 use super::memory::Memory;
+use super::switchover::Handover;
 use super::{Adapter, Reader, View};
 use crate::client::{ClientOptions, Endpoint, TLS_SUFFIX};
 use crate::reason;
 use quorate_common::model::time::BootTime;
 use quorate_fetch::{Dialer, FetchError, Trace};
-use std::net::SocketAddr;
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 /// A server logs each rejected login or handshake, so those are not repeated in every run.
@@ -90,6 +92,18 @@ impl MemberReader {
 
         view.earlier_position = view.position.and_then(|position| self.positions.earlier(position));
         Ok(view)
+    }
+
+    /// Moves the leader away from the host with the addresses `own`, if possible to one of `preferred`.
+    ///
+    /// # Errors
+    /// The kind has no switchover, or no other member was seen to take over.
+    pub async fn switch_over(self, own: &BTreeSet<IpAddr>, preferred: &[IpAddr]) -> Result<String, String> {
+        let Some(switchover) = &self.adapter.switchover else {
+            return Err(format!("{} has no built-in switchover: use a hook", self.adapter.kind));
+        };
+        let handover = Handover { adapter: self.adapter, access: &self.access, own, preferred };
+        (switchover.run)(&handover).await.map_err(|error| error.message)
     }
 
     async fn read_or_reconnect(&mut self, trace: &mut Trace) -> Result<View, FetchError> {

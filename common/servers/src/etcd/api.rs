@@ -1,4 +1,4 @@
-//! The part of etcd's gRPC API that the reader calls.
+//! The part of etcd's gRPC API that the reader and the switchover call.
 
 use crate::adapter::access::{Access, unreadable};
 use crate::client::grpc::{call, frame, message_of};
@@ -90,6 +90,12 @@ struct Token {
     token: String,
 }
 
+#[derive(Message)]
+struct MoveLeader {
+    #[prost(uint64, tag = "1")]
+    target_id: u64,
+}
+
 /// How a login has ended, unless it has failed.
 #[derive(PartialEq, Eq)]
 pub(super) enum Admission {
@@ -163,6 +169,16 @@ impl Client {
     pub(super) async fn reads(&self) -> Result<bool, FetchError> {
         let range = Range { key: "health".into(), count_only: true };
         Ok(self.call::<()>("KV/Range", &range).await?.err().is_none_or(|refusal| refusal.is_denial()))
+    }
+
+    pub(super) async fn move_leader(&self, target_id: u64) -> Result<(), FetchError> {
+        match self.call::<()>("Maintenance/MoveLeader", &MoveLeader { target_id }).await? {
+            Err(refusal) if refusal.is_denial() => {
+                let message = format!("{}: a switchover needs a user with the role root", refusal.message);
+                Err(FetchError::new(reason::AUTH, message))
+            }
+            outcome => Ok(outcome?),
+        }
     }
 
     async fn call<T: Message + Default>(

@@ -52,7 +52,7 @@ fn lines(server: &LocalServer<'_>) -> Option<Vec<Vec<String>>> {
     if has_condition || files.has_newer || lines.len() > LINES_MAX { None } else { Some(lines) }
 }
 
-fn paths(arguments: &[String]) -> Vec<&str> {
+pub(super) fn paths(arguments: &[String]) -> Vec<&str> {
     let mut paths = Vec::new();
     let mut words = arguments.iter().map(String::as_str);
     while let Some(word) = words.next() {

@@ -166,7 +166,7 @@ impl MongodbReader {
 }
 
 /// Returns the server's version.
-async fn log_in(connection: &mut Connection, access: &Access) -> Result<String, FetchError> {
+pub(super) async fn log_in(connection: &mut Connection, access: &Access) -> Result<String, FetchError> {
     if let Some(username) = access.username() {
         scram::log_in(connection, &username, access.password()?.unwrap_or_default().expose()).await?;
     }

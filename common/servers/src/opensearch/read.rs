@@ -230,6 +230,21 @@ mod tests {
     use super::*;
     use serde_json::json;
 
+    #[tokio::test]
+    async fn an_empty_routing_table_counts_only_without_active_shards() {
+        for (active_shards, is_known) in [(0, true), (2, false)] {
+            let answer = move |path: &str, _: &str| match path {
+                HEALTH => (200, json!({"active_shards": active_shards})),
+                _ => (200, json!({})),
+            };
+            let access = crate::adapter::testing::serve(answer).await;
+
+            let mut reader = OpenSearchReader::default();
+            let placement = reader.placement(String::new(), &[], &access, &mut Trace::default()).await;
+            assert_eq!(placement.unwrap().is_some(), is_known);
+        }
+    }
+
     #[test]
     fn a_full_disk_blocks_writes_and_a_read_only_index_does_not() {
         for (id, expect) in [("12", Some("index logs: why")), ("8", None)] {

@@ -3,6 +3,7 @@
 
 mod read;
 mod slots;
+mod switchover;
 
 use super::server::{DETECTION_SPREAD_MS_MAX, Replica, Server, assess_replicas};
 use crate::adapter::clustered::Sign;
@@ -20,6 +21,7 @@ pub(super) const ADAPTER: Adapter = Adapter {
     grace: Duration::from_secs(30),
     lag_unit: "bytes",
     options: &["username", "password"],
+    switchover: Some(switchover::SWITCHOVER),
     ..Adapter::new::<read::ClusterReader>(
         "redis-cluster",
         super::PORT,

@@ -2,7 +2,9 @@
 //! configured quorum and a majority of all known Sentinels, and a replica that they would promote.
 
 mod elections;
+mod failover;
 mod read;
+mod switchover;
 
 use super::server::{DETECTION_SPREAD_MS_MAX, Replica, Server, assess_replicas};
 use crate::adapter::clustered::Sign;
@@ -20,6 +22,7 @@ pub(super) const ADAPTER: Adapter = Adapter {
     lag_unit: "bytes",
     options: &["username", "password"],
     own_keys: &["master_name", "redis_username", "redis_password", "redis_password_file"],
+    switchover: Some(switchover::SWITCHOVER),
     ..Adapter::new::<read::SentinelReader>(
         "sentinel",
         26379,

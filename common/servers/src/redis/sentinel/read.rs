@@ -156,7 +156,7 @@ async fn list(connection: &mut Connection, words: &[&str]) -> Result<Vec<Fields>
     Ok(connection.rows(words).await?.into_iter().map(Fields::of_row).collect())
 }
 
-fn select(mut masters: Vec<Fields>, name: &str) -> Result<Fields, FetchError> {
+pub(super) fn select(mut masters: Vec<Fields>, name: &str) -> Result<Fields, FetchError> {
     let is_only = name.is_empty() && masters.len() == 1;
     if let Some(at) = masters.iter().position(|master| is_only || master.text("name") == name) {
         return Ok(masters.swap_remove(at));
@@ -170,7 +170,7 @@ fn select(mut masters: Vec<Fields>, name: &str) -> Result<Fields, FetchError> {
     Err(FetchError::new(reason::CONFIG, message))
 }
 
-fn has_flag(instance: &Fields, flag: &str) -> bool {
+pub(super) fn has_flag(instance: &Fields, flag: &str) -> bool {
     instance.text("flags").split(',').any(|found| found == flag)
 }
 
@@ -181,7 +181,7 @@ fn responds(instance: &Fields) -> bool {
 }
 
 /// A server's run ID changes with each start, and a Sentinel's does not.
-fn peer(instance: &Fields) -> Peer {
+pub(super) fn peer(instance: &Fields) -> Peer {
     let port = instance.number("port").ok().filter(|port| *port != 0);
     if has_flag(instance, "sentinel") {
         return sentinel_peer(instance.text("runid"), instance.text("ip"), port);
