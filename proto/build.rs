@@ -50,6 +50,7 @@ const FILES: &[&str] = &[
     "incident",
     "setting",
     "password",
+    "rollout",
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {

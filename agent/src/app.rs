@@ -16,9 +16,10 @@ mod scrape;
 mod script_sources;
 mod serving;
 mod sources;
+mod turns;
 
 use crate::backfill::Backfiller;
-use crate::cli::{Cli, Command, Common, OnceFormat, Run};
+use crate::cli::{Cli, Command, Common, OnceFormat, RolloutCommand, Run};
 use crate::config::AgentConfig;
 use crate::encode::TickBuilder;
 use crate::renew::Renewer;
@@ -65,6 +66,8 @@ pub(crate) fn main(mut cli: Cli) -> Result<(), Failure> {
         Some(Command::Discover { verify: true, common, .. }) => discover::verify(&common),
         Some(Command::Discover { write, common, .. }) => discover::command(&common, write),
         Some(Command::SetAddress(flags)) => address::set(&flags),
+        Some(Command::Rollout(command)) => turns::rollout(&command),
+        Some(Command::Guard { args, flags }) => turns::guard(&args, &flags),
         Some(Command::Enroll { args, no_start, common }) => enroll(&args, no_start, &common),
     }
 }
@@ -81,6 +84,15 @@ fn locate_config(cli: &mut Cli) {
         None => &mut cli.run.common,
         Some(Command::Run(run)) => &mut run.common,
         Some(Command::SetAddress(flags)) => &mut flags.common,
+        Some(Command::Rollout(RolloutCommand::Disable)) => return,
+        Some(
+            Command::Guard { flags, .. }
+            | Command::Rollout(
+                RolloutCommand::Enable { flags, .. }
+                | RolloutCommand::Check(flags)
+                | RolloutCommand::Run(flags),
+            ),
+        ) => &mut flags.common,
         Some(
             Command::Enroll { common, .. }
             | Command::Doctor { common, .. }

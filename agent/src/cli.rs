@@ -55,6 +55,21 @@ pub(crate) enum Command {
         #[command(flatten)]
         common: Common,
     },
+    /// Lets rollouts patch and reboot this host.
+    #[command(subcommand)]
+    Rollout(RolloutCommand),
+    /// Waits for this node's turn, runs a command, and waits until its services are back.
+    ///
+    /// Exits with 75 if the command has not run, with the command's code if it fails, and with 1 if the node does not
+    /// come back.
+    Guard {
+        /// The command and its limits.
+        #[command(flatten)]
+        args: crate::turn::GuardArgs,
+        /// The host's files.
+        #[command(flatten)]
+        flags: TurnFlags,
+    },
     /// Points this node at its aggregator's new address.
     SetAddress(SetAddress),
     /// Validates the configuration and lists its files.
@@ -63,6 +78,43 @@ pub(crate) enum Command {
         #[command(flatten)]
         common: Common,
     },
+}
+
+/// The subcommands of `rollout`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum RolloutCommand {
+    /// Enables and starts the root service that takes this host's turns.
+    Enable {
+        /// Hands over the leadership of this host's clusters before it stops.
+        #[arg(long)]
+        switchover: bool,
+        /// Makes needrestart wait for this host's turn.
+        #[arg(long)]
+        needrestart: bool,
+        /// The host's files.
+        #[command(flatten)]
+        flags: TurnFlags,
+    },
+    /// Stops and disables that service.
+    Disable,
+    /// Validates the host's actions and hooks, and exits with 1 if it may not come back from a reboot.
+    Check(TurnFlags),
+    /// Runs that service.
+    Run(TurnFlags),
+}
+
+/// Flags shared by `rollout` and `guard`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct TurnFlags {
+    /// The file with the actions and hooks, whose drop-ins are in NAME.d.
+    #[arg(long, value_name = "FILE", default_value = "/etc/quorate/rollout.toml")]
+    pub rollout_config: PathBuf,
+    /// The directory for the state and the output of turns.
+    #[arg(long, value_name = "DIR", default_value = crate::turn::DEFAULT_DIRECTORY)]
+    pub turn_dir: PathBuf,
+    /// Flags shared by all commands.
+    #[command(flatten)]
+    pub common: Common,
 }
 
 /// Flags of `run`.

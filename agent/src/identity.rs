@@ -110,7 +110,10 @@ pub fn look(paths: &IdentityPaths) -> Result<(), LoadError> {
     Ok(())
 }
 
-fn read(paths: &IdentityPaths) -> Result<(Arc<ClientConfig>, String, ValidityPeriod, Vec<u8>), LoadError> {
+/// The TLS configuration, the name, the validity and the certificate. It changes no file.
+pub(crate) fn read(
+    paths: &IdentityPaths,
+) -> Result<(Arc<ClientConfig>, String, ValidityPeriod, Vec<u8>), LoadError> {
     let nobody = |_| LoadError::Nobody(paths.chain.display().to_string());
     let credential = Credential::load(&paths.chain, &paths.key)?;
     let name = peer_identity(&credential.chain).map_err(nobody)?.identity.name.to_string();

@@ -41,6 +41,8 @@ pub mod skew;
 pub mod spool;
 #[cfg(test)]
 mod testing;
+mod turn;
+mod upkeep;
 
 #[doc(hidden)]
 pub use compat::*;

@@ -7,6 +7,7 @@ mod ha;
 mod listeners;
 mod monitoring;
 mod process;
+mod rollouts;
 mod self_metrics;
 mod services;
 mod status;
@@ -244,6 +245,7 @@ async fn build(
 
     let (mut services, health_task) = checks::wire(parts, &bound, &settings, last, shutdown).await?;
     services.lease = leader.as_ref().map(Leader::status);
+    rollouts::start(&services, shutdown).await?;
     let paging = paging.with_removals(&services);
     causes::start(&services, &notify.causes, (last, leader.is_some()), shutdown);
 

@@ -104,6 +104,9 @@ pub(crate) enum Command {
     Quorum(crate::command::quorum::Args),
     /// Declare which services a stop may interrupt, and which instances replace each other
     Stops(crate::command::stops::Args),
+    /// Patch or reboot many nodes without an outage: plan, start, follow and resume
+    #[command(visible_alias = "rollouts")]
+    Rollout(crate::command::rollout::Args),
     /// List scrape targets and why they fail
     #[command(visible_alias = "target")]
     Targets(crate::command::targets::Args),

@@ -34,6 +34,7 @@ pub(crate) mod processes;
 pub(crate) mod query;
 pub(crate) mod quorum;
 pub(crate) mod range;
+pub(crate) mod rollout;
 pub(crate) mod rules;
 pub(crate) mod services;
 pub(crate) mod settings;
@@ -99,6 +100,7 @@ async fn dispatch(
         Command::Map(args) => map::run(args, &connect().await?, output).await,
         Command::Quorum(args) => quorum::run(args, &connect().await?, output).await,
         Command::Stops(args) => stops::run(args, &connect().await?, output).await,
+        Command::Rollout(args) => rollout::run(args, &async || connect().await, output).await,
         Command::Targets(args) => targets::run(args, &connect().await?, output).await,
         Command::Watch(args) => {
             let target = target(&cli.global)?;

@@ -25,6 +25,7 @@ mod promql;
 mod quorum;
 mod range;
 mod request;
+mod rollout;
 mod rule;
 mod service;
 pub(crate) mod setting;
@@ -51,6 +52,7 @@ pub(crate) use promql::PromqlQuery;
 pub(crate) use quorum::NewQuorum;
 pub(crate) use range::{Aggregate, RangeQuery, Resolution};
 pub(crate) use request::{AuditFilter, NewToken, NodeSettings, Subject};
+pub(crate) use rollout::RolloutSpec;
 pub(crate) use silence::NewSilence;
 pub(crate) use stop::NewStopDeclaration;
 pub(crate) use target::TargetFilter;
@@ -123,7 +125,8 @@ impl Connection {
             legacy::complete_nodes(&mut page);
             for node in page.nodes {
                 let is_unreported = page.unreported_nodes.contains(&node.name);
-                nodes.push(view::Node { is_unreported, ..node.into() });
+                let due = page.due.remove(&node.name).map(Into::into);
+                nodes.push(view::Node { is_unreported, due, ..node.into() });
             }
             page_token = page.next_page_token;
             if page_token.is_empty() {
@@ -141,7 +144,7 @@ impl Connection {
         let node =
             answer.node.ok_or(CallError::Answer { action: "read the node", problem: "has no node" })?;
         Ok(view::NodeDetail {
-            node: node.into(),
+            node: view::Node { due: answer.due.map(Into::into), ..node.into() },
             components: all(answer.components),
             resources: all(answer.resources),
             delivery: answer.delivery.map(Into::into),

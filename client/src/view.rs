@@ -23,6 +23,7 @@ mod plan;
 mod promql;
 mod quorum;
 mod range;
+mod rollout;
 mod rule;
 mod safety;
 mod series;
@@ -52,7 +53,7 @@ pub(crate) use incident::{Incident, IncidentList};
 pub(crate) use log::{LogGap, LogLine, LogPage, LogStreamList, LogWarning, LogWarningKind};
 pub(crate) use map::{DependencyMap, MapEdge, MapVertex};
 pub(crate) use node::{
-    Delivery, Node, NodeDetail, NodeIdentity, NodeList, Process, ProcessList, ResourceUsage,
+    Delivery, Due, Node, NodeDetail, NodeIdentity, NodeList, Process, ProcessList, ResourceUsage,
 };
 pub(crate) use notice::{Notice, NoticeList};
 pub(crate) use page::{DeadPage, Receiver, ReceiverList, Silence, SilenceList};
@@ -61,6 +62,7 @@ pub(crate) use plan::{Explanation, Plan, PlanRow, PlanTotals, PlannedAlert, Reas
 pub(crate) use promql::{PromqlRange, PromqlResult, PromqlSeries};
 pub(crate) use quorum::{QuorumCheck, QuorumList, QuorumMember, ServiceQuorum, UncheckedService};
 pub(crate) use range::{RangeResult, RangeSeries};
+pub(crate) use rollout::{PlannedNode, Rollout, RolloutList, RolloutPlan, RolloutTurn};
 pub(crate) use rule::{Rule, RuleDetail, RuleList};
 pub(crate) use safety::{Safety, StopDeclaration, StopDeclarationList};
 pub(crate) use series::{LatestList, LatestSeries, Number, RecentList, RecentSeries, Sample, series_name};

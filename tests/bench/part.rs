@@ -43,7 +43,7 @@ pub enum Part {
     Settings,
     /// Time to page for a lost etcd quorum, and the cost of 100 quorums.
     Quorum,
-    /// The time to decide a stop among 1,000 nodes.
+    /// The time to decide a stop, to plan a rollout and to pass a turn on, among 1,000 nodes.
     Stops,
     /// The PromQL evaluator alone.
     Promql,

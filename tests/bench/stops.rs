@@ -4,6 +4,7 @@
 //! clients outside the fleet use a floating address, which each node of the group can take.
 
 mod node;
+mod rollout;
 
 use crate::join::start_on;
 use crate::report::{Figure, median, percentile, with_command};
@@ -14,6 +15,7 @@ use quorate_proto::current::maintenance_service_client::MaintenanceServiceClient
 use quorate_tests::Programs;
 use quorate_tests::cluster::{Cluster, now};
 use quorate_tests::sink::{Sink, Turn, always};
+use quorate_tests::swarm::Identity;
 use quorate_tests::wait::eventually;
 use std::net::{IpAddr, SocketAddr};
 use tokio::task::JoinSet;
@@ -30,7 +32,7 @@ pub async fn measure(programs: &Programs, core: Option<usize>) -> anyhow::Result
     crate::sockets::raise_descriptor_limit()?;
     let sink = Sink::web(None, always(Turn::status(200))).await;
     let cluster = start_on(core, programs.clone(), &sink).await?;
-    let _nodes = start_nodes(&cluster).await?;
+    let (identities, _nodes) = start_nodes(&cluster).await?;
 
     let is_covered = async || check_stop(&cluster, GROUPS - 1).await.map_err(|error| error.to_string());
     eventually("the last group to be covered", is_covered).await;
@@ -42,15 +44,16 @@ pub async fn measure(programs: &Programs, core: Option<usize>) -> anyhow::Result
         times_ms.push(now().since(began).as_secs_f64() * 1e3);
     }
 
-    let figures = [
+    let mut figures = vec![
         Figure::new("stops.check_ms_median", median(times_ms.clone()), "ms").goal(GOAL_MS),
         Figure::new("stops.check_ms_p95", percentile(times_ms, 95), "ms").goal(GOAL_MS),
     ];
+    figures.extend(rollout::measure(&cluster, &identities).await?);
     Ok(with_command("--part stops", figures))
 }
 
 /// The nodes end when the result is dropped.
-async fn start_nodes(cluster: &Cluster) -> anyhow::Result<JoinSet<anyhow::Result<()>>> {
+async fn start_nodes(cluster: &Cluster) -> anyhow::Result<(Vec<Identity>, JoinSet<anyhow::Result<()>>)> {
     let places: Vec<(u8, u8)> =
         (0..GROUPS).flat_map(|group| (0..GROUP_NODES).map(move |index| (group, index))).collect();
     let names: Vec<String> = places.iter().map(|(group, index)| name(*group, *index)).collect();
@@ -61,7 +64,7 @@ async fn start_nodes(cluster: &Cluster) -> anyhow::Result<JoinSet<anyhow::Result
         let node = node::Node::connect(&cluster.ports.grpc, identity).await?;
         nodes.spawn(node.run(report(group, index)));
     }
-    Ok(nodes)
+    Ok((identities, nodes))
 }
 
 /// Fails unless all services are covered, because a refusal may skip the reading of the hosts.

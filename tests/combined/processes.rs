@@ -8,6 +8,7 @@ mod disk;
 mod node;
 mod overrides;
 mod refreshes;
+mod rollout;
 mod script;
 mod service;
 
@@ -70,6 +71,7 @@ async fn deploy_and_run(scenario: Scenario, programs: Programs) -> Record {
         deployment.refreshes.check(&deployment.aggregators).await;
         overrides::check(&mut deployment.aggregators).await;
         script::check(&mut deployment, &token).await;
+        rollout::check(&mut deployment.aggregators, &token).await;
         ageing::check(&mut deployment, record.setup, &token).await;
         dir.disable_cleanup(false);
     }

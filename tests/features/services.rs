@@ -20,6 +20,7 @@ mod patroni;
 mod patroni_check;
 mod quorum;
 mod quorum_setup;
+mod rollouts;
 mod sampling;
 mod scrape;
 mod scripts;

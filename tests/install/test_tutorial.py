@@ -8,7 +8,7 @@ from containers import REPOSITORY
 # A block of commands, with the output that is shown before the next one.
 STEP = re.compile(r"^```sh\n# on (.*?)\n(.*?)^```\n(?:(?:(?!```).)*```text\n(.*?)^```)?", re.DOTALL | re.MULTILINE)
 # A reader repeats these until the result appears.
-QUERY = re.compile(r"sudo (quorate (status|services|quorum add|nodes ok-to-stop)|journalctl).*\n")
+QUERY = re.compile(r"sudo (quorate (status|services|quorum add|nodes ok-to-stop|rollout plan)|journalctl).*\n")
 VARIABLE = re.compile(r"…|[\d.]+ m?s\b|[\d.]+%\*?")
 
 

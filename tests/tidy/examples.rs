@@ -43,12 +43,17 @@ async fn check(example: &str) -> Result<(), String> {
     let example = example.replace("\"/etc/", &format!("\"{}/etc/", dir.display()));
     let example =
         Regex::new(r#""script:/.*?""#).unwrap().replace_all(&example, r#""script:/bin/true""#).into_owned();
+    let example = Regex::new(r#"(?m)^(command|before|after) = \["/.*?""#)
+        .unwrap()
+        .replace_all(&example, r#"$1 = ["/bin/true""#)
+        .into_owned();
     create_files(&example, dir);
     let (program, name) = match file {
         "# /etc/vector/vector.toml" => return Ok(()),
         "# ~/.config/quorate/top.toml" => (programs!().client, "top.toml"),
         "# /etc/quorate/aggregator.toml" => (programs!().aggregator, "config/example.toml"),
         _ if file.starts_with("# /etc/quorate/agent.") => (programs!().agent, "config/example.toml"),
+        _ if file.starts_with("# /etc/quorate/rollout.") => (programs!().agent, "rollout.toml"),
         _ if file.starts_with("# /etc/quorate/rules.d/") => (programs!().aggregator, "rules/example.toml"),
         _ => return Err(format!("an example begins with `{file}`, expected a comment that names its file")),
     };
@@ -60,8 +65,22 @@ async fn check(example: &str) -> Result<(), String> {
         let base = format!("rules.files = ['{0}/rules/*']\ndashboards.files = []", dir.display());
         write(&config.join("base.toml"), &base);
     }
+    if name == "rollout.toml" {
+        // Without it, the obstacles of the machine that runs the test would count.
+        write(&config.join("base.toml"), "map.instances_only = true");
+    }
     let args: &[&OsStr] = match name {
         "top.toml" => &["check-config".as_ref(), path.as_ref()],
+        "rollout.toml" => &[
+            "rollout".as_ref(),
+            "check".as_ref(),
+            "--config".as_ref(),
+            config.as_ref(),
+            "--rollout-config".as_ref(),
+            path.as_ref(),
+            "--turn-dir".as_ref(),
+            dir.as_ref(),
+        ],
         _ => &["check-config".as_ref(), "--config".as_ref(), config.as_ref(), "--dir".as_ref(), dir.as_ref()],
     };
     let ended = Process::run(dir, "check", &program, args).await;

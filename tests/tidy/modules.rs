@@ -38,6 +38,8 @@ const AGENT: &[Layer] = &[
     ("edges", &["config", "discover", "sample"]),
     ("serving", &["config", "discover", "edges", "sample"]),
     ("changes", &["config", "discover", "sample"]),
+    ("upkeep", &["changes", "config", "discover", "edges", "sample", "serving"]),
+    ("turn", &["config", "edges", "enrol", "epoch", "identity", "send", "upkeep"]),
     ("gate", &["config"]),
     ("once", &["sample"]),
     ("doctor", &["check", "config", "discover", "enrol", "sample"]),

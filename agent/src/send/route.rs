@@ -85,7 +85,8 @@ impl Route {
         self.addresses().first().cloned().unwrap_or_default()
     }
 
-    fn addresses(&self) -> &[String] {
+    /// Those that the next attempt tries, in order.
+    pub(crate) fn addresses(&self) -> &[String] {
         let is_fallback = self.failures % CONFIGURED_EVERY == CONFIGURED_EVERY - 1;
         if self.redirect.is_empty() || is_fallback { &self.configured } else { &self.redirect }
     }

@@ -30,7 +30,7 @@ const PROPERTIES: &[&str] = &[
 /// Keeps the report within the limit of a record.
 const FAILED_MAX: usize = 100;
 /// Logins and single commands.
-const PASSING: &[&str] = &["run-", "getty@", "container-shell@", "dbus-:"];
+const PASSING: &[&str] = &["run-", "getty@", "container-shell@", "dbus-:", "quorate-guard-"];
 
 #[derive(Default)]
 pub(super) struct Units {
@@ -63,7 +63,9 @@ pub(super) fn read(paths: &HostPaths) -> Units {
     };
     let problem = format!("its units cannot be read ({cause})");
     let unread = obstacle("systemd:unread".to_owned(), problem, "give the agent a running system bus");
-    Units { obstacles: vec![unread], ..Units::default() }
+
+    // No proof of return may rest on an empty list.
+    Units { obstacles: vec![unread], failed: ["dbus.service".to_owned()].into(), ..Units::default() }
 }
 
 async fn read_graph(paths: &HostPaths) -> Result<Graph, BusError> {
@@ -121,7 +123,8 @@ pub(super) fn evaluate(graph: &Graph, paths: &HostPaths) -> Units {
     for (name, unit) in graph.iter().filter(|(name, _)| is_service_or_mount(name)) {
         let state = unit.text("SubState");
         let has_failed = state == "failed" || state.contains("auto-restart");
-        if has_failed && units.failed.len() < FAILED_MAX {
+        let is_passing = PASSING.iter().any(|prefix| name.starts_with(prefix));
+        if has_failed && !is_passing && units.failed.len() < FAILED_MAX {
             units.failed.insert(name.clone());
         }
 
@@ -133,7 +136,6 @@ pub(super) fn evaluate(graph: &Graph, paths: &HostPaths) -> Units {
 
         // A firewall or a tunnel is in effect without a process.
         let is_running = state == "running" || state == "exited" && unit.text("UnitFileState") == "disabled";
-        let is_passing = PASSING.iter().any(|prefix| name.starts_with(prefix));
         if is_running && !is_passing && !starts() {
             let problem = format!("{name} is running, but nothing starts it at boot");
             units.obstacles.push(boot_obstacle(format!("unit:{name}"), problem, &unit.fix(name)));

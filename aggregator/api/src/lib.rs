@@ -26,6 +26,7 @@ pub mod prometheus;
 pub mod quorums;
 pub mod response_memory;
 pub mod rest;
+pub mod rollouts;
 mod scheduler;
 pub mod settings;
 pub mod shard;

@@ -41,6 +41,7 @@ mod plan;
 mod process;
 mod receiver;
 mod reload;
+mod rollout;
 mod routes;
 pub(crate) mod service;
 mod service_quorum;
@@ -167,6 +168,13 @@ fn page_routes() -> Routes {
         .get("/api/v1/stops", stop::list_stop_declarations)
         .put("/api/v1/stops/{service}", stop::put_stop_declaration)
         .delete("/api/v1/stops/{service}", stop::delete_stop_declarations)
+        .post("/api/v1/rollout-plan", rollout::plan_rollout)
+        .get("/api/v1/rollouts", rollout::list_rollouts)
+        .post("/api/v1/rollouts", rollout::start_rollout)
+        .get("/api/v1/rollouts/{id}", rollout::get_rollout)
+        .post("/api/v1/rollouts/{id}/pause", rollout::pause_rollout)
+        .post("/api/v1/rollouts/{id}/resume", rollout::resume_rollout)
+        .post("/api/v1/rollouts/{id}/cancel", rollout::cancel_rollout)
         .get("/api/v1/notices", notice::list_notices)
         .post("/api/v1/notices", notice::create_notice)
         .patch("/api/v1/notices/{id}", notice::update_notice)

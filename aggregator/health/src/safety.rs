@@ -45,6 +45,8 @@ pub struct Safety {
     pub is_permanent: bool,
     /// One answer for each serving instance on the stopping nodes.
     pub instances: Vec<InstanceAnswer>,
+    /// What would keep the stopping nodes from coming back. It does not refuse a stop.
+    pub obstacles: Vec<String>,
     /// Whether every reason may end once the hosts have been read again.
     pub is_provisional: bool,
     /// The nodes besides the stopping ones on whose reports it depends.
@@ -64,6 +66,7 @@ pub struct SafetyCheck<'a> {
     members: &'a [Member],
     agent_results: AgentResults<'a>,
     full_nodes: &'a [String],
+    assumed_out: &'a [String],
 }
 
 impl<'a> SafetyCheck<'a> {
@@ -82,7 +85,15 @@ impl<'a> SafetyCheck<'a> {
         if stability.uptime() < SETTLE {
             return Err("the aggregator has only just started or resumed its health evaluation");
         }
-        Ok(SafetyCheck { stability, snapshot, config, members, agent_results, full_nodes: &[] })
+        Ok(SafetyCheck {
+            stability,
+            snapshot,
+            config,
+            members,
+            agent_results,
+            full_nodes: &[],
+            assumed_out: &[],
+        })
     }
 
     /// Names the nodes that have a full filesystem. Their members may work until an election makes them write.
@@ -92,6 +103,15 @@ impl<'a> SafetyCheck<'a> {
         'a: 'b,
     {
         SafetyCheck { full_nodes, ..*self }
+    }
+
+    /// Takes these nodes to be in maintenance too, for a forecast.
+    #[must_use]
+    pub fn with_maintenance<'b>(&self, assumed_out: &'b [String]) -> SafetyCheck<'b>
+    where
+        'a: 'b,
+    {
+        SafetyCheck { assumed_out, ..*self }
     }
 
     /// Whether the services and clusters of these nodes keep their quorums without them.
@@ -166,6 +186,7 @@ impl<'a> SafetyCheck<'a> {
         let stored = stored.and_then(|at| self.members.get(at));
         let evaluated = self.snapshot.node(name).map(|node| &node.member);
         stored.into_iter().chain(evaluated).any(|member| member.maintenance.is_some())
+            || self.assumed_out.iter().any(|it| it == name)
     }
 
     /// The check whose passes decide a node's vote.

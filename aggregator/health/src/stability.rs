@@ -19,7 +19,7 @@ use tokio::sync::watch;
 const AGE_MAX: Duration = Duration::from_secs(2);
 
 /// The latest snapshot, with a timer for each node.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Stability {
     latest: Option<(Arc<HealthSnapshot>, BootTime)>,
     /// Since when snapshots have arrived without interruption.
@@ -90,6 +90,12 @@ impl Stability {
     /// The latest snapshot, unless it is stale.
     pub(crate) fn snapshot(&self, now: BootTime) -> Option<&HealthSnapshot> {
         self.latest.as_ref().filter(|(_, at)| now.since(*at) <= AGE_MAX).map(|(snapshot, _)| &**snapshot)
+    }
+
+    /// The same, to keep.
+    pub fn current(&self, now: BootTime) -> Option<Arc<HealthSnapshot>> {
+        self.snapshot(now)?;
+        self.latest.as_ref().map(|(snapshot, _)| snapshot.clone())
     }
 
     /// How long a state that began at `since` was observed to last. Time after the latest snapshot does not count.

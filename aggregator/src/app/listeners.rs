@@ -140,6 +140,8 @@ pub(crate) struct Services {
     pub quorums: quorate_api::quorums::Quorums,
     /// Declarations about stops.
     pub stops: quorate_api::stops::Stops,
+    /// Rollouts, and the turns of guards.
+    pub rollouts: quorate_api::rollouts::Rollouts,
     /// Alerts.
     pub alerts: AlertHandler,
     /// Change events and the causes of alerts.

@@ -23,6 +23,7 @@ use quorate_api::grpc::rule::RuleHandler;
 use quorate_api::grpc::watch::WatchHub;
 use quorate_api::http::session::Sessions;
 use quorate_api::quorums::Quorums;
+use quorate_api::rollouts::Rollouts;
 use quorate_api::stops::Stops;
 use quorate_common::clock::Clock;
 use quorate_common::model::cluster::Snapshot;
@@ -124,11 +125,13 @@ impl Parts {
         let causes = super::alerting::causes::handler(&clusters, &board, &checks, listeners.page.clone());
         let (health, evaluated) = watch::channel(Arc::default());
         let stability = track_stability(evaluated, own.clone(), shutdown);
+        let maintenance = maintenance(&clusters, &checks, &quorums, settings, &wall, stability)
+            .with_causes(causes.causes().clone())
+            .with_stops(self.stops.clone());
         let services = Services {
             web_pages: web_pages(&clusters, &checks, settings, shutdown),
-            maintenance: maintenance(&clusters, &checks, &quorums, settings, &wall, stability)
-                .with_causes(causes.causes().clone())
-                .with_stops(self.stops.clone()),
+            rollouts: rollouts(&maintenance, &board, &wall),
+            maintenance,
             stops: self.stops,
             health,
             causes,
@@ -214,6 +217,11 @@ fn maintenance(
         wall.clone(),
     )
     .with_quorums(quorums.clone())
+}
+
+fn rollouts(maintenance: &MaintenanceHandler, board: &AlertView, wall: &Arc<dyn Clock>) -> Rollouts {
+    let AlertView { registry, alerts, clock, .. } = board.clone();
+    Rollouts::new(registry, maintenance.clone(), alerts, clock, wall.clone())
 }
 
 fn web_pages(

@@ -58,6 +58,8 @@ const TIPS: &[(&str, &[&str], &str)] = &[
     ("checks", DELETE, "services remove NAME"),
     ("quorum", CREATE, "quorum add KIND HOST"),
     ("quorum", DELETE, "quorum remove NAME"),
+    ("rollout", CREATE, "rollout start ACTION --all"),
+    ("rollout", DELETE, "rollout cancel ID"),
     ("stops", CREATE, "stops accept SERVICE"),
     ("stops", DELETE, "stops remove SERVICE"),
     ("rules", CREATE, "rules add FILE"),

@@ -5,7 +5,10 @@ use clap::Command;
 const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Monitor",
-        &["status", "top", "watch", "nodes", "node", "services", "map", "quorum", "stops", "targets"],
+        &[
+            "status", "top", "watch", "nodes", "node", "services", "map", "quorum", "stops", "rollout",
+            "targets",
+        ],
     ),
     (
         "Respond to alerts",

@@ -78,7 +78,7 @@ impl Connection {
         })
     }
 
-    fn with_time_for_gates(&self) -> Connection {
+    pub(super) fn with_time_for_gates(&self) -> Connection {
         Connection { limit: self.limit.max(STOP_TIMEOUT_MIN), ..self.clone() }
     }
 

@@ -13,6 +13,8 @@ views! {
         notes: Vec<String>,
         strict: bool,
         instances: Vec<InstanceAnswer>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        obstacles: Vec<String>,
     }
 
     /// What a stop does to one service on one node.

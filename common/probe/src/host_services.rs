@@ -1,5 +1,6 @@
 //! The records in which an agent says what its host serves, and to whom. A stop is decided on them.
 
+use crate::upkeep::Obstacle;
 use quorate_common::quantity::Period;
 use quorate_common::records::Record;
 use quorate_servers::redundancy::Replication;
@@ -43,6 +44,12 @@ pub struct HostServices {
     pub sees_short_connections: bool,
     /// Why services may be missing, each with its fix.
     pub unseen: Vec<String>,
+    /// Changes with each boot.
+    pub boot_id: Option<[u8; 16]>,
+    /// What would keep it or its services from coming back.
+    pub obstacles: Vec<Obstacle>,
+    /// The units that have failed, or that wait for an automatic restart.
+    pub failed_units: BTreeSet<String>,
 }
 
 impl HostServices {
@@ -50,6 +57,11 @@ impl HostServices {
     pub const SERVICES_MAX: usize = 200;
     /// Longer than a cluster takes to give up on a silent member.
     pub const NOTICE_S_MAX: f64 = 60.0;
+
+    /// Whether the host was read after a request had arrived.
+    pub fn answers(&self, request: ServicesRequest) -> bool {
+        self.request.epoch == request.epoch && self.request.number >= request.number
+    }
 }
 
 impl Record for HostServices {

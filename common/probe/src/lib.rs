@@ -30,6 +30,7 @@ mod restart;
 mod run_report;
 mod runner;
 mod series;
+pub mod upkeep;
 mod validate;
 
 #[doc(hidden)]

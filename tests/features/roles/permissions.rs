@@ -105,6 +105,14 @@ pub const ROWS: &[Row] = &[
     row("/quorate.v1.StopService/ListStopDeclarations", VIEWER, "Ok"),
     row("/quorate.v1.StopService/PutStopDeclaration", OPERATOR, NO_STOP_SERVICE),
     row("/quorate.v1.StopService/DeleteStopDeclarations", OPERATOR, NO_STOP_SERVICE),
+    row("/quorate.v1.RolloutService/PlanRollout", VIEWER, NO_ACTION),
+    row("/quorate.v1.RolloutService/StartRollout", OPERATOR, NO_ACTION),
+    row("/quorate.v1.RolloutService/ListRollouts", VIEWER, "Ok"),
+    row("/quorate.v1.RolloutService/GetRollout", VIEWER, NO_ROLLOUT),
+    row("/quorate.v1.RolloutService/PauseRollout", OPERATOR, NO_ROLLOUT),
+    row("/quorate.v1.RolloutService/ResumeRollout", OPERATOR, NO_ROLLOUT),
+    row("/quorate.v1.RolloutService/CancelRollout", OPERATOR, NO_ROLLOUT),
+    row("/quorate.v1.TurnService/PollTurn", AGENT, "Ok"),
     row("/quorate.v1.NoticeService/ListNotices", VIEWER, "Ok"),
     row("/quorate.v1.NoticeService/PutNotice", OPERATOR, "InvalidArgument title is missing"),
     row("/quorate.v1.NoticeService/DeleteNotice", OPERATOR, "NotFound notice `` is not known"),
@@ -241,6 +249,9 @@ const NO_LOG_QUERY: &str =
     r#"InvalidArgument field `query`: the query is missing: send LogQL, such as {node="n1"} |= "timeout""#;
 const NO_STOP_SERVICE: &str = "InvalidArgument field `service`: expected 1 to 256 bytes, \
                                without control characters or surrounding spaces";
+const NO_ACTION: &str =
+    "InvalidArgument field `action`: expected `reboot`, `upgrade` or the name of a host's action";
+const NO_ROLLOUT: &str = "NotFound rollout `` is not known: see `quorate rollout list`";
 const NO_SELECTOR: &str = "InvalidArgument selector: no expression found in input";
 const NO_METRIC: &str =
     "InvalidArgument metric name `` is empty, has a control character or exceeds 16384 bytes";

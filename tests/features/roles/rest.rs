@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 const ROLES: [Role; 3] = [Role::Viewer, Role::Operator, Role::Admin];
 
 /// Each route with a body, the least role that may call it, and the status that this role gets.
-const ROUTES: [(&str, &str, Role, u16); 48] = [
+const ROUTES: [(&str, &str, Role, u16); 55] = [
     ("GET /api/v1/dashboards", "", Role::Viewer, 200),
     ("POST /api/v1/dashboards", r#"{"title":"A","panels":[]}"#, Role::Operator, 201),
     ("PUT /api/v1/dashboards/absent?version=1", r#"{"title":"A","panels":[]}"#, Role::Operator, 404),
@@ -24,6 +24,13 @@ const ROUTES: [(&str, &str, Role, u16); 48] = [
     ("GET /api/v1/stops", "", Role::Viewer, 200),
     ("PUT /api/v1/stops/wiki", "{}", Role::Operator, 200),
     ("DELETE /api/v1/stops/wiki", "", Role::Operator, 200),
+    ("POST /api/v1/rollout-plan", "{}", Role::Viewer, 400),
+    ("POST /api/v1/rollouts", "{}", Role::Operator, 400),
+    ("GET /api/v1/rollouts", "", Role::Viewer, 200),
+    ("GET /api/v1/rollouts/absent", "", Role::Viewer, 404),
+    ("POST /api/v1/rollouts/absent/pause", "", Role::Operator, 404),
+    ("POST /api/v1/rollouts/absent/resume", "", Role::Operator, 404),
+    ("POST /api/v1/rollouts/absent/cancel", "", Role::Operator, 404),
     ("GET /api/v1/notices", "", Role::Viewer, 200),
     ("POST /api/v1/notices", r#"{"title":"A"}"#, Role::Operator, 200),
     ("PATCH /api/v1/notices/absent", "{}", Role::Operator, 404),

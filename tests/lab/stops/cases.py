@@ -53,7 +53,7 @@ def sound_stack(trial: Trial) -> None:
 def keepalived_pair(trial: Trial) -> None:
     trial.start(dict.fromkeys(("web-1", "web-2"), "start_unit nginx; start_keepalived"), SITE)
     refusal = trial.expect_refusal("ok-to-stop web-1", {"nginx": "unknown"}, "no check shows")
-    trial.follow(refusal, "nginx", "ssh web-2 sudo quorate-agent discover")
+    trial.follow(refusal, "nginx", "ssh web-2 'sudo quorate-agent discover")
     trial.expect_safe(reserve("web-1"), covered("nginx", "keepalived"))
     trial.expect_refusal(reserve("web-2"), {"keepalived": "interrupts"}, "web-1 is in maintenance")
 
@@ -71,7 +71,9 @@ def failing_standby(trial: Trial) -> None:
     fault = "echo 'server { listen 80; return 502; }' > /etc/nginx/sites-enabled/default"
     trial.start({"web-1": start, "web-2": f"{fault}; {start}"}, SITE)
     refusal = trial.expect_refusal("ok-to-stop web-1", {"nginx": "unknown"}, "no check shows")
-    trial.follow(refusal, "nginx", "ssh web-2 sudo quorate-agent discover")
+    trial.follow(refusal, "nginx", "ssh web-2 'sudo quorate-agent discover")
+    trial.expect_refusal("ok-to-stop web-1", {"nginx": "unknown"}, "no check shows")
+    trial.quorate("services add standby http://web-2/ --interval 2s")
     trial.expect_refusal("ok-to-stop web-1", {"nginx": "interrupts"}, "fails")
 
     trial.stop("web-1")

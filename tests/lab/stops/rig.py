@@ -127,10 +127,8 @@ class Trial(Stack):
         command = verdict.instance(service)["command"]
         assert command.startswith(expected), f"the command for {service} should start with `{expected}`: {command}"
         if command.startswith("ssh "):
-            _, host, script = command.split(" ", 2)
-            printed = self.shell(host, script)
-            self.note(f"follow on {host}: {printed}")
-            self.run("follow", {host: printed.partition("Now run as root:")[2]})
+            _, host, script = shlex.split(command)
+            self.run("follow", {host: script})
         else:
             self.quorate(command.removeprefix("quorate "))
 

@@ -43,6 +43,7 @@ pub const PROGRAMS: &[Program] = &[
         defaults: || table(&quorate_agent::config::AgentConfig::default()),
         structs: &[
             ("AgentConfig", "agent/src/config.rs"),
+            ("ObstaclesConfig", "agent/src/config.rs"),
             ("MapConfig", "agent/src/config.rs"),
             ("ChangesConfig", "agent/src/config.rs"),
             ("sample::Config", "agent/src/sample/config.rs"),

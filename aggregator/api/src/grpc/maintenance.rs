@@ -7,6 +7,9 @@
 
 mod hosts;
 mod stop;
+mod survey;
+
+pub(crate) use survey::Judge;
 
 use super::admin::{actor, is_admin, maintenance, refused};
 use crate::quorums::Quorums;
@@ -46,6 +49,8 @@ pub struct MaintenanceHandler {
     causes: Option<Causes>,
     /// When a refusal last had each quorum read again.
     refreshed: Arc<Mutex<HashMap<String, BootTime>>>,
+    /// The nodes that rollouts have out of service. They count as in maintenance.
+    out: watch::Sender<Vec<String>>,
 }
 
 impl MaintenanceHandler {
@@ -68,6 +73,7 @@ impl MaintenanceHandler {
             stops: None,
             causes: None,
             refreshed: Arc::default(),
+            out: watch::Sender::default(),
         }
     }
 
@@ -91,7 +97,7 @@ impl MaintenanceHandler {
     }
 
     /// This shard's members. Without the database, reservations that were made elsewhere are unknown.
-    async fn current(&self) -> Result<Arc<AuthCache>, Status> {
+    pub(crate) async fn current(&self) -> Result<Arc<AuthCache>, Status> {
         self.registry.poll().await.map_err(|error| refused(&error))?;
         if let Some(stops) = &self.stops {
             stops.catch_up().await.map_err(|error| refused(&error))?;
@@ -113,7 +119,9 @@ impl MaintenanceHandler {
         let config = self.config.borrow();
         let stability = self.stability.borrow();
         match SafetyCheck::new(&stability, &config, members, &agent_results, self.clock.now().boot) {
-            Ok(check) => decide(&check, &self.checks.required_services()),
+            Ok(check) => {
+                decide(&check.with_maintenance(&self.out.borrow()), &self.checks.required_services())
+            }
             Err(reason) => {
                 let mut refusal = Safety::default();
                 refusal.reasons.push(reason.to_owned());
@@ -122,7 +130,7 @@ impl MaintenanceHandler {
         }
     }
 
-    fn is_back(&self, members: &[Member], node: &Member) -> current::Safety {
+    pub(crate) fn is_back(&self, members: &[Member], node: &Member) -> current::Safety {
         let verdict = self.decide(members, |check, services| {
             let mut safety = Safety::default();
             let name = node.name.as_str();
@@ -134,6 +142,49 @@ impl MaintenanceHandler {
             safety
         });
         stop::to_message(verdict, false)
+    }
+
+    /// Starts or renews a node's maintenance, if it is safe to stop.
+    pub(crate) async fn reserve(
+        &self,
+        user: &str,
+        request: current::ReserveNodeRequest,
+    ) -> Result<Response<current::ReserveNodeResponse>, Status> {
+        let current::ReserveNodeRequest { node, holder, reason, lasts, strict, .. } = request;
+        let known = self.current().await?;
+        let member = find(known.members(), &node)?;
+        let by = Reservation::new(user, &holder, &reason).map_err(|e| refused(&e))?;
+
+        let now = self.clock.now().wall;
+        let wanted = v1::SetMaintenanceRequest { name: node.clone(), maintenance: true, reason, lasts };
+        let wanted = maintenance(&wanted, now)?.unwrap_or_default();
+
+        let is_strict = self.is_strict(strict);
+        let is_held = known.reservations().get(member.id) == Some(by);
+        if let Some(refusal) = why_taken(member, is_held, is_strict) {
+            return Ok(reserved(refusal, is_held));
+        }
+
+        let evidence = match self.gather(known.members(), &[member], is_strict).await {
+            Ok(evidence) => evidence,
+            Err(refusal) => return Ok(reserved(*refusal, is_held)),
+        };
+        let safety = self.can_stop(known.members(), &[member], &evidence);
+        if !safety.safe {
+            return Ok(reserved(safety, is_held));
+        }
+
+        let lock = self.registry.lock_members().await.map_err(|error| refused(&error))?;
+        let member = find(lock.members(), &node)?;
+        let is_held = lock.reservations().get(member.id) == Some(by);
+        let decide = || self.can_stop(lock.members(), &[member], &evidence);
+        let safety = why_taken(member, is_held, is_strict).unwrap_or_else(decide);
+        if !safety.safe {
+            return Ok(reserved(safety, is_held));
+        }
+
+        lock.reserve(by, &node, &wanted, now).await.map_err(|error| refused(&error))?;
+        Ok(reserved(safety, true))
     }
 
     /// `released` is set if the maintenance should end. `may_end` decides for a request without a holder.
@@ -208,41 +259,7 @@ impl MaintenanceService for MaintenanceHandler {
         request: Request<current::ReserveNodeRequest>,
     ) -> Result<Response<current::ReserveNodeResponse>, Status> {
         let user = actor(&request)?;
-        let current::ReserveNodeRequest { node, holder, reason, lasts, strict, .. } = request.into_inner();
-        let known = self.current().await?;
-        let member = find(known.members(), &node)?;
-        let by = Reservation::new(&user, &holder, &reason).map_err(|e| refused(&e))?;
-
-        let now = self.clock.now().wall;
-        let wanted = v1::SetMaintenanceRequest { name: node.clone(), maintenance: true, reason, lasts };
-        let wanted = maintenance(&wanted, now)?.unwrap_or_default();
-
-        let is_strict = self.is_strict(strict);
-        let is_held = known.reservations().get(member.id) == Some(by);
-        if let Some(refusal) = why_taken(member, is_held, is_strict) {
-            return Ok(reserved(refusal, is_held));
-        }
-
-        let evidence = match self.gather(known.members(), &[member], is_strict).await {
-            Ok(evidence) => evidence,
-            Err(refusal) => return Ok(reserved(*refusal, is_held)),
-        };
-        let safety = self.can_stop(known.members(), &[member], &evidence);
-        if !safety.safe {
-            return Ok(reserved(safety, is_held));
-        }
-
-        let lock = self.registry.lock_members().await.map_err(|error| refused(&error))?;
-        let member = find(lock.members(), &node)?;
-        let is_held = lock.reservations().get(member.id) == Some(by);
-        let decide = || self.can_stop(lock.members(), &[member], &evidence);
-        let safety = why_taken(member, is_held, is_strict).unwrap_or_else(decide);
-        if !safety.safe {
-            return Ok(reserved(safety, is_held));
-        }
-
-        lock.reserve(by, &node, &wanted, now).await.map_err(|error| refused(&error))?;
-        Ok(reserved(safety, true))
+        self.reserve(&user, request.into_inner()).await
     }
 
     async fn release_node(

@@ -95,6 +95,7 @@ const ROWS: &[(&[Method], &str, RequiredAccess)] = &[
     (ASK, "/api/v1/parse_query", VIEWER),
     (ASK, "/api/v1/labels", VIEWER),
     (ASK, "/api/v1/series", VIEWER),
+    (POST, "/api/v1/rollout-plan", VIEWER),
     (GET, "/api/v1/**", VIEWER),
     (GET, "/prometheus/**", VIEWER),
     // Samples, acknowledgements, silences, maintenance, test notifications.

@@ -41,6 +41,8 @@ pub(crate) struct StopVerdict {
     notes: Vec<String>,
     /// One answer for each serving instance on the nodes. `reasons` and `notes` have them as text too.
     instances: Vec<InstanceAnswer>,
+    /// What would keep the nodes from coming back, each with its fix. It leaves `safe` as it is.
+    obstacles: Vec<String>,
 }
 
 /// What a stop does to one service on one node.
@@ -59,9 +61,9 @@ struct InstanceAnswer {
 
 impl From<current::Safety> for StopVerdict {
     fn from(safety: current::Safety) -> StopVerdict {
-        let current::Safety { safe, strict, permanent, reasons, notes, instances, .. } = safety;
+        let current::Safety { safe, strict, permanent, reasons, notes, obstacles, instances, .. } = safety;
         let instances = instances.into_iter().map(InstanceAnswer::from).collect();
-        StopVerdict { safe, strict, permanent, reasons, notes, instances }
+        StopVerdict { safe, strict, permanent, reasons, notes, obstacles, instances }
     }
 }
 

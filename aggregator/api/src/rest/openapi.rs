@@ -6,8 +6,8 @@ use super::extract::Query;
 use super::{
     alert, alert_rule, cause, change, cluster, collect, dashboard, dashboard_model, diagnostic, explain,
     fleet, gap, health, heartbeat, incident, invitation, log_pattern, map, membership, metric, node, notice,
-    ok_to_stop, outage, plan, process, receiver, reload, service, setting, shard, status, stop, system,
-    token, user, window,
+    ok_to_stop, outage, plan, process, receiver, reload, rollout, service, setting, shard, status, stop,
+    system, token, user, window,
 };
 use crate::http::envelope::{Failure, FailureKind};
 use crate::http::openapi as beside;
@@ -108,6 +108,13 @@ use utoipa::openapi::OpenApi as Document;
         stop::list_stop_declarations,
         stop::put_stop_declaration,
         stop::delete_stop_declarations,
+        rollout::list_rollouts,
+        rollout::plan_rollout,
+        rollout::start_rollout,
+        rollout::get_rollout,
+        rollout::pause_rollout,
+        rollout::resume_rollout,
+        rollout::cancel_rollout,
         change::list_changes,
         change::create_change,
         change::delete_change,

@@ -107,6 +107,7 @@ fn merge(shards: &[String], responses: Vec<CheckStopResponse>, wants_strict: boo
         all.reasons.extend(part.reasons);
         all.notes.extend(part.notes);
         all.instances.extend(part.instances);
+        all.obstacles.extend(part.obstacles);
 
         if wants_strict && !part.strict {
             all.safe = false;

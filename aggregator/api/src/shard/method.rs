@@ -64,7 +64,11 @@ impl Method {
             | ("Maintenance", "ReleaseNode")
             | ("Query", "ListProcesses" | "ReadRecorder") => Method::Lookup,
             ("Maintenance", "CheckStop") => Method::CheckStop,
-            ("Maintenance", "ReserveNode") => Method::ReserveNode,
+            ("Maintenance", "ReserveNode") | ("Rollout", "PlanRollout" | "StartRollout") => {
+                Method::ReserveNode
+            }
+            ("Rollout", "GetRollout" | "PauseRollout" | "ResumeRollout" | "CancelRollout") => Method::Lookup,
+            ("Rollout", "ListRollouts") => Method::OwnShard("rollouts"),
             ("Quorum", "AddQuorum") => Method::AddQuorum,
             ("Quorum", "ListUncheckedServices") => Method::OwnShard("unchecked services"),
             ("Query", "ListGaps") => Method::Gaps,

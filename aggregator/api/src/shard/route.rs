@@ -74,6 +74,7 @@ const ROUTES: &[(Route, &[&str])] = &[
     ]),
     (Route::OwnShard("dependencies"), &["GET /api/v1/map"]),
     (Route::OwnShard("incidents"), &["GET /api/v1/incidents"]),
+    (Route::OwnShard("rollouts"), &["GET,POST /api/v1/rollouts", "POST /api/v1/rollout-plan"]),
     (Route::OwnShard("deliveries"), &["GET /api/v1/receivers"]),
     (Route::OwnShard("metrics"), &["GET /api/v1/metadata", "GET /api/v1/status/tsdb"]),
     (Route::OwnShard("nodes"), &[
@@ -93,6 +94,8 @@ const ROUTES: &[(Route, &[&str])] = &[
         "GET /api/v1/diagnostics/system-state", "GET /api/v1/diagnostics/performance-analysis",
         "GET /api/v1/diagnostics/debug-trace", "GET /api/v1/causes",
         "GET /api/v1/alerts/{alert_id}/incident", "POST /api/v1/alerts/{alert_id}/incident/acknowledge",
+        "GET /api/v1/rollouts/{id}", "POST /api/v1/rollouts/{id}/pause", "POST /api/v1/rollouts/{id}/resume",
+        "POST /api/v1/rollouts/{id}/cancel",
     ]),
     // The registry.
     (Route::Complete, &[

@@ -11,6 +11,7 @@ mod cluster;
 mod fleet;
 mod floating;
 mod gates;
+mod index;
 mod peers;
 mod replica;
 mod working;
@@ -40,6 +41,8 @@ const UNLISTED: &str = "unlisted";
 pub(super) struct NodeAnswers {
     pub answers: Vec<InstanceAnswer>,
     pub idle: Vec<String>,
+    /// What would keep the node from coming back.
+    pub obstacles: Vec<String>,
 }
 
 /// Accounts for every service on a stopping node.
@@ -60,6 +63,12 @@ pub(super) fn answer_node<'a>(
     found.answers.extend(answer_unlisted_peers(fleet, node, declared));
 
     let Some(report) = fleet.report(node) else { return found };
+    found.obstacles = report
+        .obstacles
+        .iter()
+        .map(|it| format!("{name} may not come back: {}", answer::text(&it.to_string())))
+        .collect();
+
     for service in &report.services {
         let instance = Instance { node, report, service };
         let Some(verdict) = judge(fleet, instance, declared) else {

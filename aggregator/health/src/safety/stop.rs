@@ -14,6 +14,8 @@ use std::net::SocketAddr;
 const REQUIRED_NAMED_MAX: usize = 20;
 /// The same for instances.
 const INSTANCES_NAMED_MAX: usize = 100;
+/// The same for the obstacles of one node.
+const OBSTACLES_NAMED_MAX: usize = 10;
 
 /// What a stop is decided on, besides the health evaluation.
 #[non_exhaustive]
@@ -189,6 +191,7 @@ fn answer_instances<'a>(
     for node in stopping {
         let found = answer_node(fleet, node, evidence.declarations);
         safety.instances.extend(found.answers);
+        safety.obstacles.extend(abridge(found.obstacles, OBSTACLES_NAMED_MAX));
 
         if !found.idle.is_empty() {
             let names = clean(&abridge(found.idle, 5).join(", "));

@@ -28,9 +28,11 @@ use quorate_proto::current::maintenance_window_service_server::MaintenanceWindow
 use quorate_proto::current::map_service_server::MapServiceServer;
 use quorate_proto::current::password_service_server::PasswordServiceServer;
 use quorate_proto::current::quorum_service_server::QuorumServiceServer;
+use quorate_proto::current::rollout_service_server::RolloutServiceServer;
 use quorate_proto::current::rule_service_server::RuleServiceServer;
 use quorate_proto::current::setting_service_server::SettingServiceServer;
 use quorate_proto::current::stop_service_server::StopServiceServer;
+use quorate_proto::current::turn_service_server::TurnServiceServer;
 use quorate_proto::current::user_service_server::UserServiceServer;
 use quorate_proto::v1::admin_service_server::AdminServiceServer;
 use quorate_proto::v1::cause_service_server::CauseServiceServer;
@@ -97,6 +99,8 @@ pub(super) fn api(
             NoticeServiceServer::new(notices),
             MaintenanceServiceServer::new(maintenance),
             StopServiceServer::new(services.stops.clone()),
+            RolloutServiceServer::new(services.rollouts.clone()),
+            TurnServiceServer::new(services.rollouts.clone()),
             MaintenanceWindowServiceServer::new(windows(&services)),
             AlertServiceServer::new(alerts.clone()),
             RuleServiceServer::new(rules.clone()),

@@ -83,6 +83,7 @@ fn with_handlers(rest: Router, services: &Services, logs: &Logs) -> Router {
         .layer(Extension(Arc::new(super::grpc_routes::windows(services))))
         .layer(Extension(Arc::new(services.maintenance.clone())))
         .layer(Extension(Arc::new(services.stops.clone())))
+        .layer(Extension(Arc::new(services.rollouts.clone())))
         .layer(Extension(Arc::new(services.causes.clone())))
         .layer(Extension(Arc::new(services.stored.clone())))
         .layer(Extension(Arc::new(logs.clone())))

@@ -80,15 +80,19 @@ fn headline(safety: &Safety, nodes: &str) -> String {
 
 fn draw(safety: &Safety, headline: &str) -> Vec<Text> {
     let indent = |line: &String| Text::plain(format!("  {line}"));
+    let obstacles = safety.obstacles.iter().map(|line| Text::new().with(Style::Warn, format!("  {line}")));
     if safety.safe {
-        let style = if harm(safety).is_some() { Style::Warn } else { Style::Good };
+        let style =
+            if harm(safety).is_some() || !safety.obstacles.is_empty() { Style::Warn } else { Style::Good };
         let mut lines = vec![Text::new().with(style, headline)];
+        lines.extend(obstacles);
         lines.extend(safety.notes.iter().map(indent));
         return lines;
     }
 
     let mut lines = vec![Text::new().with(Style::Bad, headline)];
     lines.extend(safety.reasons.iter().map(indent));
+    lines.extend(obstacles);
     lines.extend(safety.notes.iter().map(|note| Text::new().with(Style::Dim, format!("  note: {note}"))));
     lines
 }
@@ -97,7 +101,7 @@ fn draw(safety: &Safety, headline: &str) -> Vec<Text> {
 fn csv_row(safety: &Safety) -> serde_json::Value {
     let mut row = serde_json::json!(safety);
     if let Some(fields) = row.as_object_mut() {
-        fields.retain(|key, _| key != "instances" && key != "strict");
+        fields.retain(|key, _| key != "instances" && key != "strict" && key != "obstacles");
     }
     row
 }

@@ -122,7 +122,8 @@ pub(super) fn endpoint_checks(services: &[Service], now: WallTime) -> Vec<Endpoi
             check.location.clone_from(&result.location);
             check.host = host;
             check.port = port;
-            check.only_connects = matches!(result.endpoint.split_once(':'), Some(("tcp" | "tls", _)));
+            let only_connects = matches!(result.endpoint.split_once(':'), Some(("tcp" | "tls", _)));
+            check.has_answer = !only_connects && matches!(result.status, Status::Up | Status::Degraded);
             check.is_failing = result.status == Status::Down || result.result.is_some_and(|it| it != "pass");
             check.checked_at =
                 result.checked_at.filter(|at| now.as_secs_f64() - at.as_secs_f64() < CHECK_WAIT_MAX_S);

@@ -145,7 +145,7 @@ impl MaintenanceHandler {
         check.iter().flat_map(|check| check.quorums_of(stopping)).map(|quorum| quorum.name.clone()).collect()
     }
 
-    fn is_up(&self, members: &[Member], node: &Member) -> bool {
+    pub(super) fn is_up(&self, members: &[Member], node: &Member) -> bool {
         let config = self.config.borrow();
         let stability = self.stability.borrow();
         let check = SafetyCheck::new(&stability, &config, members, &|_, _| None, self.clock.now().boot);
@@ -189,7 +189,11 @@ impl MaintenanceHandler {
 }
 
 /// What a stop does to a required service, according to its checks.
-fn impact(service: &RequiredService, check: &SafetyCheck<'_>, stopping: &[&Member]) -> RequiredServiceImpact {
+pub(super) fn impact(
+    service: &RequiredService,
+    check: &SafetyCheck<'_>,
+    stopping: &[&Member],
+) -> RequiredServiceImpact {
     let mut impact = RequiredServiceImpact::default();
     impact.why_lost = service.why_lost_without(stopping, &|name| check.reliable_after(name));
     impact.is_always_lost = impact.why_lost.is_some() && service.always_needs(stopping);
@@ -201,6 +205,7 @@ fn impact(service: &RequiredService, check: &SafetyCheck<'_>, stopping: &[&Membe
 pub(super) fn to_message(verdict: Safety, is_strict: bool) -> current::Safety {
     let mut safety = with_reasons(verdict.reasons);
     safety.notes = verdict.notes;
+    safety.obstacles = verdict.obstacles;
     safety.permanent = verdict.is_permanent;
     safety.instances = verdict.instances.into_iter().map(answer_message).collect();
     safety.strict = is_strict;

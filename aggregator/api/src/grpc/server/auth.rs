@@ -147,6 +147,14 @@ pub const METHODS: &[(&str, &[Role])] = &[
     ("/quorate.v1.MaintenanceService/CheckStop", VIEWER),
     ("/quorate.v1.MaintenanceService/ReserveNode", OPERATOR),
     ("/quorate.v1.MaintenanceService/ReleaseNode", OPERATOR),
+    ("/quorate.v1.RolloutService/PlanRollout", VIEWER),
+    ("/quorate.v1.RolloutService/ListRollouts", VIEWER),
+    ("/quorate.v1.RolloutService/GetRollout", VIEWER),
+    ("/quorate.v1.RolloutService/StartRollout", OPERATOR),
+    ("/quorate.v1.RolloutService/PauseRollout", OPERATOR),
+    ("/quorate.v1.RolloutService/ResumeRollout", OPERATOR),
+    ("/quorate.v1.RolloutService/CancelRollout", OPERATOR),
+    ("/quorate.v1.TurnService/PollTurn", AGENT),
     ("/quorate.v1.StopService/ListStopDeclarations", VIEWER),
     ("/quorate.v1.StopService/PutStopDeclaration", OPERATOR),
     ("/quorate.v1.StopService/DeleteStopDeclarations", OPERATOR),
@@ -390,11 +398,12 @@ mod tests {
     }
 
     #[test]
-    fn agents_may_only_call_ingest_and_renewal() {
+    fn agents_may_only_call_ingest_renewal_and_turns() {
         for (path, roles) in METHODS {
             let ingest = path.starts_with("/quorate.v1.IngestService/")
                 || path.starts_with("/quorate.v1.LogIngestService/")
                 || path.starts_with("/quorate.v1.LogHoldBackService/")
+                || path.starts_with("/quorate.v1.TurnService/")
                 || path.starts_with("/quorate.v1.RenewalService/");
             assert_eq!(roles.contains(&Role::Agent), ingest, "{path}");
             assert!(!ingest || *roles == AGENT, "{path}");

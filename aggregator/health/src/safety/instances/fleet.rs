@@ -1,10 +1,12 @@
-//! The nodes' reports, indexed for one decision.
+//! The nodes' reports, as one decision sees them.
 
+use super::index::{Index, Place};
 use super::working::Doubts;
 use crate::SafetyCheck;
 use quorate_common::model::node::{Liveness, Member, NodeId};
 use quorate_common::model::time::WallTime;
 use quorate_probe::host_services::{HostService, HostServices, Pool, ServicesRequest};
+use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
@@ -19,6 +21,7 @@ pub struct HostEvidence<'a> {
     pub checks: &'a [EndpointCheck],
     /// The request that a report must answer. While it is `None`, the verdict is provisional.
     pub request: Option<ServicesRequest>,
+    pub(in crate::safety) index: Option<Index<'a>>,
 }
 
 /// The latest result of one endpoint from one location.
@@ -33,22 +36,12 @@ pub struct EndpointCheck {
     pub host: String,
     /// Its port.
     pub port: u16,
-    /// Whether it may pass without an answer to a request.
-    pub only_connects: bool,
+    /// Whether its last run has sent a request, and has passed.
+    pub has_answer: bool,
     /// Whether its last run has failed.
     pub is_failing: bool,
     /// When its last run ended; `None` if it runs too rarely to be waited for.
     pub checked_at: Option<WallTime>,
-}
-
-/// Where an endpoint is.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-enum Place<'a> {
-    Address(IpAddr),
-    /// A host's name, with or without its domain.
-    Name(&'a str),
-    /// The loopback of a node.
-    Local(&'a str),
 }
 
 /// A service on a node.
@@ -71,14 +64,7 @@ pub(in crate::safety) struct Fleet<'a> {
     pub(super) evidence: &'a HostEvidence<'a>,
     pub(super) stopping: &'a [&'a Member],
     stopping_names: BTreeSet<&'a str>,
-    /// Several nodes can have one address, such as that of a container bridge.
-    by_address: HashMap<IpAddr, Vec<&'a Member>>,
-    by_program: HashMap<&'a str, Vec<Instance<'a>>>,
-    /// The services that can take each floating address.
-    floating: HashMap<IpAddr, Vec<Instance<'a>>>,
-    /// The pools that list each address.
-    pools: HashMap<SocketAddr, Vec<ProxyPool<'a>>>,
-    checks: HashMap<(Place<'a>, u16), Vec<&'a EndpointCheck>>,
+    index: Cow<'a, Index<'a>>,
     /// The other nodes on whose reports the verdict depends.
     consulted: RefCell<BTreeSet<NodeId>>,
     pub(super) doubts: Cell<Doubts>,
@@ -90,49 +76,19 @@ impl<'a> Fleet<'a> {
         evidence: &'a HostEvidence<'a>,
         stopping: &'a [&'a Member],
     ) -> Fleet<'a> {
-        let mut fleet = Fleet {
+        let index = match &evidence.index {
+            Some(index) => Cow::Borrowed(index),
+            None => Cow::Owned(Index::new(check.members, evidence)),
+        };
+        let stopping_names = stopping.iter().map(|node| node.name.as_str()).collect();
+        Fleet {
             check,
             evidence,
             stopping,
-            stopping_names: stopping.iter().map(|node| node.name.as_str()).collect(),
-            by_address: HashMap::new(),
-            by_program: HashMap::new(),
-            floating: HashMap::new(),
-            pools: HashMap::new(),
-            checks: HashMap::new(),
+            stopping_names,
+            index,
             consulted: RefCell::default(),
             doubts: Cell::default(),
-        };
-
-        for node in check.members {
-            let Some(report) = fleet.report(node) else { continue };
-            for address in &report.addresses {
-                fleet.by_address.entry(*address).or_default().push(node);
-            }
-            for service in &report.services {
-                fleet.add(Instance { node, report, service });
-            }
-        }
-
-        for endpoint in evidence.checks {
-            for place in endpoint.places() {
-                fleet.checks.entry((place, endpoint.port)).or_default().push(endpoint);
-            }
-        }
-        fleet
-    }
-
-    fn add(&mut self, instance: Instance<'a>) {
-        let service = instance.service;
-        self.by_program.entry(&service.program).or_default().push(instance);
-        for address in service.floating.iter().flatten() {
-            self.floating.entry(*address).or_default().push(instance);
-        }
-
-        for pool in &service.pools {
-            for member in &pool.members {
-                self.pools.entry(*member).or_default().push(ProxyPool { proxy: instance, pool });
-            }
         }
     }
 
@@ -160,8 +116,7 @@ impl<'a> Fleet<'a> {
     }
 
     pub(super) fn is_fresh(&self, report: &HostServices) -> bool {
-        let served = report.request;
-        self.evidence.request.is_none_or(|asked| served.epoch == asked.epoch && served.number >= asked.number)
+        self.evidence.request.is_none_or(|asked| report.answers(asked))
     }
 
     pub(super) fn is_stopping(&self, node: &str) -> bool {
@@ -210,7 +165,7 @@ impl<'a> Fleet<'a> {
 
     /// The one node that has an address.
     pub(super) fn node_at(&self, address: IpAddr) -> Option<&'a Member> {
-        match self.by_address.get(&address)?[..] {
+        match self.index.by_address.get(&address)?[..] {
             [node] => Some(node),
             _ => None,
         }
@@ -222,12 +177,12 @@ impl<'a> Fleet<'a> {
     }
 
     pub(super) fn running(&self, program: &str) -> &[Instance<'a>] {
-        self.by_program.get(program).map_or(&[], Vec::as_slice)
+        self.index.by_program.get(program).map_or(&[], Vec::as_slice)
     }
 
     /// The services that can take an address; empty unless it floats.
     pub(super) fn takers_of(&self, address: IpAddr) -> &[Instance<'a>] {
-        self.floating.get(&address).map_or(&[], Vec::as_slice)
+        self.index.floating.get(&address).map_or(&[], Vec::as_slice)
     }
 
     /// The pools that list an instance, each with the address under which they do.
@@ -242,10 +197,19 @@ impl<'a> Fleet<'a> {
             let addresses =
                 instance.service.reachable_ports().into_iter().map(|port| SocketAddr::new(*ip, port));
             for address in addresses.filter(|address| instance.service.accepts(*address)) {
-                found.extend(self.pools.get(&address).into_iter().flatten().map(|pool| (address, *pool)));
+                found.extend(
+                    self.index.pools.get(&address).into_iter().flatten().map(|pool| (address, *pool)),
+                );
             }
         }
         found
+    }
+
+    /// Whether a server has just passed the health check of a pool of this name, in any proxy.
+    pub(super) fn has_passed(&self, name: &str, member: SocketAddr) -> bool {
+        let mut pools = self.index.pools.get(&member).into_iter().flatten().filter(|it| it.pool.name == name);
+        !member.ip().is_loopback()
+            && pools.any(|it| self.is_fresh(it.proxy.report) && it.pool.passing.contains(&member))
     }
 
     /// The checks of an instance at its node's own name or address.
@@ -262,20 +226,7 @@ impl<'a> Fleet<'a> {
 
         let ports: BTreeSet<u16> = instance.service.listeners.iter().map(SocketAddr::port).collect();
         let keys = places.iter().flat_map(|place| ports.iter().map(move |port| (*place, *port)));
-        keys.filter_map(|key| self.checks.get(&key)).flatten().copied().collect()
-    }
-}
-
-impl EndpointCheck {
-    fn places(&self) -> Vec<Place<'_>> {
-        let host = self.host.as_str();
-        match (host.parse::<IpAddr>(), host.split_once('.')) {
-            (Ok(ip), _) if ip.is_loopback() => vec![Place::Local(&self.location)],
-            (Ok(ip), _) => vec![Place::Address(ip)],
-            _ if host == "localhost" => vec![Place::Local(&self.location)],
-            (_, Some((short, _))) => vec![Place::Name(host), Place::Name(short)],
-            (_, None) => vec![Place::Name(host)],
-        }
+        keys.filter_map(|key| self.index.checks.get(&key)).flatten().copied().collect()
     }
 }
 

@@ -58,7 +58,8 @@ fn successors<'a>(fleet: &Fleet<'a>, address: IpAddr) -> Result<Vec<&'a str>, St
 
     // A standby is known only while it runs, and an acceptance would outlast its absence.
     if fleet.takers_of(address).len() == 1 {
-        doubts.push(fleet.absent("start its standby, or accept the interruption if it has none".to_owned()));
+        doubts
+            .push(fleet.absent("start its standby, or use `quorate stops accept` if it has none".to_owned()));
     }
     if names.is_empty() { Err(abridge(doubts, 4).join("; ")) } else { Ok(names) }
 }

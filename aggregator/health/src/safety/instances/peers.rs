@@ -186,7 +186,13 @@ fn by_pool<'a>(
     fleet.consult(proxy.node);
     let is_final = fleet.evidence.request.is_some();
     let has_results = is_final && fleet.is_fresh(proxy.report);
-    let has_passed = |member: &SocketAddr| has_results && pool.passing.contains(member);
+    let has_passed = |member: &SocketAddr| {
+        if fleet.is_up(proxy.node) {
+            has_results && pool.passing.contains(member)
+        } else {
+            fleet.has_passed(&pool.name, *member)
+        }
+    };
     let is_checked = |member: &SocketAddr| pool.failing.contains(member) || pool.passing.contains(member);
     let lacks_pass = |member: &SocketAddr| {
         is_checked(member) && is_final && fleet.is_up(proxy.node) && !has_passed(member)
@@ -230,8 +236,9 @@ fn by_pool<'a>(
             continue;
         }
 
+        let has_proxy_test = if is_final { has_passed(member) } else { is_checked(member) };
         match node {
-            Some(node) if !is_checked(member) && !fleet.is_tested(node, *member) => {
+            Some(node) if !has_proxy_test && !fleet.is_tested(node, *member) => {
                 untested.push((node, *member))
             }
             _ => return Verdict::covered(format!("{name} stays in {title}")),
@@ -259,24 +266,24 @@ pub(super) fn by_untested_peers<'a>(
         peers.extend(fleet.services_of(node).into_iter().filter(|peer| peer.accepts(*address)));
     }
 
-    let name = &untested.first()?.0.name;
+    let (first, address) = untested.first()?;
+    let name = &first.name;
     let mut verdict = Verdict::unknown(format!(
-        "{name} would take over, but no check shows that it answers requests, and it is no declared peer"
+        "{name} would take over, but no check shows that its port {} answers requests: add one, or use `quorate stops peers`",
+        address.port()
     ));
+    verdict.command = Some(discover_command(name.as_str()));
     if peers.first().is_some_and(|peer| fleet.checks_of(*peer).is_empty()) {
-        verdict.command = Some(discover_command(name.as_str()));
         return Some(verdict);
     }
 
-    // An acceptance would let all of them stop at once.
-    verdict.command = Some(String::new());
     peers.push(instance);
     Some(propose_peers(instance, &peers, verdict))
 }
 
 /// Gives the servers on a node their checks and collectors.
 pub(super) fn discover_command(node: &str) -> String {
-    format!("ssh {node} sudo quorate-agent discover --write")
+    format!("ssh {node} 'sudo quorate-agent discover --write && sudo systemctl reload quorate-agent'")
 }
 
 /// A server on the proxy's loopback is not reported, so the proxy stands for it if its health check passes.
@@ -288,6 +295,10 @@ fn is_unlisted(proxy: Instance<'_>, member: SocketAddr) -> bool {
 ///
 /// A client that uses two instances may be a monitor, or need both. So it counts only for those that are peers already.
 fn by_direct_clients<'a>(fleet: &Fleet<'a>, instance: Instance<'a>, uses: &Uses<'a>) -> Vec<Verdict> {
+    if uses.direct.is_empty() {
+        return Vec::new();
+    }
+
     let mut of_twins: HashMap<(IpAddr, u16), Vec<Instance<'a>>> = HashMap::new();
     let twins = fleet.running(&instance.service.program).iter().filter(|peer| peer.is_twin(instance));
     for twin in twins.filter(|twin| twin.node.id != instance.node.id) {

@@ -1,7 +1,7 @@
 //! Decides whether a peer can take over an instance's work.
 
 use super::answer::{Answer, Verdict, text};
-use super::fleet::{Fleet, Instance};
+use super::fleet::{EndpointCheck, Fleet, Instance};
 use quorate_common::model::node::Member;
 use quorate_probe::host_services::Pool;
 use std::net::SocketAddr;
@@ -40,9 +40,28 @@ impl<'a> Fleet<'a> {
 
     /// Whether requests test the server at an address of a node. One that only listens may fail them all.
     pub(super) fn is_tested(&self, node: &'a Member, address: SocketAddr) -> bool {
-        let has_check = |server: Instance<'a>| self.checks_of(server).iter().any(|it| !it.only_connects);
+        let valid_after = self.check.results_valid_after(node.name.as_str());
+        let is_test = |check: &&EndpointCheck| {
+            check.has_answer && check.port == address.port() && check.checked_at > valid_after
+        };
+
         let mut servers = self.services_of(node).into_iter().filter(|server| server.accepts(address));
-        servers.any(|server| has_check(server) || has_tested_pools(server))
+        servers.any(|server| self.checks_of(server).iter().any(is_test) || self.has_tested_pools(server))
+    }
+
+    /// A proxy answers with what its servers answer, so their health checks from its host test it.
+    fn has_tested_pools(&self, proxy: Instance<'_>) -> bool {
+        let pools = &proxy.service.pools;
+        let is_dead_already =
+            |pool: &Pool| self.stopping_pools().any(|own| own.name == pool.name && is_dead(own));
+        let works = |pool: &Pool| !pool.passing.is_empty();
+        let is_accounted_for = |pool: &Pool| works(pool) || pool.members.is_empty() || is_dead_already(pool);
+        !proxy.service.has_unread_pools && pools.iter().any(works) && pools.iter().all(is_accounted_for)
+    }
+
+    fn stopping_pools(&self) -> impl Iterator<Item = &'a Pool> {
+        let reports = self.stopping.iter().filter_map(|node| self.report(node));
+        reports.flat_map(|report| &report.services).flat_map(|service| &service.pools)
     }
 
     /// Whether a node keeps running a wanted service that can take over work, or else why not.
@@ -110,22 +129,12 @@ impl<'a> Fleet<'a> {
         // Health checks run only for a request.
         self.evidence.request?;
 
-        let is_dead = |pool: &&Pool| !pool.members.is_empty() && pool.failing == pool.members;
-        let works_on_stopping = |pool: &&Pool| {
-            let services =
-                self.stopping.iter().filter_map(|node| self.report(node)).flat_map(|it| &it.services);
-            services.flat_map(|service| &service.pools).any(|own| own.name == pool.name && !is_dead(&own))
-        };
-        proxy.service.pools.iter().filter(is_dead).find(works_on_stopping)
+        let works_on_stopping =
+            |pool: &Pool| self.stopping_pools().any(|own| own.name == pool.name && !is_dead(own));
+        proxy.service.pools.iter().find(|pool| is_dead(pool) && works_on_stopping(pool))
     }
 }
 
-/// A proxy answers with what its servers answer, so their health checks from its host test it.
-fn has_tested_pools(proxy: Instance<'_>) -> bool {
-    let pools = &proxy.service.pools;
-    let is_tested =
-        |pool: &Pool| pool.members.iter().all(|it| pool.passing.contains(it) || pool.failing.contains(it));
-    !proxy.service.has_unread_pools
-        && pools.iter().any(|pool| !pool.passing.is_empty())
-        && pools.iter().all(is_tested)
+fn is_dead(pool: &Pool) -> bool {
+    !pool.members.is_empty() && pool.failing == pool.members
 }

@@ -60,7 +60,8 @@ impl Table {
         let reports = reported.map(|(node, host)| (node.id, &host.report)).collect();
 
         let mut evidence = StopEvidence::new(&|_| Vec::new());
-        evidence.hosts = Some(HostEvidence { reports, checks: &checks, request: Some(request()) });
+        evidence.hosts =
+            Some(HostEvidence { reports, checks: &checks, request: Some(request()), index: None });
         evidence.declarations = &declarations;
         evidence.is_strict = !self.is_lenient;
         if let Some(endpoint) = self.required {

@@ -166,7 +166,7 @@ fn check(endpoint: SocketAddr, result: &str) -> EndpointCheck {
         location: "aggregator".to_owned(),
         host: endpoint.ip().to_string(),
         port: endpoint.port(),
-        only_connects: result == "connects",
+        has_answer: result != "connects",
         is_failing: result == "down",
         checked_at: Some(if result == "outdated" { WallTime(0) } else { WallTime(i64::MAX) }),
     }

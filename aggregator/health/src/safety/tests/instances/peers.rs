@@ -176,12 +176,22 @@ fn a_peer_that_only_listens_covers_nothing() {
     let untested = "no keepalived=covered nginx=unknown";
 
     Table::default().check(&[
-        (&pooled("", ""), "n1", "no shop=unknown", "run `ssh n2 sudo quorate-agent discover --write`"),
+        (&pooled("", ""), "n1", "no shop=unknown", "run `ssh n2 'sudo quorate-agent discover"),
         (&pooled("check=connects", ""), "n1", "no shop=unknown", "stops peers shop --node n1 --node n2"),
         (&pooled("", "passing=2:8000"), "n1", "yes shop=covered", "n2 stays in pool"),
-        (&floating(""), "n1", untested, "no check shows that it answers"),
-        (&floating("pool=9:80"), "n1", untested, "no check shows that it answers"),
-        (&floating("pool=9:80 passing=9:80 pool=8:80"), "n1", untested, "no check shows that it answers"),
+        (&pooled("", "failing=2:8000; @down; @stale"), "n1", "no shop=unknown", "no check shows"),
+        (
+            &pooled("", "; @down; @stale | haproxy:80 pool=1:8000,2:8000 passing=2:8000"),
+            "n1",
+            "yes shop=covered",
+            "n2 stays",
+        ),
+        (&pooled("check=outdated check=connects", ""), "n1", "no shop=unknown", "no check shows"),
+        (&format!("{HOLDER} | keepalived floats=100; nginx:81,80 check=up"), "n1", untested, "its port 80"),
+        (&floating("pool=9:80 passing=9:80 pool=8:80 failing=8:80"), "n1", untested, "its port 80"),
+        (&floating(""), "n1", untested, "no check shows that its port 80"),
+        (&floating("pool=9:80"), "n1", untested, "no check shows that its port 80"),
+        (&floating("pool=9:80 passing=9:80 pool=8:80"), "n1", untested, "no check shows that its port 80"),
         (&floating("pool=9:80 passing=9:80"), "n1", "yes keepalived=covered nginx=covered", "n2 can serve"),
     ]);
     Table { required: Some("100:80"), ..Table::lenient() }.check(&[(
