@@ -14,6 +14,8 @@ const EDGES: &[&str] = &[
     "agent/src/send/",
     "agent/src/enrol.rs",
     "agent/src/enrol/",
+    "agent/src/turn.rs",
+    "agent/src/turn/",
     "aggregator/ingest/src/compat.rs",
     "aggregator/ingest/src/receive/buffer_pin.rs",
     "aggregator/ingest/src/receive/lease.rs",

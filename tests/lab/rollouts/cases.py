@@ -24,6 +24,7 @@ def case(function: Case) -> Case:
 @case
 def stack(fleet: Fleet) -> None:
     sites.stack(fleet)
+    fleet.run("setup", dict.fromkeys(sites.DATABASES, "add_follower_hook"))
     fleet.enable()
     with fleet.rolled():
         fleet.expect_finish(fleet.begin("upgrade"))

@@ -36,7 +36,7 @@ both=(/run/proxy-1.sock 127.0.0.1:9002)
 hook before "${both[@]}"
 hook before "${both[@]}"
 expect_states DRAIN DRAIN
-expect_failure 'last server' before --server shop/app-10 "${both[@]}"
+expect_failure 'last server' before --timeout 2 --server shop/app-10 "${both[@]}"
 expect_failure 'failed to reach' after /run/missing.sock 127.0.0.1:9002
 expect_states DRAIN UP
 hook after --server 127.0.0.2 "${both[@]}"
@@ -47,7 +47,7 @@ expect_failure 'level admin' before /run/proxy-1.sock 127.0.0.1:9102
 expect_failure 'did not list' before 127.0.0.1:80
 expect_failure 'no server' before --server app "${both[@]}"
 expect_failure 'no server' after --server app "${both[@]}"
-expect_failure 'last server' before --server app-1 --server app-10 "${both[@]}"
+expect_failure 'last server' before --timeout 2 --server app-1 --server app-10 "${both[@]}"
 expect_states UP UP
 
 exec 3<> /dev/tcp/127.0.0.1/8001
@@ -61,6 +61,11 @@ hook after "${both[@]}"
 exec 3>&-
 hook before "${both[@]}"
 test -e /run/session-ended
+hook after "${both[@]}"
+
+admin 'set server shop/app-10 state maint'
+(sleep 2 && admin 'set server shop/app-10 state ready') &
+hook before "${both[@]}"
 hook after "${both[@]}"
 
 admin 'set server shop/app-1 state maint'

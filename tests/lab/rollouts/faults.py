@@ -53,10 +53,10 @@ AFTER_THE_STOP = [
         "service_stays_down",
         "touch /run/key; drop_in nginx 'ExecStartPre=/usr/bin/test -e /run/key'",
         "drop_in nginx; systemctl start nginx",
-        "nginx|site",
+        "`return`.*nginx",
         reboots=1,
     ),
-    Fault("host_stays_down", "true", "true", "web-[12]", reboots=1, stays_down=True),
+    Fault("host_stays_down", "true", "true", "new boot ID", reboots=1, stays_down=True),
     Fault(
         "failing_after_hook",
         f"rollout_file fault '[hook.x]' 'after = {FAILING_HOOK}'",
@@ -71,7 +71,7 @@ PROMOTION = [
         f"[ $(patroni_leader) = $HOSTNAME ] || echo 'tags: {{nofailover: true}} # planted' >> /etc/patroni/config.yml; "
         f"{RELOAD_PATRONI}",
         REPAIR_PATRONI,
-        "patroni",
+        "quorum patroni",
     ),
     # No member reports this one beforehand.
     Fault(
@@ -79,7 +79,7 @@ PROMOTION = [
         "[ $(patroni_leader) = $HOSTNAME ] || "
         rf"sed -i '/^postgresql:/a\  pre_promote: /bin/false # planted' /etc/patroni/config.yml; {RELOAD_PATRONI}",
         REPAIR_PATRONI,
-        "patroni|switchover",
+        "`prepare` failed: switchover patroni",
     ),
 ]
 

@@ -23,7 +23,7 @@ FLAGS = "--all --soak 5s --step-timeout 3m"
 ROLLOUT_S_MAX = 1500
 # How long a notification that is on its way may take.
 NOTIFY_S = 15
-# A switchover, with the writer's timeouts. Without one, Patroni needs 30 s to replace a lost leader, and Sentinel 20 s.
+# A switchover, with the writer's timeouts.
 PAUSE_S_MAX = {"site": 6, "etcd": 7, "redis": 15, "postgresql": 15, "shop": 15}
 
 

@@ -103,3 +103,10 @@ term() {
 }
 
 writer() { /usr/bin/python3 -I /opt/rollouts/writer.py "$@"; }
+
+# A clean shutdown also hands over quickly, so only this hook shows that the switchovers came first.
+add_follower_hook() {
+  printf '%s\n' '#!/bin/sh -ex' 'curl -fsS http://127.0.0.1:2379/metrics | grep "^etcd_server_is_leader 0"' \
+    'redis-cli role | grep slave' '! curl -fs http://127.0.0.1:8008/primary' | install /dev/stdin /usr/local/bin/is-follower
+  rollout_file follower '[hook.follower]' 'before = ["/usr/local/bin/is-follower"]'
+}

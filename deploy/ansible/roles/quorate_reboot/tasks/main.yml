@@ -1,10 +1,7 @@
-# A guard is always strict, so it would refuse stops that another installation permits.
-- name: Ask whether stops are strict
-  ansible.builtin.command:
-    argv: "{{ quorate_reboot_cli + ['stops', '--output=json'] }}"
-  delegate_to: localhost
-  become: false
-  register: quorate_reboot_stops
+# A guard is always strict, and pages on a failure. So only the hosts that have enabled rollouts get one.
+- name: Ask whether rollouts are enabled
+  ansible.builtin.command: systemctl is-enabled quorate-rollout.service
+  register: quorate_reboot_enabled
   when:
     - quorate_reboot_guard | bool
     - quorate_reboot_has_plan | default(true)
@@ -12,16 +9,6 @@
   changed_when: false
   failed_when: false
 
-- name: Ask whether the agent has a guard
-  ansible.builtin.command: quorate-agent guard --help
-  register: quorate_reboot_help
-  when:
-    - quorate_reboot_stops.rc | default(1) == 0
-    - (quorate_reboot_stops.stdout | from_json).strict
-  check_mode: false
-  changed_when: false
-  failed_when: false
-
 - name: Take the node's turn
   ansible.builtin.include_tasks: >-
-    {{ 'guard.yml' if '--begin' in quorate_reboot_help.stdout | default('') else 'reserve.yml' }}
+    {{ 'guard.yml' if quorate_reboot_enabled.stdout | default('') == 'enabled' else 'reserve.yml' }}
