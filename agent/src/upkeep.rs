@@ -16,12 +16,15 @@ mod storage;
 #[cfg(test)]
 mod tests;
 mod units;
+mod updates;
 
 pub(crate) use due::{DueReader, due_series};
+pub(crate) use packages::is_package_manager_busy;
+pub(crate) use updates::UpdateCounter;
 
 use crate::config::AgentConfig;
 use crate::edges::ClientLog;
-use crate::sample::{ContainerNames, HostPaths};
+use crate::sample::ContainerNames;
 use crate::serving::Reader;
 use packages::BrokenPackages;
 use quorate_common::clock::{Clock, SystemClock};
@@ -30,6 +33,7 @@ use quorate_probe::host_services::HostServices;
 use quorate_probe::upkeep::{Due, Obstacle};
 use quorate_servers::discovery::host::matches_glob;
 use root_report::RootReport;
+use servers::ConfigTests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
@@ -41,34 +45,47 @@ pub(crate) struct Inspection {
     pub obstacles: Vec<Obstacle>,
     /// Without the counts of packages.
     pub due: Due,
+    pub tests: ConfigTests,
     report: RootReport,
-    paths: HostPaths,
 }
 
-impl Inspection {
-    /// Passes what only root can see to the agent.
-    pub(crate) fn publish(&self) -> std::io::Result<()> {
-        self.report.write(&self.paths)
-    }
+/// Passes what only root can see to the agent.
+pub(crate) fn publish(config: &AgentConfig, counter: &mut UpdateCounter) -> std::io::Result<()> {
+    let updates = counter.count(config, SystemClock.now());
+    RootReport { updates, ..inspect(config).report }.write(&config.path)
 }
 
-/// Reads the host as root, and runs the configuration tests of its servers.
+/// Reads the host as root.
 pub(crate) fn inspect(config: &AgentConfig) -> Inspection {
+    read_host(config, false)
+}
+
+/// Also tests the servers' configurations. That loads included files, which any user may own, so it is only for a turn
+/// or an administrator's command.
+pub(crate) fn inspect_and_test(config: &AgentConfig) -> Inspection {
+    read_host(config, true)
+}
+
+fn read_host(config: &AgentConfig, runs_tests: bool) -> Inspection {
     let paths = &config.path;
     let mut due = reboot::signs(paths);
     due.outdated_services = reboot::outdated_services(paths);
 
-    let mut report = RootReport { obstacles: Vec::new(), outdated_services: due.outdated_services.clone() };
+    let mut report = RootReport { outdated_services: due.outdated_services.clone(), ..RootReport::default() };
+    let mut tests = ConfigTests::default();
     let mut findings = Findings::default();
     if !config.map.instances_only {
         let (reader, _) = read_services(config);
-        report.obstacles = servers::failed_tests(reader.census(), config);
+        if runs_tests {
+            tests = servers::test_configurations(reader.census(), config);
+        }
+
         report.obstacles.extend(servers::needing_person(reader.census()));
         report.obstacles.extend(servers::without_restart_policy(&reader));
         report.obstacles.extend(storage::locked_disks(paths));
-        findings.read(config, &reader, report.obstacles.clone());
+        findings.read(config, &reader, [tests.failures.as_slice(), &report.obstacles].concat());
     }
-    Inspection { obstacles: findings.obstacles, due, report, paths: paths.clone() }
+    Inspection { obstacles: findings.obstacles, due, tests, report }
 }
 
 /// The kind and the listeners of each recognised member of a cluster.

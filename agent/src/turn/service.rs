@@ -2,15 +2,15 @@
 
 use super::journal::Entry;
 use super::settings::{Reboot, Settings};
-use super::steps::inspection;
 use super::{DEFAULT_DIRECTORY, Host, RETRY_PAUSE, Worker, pause};
+use crate::upkeep::{UpdateCounter, publish};
 use quorate_proto::current::TurnStep;
 use std::path::Path;
 use std::time::Duration;
 use tokio::sync::Notify;
 
 const INSPECTION_PAUSE: Duration = Duration::from_secs(300);
-/// After a start and while there is an obstacle, the host may soon look different.
+/// After a start, the host may soon look different.
 const INSPECTION_PAUSE_MIN: Duration = Duration::from_secs(15);
 const UNDO_PAUSE: Duration = Duration::from_secs(20);
 
@@ -100,16 +100,23 @@ async fn close_turn(worker: &mut Worker<'_>, turn_ended: &Notify) -> Result<(), 
 
 async fn publish_inspections(host: &Host, turn_ended: &Notify) {
     let mut pause = INSPECTION_PAUSE_MIN;
+    let mut counter = UpdateCounter::default();
     loop {
-        let inspected = inspection(host).await;
-        if inspected.as_ref().is_ok_and(|it| it.obstacles.iter().any(|obstacle| !obstacle.needs_reboot)) {
-            pause = INSPECTION_PAUSE_MIN;
-        }
-        if let Err(error) = inspected.and_then(|it| it.publish().map_err(|error| error.to_string())) {
+        if let Err(error) = publish_inspection(host, &mut counter).await {
             tracing::warn!(error, "failed to inspect the host");
         }
 
         drop(tokio::time::timeout(pause, turn_ended.notified()).await);
         pause = INSPECTION_PAUSE.min(pause * 2);
     }
+}
+
+async fn publish_inspection(host: &Host, counter: &mut UpdateCounter) -> Result<(), String> {
+    let config = (host.agent_config)()?;
+    let mut lent = std::mem::take(counter);
+    let task = tokio::task::spawn_blocking(move || (publish(&config, &mut lent), lent));
+
+    let (written, returned) = task.await.map_err(|error| error.to_string())?;
+    *counter = returned;
+    written.map_err(|error| error.to_string())
 }

@@ -2,7 +2,7 @@
 
 use super::Host;
 use super::settings::Settings;
-use crate::upkeep::{inspect, local_members};
+use crate::upkeep::{Inspection, inspect_and_test, local_members};
 use quorate_common::atomic_file;
 use quorate_common::program::print;
 use quorate_common::terminal::text::clean;
@@ -15,6 +15,8 @@ use std::process::Command;
 const UNIT: &str = "quorate-rollout.service";
 const NEEDRESTART_FILE: &str = "/etc/needrestart/conf.d/quorate.conf";
 const NEEDRESTART_HOOK: &str = include_str!("../../../deploy/needrestart/quorate.conf");
+const NEEDRESTART_WARNING: &str = "Warning: needrestart's restarts now wait until \
+    `quorate nodes ok-to-stop NODE --strict` allows them, and are dropped after 6 hours.";
 const TEMPLATE: &str = r#"# All that a rollout can run on this host. The actions `reboot` and `upgrade` are built in.
 #
 # [action.restart-shop]
@@ -35,6 +37,7 @@ pub(crate) fn enable(host: &Host, wants_switchover: bool, wants_needrestart: boo
     Settings::load(&host.settings)?;
     if wants_needrestart {
         write(Path::new(NEEDRESTART_FILE), NEEDRESTART_HOOK, atomic_file::PUBLIC)?;
+        print(NEEDRESTART_WARNING);
     }
 
     systemctl("enable")?;
@@ -58,7 +61,12 @@ pub(crate) fn check(host: &Host) -> Result<bool, String> {
     print(&format!("Hooks: {}", list(settings.hook.into_keys())));
     print(&format!("Switchovers: {}", list(settings.switchover.into_keys())));
 
-    let obstacles = inspect(&(host.agent_config)()?).obstacles;
+    let Inspection { obstacles, tests, .. } = inspect_and_test(&(host.agent_config)()?);
+    print(&format!("Configurations tested: {}", list(tests.tested.into_iter())));
+    if !tests.skipped.is_empty() {
+        print(&format!("Configurations not tested: {}", list(tests.skipped.into_iter())));
+    }
+
     for obstacle in &obstacles {
         print(&clean(&format!("It may not come back: {obstacle}")));
     }

@@ -1,11 +1,12 @@
 //! What a host does in each step of its turn.
 
-use super::Host;
 use super::journal::Journal;
 use super::settings::{Action, Reboot, Settings};
+use super::{Host, RETRY_PAUSE};
+use crate::config::AgentConfig;
 use crate::edges::host_addresses;
 use crate::epoch::boot_id_at;
-use crate::upkeep::{Inspection, inspect};
+use crate::upkeep::{Inspection, inspect, inspect_and_test, is_package_manager_busy};
 use quorate_common::error::chain;
 use quorate_common::quantity::Period;
 use quorate_proto::current::{PollTurnResponse, TurnStep};
@@ -17,6 +18,8 @@ use tokio::process::{Child, Command};
 /// Tells a guard that its node has its turn already.
 pub(super) const IN_TURN: &str = "QUORATE_TURN";
 const REBOOT_TIMEOUT: Period = Period::from_secs(300);
+/// Below the default timeout of a step, so that the failure names its cause.
+const PACKAGE_LOCK_TIMEOUT: Period = Period::from_secs(900);
 const ENVIRONMENT: [(&str, &str); 5] = [
     ("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"),
     ("HOME", "/root"),
@@ -60,7 +63,7 @@ impl Steps<'_> {
         self.journal.entry.boot_id = self.boot_id()?;
         self.journal.entry.wants_reboot = false;
         self.require_no_obstacle(action.reboot != Reboot::Never).await?;
-        self.switch_over(settings, successors).await?;
+        self.switch_over(settings, successors, TurnStep::Prepare).await?;
 
         for (name, hook) in &settings.hook {
             if !hook.after.is_empty() {
@@ -76,10 +79,21 @@ impl Steps<'_> {
         Ok(())
     }
 
-    async fn switch_over(&self, settings: &Settings, successors: &[String]) -> Result<(), String> {
+    async fn switch_over(
+        &self,
+        settings: &Settings,
+        successors: &[String],
+        step: TurnStep,
+    ) -> Result<(), String> {
         let own = host_addresses(&(self.host.agent_config)()?.path);
         let preferred: Vec<IpAddr> = successors.iter().flat_map(|address| address.parse()).collect();
         for (name, check) in &settings.switchover {
+            // A member that a hook or the work has stopped has no role.
+            if step == TurnStep::Reboot && check.refuses_connection().await {
+                self.journal.output.note(&format!("switchover {name}: the member is stopped"));
+                continue;
+            }
+
             let done = check
                 .switch_over(&own, &preferred)
                 .await
@@ -101,7 +115,7 @@ impl Steps<'_> {
 
         self.journal.entry.wants_reboot = match action.reboot {
             Reboot::Never => false,
-            Reboot::IfNeeded => inspection(self.host).await?.due.needs_reboot() != Some(false),
+            Reboot::IfNeeded => inspection(self.host, inspect).await?.due.needs_reboot() != Some(false),
             Reboot::Always => true,
         };
         Ok(())
@@ -118,10 +132,8 @@ impl Steps<'_> {
         // An upgrade may have broken a configuration, or filled `/boot`.
         self.require_no_obstacle(true).await?;
 
-        // A role may have come back during the work. A member that a hook or the work has stopped has none.
-        if let Err(why) = self.switch_over(settings, successors).await {
-            self.journal.output.note(&why);
-        }
+        // A role may have come back during the work.
+        self.switch_over(settings, successors, TurnStep::Reboot).await?;
 
         match self.status_of(&settings.reboot_command, REBOOT_TIMEOUT).await? {
             // The shutdown itself may end the command.
@@ -146,7 +158,9 @@ impl Steps<'_> {
     }
 
     async fn require_no_obstacle(&self, may_reboot: bool) -> Result<(), String> {
-        let mut obstacles = inspection(self.host).await?.obstacles;
+        self.wait_for_package_manager().await?;
+
+        let mut obstacles = inspection(self.host, inspect_and_test).await?.obstacles;
         obstacles.retain(|obstacle| may_reboot || !obstacle.needs_reboot);
         let Some((first, others)) = obstacles.split_first() else { return Ok(()) };
 
@@ -154,6 +168,23 @@ impl Steps<'_> {
             self.journal.output.note(&obstacle.to_string());
         }
         Err(format!("it may not come back: {first}"))
+    }
+
+    async fn wait_for_package_manager(&self) -> Result<(), String> {
+        let config = (self.host.agent_config)()?;
+        if config.map.instances_only || !is_package_manager_busy(&config.path) {
+            return Ok(());
+        }
+
+        self.journal.output.note("waiting for the package manager to end");
+        let released = tokio::time::timeout(PACKAGE_LOCK_TIMEOUT.duration(), async {
+            while is_package_manager_busy(&config.path) {
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+        });
+        released.await.map_err(|_| {
+            format!("the package manager still runs after {PACKAGE_LOCK_TIMEOUT}: find it with `lslocks`")
+        })
     }
 
     fn boot_id(&self) -> Result<[u8; 16], String> {
@@ -196,9 +227,9 @@ impl Steps<'_> {
 }
 
 /// Inspects the host as it is now.
-pub(super) async fn inspection(host: &Host) -> Result<Inspection, String> {
+async fn inspection(host: &Host, read: fn(&AgentConfig) -> Inspection) -> Result<Inspection, String> {
     let config = (host.agent_config)()?;
-    tokio::task::spawn_blocking(move || inspect(&config)).await.map_err(|error| error.to_string())
+    tokio::task::spawn_blocking(move || read(&config)).await.map_err(|error| error.to_string())
 }
 
 /// A command that is the same for the service and for any guard.
@@ -213,5 +244,23 @@ fn succeeded(status: ExitStatus) -> Result<(), String> {
         Some(0) => Ok(()),
         Some(code) => Err(format!("the command exited with {code}")),
         None => Err(format!("the command ended by {status}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_closed_port_means_a_stopped_member() {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let url = format!("patroni://{}", socket.local_addr().unwrap());
+        let tables = serde_json::json!({"switchover": {"db": {"name": "db", "url": url}}});
+        let settings: Settings = serde_json::from_value(tables).unwrap();
+        assert!(settings.switchover["db"].refuses_connection().await);
+
+        let _silent = socket.listen(1).unwrap();
+        assert!(!settings.switchover["db"].refuses_connection().await);
     }
 }

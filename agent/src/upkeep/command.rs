@@ -28,7 +28,8 @@ pub(super) fn output(command: &mut Command, codes: &[i32]) -> Option<String> {
 
 fn find(name: &str) -> Result<PathBuf, String> {
     if name.contains('/') {
-        return Err(format!("`{name}` is a path, expected the name of a program"));
+        let path = Path::new("/").join(name);
+        return verify_protected(&path).map(|()| path);
     }
 
     let mut candidates = PATH.split(':').map(|directory| Path::new(directory).join(name));

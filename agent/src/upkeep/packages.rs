@@ -4,7 +4,7 @@ use super::command::{output, system_command};
 use super::obstacle;
 use crate::changes::{read_fields, rpm};
 use crate::config::AgentConfig;
-use crate::discover::entries;
+use crate::discover::{entries, read_text};
 use crate::sample::HostPaths;
 use quorate_probe::upkeep::Obstacle;
 use std::collections::BTreeSet;
@@ -15,6 +15,7 @@ const DPKG: &str = "var/lib/dpkg/status";
 /// dpkg's changes that are not yet in its status file.
 const DPKG_JOURNAL: &str = "var/lib/dpkg/updates";
 const RPM: &[&str] = &["var/lib/rpm/rpmdb.sqlite", "var/lib/rpm/Packages.db", "var/lib/rpm/Packages"];
+const LOCKS: &[&str] = &["var/lib/dpkg/lock-frontend", "var/lib/dpkg/lock", "var/lib/rpm/.rpm.lock"];
 const UNFINISHED: &[&str] = &["half-installed", "unpacked", "half-configured", "reinstreq"];
 /// RPM keeps several versions of these.
 const INSTALL_ONLY: &[&str] = &["kernel", "kmod-", "gpg-pubkey"];
@@ -31,9 +32,9 @@ pub(super) enum PackageSystem {
     Rpm,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 pub(super) struct Updates {
-    pub all: u32,
+    pub all: Option<u32>,
     pub security: Option<u32>,
 }
 
@@ -74,12 +75,16 @@ impl PackageSystem {
 
         let run = |program, arguments: &[&str], codes: &[i32]| {
             let mut command = system_command(program, QUERY_TIMEOUT_S).ok()?;
-            // The agent's sandbox has no writable `/tmp`.
-            let scratch = std::path::absolute(&config.state_dir).ok()?;
-            output(command.args(arguments).env("TMPDIR", &scratch).env("HOME", &scratch), codes)
+            // The agent's sandbox has no writable `/tmp`. Root must not trust the agent's directory.
+            if !rustix::process::geteuid().is_root() {
+                command.env("TMPDIR", std::path::absolute(&config.state_dir).ok()?);
+            }
+            output(command.args(arguments), codes)
         };
         if let PackageSystem::Debian = self {
-            let plan = run("apt-get", &["--simulate", "-o", "Dir::Log::Planner=", "dist-upgrade"], &[0])?;
+            // It counts what the action `upgrade` would install.
+            let query = ["--simulate", "-o", "Dir::Log::Planner=", "--with-new-pkgs", "upgrade"];
+            let plan = run("apt-get", &query, &[0])?;
             return Some(apt_updates(&plan));
         }
 
@@ -98,7 +103,7 @@ impl PackageSystem {
             _ if has_advisories => count(&["--security"]),
             _ => None,
         };
-        Some(Updates { all, security })
+        Some(Updates { all: Some(all), security })
     }
 }
 
@@ -112,8 +117,13 @@ pub(super) struct BrokenPackages {
 impl BrokenPackages {
     pub(super) fn count(&mut self, paths: &HostPaths) -> Option<u32> {
         let system = PackageSystem::of(paths)?;
+        // A running installation looks like an interrupted one.
+        if is_package_manager_busy(paths) {
+            return None;
+        }
+
         let stamp = stamp(&system.database(paths));
-        if stamp != self.stamp {
+        if stamp != self.stamp || self.count.is_none() {
             self.stamp = stamp;
             self.count = match system {
                 PackageSystem::Debian => dpkg_unfinished(paths),
@@ -136,6 +146,21 @@ impl BrokenPackages {
     }
 }
 
+/// Reads the kernel's list of locks, because only root can open the files.
+pub(crate) fn is_package_manager_busy(paths: &HostPaths) -> bool {
+    let held = read_text(&paths.join("proc/locks"));
+    LOCKS.iter().filter_map(|lock| paths.join(lock).metadata().ok()).any(|file| {
+        let major = rustix::fs::major(file.dev() as _);
+        let minor = rustix::fs::minor(file.dev() as _);
+        // On Btrfs and overlayfs, the list has another device than the file.
+        let device = if major == 0 { String::new() } else { format!(" {major:02x}:{minor:02x}") };
+        let id = format!("{device}:{} ", file.ino());
+
+        // Only this kind of lock needs the permission to write.
+        held.lines().any(|line| line.contains(&id) && line.contains("WRITE") && !line.contains("FLOCK"))
+    })
+}
+
 pub(super) fn stamp(files: &[PathBuf]) -> Stamp {
     let present = files.iter().filter_map(|file| file.metadata().ok());
     present.map(|it| (it.len(), it.ctime(), it.ctime_nsec())).collect()
@@ -147,7 +172,7 @@ pub(super) fn apt_updates(plan: &str) -> Updates {
     let origins: Vec<&str> =
         installs.filter_map(|line| line.split_once("] (")?.1.split(')').next()).collect();
     let security = origins.iter().filter(|it| it.to_ascii_lowercase().contains("-security")).count();
-    Updates { all: origins.len() as u32, security: Some(security as u32) }
+    Updates { all: Some(origins.len() as u32), security: Some(security as u32) }
 }
 
 /// A row starts with `NAME.ARCH`. The rest of a long row is indented on the next line.

@@ -74,14 +74,23 @@ fn has_newer_kernel(paths: &HostPaths) -> Option<bool> {
 
     let running = std::fs::read_to_string(paths.join("proc/sys/kernel/osrelease")).ok()?;
     let running = running.trim();
-    let kernels = installed_kernels(paths);
-    if kernels.iter().any(|(release, _)| version(release) > version(running)) {
-        return Some(true);
-    }
+    let is_newer =
+        |release: &str| flavour(release) == flavour(running) && version(release) > version(running);
 
     // Debian replaces a kernel under the same name while its ABI stays.
-    let (_, image) = kernels.iter().find(|(release, _)| release == running)?;
-    Some(image.metadata().ok()?.ctime() > boot_time_s(paths)?.cast_signed())
+    let mut kernels = installed_kernels(paths);
+    kernels.retain(|(release, _)| release == running || is_newer(release));
+
+    // The boot loader has passed over an image from before this boot, and would do so again.
+    let installed_s = kernels.iter().filter_map(|(_, image)| Some(image.metadata().ok()?.ctime())).max()?;
+    Some(installed_s > boot_time_s(paths)?.cast_signed())
+}
+
+/// The words after the version, as in Debian's `-cloud-amd64` or RHEL's `+debug`.
+fn flavour(release: &str) -> Vec<&str> {
+    let is_version = |part: &&str| part.starts_with(|c: char| c.is_ascii_digit());
+    let words: Vec<&str> = release.split('-').skip_while(is_version).collect();
+    if words.is_empty() { release.split('+').skip(1).collect() } else { words }
 }
 
 /// Releases and their images.

@@ -1,5 +1,6 @@
 //! The file in which root's service passes its findings to the sandboxed agent. Any user can read it.
 
+use super::packages::Updates;
 use crate::discover::read_text;
 use crate::sample::HostPaths;
 use quorate_common::model::time::WallTime;
@@ -16,6 +17,7 @@ const AGE_S_MAX: u64 = 20 * 60;
 pub(super) struct RootReport {
     pub obstacles: Vec<Obstacle>,
     pub outdated_services: Option<Vec<String>>,
+    pub updates: Option<Updates>,
 }
 
 impl RootReport {

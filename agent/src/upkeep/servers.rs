@@ -6,6 +6,7 @@ use crate::config::AgentConfig;
 use crate::discover::{Census, Identity, ServerId};
 use crate::serving::Reader;
 use quorate_probe::upkeep::Obstacle;
+use std::os::unix::process::CommandExt;
 use std::process::Stdio;
 
 const TEST_TIMEOUT_S: u32 = 20;
@@ -46,29 +47,44 @@ pub(super) fn needing_person(census: &Census) -> Vec<Obstacle> {
     census.servers_running(|_| true).iter().filter_map(find).collect()
 }
 
-/// A configuration can load code, so only those that root's own daemons name are tested.
-pub(super) fn failed_tests(census: &Census, config: &AgentConfig) -> Vec<Obstacle> {
-    if config.path.has_rootfs() {
-        return Vec::new();
-    }
+/// Which of the recognised servers had their configuration tested.
+#[derive(Default)]
+pub(crate) struct ConfigTests {
+    pub tested: Vec<String>,
+    pub skipped: Vec<String>,
+    pub(super) failures: Vec<Obstacle>,
+}
 
-    let test = |server: &ServerId| {
+/// A configuration can load code, so each test runs as its server's user.
+pub(super) fn test_configurations(census: &Census, config: &AgentConfig) -> ConfigTests {
+    let mut tests = ConfigTests::default();
+    for server in &census.servers_running(|_| true) {
         let identity = census.identity(server);
-        let words = identity.trusted_program()?.config_test(&census.local_server(server))?;
-        run_test(name(&identity), &words, config)
-    };
-    census.servers_running(|_| true).iter().filter(|it| census.is_root_daemon(it)).filter_map(test).collect()
+        if identity.known.is_none() {
+            continue;
+        }
+
+        let name = name(&identity);
+        let is_wanted = !config.path.has_rootfs() && !is_ignored(&format!("config:{name}"), config);
+        if is_wanted
+            && let Some(program) = identity.trusted_program()
+            && let Some(owner) = census.daemon_owner(server)
+            && let Some(words) = program.config_test(&census.local_server(server))
+        {
+            tests.failures.extend(run_test(name, &words, owner));
+            tests.tested.push(name.to_owned());
+        } else {
+            tests.skipped.push(name.to_owned());
+        }
+    }
+    tests
 }
 
 /// The output is dropped, because it may quote a secret.
-pub(super) fn run_test(name: &str, words: &[String], config: &AgentConfig) -> Option<Obstacle> {
-    let id = format!("config:{name}");
-    if is_ignored(&id, config) {
-        return None;
-    }
-
+pub(super) fn run_test(name: &str, words: &[String], (uid, gid): (u32, u32)) -> Option<Obstacle> {
     let (program, arguments) = words.split_first()?;
     let status = system_command(program, TEST_TIMEOUT_S).and_then(|mut command| {
+        command.uid(uid).gid(gid);
         command.args(arguments).stdout(Stdio::null()).status().map_err(|error| error.to_string())
     });
     let problem = match status.map(|status| status.code()) {
@@ -77,7 +93,11 @@ pub(super) fn run_test(name: &str, words: &[String], config: &AgentConfig) -> Op
         Ok(None) => format!("the configuration test of {name} crashed or took over {TEST_TIMEOUT_S} s"),
         Err(error) => format!("the configuration of {name} cannot be tested ({error})"),
     };
-    Some(obstacle(id, problem, &format!("make `{}` pass", words.join(" "))))
+    Some(obstacle(
+        format!("config:{name}"),
+        problem,
+        &format!("make `{}` pass as user {uid}", words.join(" ")),
+    ))
 }
 
 fn name(identity: &Identity) -> &str {

@@ -1,6 +1,7 @@
 //! Readings of simulated hosts.
 
 use super::*;
+use crate::sample::HostPaths;
 use std::path::PathBuf;
 
 struct Host {
@@ -38,7 +39,7 @@ impl Host {
         let mut host = Host::with(&[
             ("run/systemd/system/unit", ""),
             ("proc/1/maps", ""),
-            ("proc/7/status", &format!("Name:\tnginx\nUid:\t{uid}\t{uid}\n")),
+            ("proc/7/status", &format!("Name:\tnginx\nUid:\t{uid}\t{uid}\nGid:\t5\t5\n")),
             ("proc/7/cgroup", &format!("0::/{cgroup}\n")),
             ("proc/net/tcp", &format!("heading\n0: 00000000:0050 00000000:0000 0A 0:0 0:0 0 {uid} 0 9\n")),
         ]);
@@ -121,28 +122,30 @@ fn a_server_needs_a_unit_or_a_restart_policy() {
 }
 
 #[test]
-fn only_roots_daemons_choose_a_configuration_test() {
+fn a_configuration_test_has_the_owner_of_its_daemon() {
     for (uid, cgroup, executable, expect) in [
-        (0, "system.slice/nginx.service", "/usr/sbin/nginx (deleted)", true),
-        (33, "system.slice/shop.service", "/usr/sbin/nginx", false),
-        (0, "system.slice/shop.service", "/usr/bin/passwd", false),
-        (0, "user.slice/session-1.scope", "/usr/sbin/nginx", false),
+        (0, "system.slice/nginx.service", "/usr/sbin/nginx (deleted)", Some((0, 5))),
+        (33, "system.slice/shop.service", "/usr/sbin/nginx", Some((33, 5))),
+        (0, "system.slice/shop.service", "/usr/bin/passwd", None),
+        (0, "user.slice/session-1.scope", "/usr/sbin/nginx", None),
     ] {
         let host = Host::running_nginx(uid, cgroup);
         host.link("proc/7/exe", executable);
         host.link("proc/7/root", "../..");
 
         let (reader, _) = read_services(&host.config);
-        assert_eq!(reader.census().is_root_daemon(&reader.listening()[0].0), expect, "{cgroup} {executable}");
+        assert_eq!(reader.census().daemon_owner(&reader.listening()[0].0), expect, "{cgroup} {executable}");
     }
 }
 
 #[test]
 fn a_configuration_test_must_run_and_pass() {
-    let run = |program: &str| servers::run_test("web", &[program.to_owned()], &AgentConfig::default());
+    let owner = (rustix::process::getuid().as_raw(), rustix::process::getgid().as_raw());
+    let run = |program: &str| servers::run_test("web", &[program.to_owned()], owner);
+    assert_eq!(run("/bin/true"), None);
     assert_eq!(run("true"), None);
     assert_eq!(run("false").unwrap().problem, "web rejects its configuration");
-    for program in ["/bin/true", "no-such-server"] {
+    for program in ["/no/such-server", "no-such-server"] {
         assert!(run(program).unwrap().problem.contains("cannot be tested"));
     }
 }
@@ -193,10 +196,14 @@ fn follows_what_starts_a_unit() {
 fn compares_the_running_kernel_with_the_installed_ones() {
     let later = "btime 99999999999";
     for (running, file, boot, expect) in [
-        ("6.1.0-9-amd64", "boot/vmlinuz-6.1.0-10-amd64", later, Some(true)),
+        ("6.1.0-9-amd64", "boot/vmlinuz-6.1.0-10-amd64", "btime 1", Some(true)),
+        ("6.1.0-9-amd64", "boot/vmlinuz-6.1.0-10-amd64", later, Some(false)),
+        ("6.1.0-9-amd64", "boot/vmlinuz-6.1.0-10-rt-amd64", "btime 1", None),
+        ("6.1.0-9-amd64", "boot/vmlinuz-6.12.43+deb13-amd64", "btime 1", Some(true)),
+        ("5.14.0-427.el9.x86_64", "boot/vmlinuz-5.14.0-503.el9.x86_64+debug", "btime 1", None),
         ("6.1.0-9-amd64", "boot/vmlinuz-6.1.0-9-amd64", later, Some(false)),
         ("6.1.0-9-amd64", "boot/vmlinuz-6.1.0-9-amd64", "btime 1", Some(true)),
-        ("5.14.0-427.el9.x86_64", "boot/vmlinuz-5.14.0-427.2.1.el9_4.x86_64", later, Some(true)),
+        ("5.14.0-427.el9.x86_64", "boot/vmlinuz-5.14.0-427.2.1.el9_4.x86_64", "btime 1", Some(true)),
         ("5.14.0-427.el9.x86_64", "boot/vmlinuz-0-rescue-99", later, None),
         ("6.1.0-9-amd64", "run/systemd/container", later, Some(false)),
     ] {
@@ -224,7 +231,7 @@ fn the_agent_uses_roots_report_for_twenty_minutes() {
     let host = Host::running_nginx(0, "system.slice/nginx.service");
     host.write("etc/crypttab", "data UUID=a");
     host.write("run/reboot-required", "");
-    inspect(&host.config).publish().unwrap();
+    publish(&host.config, &mut UpdateCounter::default()).unwrap();
     for unreadable in ["etc/crypttab", "proc/1/maps"] {
         std::fs::remove_file(host.path(unreadable)).unwrap();
     }
@@ -246,7 +253,7 @@ fn counts_what_package_managers_print() {
         Inst libssl3 [1] (2 Ubuntu:24.04/noble-updates, Ubuntu:24.04/noble-security [amd64])\n\
         Inst new (2 Debian-Security:12/oldstable-security [amd64])\n\
         Conf libssl3 (2 Ubuntu:24.04/noble-security [amd64])";
-    assert_eq!(packages::apt_updates(apt), packages::Updates { all: 2, security: Some(1) });
+    assert_eq!(packages::apt_updates(apt), packages::Updates { all: Some(2), security: Some(1) });
 
     let dnf = "\na.noarch  2-1  base\nlong.x86_64\n    2.0-1  base\nObsoleting Packages\nb.noarch  2-1  base";
     assert_eq!(packages::dnf_updates(dnf), 2);
@@ -254,4 +261,54 @@ fn counts_what_package_managers_print() {
         packages::rpm_duplicates("a.i686\na.x86_64\nb.noarch\nb.noarch\nkernel.x86_64\nkernel.x86_64"),
         1
     );
+}
+
+#[test]
+fn only_a_requested_inspection_considers_tests_and_names_the_skipped() {
+    let host = Host::running_nginx(0, "system.slice/nginx.service");
+    assert!(inspect(&host.config).tests.skipped.is_empty());
+    assert_eq!(inspect_and_test(&host.config).tests.skipped, ["nginx"]);
+}
+
+#[test]
+fn the_agent_takes_roots_counts() {
+    let host = Host::with(&[("var/lib/rpm/rpmdb.sqlite", "rows")]);
+    let updates = Some(packages::Updates { all: Some(3), security: Some(1) });
+    RootReport { updates, ..RootReport::default() }.write(&host.config.path).unwrap();
+
+    let due = DueReader::default().read(&host.config, SystemClock.now(), true);
+    assert_eq!((due.updates, due.security_updates), (Some(3), Some(1)));
+}
+
+#[test]
+fn a_zero_needs_fresh_security_lists() {
+    for (fresh, old, security) in [
+        ("a-security_InRelease", "a_InRelease", Some(0)),
+        ("a_InRelease", "a-security_InRelease", None),
+        ("a_InRelease", "a_InRelease", None),
+        ("a/primary.xml", "a/updateinfo.xml", Some(0)),
+        ("b/primary.xml", "a/updateinfo.xml", None),
+    ] {
+        let host = Host::with(&[(fresh, "")]);
+        std::fs::File::create(host.path(old)).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+
+        let counted = packages::Updates { all: Some(3), security: Some(0) };
+        let known = updates::without_stale_zeros(
+            counted,
+            &[host.path(fresh), host.path(old)],
+            SystemClock.now().wall,
+        );
+        assert_eq!(known, packages::Updates { all: Some(3), security }, "{old}");
+    }
+}
+
+#[test]
+fn a_running_installation_is_not_broken() {
+    let host = Host::with(&[("var/lib/dpkg/status", "Status: install ok unpacked")]);
+    host.link("proc/locks", "/proc/locks");
+    let lock = std::fs::File::create(host.path("var/lib/dpkg/lock-frontend")).unwrap();
+    assert_eq!(host.obstacles(), "packages:broken");
+
+    rustix::fs::fcntl_lock(&lock, rustix::fs::FlockOperation::LockExclusive).unwrap();
+    assert_eq!(host.obstacles(), "");
 }

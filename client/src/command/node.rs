@@ -88,7 +88,12 @@ async fn picture(
     output: &mut Output,
     spots: &mut Option<Vec<Finding>>,
 ) -> anyhow::Result<u8> {
-    let node = conn.node(&args.name).await?;
+    let mut node = conn.node(&args.name).await?;
+    // It would move the released columns.
+    if output.format() == Format::Csv {
+        node.node.due = None;
+    }
+
     if args.live && output.format() == Format::Json {
         output.json_line(&node)?;
         return Ok(0);

@@ -5,6 +5,7 @@ mod maintenance;
 mod ok_to_stop;
 
 use super::{admin, node};
+use crate::cli::Format;
 use crate::confirm::Consent;
 use crate::conn::Connection;
 use crate::firing::Firing;
@@ -95,6 +96,13 @@ pub(crate) async fn list(filter: &Filter, conn: &Connection, output: &mut Output
     list.nodes.retain(|node| {
         filter.labels.iter().all(|(name, value)| node.labels.get(name).map_or("", String::as_str) == value)
     });
+
+    // It would move the released columns.
+    if output.format() == Format::Csv {
+        for node in &mut list.nodes {
+            node.due = None;
+        }
+    }
 
     output.show(&list, |list, marks| match list.nodes.is_empty() {
         true if has_nodes => vec![Text::plain("No node has these labels.")],
@@ -209,7 +217,6 @@ pub(crate) fn notes(node: &Node, reported: &[&str]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::Format;
     use crate::command::fake::Fake;
     use crate::output::tests::captured;
 

@@ -19,12 +19,21 @@ impl CheckConfig {
     /// # Errors
     /// The check is invalid, or no other member was seen to take over.
     pub async fn switch_over(&self, own: &BTreeSet<IpAddr>, preferred: &[IpAddr]) -> Result<String, String> {
+        self.only_member()?.switch_over(own, preferred).await
+    }
+
+    /// Whether the member at its URL refuses a connection, as a stopped one does.
+    pub async fn refuses_connection(&self) -> bool {
+        let Ok(member) = self.only_member() else { return false };
+        member.refuses_connection().await
+    }
+
+    fn only_member(&self) -> Result<MemberReader, String> {
         self.validate().map_err(|error| error.message)?;
         let urls: Vec<&str> = self.all_urls().collect();
         let [url] = urls[..] else { return Err("a switchover takes one `url`".into()) };
 
         let adapter = Adapter::of_url(url).ok_or("the scheme is not that of a clustered service")?;
-        let reader = MemberReader::new(adapter, url, self.client_options(), Dialer::default())?;
-        reader.switch_over(own, preferred).await
+        MemberReader::new(adapter, url, self.client_options(), Dialer::default())
     }
 }

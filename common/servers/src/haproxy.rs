@@ -25,6 +25,11 @@ pub(crate) const KIND: Kind = Kind {
 };
 
 fn config_test(server: &LocalServer<'_>) -> Option<Vec<String>> {
+    // It may have read its keys as root, before it changed its user.
+    if server.uid != 0 {
+        return None;
+    }
+
     let mut test = command(&[NAME, "-c"]);
     for path in config::paths(&server.arguments()) {
         if !is_protected(server, path) || uses_variables(server, path) {

@@ -79,8 +79,9 @@ fn config_test(server: &LocalServer<'_>) -> Option<Vec<String>> {
         return None;
     }
 
-    // The server's user controls the files, so the test runs as that user.
-    let mut test = command(&["runuser", "-u", server.user.as_deref()?, "--", program, "-C", "port"]);
+    let mut test = command(&[program, "-C", "port"]);
     test.extend(server.arguments());
+    // The last `-C` counts, and some other settings make it load libraries.
+    test.extend(command(&["-C", "port"]));
     Some(test)
 }

@@ -105,9 +105,9 @@ impl Program {
         self.ports == WEB_PORTS
     }
 
-    /// The command with which root tests the server's configuration. It exits with 0 if that is valid. Blocks.
+    /// The command that tests the server's configuration, as the server's user. It exits with 0 if that is valid.
     ///
-    /// `None` if there is no test that is both reliable and safe for root.
+    /// `None` if there is no reliable test. Blocks.
     pub fn config_test(&self, server: &LocalServer<'_>) -> Option<Vec<String>> {
         if server.is_in_container { None } else { (self.config_test)(server) }
     }

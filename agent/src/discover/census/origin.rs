@@ -61,19 +61,29 @@ impl Census {
         Some(name.to_owned())
     }
 
-    /// Whether only root can have chosen its name and arguments, and its paths are the host's.
-    pub(crate) fn is_root_daemon(&self, server: &ServerId) -> bool {
-        let Some(process) = self.main_process(server) else { return false };
+    /// Its user and group, if it is a system service whose arguments no other user chose, on the host's paths.
+    pub(crate) fn daemon_owner(&self, server: &ServerId) -> Option<(u32, u32)> {
+        let process = self.main_process(server).filter(|it| is_in_system_service(it))?;
         let directory = self.paths.procfs.join(process.pid.to_string());
+
+        let status = read_text(&directory.join("status"));
+        let real_id = |field: &str| -> Option<u32> {
+            status.lines().find_map(|line| line.strip_prefix(field))?.split_whitespace().next()?.parse().ok()
+        };
+        let uid = real_id("Uid:")?;
+        let gid = real_id("Gid:")?;
 
         // Any user can run a set-user-ID program under a server's name.
         let executable = directory.join("exe").read_link().unwrap_or_default();
         let has_own_name =
             executable.file_name().is_some_and(|it| it.to_string_lossy().starts_with(&process.name));
+        if uid != process.uid || uid == 0 && !has_own_name {
+            return None;
+        }
 
         let inode = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
         let has_hosts_root = inode(&directory.join("root")) == inode(&self.paths.rootfs);
-        process.uid == 0 && is_in_system_service(process) && has_own_name && has_hosts_root
+        has_hosts_root.then_some((uid, gid))
     }
 
     /// Whether it is in a unit of a user whose units start at boot.

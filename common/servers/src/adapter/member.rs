@@ -3,7 +3,7 @@
 use super::access::{Access, now};
 use super::history::History;
 use super::memory::Memory;
-use super::switchover::Handover;
+use super::switchover::{Handover, REQUEST_TIME, within};
 use super::{Adapter, Reader, View};
 use crate::client::{ClientOptions, Endpoint, TLS_SUFFIX};
 use crate::reason;
@@ -104,6 +104,13 @@ impl MemberReader {
         };
         let handover = Handover { adapter: self.adapter, access: &self.access, own, preferred };
         (switchover.run)(&handover).await.map_err(|error| error.message)
+    }
+
+    /// Whether the member's own port refuses a connection.
+    pub async fn refuses_connection(self) -> bool {
+        let mut trace = Trace::default();
+        let connection = within(REQUEST_TIME, self.access.connect(None, &mut trace)).await;
+        connection.is_err_and(|error| error.reason == reason::CONNECTION_REFUSED)
     }
 
     async fn read_or_reconnect(&mut self, trace: &mut Trace) -> Result<View, FetchError> {

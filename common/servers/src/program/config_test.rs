@@ -1,7 +1,7 @@
 //! What the configuration tests share, and those of the programs that have no folder.
 //!
-//! Any user can give a process a server's name and arguments, and a configuration can load code. So root tests only
-//! paths that no other user controls.
+//! A configuration can load code, so a test as root names only paths that no other user controls. Included files are
+//! not verified: a test has the same risk as a start of the server, and must not run periodically.
 
 use crate::setup::LocalServer;
 use std::os::unix::fs::MetadataExt;
@@ -62,7 +62,6 @@ mod tests {
         let mut server = LocalServer::new(move |path| root.path().join(path));
         server.process = process.into();
         server.uid = u32::from(process == "postgres");
-        server.user = Some("pg".into());
         server
     }
 
@@ -78,7 +77,7 @@ mod tests {
             ("sshd", "sshd: /usr/sbin/sshd -D -f /s [listener]", "sshd -t -f /s"),
             ("apache2", "apache2|-k|start", "apache2ctl -t"),
             ("httpd", "httpd|-f|/other", ""),
-            ("postgres", "/bin/postgres|-D|/d", "runuser -u pg -- /bin/postgres -C port -D /d"),
+            ("postgres", "/bin/postgres|-D|/d", "/bin/postgres -C port -D /d -C port"),
             ("postgres", "/bin/sh|-D|/d", ""),
         ] {
             let program = Program::of(process).unwrap();

@@ -8,17 +8,22 @@
 //! `down-after-milliseconds`.
 
 use super::read::{has_flag, peer, select};
-use crate::adapter::access::Access;
-use crate::adapter::switchover::{REQUEST_TIME, TAKEOVER_TIME, failure, not_moved, poll};
+use crate::adapter::access::{Access, now};
+use crate::adapter::switchover::{REQUEST_TIME, TAKEOVER_TIME, failure, not_moved, poll, within};
+use crate::reason;
 use crate::redis::server::Fields;
 use crate::redis::session::Session;
 use futures_util::future::{TryFutureExt, select_ok, try_join_all};
 use quorate_common::model::service_quorum::Peer;
+use quorate_common::model::time::BootTime;
 use quorate_fetch::FetchError;
 use std::time::Duration;
 
-/// Longer than all steps of the pause together. It ends the pause if this process dies.
-const PAUSE_MS: &str = "40000";
+/// When the server ends the pause by itself.
+const PAUSE_TIME: Duration = Duration::from_secs(if cfg!(test) { 8 } else { 40 });
+const RETRY_PAUSE: Duration = Duration::from_millis(30);
+/// How long a command that Sentinel has already sent may take to reach a replica.
+const DELIVERY_TIME: Duration = Duration::from_millis(300);
 const CATCH_UP_TIME: Duration = Duration::from_secs(1);
 const PROMOTION_TIME: Duration = Duration::from_secs(3);
 /// How long the other Sentinels take to hear of the new master.
@@ -30,6 +35,13 @@ pub(super) struct Failover<'a> {
     /// The login of the servers.
     pub servers: &'a Access,
     pub name: &'a str,
+}
+
+/// One pause of the master's writes.
+struct Pause<'p> {
+    began: BootTime,
+    down_after: Duration,
+    candidates: &'p [Peer],
 }
 
 pub(super) async fn instances(sentinel: &Access, words: &[&str]) -> Result<Vec<Fields>, FetchError> {
@@ -63,7 +75,17 @@ impl Failover<'_> {
         master.run(&["CLIENT", "UNPAUSE"]).await?;
         master.run(&["REPLICAOF", "NO", "ONE"]).await?;
 
-        let outcome = self.pause_and_replace(&mut master, &candidates, down_after).await;
+        let pause = Pause { began: now(), down_after, candidates: &candidates };
+        let outcome = match self.pause_writes(&mut master, &pause).await {
+            Ok(()) => {
+                let request = self.ask("FAILOVER").await;
+                let is_denied = request.as_ref().is_err_and(|error| error.reason == reason::AUTH);
+                let new = self.conclude(&mut master, &pause, is_denied).await?;
+                new.ok_or_else(|| request.err().unwrap_or_else(|| self.not_promoted()))
+            }
+            Err(error) => Err(error),
+        };
+
         let unpaused = master.run(&["CLIENT", "UNPAUSE"]).await;
         let new = outcome?;
         unpaused?;
@@ -77,33 +99,88 @@ impl Failover<'_> {
         self.verify_master(new).await.cloned()
     }
 
-    async fn pause_and_replace<'p>(
+    async fn pause_writes(&self, master: &mut Session, pause: &Pause<'_>) -> Result<(), FetchError> {
+        master.run(&["CLIENT", "PAUSE", &PAUSE_TIME.as_millis().to_string(), "WRITE"]).await?;
+        self.catch_up(master, pause.candidates, CATCH_UP_TIME.min(pause.down_after / 2)).await
+    }
+
+    /// Succeeds only when writes may resume: with the server that the old master follows, or `None` after an abort.
+    async fn conclude<'p>(
         &self,
         master: &mut Session,
-        candidates: &'p [Peer],
-        down_after: Duration,
-    ) -> Result<&'p Peer, FetchError> {
-        master.run(&["CLIENT", "PAUSE", PAUSE_MS, "WRITE"]).await?;
-        self.catch_up(master, candidates, CATCH_UP_TIME.min(down_after / 2)).await?;
-        self.ask("FAILOVER").await?;
+        pause: &Pause<'p>,
+        is_denied: bool,
+    ) -> Result<Option<&'p Peer>, FetchError> {
+        let abort_at = now() + PROMOTION_TIME;
+        let mut last = not_moved();
+        while let Some(left) = PAUSE_TIME.checked_sub(now().since(pause.began)) {
+            let attempt = async {
+                if let Some(new) = self.promoted(pause.candidates).await {
+                    master.run(&["REPLICAOF", &new.host, &new.port.unwrap_or_default().to_string()]).await?;
+                    return Ok(Some(new));
+                }
 
-        // Writes resume either before the other Sentinels can start a failover, or after its end.
-        let limit = if down_after > CATCH_UP_TIME + PROMOTION_TIME { PROMOTION_TIME } else { REQUEST_TIME };
-        let mut promotions = Vec::new();
-        for candidate in candidates {
-            promotions.push(Box::pin(poll(limit, move || self.verify_master(candidate))));
+                if !is_denied {
+                    if now() < abort_at {
+                        return Err(not_moved());
+                    }
+                    self.abort(pause).await?;
+                }
+                self.verify_no_takeover(pause).await.map(|()| None)
+            };
+
+            match within(left, attempt).await {
+                Ok(new) => return Ok(new),
+                Err(error) if now().since(pause.began) < PAUSE_TIME => last = error,
+                Err(_) => break,
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
-        let Ok((new, _)) = select_ok(promotions).await else {
-            // Only this aborts a failover. A late promotion would lose the writes that follow the pause.
-            self.ask("RESET").await?;
-            return Err(failure(format!(
-                "no replica of {} was promoted within {limit:?}: check that Sentinel may run REPLICAOF on them",
-                self.name
-            )));
-        };
 
-        master.run(&["REPLICAOF", &new.host, &new.port.unwrap_or_default().to_string()]).await?;
-        Ok(new)
+        Err(failure(format!(
+            "writes may be lost: check that {} has one master, because its failover outlasted the pause ({last})",
+            self.name
+        )))
+    }
+
+    /// The candidate that is master, by its own account or by Sentinel's.
+    async fn promoted<'p>(&self, candidates: &'p [Peer]) -> Option<&'p Peer> {
+        let mut reads = Vec::new();
+        for candidate in candidates {
+            reads.push(Box::pin(self.verify_master(candidate)));
+        }
+        if let Ok((new, _)) = select_ok(reads).await {
+            return Some(new);
+        }
+
+        let address = self.ask("GET-MASTER-ADDR-BY-NAME").await.ok()?.join(":");
+        candidates.iter().find(|candidate| candidate.name == address)
+    }
+
+    /// Only a reset aborts a failover. It would also make Sentinel forget a promotion.
+    async fn abort(&self, pause: &Pause<'_>) -> Result<(), FetchError> {
+        self.verify_no_takeover(pause).await?;
+        self.ask("RESET").await?;
+        tokio::time::sleep(DELIVERY_TIME).await;
+        Ok(())
+    }
+
+    async fn verify_no_takeover(&self, pause: &Pause<'_>) -> Result<(), FetchError> {
+        for candidate in pause.candidates {
+            Session::new(self.servers.at(candidate)).replication().await?.verify("role", &["slave"])?;
+        }
+
+        if now().since(pause.began) >= pause.down_after {
+            return Err(failure("no replica is promoted, but another Sentinel may have begun a failover"));
+        }
+        Ok(())
+    }
+
+    fn not_promoted(&self) -> FetchError {
+        failure(format!(
+            "no replica of {} was promoted within {PROMOTION_TIME:?}: check that Sentinel may run REPLICAOF on them",
+            self.name
+        ))
     }
 
     /// Waits until each candidate has all that the master has written so far.
@@ -190,20 +267,31 @@ mod tests {
 
     impl Group {
         fn reply(&mut self, server: usize, command: &[String]) -> String {
-            let master = usize::from(self.log.contains("FAILOVER") && self.fault != "stays");
+            let is_asked = self.log.contains("FAILOVER");
+            let is_stuck =
+                self.fault.contains("stays") || self.fault == "slow" && !self.log.contains("RESET");
+            let master = usize::from(is_asked && !is_stuck);
+            let is_hidden = self.fault.contains("hidden") && is_asked && !self.log.contains("127.0.0.2");
+            let down_after = if self.fault.contains("hasty") { 2000 } else { 30_000 };
+
             let entry = |at: usize| format!("ip 127.0.0.{} port {}", at + 1, self.ports[at]);
             match command.get(1).map_or("replication", String::as_str) {
-                "MASTERS" => format!("name m flags master down-after-milliseconds 5000 {}", entry(master)),
+                "MASTERS" => {
+                    format!("name m flags master down-after-milliseconds {down_after} {}", entry(master))
+                }
                 "REPLICAS" => entry(1),
-                "GET-MASTER-ADDR-BY-NAME" => format!("127.0.0.2 {}", self.ports[1]),
+                "GET-MASTER-ADDR-BY-NAME" => format!("127.0.0.{} {}", master + 1, self.ports[master]),
+                "replication" if server == 1 && is_hidden => "-BUSY".into(),
+                word if self.fault.ends_with(&format!("denies {word}")) => "-NOPERM".into(),
                 "replication" if server == master => {
                     let offset = u8::from(self.fault == "lags" && self.log.contains(" PAUSE"));
                     format!("role:master\nmaster_repl_offset:{offset}")
                 }
                 "replication" => "role:slave\nmaster_link_status:up\nslave_repl_offset:0".into(),
                 word => {
+                    let fails = self.fault == format!("one error in {word}") && !self.log.contains(word);
                     self.log += &format!(" {word}");
-                    "OK".into()
+                    if fails { "-ERR".into() } else { "OK".into() }
                 }
             }
         }
@@ -218,6 +306,11 @@ mod tests {
                 command.extend(lines.next_line().await?);
             }
             let reply = group.lock().unwrap().reply(server, &command);
+            if reply.starts_with('-') {
+                lines.get_mut().write_all(format!("{reply} fault\r\n").as_bytes()).await?;
+                continue;
+            }
+
             let items: Vec<_> =
                 reply.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
             lines.get_mut().write_all(format!("*{}\r\n{}", items.len(), items.concat()).as_bytes()).await?;
@@ -227,11 +320,24 @@ mod tests {
 
     #[tokio::test]
     async fn writes_resume_only_after_the_demotion_or_the_abort() {
-        for (fault, commands, expect) in [
+        let cases = [
             ("", "PAUSE FAILOVER 127.0.0.2 UNPAUSE REWRITE KILL KILL", "the master m moved"),
             ("lags", "PAUSE UNPAUSE", "does not catch up"),
             ("stays", "PAUSE FAILOVER RESET UNPAUSE", "no replica of m was promoted"),
-        ] {
+            ("slow", "PAUSE FAILOVER RESET 127.0.0.2 UNPAUSE REWRITE KILL KILL", "moved"),
+            ("hidden", "PAUSE FAILOVER 127.0.0.2 UNPAUSE REWRITE KILL KILL", "moved"),
+            ("one error in FAILOVER", "PAUSE FAILOVER 127.0.0.2 UNPAUSE REWRITE KILL KILL", "moved"),
+            (
+                "one error in 127.0.0.2",
+                "PAUSE FAILOVER 127.0.0.2 127.0.0.2 UNPAUSE REWRITE KILL KILL",
+                "moved",
+            ),
+            ("denies FAILOVER", "PAUSE UNPAUSE", "FAILOVER m failed"),
+            ("stays, denies RESET", "PAUSE FAILOVER", "writes may be lost"),
+            ("stays, hidden", "PAUSE FAILOVER", "writes may be lost"),
+            ("stays, hasty", "PAUSE FAILOVER", "writes may be lost"),
+        ];
+        let runs = cases.map(|(fault, commands, expect)| async move {
             let group = Arc::new(Mutex::new(Group { ports: [0; 2], fault, log: String::new() }));
             for server in 0..2 {
                 let listener = TcpListener::bind(format!("127.0.0.{}:0", server + 1)).await.unwrap();
@@ -246,8 +352,9 @@ mod tests {
 
             let sentinel = access(group.lock().unwrap().ports[0]);
             let line = switch_over(&crate::redis::sentinel::ADAPTER, &sentinel).await;
-            assert!(line.contains(expect), "{line}");
-            assert_eq!(group.lock().unwrap().log, format!(" UNPAUSE NO {commands}"));
-        }
+            assert!(line.contains(expect), "{fault}: {line}");
+            assert_eq!(group.lock().unwrap().log, format!(" UNPAUSE NO {commands}"), "{fault}");
+        });
+        futures_util::future::join_all(runs).await;
     }
 }

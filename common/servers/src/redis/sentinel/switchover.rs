@@ -82,16 +82,25 @@ async fn move_master(
     }
 
     let old = peer(master);
-    let new =
-        if has_worse { run_preferring(&failover, &old, best).await? } else { failover.run(&old).await? };
-    if handover.place(&new.host).await? == Place::Here {
-        return Err(failure(format!("Sentinel promoted {} on this host: raise its {PRIORITY}", new.name)));
-    }
-    Ok(format!("the master {name} moved from {} to {}", old.name, new.name))
+    let change = async {
+        let new = failover.run(&old).await?;
+        if handover.place(&new.host).await? == Place::Here {
+            return Err(failure(format!(
+                "Sentinel promoted {} on this host: raise its {PRIORITY}",
+                new.name
+            )));
+        }
+        Ok(format!("the master {name} moved from {} to {}", old.name, new.name))
+    };
+    if has_worse { run_preferring(&failover, best, change).await } else { change.await }
 }
 
-/// Sentinel takes no successor as an argument, so this one has the best priority during the failover.
-async fn run_preferring(failover: &Failover<'_>, old: &Peer, successor: &Peer) -> Result<Peer, FetchError> {
+/// Sentinel takes no successor as an argument, so this one has the best priority during the change.
+async fn run_preferring(
+    failover: &Failover<'_>,
+    successor: &Peer,
+    change: impl Future<Output = Result<String, FetchError>>,
+) -> Result<String, FetchError> {
     let session = || Session::new(failover.servers.at(successor));
     let priority = session().replication().await?.number::<u32>("slave_priority")?.to_string();
     session().run(&["CONFIG", "SET", PRIORITY, "1"]).await?;
@@ -103,9 +112,16 @@ async fn run_preferring(failover: &Failover<'_>, old: &Peer, successor: &Peer) -
         if failover.replicas().await?.iter().any(is_updated) { Ok(()) } else { Err(not_moved()) }
     });
     noticed.await.ok();
-    let outcome = failover.run(old).await;
+    let outcome = change.await;
 
-    session().run(&["CONFIG", "SET", PRIORITY, &priority]).await?;
+    if session().run(&["CONFIG", "SET", PRIORITY, &priority]).await.is_err() {
+        let note = format!("; failed to restore the {PRIORITY} of {}: set it to {priority}", successor.name);
+        return match outcome {
+            Ok(line) => Ok(line + &note),
+            Err(error) => Err(FetchError { reason: error.reason, message: error.message + &note }),
+        };
+    }
+
     // Sentinel has saved the temporary priority, unless the server has no file that it can write.
     session().run(&["CONFIG", "REWRITE"]).await.ok();
     outcome
