@@ -66,6 +66,11 @@ impl Journal {
         self.save()
     }
 
+    /// Makes the current step count as not taken, so that the aggregator decides on it again.
+    pub(super) fn give_back(&mut self) {
+        self.entry.step_id.push_str("/given-back");
+    }
+
     pub(super) fn end(&mut self, result: Result<(), String>) {
         self.entry.result = Some(result);
         // After a restart, the step then counts as interrupted.

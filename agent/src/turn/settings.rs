@@ -171,7 +171,7 @@ mod tests {
         for (text, mode, expect) in [
             (valid, 0o644, "a, reboot"),
             ("\u{feff}[action.a]\r\ncommand = ['/bin/sh']\r\n", 0o600, "a, reboot"),
-            (valid, 0o666, "chmod"),
+            (valid, 0o666, "other users can write"),
             ("[action.a]\ncommand = ['sh']", 0o644, "not an absolute path"),
             ("[action.a]\ncommand = ['/absent']", 0o644, "No such file"),
             ("[action.a]\ncomand = ['/bin/sh']", 0o644, "comand"),

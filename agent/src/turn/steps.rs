@@ -7,6 +7,7 @@ use crate::config::AgentConfig;
 use crate::edges::host_addresses;
 use crate::epoch::boot_id_at;
 use crate::upkeep::{Inspection, inspect, inspect_and_test, is_package_manager_busy};
+use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::error::chain;
 use quorate_common::quantity::Period;
 use quorate_proto::current::{PollTurnResponse, TurnStep};
@@ -17,6 +18,8 @@ use tokio::process::{Child, Command};
 
 /// Tells a guard that its node has its turn already.
 pub(super) const IN_TURN: &str = "QUORATE_TURN";
+/// If the checks before a reboot take longer, it needs a new verdict.
+const VERDICT_AGE_MAX: Period = Period::from_secs(30);
 const REBOOT_TIMEOUT: Period = Period::from_secs(300);
 /// Below the default timeout of a step, so that the failure names its cause.
 const PACKAGE_LOCK_TIMEOUT: Period = Period::from_secs(900);
@@ -121,7 +124,7 @@ impl Steps<'_> {
         Ok(())
     }
 
-    async fn reboot(&self, settings: &Settings, successors: &[String]) -> Result<(), String> {
+    async fn reboot(&mut self, settings: &Settings, successors: &[String]) -> Result<(), String> {
         if !self.journal.entry.wants_reboot {
             return Err("its action has not asked for a reboot".to_owned());
         }
@@ -129,11 +132,18 @@ impl Steps<'_> {
             return Ok(());
         }
 
+        let began = SystemClock.now().boot;
+
         // An upgrade may have broken a configuration, or filled `/boot`.
         self.require_no_obstacle(true).await?;
 
         // A role may have come back during the work.
         self.switch_over(settings, successors, TurnStep::Reboot).await?;
+
+        if SystemClock.now().boot.since(began) > VERDICT_AGE_MAX.duration() {
+            self.journal.give_back();
+            return Ok(());
+        }
 
         match self.status_of(&settings.reboot_command, REBOOT_TIMEOUT).await? {
             // The shutdown itself may end the command.

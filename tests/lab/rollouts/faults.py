@@ -33,7 +33,7 @@ class Fault:
 
 BEFORE_THE_STOP = [
     Fault("disabled_unit", "systemctl disable nginx", "systemctl enable nginx", "nginx.*enable"),
-    Fault("bad_configuration", "echo 'planted;' > /etc/nginx/conf.d/x.conf", "rm /etc/nginx/conf.d/x.conf", "planted"),
+    Fault("bad_configuration", "echo 'planted;' > /etc/nginx/conf.d/x.conf", "rm /etc/nginx/conf.d/x.conf", "nginx -t"),
     Fault("mount_without_entry", "volume /srv/data 16M", "umount /srv/data", "/srv/data"),
     Fault(
         "writable_file", "rollout_file fault; chmod 666 /etc/quorate/rollout.d/fault.toml", REMOVE_FILE, "fault.toml"

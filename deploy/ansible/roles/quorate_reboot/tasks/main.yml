@@ -10,5 +10,6 @@
   failed_when: false
 
 - name: Take the node's turn
-  ansible.builtin.include_tasks: >-
-    {{ 'guard.yml' if quorate_reboot_enabled.stdout | default('') == 'enabled' else 'reserve.yml' }}
+  ansible.builtin.include_tasks:
+    file: >-
+      {{ 'guard.yml' if quorate_reboot_enabled.stdout | default('') == 'enabled' else 'reserve.yml' }}
