@@ -9,6 +9,7 @@ use crate::epoch::boot_id_at;
 use crate::upkeep::{Inspection, inspect, inspect_and_test, is_package_manager_busy};
 use quorate_common::clock::{Clock, SystemClock};
 use quorate_common::error::chain;
+use quorate_common::model::time::BootTime;
 use quorate_common::quantity::Period;
 use quorate_proto::current::{PollTurnResponse, TurnStep};
 use rustix::process::{Pid, Signal, kill_process_group};
@@ -18,7 +19,7 @@ use tokio::process::{Child, Command};
 
 /// Tells a guard that its node has its turn already.
 pub(super) const IN_TURN: &str = "QUORATE_TURN";
-/// If the checks before a reboot take longer, it needs a new verdict.
+/// If the checks at the start of a step take longer, it needs a new verdict.
 const VERDICT_AGE_MAX: Period = Period::from_secs(30);
 const REBOOT_TIMEOUT: Period = Period::from_secs(300);
 /// Below the default timeout of a step, so that the failure names its cause.
@@ -65,8 +66,15 @@ impl Steps<'_> {
     ) -> Result<(), String> {
         self.journal.entry.boot_id = self.boot_id()?;
         self.journal.entry.wants_reboot = false;
+
+        let began = SystemClock.now().boot;
         self.require_no_obstacle(action.reboot != Reboot::Never).await?;
-        self.switch_over(settings, successors, TurnStep::Prepare).await?;
+        if is_outdated(began) {
+            self.journal.give_back();
+            return Ok(());
+        }
+
+        self.switch_over(settings, successors).await?;
 
         for (name, hook) in &settings.hook {
             if !hook.after.is_empty() {
@@ -82,17 +90,12 @@ impl Steps<'_> {
         Ok(())
     }
 
-    async fn switch_over(
-        &self,
-        settings: &Settings,
-        successors: &[String],
-        step: TurnStep,
-    ) -> Result<(), String> {
+    async fn switch_over(&self, settings: &Settings, successors: &[String]) -> Result<(), String> {
         let own = host_addresses(&(self.host.agent_config)()?.path);
         let preferred: Vec<IpAddr> = successors.iter().flat_map(|address| address.parse()).collect();
         for (name, check) in &settings.switchover {
-            // A member that a hook or the work has stopped has no role.
-            if step == TurnStep::Reboot && check.refuses_connection().await {
+            // A member that a hook has stopped has no role.
+            if !self.journal.entry.open_hooks.is_empty() && check.refuses_connection().await {
                 self.journal.output.note(&format!("switchover {name}: the member is stopped"));
                 continue;
             }
@@ -108,6 +111,11 @@ impl Steps<'_> {
 
     /// It has no timeout, because a killed package manager leaves more damage than a slow one.
     async fn run(&mut self, action: &Action, is_callers: bool) -> Result<(), String> {
+        // That boot would pass for the one that the work needs.
+        if self.boot_id()? != self.journal.entry.boot_id {
+            return Err("the host has rebooted since its turn began".to_owned());
+        }
+
         if let Some((program, arguments)) = action.command.split_first() {
             let command = if is_callers { Command::new(program) } else { isolated(program) };
             let status = self.spawn(command, arguments)?.wait().await.map_err(|error| error.to_string())?;
@@ -138,9 +146,9 @@ impl Steps<'_> {
         self.require_no_obstacle(true).await?;
 
         // A role may have come back during the work.
-        self.switch_over(settings, successors, TurnStep::Reboot).await?;
+        self.switch_over(settings, successors).await?;
 
-        if SystemClock.now().boot.since(began) > VERDICT_AGE_MAX.duration() {
+        if is_outdated(began) {
             self.journal.give_back();
             return Ok(());
         }
@@ -234,6 +242,10 @@ impl Steps<'_> {
             .spawn()
             .map_err(|error| format!("failed to run `{}`: {error}", command.as_std().get_program().display()))
     }
+}
+
+fn is_outdated(verdict: BootTime) -> bool {
+    SystemClock.now().boot.since(verdict) > VERDICT_AGE_MAX.duration()
 }
 
 /// Inspects the host as it is now.

@@ -82,10 +82,14 @@ impl PackageSystem {
             output(command.args(arguments), codes)
         };
         if let PackageSystem::Debian = self {
-            // It counts what the action `upgrade` would install.
-            let query = ["--simulate", "-o", "Dir::Log::Planner=", "--with-new-pkgs", "upgrade"];
-            let plan = run("apt-get", &query, &[0])?;
-            return Some(apt_updates(&plan));
+            let simulate = |words: &[&str]| {
+                let query = [&["--simulate", "-o", "Dir::Log::Planner="], words].concat();
+                Some(apt_updates(&run("apt-get", &query, &[0])?))
+            };
+
+            // The action `upgrade` installs only the first. A security fix that it keeps back is due all the same.
+            let all = simulate(&["--with-new-pkgs", "upgrade"])?.all;
+            return Some(Updates { all, security: simulate(&["dist-upgrade"])?.security });
         }
 
         let count = |filter: &[&str]| {

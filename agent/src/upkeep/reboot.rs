@@ -81,9 +81,13 @@ fn has_newer_kernel(paths: &HostPaths) -> Option<bool> {
     let mut kernels = installed_kernels(paths);
     kernels.retain(|(release, _)| release == running || is_newer(release));
 
-    // The boot loader has passed over an image from before this boot, and would do so again.
     let installed_s = kernels.iter().filter_map(|(_, image)| Some(image.metadata().ok()?.ctime())).max()?;
-    Some(installed_s > boot_time_s(paths)?.cast_signed())
+    if installed_s > boot_time_s(paths)?.cast_signed() {
+        return Some(true);
+    }
+
+    // A newer one that this boot has passed over may be pinned out, or may have failed to start.
+    if kernels.iter().all(|(release, _)| release == running) { Some(false) } else { None }
 }
 
 /// The words after the version, as in Debian's `-cloud-amd64` or RHEL's `+debug`.

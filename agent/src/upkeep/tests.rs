@@ -197,7 +197,7 @@ fn compares_the_running_kernel_with_the_installed_ones() {
     let later = "btime 99999999999";
     for (running, file, boot, expect) in [
         ("6.1.0-9-amd64", "boot/vmlinuz-6.1.0-10-amd64", "btime 1", Some(true)),
-        ("6.1.0-9-amd64", "boot/vmlinuz-6.1.0-10-amd64", later, Some(false)),
+        ("6.1.0-9-amd64", "boot/vmlinuz-6.1.0-10-amd64", later, None),
         ("6.1.0-9-amd64", "boot/vmlinuz-6.1.0-10-rt-amd64", "btime 1", None),
         ("6.1.0-9-amd64", "boot/vmlinuz-6.12.43+deb13-amd64", "btime 1", Some(true)),
         ("5.14.0-427.el9.x86_64", "boot/vmlinuz-5.14.0-503.el9.x86_64+debug", "btime 1", None),

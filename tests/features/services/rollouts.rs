@@ -173,6 +173,7 @@ async fn guards_take_turns_and_pass_on_a_failure() {
 
     std::fs::write(site.cluster.dir().join("work-n1"), "broken").unwrap();
     assert_eq!(site.guard("n1").ended().await.code(), Some(7));
+    site.guard("n3").until_logged("has halted in its cluster").await;
     let mut held = spawn(&site.cluster, "n2", &["guard", "--wait-timeout", "3s"], &["--", "true"]);
     assert_eq!(held.ended().await.code(), Some(75));
 }

@@ -18,7 +18,7 @@ pub(super) struct Baseline {
     failed_units: BTreeSet<String>,
     checks: BTreeSet<CheckedEndpoint>,
     pools: BTreeSet<PoolPlace>,
-    /// The rules that already had an alert about it.
+    /// The labels of the alerts that it already had.
     alerting: BTreeSet<String>,
 }
 
@@ -81,7 +81,7 @@ impl Baseline {
             failed_units: report.failed_units.clone(),
             checks: passing_checks(seen, report),
             pools: passing_pools(seen, report),
-            alerting: own_alerts.map(|alert| alert.rule.to_string()).collect(),
+            alerting: own_alerts.map(|alert| alert.labels.to_string()).collect(),
         })
     }
 
@@ -152,7 +152,7 @@ impl Baseline {
     ) -> Option<String> {
         let counts = |alert: &&Arc<Alert>| {
             if alert.labels.get("node") == seen.node {
-                return !self.alerting.contains(&*alert.rule);
+                return !self.alerting.contains(&alert.labels.to_string());
             }
             alert.state != AlertState::Pending && is_affected(alert)
         };

@@ -150,7 +150,10 @@ impl Rollout {
                 Work::Rebooting => Phase::Reboot,
                 Work::Untouched | Work::Begun => Phase::Waiting,
             };
-            turn.is_prepared &= is_failed;
+
+            // A second skip gives up on its hooks.
+            turn.is_prepared &= turn.phase != Phase::Skipped;
+            turn.is_abandoned |= phase == Phase::Return && turn.work != Work::Ended;
             let detail =
                 if phase == Phase::Skipped { format!("by {user}: {}", turn.detail) } else { String::new() };
             turn.end(phase, detail, now);
@@ -165,7 +168,8 @@ impl Rollout {
         self.head.resumed = now;
 
         for turn in self.turns.values_mut().filter(|turn| !turn.phase.is_over()) {
-            if turn.phase == Phase::Failed {
+            let is_held = turn.held >= turn.entered && !turn.is_taken;
+            if turn.phase == Phase::Failed || is_held {
                 turn.end(Phase::Skipped, format!("cancelled by {user}: {}", turn.detail), now);
             } else if turn.work == Work::Untouched || matches!(turn.phase, Phase::Waiting | Phase::Prepare) {
                 turn.end(Phase::Skipped, format!("cancelled by {user}"), now);

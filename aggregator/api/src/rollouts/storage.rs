@@ -16,6 +16,8 @@ const EVENT_KIND: &str = "rollout";
 const EVENT_CHARS_MAX: usize = 300;
 /// Keeps a statement below the databases' limits on parameters.
 const ROWS_PER_INSERT: usize = 500;
+/// How often the time is stored for which a halt has held a turn.
+const HELD_MS: i64 = 60_000;
 const UNDECODABLE: &str = "its stored state cannot be decoded: look at its nodes, and cancel the rollout";
 
 /// Who has made a change, for the audit log.
@@ -39,9 +41,9 @@ struct Change<'a> {
 /// A row that cannot be decoded halts its rollout.
 pub(super) async fn load(registry: &Registry) -> Result<Board, RegistryError> {
     let shard = shard_of(registry);
-    let select = db::query_as("SELECT id, definition FROM rollouts WHERE shard = $1").bind(&shard);
+    let select = db::query_as("SELECT id, body FROM rollouts WHERE shard = $1").bind(&shard);
     let heads: Vec<(String, String)> = select.fetch_all(registry.shared_pool()).await?;
-    let select = db::query_as("SELECT rollout, node, state FROM rollout_turns WHERE shard = $1").bind(&shard);
+    let select = db::query_as("SELECT rollout, node, body FROM rollout_turns WHERE shard = $1").bind(&shard);
     let turns: Vec<(String, String, String)> = select.fetch_all(registry.shared_pool()).await?;
 
     let mut rollouts = BTreeMap::new();
@@ -138,7 +140,9 @@ impl<'a> Change<'a> {
             return None;
         }
 
-        let version = |turn: &Turn| (turn.step, turn.work, turn.is_prepared, turn.wants_finish);
+        let version = |turn: &Turn| {
+            (turn.step, turn.work, turn.is_prepared, turn.wants_finish, turn.held.as_millis() / HELD_MS)
+        };
         let stored = |node: &str| old?.turns.get(node).map(version);
         let turns: Vec<_> =
             new.turns.iter().filter(|(node, turn)| stored(node) != Some(version(turn))).collect();
@@ -149,8 +153,8 @@ impl<'a> Change<'a> {
 
     async fn write(&self, shard: &str, transaction: &mut Transaction) -> Result<(), RegistryError> {
         let id = self.new.id.as_str();
-        let sql = "INSERT INTO rollouts (shard, id, definition) VALUES ($1, $2, $3) \
-                   ON CONFLICT (shard, id) DO UPDATE SET definition = excluded.definition";
+        let sql = "INSERT INTO rollouts (shard, id, body) VALUES ($1, $2, $3) \
+                   ON CONFLICT (shard, id) DO UPDATE SET body = excluded.body";
         db::query(sql)
             .bind(shard)
             .bind(id)
@@ -162,9 +166,9 @@ impl<'a> Change<'a> {
             vec![shard.into(), id.into(), node.as_str().into(), json!(turn).to_string().into()]
         };
         for chunk in self.turns.chunks(ROWS_PER_INSERT) {
-            let mut insert = db::query("INSERT INTO rollout_turns (shard, rollout, node, state)");
+            let mut insert = db::query("INSERT INTO rollout_turns (shard, rollout, node, body)");
             insert.push_values(chunk.iter().map(row));
-            insert.push(" ON CONFLICT (shard, rollout, node) DO UPDATE SET state = excluded.state");
+            insert.push(" ON CONFLICT (shard, rollout, node) DO UPDATE SET body = excluded.body");
             insert.execute(&mut *transaction).await?;
         }
         Ok(())

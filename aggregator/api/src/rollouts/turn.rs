@@ -53,6 +53,8 @@ pub(super) struct Turn {
     pub entered: WallTime,
     pub began: Option<WallTime>,
     pub work: Work,
+    /// Whether its work has failed and is not repeated, so that its return makes it no success.
+    pub is_abandoned: bool,
     pub wants_finish: bool,
     /// Whether its host may be in a step, or have hooks to undo.
     pub is_prepared: bool,
@@ -74,7 +76,6 @@ pub(super) struct Turn {
     #[serde(skip)]
     pub refusals: u32,
     /// When a halt elsewhere last held it. That time does not count towards its deadline.
-    #[serde(skip)]
     pub held: WallTime,
     #[serde(skip)]
     pub quiet_since: Option<WallTime>,
@@ -184,7 +185,7 @@ impl Turn {
                 Some(first) if self.work != Work::Untouched => first.retried(&baseline),
                 _ => baseline,
             });
-        } else if self.phase == Phase::Run {
+        } else if self.phase == Phase::Run && self.work == Work::Untouched {
             self.work = Work::Begun;
             self.prepared_baseline = self.baseline.as_ref().map(|first| first.within(&baseline));
         }
@@ -234,7 +235,7 @@ impl Turn {
     }
 
     /// Frees a node whose turn was broken off, once its host has undone it. A verdict cannot see a drain.
-    pub(super) fn follow_undo(&mut self, host: Option<&HostReport>, is_up: bool, world: &World) {
+    pub(super) fn follow_undo(&mut self, host: Option<&HostReport>, may_stay_drained: bool, world: &World) {
         match host {
             Some(host) => {
                 // An older poll may have been answered with a step.
@@ -242,7 +243,7 @@ impl Turn {
                 self.wants_finish = host.wants_finish;
                 self.is_prepared = !is_current || host.is_busy() || host.wants_finish;
             }
-            None if world.is_settled() => self.is_prepared = self.wants_finish && is_up,
+            None if world.is_settled() => self.is_prepared = self.wants_finish && may_stay_drained,
             None => {}
         }
     }
@@ -293,6 +294,9 @@ impl Turn {
         } else if now >= later(*self.quiet_since.get_or_insert(now), spec.soak_s) {
             let detail = if proof.has_rebooted { "rebooted" } else { "" };
             self.end(Phase::Done, detail.to_owned(), now);
+            if self.is_abandoned {
+                self.end(Phase::Skipped, "it is back, but its work has failed".to_owned(), now);
+            }
         }
     }
 }

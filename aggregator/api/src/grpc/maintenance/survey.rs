@@ -82,6 +82,7 @@ impl MaintenanceHandler {
         // Copies, because the tasks that publish them must not wait for a plan.
         let stability = self.stability.borrow().clone();
         let config = self.config.borrow().clone();
+        let already_out = self.out.borrow().clone();
         let check = SafetyCheck::new(&stability, &config, members, &|_, _| None, now.boot)?;
 
         let decoded: HashMap<NodeId, _> =
@@ -102,7 +103,8 @@ impl MaintenanceHandler {
             reports.build_index(members);
 
             plan(&mut |node, out| {
-                let check = check.with_maintenance(out);
+                let out = [out, &already_out].concat();
+                let check = check.with_maintenance(&out);
                 evidence.required = required.iter().map(|service| impact(service, &check, &[node])).collect();
                 to_message(decide_stop(&check, &[node], &evidence), true)
             })

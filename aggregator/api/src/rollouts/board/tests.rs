@@ -135,6 +135,7 @@ fn guards_go_one_at_a_time_and_a_failure_holds_the_rest() {
     assert_eq!(fleet.order, ["0b", "0c"]);
 
     assert_eq!(fleet.resume("0c", false).pass(100).state("0a"), "finished");
+    assert_eq!(fleet.board.get("0c").unwrap().turns["0c"].phase, Phase::Skipped);
     assert_eq!(fleet.order, ["0b", "0c", "0a"]);
 }
 
@@ -195,4 +196,25 @@ fn a_forecast_has_a_canary_and_keeps_rivals_and_leaders_apart() {
     let found: Vec<String> =
         waves(nodes, 2, &Fleet::new(9, 0).world, &mut may_join).iter().map(|it| it.join(" ")).collect();
     assert_eq!(found, ["0b", "0c 1b", "1c 2b", "2c", "0a 1a", "2a"]);
+}
+
+#[test]
+fn a_cancel_does_not_reboot_a_node_that_the_halt_holds() {
+    let mut fleet = Fleet::new(6, 0);
+    fleet.host("0c").fails = Some(TurnStep::Run);
+    assert!(fleet.start(spec(6)).pass(300).state("r").starts_with("halted at 0c"));
+    assert_eq!(fleet.board.open[0].turns["1b"].phase, Phase::Reboot);
+
+    fleet.board.open[0].cancel("ann", fleet.world.now);
+    assert_eq!(fleet.pass(50).state("r"), "cancelled");
+    assert_eq!((fleet.hosts["1b"].boots, fleet.hosts["1b"].is_drained), (0, false));
+}
+
+#[test]
+fn a_skipped_node_stays_out_while_its_step_runs() {
+    let mut fleet = Fleet::new(3, 0);
+    fleet.start(spec(1)).until("0b", Phase::Run).pass(1).host("0b").report.outcome = StepOutcome::Unspecified;
+    fleet.pass(200).resume("r", false).pass(200).resume("r", true).pass(50);
+    assert_eq!(fleet.board.nodes_out(), ["0b"]);
+    assert_eq!(fleet.order, ["0b"]);
 }

@@ -38,6 +38,7 @@ impl Rollout {
                 turn.run_id = Some(step_id.clone());
             }
             let report = host.filter(|host| host.step_id == step_id);
+            turn.is_taken &= host.is_none() || report.is_some();
             turn.advance(&self.head.spec, Evidence { report, proof: world.proofs.get(&step_id) }, world);
         } else if let Some(host) = host {
             turn.follow_late_run(host, world.now);
@@ -52,13 +53,16 @@ impl Rollout {
         let Some(turn) = self.turns.get_mut(node).filter(|it| it.is_prepared && !it.stays_prepared()) else {
             return;
         };
-        turn.follow_undo(host, world.nodes.get(node).is_some_and(|facts| facts.is_up), world);
+
+        // The service undoes its hooks when its host boots. A guard does not run again.
+        let may_stay_drained = self.head.is_guard || world.nodes.get(node).is_some_and(|facts| facts.is_up);
+        turn.follow_undo(host, may_stay_drained, world);
 
         let deadline = later(turn.entered.max(self.head.resumed), self.head.spec.timeout_s);
         if turn.is_prepared && world.is_past(deadline) {
             let advice =
                 if self.head.is_guard { END_ADVICE } else { "see `journalctl -u quorate-rollout` there" };
-            self.halt(node, format!("its step has not ended, or its `after` hooks have not run: {advice}"));
+            self.halt(node, format!("its step has not ended, or its `after` hooks have not run: {advice}, or use `resume --skip`"));
         }
     }
 

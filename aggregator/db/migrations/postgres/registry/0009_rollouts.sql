@@ -3,7 +3,7 @@
 CREATE TABLE rollouts (
     shard TEXT COLLATE "C" NOT NULL,
     id TEXT COLLATE "C" NOT NULL,
-    definition TEXT COLLATE "C" NOT NULL,
+    body TEXT COLLATE "C" NOT NULL,
     PRIMARY KEY (shard, id)
 );
 
@@ -11,6 +11,6 @@ CREATE TABLE rollout_turns (
     shard TEXT COLLATE "C" NOT NULL,
     rollout TEXT COLLATE "C" NOT NULL,
     node TEXT COLLATE "C" NOT NULL,
-    state TEXT COLLATE "C" NOT NULL,
+    body TEXT COLLATE "C" NOT NULL,
     PRIMARY KEY (shard, rollout, node)
 );

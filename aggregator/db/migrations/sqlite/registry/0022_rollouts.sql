@@ -3,7 +3,7 @@ CREATE TABLE rollouts (
     shard TEXT NOT NULL,
     id TEXT NOT NULL,
     -- JSON.
-    definition TEXT NOT NULL,
+    body TEXT NOT NULL,
     PRIMARY KEY (shard, id)
 );
 
@@ -13,6 +13,6 @@ CREATE TABLE rollout_turns (
     rollout TEXT NOT NULL,
     node TEXT NOT NULL,
     -- JSON.
-    state TEXT NOT NULL,
+    body TEXT NOT NULL,
     PRIMARY KEY (shard, rollout, node)
 );

@@ -23,7 +23,7 @@ const SETTINGS: &[(&str, &str)] = &[
     ("checks", "SELECT 'check ' || name, definition FROM checks"),
     ("quorums", "SELECT 'quorum ' || name, definition FROM quorums"),
     ("stop_declarations", "SELECT 'stop declaration of ' || service, definition FROM stop_declarations"),
-    ("rollouts", "SELECT 'rollout ' || id, definition FROM rollouts WHERE id NOT LIKE 'guard-%'"),
+    ("rollouts", "SELECT 'rollout ' || id, body FROM rollouts WHERE id NOT LIKE 'guard-%'"),
     ("enabled_defaults", "SELECT 'default ' || name || ' = true', '' FROM enabled_defaults"),
     ("maintenance_windows", "SELECT 'maintenance window ' || id, definition FROM maintenance_windows"),
     ("api_rules", "SELECT 'rule ' || name, definition FROM api_rules"),

@@ -41,11 +41,16 @@ pub(super) struct Failover<'a> {
 struct Pause<'p> {
     began: BootTime,
     down_after: Duration,
+    old: &'p Peer,
     candidates: &'p [Peer],
 }
 
 pub(super) async fn instances(sentinel: &Access, words: &[&str]) -> Result<Vec<Fields>, FetchError> {
     Ok(Session::new(sentinel.clone()).run(words).await?.into_iter().map(Fields::of_row).collect())
+}
+
+async fn follow(server: &mut Session, master: &Peer) -> Result<(), FetchError> {
+    server.run(&["REPLICAOF", &master.host, &master.port.unwrap_or_default().to_string()]).await.map(drop)
 }
 
 impl Failover<'_> {
@@ -75,7 +80,7 @@ impl Failover<'_> {
         master.run(&["CLIENT", "UNPAUSE"]).await?;
         master.run(&["REPLICAOF", "NO", "ONE"]).await?;
 
-        let pause = Pause { began: now(), down_after, candidates: &candidates };
+        let pause = Pause { began: now(), down_after, old, candidates: &candidates };
         let outcome = match self.pause_writes(&mut master, &pause).await {
             Ok(()) => {
                 let request = self.ask("FAILOVER").await;
@@ -113,18 +118,26 @@ impl Failover<'_> {
     ) -> Result<Option<&'p Peer>, FetchError> {
         let abort_at = now() + PROMOTION_TIME;
         let mut last = not_moved();
+        let mut is_aborted = false;
         while let Some(left) = PAUSE_TIME.checked_sub(now().since(pause.began)) {
             let attempt = async {
                 if let Some(new) = self.promoted(pause.candidates).await {
-                    master.run(&["REPLICAOF", &new.host, &new.port.unwrap_or_default().to_string()]).await?;
+                    // Sentinel would never announce a promotion that arrives after the reset.
+                    if is_aborted && self.verify_announced(pause.old).await.is_ok() {
+                        follow(&mut Session::new(self.servers.at(new)), pause.old).await?;
+                        return Err(not_moved());
+                    }
+
+                    follow(master, new).await?;
                     return Ok(Some(new));
                 }
 
-                if !is_denied {
+                if !is_denied && !is_aborted {
                     if now() < abort_at {
                         return Err(not_moved());
                     }
                     self.abort(pause).await?;
+                    is_aborted = true;
                 }
                 self.verify_no_takeover(pause).await.map(|()| None)
             };
@@ -166,6 +179,7 @@ impl Failover<'_> {
     }
 
     async fn verify_no_takeover(&self, pause: &Pause<'_>) -> Result<(), FetchError> {
+        self.verify_announced(pause.old).await?;
         for candidate in pause.candidates {
             Session::new(self.servers.at(candidate)).replication().await?.verify("role", &["slave"])?;
         }
@@ -215,15 +229,16 @@ impl Failover<'_> {
 
     /// A client asks a Sentinel again only when its connection closes.
     async fn redirect_clients(&self, old: &mut Session, new: &Peer) -> Result<(), FetchError> {
-        let announced = poll(REQUEST_TIME, || async {
-            let address = self.ask("GET-MASTER-ADDR-BY-NAME").await?.join(":");
-            if address == new.name { Ok(()) } else { Err(self.unsettled(new)) }
-        });
-        announced.await?;
+        poll(REQUEST_TIME, || self.verify_announced(new)).await?;
         tokio::time::sleep(ANNOUNCEMENT_TIME).await;
 
         old.run(&["CLIENT", "KILL", "TYPE", "normal"]).await?;
         old.run(&["CLIENT", "KILL", "TYPE", "pubsub"]).await.map(drop)
+    }
+
+    async fn verify_announced(&self, master: &Peer) -> Result<(), FetchError> {
+        let address = self.ask("GET-MASTER-ADDR-BY-NAME").await?.join(":");
+        if address == master.name { Ok(()) } else { Err(self.unsettled(master)) }
     }
 
     async fn verify_master<'p>(&self, server: &'p Peer) -> Result<&'p Peer, FetchError> {
@@ -268,8 +283,8 @@ mod tests {
     impl Group {
         fn reply(&mut self, server: usize, command: &[String]) -> String {
             let is_asked = self.log.contains("FAILOVER");
-            let is_stuck =
-                self.fault.contains("stays") || self.fault == "slow" && !self.log.contains("RESET");
+            let is_stuck = self.fault.contains("stays") || self.fault == "slow";
+            let is_late = self.fault == "slow" && self.log.ends_with("RESET");
             let master = usize::from(is_asked && !is_stuck);
             let is_hidden = self.fault.contains("hidden") && is_asked && !self.log.contains("127.0.0.2");
             let down_after = if self.fault.contains("hasty") { 2000 } else { 30_000 };
@@ -280,10 +295,11 @@ mod tests {
                     format!("name m flags master down-after-milliseconds {down_after} {}", entry(master))
                 }
                 "REPLICAS" => entry(1),
+                "GET-MASTER-ADDR-BY-NAME" if self.fault == "stays, but a third leads" => "127.0.0.3 1".into(),
                 "GET-MASTER-ADDR-BY-NAME" => format!("127.0.0.{} {}", master + 1, self.ports[master]),
                 "replication" if server == 1 && is_hidden => "-BUSY".into(),
                 word if self.fault.ends_with(&format!("denies {word}")) => "-NOPERM".into(),
-                "replication" if server == master => {
+                "replication" if server == master || is_late => {
                     let offset = u8::from(self.fault == "lags" && self.log.contains(" PAUSE"));
                     format!("role:master\nmaster_repl_offset:{offset}")
                 }
@@ -324,7 +340,8 @@ mod tests {
             ("", "PAUSE FAILOVER 127.0.0.2 UNPAUSE REWRITE KILL KILL", "the master m moved"),
             ("lags", "PAUSE UNPAUSE", "does not catch up"),
             ("stays", "PAUSE FAILOVER RESET UNPAUSE", "no replica of m was promoted"),
-            ("slow", "PAUSE FAILOVER RESET 127.0.0.2 UNPAUSE REWRITE KILL KILL", "moved"),
+            ("slow", "PAUSE FAILOVER RESET 127.0.0.1 UNPAUSE", "no replica of m was promoted"),
+            ("stays, but a third leads", "PAUSE FAILOVER", "writes may be lost"),
             ("hidden", "PAUSE FAILOVER 127.0.0.2 UNPAUSE REWRITE KILL KILL", "moved"),
             ("one error in FAILOVER", "PAUSE FAILOVER 127.0.0.2 UNPAUSE REWRITE KILL KILL", "moved"),
             (
