@@ -203,7 +203,10 @@ impl Guard<'_> {
             };
 
             match response.step() {
-                TurnStep::Done => return Ok(()),
+                TurnStep::Done => {
+                    say("the node is back");
+                    return Ok(());
+                }
                 TurnStep::Dropped => return self.undo().await.and(Err(response.detail)),
                 TurnStep::Failed => return Err(format!("{}; see `quorate rollout status`", response.detail)),
                 TurnStep::Idle => self.worker.undo().await?,

@@ -10,7 +10,7 @@ use crate::view::Rollout;
 use anyhow::bail;
 use quorate_common::program::{FAILURE, SUCCESS};
 use selection::Selection;
-use std::collections::HashMap;
+use std::collections::HashSet;
 use std::time::Duration;
 
 const PAUSE: Duration = Duration::from_secs(1);
@@ -50,7 +50,7 @@ enum Action {
     },
     /// Let the current turns end, and start no others
     Pause {
-        /// The rollout [default: the only open one]
+        /// The rollout [default: the only running one]
         id: Option<String>,
     },
     /// Continue after a pause or a halt
@@ -97,13 +97,18 @@ pub(crate) async fn run(
             let Some(started) = started else {
                 output.show(&plan, draw::plan)?;
                 output
-                    .message("not started: remove the blockers, select other nodes, or pass --allow-blocked");
+                    .message("not started: remove or wait out the blockers, select other nodes, or pass --allow-blocked");
                 return Ok(FAILURE);
             };
             started
         }
         Action::Status { id, .. } => conn.get_rollout(most_urgent(id, &conn).await?).await?,
-        Action::Pause { id } => conn.pause_rollout(only(id, "open", is_open, &conn).await?).await?,
+        Action::Pause { id } => {
+            conn.pause_rollout(
+                only(id, "running", |it| it.state == "running" && it.action != "guard", &conn).await?,
+            )
+            .await?
+        }
         Action::Resume { id, skip } => {
             conn.resume_rollout(only(id, "paused or halted", is_held, &conn).await?, skip).await?
         }
@@ -158,7 +163,7 @@ async fn follow(
     output: &mut Output,
 ) -> anyhow::Result<Rollout> {
     output.message(&format!("following rollout {}; it goes on if you leave", rollout.id));
-    let mut shown = HashMap::new();
+    let mut shown = HashSet::new();
     while rollout.end_time.is_none() && rollout.halt.is_empty() {
         tokio::time::sleep(PAUSE).await;
         match conn.get_rollout(rollout.id.clone()).await.map_err(anyhow::Error::from) {
@@ -171,12 +176,17 @@ async fn follow(
             Err(error) => return Err(error),
         }
 
-        for turn in rollout.turns.iter().filter(|turn| turn.state != "waiting") {
-            if shown.insert(turn.node.clone(), turn.state.clone()).as_ref() != Some(&turn.state) {
-                output.message(&format!("{}: {}", turn.node, turn.state));
+        // Of the waiting nodes, only the one that all others wait for is of interest.
+        let next = rollout.turns.iter().find(|turn| turn.end_time.is_none());
+        for turn in rollout.turns.iter().filter(|turn| turn.start_time.is_some()).chain(next) {
+            let separator = if turn.detail.is_empty() { "" } else { ": " };
+            let line = format!("{}: {}{separator}{}", turn.node, turn.state, turn.detail);
+            if shown.insert(line.clone()) {
+                output.message(&line);
             }
         }
-        output.progress(&draw::progress(&rollout));
+        output
+            .progress(&format!("{}, {} of {} done", rollout.state, rollout.nodes_done, rollout.nodes_total));
     }
 
     output.progress("");

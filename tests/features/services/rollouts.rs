@@ -208,6 +208,8 @@ async fn a_bad_request_names_its_cause_and_a_schedule_is_stored_once() {
     }
 
     let cluster = cluster.restart_aggregator().await;
-    assert!(cluster.cli("rollout pause").await.contains("paused"));
+    let listed: Value = serde_json::from_str(&cluster.cli("rollout list -o json").await).unwrap();
+    let id = listed["rollouts"][0]["id"].as_str().unwrap();
+    assert!(cluster.cli(&format!("rollout pause {id}")).await.contains("paused"));
     assert!(cluster.cli("rollout cancel").await.contains("cancelled"));
 }

@@ -12,6 +12,7 @@ from .rig import NOTIFY_S, Fleet
 
 REMOVE_FILE = "rm /etc/quorate/rollout.d/fault.toml"
 FAILING_HOOK = '["/bin/sh", "-c", "echo planted $((6 * 7)); exit 1"]'
+DROP_VRRP = "table ip planted { chain input { type filter hook input priority 0; ip protocol 112 drop; }; }"
 RELOAD_PATRONI = "systemctl reload patroni; sleep 3"
 REPAIR_PATRONI = f"sed -i /planted/d /etc/patroni/config.yml; {RELOAD_PATRONI}"
 
@@ -54,6 +55,13 @@ AFTER_THE_STOP = [
         "touch /run/key; drop_in nginx 'ExecStartPre=/usr/bin/test -e /run/key'",
         "drop_in nginx; systemctl start nginx",
         "`return`.*nginx",
+        reboots=1,
+    ),
+    Fault(
+        "two_holders",
+        f"drop_in keepalived 'ExecStartPre=/usr/sbin/nft \"{DROP_VRRP}\"'",
+        "drop_in keepalived; nft flush ruleset",
+        "both hold",
         reboots=1,
     ),
     Fault("host_stays_down", "true", "true", "new boot ID", reboots=1, stays_down=True),

@@ -89,7 +89,7 @@ impl Rollouts {
             for (node, turn) in rollout.turns.iter().filter(|(_, turn)| turn.phase.needs_proof()) {
                 returning.push((rollout, node, turn));
                 names.insert(node.as_str());
-                names.extend(turn.baseline.iter().flat_map(Baseline::proxy_nodes));
+                names.extend(turn.baseline.iter().flat_map(Baseline::witnesses));
             }
         }
 
@@ -141,8 +141,21 @@ impl Rollouts {
     ) -> T {
         let services = self.maintenance.checks().services();
         let alerts = self.alerts.shown().borrow().clone();
+        let quorums = &self.maintenance.health().unwrap_or_default().quorums;
+        let addresses_elsewhere = &self.maintenance.with_reports(self.roster().members(), None, |reports| {
+            let others = reports.iter().filter(|(name, _)| **name != node);
+            others.flat_map(|(_, report)| report.addresses.iter().copied()).collect()
+        });
+
         self.maintenance.with_reports(self.roster().members(), request, |reports| {
-            judge(&Sighting { node, reports, services: &services, alerts: &alerts.alerts })
+            judge(&Sighting {
+                node,
+                reports,
+                addresses_elsewhere,
+                quorums,
+                services: &services,
+                alerts: &alerts.alerts,
+            })
         })
     }
 }

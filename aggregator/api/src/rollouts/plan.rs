@@ -12,11 +12,12 @@ use quorate_identity::auth_cache::AuthCache;
 use quorate_probe::adapter::Adapter;
 use quorate_probe::host_services::HostServices;
 use quorate_proto::current::{PlannedNode, RolloutPlan};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use tonic::Status;
 
 /// For the blockers of one node, and for its notes.
 const LINES_MAX: usize = 10;
+const NO_CHECKS: &str = "it runs no check, so a service that returns broken may pass: run `sudo quorate-agent discover --write` there";
 
 impl Rollouts {
     pub(super) async fn plan(&self, spec: &Spec) -> Result<RolloutPlan, Status> {
@@ -43,6 +44,7 @@ impl Rollouts {
                 .collect()
         });
         self.add_halts(&mut nodes, &world);
+        self.add_blind_spots(&mut nodes);
 
         let maintenance = self.maintenance.clone();
         let limit = spec.limit;
@@ -54,6 +56,15 @@ impl Rollouts {
             .await
             .map_err(|_| Status::unavailable("the aggregator is shutting down"))?
             .map_err(Status::unavailable)
+    }
+
+    fn add_blind_spots(&self, nodes: &mut [PlannedNode]) {
+        let services = self.maintenance.checks().services();
+        let results = services.iter().flat_map(|service| &service.results);
+        let checking: HashSet<&String> = results.map(|result| &result.location).collect();
+        for node in nodes.iter_mut().filter(|node| !checking.contains(&node.node)) {
+            node.notes.push(NO_CHECKS.to_owned());
+        }
     }
 
     fn add_halts(&self, nodes: &mut [PlannedNode], world: &World) {

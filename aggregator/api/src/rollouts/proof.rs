@@ -1,11 +1,15 @@
 //! The proof of return: all that worked on a node before its turn works again. Pure.
 
+mod shared;
+
 use quorate_alerting::Alert;
 use quorate_checks::{EndpointResult, Service, Status};
 use quorate_common::model::alert::{AlertState, Severity};
+use quorate_common::model::service_quorum::ServiceQuorum;
 use quorate_common::model::time::WallTime;
 use quorate_probe::host_services::{HostServices, Pool};
 use serde::{Deserialize, Serialize};
+use shared::Shared;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -18,6 +22,7 @@ pub(super) struct Baseline {
     failed_units: BTreeSet<String>,
     checks: BTreeSet<CheckedEndpoint>,
     pools: BTreeSet<PoolPlace>,
+    shared: Shared,
     /// The labels of the alerts that it already had.
     alerting: BTreeSet<String>,
 }
@@ -50,7 +55,10 @@ pub(super) struct Sighting<'a> {
     pub node: &'a str,
     /// The hosts' reports by node. For a proof, they have just been read.
     pub reports: &'a BTreeMap<&'a str, &'a HostServices>,
+    /// Those of all other nodes, by their last reports.
+    pub addresses_elsewhere: &'a BTreeSet<IpAddr>,
     pub services: &'a [Service],
+    pub quorums: &'a [Arc<ServiceQuorum>],
     pub alerts: &'a [Arc<Alert>],
 }
 
@@ -81,6 +89,7 @@ impl Baseline {
             failed_units: report.failed_units.clone(),
             checks: passing_checks(seen, report),
             pools: passing_pools(seen, report),
+            shared: Shared::take(seen, report),
             alerting: own_alerts.map(|alert| alert.labels.to_string()).collect(),
         })
     }
@@ -102,8 +111,8 @@ impl Baseline {
     }
 
     /// The other nodes whose reports the proof needs.
-    pub(super) fn proxy_nodes(&self) -> impl Iterator<Item = &str> {
-        self.pools.iter().map(|place| place.proxy_node.as_str())
+    pub(super) fn witnesses(&self) -> impl Iterator<Item = &str> {
+        self.pools.iter().map(|place| place.proxy_node.as_str()).chain(self.shared.takers())
     }
 
     pub(super) fn has_rebooted(&self, seen: &Sighting<'_>) -> bool {
@@ -126,6 +135,7 @@ impl Baseline {
 
         let by_services = self.services.iter().find_map(|name| why_not_serving(name, report));
         by_services
+            .or_else(|| self.shared.why_worse(seen, report))
             .or_else(|| self.pools.iter().find_map(|place| self.why_not_pooled(place, seen)))
             .or_else(|| self.checks.iter().find_map(|check| check.why_not_passing(seen, checked_after)))
     }
@@ -133,7 +143,7 @@ impl Baseline {
     /// One proxy's result is enough, because another may be out.
     fn why_not_pooled(&self, place: &PoolPlace, seen: &Sighting<'_>) -> Option<String> {
         let PoolPlace { pool: name, member, .. } = place;
-        let reports = self.proxy_nodes().filter_map(|node| seen.reports.get(node));
+        let reports = self.witnesses().filter_map(|node| seen.reports.get(node));
         let pools: Vec<&Pool> =
             reports.flat_map(|report| pools_of(report)).filter(|it| it.name == *name).collect();
 
@@ -272,6 +282,8 @@ mod tests {
             node: "a",
             reports: &[("a", &own), ("lb", &proxy)].into(),
             services: &[],
+            quorums: &[],
+            addresses_elsewhere: &[].into(),
             alerts: &[],
         })
     }

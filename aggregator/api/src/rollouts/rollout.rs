@@ -76,6 +76,8 @@ impl Rollout {
             if head.is_cancelled { "cancelled" } else { "finished" }
         } else if head.halt.is_some() {
             "halted"
+        } else if head.is_cancelled {
+            "cancelling"
         } else if head.is_paused {
             "paused"
         } else if self.is_in_window(now) || self.active().next().is_some() {

@@ -193,6 +193,9 @@ fn turn_message(node: &str, turn: &Turn) -> current::RolloutTurn {
     message.node = node.to_owned();
     message.state = turn.phase.as_str().to_owned();
     message.detail.clone_from(&turn.detail);
+    if turn.phase == Phase::Skipped && turn.wants_finish {
+        message.detail.push_str("; its `after` hooks have not run (for a guard, run `guard --end` there)");
+    }
     message.output.clone_from(&turn.output);
     message.start_time = turn.began.map(timestamp);
     message.end_time = turn.phase.is_over().then(|| timestamp(turn.entered));

@@ -2,6 +2,7 @@
 
 use super::proof::Proof;
 use quorate_common::model::time::WallTime;
+use quorate_common::terminal::text::abridge;
 use quorate_proto::current::StepOutcome;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -119,7 +120,8 @@ pub(super) fn why_unable(host: Option<&HostReport>, action: &str) -> Option<Stri
         return Some(host.problem.clone());
     }
     if host.guard.is_none() && !host.actions.contains_key(action) {
-        return Some(format!("it has no action `{action}`: define that in its /etc/quorate/rollout.toml"));
+        let known = abridge(host.actions.keys().cloned(), 5).join(", ");
+        return Some(format!("it has no action `{action}` in /etc/quorate/rollout.toml, only {known}"));
     }
     None
 }

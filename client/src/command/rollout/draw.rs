@@ -77,10 +77,12 @@ pub(super) fn list(list: &RolloutList, marks: Marks) -> Vec<Text> {
 
 pub(super) fn status(rollout: &Rollout, marks: Marks) -> Vec<Text> {
     let Rollout { id, action, nodes_done, nodes_total, .. } = rollout;
-    let mut facts = format!(", {nodes_done} of {nodes_total} nodes done");
-    if let Some(took) = took(rollout.start_time, rollout.end_time) {
-        facts = format!("{facts} in {took}");
-    }
+    let mut facts = match (nodes_total, took(rollout.start_time, rollout.end_time)) {
+        (0, _) if rollout.state == "finished" => ", nothing was due".to_owned(),
+        (0, _) => String::new(),
+        (_, Some(took)) => format!(", {nodes_done} of {nodes_total} nodes done in {took}"),
+        (_, None) => format!(", {nodes_done} of {nodes_total} nodes done"),
+    };
     if let Some(next) = rollout.next_time {
         facts = format!("{facts}; its window opens at {next}");
     }
@@ -102,14 +104,6 @@ pub(super) fn status(rollout: &Rollout, marks: Marks) -> Vec<Text> {
         )));
     }
     lines
-}
-
-pub(super) fn progress(rollout: &Rollout) -> String {
-    let count = format!("{}, {} of {} done", rollout.state, rollout.nodes_done, rollout.nodes_total);
-    match rollout.turns.iter().find(|turn| turn.end_time.is_none()).filter(|turn| !turn.detail.is_empty()) {
-        Some(turn) => format!("{count}; {}: {}", turn.node, turn.detail),
-        None => count,
-    }
 }
 
 fn turns(turns: &[RolloutTurn], marks: Marks) -> Vec<Text> {
@@ -137,7 +131,7 @@ fn state(name: &str) -> Text {
     let style = match name {
         "done" | "finished" => Style::Good,
         "failed" | "halted" => Style::Bad,
-        "skipped" | "paused" | "cancelled" => Style::Warn,
+        "skipped" | "paused" | "cancelling" | "cancelled" => Style::Warn,
         "waiting" | "scheduled" => Style::Dim,
         _ => Style::Plain,
     };

@@ -71,7 +71,7 @@ pub(crate) struct RolloutList {
 pub(crate) struct RolloutRecord {
     id: String,
     spec: RolloutSpecRecord,
-    /// `scheduled`, `running`, `paused`, `halted`, `finished` or `cancelled`.
+    /// `scheduled`, `running`, `paused`, `halted`, `finished`, `cancelling` or `cancelled`.
     state: String,
     /// Why it has halted.
     halt: Option<String>,

@@ -56,6 +56,16 @@ fn successors<'a>(fleet: &Fleet<'a>, address: IpAddr) -> Result<Vec<&'a str>, St
         }
     }
 
+    // Holders that do not hear each other leave the clients with the one that stops.
+    let holds = |it: &&Instance<'_>| fleet.is_up(it.node) && it.report.addresses.contains(&address);
+    let holders: BTreeSet<&str> =
+        fleet.takers_of(address).iter().filter(holds).map(|it| it.node.name.as_str()).collect();
+    if let [first, second, ..] = Vec::from_iter(holders)[..] {
+        return Err(
+            fleet.absent(format!("{first} and {second} both hold {address}: let them reach each other"))
+        );
+    }
+
     // A standby is known only while it runs, and an acceptance would outlast its absence.
     if fleet.takers_of(address).len() == 1 {
         doubts

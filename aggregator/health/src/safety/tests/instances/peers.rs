@@ -115,6 +115,7 @@ fn a_floating_address_needs_a_node_that_takes_and_serves_it() {
         (&format!("{HOLDER} | @new; {STANDBY}"), "n2", covered, "n1 can serve"),
         (&format!("{HOLDER} | @maintenance; {STANDBY}"), "n1", lost, "n2 is in maintenance"),
         (&format!("@maintenance; {HOLDER} | @new; {STANDBY}"), "n2", lost, "n1 is in maintenance"),
+        (&with(&format!("@holds=100; {STANDBY}")), "n1", lost, "n1 and n2 both hold 10.0.0.100"),
         (&with("nginx:80"), "n1", lost, "no other node would hold 10.0.0.100"),
         (&with("keepalived floats=101; nginx:80"), "n1", lost, "no other node would hold 10.0.0.100"),
         (&with("keepalived floats=100"), "n1", unserved, "n2 would not serve"),
