@@ -5,7 +5,7 @@
 //!                       └──→ backfill ════════════════════════↗
 //! ```
 //!
-//! It evaluates no rules. It starts `rpm` queries, and the programs that its own configuration asks for: `journalctl`,
+//! It evaluates no rules. It starts package queries, and the programs that its own configuration asks for: `journalctl`,
 //! the `exec` plugin of a kubeconfig, and the scripts of checks and gates. It listens only on loopback, and only if
 //! `[receiver]` is enabled.
 

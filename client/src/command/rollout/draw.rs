@@ -6,7 +6,7 @@ use crate::table::{Table, left};
 use crate::text::{Style, Text};
 use crate::view::{PlannedNode, Rollout, RolloutList, RolloutPlan, RolloutTurn, Stamp};
 use quorate_common::terminal::text::abridge;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The nodes that are named before a line that they share.
@@ -42,7 +42,7 @@ pub(super) fn plan(plan: &RolloutPlan, marks: Marks) -> Vec<Text> {
 fn shared_lines(plan: &RolloutPlan, style: Style, lines_of: fn(&PlannedNode) -> &Vec<String>) -> Vec<Text> {
     let mut owners: BTreeMap<&String, Vec<String>> = BTreeMap::new();
     for node in &plan.nodes {
-        for line in lines_of(node) {
+        for line in BTreeSet::from_iter(lines_of(node)) {
             owners.entry(line).or_default().push(node.node.clone());
         }
     }
