@@ -196,6 +196,6 @@ async fn identity_is_checked_on_every_call() {
 fn permission_table_covers_every_role() {
     let mut served: BTreeMap<&str, usize> = BTreeMap::new();
     ROWS.iter().flat_map(|row| row.roles).for_each(|role| *served.entry(role).or_default() += 1);
-    let expect = [("admin", 119), ("agent", 8), ("operator", 101), ("viewer", 62)];
+    let expect = [("admin", 126), ("agent", 9), ("operator", 108), ("viewer", 65)];
     assert_eq!(served, expect.into(), "count again after a change of the table");
 }

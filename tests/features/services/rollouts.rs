@@ -30,7 +30,9 @@ fn script(cluster: &Cluster, word: &str) -> String {
 fn configure(cluster: &Cluster, node: &str) {
     let home = cluster.dir().join(format!("host-{node}"));
     let procfs = home.join("proc");
-    for (file, text) in [("sys/kernel/random/boot_id", "1".repeat(32)), ("net/tcp", String::new())] {
+    for (file, text) in
+        [("sys/kernel/random/boot_id", "1".repeat(32)), ("net/tcp", String::new()), ("stat", String::new())]
+    {
         std::fs::create_dir_all(procfs.join(file).parent().unwrap()).unwrap();
         std::fs::write(procfs.join(file), text).unwrap();
     }

@@ -106,6 +106,7 @@ impl Baseline {
             services,
             checks: &self.checks & &current.checks,
             pools: &self.pools & &current.pools,
+            shared: self.shared.within(&current.shared),
             ..self.clone()
         }
     }

@@ -4,13 +4,15 @@ mod progress;
 
 use super::spec::Spec;
 use super::turn::{Phase, Turn, Work};
-use super::world::{HostReport, Rank, World};
+use super::world::{HostReport, Rank, World, later};
 use quorate_common::model::time::WallTime;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The longest turn that a node can take by itself, and the time in a day after which it gets no other.
 pub(super) const GUARD_S_MAX: u32 = 2 * 3600;
+/// A halt marks the turns that it holds in each round, and no round takes this long.
+const HELD_S: u32 = 60;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Rollout {
@@ -170,8 +172,11 @@ impl Rollout {
         self.head.resumed = now;
 
         for turn in self.turns.values_mut().filter(|turn| !turn.phase.is_over()) {
-            let is_held = turn.held >= turn.entered && !turn.is_taken;
-            if turn.phase == Phase::Failed || is_held {
+            let is_held = turn.phase.needs_permit() && !turn.is_taken && now < later(turn.held, HELD_S);
+            if is_held && turn.work != Work::Untouched {
+                turn.is_abandoned = true;
+                turn.enter(Phase::Return, now);
+            } else if turn.phase == Phase::Failed {
                 turn.end(Phase::Skipped, format!("cancelled by {user}: {}", turn.detail), now);
             } else if turn.work == Work::Untouched || matches!(turn.phase, Phase::Waiting | Phase::Prepare) {
                 turn.end(Phase::Skipped, format!("cancelled by {user}"), now);

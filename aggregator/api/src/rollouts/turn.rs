@@ -295,7 +295,7 @@ impl Turn {
             let detail = if proof.has_rebooted { "rebooted" } else { "" };
             self.end(Phase::Done, detail.to_owned(), now);
             if self.is_abandoned {
-                self.end(Phase::Skipped, "it is back, but its work has failed".to_owned(), now);
+                self.end(Phase::Skipped, "it is back, but its work has not succeeded".to_owned(), now);
             }
         }
     }

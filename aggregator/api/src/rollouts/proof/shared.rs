@@ -9,31 +9,42 @@ use std::net::IpAddr;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Shared {
-    /// Its quorums that had no fault.
-    quorums: BTreeSet<String>,
-    /// Each floating address that it can take, with the nodes that can, if one of them held it.
+    /// Its quorums, with the warnings that they already had.
+    quorums: BTreeMap<String, Vec<String>>,
+    /// Each floating address that it shares and that had one holder, with the nodes that can take it.
     floating: BTreeMap<IpAddr, BTreeSet<String>>,
     /// Its other IPv4 addresses. Those of IPv6 come and go.
     addresses: BTreeSet<IpAddr>,
+    /// Those that must return, each with whether it was only on this node.
+    needed: BTreeMap<IpAddr, bool>,
 }
 
 impl Shared {
     pub(super) fn take(seen: &Sighting<'_>, report: &HostServices) -> Shared {
-        let mut shared = Shared::default();
-        let own = seen.quorums.iter().filter(|quorum| quorum.nodes.contains(seen.node));
-        shared.quorums =
-            own.filter(|quorum| fault(quorum).is_none()).map(|quorum| quorum.name.clone()).collect();
+        let mut shared = Shared { addresses: fixed_addresses(report), ..Shared::default() };
+        for quorum in seen.quorums.iter().filter(|quorum| quorum.nodes.contains(seen.node)) {
+            shared.quorums.insert(quorum.name.clone(), quorum.reasons.clone());
+        }
 
         for address in floating(report) {
             let takers = seen.reports.iter().filter(|(_, other)| floating(other).contains(&address));
-            let takers = takers.map(|(node, _)| (*node).to_owned()).collect();
-            if !holders(seen, address, &takers).is_empty() {
+            let takers: BTreeSet<String> = takers.map(|(node, _)| (*node).to_owned()).collect();
+            if takers.len() > 1 && holders(seen, address, &takers).len() == 1 {
                 shared.floating.insert(address, takers);
             }
         }
 
-        shared.addresses = shared.fixed_addresses(report);
+        for address in shared.addresses.iter().filter(|address| may_be_used(**address, report)) {
+            shared.needed.insert(*address, !seen.addresses_elsewhere.contains(address));
+        }
         shared
+    }
+
+    /// The part that is still there in a later one.
+    pub(super) fn within(&self, current: &Shared) -> Shared {
+        let mut part = Shared { quorums: current.quorums.clone(), ..self.clone() };
+        part.needed.retain(|address, _| current.addresses.contains(address));
+        part
     }
 
     pub(super) fn takers(&self) -> impl Iterator<Item = &str> {
@@ -41,8 +52,7 @@ impl Shared {
     }
 
     pub(super) fn why_worse(&self, seen: &Sighting<'_>, report: &HostServices) -> Option<String> {
-        let mut quorums = seen.quorums.iter().filter(|quorum| self.quorums.contains(&quorum.name));
-        if let Some(why) = quorums.find_map(|quorum| fault(quorum)) {
+        if let Some(why) = seen.quorums.iter().find_map(|quorum| self.new_fault(quorum, seen.node)) {
             return Some(why);
         }
 
@@ -54,28 +64,37 @@ impl Shared {
             }
         }
 
-        // DHCP may replace an address, and one that another node has was not its own.
-        let current = self.fixed_addresses(report);
-        let has_moved = |address: &IpAddr| seen.addresses_elsewhere.contains(address);
-        let mut lost = self.addresses.difference(&current).filter(|address| !has_moved(address));
-        lost.nth(current.difference(&self.addresses).count())
-            .map(|address| format!("it has lost the address {address}"))
+        // DHCP may replace an address, and a cluster manager may move one.
+        let current = fixed_addresses(report);
+        let replacements = current.difference(&self.addresses).count();
+        let is_kept = |address, was_unique: bool| {
+            current.contains(address) || was_unique && seen.addresses_elsewhere.contains(address)
+        };
+        let mut lost = self.needed.iter().filter(|(address, was_unique)| !is_kept(*address, **was_unique));
+        lost.nth(replacements).map(|(address, _)| format!("it has lost the address {address}"))
     }
 
-    fn fixed_addresses(&self, report: &HostServices) -> BTreeSet<IpAddr> {
-        report
-            .addresses
-            .iter()
-            .copied()
-            .filter(|it| it.is_ipv4() && !self.floating.contains_key(it))
-            .collect()
+    /// While another node is out for its own turn, a warning may be about that one.
+    fn new_fault(&self, quorum: &ServiceQuorum, node: &str) -> Option<String> {
+        let known = self.quorums.get(&quorum.name)?;
+        let is_other_out = !quorum.is_unplanned && quorum.failed().any(|member| member.node != node);
+        let warning = if is_other_out { None } else { quorum.reasons.iter().find(|it| !known.contains(it)) };
+
+        let why = quorum.rules.blocker.as_ref().or(warning)?;
+        Some(format!("quorum {}: {why}", quorum.title()))
     }
 }
 
-/// A member that is out for its own turn is no fault.
-fn fault(quorum: &ServiceQuorum) -> Option<String> {
-    let why = quorum.rules.blocker.as_ref().or(quorum.reasons.first())?;
-    Some(format!("quorum {}: {why}", quorum.title()))
+fn fixed_addresses(report: &HostServices) -> BTreeSet<IpAddr> {
+    report.addresses.difference(&floating(report)).copied().filter(IpAddr::is_ipv4).collect()
+}
+
+/// A container bridge appears only on demand. What moves addresses has no socket that shows which it needs.
+fn may_be_used(address: IpAddr, report: &HostServices) -> bool {
+    report
+        .services
+        .iter()
+        .any(|service| service.floating.is_some() || service.clients.iter().any(|it| it.to.ip() == address))
 }
 
 fn floating(report: &HostServices) -> BTreeSet<IpAddr> {
@@ -125,7 +144,7 @@ mod tests {
     fn what_it_shares_must_be_no_worse() {
         let sound: State<'_> = (&[1, 11, 100], &[2], &[]);
         let faulty: State<'_> = (&[1, 11, 100], &[2], &["no master"]);
-        let cases: [(State<'_>, State<'_>, Option<&str>); 8] = [
+        let cases: [(State<'_>, State<'_>, Option<&str>); 11] = [
             (sound, (&[1, 11], &[2, 100], &[]), None),
             (sound, (&[1, 11], &[2], &[]), Some("no node holds 10.0.0.100")),
             (sound, (&[1, 11, 100], &[2, 100], &[]), Some("a and b both hold 10.0.0.100")),
@@ -134,6 +153,13 @@ mod tests {
             (sound, (&[1, 100], &[2, 11], &[]), None),
             (sound, faulty, Some("quorum db: no master")),
             (faulty, faulty, None),
+            (faulty, (&[1, 11, 100], &[2], &["no master", "split"]), Some("quorum db: split")),
+            (
+                (&[1, 11, 100], &[2, 11], &[]),
+                (&[1, 100], &[2, 11], &[]),
+                Some("it has lost the address 10.0.0.11"),
+            ),
+            ((&[1, 100], &[2, 100], &[]), (&[1, 100], &[2, 100], &[]), None),
         ];
         for (before, after, expect) in cases {
             let shared = look(before, Shared::take);

@@ -128,6 +128,9 @@ impl Failover<'_> {
                         return Err(not_moved());
                     }
 
+                    if is_aborted {
+                        self.verify_announced(new).await?;
+                    }
                     follow(master, new).await?;
                     return Ok(Some(new));
                 }
