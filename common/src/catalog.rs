@@ -526,7 +526,7 @@ catalog! {
     DATABASE_QUERY_SECONDS = Counter "quorate_database_query_seconds_total" FLOAT "seconds" Other "Time that those statements took, including the wait for a connection.";
     REDIS_OPERATIONS = Counter "quorate_redis_operations_total" COUNT "operations" Other "Batches of commands that the aggregator sent to Redis, by `operation` and `result`.";
     REDIS_OPERATION_SECONDS = Counter "quorate_redis_operation_seconds_total" FLOAT "seconds" Other "Time that those batches took, including connecting and logging in.";
-    ROLLOUT_HALTED = Gauge "quorate_rollout_halted" COUNT "" Other "Set to 1 for a `rollout` that has halted, with the `reason`, the step's `output`, and the start of the `attempt`. Stored, but not at `/metrics`.";
+    ROLLOUT_HALTED = Gauge "quorate_rollout_halted" COUNT "" Other "Set to 1 for a `rollout` that has halted, with its `reason`, `output` and `attempt`. Stored, but not at `/metrics`.";
     RULE_FAILING = Gauge "quorate_rule_failing" COUNT "" Other "Set to 1 for a `rule` that keeps failing or being skipped. Stored, but not at `/metrics`.";
     RULE_EVALUATION_SECONDS = Gauge "quorate_rule_evaluation_seconds" FLOAT "seconds" Other "Duration of the last evaluation of each rule, summed over all rules.";
 

@@ -157,6 +157,6 @@ mod tests {
         assert_eq!(changed(&old, &new), ["aggregators", "sample"]);
         // The key count catches a new key that is missing from `changed`.
         let keys = serde_json::to_value(&old).unwrap().as_object().unwrap().len();
-        assert_eq!(keys, 20, "every key of the configuration is compared or reloaded");
+        assert_eq!(keys, 21, "every key of the configuration is compared or reloaded");
     }
 }
