@@ -76,7 +76,7 @@ pub(crate) async fn list_rollouts(
 /// Gives a rollout with its turns.
 #[utoipa::path(get, path = "/api/v1/rollouts/{id}", tag = "maintenance",
     params(("id" = String, Path, description = "Rollout ID")),
-    responses((status = 200, body = Success<RolloutRecord>), CommonErrors))]
+    responses((status = 200, body = Success<RolloutRecord>), CommonErrors, MutationErrors))]
 pub(crate) async fn get_rollout(
     rollouts: Bridge<Rollouts>,
     Path(id): Path,

@@ -29,7 +29,7 @@ pub(crate) fn fields(due: &Due) -> Vec<(&'static str, String)> {
         parts.push(work.join(", "));
     }
     if !unknown.is_empty() {
-        parts.push(format!("unknown: {}", unknown.join(", ")));
+        parts.push(format!("not known: {}", unknown.join(", ")));
     }
 
     let text = if parts.is_empty() { "nothing".to_owned() } else { parts.join("; ") };
@@ -74,8 +74,8 @@ mod tests {
     fn unknown_is_never_shown_as_nothing() {
         for (reboot, updates, in_table, in_detail) in [
             (Some(false), Some(0), "-", "nothing"),
-            (Some(false), None, "?", "unknown: updates"),
-            (None, Some(1), "1 update", "1 update; unknown: reboot"),
+            (Some(false), None, "?", "not known: updates"),
+            (None, Some(1), "1 update", "1 update; not known: reboot"),
             (Some(true), Some(2), "reboot, 2 updates", "reboot, 2 updates"),
         ] {
             let due = Due {
