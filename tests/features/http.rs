@@ -14,7 +14,7 @@ mod links;
 mod live;
 mod management;
 mod password;
-mod promtool;
+mod prometheus_clients;
 mod proxy;
 mod redis_url;
 mod reload;

@@ -7,10 +7,10 @@
 //!                                         └ stops at the deadline or on client disconnect
 //! ```
 //!
-//! Error messages match Prometheus', because clients depend on them. Data that Quorate does not have is returned empty,
-//! never made up.
+//! Error messages match Prometheus', because clients depend on them. An endpoint that Quorate does not have returns an
+//! error, never an empty or made-up result.
 
-mod alertmanagers;
+pub(crate) mod alertmanagers;
 mod api;
 mod ast;
 mod exemplar;
@@ -31,7 +31,9 @@ mod scrape_reports;
 mod series;
 mod status;
 pub(crate) mod target;
+mod target_metadata;
 pub(crate) mod time;
+pub(crate) mod unsupported;
 mod value;
 
 pub use api::Prometheus;

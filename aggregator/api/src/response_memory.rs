@@ -88,7 +88,7 @@ impl AsRef<[u8]> for Chunk {
 
 async fn count_response(State(memory): State<ResponseMemory>, request: Request, next: Next) -> Response {
     let path = request.uri().path();
-    let is_vital = path == "/metrics"
+    let is_vital = matches!(path, "/metrics" | "/prometheus/metrics")
         || ["/alerts", "/alerts/groups", "/silences"].iter().any(|end| path.ends_with(end));
 
     let mut response = next.run(request).await;

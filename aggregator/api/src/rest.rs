@@ -70,7 +70,8 @@ use crate::dto::evidence::trace::Tracer;
 use crate::grpc::diagnostic::Configuration;
 use crate::grpc::rule::RuleHandler;
 use crate::http::envelope::{Failure, FailureKind};
-use crate::prometheus::rules;
+use crate::prometheus::{alertmanagers, rules};
+use axum::routing::MethodFilter;
 use axum::{Extension, Router};
 use quorate_analysis::explain::Explainer;
 use quorate_common::clock::Clock;
@@ -216,8 +217,20 @@ fn page_routes() -> Routes {
         .get("/api/v1/logs/patterns", log_pattern::list)
 }
 
-fn routes() -> Routes {
+/// The further paths and methods at which clients of Prometheus expect these handlers.
+fn prometheus_routes() -> Routes {
     page_routes()
+        .also(MethodFilter::GET, "/prometheus/", status::about)
+        .also(MethodFilter::GET, "/prometheus/api/v1/alerts", alert::list)
+        .also(MethodFilter::GET, "/prometheus/api/v1/rules", rules::list)
+        .also(MethodFilter::GET, "/api/v1/alertmanagers", alertmanagers::list)
+        .also(MethodFilter::GET, "/prometheus/api/v1/alertmanagers", alertmanagers::list)
+        .also(MethodFilter::PUT, "/-/reload", reload::reload)
+        .also(MethodFilter::POST.or(MethodFilter::PUT), "/prometheus/-/reload", reload::reload)
+}
+
+fn routes() -> Routes {
+    prometheus_routes()
         .get("/", status::about)
         .get("/health", health::get)
         .get("/ready", health::ready)
@@ -248,7 +261,6 @@ fn routes() -> Routes {
         .get("/api/v1/clusters", cluster::list)
         .get("/api/v1/shards", shard::list)
         .get("/api/v1/alerts", alert::list)
-        .also("/prometheus/api/v1/alerts", alert::list)
         .post("/api/v1/alerts", alert::create)
         .get("/api/v1/alerts/stats", alert::stats)
         .post("/api/v1/alerts/check", alert::check)
@@ -257,7 +269,6 @@ fn routes() -> Routes {
         .get("/api/v1/explain", explain::get)
         .post("/api/v1/rules/plan", plan::make)
         .get("/api/v1/rules", rules::list)
-        .also("/prometheus/api/v1/rules", rules::list)
         .get("/api/v1/alert-rules", alert_rule::list)
         .post("/api/v1/alert-rules", alert_rule::create)
         .get("/api/v1/alert-rules/{*rule_id}", alert_rule::get)

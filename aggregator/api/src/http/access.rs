@@ -1,7 +1,7 @@
 //! The authorization table. Denies by default; the first matching row wins.
 //!
-//! In a pattern, `*` matches one path segment and a trailing `**` matches one or more. Rows for `/api/v1` also apply to
-//! `/prometheus/api/v1`.
+//! In a pattern, `*` matches one path segment and a trailing `**` matches one or more. Rows for Prometheus' paths also
+//! apply under `/prometheus`.
 
 use axum::http::Method;
 use quorate_common::model::identity::Role;
@@ -73,7 +73,7 @@ const ROWS: &[(&[Method], &str, RequiredAccess)] = &[
     (POST, "/auth/ticket", VIEWER),
     (PUT, "/auth/password", VIEWER),
     // Admin rows must precede the broader patterns below.
-    (POST, "/-/reload", ADMIN),
+    (&[Method::POST, Method::PUT], "/-/reload", ADMIN),
     (ANY, "/api/v1/admin/**", ADMIN),
     (ANY, "/api/v1/audit", ADMIN),
     (ANY, "/api/v1/audit/**", ADMIN),
@@ -133,7 +133,9 @@ const ROWS: &[(&[Method], &str, RequiredAccess)] = &[
 const READ_ONLY: &[&str] = &[
     "/api/v1/label/*/values",
     "/api/v1/metadata",
+    "/api/v1/scrape_pools",
     "/api/v1/targets",
+    "/api/v1/targets/metadata",
     "/api/v1/rules",
     "/api/v1/alertmanagers",
     "/api/v1/status/*",
@@ -141,7 +143,7 @@ const READ_ONLY: &[&str] = &[
 
 /// Returns the privilege needed for a method and path.
 pub fn least(method: &Method, path: &str) -> Result<RequiredAccess, Denied> {
-    let path = path.strip_prefix("/prometheus").filter(|rest| rest.starts_with("/api/v1/")).unwrap_or(path);
+    let path = path.strip_prefix("/prometheus").filter(|rest| is_prometheus_path(rest)).unwrap_or(path);
 
     // A visitor who mistypes an address is not asked for a token.
     let path = path.strip_suffix('/').filter(|rest| rest.starts_with("/public/")).unwrap_or(path);
@@ -157,6 +159,10 @@ pub fn least(method: &Method, path: &str) -> Result<RequiredAccess, Denied> {
         denied = Denied::Method;
     }
     Err(denied)
+}
+
+fn is_prometheus_path(path: &str) -> bool {
+    path.starts_with("/api/v1/") || matches!(path, "/" | "/-/reload" | "/federate" | "/metrics")
 }
 
 /// Checks that role `has` satisfies `least`.
@@ -238,9 +244,11 @@ mod tests {
             ("/api/v1/nodes/n1/maintenance", Ok(OPERATOR)),
             ("/api/v1/tokens", Ok(ADMIN)),
             ("/-/reload", Ok(ADMIN)),
+            ("/prometheus/-/reload", Ok(ADMIN)),
         ] {
             check_row(&Method::POST, path, expect);
         }
+        check_row(&Method::PUT, "/prometheus/-/reload", Ok(ADMIN));
         check_row(&Method::DELETE, "/api/v1/nodes/n1", Ok(ADMIN));
         check_row(&Method::OPTIONS, "/api/v1/query", Err(Denied::Method));
         check_row(&Method::TRACE, "/metrics", Err(Denied::Method));

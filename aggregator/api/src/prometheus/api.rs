@@ -4,7 +4,7 @@ use super::gap_warnings::GapWarnings;
 use super::parameter::Parameters;
 use super::parse_cache::ParseCache;
 use super::scrape_reports::ScrapeReports;
-use super::{alertmanagers, exemplar, failure, format, label, metadata, query, series, status, target};
+use super::{exemplar, failure, format, label, metadata, query, series, status, target, target_metadata};
 use crate::grpc::diagnostic::Configuration;
 use crate::http::envelope::{Failure, Success};
 use crate::response_memory::{ResponseMemory, to_json};
@@ -317,7 +317,7 @@ impl QuerySources {
 /// Paths and their handlers.
 pub(crate) type Routes = Vec<(&'static str, MethodRouter<Prometheus>)>;
 
-/// All routes. Each has an entry in the OpenAPI document.
+/// The routes of this router. Each has an entry in the OpenAPI document. The REST router has those about alerting.
 pub(crate) fn routes() -> Routes {
     let mut all = queries();
     all.extend(facts());
@@ -342,8 +342,9 @@ fn facts() -> Routes {
     vec![
         ("/api/v1/label/{name}/values", get(label::values)),
         ("/api/v1/metadata", get(metadata::list)),
-        ("/api/v1/alertmanagers", get(alertmanagers::alertmanagers)),
+        ("/api/v1/scrape_pools", get(target::pools)),
         ("/api/v1/targets", get(target::list)),
+        ("/api/v1/targets/metadata", get(target_metadata::list)),
         ("/api/v1/status/buildinfo", get(status::build)),
         ("/api/v1/status/config", get(status::config)),
         ("/api/v1/status/flags", get(status::flags)),

@@ -84,10 +84,10 @@ pub fn queue<T: Send + 'static>(sender: &mpsc::Sender<T>) -> Queue {
 impl Metrics {
     /// `/metrics` and `/federate`.
     pub fn router(self) -> Router {
-        Router::new()
+        let routes = Router::new()
             .route("/metrics", get(Metrics::serve_metrics))
-            .route("/federate", get(Metrics::federate))
-            .with_state(Arc::new(self))
+            .route("/federate", get(Metrics::federate));
+        routes.clone().nest("/prometheus", routes).with_state(Arc::new(self))
     }
 
     async fn serve_metrics(

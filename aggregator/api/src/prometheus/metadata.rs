@@ -18,7 +18,7 @@ const VARIANTS_MAX: usize = 16;
 
 /// Metadata of a metric.
 #[derive(Serialize, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct MetadataEntry {
+pub(super) struct MetadataEntry {
     #[serde(rename = "type")]
     kind: Cow<'static, str>,
     help: Cow<'static, str>,
@@ -27,7 +27,7 @@ struct MetadataEntry {
 
 impl MetadataEntry {
     /// Metrics outside the catalog have only a type.
-    fn of(metric: &Metric) -> MetadataEntry {
+    pub(super) fn of(metric: &Metric) -> MetadataEntry {
         let kind = match metric.kind {
             MetricKind::Counter => "counter",
             MetricKind::Gauge => "gauge",
@@ -39,9 +39,13 @@ impl MetadataEntry {
         MetadataEntry { kind: kind.into(), help: help.into(), unit: if is_unit { unit } else { "" }.into() }
     }
 
-    fn scraped(metadata: &MetricMetadata) -> MetadataEntry {
+    pub(super) fn scraped(metadata: &MetricMetadata) -> MetadataEntry {
         let kind = if metadata.kind.is_empty() { "unknown".into() } else { metadata.kind.clone().into() };
         MetadataEntry { kind, help: metadata.help.clone().into(), unit: metadata.unit.clone().into() }
+    }
+
+    pub(super) fn text_bytes(&self) -> usize {
+        self.kind.len() + self.help.len() + self.unit.len()
     }
 }
 

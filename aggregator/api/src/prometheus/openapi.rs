@@ -9,7 +9,7 @@ const DURATION: &str = "^([0-9]{1,3}h)?([0-9]{1,3}m)?[0-9]{1,3}s$";
 
 /// Path, summary, whether POST is accepted, parameters (`!` marks required ones) and JSON type of `data`. The `timeout`
 /// parameter is omitted, because a schema cannot promise that a query finishes in time.
-const ROWS: [(&str, &str, bool, &[&str], &str); 16] = [
+const ROWS: [(&str, &str, bool, &[&str], &str); 18] = [
     (
         "query",
         "Evaluates an instant query at a single time",
@@ -31,8 +31,16 @@ const ROWS: [(&str, &str, bool, &[&str], &str); 16] = [
     ("series", "Finds series", true, &["match[]!", "start", "end", "limit"], "array"),
     ("label/{name}/values", "Lists label values", false, &["match[]", "start", "end", "limit"], "array"),
     ("metadata", "Lists metric metadata", false, &["metric", "limit", "limit_per_metric"], "object"),
-    ("alertmanagers", "Lists Alertmanagers", false, &[], "object"),
+    ("alertmanagers", "Lists the URLs of Alertmanager receivers", false, &[], "object"),
     ("targets", "Lists scrape targets and agents", false, &["state", "scrapePool"], "object"),
+    (
+        "targets/metadata",
+        "Lists metric metadata by target; the limit counts targets",
+        false,
+        &["match_target", "metric", "limit"],
+        "array",
+    ),
+    ("scrape_pools", "Lists scrape jobs", false, &[], "object"),
     ("status/buildinfo", "Gets the emulated Prometheus version", false, &[], "object"),
     ("status/config", "Gets the configuration's location", false, &[], "object"),
     ("status/flags", "Gets query limits", false, &[], "object"),
@@ -117,6 +125,7 @@ fn schema_of(name: &str) -> (Value, &'static str) {
         ),
         "state" => (choice(&["active", "dropped", "any"]), "Filter by target state"),
         "name" => (json!({"type": "string", "minLength": 1}), "Label name"),
+        "match_target" => (json!({"type": "string"}), "Selector for the labels of targets"),
         "metric" => (json!({"type": "string"}), "Filter by metric name"),
         _ => (json!({"type": "string"}), "Filter by scrape pool"),
     }

@@ -2,15 +2,19 @@
 
 use crate::dto::alert::AlertResponse;
 use crate::http::envelope::{Failure, Success};
+use crate::prometheus::failure::invalid;
 use crate::prometheus::parameter::Parameters;
 use crate::rest::Rest;
 use crate::rest::error_schemas::CommonErrors;
 use axum::extract::State;
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use quorate_alerting::rule_definition::Definition;
 use quorate_alerting::rule_notes::Notes;
 use quorate_alerting::rule_status::RuleWithStatus;
 use quorate_common::model::time::WallTime;
 use quorate_common::quantity::Period;
+use quorate_promql::LabelSet;
 use quorate_rules::{Language, NoData, Origin};
 use serde::Serialize;
 use serde_json::Value;
@@ -21,9 +25,13 @@ type Submitted = BTreeMap<String, Definition>;
 
 /// Groups of rules.
 #[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct RuleGroups {
     /// Groups in definition order.
     pub groups: Vec<RuleGroup>,
+    /// The `group_next_token` of the next page; absent on the last one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group_next_token: Option<String>,
 }
 
 /// Rules that are evaluated together.
@@ -115,37 +123,64 @@ pub(crate) struct Alerting {
         ("rule_group[]" = Option<Vec<String>>, Query, description = "Filter by group name"),
         ("file[]" = Option<Vec<String>>, Query, description = "Filter by file"),
         ("exclude_alerts" = Option<bool>, Query, description = "Leave out the alerts"),
+        ("match[]" = Option<Vec<String>>, Query, description = "Selectors for a rule's own labels; any one must match"),
+        ("group_limit" = Option<u32>, Query, description = "Maximum number of groups; 0 for all"),
+        ("group_next_token" = Option<String>, Query, description = "The `groupNextToken` of the previous page"),
     ),
     responses((status = 200, body = Success<RuleGroups>), CommonErrors))]
 pub(crate) async fn list(
     State(rest): State<Rest>,
     asked: Parameters,
 ) -> Result<Success<RuleGroups>, Failure> {
-    let records = match asked.get("type") {
+    let records = match asked.get("type").map(str::to_ascii_lowercase).as_deref() {
         None => None,
         Some("alert") => Some(false),
         Some("record") => Some(true),
         Some(other) => return Err(bad("type", other)),
     };
 
-    let has_alerts = match asked.get("exclude_alerts") {
+    let has_alerts = match asked.get("exclude_alerts").map(str::to_ascii_lowercase).as_deref() {
         None | Some("false" | "0") => true,
         Some("true" | "1") => false,
         Some(other) => return Err(bad("exclude_alerts", other)),
     };
 
+    let selectors = asked.selectors()?;
     let is_wanted = |evaluated: &RuleWithStatus| {
         let fits = |name: &str, own: &str| {
-            asked.all(name).next().is_none() || asked.all(name).any(|wanted| wanted == own)
+            asked.all(name).all(str::is_empty) || asked.all(name).any(|wanted| wanted == own)
         };
+        let labels = LabelSet::new(evaluated.labels());
         records.is_none_or(|records| records == evaluated.condition().is_none())
             && fits("rule_name[]", &evaluated.rule.name)
             && fits("rule_group[]", &evaluated.group.name)
             && fits("file[]", &evaluated.place())
+            && (selectors.is_empty() || selectors.iter().any(|it| it.selection().matches(&labels)))
     };
+
     let wanted = rest.rules.noted(rest.rules.all().into_iter().filter(is_wanted).collect()).await;
     let submitted = rest.rules.book.made().await;
-    Ok(Success::of(RuleGroups { groups: groups(&wanted, has_alerts, &submitted) }))
+    page(groups(&wanted, has_alerts, &submitted), &asked).map(Success::of)
+}
+
+/// Applies `group_next_token` and `group_limit`.
+fn page(mut groups: Vec<RuleGroup>, asked: &Parameters) -> Result<RuleGroups, Failure> {
+    if let Some(token) = asked.get("group_next_token") {
+        let Some(start) = groups.iter().position(|group| page_token(group) == token) else {
+            return Err(invalid("group_next_token", "no group has this token: start again without it"));
+        };
+        groups.drain(..start);
+    }
+
+    let limit = asked.limit("group_limit")?;
+    let group_next_token = groups.get(limit).map(page_token);
+    groups.truncate(limit);
+    Ok(RuleGroups { groups, group_next_token })
+}
+
+/// Identifies a group by its first rule, because groups may share a name and a file.
+fn page_token(group: &RuleGroup) -> String {
+    group.rules.first().map(|rule| URL_SAFE_NO_PAD.encode(&rule.id)).unwrap_or_default()
 }
 
 fn bad(name: &str, value: &str) -> Failure {

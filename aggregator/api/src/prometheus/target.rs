@@ -15,7 +15,7 @@ use quorate_query::host_job;
 use quorate_query::selector::JOB;
 use quorate_scrape::report::{DroppedTargets, TargetReport};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The most entries of one list. `scrapePool` narrows a larger one.
 const TARGETS_MAX: usize = 100_000;
@@ -63,6 +63,26 @@ pub(crate) async fn list(
     .await
 }
 
+/// `GET /api/v1/scrape_pools`. Scrapers report a job only through its targets, whether active, dropped or invalid.
+pub(crate) async fn pools(
+    State(api): State<Prometheus>,
+    parameters: Parameters,
+) -> Result<JsonResponse, Failure> {
+    let own = api.clone();
+    api.answer(Weight::Light, &parameters, move |_| {
+        let snapshot = own.snapshots.borrow().clone();
+        let mut pools = BTreeSet::from([JOB.to_owned()]);
+        own.scrapes.each(&snapshot, |_, report: &TargetReport| {
+            pools.insert(report.pool.clone());
+        });
+        own.scrapes.each(&snapshot, |_, report: &DroppedTargets| {
+            pools.insert(report.pool.clone());
+        });
+        Ok(Success::of(json!({"scrapePools": pools})))
+    })
+    .await
+}
+
 /// The wanted targets: the agents, then what is scraped, by job and URL.
 pub(crate) fn active(api: &Prometheus, is_wanted: impl Fn(&Target) -> bool) -> Vec<Target> {
     let snapshot = api.snapshots.borrow().clone();
@@ -95,7 +115,7 @@ fn to_json(target: Target) -> Value {
 }
 
 /// A scrape target, with the labels that its series have in queries.
-fn scraped(node: Option<&NodeVerdict>, report: &TargetReport) -> Target {
+pub(super) fn scraped(node: Option<&NodeVerdict>, report: &TargetReport) -> Target {
     let mut labels = report.labels.clone();
     for (name, value) in node.into_iter().flat_map(|node| node_labels(&node.member)) {
         if let Some(own) = labels.insert(name.to_owned(), value.to_owned()) {
@@ -129,7 +149,7 @@ fn node_labels(member: &Member) -> impl Iterator<Item = (&str, &str)> {
     member.labels().iter().chain([("cluster", &*member.cluster), ("node", member.name.as_str())])
 }
 
-fn agent(api: &Prometheus, node: &NodeVerdict) -> Target {
+pub(super) fn agent(api: &Prometheus, node: &NodeVerdict) -> Target {
     let name = node.member.name.as_str();
     let health = health(node.liveness);
     let interval_ms = api.live.get(node.member.id).map_or(0, |row| row.facts().next_due_ms);

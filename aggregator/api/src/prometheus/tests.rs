@@ -2,6 +2,7 @@
 
 mod bad;
 mod refresh;
+mod targets;
 mod turn;
 mod unread;
 pub(crate) mod world;
@@ -225,14 +226,9 @@ async fn metadata_comes_from_catalog() {
 }
 
 #[tokio::test]
-async fn unsupported_features_return_empty_data() {
+async fn exemplars_are_empty() {
     let client = Client::new();
-    for (path, expect) in [
-        ("/api/v1/alertmanagers", json!({"activeAlertmanagers": [], "droppedAlertmanagers": []})),
-        ("/api/v1/query_exemplars?query=node_load1&start=1&end=2", json!([])),
-    ] {
-        assert_eq!(client.data(path).await, expect, "{path}");
-    }
+    assert_eq!(client.data("/api/v1/query_exemplars?query=node_load1&start=1&end=2").await, json!([]));
     let (_, exemplars) = client.post("/api/v1/query_exemplars", "query=up&start=1&end=2").await;
     assert_eq!(exemplars["data"], json!([]));
 }
@@ -244,7 +240,8 @@ async fn rejects_post_to_read_only_paths() {
         "label/job/values",
         "metadata",
         "targets",
-        "alertmanagers",
+        "targets/metadata",
+        "scrape_pools",
         "status/buildinfo",
         "status/config",
         "status/flags",
@@ -309,7 +306,9 @@ async fn formats_and_parses_queries() {
 
 #[tokio::test]
 async fn openapi_paths_match_routes() {
-    let (client, reported) = (Client::new(), super::openapi::paths());
+    let client = Client::new();
+    let mut reported = super::openapi::paths();
+    reported.remove("/api/v1/alertmanagers").expect("an entry for this route of the REST router");
     let mut routed: Vec<&str> = super::api::routes().into_iter().map(|(path, _)| path).collect();
     let mut known: Vec<&String> = reported.keys().collect();
     routed.sort_unstable();

@@ -20,40 +20,36 @@ impl Routes {
     /// Adds a GET route.
     #[must_use]
     pub(crate) fn get<H: Handler<T, Rest>, T: 'static>(self, path: &'static str, handler: H) -> Routes {
-        self.on(MethodFilter::GET, path, handler).record("get", path)
+        self.also(MethodFilter::GET, path, handler).record("get", path)
     }
 
     /// Adds a POST route.
     #[must_use]
     pub(crate) fn post<H: Handler<T, Rest>, T: 'static>(self, path: &'static str, handler: H) -> Routes {
-        self.on(MethodFilter::POST, path, handler).record("post", path)
+        self.also(MethodFilter::POST, path, handler).record("post", path)
     }
 
     /// Adds a PUT route.
     #[must_use]
     pub(crate) fn put<H: Handler<T, Rest>, T: 'static>(self, path: &'static str, handler: H) -> Routes {
-        self.on(MethodFilter::PUT, path, handler).record("put", path)
+        self.also(MethodFilter::PUT, path, handler).record("put", path)
     }
 
     /// Adds a PATCH route.
     #[must_use]
     pub(crate) fn patch<H: Handler<T, Rest>, T: 'static>(self, path: &'static str, handler: H) -> Routes {
-        self.on(MethodFilter::PATCH, path, handler).record("patch", path)
+        self.also(MethodFilter::PATCH, path, handler).record("patch", path)
     }
 
     /// Adds a DELETE route.
     #[must_use]
     pub(crate) fn delete<H: Handler<T, Rest>, T: 'static>(self, path: &'static str, handler: H) -> Routes {
-        self.on(MethodFilter::DELETE, path, handler).record("delete", path)
+        self.also(MethodFilter::DELETE, path, handler).record("delete", path)
     }
 
-    /// Adds a GET alias for Prometheus tools. Aliases are left out of the OpenAPI document.
+    /// Adds a route that the generated OpenAPI document leaves out.
     #[must_use]
-    pub(crate) fn also<H: Handler<T, Rest>, T: 'static>(self, path: &'static str, handler: H) -> Routes {
-        self.on(MethodFilter::GET, path, handler)
-    }
-
-    fn on<H: Handler<T, Rest>, T: 'static>(
+    pub(crate) fn also<H: Handler<T, Rest>, T: 'static>(
         mut self,
         method: MethodFilter,
         path: &'static str,

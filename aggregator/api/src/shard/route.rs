@@ -81,6 +81,7 @@ const ROUTES: &[(Route, &[&str])] = &[
     (Route::OwnShard("nodes"), &["GET /api/v1/stop-forecast"]),
     (Route::SlowLookup, &["POST /api/v1/quorum-checks", "PUT /api/v1/nodes/{node}/reservation"]),
     (Route::OwnShard("deliveries"), &["GET /api/v1/receivers"]),
+    (Route::OwnShard("targets"), &["GET /api/v1/scrape_pools", "GET /api/v1/targets/metadata"]),
     (Route::OwnShard("metrics"), &["GET /api/v1/metadata", "GET /api/v1/status/tsdb"]),
     (Route::OwnShard("nodes"), &[
         "GET /health", "GET /status", "GET /api/v1/system/overview", "GET /api/v1/system/health",

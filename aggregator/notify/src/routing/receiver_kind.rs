@@ -1,16 +1,18 @@
 //! The kinds of receiver that keep state about alerts, which the dispatcher has to take into account.
 
 use super::RoutingConfig;
+use crate::egress::Url;
 use crate::receiver::ReceiverConfig;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// What the dispatcher needs to know of a receiver besides its delivery policy.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct ReceiverKind {
     protocol: Protocol,
     send_resolved: bool,
     is_unattended: bool,
+    alertmanager: Option<Url>,
 }
 
 /// How a receiver identifies what it was sent.
@@ -33,6 +35,7 @@ impl ReceiverKind {
             protocol: Protocol::of(one),
             send_resolved: one.send_resolved,
             is_unattended: one.is_unattended(),
+            alertmanager: one.alertmanager.as_ref().and_then(|it| it.url.clone()),
         };
         receivers.iter().map(|(name, one)| (name.as_str().into(), kind(one))).collect()
     }
@@ -54,6 +57,11 @@ impl RoutingConfig {
         let is_routed =
             |name: &Arc<str>| self.routes.iter().any(|route| route.audience(u32::MAX).contains(name));
         self.people().any(|name| !self.is_unattended(name) && is_routed(name))
+    }
+
+    /// The base URLs of the Alertmanager receivers.
+    pub fn alertmanagers(&self) -> impl Iterator<Item = &Url> {
+        self.kinds.values().filter_map(|kind| kind.alertmanager.as_ref())
     }
 
     /// Whether a receiver is notified when alerts resolve.

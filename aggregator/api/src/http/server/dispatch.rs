@@ -13,7 +13,7 @@ use crate::http::public_page::EmbedOrigins;
 use crate::http::public_url::Routed;
 use crate::http::ui;
 use crate::loki;
-use crate::prometheus::remote_write;
+use crate::prometheus::{remote_write, unsupported};
 use axum::Json;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, DefaultBodyLimit, Request};
@@ -165,6 +165,12 @@ impl HttpServer {
             (Credential::Session(_), AccessDenied::Owner) => RejectedRequest::stranger(SESSION_ENDED),
             (_, error) => RejectedRequest::stranger(&error.to_string()),
         })?;
+
+        // Before the role check, whose error would suggest that another token helps.
+        if let Some(text) = unsupported::message(request.uri().path()) {
+            return Err(RejectedRequest::of(Reason::UnknownMethod, FailureKind::NotFound, text));
+        }
+
         let least = least.map_err(|denied| RejectedRequest::denied(&denied))?;
         access::check(principal.role, least).map_err(|denied| RejectedRequest::denied(&denied))?;
         Ok(AuthorizedAs::Caller(credential, principal))

@@ -161,6 +161,9 @@ async fn lists_rules_in_prometheus_format() {
         ("type=record", 0),
         ("rule_name[]=Gone&rule_name[]=Odd", 1),
         ("rule_name[]=Odd", 0),
+        ("rule_name[]=&type=Alert&exclude_alerts=True", 1),
+        ("match[]=%7Bseverity=%22info%22%7D", 0),
+        ("match[]=%7Bseverity=%22info%22%7D&match[]=%7Bseverity=~%22err.*%22%7D", 1),
         ("rule_group[]=own&file[]=/etc/own.toml", 1),
         ("file[]=/etc/odd.toml", 0),
     ] {
